@@ -2,6 +2,7 @@
 // names say nothing, and where files may be deleted recursively.
 import { readFile, readdir } from 'node:fs/promises';
 import { basename, dirname, join, relative, resolve, sep } from 'node:path';
+import { components } from '../packages/naru/src/supervisor/bundle.ts';
 import { checkComponentRules } from './component-rules.ts';
 
 /** What each package's src may import of ours. Components never import components. */
@@ -24,18 +25,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   ingress: ['api', 'client', 'component'],
   'metrics-server': ['api', 'client', 'component'],
   dashboard: ['api', 'client', 'component'],
-  embedded: [
-    'api',
-    'apiserver',
-    'client',
-    'component',
-    'controller-manager',
-    'etcd',
-    'etcd-client',
-    'kubelet',
-    'kv-raft',
-    'scheduler',
-  ],
+  embedded: ['api', 'client', 'component', 'etcd', 'etcd-client', ...components],
   naru: ['api', 'client', 'component', 'dashboard', 'embedded', 'etcd', 'etcd-client', 'node'],
 };
 
@@ -112,7 +102,9 @@ const entries: ReadonlySet<string> = new Set([
   '@naru/component/self-signed-certificate',
   '@naru/component/stream-dispatcher',
   '@naru/embedded/cluster-defaults',
+  '@naru/embedded/compact-messages',
   '@naru/embedded/kubeconfig',
+  ...components.map((name) => `@naru/${name}/program`),
 ]);
 
 /** Folders and files that do no I/O and know no clock, randomness, logger, promise or async. */

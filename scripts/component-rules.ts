@@ -6,7 +6,8 @@ import { components } from '../packages/naru/src/supervisor/bundle.ts';
 const entryFiles: Readonly<Record<string, string>> = {
   'server.ts': 'export async function start(',
   'flags.ts': 'export async function toOptions(',
-  'main.ts': 'runMain({',
+  'program.ts': 'export const program: MainOptions<',
+  'main.ts': 'runMain(',
 };
 
 /** The CLI and the testkit are not components. A `deprecated.ts` adapts released entry points, which have no environment. */
@@ -75,8 +76,8 @@ export function checkComponentRules(path: string, code: string): string[] {
   const problems: string[] = [];
   const declaration = components.some((each) => each === name) ? entryFiles[file] : undefined;
   if (declaration !== undefined && !code.includes(declaration)) problems.push(`${path}: must contain "${declaration}"`);
-  const [state] = /(?:^|\/)main\.ts$/u.test(file) ? [] : (processState.exec(code) ?? []);
-  if (state !== undefined) problems.push(`${path}: only main.ts may use ${state}`);
+  const [state] = /(?:^|\/)main\.ts$|^program\.ts$/u.test(file) ? [] : (processState.exec(code) ?? []);
+  if (state !== undefined) problems.push(`${path}: only main.ts and program.ts may use ${state}`);
   const [system] = mayUseSystem.has(key) ? [] : (systemTimeOrRandomness.exec(code) ?? []);
   if (system !== undefined)
     problems.push(`${path}: use the Environment instead of ${system}, or list the file in scripts/component-rules.ts`);

@@ -108,7 +108,11 @@ await t.test(
       ],
       ['packages/ingress/src/flags.ts', 'export const flags = {};', /must contain .*toOptions/u],
       ['packages/ingress/src/main.ts', 'void runMain({ path: process.env.PATH });'],
-      ['packages/ingress/src/a.ts', 'const { PATH } = process.env;', /only main\.ts may use process\.env/u],
+      [
+        'packages/ingress/src/a.ts',
+        'const { PATH } = process.env;',
+        /only main\.ts and program\.ts may use process\.env/u,
+      ],
       ['packages/ingress/src/a.ts', 'const now = Date.now();', /use the Environment instead of Date\.now/u],
       [
         'packages/client/src/a.ts',

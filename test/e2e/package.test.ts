@@ -41,7 +41,8 @@ async function useCluster(
   const kubectl = async (...rest: readonly string[]): Promise<string> =>
     await run(cwd, 'kubectl', '--kubeconfig=.naru/admin.kubeconfig', ...rest);
   try {
-    const flags = ['--kv=1', '--apiservers=1', '--nodes=1', `--port-base=${PORT_BASE}`];
+    const shape = program === 'npx' ? ['--compact'] : ['--kv=1', '--apiservers=1'];
+    const flags = [...shape, '--nodes=1', `--port-base=${PORT_BASE}`];
     const banner = await run(cwd, program, ...args, 'up', '--detach', ...flags);
     t.match(banner, /^ready in /mu);
     t.equal(banner.includes('npx'), program === 'npx', 'npx is suggested only in a project that has naru');

@@ -1,13 +1,4 @@
 import { runMain } from '@naru/component';
-import { apiserverFlags, toOptions, warnOfIgnoredSettings } from './flags.ts';
-import { start } from './server.ts';
+import { program } from './program.ts';
 
-void runMain({
-  name: 'kube-apiserver',
-  description: 'Serves the Kubernetes API from an etcd v3 store.',
-  flags: apiserverFlags,
-  async start(values, environment) {
-    warnOfIgnoredSettings(values, environment.logger);
-    return await start(await toOptions(values), environment);
-  },
-});
+void runMain(program);

@@ -34,7 +34,7 @@ export {
 export { parseCertificateRequest } from './pki/parse-certificate-request.ts';
 export { readTlsFiles, trustedAuthorities, type TlsFiles, type TlsMaterial } from './pki/tls.ts';
 export { TokenFile } from './pki/token-file.ts';
-export { collectGarbage } from './process/collect-garbage.ts';
+export { collectGarbage, collectStartupGarbage } from './process/collect-garbage.ts';
 export { systemEnvironment, type Environment } from './process/environment.ts';
 export { featureGateFlags, parseFeatureGates, warnOfIgnoredGates } from './process/feature-gates.ts';
 export { invalidArgument, parseBindAddress } from './process/flag-values.ts';
@@ -51,7 +51,14 @@ export type { FlagDefinition, FlagTable, FlagValues, GivenFlags } from './proces
 export { HealthServer, type HealthCheck, type HealthServerOptions } from './process/health-server.ts';
 export { formatHostPort, parseHostPort, type HostPort } from './process/host-port.ts';
 export { createLogger, logLevels, silentLogger, type Logger, type LogLevel } from './process/logger.ts';
-export { logFlags, runMain, type Component, type MainOptions } from './process/run-main.ts';
+export {
+  logFlags,
+  parseProgramFlags,
+  runMain,
+  StopRequest,
+  type Component,
+  type MainOptions,
+} from './process/run-main.ts';
 export { backoffMs, type BackoffOptions } from './time/backoff.ts';
 export { systemClock, type Cancel, type Clock, type TimerKind, type TimerOptions } from './time/clock.ts';
 export { clusterTime, realTime, type VirtualTime, type Work } from './time/virtual-time.ts';

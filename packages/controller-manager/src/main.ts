@@ -1,13 +1,4 @@
-import { runMain, warnOfIgnoredGates } from '@naru/component';
-import { controllerManagerFlags, legacyTokenGate, toOptions } from './flags.ts';
-import { start } from './server.ts';
+import { runMain } from '@naru/component';
+import { program } from './program.ts';
 
-void runMain({
-  name: 'kube-controller-manager',
-  description: 'Runs the controllers that reconcile the cluster with its desired state.',
-  flags: controllerManagerFlags,
-  async start(values, environment) {
-    warnOfIgnoredGates(values['feature-gates'], environment.logger, [legacyTokenGate]);
-    return await start(await toOptions(values, environment), environment);
-  },
-});
+void runMain(program);

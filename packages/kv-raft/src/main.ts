@@ -1,7 +1,6 @@
-import { collectGarbage, runMain, UsageError, warnOfIgnoredGates } from '@naru/component';
-import { flags, honoredGates, toOptions, unsupportedFlags } from './flags.ts';
+import { runMain, UsageError } from '@naru/component';
 import { offlineCommands, type OfflineCommand } from './offline-commands.ts';
-import { start } from './server.ts';
+import { program } from './program.ts';
 
 async function runOffline(name: string, command: OfflineCommand, argv: readonly string[]): Promise<void> {
   try {
@@ -15,15 +14,5 @@ async function runOffline(name: string, command: OfflineCommand, argv: readonly 
 
 const [subcommand = '', ...rest] = process.argv.slice(2);
 const offline = offlineCommands.get(subcommand);
-if (offline === undefined)
-  void runMain({
-    name: 'kv-raft',
-    description: 'A Raft-replicated key-value store that speaks the etcd v3 API.',
-    flags,
-    unsupported: unsupportedFlags,
-    async start(values, environment) {
-      warnOfIgnoredGates(values['feature-gates'] ?? [], environment.logger, honoredGates);
-      return await start({ ...(await toOptions(values)), collectGarbage }, environment);
-    },
-  });
+if (offline === undefined) void runMain(program);
 else void runOffline(subcommand, offline, rest);

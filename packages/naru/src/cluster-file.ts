@@ -47,12 +47,14 @@ export async function lastGoodOptions(dataDir: string): Promise<ClusterOptions |
 function merge(dataDir: string, chosen: Chosen, made: Chosen | undefined): ClusterOptions {
   const registries = { ...made?.registries, ...chosen.registries };
   const backups = { ...made?.backups, ...chosen.backups };
+  const replicas = chosen.compact === true ? 1 : undefined;
   return {
     dataDir,
     portBase: chosen.portBase ?? made?.portBase ?? defaultOptions.portBase,
-    kv: chosen.kv ?? made?.kv ?? defaultOptions.kv,
+    kv: chosen.kv ?? made?.kv ?? replicas ?? defaultOptions.kv,
     etcd: chosen.etcd ?? made?.etcd,
-    apiservers: chosen.apiservers ?? made?.apiservers ?? defaultOptions.apiservers,
+    apiservers: chosen.apiservers ?? replicas ?? made?.apiservers ?? defaultOptions.apiservers,
+    compact: chosen.compact ?? made?.compact,
     nodes: chosen.nodes ?? made?.nodes ?? (chosen.runtime === 'remote' ? 1 : defaultOptions.nodes),
     runtime: chosen.runtime ?? made?.runtime ?? defaultOptions.runtime,
     listen: chosen.listen ?? made?.listen,

@@ -37,7 +37,7 @@ export const layouts = {
     ...supervisor,
     '(cluster|machines)\\.json(\\.last-good)?|(admin|monitoring)\\.pem|(api|store)-servers': 'file',
     [`(admin|dashboard|monitoring|kube-proxy|${CLIENTS})\\.kubeconfig`]: 'file',
-    logs: logsOf(`${CLIENTS}|(kv|apiserver|containerd|kube-proxy)-\\d+|kube-proxy-host`),
+    logs: logsOf(`${CLIENTS}|(kv|apiserver|containerd|kube-proxy)-\\d+|kube-proxy-host|compact`),
     pki: {
       ...keyPairs('ca|front-proxy-(ca|client)|apiserver(-etcd-client|-kubelet-client)?|kubelet-\\d+'),
       'sa\\.(key|pub)': 'file',

@@ -34,6 +34,7 @@ export const clusterFileSchema = named(
         { required: ['servers'], additionalProperties: true },
       ),
       apiservers: integer({ minimum: 0 }),
+      compact: boolean,
       nodes: integer({ minimum: 0 }),
       runtime: enumOf(containerRuntimes),
       listen: string,

@@ -57,6 +57,8 @@ export interface ClusterOptions {
   readonly etcd?: EtcdOptions | undefined;
   /** The number of API servers. They share one port. */
   readonly apiservers: number;
+  /** Whether the components share one process. Requires one store member and one API server. */
+  readonly compact?: boolean | undefined;
   readonly nodes: number;
   readonly runtime: ContainerRuntime;
   /** An additional host address on which the API, the ingress and NodePorts are served; 0.0.0.0 for all addresses. */
@@ -105,6 +107,8 @@ export interface ProcessSpec {
   readonly args: readonly string[];
   /** The network namespace to run in. Default: the host's. */
   readonly networkNamespace?: string;
+  /** Set if the component runs in the compact process. */
+  readonly compact?: true;
   /**
    * The health check URL, which returns 200 when the process is healthy. HTTPS checks use the cluster's or the store's
    * certificates. `unix:PATH` checks only that the socket accepts connections.
@@ -185,8 +189,22 @@ export function describePlacement(base: Placement): Topology {
       ...base.nodeAddresses.flatMap((address, i) => nodeProcesses(base, i + 1, address)),
     ]
       .map((spec) => (maySpanMachines(base) ? withApiServers(spec, options.dataDir) : spec))
+      .map((spec) => (options.compact === true ? inCompactProcess(spec) : spec))
       .map((spec) => configure(spec, options.extraConfig ?? [])),
   };
+}
+
+/** A compact cluster has no replicas, so it needs no leader election and no frequent Raft heartbeats. */
+const compactFlags: Partial<Record<Role, Readonly<Record<string, string>>>> = {
+  kv: { 'heartbeat-interval': '250', 'election-timeout': '1250' },
+  'controller-manager': { 'leader-elect': 'false' },
+  scheduler: { 'leader-elect': 'false' },
+};
+
+/** Moves a component into the compact process, unless it needs another network namespace. */
+function inCompactProcess(spec: ProcessSpec): ProcessSpec {
+  if (spec.role === 'containerd' || spec.networkNamespace !== undefined) return spec;
+  return { ...spec, compact: true, args: overrideFlags(spec.args, toArgs(compactFlags[spec.role] ?? {})) };
 }
 
 const allMembersOf = ({ members, remoteMembers = [] }: Placement): readonly StoreMember[] => [

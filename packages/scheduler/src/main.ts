@@ -1,13 +1,4 @@
-import { runMain, warnOfIgnoredGates } from '@naru/component';
-import { flags, toOptions } from './flags.ts';
-import { start } from './server.ts';
+import { runMain } from '@naru/component';
+import { program } from './program.ts';
 
-void runMain({
-  name: 'kube-scheduler',
-  description: 'Assigns pending pods to nodes.',
-  flags,
-  async start(values, environment) {
-    warnOfIgnoredGates(values['feature-gates'], environment.logger);
-    return await start(await toOptions(values, environment), environment);
-  },
-});
+void runMain(program);

@@ -1,4 +1,4 @@
-import { collectGarbage } from './collect-garbage.ts';
+import { collectStartupGarbage } from './collect-garbage.ts';
 import { systemEnvironment, type Environment } from './environment.ts';
 import { createLogger, logLevels, type Logger, type LogLevel } from './logger.ts';
 import { setV8Flags } from './v8-flags.ts';
@@ -40,18 +40,29 @@ export const logFlags = {
   'log-level': { type: 'string', default: 'info', values: logLevels, description: 'Minimum severity of log messages.' },
 } as const satisfies FlagTable;
 
+/** The abort reason of `Environment.signal` when a program is told to stop. */
+export class StopRequest extends Error {
+  readonly signal: NodeJS.Signals;
+
+  constructor(signal: NodeJS.Signals) {
+    super(`received ${signal}`);
+    this.signal = signal;
+  }
+}
+
+/** Parses a program's own flags and `logFlags`. @throws UsageError */
+export function parseProgramFlags<const T extends FlagTable>(
+  { flags, unsupported = [] }: MainOptions<T>,
+  argv: readonly string[],
+): { readonly values: FlagValues<T & typeof logFlags>; readonly given: GivenFlags; readonly level: LogLevel } {
+  const table = { ...flags, ...logFlags };
+  const given = givenFlags(table, argv, { unsupported });
+  const values = flagValues<T & typeof logFlags>(table, given);
+  return { values, given, level: (values as { readonly 'log-level': LogLevel })['log-level'] };
+}
+
 /** How long a graceful shutdown may take before the process exits with an error. */
 const SHUTDOWN_TIMEOUT_MS = 20_000;
-/**
- * The delay before a full garbage collection frees startup allocations. Even a whole cluster on few cores has started by then.
- */
-const STARTED_MS = 8000;
-/** That collection is skipped for a larger heap, because the pause would delay real work. */
-const STARTED_HEAP_BYTES_MAX = 96 << 20;
-
-function settle(): void {
-  if (process.memoryUsage().heapUsed <= STARTED_HEAP_BYTES_MAX) collectGarbage();
-}
 
 /**
  * Runs a component's process: parses flags, starts the component, and disposes of it on SIGTERM or SIGINT. Only `src/main.ts`
@@ -84,18 +95,17 @@ export async function runMain<const T extends FlagTable>(options: MainOptions<T>
     const onSignal = (signal: NodeJS.Signals): void => {
       if (stop.signal.aborted) process.exit(130);
       log.info({ signal }, 'stopping');
-      stop.abort(new Error(`received ${signal}`));
+      stop.abort(new StopRequest(signal));
       resolve();
     };
     process.on('SIGTERM', onSignal);
     process.on('SIGINT', onSignal);
   });
   try {
-    const given = givenFlags(table, argv, { unsupported: options.unsupported ?? [] });
-    const values = flagValues<T & typeof logFlags>(table, given);
-    log = logger((values as { readonly 'log-level': LogLevel })['log-level']);
+    const { values, given, level } = parseProgramFlags(options, argv);
+    log = logger(level);
     const component = await options.start(values, systemEnvironment(log, stop.signal), given);
-    setTimeout(settle, STARTED_MS).unref();
+    collectStartupGarbage();
     const { failed, ended, stopDelayMs = 0 } = component;
     await Promise.race([stopped, ...(failed === undefined ? [] : [failed]), ...(ended === undefined ? [] : [ended])]);
     setTimeout(() => die(new Error('shutdown timed out')), stopDelayMs + SHUTDOWN_TIMEOUT_MS).unref();

@@ -5,6 +5,7 @@ import { dirname, join } from 'node:path';
 import { syncDirectory } from '@naru/component';
 import { validate } from '@naru/component/configuration';
 import { resolveOptions } from '../cluster-file.ts';
+import { compactConflict } from '../compact-options.ts';
 import { RefusedError } from '../errors.ts';
 import { networksOf } from '../machine/host-addresses.ts';
 import { relocate } from '../options-file.ts';
@@ -61,7 +62,8 @@ function inExistingDirectory(saved: ClusterOptions, current: ClusterOptions): Cl
       `the backup needs --port-base ${saved.portBase} and --runtime ${saved.runtime}, which are fixed in ${current.dataDir}; restore it into an empty --data-dir`,
     );
   const { kv, listen, rootless, hostRuntime, machine, nodes } = current;
-  return { ...saved, kv, listen, rootless, hostRuntime, machine, ...(machine === undefined ? {} : { nodes }) };
+  const options = { ...saved, kv, listen, rootless, hostRuntime, machine, ...(machine === undefined ? {} : { nodes }) };
+  return compactConflict(options) === undefined ? options : { ...options, compact: undefined };
 }
 
 async function writeCopy(file: string, data: Buffer): Promise<void> {

@@ -202,7 +202,8 @@ To shorten a shutdown in progress, run this command again with --grace-period.`,
 const NAME_FORMS = `NAME is one of:
   PROCESS    A process listed by \`naru status\`, such as kv-2, apiserver-1 or scheduler
   NODE       A node, such as node-2: its kubelet, its kube-proxy and, on a container node, its containerd
-  kv-leader  The store member that is currently the leader`;
+  kv-leader  The store member that is currently the leader
+  compact    The shared process of a compact cluster. A single component in it can only be restarted`;
 
 function actionCommand(
   action: ControlAction,

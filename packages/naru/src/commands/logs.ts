@@ -55,7 +55,8 @@ async function logs(context: CommandContext): Promise<number> {
 export const logsCommand: Command = {
   summary: 'Print the log of a cluster process',
   details: `NAME is a process listed by \`naru status\`, such as kv-1 or kubelet-2, or \`supervisor\` for a cluster
-that was started with --detach. For the logs of pods, use \`kubectl logs\`.`,
+that was started with --detach. \`compact\` has the crashes of a compact cluster's shared process.
+For the logs of pods, use \`kubectl logs\`.`,
   usage: 'naru logs NAME [flags]',
   flags: logsFlags,
   run: logs,

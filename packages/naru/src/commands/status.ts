@@ -49,7 +49,8 @@ async function supervisedRows(
   members: readonly StoreStatus[],
 ): Promise<readonly (readonly string[])[]> {
   const row = async ({ name, role, pid, state, restarts }: ProcessStatus): Promise<readonly string[]> => {
-    const memory = await residentMiB(pid);
+    // Components that share a process show its memory once.
+    const memory = processes.find((each) => each.pid === pid)?.name === name ? await residentMiB(pid) : undefined;
     const mib = memory === undefined ? '-' : `${memory.toFixed(0)} MiB`;
     return [name, role, String(pid ?? '-'), state, String(restarts), mib, storeColumn(members, name)];
   };

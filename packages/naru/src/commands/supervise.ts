@@ -4,7 +4,7 @@ import { closeSync, openSync, unwatchFile, watchFile } from 'node:fs';
 import { access, mkdir, readFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { createLogger, UsageError, type FlagTable, type Logger } from '@naru/component';
+import { collectStartupGarbage, createLogger, UsageError, type FlagTable, type Logger } from '@naru/component';
 import { launcherSettings } from '../docker/launcher-settings.ts';
 import { RefusedError } from '../errors.ts';
 import { commandFile, invocation } from '../installation.ts';
@@ -273,6 +273,7 @@ async function serve(
   if (!ready && !signal.aborted) return 1;
   await using services = ready ? await onReady(supervisor.status(), supervisor) : undefined;
   control.setServices(services);
+  collectStartupGarbage();
   const notifyError = ready ? await notifyReady(parts.env) : undefined;
   if (notifyError !== undefined) print(notifyError);
   if (!signal.aborted)

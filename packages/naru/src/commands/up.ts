@@ -7,6 +7,7 @@ import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import { parseScheduleFlags, scheduleFlags } from '../backups/schedule-flags.ts';
 import { scheduleBackups } from '../backups/backup-schedule.ts';
 import { resolveOptions, saveOptions } from '../cluster-file.ts';
+import { compactConflict } from '../compact-options.ts';
 import { checkMachine } from '../control-plane/check-machine.ts';
 import { MachineFollower } from '../control-plane/machine-follower.ts';
 import { dashboardLine, exampleFileFrom, hostDashboard } from '../dashboard/host-dashboard.ts';
@@ -80,6 +81,11 @@ const upFlags = {
     description: 'Fail instead of creating a cluster if the data directory has none.',
   },
   nodes: { type: 'integer', min: 0, max: 500, description: 'Number of nodes. (default 2)' },
+  compact: {
+    type: 'boolean',
+    description:
+      'Run one store member, one API server and the other components in one process, to save memory and CPU.',
+  },
   kv: { type: 'integer', min: 1, max: 9, description: 'Number of store members, 1 to 9. (default 3)' },
   ...etcdFlags,
   apiservers: {
@@ -172,7 +178,11 @@ function printReady(topology: Topology, values: UpFlags, status: ClusterStatus, 
     return;
   }
   const hasWholeStore = topology.etcd === undefined && topology.allMembers.length === topology.members.length;
-  const last = commandLine(hasWholeStore ? 'kill kv-leader' : 'status', dataDir, context);
+  const last = commandLine(
+    hasWholeStore && topology.options.compact !== true ? 'kill kv-leader' : 'status',
+    dataDir,
+    context,
+  );
   const lines = [
     ...exampleCommands({ dataDir, server: topology.server, seconds: status.readySeconds, last }),
     ...runtimeNotice(topology.options, {
@@ -301,6 +311,7 @@ async function up(context: CommandContext): Promise<number> {
     kv: values.kv,
     etcd: parseEtcdFlags(values, context.cwd),
     apiservers: values.apiservers,
+    compact: values.compact,
     nodes: values.nodes,
     runtime:
       (values.runtime as ClusterOptions['runtime'] | undefined) ??
@@ -316,6 +327,8 @@ async function up(context: CommandContext): Promise<number> {
     extraConfig: values['extra-config'],
     launcher: launcherSettings(context.env),
   });
+  const conflict = requested.compact === true ? compactConflict(requested) : undefined;
+  if (conflict !== undefined) throw new UsageError(`a compact cluster (--compact) cannot have ${conflict}`);
   const hostRuntime = chooseHostRuntime(values, requested.hostRuntime, context.cwd);
   if (requested.etcd !== undefined && values.kv !== undefined)
     throw new UsageError('--kv cannot be used with an external etcd (--etcd-servers)');
@@ -370,7 +383,8 @@ async function up(context: CommandContext): Promise<number> {
   // Loaded lazily: the X.509 library is large, and the other commands do not need it.
   const pki = await import('../pki/cluster-pki.ts');
   await pki.ensureClusterPki({ ...pkiOptions(topology), print: context.print });
-  context.print(`starting ${topology.processes.length} processes (API server: ${topology.server})`);
+  const what = options.compact === true ? 'a compact cluster' : `${topology.processes.length} processes`;
+  context.print(`starting ${what} (API server: ${topology.server})`);
   return values.detach
     ? await superviseDetached(topology, values, context)
     : await superviseHere(topology, values, context, pki);
@@ -389,6 +403,7 @@ metrics-server, kubelet and kube-proxy.
 
 Examples:
   naru up --detach --nodes 3
+  naru up --compact --nodes 1                                          # for a small machine or CI
   naru up --data-dir ~/naru-2 --port-base 6540                         # a second cluster
   naru up --runtime docker                                             # run images, in a Docker container
   sudo naru up --runtime containerd --egress --data-dir /var/lib/naru  # pull and run images`,

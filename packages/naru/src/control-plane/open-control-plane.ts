@@ -43,6 +43,10 @@ async function listFirstMachine(topology: Topology, address: string, client: Res
 export async function openControlPlane(before: Topology, address: string, client: RestClient): Promise<void> {
   if (before.options.rootless !== undefined || before.options.launcher !== undefined)
     throw new UsageError('--control-plane requires a cluster that runs as root in the network of its host');
+  if (before.options.compact === true)
+    throw new UsageError(
+      '--control-plane requires separate processes; run `naru down`, then `naru up --compact=false`',
+    );
   const local = before.etcd?.servers.find(isLocal);
   if (local !== undefined)
     throw new UsageError(`other machines cannot reach etcd at ${local}; restart the cluster with other --etcd-servers`);

@@ -29,9 +29,10 @@ export function supervisedProcesses(
 ): Pick<ControlPlane, 'processes' | 'control'> {
   // Finding the command searches the PATH, so do it once.
   const [prefix = '', suffix = ''] = commandLine('\0').split('\0');
-  const view = ({ name, role, node, state: own }: ProcessStatus) => {
+  const view = ({ name, role, node, compact, state: own }: ProcessStatus) => {
     const state = states[own];
-    const commands = Object.fromEntries(actionsIn[state].map((each) => [each, `${prefix}${each} ${name}${suffix}`]));
+    const actions: readonly ProcessAction[] = compact === true ? ['restart'] : actionsIn[state];
+    const commands = Object.fromEntries(actions.map((each) => [each, `${prefix}${each} ${name}${suffix}`]));
     return { name, role, ...(node === undefined ? {} : { node }), state, commands };
   };
   return {

@@ -66,7 +66,7 @@ function findRunning(runFolder: string): Directory | undefined {
   for (const pid of readdirSync('/proc').filter((each) => /^\d+$/u.test(each))) {
     const cwd = `/proc/${pid}/cwd`;
     const args = attempt(() => readFileSync(`/proc/${pid}/cmdline`, 'utf8')) ?? '';
-    if (!/--(?:kubeconfig|etcd-servers|initial-cluster|config)\b/u.test(args)) continue;
+    if (!/--(?:kubeconfig|etcd-servers|initial-cluster|config)\b|\/compact\b/u.test(args)) continue;
     const table = (): readonly { pid: number }[] => readJson(join(cwd, files.processes)) as { pid: number }[];
     if (attempt(() => table().some((each) => each.pid === Number(pid))) !== true) continue;
     // Compare inodes too: a process in a container on this host can have a run directory with the same path.

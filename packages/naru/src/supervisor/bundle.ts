@@ -34,11 +34,12 @@ const sourceOf = (name: string, file = 'main.ts'): { readonly in: string; readon
 /** The worker thread of `startCluster()`. */
 const clusterWorker = { ...sourceOf('naru', join('testing', 'worker', 'cluster-worker.ts')), out: 'cluster-worker' };
 
-/** The bundles with a code cache: the components, the CLI, the API server of `naru envtest --controllers`, and the worker. */
+/** The bundles with a code cache: the components, the CLI, the API server of `naru envtest --controllers`, the compact process and the worker. */
 const programs = [
   ...components.map((name) => sourceOf(name)),
   sourceOf('naru', 'cli.ts'),
   { ...sourceOf('embedded', join('envtest', 'main.ts')), out: 'envtest-apiserver' },
+  { ...sourceOf('embedded', join('compact', 'main.ts')), out: 'compact' },
   clusterWorker,
 ];
 
@@ -85,6 +86,9 @@ const unusedOfUndici: Plugin = {
     onLoad({ filter: /./, namespace: 'unused' }, () => ({ contents: 'exports.CacheStorage = class {};' }));
   },
 };
+
+/** fastify never loads these, because every server passes `withoutSchemas`. A process keeps its bundle's whole source in memory. */
+const schemaCompilers = ['@fastify/ajv-compiler', '@fastify/fast-json-stringify-compiler'];
 
 /** The modification time of each input file of the bundles, by path relative to the root. */
 type Inputs = Readonly<Record<string, number>>;
@@ -193,7 +197,7 @@ export async function makeBundles(root: string, onStart?: () => void): Promise<v
     const ours = {
       ...common,
       // esbuild is needed only in checkouts, where it is installed.
-      external: [...Object.keys(dependencies), 'esbuild'],
+      external: [...Object.keys(dependencies), 'esbuild', ...schemaCompilers],
       inject: [missingGlobal],
       plugins: [unusedOfUndici],
     };

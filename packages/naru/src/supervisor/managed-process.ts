@@ -1,9 +1,8 @@
-import { spawn } from 'node:child_process';
-import { closeSync, openSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { backoffMs, type Logger } from '@naru/component';
 import type { ProcessSpec } from '../topology.ts';
-import { adoptedHandle, childHandle, terminate, type ProcessHandle } from './process-handle.ts';
+import type { CompactProcess } from './compact-process.ts';
+import { adoptedHandle, childHandle, spawnLogged, terminate, type ProcessHandle } from './process-handle.ts';
 import { isPaused, type ProcessRecord } from './process-table.ts';
 
 /**
@@ -16,6 +15,8 @@ export interface ProcessStatus {
   readonly role: string;
   readonly node?: string;
   readonly pid?: number;
+  /** Set if `pid` is the compact process, which other components share. */
+  readonly compact?: true;
   readonly state: ProcessState;
   readonly restarts: number;
   readonly exit?: string;
@@ -32,6 +33,8 @@ interface ManagedProcessOptions {
   readonly spec: ProcessSpec;
   /** The program and its leading arguments. The spec's arguments are appended. */
   readonly command: readonly string[];
+  /** If set, the component runs in this process, and `command` is unused. */
+  readonly compact?: CompactProcess | undefined;
   readonly prepare?: Prepare | undefined;
   readonly env: NodeJS.ProcessEnv;
   readonly cwd: string;
@@ -79,6 +82,10 @@ export class ManagedProcess {
     return this.#state;
   }
 
+  get isCompact(): boolean {
+    return this.#options.compact !== undefined;
+  }
+
   get pid(): number | undefined {
     return this.#child?.pid;
   }
@@ -94,6 +101,7 @@ export class ManagedProcess {
       role: this.spec.role,
       ...(this.spec.node === undefined ? {} : { node: this.spec.node }),
       ...(this.pid === undefined ? {} : { pid: this.pid }),
+      ...(this.isCompact ? { compact: true } : {}),
       state: this.#state,
       restarts: this.#restarts,
       ...(this.#exit === undefined ? {} : { exit: this.#exit }),
@@ -141,17 +149,9 @@ export class ManagedProcess {
   }
 
   #spawn(args: readonly string[]): ProcessHandle {
-    const log = openSync(this.#options.logFile, 'a');
-    const [program = '', ...prefix] = this.#options.command;
-    // Use a separate process group, so that Ctrl-C reaches only the supervisor, which then shuts down in order.
-    const child = spawn(program, [...prefix, ...args], {
-      cwd: this.#options.cwd,
-      env: this.#options.env,
-      stdio: ['ignore', log, log],
-      detached: true,
-    });
-    closeSync(log);
-    return childHandle(child);
+    const { spec, compact, command, env, cwd, logFile } = this.#options;
+    if (compact !== undefined) return compact.start({ name: spec.name, package: spec.package, args, logFile });
+    return childHandle(spawnLogged({ command: [...command, ...args], env, cwd, logFile }));
   }
 
   #follow(child: ProcessHandle, state: ProcessState): void {

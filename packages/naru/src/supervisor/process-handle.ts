@@ -1,5 +1,6 @@
 /** A running process: a child of this supervisor, or one that it has adopted from an earlier supervisor. */
-import type { ChildProcess } from 'node:child_process';
+import { spawn, type ChildProcess } from 'node:child_process';
+import { closeSync, openSync } from 'node:fs';
 import { isRunning, signalProcess, type ProcessRecord } from './process-table.ts';
 
 export interface ProcessHandle {
@@ -15,6 +16,29 @@ export interface ProcessHandle {
 
 const IDLE_POLL_MS = 500;
 const EXITING_POLL_MS = 20;
+
+export interface SpawnOptions {
+  /** The program and its arguments. */
+  readonly command: readonly string[];
+  readonly env: NodeJS.ProcessEnv;
+  readonly cwd: string;
+  readonly logFile: string;
+  readonly hasIpc?: boolean;
+}
+
+/** Spawns a process in its own process group, so that Ctrl-C reaches only the supervisor, which then shuts down in order. */
+export function spawnLogged({ command, env, cwd, logFile, hasIpc = false }: SpawnOptions): ChildProcess {
+  const log = openSync(logFile, 'a');
+  const [program = '', ...args] = command;
+  const child = spawn(program, args, {
+    cwd,
+    env,
+    stdio: ['ignore', log, log, ...(hasIpc ? ['ipc' as const] : [])],
+    detached: true,
+  });
+  closeSync(log);
+  return child;
+}
 
 export function childHandle(child: ChildProcess): ProcessHandle {
   return {

@@ -50,6 +50,14 @@ export async function overlapProcess(managed: ManagedProcess, options: ReplaceOp
 export async function replaceProcess(managed: ManagedProcess, options: ReplaceOptions): Promise<string | undefined> {
   const { spec } = managed;
   const { logFile, graceMs, isWanted } = options;
+  if (managed.isCompact) {
+    // The compact process is never adopted, so it already runs this supervisor's version.
+    if (isWanted()) managed.start();
+    return await managed.waitUntilReady({
+      ...options,
+      isReady: async () => await options.isHealthy(withReadiness(spec)),
+    });
+  }
   if (managed.state === 'running' && (carriesServiceTraffic(spec) || spec.role === 'apiserver')) {
     const { size: start } = await stat(logFile).catch(() => ({ size: 0 }));
     const failure = await overlapProcess(managed, options);

@@ -6,6 +6,7 @@ import { RefusedError } from '../errors.ts';
 import { installedVersion } from '../installation.ts';
 import { leaderOf, quorumOf, type StoreStatus } from '../store/store-status.ts';
 import { files, type ProcessSpec } from '../topology.ts';
+import { COMPACT, CompactProcess } from './compact-process.ts';
 import { processCommand, type ComponentCommand } from './component-command.ts';
 import { ManagedProcess, type Prepare, type ProcessStatus } from './managed-process.ts';
 import { NodeCleanup } from './node-cleanup.ts';
@@ -92,6 +93,7 @@ const stopOrder: readonly (readonly ProcessSpec['role'][])[] = [
 export class Supervisor implements AsyncDisposable {
   readonly #options: SupervisorOptions;
   readonly #processes: Map<string, ManagedProcess>;
+  readonly #compact: CompactProcess;
   readonly #stop = new AbortController();
   #probe: Probe | undefined;
   readonly #notices: string[] = [];
@@ -118,12 +120,19 @@ export class Supervisor implements AsyncDisposable {
       options.print?.(line);
     };
     this.#cleanup = new NodeCleanup({ command, env, print });
+    this.#compact = new CompactProcess({
+      command: command(COMPACT),
+      env,
+      cwd: dataDir,
+      logFile: this.logFile(COMPACT),
+    });
     this.#processes = new Map(
       processes.map((spec) => [
         spec.name,
         new ManagedProcess({
           spec,
           command: processCommand(spec, command),
+          compact: spec.compact === true ? this.#compact : undefined,
           prepare: options.prepare?.(spec),
           env,
           cwd: dataDir,
@@ -138,12 +147,15 @@ export class Supervisor implements AsyncDisposable {
     );
   }
 
-  /** Takes over the processes of an earlier supervisor, and stops those that this one has no use for. Call it before `start`. */
+  /**
+   * Takes over the processes of an earlier supervisor, and stops those that this one has no use for. That includes a compact process,
+   * whose IPC channel closed with its supervisor. Call it before `start`.
+   */
   async adopt(records: readonly ProcessRecord[]): Promise<void> {
     const surplus: ProcessRecord[] = [];
     for (const record of records) {
       const managed = this.#processes.get(record.name);
-      if (managed === undefined || managed.pid !== undefined) surplus.push(record);
+      if (managed === undefined || managed.isCompact || managed.pid !== undefined) surplus.push(record);
       else managed.adopt(record);
     }
     await Promise.all(surplus.map(async (each) => await terminate(adoptedHandle(each), STOP_GRACE_MS)));
@@ -207,7 +219,7 @@ export class Supervisor implements AsyncDisposable {
    * @returns the names of the killed processes
    */
   async kill(name: string): Promise<string[]> {
-    const chosen = await this.#resolve(name);
+    const chosen = await this.#resolveForSignal(name);
     const isRuntime = ({ spec }: ManagedProcess): boolean => spec.role === 'containerd';
     await Promise.all(chosen.filter((each) => !isRuntime(each)).map(async (each) => await each.kill()));
     const kubelet = chosen.find(({ spec }) => spec.role === 'kubelet');
@@ -218,23 +230,33 @@ export class Supervisor implements AsyncDisposable {
   }
 
   async pause(name: string): Promise<string[]> {
-    return (await this.#resolve(name)).filter((each) => each.pause()).map(({ spec }) => spec.name);
+    return (await this.#resolveForSignal(name)).filter((each) => each.pause()).map(({ spec }) => spec.name);
   }
 
   async resume(name: string): Promise<string[]> {
-    return (await this.#resolve(name)).filter((each) => each.resume()).map(({ spec }) => spec.name);
+    return (await this.#resolveForSignal(name)).filter((each) => each.resume()).map(({ spec }) => spec.name);
   }
 
   /** Stops a process gracefully and starts it again. One that carries Service traffic is started first, so that its ports stay open. */
   async restart(name: string): Promise<string[]> {
     const chosen = await this.#resolve(name);
-    for (const each of chosen) {
+    await this.#restartCompact(chosen.filter(({ isCompact }) => isCompact));
+    for (const each of chosen.filter(({ isCompact }) => !isCompact)) {
       const options = this.#replaceOptions(each, RESTART_OVERLAP_MS);
       if (carriesServiceTraffic(each.spec) && (await overlapProcess(each, options)) === undefined) continue;
       await each.stop(STOP_GRACE_MS);
       if (options.isWanted()) each.start();
     }
     return chosen.map(({ spec }) => spec.name);
+  }
+
+  /** Stops all of the components before it starts any, so that restarting every one replaces the process. */
+  async #restartCompact(chosen: readonly ManagedProcess[]): Promise<void> {
+    if (chosen.length === 0) return;
+    for (const each of this.#processes.values()) if (each.isCompact) each.resume();
+    // The topology lists servers before their clients.
+    for (const each of chosen.toReversed()) await each.stop(STOP_GRACE_MS);
+    if (!this.#stop.signal.aborted) for (const each of chosen) each.start();
   }
 
   /**
@@ -345,9 +367,21 @@ export class Supervisor implements AsyncDisposable {
   async #resolve(name: string): Promise<ManagedProcess[]> {
     if (this.#stop.signal.aborted) throw new RefusedError('the cluster is stopping');
     const target = name === 'kv-leader' ? await this.#storeLeader() : name;
-    const chosen = [...this.#processes.values()].filter(({ spec }) => spec.name === target || spec.node === target);
+    const chosen = [...this.#processes.values()].filter(
+      ({ spec, isCompact }) => spec.name === target || spec.node === target || (isCompact && target === COMPACT),
+    );
     if (chosen.length === 0)
       throw new UnknownProcessError(`unknown process or node: ${name}; \`naru status\` lists the processes`);
+    return chosen;
+  }
+
+  /** @throws RefusedError if a signal would also reach components that `name` does not select */
+  async #resolveForSignal(name: string): Promise<ManagedProcess[]> {
+    const chosen = await this.#resolve(name);
+    if (name !== COMPACT && chosen.some(({ isCompact }) => isCompact))
+      throw new RefusedError(
+        `${name} shares a process with other components, so it can only be restarted; the name \`${COMPACT}\` selects the whole process`,
+      );
     return chosen;
   }
 
@@ -413,7 +447,7 @@ export class Supervisor implements AsyncDisposable {
   /** Rotates oversized logs by copy and truncate, keeping one older copy. The processes append, so truncation is safe. */
   async #boundLogs(): Promise<void> {
     while (!this.#stop.signal.aborted) {
-      for (const name of this.#processes.keys()) {
+      for (const name of [...this.#processes.keys(), COMPACT]) {
         const path = this.logFile(name);
         const { size } = await stat(path).catch(() => ({ size: 0 }));
         if (size <= LOG_BYTES_MAX) continue;
@@ -431,7 +465,8 @@ export class Supervisor implements AsyncDisposable {
     this.#tableWrite = this.#tableWrite
       .then(async () => {
         this.#isTableOutdated = false;
-        const records = [...this.#processes.values()].flatMap(({ spec, pids }) =>
+        const separate = [...this.#processes.values()].filter(({ isCompact }) => !isCompact);
+        const records = [...separate, { spec: { name: COMPACT }, pids: this.#compact.pids }].flatMap(({ spec, pids }) =>
           pids.map(async (pid) => ({ name: spec.name, pid, startTime: (await processStartTime(pid)) ?? '' })),
         );
         await writeProcessTable(path, await Promise.all(records));

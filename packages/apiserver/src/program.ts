@@ -1,0 +1,13 @@
+import type { MainOptions } from '@naru/component';
+import { apiserverFlags, toOptions, warnOfIgnoredSettings } from './flags.ts';
+import { start } from './server.ts';
+
+export const program: MainOptions<typeof apiserverFlags> = {
+  name: 'kube-apiserver',
+  description: 'Serves the Kubernetes API from an etcd v3 store.',
+  flags: apiserverFlags,
+  async start(values, environment) {
+    warnOfIgnoredSettings(values, environment.logger);
+    return await start(await toOptions(values), environment);
+  },
+};

@@ -1,0 +1,33 @@
+import t from 'tap';
+import { resolveOptions, saveOptions } from '../src/cluster-file.ts';
+import { compactConflict } from '../src/compact-options.ts';
+import { describeCluster } from '../src/topology.ts';
+
+await t.test('--compact implies one store member and one API server, and is saved', async (t) => {
+  const dataDir = t.testdir();
+  await saveOptions(await resolveOptions(dataDir, { compact: true }));
+  const saved = await resolveOptions(dataDir, {});
+  t.has(saved, { compact: true, kv: 1, apiservers: 1 });
+  t.equal(compactConflict(saved), undefined);
+  t.match(compactConflict({ ...saved, etcd: { servers: ['http://127.0.0.1:1'] } }), /external etcd/u);
+  t.match(compactConflict({ ...saved, machine: { name: 'b', address: '127.0.0.2', labels: [] } }), /other machines/u);
+});
+
+await t.test('an existing cluster can become compact only if it has one store member', async (t) => {
+  const dataDir = t.testdir();
+  const options = await resolveOptions(dataDir, {});
+  await saveOptions(options);
+  t.match(compactConflict(await resolveOptions(dataDir, { compact: true })), /3 store members/u);
+  await saveOptions({ ...options, kv: 1 });
+  t.equal(compactConflict(await resolveOptions(dataDir, { compact: true })), undefined);
+});
+
+await t.test('a container node keeps its own processes', async (t) => {
+  const { processes } = describeCluster(
+    await resolveOptions(t.testdir(), { compact: true, nodes: 1, runtime: 'containerd' }),
+  );
+  t.same(
+    processes.filter(({ compact }) => compact !== true).map(({ name }) => name),
+    ['containerd-1', 'kubelet-1', 'kube-proxy-1'],
+  );
+});
