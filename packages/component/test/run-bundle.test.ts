@@ -21,8 +21,20 @@ await t.test('what V8 compiled is kept for the next run of the same bundle, and 
   const kept = (): readonly string[] => readdirSync(join(folder, 'cache')).filter((each) => each.endsWith('.code'));
   t.equal(await program('one', 'a'.repeat(16), 0), 'one function true');
   t.same(kept(), [], 'not of who ends at once');
-  t.equal(await program('one', 'a'.repeat(16), 3100), 'one function true');
+  t.equal(await program('one', 'a'.repeat(16), 1100), 'one function true');
   t.match(kept(), [/^say-v/u]);
   t.equal(await program('one', 'a'.repeat(16), 0), 'one function true');
   t.equal(await program('two', 'b'.repeat(16), 0), 'two function true', 'of the same length');
+});
+
+await t.test("the networking modules come from Node's embedded code cache", async (t) => {
+  const body = `require('node:https'); require('node:http2');
+    const { compiledWithCache } = require('internal/test/binding').internalBinding('builtins').getCacheUsage();
+    console.log([...compiledWithCache].join(' '));`;
+  const folder = t.testdir({
+    internal: { 'usage.cjs': `(function (require) { ${body} })` },
+    'usage.mjs': `import { runBundle } from '${source}';\nrunBundle('usage', '', import.meta);`,
+  });
+  const { stdout } = await run(process.execPath, ['--expose-internals', join(folder, 'usage.mjs')], { env: {} });
+  for (const name of ['tls', 'https', 'http2']) t.ok(stdout.trim().split(' ').includes(name), name);
 });

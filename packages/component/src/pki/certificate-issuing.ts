@@ -2,7 +2,14 @@
  * Creates certificates and certificate signing requests. The X.509 library is loaded on first use, because it is large and most
  * processes never need it. All PEM output ends with a newline, so files can be concatenated.
  */
-import { createPrivateKey, createPublicKey, randomBytes, webcrypto, type KeyObject } from 'node:crypto';
+import {
+  createPrivateKey,
+  createPublicKey,
+  randomBytes,
+  webcrypto,
+  X509Certificate,
+  type KeyObject,
+} from 'node:crypto';
 import { isIP } from 'node:net';
 import type * as X509 from '@peculiar/x509';
 import type { CertificateRequest } from './certificate-request.ts';
@@ -187,14 +194,22 @@ export async function newCertificateRequest(
   return { request: `${request.toString('pem')}\n`, key: key.pem };
 }
 
+async function issuerOf(pem: KeyPairPem): Promise<Issuer> {
+  const x509 = await loadX509();
+  const certificate = new x509.X509Certificate(pem.cert);
+  const keyId = certificate.getExtension(x509.SubjectKeyIdentifierExtension)?.keyId;
+  return { name: certificate.subjectName, key: await importKey(pem.key), keyId };
+}
+
 /** Issues certificates with a CA's key. */
 export class CertificateSigner {
   /** When the CA certificate expires. */
   readonly notAfterMs: number;
-  readonly #issuer: Issuer;
+  readonly #pem: KeyPairPem;
+  #parsed: Promise<Issuer> | undefined;
 
-  private constructor(issuer: Issuer, notAfterMs: number) {
-    this.#issuer = issuer;
+  private constructor(pem: KeyPairPem, notAfterMs: number) {
+    this.#pem = pem;
     this.notAfterMs = notAfterMs;
   }
 
@@ -203,28 +218,34 @@ export class CertificateSigner {
    * @throws Error if the certificate or key is malformed, or the key is neither RSA nor EC with a NIST curve
    */
   static async load(pem: KeyPairPem): Promise<CertificateSigner> {
-    const x509 = await loadX509();
-    const key = await importKey(pem.key);
-    const certificate = new x509.X509Certificate(pem.cert);
-    const keyId = certificate.getExtension(x509.SubjectKeyIdentifierExtension)?.keyId;
-    return new CertificateSigner({ name: certificate.subjectName, key, keyId }, certificate.notAfter.getTime());
+    algorithmOf(createPrivateKey(pem.key));
+    return await Promise.resolve(new CertificateSigner(pem, new X509Certificate(pem.cert).validToDate.getTime()));
+  }
+
+  /** Parsed at the first signature, so that checking a CA does not load the X.509 library. */
+  get #issuer(): Promise<Issuer> {
+    return (this.#parsed ??= issuerOf(this.#pem));
   }
 
   /** Creates a P-256 key and a certificate for it. */
   async issue(template: CertificateTemplate): Promise<KeyPairPem> {
     const key = await generateKey();
-    return { cert: await signCertificate(this.#issuer, await subjectOf(template, key), template), key: key.pem };
+    return { cert: await signCertificate(await this.#issuer, await subjectOf(template, key), template), key: key.pem };
   }
 
   /** Issues a certificate with the request's subject, alternative names and key. The caller has verified and approved the request. */
   async sign(request: CertificateRequest, profile: CertificateProfile): Promise<string> {
     const names = request.names.map((each) => each.toJSON());
-    return await signCertificate(this.#issuer, { name: request.subject, publicKey: request.publicKey, names }, profile);
+    return await signCertificate(
+      await this.#issuer,
+      { name: request.subject, publicKey: request.publicKey, names },
+      profile,
+    );
   }
 
   /** Self-signs a new CA certificate with the same name and key, so that the certificates issued so far stay valid. */
   async renew(profile: CertificateProfile): Promise<string> {
-    const { name, key } = this.#issuer;
-    return await signCertificate(this.#issuer, { name, publicKey: key.publicKey, names: [] }, profile);
+    const { name, key } = await this.#issuer;
+    return await signCertificate(await this.#issuer, { name, publicKey: key.publicKey, names: [] }, profile);
   }
 }

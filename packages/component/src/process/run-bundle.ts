@@ -4,18 +4,39 @@ import { setV8Flags } from './v8-flags.ts';
 /** When to save the code cache: after a component has started, but before V8 discards the bytecode of its startup functions. */
 const SAVE_MS = 7000;
 /** A process that exits sooner has only printed something, so its code cache is not worth saving. */
-const WORKED_MS = 3000;
+const WORKED_MS = 1000;
+
+/**
+ * The built-in modules that every program uses. They are loaded before the V8 flags change, because V8 then rejects Node's embedded code
+ * cache and compiles them from source.
+ */
+const builtins = [
+  'assert',
+  'child_process',
+  'cluster',
+  'crypto',
+  'dns',
+  'fs/promises',
+  'http2',
+  'https',
+  'os',
+  'perf_hooks',
+  'stream/promises',
+  'timers/promises',
+];
 
 /** Runs a program's bundle, with the code cache in NODE_COMPILE_CACHE. The arguments are the members of `Bundle`. */
 export function runBundle(name: string, digest: string, meta: ImportMeta): void {
-  // Set the flags first: V8 rejects a code cache that was created with different flags.
+  for (const each of builtins) process.getBuiltinModule(each);
+  // Set the flags before compiling: V8 rejects a code cache that was created with different flags.
   setV8Flags();
   const dir = process.env['NODE_COMPILE_CACHE'];
   const { run, save } = compileBundle({ name, digest, meta }, dir === undefined ? undefined : { dir });
   if (save !== undefined) {
+    const startedMs = performance.now();
     let isSaved = false;
     const saveOnce = (): void => {
-      if (isSaved || performance.now() < WORKED_MS) return;
+      if (isSaved || performance.now() - startedMs < WORKED_MS) return;
       isSaved = true;
       save();
     };

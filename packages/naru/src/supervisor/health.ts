@@ -114,9 +114,12 @@ export class HealthProbe implements AsyncDisposable {
 export async function passesHealthCheck(healthUrl: string, dispatcher?: Agent): Promise<boolean> {
   if (healthUrl.startsWith('unix:')) return await acceptsConnections({ path: healthUrl.slice('unix:'.length) });
   // Try a TCP connection first: it usually fails during startup, and is much cheaper than an HTTP request.
-  const { hostname, port } = new URL(healthUrl);
-  if (!(await acceptsConnections({ host: hostname, port: Number(port) }))) return false;
-  return (await statusOf(healthUrl, dispatcher)) === 200;
+  return (await isListening(healthUrl)) && (await statusOf(healthUrl, dispatcher)) === 200;
+}
+
+export async function isListening(url: string): Promise<boolean> {
+  const { hostname, port } = new URL(url);
+  return await acceptsConnections({ host: hostname, port: Number(port) });
 }
 
 async function statusOf(url: string, dispatcher: Agent | undefined): Promise<number | undefined> {

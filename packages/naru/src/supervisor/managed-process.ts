@@ -110,11 +110,10 @@ export class ManagedProcess {
   }
 
   /** Starts the process unless it is running. Cancels a pending restart backoff. */
-  start(): void {
+  start(prepare = this.#options.prepare): void {
     if (this.#child !== undefined || this.#preparing !== undefined) return;
     this.#retry.abort();
     this.#retry = new AbortController();
-    const { prepare } = this.#options;
     if (prepare === undefined) this.#follow(this.#spawn(this.spec.args), 'starting');
     else
       this.#preparing = this.#prepareAndSpawn(prepare, this.#retry.signal).finally(() => (this.#preparing = undefined));

@@ -8,6 +8,7 @@ import { leaderOf, quorumOf, type StoreStatus } from '../store/store-status.ts';
 import { files, type ProcessSpec } from '../topology.ts';
 import { COMPACT, CompactProcess } from './compact-process.ts';
 import { processCommand, type ComponentCommand } from './component-command.ts';
+import { isListening } from './health.ts';
 import { ManagedProcess, type Prepare, type ProcessStatus } from './managed-process.ts';
 import { NodeCleanup } from './node-cleanup.ts';
 import { adoptedHandle, terminate } from './process-handle.ts';
@@ -69,6 +70,9 @@ export class UnknownProcessError extends Error {
 }
 
 const HEALTH_POLL_MS = 100;
+const LISTEN_POLL_MS = 25;
+/** After this long, the API's clients start although no API server listens. */
+const LISTEN_WAIT_MS = 3000;
 /** How long an otherwise ready cluster waits for store members that are still starting or being replaced. */
 export const MEMBER_GRACE_MS = 15_000;
 const STOP_GRACE_MS = 10_000;
@@ -182,13 +186,29 @@ export class Supervisor implements AsyncDisposable {
     for (let write; write !== this.#tableWrite; await write) write = this.#tableWrite;
   }
 
-  /** Starts all processes together; each waits for its own dependencies. `status().ready` reports readiness. */
+  /**
+   * Starts all processes; each waits for its own dependencies. `status().ready` reports readiness. The API's clients start once an API
+   * server listens: it holds their requests until it is ready, whereas a refused connection would send them into backoff.
+   */
   async start(probe: Probe, grace?: StoreGrace): Promise<void> {
     this.#probe = probe;
     await mkdir(join(this.#options.dataDir, files.logs), { recursive: true, mode: 0o700 });
     const started = performance.now();
-    for (const each of this.#processes.values()) each.start();
+    const servers = this.#withRoles(['kv', 'apiserver', 'containerd']);
+    for (const each of servers) each.start();
+    const [apiserver] = this.#withRoles(['apiserver']);
+    const listening = apiserver && this.#untilListening(apiserver);
+    for (const each of this.#processes.values())
+      if (!servers.includes(each)) each.start(listening && (async () => await listening.then(() => each.spec.args)));
     this.#loops = [this.#watchHealth(probe, started, grace), this.#boundLogs()];
+  }
+
+  async #untilListening(server: ManagedProcess): Promise<void> {
+    const deadline = performance.now() + LISTEN_WAIT_MS;
+    while (server.state === 'starting' && performance.now() < deadline && !this.#stop.signal.aborted) {
+      if (await isListening(server.spec.healthUrl)) return;
+      await delay(LISTEN_POLL_MS);
+    }
   }
 
   logFile(name: string): string {
@@ -425,7 +445,7 @@ export class Supervisor implements AsyncDisposable {
       }
       await Promise.all(
         starting.map(async (each) => {
-          if (await probe.isHealthy(each.spec)) each.markRunning();
+          if (each.pid !== undefined && (await probe.isHealthy(each.spec))) each.markRunning();
         }),
       );
       const missing = [...this.#processes.values()].filter((each) => each.state !== 'running');
