@@ -6,6 +6,8 @@ export interface Bench {
   /** Of the measurements, as --only takes them. */
   readonly names: readonly string[];
   readonly usage: string;
+  /** Whether it accepts --commit. */
+  readonly takesCommit?: boolean;
   readonly sides: Sides;
   /** Adds the rows of the measurements that `options` name, each as soon as it is there. */
   readonly measure: (options: BenchOptions, rows: Row[]) => Promise<void>;

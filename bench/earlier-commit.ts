@@ -8,8 +8,8 @@ import { print } from './machine.ts';
 const run = promisify(execFile);
 const root = join(import.meta.dirname, '..');
 
-/** The command that runs a component of another commit from its bundle. The commit is checked out and built in the cache. */
-export async function commandAtCommit(commit: string, component: string): Promise<readonly [string, ...string[]]> {
+/** Checks out and builds another commit in the cache. @returns its root directory */
+export async function checkoutOf(commit: string): Promise<string> {
   const hash = (await run('git', ['rev-parse', '--verify', `${commit}^{commit}`], { cwd: root })).stdout.trim();
   const cwd = join(root, '.cache', 'commits', hash);
   const marker = join(cwd, '.built');
@@ -24,6 +24,12 @@ export async function commandAtCommit(commit: string, component: string): Promis
     await run(process.execPath, [join('scripts', 'generate.ts')], { cwd });
     await writeFile(marker, '');
   }
+  return cwd;
+}
+
+/** The command that runs a component of another commit from its bundle. */
+export async function commandAtCommit(commit: string, component: string): Promise<readonly [string, ...string[]]> {
+  const cwd = await checkoutOf(commit);
   const script = `
     const { componentCommand } = await import('./packages/naru/src/supervisor/component-command.ts');
     console.log(JSON.stringify((await componentCommand(console.error))(process.argv[1])));`;

@@ -4,6 +4,7 @@ import { apiserverBench } from './apiserver/bench.ts';
 import { commandOf } from './bench.ts';
 import { clusterBench } from './cluster/bench.ts';
 import { benchContainers } from './containers/bench.ts';
+import { controlPlaneBench } from './control-plane/bench.ts';
 import { dnsBench } from './dns/bench.ts';
 import { benchIngress } from './ingress/bench.ts';
 import { kvBench } from './kv/bench.ts';
@@ -17,6 +18,7 @@ const benches: Readonly<Record<string, (args: readonly string[]) => Promise<void
   apiserver: commandOf(apiserverBench),
   cluster: commandOf(clusterBench),
   containers: benchContainers,
+  'control-plane': commandOf(controlPlaneBench),
   dns: commandOf(dnsBench),
   ingress: benchIngress,
   kv: commandOf(kvBench),

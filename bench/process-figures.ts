@@ -1,4 +1,4 @@
-import { readFile } from 'node:fs/promises';
+import { readFile, writeFile } from 'node:fs/promises';
 
 const TICKS_PER_SECOND = 100;
 
@@ -9,10 +9,23 @@ export async function cpuSecondsOf(pid: number | undefined): Promise<number> {
   return (Number(fields[11] ?? 0) + Number(fields[12] ?? 0)) / TICKS_PER_SECOND;
 }
 
+async function statusMiBOf(pid: number | undefined, field: 'VmRSS' | 'VmHWM'): Promise<number> {
+  const status = await readFile(`/proc/${pid ?? 0}/status`, 'utf8').catch(() => '');
+  return Number(new RegExp(`^${field}:\\s+(\\d+) kB$`, 'mu').exec(status)?.[1] ?? Number.NaN) / 1024;
+}
+
 /** Resident memory of a process in MiB. */
 export async function residentMiBOf(pid: number | undefined): Promise<number> {
-  const status = await readFile(`/proc/${pid ?? 0}/status`, 'utf8').catch(() => '');
-  return Number(/^VmRSS:\s+(\d+) kB$/mu.exec(status)?.[1] ?? Number.NaN) / 1024;
+  return await statusMiBOf(pid, 'VmRSS');
+}
+
+/** By how many MiB the resident memory of a process peaks above its current size during `work`. */
+export async function peakGrowthMiBOf(pid: number | undefined, work: () => Promise<void>): Promise<number> {
+  // 5 resets the high-water mark; see proc(5).
+  await writeFile(`/proc/${pid ?? 0}/clear_refs`, '5');
+  const before = await statusMiBOf(pid, 'VmHWM');
+  await work();
+  return (await statusMiBOf(pid, 'VmHWM')) - before;
 }
 
 /** Proportional set size in MiB: pages that processes share, such as the text of Node itself, are split between them. */

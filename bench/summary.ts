@@ -1,6 +1,7 @@
 import { apiserverBench } from './apiserver/bench.ts';
 import type { Bench } from './bench.ts';
 import { clusterBench } from './cluster/bench.ts';
+import { controlPlaneBench } from './control-plane/bench.ts';
 import { kvBench } from './kv/bench.ts';
 import type { Row } from './row.ts';
 import { schedulerBench } from './scheduler/bench.ts';
@@ -13,9 +14,10 @@ interface Part {
 
 /** In the order of the table. */
 const parts: readonly Part[] = [
-  { of: 'apiserver', bench: apiserverBench, names: ['configmap', 'pod', 'cold'] },
+  { of: 'apiserver', bench: apiserverBench, names: ['configmap', 'pod', 'cold', 'yaml'] },
   { of: 'kv', bench: kvBench, names: ['put-64', 'put-1', 'memory'] },
-  { of: 'cluster', bench: clusterBench, names: ['start', 'idle', 'pods', 'many-pods'] },
+  { of: 'cluster', bench: clusterBench, names: ['start', 'idle', 'compact', 'pods', 'many-pods'] },
+  { of: 'control-plane', bench: controlPlaneBench, names: controlPlaneBench.names },
   { of: 'scheduler', bench: schedulerBench, names: schedulerBench.names },
 ];
 const measurements = parts.flatMap(({ of, bench, names }) =>
@@ -34,7 +36,7 @@ NAME: ${names.join(', ')}
 export const summaryBench: Bench = {
   names,
   usage,
-  sides: { ours: 'naru', theirs: 'upstream' },
+  sides: { ours: 'naru', theirs: 'upstream or release' },
   async measure({ quick, only }, rows) {
     for (const { id, bench, name } of measurements) {
       if (!only.includes(id)) continue;

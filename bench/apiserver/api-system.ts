@@ -34,7 +34,12 @@ export class ApiSystem implements AsyncDisposable {
   /** How long the store took to start and elect itself. */
   readonly storeStartMs: number;
   readonly #store: StoreCluster;
-  readonly #agent = new Agent({ connect: { rejectUnauthorized: false }, connections: CONNECTIONS, bodyTimeout: 0 });
+  readonly #agent = new Agent({
+    connect: { rejectUnauthorized: false },
+    connections: CONNECTIONS,
+    bodyTimeout: 0,
+    allowH2: false,
+  });
   readonly #apiservers: Apiserver[] = [];
 
   private constructor(side: Side, folder: string, store: StoreCluster, storeStartMs: number) {
@@ -69,6 +74,15 @@ export class ApiSystem implements AsyncDisposable {
   /** URLs of the apiservers, the first one first. */
   get urls(): readonly string[] {
     return this.#apiservers.map((each) => each.url);
+  }
+
+  /** The process ID of the first API server. */
+  get pid(): number | undefined {
+    return this.#apiservers[0]?.program.child.pid;
+  }
+
+  get storePid(): number | undefined {
+    return this.#store.members[0]?.program?.child.pid;
   }
 
   get url(): string {
@@ -125,6 +139,16 @@ export class ApiSystem implements AsyncDisposable {
     return text;
   }
 
+  /** Reads a response without keeping it. @returns its size in bytes */
+  async download(path: string, accept: string): Promise<number> {
+    const headers = { authorization: `Bearer ${TOKEN}`, accept };
+    const { statusCode, body } = await request(`${this.url}${path}`, { dispatcher: this.#agent, headers });
+    if (statusCode !== 200) throw new Error(`GET ${path}: ${statusCode} ${await body.text()}`);
+    let bytes = 0;
+    for await (const chunk of body) bytes += (chunk as Buffer).length;
+    return bytes;
+  }
+
   /** Creates many objects, as many at once as there are connections. */
   async createAll(path: string, objects: readonly object[]): Promise<void> {
     const rest = objects.values();
@@ -160,7 +184,7 @@ export class ApiSystem implements AsyncDisposable {
 
   /** Of the first apiserver. */
   async residentMiB(): Promise<number> {
-    return await residentMiBOf(this.#apiservers[0]?.program.child.pid);
+    return await residentMiBOf(this.pid);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -22,6 +22,7 @@ import {
   type Systems,
 } from './loads.ts';
 import { NAMESPACE, pod } from './objects.ts';
+import { measureYamlLists } from './yaml-list.ts';
 
 const full: Effort = { seconds: 5, rounds: 3, starts: 3, listSeconds: 10, watchSeconds: 2, settleMs: 10_000 };
 const quick: Effort = { seconds: 2, rounds: 1, starts: 1, listSeconds: 5, watchSeconds: 2, settleMs: 2000 };
@@ -32,6 +33,7 @@ const COLD_SECONDS = 10;
 const names: readonly string[] = [
   'start',
   'cold',
+  'yaml',
   ...Object.keys(writeLoads),
   'memory',
   ...Object.keys(podLoads),
@@ -134,6 +136,7 @@ class ApiserverBench {
     if (['start', 'cold', 'memory'].some((name) => this.#only.includes(name))) await writeCompileCache();
     if (this.#only.includes('start')) await this.#row('start', async () => await measureStart(this.#effort));
     if (this.#only.includes('cold')) await this.#row('cold', async () => await measureCold(this.#effort));
+    if (this.#only.includes('yaml')) await this.#row('yaml', async () => await measureYamlLists(this.#effort));
     await this.#measure(writeLoads, async (systems) => {
       // The first calls compile code and fill caches.
       await warmUp(systems, this.#effort);

@@ -124,11 +124,11 @@ type Measure = (systems: Systems, effort: Effort) => Promise<readonly Row[]>;
 export const writeLoads = {
   configmap: async (systems, effort) => {
     const figures = await compare(systems, effort, configMapCreates);
-    const [first, p50, p99, ...rest] = throughput('create ConfigMap (1 KB), 32 connections', figures, 1.5, 2);
+    const [first, p50, p99, ...rest] = throughput('create ConfigMap (1 KB), 32 connections', figures, 1.8, 3);
     return [first, p50, { ...p99, must: { kind: 'at most', ratio: 1 } }, ...rest] as Row[];
   },
   pod: async (systems, effort) =>
-    throughput('create Pod, 32 connections', await compare(systems, effort, podCreates), 2.5, 3),
+    throughput('create Pod, 32 connections', await compare(systems, effort, podCreates), 2, 3),
 } as const satisfies Readonly<Record<string, Measure>>;
 
 /** What is created here is deleted with the systems. */

@@ -1,20 +1,23 @@
 import { join } from 'node:path';
 import { ProcessCluster } from '@naru/testkit';
-import { ControlClient } from '../../packages/naru/src/supervisor/control-client.ts';
 import type { Bench } from '../bench.ts';
-import { median, print } from '../machine.ts';
+import { print } from '../machine.ts';
 import type { Row, Target } from '../row.ts';
+import { comparePods, compareStarts } from './commit-comparison.ts';
 import { measureFailover } from './failover.ts';
 import { deployHollowPods } from './hollow-pods.ts';
 import { measureIdle } from './idle.ts';
+import { measurePodWork } from './pod-work.ts';
 import { measureCreates, measurePuts } from './writes.ts';
 
 const root = join(import.meta.dirname, '..', '..');
 const PORT_BASE = 18_200;
+/** The release that the targets of `start` and `pods` refer to. */
+const RELEASE = '3c4077a';
 
 /** How long and how often. */
 interface Effort {
-  readonly starts: number;
+  readonly rounds: number;
   readonly idleSeconds: number;
   readonly kills: number;
   readonly loadSeconds: number;
@@ -22,8 +25,8 @@ interface Effort {
   readonly manyPods: number;
 }
 
-const full: Effort = { starts: 5, idleSeconds: 60, kills: 10, loadSeconds: 10, pods: 1000, manyPods: 8000 };
-const quick: Effort = { starts: 1, idleSeconds: 10, kills: 2, loadSeconds: 2, pods: 100, manyPods: 800 };
+const full: Effort = { rounds: 5, idleSeconds: 60, kills: 10, loadSeconds: 10, pods: 1000, manyPods: 8000 };
+const quick: Effort = { rounds: 1, idleSeconds: 10, kills: 2, loadSeconds: 2, pods: 100, manyPods: 800 };
 
 type Measure = (cluster: ProcessCluster, effort: Effort) => Promise<readonly Row[]>;
 
@@ -31,24 +34,12 @@ const below = (bound: number): Target => ({ kind: 'below', bound });
 
 /** In turn on one cluster as `naru up` makes it. */
 const onDefaultCluster = {
-  start: async (cluster, { starts }) => {
-    const seconds: number[] = [];
-    for (let i = 0; i < starts; i++) {
-      await cluster.naru('down');
-      await cluster.up();
-      seconds.push((await new ControlClient(cluster.dataDir).status()).readySeconds ?? Number.NaN);
-    }
-    return [
-      {
-        work: 'naru up, existing data directory, until ready',
-        unit: 's',
-        ours: median(seconds),
-        must: below(3),
-        aim: below(2),
-      },
-    ];
-  },
-  idle: async (cluster, { idleSeconds }) => await measureIdle(cluster, idleSeconds),
+  idle: async (cluster, { idleSeconds }) =>
+    await measureIdle(cluster, idleSeconds, {
+      name: 'idle cluster',
+      cpu: { must: below(5), aim: below(3) },
+      memory: { must: below(280), aim: below(200) },
+    }),
   apply: async (cluster) => {
     const manifest = join(root, 'examples', 'hello.yaml');
     const started = performance.now();
@@ -63,16 +54,16 @@ const onDefaultCluster = {
   puts: async (cluster, { loadSeconds }) => await measurePuts(cluster, loadSeconds),
 } as const satisfies Readonly<Record<string, Measure>>;
 
+const measureCompact: Measure = async (cluster, { idleSeconds }) =>
+  await measureIdle(cluster, idleSeconds, {
+    name: 'idle --compact, one node',
+    cpu: { must: below(2), aim: below(1) },
+    memory: { must: below(180), aim: below(120) },
+  });
+
 /** Each on a new cluster of hollow nodes. */
 const onHollowCluster = {
-  pods: async (cluster, { pods }) => {
-    const { readySeconds, goneSeconds } = await deployHollowPods(cluster, pods);
-    const work = `Deployment of ${pods.toLocaleString('en')} hollow pods`;
-    return [
-      { work: `${work}, all Running`, unit: 's', ours: readySeconds, must: below(8), aim: below(5) },
-      { work: `${work}, all deleted`, unit: 's', ours: goneSeconds, must: below(8), aim: below(5) },
-    ];
-  },
+  'pod-work': async (cluster, { pods }) => await measurePodWork(cluster, pods),
   'many-pods': async (cluster, { manyPods }) => {
     const { readySeconds, goneSeconds } = await deployHollowPods(cluster, manyPods);
     const work = `Deployment of ${manyPods.toLocaleString('en')} hollow pods, all Running`;
@@ -83,21 +74,29 @@ const onHollowCluster = {
   },
 } as const satisfies Readonly<Record<string, Measure>>;
 
-const names: readonly string[] = [...Object.keys(onDefaultCluster), ...Object.keys(onHollowCluster)];
+const names: readonly string[] = [
+  'start',
+  'pods',
+  ...Object.keys(onDefaultCluster),
+  'compact',
+  ...Object.keys(onHollowCluster),
+];
 
-const usage = `usage: npm run bench -- cluster [--quick] [--only NAME[,NAME…]]
+const usage = `usage: npm run bench -- cluster [--quick] [--only NAME[,NAME…]] [--commit COMMIT]
 
 Measures whole clusters started by naru up.
 NAME: ${names.join(', ')}
 --quick: fewer and shorter rounds, and a tenth of the pods.
+--commit: the commit that start and pods are compared with; default: ${RELEASE}.
 `;
 
 /** How fast and how large a cluster of real processes is. */
 export const clusterBench: Bench = {
   names,
   usage,
-  sides: { ours: 'naru' },
-  async measure({ quick: isQuick, only }, rows) {
+  sides: { ours: 'naru', theirs: 'other commit' },
+  takesCommit: true,
+  async measure({ quick: isQuick, only, commit = RELEASE }, rows) {
     const effort = isQuick ? quick : full;
     const measure = async (cluster: ProcessCluster, [name, work]: readonly [string, Measure]): Promise<void> => {
       print(`measuring ${name}`);
@@ -105,6 +104,12 @@ export const clusterBench: Bench = {
     };
     const wanted = (measures: Readonly<Record<string, Measure>>): readonly (readonly [string, Measure])[] =>
       Object.entries(measures).filter(([name]) => only.includes(name));
+    const comparison = { root, commit, portBase: PORT_BASE, ...effort };
+    for (const [name, compare] of Object.entries({ start: compareStarts, pods: comparePods })) {
+      if (!only.includes(name)) continue;
+      print(`measuring ${name}`);
+      rows.push(...(await compare(comparison)));
+    }
     const onDefault = wanted(onDefaultCluster);
     if (onDefault.length > 0) {
       // The first start compiles and certifies; what is measured is one as a user has from then on.
@@ -112,6 +117,13 @@ export const clusterBench: Bench = {
       await cluster.naru('down');
       await cluster.up();
       for (const each of onDefault) await measure(cluster, each);
+    }
+    if (only.includes('compact')) {
+      const flags = ['--compact', '--nodes=1'];
+      await using cluster = await ProcessCluster.start({ root, portBase: PORT_BASE, flags });
+      await cluster.naru('down');
+      await cluster.up(flags);
+      await measure(cluster, ['compact', measureCompact]);
     }
     for (const each of wanted(onHollowCluster)) {
       await using cluster = await ProcessCluster.start({ root, portBase: PORT_BASE, flags: ['--runtime=hollow'] });

@@ -7,7 +7,7 @@ import { adminOf } from './credentials.ts';
 
 /** A client creates objects one after the other; of each kill of the store's leader, the longest time between two successes counts. */
 export async function measureFailover(cluster: ProcessCluster, kills: number): Promise<readonly Row[]> {
-  const agent = new Agent({ connect: await adminOf(cluster) });
+  const agent = new Agent({ connect: await adminOf(cluster), allowH2: false });
   const stop = new AbortController();
   const successes: number[] = [];
   const writer = writeUntil(stop.signal, agent, cluster.server, successes);

@@ -30,7 +30,7 @@ function deploymentOf(replicas: number): Deployment {
 }
 
 /** @returns after how many seconds it was so @throws Error when that takes longer than DEADLINE_MS */
-async function secondsUntil(isSo: () => Promise<boolean>): Promise<number> {
+export async function secondsUntil(isSo: () => Promise<boolean>): Promise<number> {
   const startedMs = performance.now();
   while (!(await isSo())) {
     if (performance.now() - startedMs > DEADLINE_MS) throw new Error(`timed out after ${DEADLINE_MS} ms`);
@@ -40,7 +40,10 @@ async function secondsUntil(isSo: () => Promise<boolean>): Promise<number> {
 }
 
 /** Creates a Deployment and deletes it again, in a cluster of hollow nodes. */
-export async function deployHollowPods(cluster: ProcessCluster, replicas: number): Promise<DeploymentTimes> {
+export async function deployHollowPods(
+  cluster: Pick<ProcessCluster, 'kubeconfig'>,
+  replicas: number,
+): Promise<DeploymentTimes> {
   await using client = new RestClient(await loadKubeconfig(cluster.kubeconfig));
   await client.create(deployments, deploymentOf(replicas), { namespace });
   const readySeconds = await secondsUntil(

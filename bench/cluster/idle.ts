@@ -7,50 +7,57 @@ import type { Row } from '../row.ts';
 /** By then what a start leaves to do is done, and its garbage collected. */
 const SETTLE_MS = 20_000;
 
-interface Figure {
+export interface NamedProcess {
   readonly name: string;
-  readonly value: number;
+  readonly pid?: number | undefined;
 }
 
-function withParts(total: Omit<Row, 'ours'>, parts: readonly Figure[]): readonly Row[] {
-  return [
-    { ...total, ours: parts.reduce((sum, { value }) => sum + value, 0) },
-    ...parts.map(({ name, value }) => ({ work: `  ${name}`, unit: total.unit, ours: value })),
-  ];
+interface IdleCost {
+  readonly name: string;
+  /** Percent of a core. */
+  readonly cpu: number;
+  /** Proportional set size in MiB. */
+  readonly memory: number;
 }
 
-/** What a cluster costs that nobody uses, its supervisor included. */
-export async function measureIdle({ dataDir }: ProcessCluster, seconds: number): Promise<readonly Row[]> {
+export const idleFigures = [
+  { figure: 'cpu', label: 'CPU', unit: '% of a core' },
+  { figure: 'memory', label: 'memory (PSS)', unit: 'MiB' },
+] as const;
+
+/** Lets the processes settle, and then measures each for `seconds`. The first result is the total. */
+export async function idleCostsOf(processes: readonly NamedProcess[], seconds: number): Promise<readonly IdleCost[]> {
   await delay(SETTLE_MS);
+  const costs = await Promise.all(
+    processes.map(async ({ name, pid }) => {
+      const before = await cpuSecondsOf(pid);
+      await delay(seconds * 1000);
+      return {
+        name,
+        cpu: (((await cpuSecondsOf(pid)) - before) / seconds) * 100,
+        memory: await proportionalMiBOf(pid),
+      };
+    }),
+  );
+  const sum = (figure: 'cpu' | 'memory'): number => costs.reduce((total, each) => total + each[figure], 0);
+  return [{ name: 'total', cpu: sum('cpu'), memory: sum('memory') }, ...costs];
+}
+
+/** The cost of an idle cluster, including its supervisor. */
+export async function measureIdle(
+  { dataDir }: ProcessCluster,
+  seconds: number,
+  targets: { readonly name: string } & Readonly<Record<'cpu' | 'memory', Pick<Row, 'must' | 'aim'>>>,
+): Promise<readonly Row[]> {
   const { supervisorPid, processes } = await new ControlClient(dataDir).status();
-  const all = [...processes, { name: 'supervisor', pid: supervisorPid }];
-  const read = async (figure: (pid: number | undefined) => Promise<number>): Promise<readonly Figure[]> =>
-    await Promise.all(all.map(async ({ name, pid }) => ({ name, value: await figure(pid) })));
-  const before = await read(cpuSecondsOf);
-  await delay(seconds * 1000);
-  const after = await read(cpuSecondsOf);
-  const percents = after.map(({ name, value }, i) => ({
-    name,
-    value: ((value - (before[i]?.value ?? 0)) / seconds) * 100,
-  }));
-  return [
-    ...withParts(
-      {
-        work: 'idle cluster: CPU',
-        unit: '% of a core',
-        must: { kind: 'below', bound: 5 },
-        aim: { kind: 'below', bound: 3 },
-      },
-      percents,
-    ),
-    ...withParts(
-      {
-        work: 'idle cluster: memory (PSS)',
-        unit: 'MiB',
-        must: { kind: 'below', bound: 280 },
-        aim: { kind: 'below', bound: 200 },
-      },
-      await read(proportionalMiBOf),
-    ),
-  ];
+  // The components of a compact cluster share a process, which counts once.
+  const byPid = new Map(processes.map(({ name, pid, compact }) => [pid, { name: compact ? 'compact' : name, pid }]));
+  const costs = await idleCostsOf([...byPid.values(), { name: 'supervisor', pid: supervisorPid }], seconds);
+  return idleFigures.flatMap(({ figure, label, unit }) =>
+    costs.map((cost, i) => ({
+      ...(i === 0 ? { work: `${targets.name}: ${label}`, ...targets[figure] } : { work: `  ${cost.name}` }),
+      unit,
+      ours: cost[figure],
+    })),
+  );
 }

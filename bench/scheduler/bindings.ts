@@ -1,10 +1,9 @@
-import { writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
 import { pods as podResource } from '@naru/api';
 import { loadKubeconfig, RestClient } from '@naru/client';
 import { componentCommand } from '../../packages/naru/src/supervisor/component-command.ts';
 import { upstreamProgram } from '../../test/interop/upstream-programs.ts';
-import { TOKEN, type ApiSystem } from '../apiserver/api-system.ts';
+import type { ApiSystem } from '../apiserver/api-system.ts';
+import { unlimitedClientFlags, writeKubeconfig } from '../apiserver/component-access.ts';
 import { NAMESPACE } from '../apiserver/objects.ts';
 import type { Side } from '../compare.ts';
 import { cpuSecondsOf } from '../process-figures.ts';
@@ -13,27 +12,11 @@ import { endProgram, startProgram } from '../program.ts';
 const DEADLINE_MS = 300_000;
 /** The share of the pods that is bound before the clock starts: the caches are filled then, and the code is compiled. */
 const WARM_UP_SHARE = 0.2;
-/** kube-scheduler holds itself back, to 50 requests per second unless told otherwise. */
-const REQUESTS_PER_SECOND = 100_000;
 
 interface Costs {
   readonly seconds: number;
   readonly cpuSeconds: number;
   readonly apiserverCpuSeconds: number;
-}
-
-async function writeKubeconfig({ folder, url }: ApiSystem): Promise<string> {
-  const path = join(folder, 'scheduler.kubeconfig');
-  const kubeconfig = {
-    apiVersion: 'v1',
-    kind: 'Config',
-    clusters: [{ name: 'bench', cluster: { server: url, 'certificate-authority': join(folder, 'ca.crt') } }],
-    users: [{ name: 'bench', user: { token: TOKEN } }],
-    contexts: [{ name: 'bench', context: { cluster: 'bench', user: 'bench' } }],
-    'current-context': 'bench',
-  };
-  await writeFile(path, JSON.stringify(kubeconfig));
-  return path;
 }
 
 async function schedulerCommand(side: Side, kubeconfig: string): Promise<readonly [string, ...string[]]> {
@@ -46,8 +29,7 @@ async function schedulerCommand(side: Side, kubeconfig: string): Promise<readonl
     '--secure-port=0',
     // Its default, protobuf, costs our API server more, which both share the cores with.
     '--kube-api-content-type=application/json',
-    `--kube-api-qps=${REQUESTS_PER_SECOND}`,
-    `--kube-api-burst=${REQUESTS_PER_SECOND}`,
+    ...unlimitedClientFlags,
     // Our API server has no ResourceClaims.
     '--feature-gates=DynamicResourceAllocation=false',
   ];

@@ -1,0 +1,84 @@
+import { ensureEtcd } from '../../scripts/programs.ts';
+import { withoutUpstream } from '../../test/interop/upstream-programs.ts';
+import type { Bench } from '../bench.ts';
+import { deployHollowPods } from '../cluster/hollow-pods.ts';
+import { idleCostsOf, idleFigures } from '../cluster/idle.ts';
+import { compareSides, none } from '../compare.ts';
+import { print } from '../machine.ts';
+import type { Row } from '../row.ts';
+import { startControlPlane } from './control-plane.ts';
+
+interface Effort {
+  readonly rounds: number;
+  readonly idleSeconds: number;
+  readonly pods: number;
+}
+
+const full: Effort = { rounds: 3, idleSeconds: 40, pods: 1000 };
+const quick: Effort = { rounds: 1, idleSeconds: 10, pods: 100 };
+
+const measures: Readonly<Record<string, (effort: Effort) => Promise<readonly Row[]>>> = {
+  async start({ rounds }) {
+    const figures = await compareSides(rounds, async (side) => {
+      await using plane = await startControlPlane(side);
+      return { seconds: plane.startSeconds };
+    });
+    return [{ work: 'control plane: start', unit: 's', ...(figures['seconds'] ?? none) }];
+  },
+  async idle({ idleSeconds }) {
+    await using ourPlane = await startControlPlane('ours');
+    await using theirPlane = await startControlPlane('theirs');
+    const [ours, theirs] = await Promise.all([
+      idleCostsOf(ourPlane.processes, idleSeconds),
+      idleCostsOf(theirPlane.processes, idleSeconds),
+    ]);
+    return idleFigures.flatMap(({ figure, label, unit }) =>
+      ours.map((cost, i) => ({
+        work: i === 0 ? `control plane: idle ${label}` : `  ${cost.name}`,
+        unit,
+        ours: cost[figure],
+        theirs: theirs[i]?.[figure] ?? Number.NaN,
+      })),
+    );
+  },
+  async pods({ rounds, pods }) {
+    const figures = await compareSides(rounds, async (side) => {
+      await using plane = await startControlPlane(side);
+      return { ...(await deployHollowPods(plane, pods)) };
+    });
+    return [
+      {
+        work: `control plane: ${pods.toLocaleString('en')} hollow pods Running`,
+        unit: 's',
+        ...(figures['readySeconds'] ?? none),
+      },
+      { work: '  all deleted', unit: 's', ...(figures['goneSeconds'] ?? none) },
+    ];
+  },
+};
+
+const names = Object.keys(measures);
+
+const usage = `usage: npm run bench -- control-plane [--quick] [--only NAME[,NAME…]]
+
+Compares naru's control plane with etcd, kube-apiserver, kube-controller-manager and kube-scheduler 1.34, with the same hollow nodes.
+NAME: ${names.join(', ')}
+--quick: one short round, and a tenth of the pods.
+`;
+
+export const controlPlaneBench: Bench = {
+  names,
+  usage,
+  sides: { ours: 'naru', theirs: 'Kubernetes' },
+  async measure(options, rows) {
+    if (withoutUpstream !== false) throw new Error(withoutUpstream);
+    await ensureEtcd();
+    // Fills the code cache.
+    await (await startControlPlane('ours'))[Symbol.asyncDispose]();
+    for (const [name, measure] of Object.entries(measures)) {
+      if (!options.only.includes(name)) continue;
+      print(`measuring ${name}`);
+      rows.push(...(await measure(options.quick ? quick : full)));
+    }
+  },
+};
