@@ -113,6 +113,12 @@ await t.test('bodies beyond the limit, and clients that leave a failing server, 
   t.equal(await leaving.raw('GET', '/'), '1.1');
 });
 
+await t.test('a URL that is too long for HTTP/2 uses HTTP/1.1', async (t) => {
+  const [server, client] = await start(t);
+  Object.assign(server.http, { maxHeaderSize: 1024 * 1024 });
+  t.equal(await client.raw('GET', `/${'x'.repeat(200_000)}`), '1.1');
+});
+
 await t.test('a server without HTTP/2 gets HTTP/1.1 until it is replaced', async (t) => {
   const [server, client] = await start(t);
   server.protocol = 'http/1.1';

@@ -11,6 +11,8 @@ import { Http2Exchange } from './http2-exchange.ts';
  * reading while a write is pending, so two Node processes could deadlock if both filled their socket buffers.
  */
 const BODY_BYTES_MAX = 96 * 1024;
+/** A request with a longer URL and headers uses HTTP/1.1, because nghttp2 limits them to 64 KiB. */
+const HEAD_LENGTH_MAX = 32 * 1024;
 /** A request that was refused this often uses HTTP/1.1. An API server takes one unauthenticated request per HTTP/2 connection. */
 const SENDS_MAX = 2;
 /** The waiting requests fail if this many connections in a row get a GOAWAY before their first request. */
@@ -62,7 +64,8 @@ export class Http2Pool extends Dispatcher {
 
   override dispatch(request: Dispatcher.DispatchOptions, handler: Dispatcher.DispatchHandler): boolean {
     // A destroyed HTTP/1.1 pool fails the request.
-    if (this.#lacksHttp2 || this.#isDestroyed) return this.#http1.dispatch(request, handler);
+    if (this.#lacksHttp2 || this.#isDestroyed || headLengthOf(request) > HEAD_LENGTH_MAX)
+      return this.#http1.dispatch(request, handler);
     const exchange: Http2Exchange = new Http2Exchange(request, handler, () => this.#forget(exchange));
     this.#waiting.add(exchange);
     handler.onRequestStart?.(exchange, undefined);
@@ -159,4 +162,8 @@ export class Http2Pool extends Dispatcher {
       this.#spare = undefined;
     });
   }
+}
+
+function headLengthOf({ path, headers }: Dispatcher.DispatchOptions): number {
+  return Object.values(headers ?? {}).reduce<number>((sum, value) => sum + String(value).length, path.length);
 }
