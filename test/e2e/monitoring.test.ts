@@ -138,7 +138,12 @@ await t.test('the counters of each API server only grow', async (t) => {
   const servers = ['apiserver-1', 'apiserver-2'];
   await untilLabels('process', 'sum_over_time(up{job="apiserver"}[10m]) >= 5', servers);
   t.strictSame(await labelsOf('process', 'resets(apiserver_request_total[10m]) > 0'), []);
-  await untilLabels('process', 'sum by (process) (increase(apiserver_request_total[10m])) > 0', servers);
+  // The components' few busy connections may all lead to one server. Each kubectl opens a new one.
+  await eventually(async () => {
+    await kubectl('get', '--raw', '/api/v1/namespaces/default');
+    const busy = await labelsOf('process', 'sum by (process) (increase(apiserver_request_total[10m])) > 0');
+    if (busy.join() !== servers.join()) throw new Error(`requests were counted only by: ${busy.join(' ')}`);
+  }, PATIENCE);
   const starts = 'process_start_time_seconds{job="apiserver"}';
   t.strictSame(await labelsOf('process', `changes(${starts}[10m]) == 0`), servers);
 });
