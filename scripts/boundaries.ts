@@ -14,7 +14,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   component: ['node'],
   cel: ['api'],
   client: ['api', 'component'],
-  testkit: ['api', 'etcd', 'component', 'client'],
+  testkit: ['api', 'etcd', 'etcd-client', 'component', 'client', 'embedded', 'kv-raft', 'naru'],
   'kv-raft': ['etcd', 'component', 'node'],
   apiserver: ['api', 'cel', 'etcd', 'etcd-client', 'component', 'node'],
   'controller-manager': ['api', 'client', 'component', 'node'],
@@ -104,6 +104,7 @@ const entries: ReadonlySet<string> = new Set([
   '@naru/embedded/cluster-defaults',
   '@naru/embedded/compact-messages',
   '@naru/embedded/kubeconfig',
+  '@naru/naru/port-base',
   ...components.map((name) => `@naru/${name}/program`),
 ]);
 

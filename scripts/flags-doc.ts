@@ -1,4 +1,4 @@
-// Generates docs/flags.md and docs/cli.md from --help. `npm run docs` writes them; test/e2e/flags.test.ts checks them.
+// Generates docs/flags.md and docs/cli.md from --help. `npm run docs` writes them; test/docs/flags.test.ts checks them.
 import { execFile } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';

@@ -5,7 +5,6 @@
 export const machineLimits = {
   ipvs: 'the kernel has no IPVS (npm run test:ipvs runs this in a virtual machine)',
   containerd2: 'containerd is older than 2.1 (npm run test:containerd-2 runs this with a newer one)',
-  conformance: 'the conformance tests of Kubernetes 1.20 are not built (see test/conformance/README.md)',
 } as const;
 
 /** Whether CI accepts a skip with this reason. */

@@ -1,63 +1,69 @@
-// Which test files there are, in which suite, and in which order they start.
-import { globSync } from 'node:fs';
+// Finds the test files. A file's directory decides its suite, and whether it shares a process with others.
+import { globSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 
 const root = join(import.meta.dirname, '..');
 
-/** What the patterns match, each file at the place of the first that does. */
-function filesOf(...patterns: readonly string[]): readonly string[] {
-  return [...new Set(patterns.flatMap((each) => globSync(`${each}.test.ts`, { cwd: root }).toSorted()))];
+export const suites = ['default', 'system', 'long'] as const;
+export type Suite = (typeof suites)[number];
+
+/** The suite of each directory in `test/`. */
+const suiteOfArea: Readonly<Record<string, Suite>> = {
+  docs: 'default',
+  integration: 'default',
+  compat: 'system',
+  containers: 'system',
+  e2e: 'system',
+  conformance: 'long',
+  'high-availability': 'long',
+  interop: 'long',
+  robustness: 'long',
+  runtimes: 'long',
+};
+
+export interface TestFile {
+  /** Relative to the root. */
+  readonly path: string;
+  readonly suite: Suite;
+  /** The directory in `test/`, or the package. */
+  readonly area: string;
+  /** Files with the same key are loaded into one process. */
+  readonly processKey: string;
 }
 
-/** System tests that build images, run containers, change kernel rules or install the package. The longest come first. */
-export const machineTests = filesOf(
-  'test/e2e/compose*',
-  'test/e2e/stateful-apps',
-  'test/interop/conformance*',
-  'test/e2e/{autoscaling,containers*,docker-runtime,egress,join,kernel-proxy*,landing,monitoring,package,rootless,runtime-contract,topology,tour}',
-  'test/interop/{kube-proxy,kubeadm-differential,kubelet-differential}',
-);
+/**
+ * Classifies a file by its path from the root. A package's tests belong to the default suite and share a process, except those in
+ * its `isolated/`, `system/` and `long/` directories. @throws Error for a directory in `test/` that has no suite
+ */
+export function testFileAt(path: string): TestFile {
+  const [top, area = '', , directory] = path.split('/');
+  if (top === 'test') {
+    const suite = suiteOfArea[area];
+    if (suite === undefined)
+      throw new Error(`${path} belongs to no suite: move it, or add test/${area} to scripts/test-suites.ts`);
+    return { path, suite, area, processKey: path };
+  }
+  if (top !== 'packages') return { path, suite: 'default', area: 'scripts', processKey: path };
+  if (directory === 'system' || directory === 'long') return { path, suite: directory, area, processKey: path };
+  return { path, suite: 'default', area, processKey: directory === 'isolated' ? path : `packages/${area}` };
+}
 
-/** System tests that assert a duration. They need an idle machine, so no other test runs beside them. */
-export const timedTests = filesOf('test/e2e/failover', 'test/e2e/high-availability*');
-
-/** `npm test -- --system`: whatever needs an idle machine, root, or a program that is neither Node, git nor from the npm registry. */
-export const systemTests = [
-  ...timedTests,
-  ...machineTests,
-  ...filesOf(
-    // Root, for network namespaces and mounts.
-    'test/robustness/{naru-up,networks-and-disks}',
-    'packages/node/test/mounts',
-    'packages/kubelet/test/volume-mounts',
-    // Kubernetes' own programs, etcd and etcdctl.
-    'test/interop/{*-differential,upstream,kube-apiserver,etcd-*}',
-    'packages/kv-raft/test/cluster/{etcdctl*,reconfiguration}',
-    'packages/kv-raft/test/server/{*differential,grpc-tls}',
-    // Go and client-go.
-    'test/interop/{client-go,envtest}',
-    // Root and systemd's tools.
-    'test/e2e/service',
-    // Chromium.
-    'test/e2e/dashboard',
-    // curl.
-    'test/e2e/start',
-  ).filter((each) => !machineTests.includes(each)),
-];
-
-/** All others. The longest come first. */
-export const ordinaryTests = filesOf(
-  'test/e2e/demo',
-  'test/*/*',
-  'packages/*/test/{cluster,fuzz,simulation}/*',
-  'packages/kubelet/test/*',
-  '{packages/*,scripts}/test/**/*',
-).filter((each) => !systemTests.includes(each));
+export function allTestFiles(): readonly TestFile[] {
+  const paths = globSync('{packages/*/test,scripts/test,test}/**/*.test.ts', { cwd: root });
+  return paths.toSorted().map(testFileAt);
+}
 
 /**
- * Whether an ordinary test may run beside the machine tests. Clusters may not, since they share NodePorts and default ports with them; nor
- * may the store's tests of real disks, since an image build can stall an fsync for seconds.
+ * Orders files for a run. Stages run one after another; a stage lists its processes, and a process lists its files. In the system and
+ * long suites each directory of `test/` is a stage, because container nodes and process nodes compete for the host's NodePorts.
  */
-export function isLight(file: string): boolean {
-  return !/^test\/|^packages\/(?:naru\/|kv-raft\/test\/(?!simulation|raft|mvcc))/u.test(file);
+export function stagesOf(files: readonly TestFile[]): readonly (readonly (readonly TestFile[])[])[] {
+  const stageKey = ({ path, suite, area }: TestFile): string =>
+    suite !== 'default' && path.startsWith('test/') ? area : suite;
+  const bytesOf = (group: readonly TestFile[]): number =>
+    group.reduce((sum, { path }) => sum + statSync(join(root, path)).size, 0);
+  // Long processes should start first. Unlike recorded times, size gives the same order on every machine.
+  return [...Map.groupBy(files, stageKey).values()].map((stage) =>
+    [...Map.groupBy(stage, ({ processKey }) => processKey).values()].toSorted((a, b) => bytesOf(b) - bytesOf(a)),
+  );
 }

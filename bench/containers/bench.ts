@@ -6,7 +6,7 @@ import { pods as podResource, type Pod } from '@naru/api';
 import { loadKubeconfig, RestClient } from '@naru/client';
 import { eventually, ProcessCluster } from '@naru/testkit';
 import { ensureContainerd } from '../../scripts/programs.ts';
-import { writeBusyboxImage } from '../../test/e2e/busybox-image.ts';
+import { writeBusyboxImage } from '../../test/containers/busybox-image.ts';
 import { median, print } from '../machine.ts';
 import { benchOptions } from '../options.ts';
 import { cpuSecondsOf, residentMiBOf } from '../process-figures.ts';

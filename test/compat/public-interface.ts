@@ -33,7 +33,7 @@ const flagsIn = (help: string): string[] => help.match(/(?<=^ {2})--\S+ \w+$/gmu
 
 async function flagsOf(root: string): Promise<NamesByOwner> {
   const flags: Record<string, string[]> = {};
-  // test/e2e/flags.test.ts keeps this page equal to each component's --help.
+  // test/docs/flags.test.ts keeps this page equal to each component's --help.
   const page = await readFile(join(root, 'docs', 'flags.md'), 'utf8');
   for (const section of page.split(/^## /mu).slice(1)) flags[section.split('\n', 1).join()] = flagsIn(section);
   const main = join(root, 'packages', 'naru', 'src', 'main.ts');

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { withoutUpstream as skip, upstreamProgram } from './upstream-programs.ts';
 
-const cases = (name: string): string => join(import.meta.dirname, '..', 'e2e', `${name}.test.ts`);
+const cases = (name: string): string => join(import.meta.dirname, '..', 'containers', `${name}.test.ts`);
 
 await t.test('the real kube-proxy does with Services as ours does', { skip }, async (t) => {
   const env = { ...process.env, KUBE_PROXY: upstreamProgram('kube-proxy') };

@@ -13,7 +13,7 @@ import { readKubeconfig, kubeconfigTls } from '@naru/component';
 import { decodeYaml } from '@naru/component/configuration';
 import { removeTree } from '@naru/node';
 import { eventually, TestAuthority } from '@naru/testkit';
-import { Machines } from '../e2e/machines.ts';
+import { Machines } from '../containers/machines.ts';
 import { upstreamProgram, withoutUpstream } from './upstream-programs.ts';
 
 const run = promisify(execFile);

@@ -1,4 +1,4 @@
-// The decisions behind `naru join --control-plane` and `naru member remove`. test/e2e/high-availability.test.ts runs them on machines.
+// The decisions behind `naru join --control-plane` and `naru member remove`. test/high-availability/high-availability.test.ts runs them on machines.
 import { spawnSync } from 'node:child_process';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-// `naru reset` and the claim of a data directory, on files alone. Mounts and container nodes: test/e2e/egress.test.ts.
+// `naru reset` and the claim of a data directory, on files alone. Mounts and container nodes: test/containers/egress.test.ts.
 import { existsSync, globSync } from 'node:fs';
 import { chmod, mkdir, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';

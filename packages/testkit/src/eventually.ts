@@ -16,8 +16,28 @@ function pauseMs(tryMs: number, waitedMs: number): number {
   return Math.max(POLL_MS, Math.min(10 * tryMs, limitMs));
 }
 
+/** For each pending wait, a function that describes it. */
+const pendingWaits = new Set<() => string>();
+
+/** The test runner sends SIGALRM to a test file that hangs. */
+function printPendingWaits(): void {
+  for (const describe of pendingWaits) process.stdout.write(`${describe().replaceAll(/^/gmu, '# ')}\n`);
+}
+
+function trackWait(describe: () => string): Disposable {
+  if (pendingWaits.size === 0) process.prependListener('SIGALRM', printPendingWaits);
+  pendingWaits.add(describe);
+  return {
+    [Symbol.dispose]: () => {
+      pendingWaits.delete(describe);
+      if (pendingWaits.size === 0) process.off('SIGALRM', printPendingWaits);
+    },
+  };
+}
+
 /**
  * Retries `fn` until it neither throws nor returns false, and resolves with its result.
+ * A tap assertion in `fn` is not retried: use `node:assert` there.
  * @throws Error, with the last failure as its cause, after `deadlineMs` (default 60 s, to tolerate a busy machine).
  */
 export async function eventually<T>(
@@ -26,12 +46,14 @@ export async function eventually<T>(
 ): Promise<Exclude<T, false>> {
   const deadlineMs = options.deadlineMs ?? 60_000;
   const startedMs = performance.now();
+  let failure: unknown = 'the first attempt has not ended';
+  using _ = trackWait(() => `waiting for: ${String(fn)}\nlast failure: ${String(failure)}`);
   for (;;) {
     const triedMs = performance.now();
-    let failure: unknown = new Error('returned false');
     try {
       const value = await fn();
       if (value !== false) return value as Exclude<T, false>;
+      failure = new Error('returned false');
     } catch (error) {
       failure = error;
     }

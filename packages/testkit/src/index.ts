@@ -1,13 +1,14 @@
 export { eventually } from './eventually.ts';
-export { FakeApiServer, type FakeReactor, type FakeRequest } from './fake-api-server.ts';
+export * from './fake-api-server.ts';
 export { VirtualClock } from './virtual-clock.ts';
 export { testEnvironment } from './test-environment.ts';
 export { startRealEtcd, type RealEtcd } from './real-etcd.ts';
 export { RealEtcdCluster } from './real-etcd-cluster.ts';
-export { startStore, type Store, type StoreKind } from './test-store.ts';
+export * from './test-store.ts';
 export { StoreRecorder } from './store-recorder.ts';
+export { freePort, freePorts, reservePortBase } from './ports.ts';
 export { componentMain } from './component-main.ts';
-export { ProcessCluster, runProgram, type Result } from './process-cluster.ts';
+export * from './process-cluster.ts';
 export { Mutator } from './mutator.ts';
 export { oddObjects, type OddCluster, type OddObjectOptions, type OddObjects } from './odd-objects.ts';
 export {

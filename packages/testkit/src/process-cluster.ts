@@ -3,6 +3,8 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import type { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { reservePortBase } from './ports.ts';
 
 const COMMAND_TIMEOUT_MS = 120_000;
 
@@ -45,10 +47,13 @@ export async function runProgram(
   return { code, stdout, stderr };
 }
 
+type Ports = Partial<Disposable> & { readonly portBase: number };
+
 interface ClusterStart {
-  /** The repository's root. */
-  readonly root: string;
-  readonly portBase: number;
+  /** The checkout whose `naru` runs the cluster; default: this one. */
+  readonly root?: string;
+  /** Only for a data directory that already has a port base; by default a free one is reserved. */
+  readonly portBase?: number;
   /** Flags for `naru up`. */
   readonly flags?: readonly string[];
   /** Called with the data directory before the cluster starts. */
@@ -84,19 +89,22 @@ export class ProcessCluster implements AsyncDisposable {
   readonly #commandTimeoutMs: number;
   /** A process that deletes the cluster if the test is killed. */
   readonly #guardian: ChildProcess;
+  readonly #ports: Ports;
 
-  private constructor(options: ClusterStart, dataDir: string) {
-    this.#root = options.root;
+  private constructor(options: ClusterStart, dataDir: string, ports: Ports) {
+    this.#root = options.root ?? fileURLToPath(import.meta.resolve('../../..'));
+    this.#ports = ports;
     this.#commandTimeoutMs = options.commandTimeoutMs ?? COMMAND_TIMEOUT_MS;
     this.dataDir = dataDir;
-    this.portBase = options.portBase;
+    this.portBase = ports.portBase;
     this.kubeconfig = join(dataDir, 'admin.kubeconfig');
     this.#guardian = runAtEnd(this.#command('reset', []));
   }
 
-  static async start(options: ClusterStart): Promise<ProcessCluster> {
+  static async start(options: ClusterStart = {}): Promise<ProcessCluster> {
+    const ports = options.portBase === undefined ? await reservePortBase() : { portBase: options.portBase };
     const dataDir = await mkdtemp(join(tmpdir(), 'naru-cluster-'));
-    const cluster = new ProcessCluster(options, dataDir);
+    const cluster = new ProcessCluster(options, dataDir, ports);
     try {
       options.prepare?.(dataDir);
       await cluster.up(options.flags);
@@ -146,5 +154,6 @@ export class ProcessCluster implements AsyncDisposable {
     this.#guardian.kill('SIGKILL');
     await this.naru('reset').catch(() => undefined);
     await rm(this.dataDir, { recursive: true, force: true });
+    this.#ports[Symbol.dispose]?.();
   }
 }

@@ -10,8 +10,8 @@ import { promisify } from 'node:util';
 import type { Node } from '@naru/api';
 import { removeTree, unmountTree } from '@naru/node';
 import { eventually } from '@naru/testkit';
-import { writeBusyboxImage } from '../../e2e/busybox-image.ts';
-import { Machines } from '../../e2e/machines.ts';
+import { writeBusyboxImage } from '../../containers/busybox-image.ts';
+import { Machines } from '../../containers/machines.ts';
 import { upstreamProgram } from '../upstream-programs.ts';
 
 const run = promisify(execFile);

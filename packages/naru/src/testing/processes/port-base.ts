@@ -11,7 +11,7 @@ async function tryListen(port: number): Promise<Server | undefined> {
   const server = createServer((socket) => socket.destroy());
   return await new Promise((resolve) => {
     server.once('error', () => resolve(undefined));
-    server.listen({ host: LOOPBACK, port }, () => resolve(server));
+    server.listen({ host: LOOPBACK, port }, () => resolve(server.unref()));
   });
 }
 

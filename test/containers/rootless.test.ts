@@ -30,7 +30,12 @@ await writeBusyboxImage(join(home, 'busybox.tar'), { name: 'naru.test/busybox:1'
 
 /** Starts a registry on the host's localhost. It answers any other request with the client's address. */
 async function serve(port: number): Promise<AsyncDisposable & { readonly pid: number | undefined }> {
-  const server = host.spawn('node', host.inCheckout('test/e2e/small-internet.ts'), `127.0.0.1:${port}`, 'layout');
+  const server = host.spawn(
+    'node',
+    host.inCheckout('test/containers/small-internet.ts'),
+    `127.0.0.1:${port}`,
+    'layout',
+  );
   await once(server.stdout, 'data');
   return {
     pid: server.pid,

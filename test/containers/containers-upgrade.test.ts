@@ -8,8 +8,8 @@ import { ControlClient } from '../../packages/naru/src/supervisor/control-client
 import { ensureContainerd } from '../../scripts/programs.ts';
 import { writeBusyboxImage } from './busybox-image.ts';
 import { Machines } from './machines.ts';
-import { ensureRelease } from './release.ts';
-import { underTraffic } from './steady-requests.ts';
+import { ensureRelease } from '../e2e/release.ts';
+import { underTraffic } from '../e2e/steady-requests.ts';
 
 const PORT_BASE = 26_510;
 const image = 'naru.test/busybox:1';

@@ -3,11 +3,11 @@ import { globSync } from 'node:fs';
 import t from 'tap';
 import { eventually } from '@naru/testkit';
 import { ensureContainerd, ensureEtcd } from '../../scripts/programs.ts';
-import { awaitAllPods, deployApplication, type Application } from './high-availability/application.ts';
-import { MachineCluster } from './high-availability/machine-cluster.ts';
-import { failMachine } from './high-availability/machine-failure.ts';
-import { documented } from './high-availability/manual-commands.ts';
-import { runScenario } from './high-availability/scenario.ts';
+import { awaitAllPods, deployApplication, type Application } from './application.ts';
+import { MachineCluster } from './machine-cluster.ts';
+import { failMachine } from './machine-failure.ts';
+import { documented } from './manual-commands.ts';
+import { runScenario } from './scenario.ts';
 
 if ((await ensureContainerd()) === undefined) {
   t.plan(0, 'container nodes need root and containerd');

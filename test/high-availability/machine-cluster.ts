@@ -2,7 +2,7 @@ import { copyFile, cp, glob, mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { eventually } from '@naru/testkit';
-import { Machines } from '../machines.ts';
+import { Machines } from '../containers/machines.ts';
 import type { Target } from './attempts.ts';
 import { documented } from './manual-commands.ts';
 import { Probes } from './probes.ts';

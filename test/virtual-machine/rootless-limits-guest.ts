@@ -9,8 +9,8 @@ import { importImages } from '../../packages/naru/src/machine/container-runtimes
 import { clusterRoot } from '../../packages/naru/src/rootless/namespace-processes.ts';
 import { ControlClient } from '../../packages/naru/src/supervisor/control-client.ts';
 import { onPath } from '../../scripts/programs.ts';
-import { writeBusyboxImage } from './busybox-image.ts';
-import { RootlessHost } from './rootless-host.ts';
+import { writeBusyboxImage } from '../containers/busybox-image.ts';
+import { RootlessHost } from '../containers/rootless-host.ts';
 
 const ROOT = '/sys/fs/cgroup';
 const IMAGE = 'naru.test/busybox:1';

@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import t from 'tap';
 import { eventually, ProcessCluster } from '@naru/testkit';
-import { applyApps, appsFolder, deployApps, type Workload } from './example-apps.ts';
+import { applyApps, appsFolder, deployApps, type Workload } from '../e2e/example-apps.ts';
 
 const root = join(import.meta.dirname, '..', '..');
 const PORT_BASE = 17_900;

@@ -5,20 +5,14 @@ import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { eventually } from '@naru/testkit';
 import { ensureContainerd } from '../../scripts/programs.ts';
-import {
-  announcerOf,
-  awaitAllPods,
-  deployApplication,
-  nodePortAt,
-  type Application,
-} from './high-availability/application.ts';
-import { describeFailures, nowMs } from './high-availability/attempts.ts';
-import { MachineCluster } from './high-availability/machine-cluster.ts';
-import { checkWrites, failMachine } from './high-availability/machine-failure.ts';
-import { documented } from './high-availability/manual-commands.ts';
-import { upgradeAll } from './high-availability/rolling-upgrade.ts';
-import { runScenario } from './high-availability/scenario.ts';
-import { ensureRelease } from './release.ts';
+import { announcerOf, awaitAllPods, deployApplication, nodePortAt, type Application } from './application.ts';
+import { describeFailures, nowMs } from './attempts.ts';
+import { MachineCluster } from './machine-cluster.ts';
+import { checkWrites, failMachine } from './machine-failure.ts';
+import { documented } from './manual-commands.ts';
+import { upgradeAll } from './rolling-upgrade.ts';
+import { runScenario } from './scenario.ts';
+import { ensureRelease } from '../e2e/release.ts';
 
 if ((await ensureContainerd()) === undefined) {
   t.plan(0, 'container nodes need root and containerd');

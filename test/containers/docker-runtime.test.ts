@@ -12,11 +12,11 @@ import { ensureNetwork, overlapsCluster } from '../../packages/naru/src/docker/n
 import { CertificateAuthority } from '../../packages/naru/src/pki/certificate-authority.ts';
 import { makeBundles } from '../../packages/naru/src/supervisor/bundle.ts';
 import { onPath } from '../../scripts/programs.ts';
-import { dashboardUrlIn } from './browser.ts';
+import { dashboardUrlIn } from '../e2e/browser.ts';
 import { DockerEngine } from './docker-engine.ts';
 import { prepareImages } from './docker-runtime-images.ts';
-import { pretendPlatform } from './other-platform.ts';
-import { quote, ShellSession } from './shell-session.ts';
+import { pretendPlatform } from '../e2e/other-platform.ts';
+import { quote, ShellSession } from '../e2e/shell-session.ts';
 
 const root = join(import.meta.dirname, '..', '..');
 const NOBODY = 65_534;

@@ -3,7 +3,7 @@ import t from 'tap';
 import { ProcessCluster } from '@naru/testkit';
 import { ensureContainerd } from '../../scripts/programs.ts';
 import { writeBusyboxImage } from './busybox-image.ts';
-import { copyAndMove } from './moved-data-dir.ts';
+import { copyAndMove } from '../e2e/moved-data-dir.ts';
 
 const PORT_BASE = 26_210;
 const image = 'naru.test/busybox:1';

@@ -1,4 +1,4 @@
-import { linesOf, stepsOf } from '../manual.ts';
+import { linesOf, stepsOf } from '../e2e/manual.ts';
 
 const DATA_DIR = ' --data-dir /var/lib/naru';
 const PAGE = 'docs/high-availability.md';

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { DockerEngine } from './docker-engine.ts';
 import { prepareRegistry, registryServices } from './nginx-registry.ts';
-import { ShellSession } from './shell-session.ts';
+import { ShellSession } from '../e2e/shell-session.ts';
 import { buildImages } from './tickets.ts';
 
 const run = promisify(execFile);

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { eventually } from '@naru/testkit';
-import type { Machines } from '../machines.ts';
+import type { Machines } from '../containers/machines.ts';
 import { streakOf, type Attempt, type Target } from './attempts.ts';
 
 /** Enough requests to reach each of a few endpoints, over a longer time than a DNS or HTTP request's timeout. */

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { cp } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ensureContainerd } from '../../scripts/programs.ts';
-import { writeBusyboxImage } from './busybox-image.ts';
+import { writeBusyboxImage } from '../containers/busybox-image.ts';
 import { runAcrossReboot } from './virtual-machine.ts';
 
 const root = join(import.meta.dirname, '..', '..');

@@ -6,7 +6,7 @@ import { baseRecipe, buildImage } from '../../packages/naru/src/docker/image.ts'
 import type { DockerEngine } from './docker-engine.ts';
 import { cachedArchive } from './image-cache.ts';
 import { prepareRegistry } from './nginx-registry.ts';
-import { ShellSession } from './shell-session.ts';
+import { ShellSession } from '../e2e/shell-session.ts';
 
 const BASH = 'tar -ch /bin/bash $(ldd /bin/bash | grep -o "/[^ ]*") --hard-dereference';
 

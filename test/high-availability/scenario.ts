@@ -2,7 +2,7 @@ import { basename, join } from 'node:path';
 import type { Test } from 'tap';
 import type { MachineCluster } from './machine-cluster.ts';
 
-const logs = join(import.meta.dirname, '..', '..', '..', '.cache', 'logs', basename(process.argv[1] ?? '', '.test.ts'));
+const logs = join(import.meta.dirname, '..', '..', '.cache', 'logs', basename(process.argv[1] ?? '', '.test.ts'));
 
 /**
  * Runs steps that build on each other, as subtests. A failed assertion, such as a missed time limit, lets the scenario continue; an

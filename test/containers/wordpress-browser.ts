@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import type { ProcessCluster } from '@naru/testkit';
 import type { Test } from 'tap';
 import { containerNetwork, namespaceFile } from '../../packages/naru/src/machine/container-network.ts';
-import { launchBrowserIn, openPage } from './browser.ts';
+import { launchBrowserIn, openPage } from '../e2e/browser.ts';
 
 /** Below PHP's default limit of 2 MiB, and far above HTTP/2's initial flow control window. */
 const UPLOAD_BYTES = 1_500_000;

@@ -8,7 +8,15 @@ import { definitionOf, gatewayResources } from '../../packages/ingress/test/gate
 import { containerNetwork } from '../../packages/naru/src/machine/container-network.ts';
 import { ensureContainerd } from '../../scripts/programs.ts';
 import { writeBusyboxImage } from './busybox-image.ts';
-import { answersHello, apply, askHello, HELLO_HOST, helloManifest, patiently, publishedUrls } from './hello-ingress.ts';
+import {
+  answersHello,
+  apply,
+  askHello,
+  HELLO_HOST,
+  helloManifest,
+  patiently,
+  publishedUrls,
+} from '../e2e/hello-ingress.ts';
 
 const PORT_BASE = 22_300;
 const NODE_PORT = 30_623;

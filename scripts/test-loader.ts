@@ -1,0 +1,25 @@
+// `node scripts/test-loader.ts FILE…` runs test files one after another in one process, so that tap and the sources under test load
+// once. Each file becomes a subtest, which it receives when it imports `tap`.
+import { registerHooks } from 'node:module';
+import { pathToFileURL } from 'node:url';
+import root, { type Test } from 'tap';
+
+const SLOT = 'naru.currentTestFile';
+const slots = globalThis as Record<symbol, Test>;
+let fileCount = 0;
+
+registerHooks({
+  resolve: (specifier, context, next) => {
+    if (specifier !== 'tap') return next(specifier, context);
+    // Modules are cached by URL, so each file needs its own.
+    const url = `data:text/javascript,export default globalThis[Symbol.for('${SLOT}')]; // ${fileCount}`;
+    return { url, shortCircuit: true };
+  },
+});
+
+for (const file of process.argv.slice(2))
+  await root.test(file, async (t) => {
+    fileCount++;
+    slots[Symbol.for(SLOT)] = t;
+    await import(pathToFileURL(file).href);
+  });

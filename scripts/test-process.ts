@@ -1,0 +1,134 @@
+// Runs test files in a child process, splits its output by file, and ends it if it hangs.
+import { execFile, spawn, type ChildProcessByStdio } from 'node:child_process';
+import { once } from 'node:events';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import type { Readable } from 'node:stream';
+import { promisify } from 'node:util';
+
+const root = join(import.meta.dirname, '..');
+/** How long a hung process has for printing its state. One that is stuck in a loop never handles the signal. */
+const REPORT_MS = 5000;
+const COMMAND_LENGTH_MAX = 200;
+
+export interface FileOutput {
+  readonly file: string;
+  /** False if the file's process failed, crashed or hung. */
+  readonly ok: boolean;
+  /** The file's TAP output. */
+  readonly lines: readonly string[];
+  readonly seconds: number;
+}
+
+interface Descendant {
+  readonly pid: number;
+  readonly command: string;
+}
+
+/** The processes that `pid` started, except detached ones: those clean up after a killed test. */
+async function descendantsOf(pid: number): Promise<readonly Descendant[]> {
+  const { stdout } = await promisify(execFile)('ps', ['-Ao', 'pid=,ppid=,pgid=,args='], { maxBuffer: Infinity }).catch(
+    () => ({ stdout: '' }),
+  );
+  const rows = [...stdout.matchAll(/^ *(\d+) +(\d+) +(\d+) (.*)$/gmu)].map(([, own, parent, group, command = '']) => ({
+    pid: Number(own),
+    parent: Number(parent),
+    group,
+    command,
+  }));
+  const { group } = rows.find((row) => row.pid === pid) ?? {};
+  const below = (parent: number): Descendant[] =>
+    rows.filter((row) => row.parent === parent && row.group === group).flatMap((row) => [row, ...below(row.pid)]);
+  return below(pid);
+}
+
+function killIfRunning(pid: number): void {
+  try {
+    process.kill(pid, 'SIGKILL');
+  } catch {
+    // It has already exited.
+  }
+}
+
+/** On SIGALRM, tap prints the current test and the open handles, and `eventually` prints its pending conditions. */
+async function endHung(child: ChildProcessByStdio<null, Readable, null>, print: (line: string) => void): Promise<void> {
+  const descendants = await descendantsOf(child.pid ?? -1);
+  for (const { pid, command } of descendants) print(`# child process ${pid}: ${command.slice(0, COMMAND_LENGTH_MAX)}`);
+  child.kill('SIGALRM');
+  await once(child, 'close', { signal: AbortSignal.timeout(REPORT_MS) }).catch(() => undefined);
+  child.kill('SIGKILL');
+  for (const { pid } of descendants) killIfRunning(pid);
+  // A detached process may have inherited the pipe.
+  child.stdout.destroy();
+}
+
+/**
+ * Runs Node directly: under `tap run`, every process of a cluster would load tap's hooks.
+ * @returns whether it succeeded. It counts as hung after `silenceSeconds` without output.
+ */
+async function runNode(
+  args: readonly string[],
+  silenceSeconds: number,
+  onLine: (line: string) => void,
+): Promise<boolean> {
+  const env = { ...process.env, TAP_TIMEOUT: '0' };
+  const child = spawn(process.execPath, args, { cwd: root, env, stdio: ['ignore', 'pipe', 'inherit'] });
+  let ending: Promise<void> | undefined;
+  const watchdog = setTimeout(() => {
+    onLine(`# hung: no output for ${silenceSeconds} s`);
+    ending = endHung(child, onLine);
+  }, silenceSeconds * 1000);
+  createInterface({ input: child.stdout }).on('line', (line) => {
+    if (ending === undefined) watchdog.refresh();
+    onLine(line);
+  });
+  await once(child, 'close');
+  clearTimeout(watchdog);
+  await ending;
+  return child.exitCode === 0 && ending === undefined;
+}
+
+/** Runs one file in its own process. */
+export async function runAlone(file: string, silenceSeconds: number): Promise<FileOutput> {
+  const startedMs = performance.now();
+  const lines: string[] = [];
+  const ok = await runNode([file], silenceSeconds, (line) => lines.push(line));
+  return { file, ok, lines, seconds: (performance.now() - startedMs) / 1000 };
+}
+
+/**
+ * Runs files in one process through test-loader.ts. If the process ends early, the current file fails and the remaining ones run in a
+ * new process.
+ */
+export async function runTogether(
+  files: readonly string[],
+  silenceSeconds: number,
+  onOutput: (output: FileOutput) => void,
+): Promise<void> {
+  const pending = [...files];
+  for (let file = pending.shift(); file !== undefined; file = pending.shift()) {
+    let current = { file, ok: true, lines: [] as string[], startedMs: performance.now() };
+    let failedCount = 0;
+    const finish = (): void => {
+      if (!current.ok) failedCount++;
+      onOutput({ ...current, seconds: (performance.now() - current.startedMs) / 1000 });
+    };
+    const ok = await runNode(['scripts/test-loader.ts', file, ...pending], silenceSeconds, (line) => {
+      const [next] = pending;
+      if (next !== undefined && line === `# Subtest: ${next}`) {
+        finish();
+        pending.shift();
+        current = { file: next, ok: true, lines: [], startedMs: performance.now() };
+      } else if (line.startsWith('    ')) current.lines.push(line.slice(4));
+      else {
+        // The loader's own output, such as an error that was thrown after its test had ended.
+        if (line.startsWith('not ok')) current.ok = false;
+        if (!current.ok || /^# (?!Subtest)/u.test(line)) current.lines.push(line.startsWith('#') ? line : `# ${line}`);
+      }
+    });
+    // An earlier file's failure explains the exit status, but not a hang.
+    const isHung = current.lines.some((line) => line.startsWith('# hung:'));
+    if (isHung || (!ok && (failedCount === 0 || pending.length > 0))) current.ok = false;
+    finish();
+  }
+}
