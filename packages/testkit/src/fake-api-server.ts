@@ -1,5 +1,6 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import type { Duplex } from 'node:stream';
 import {
   applyMergePatch,
   applyStrategicMergePatch,
@@ -18,6 +19,8 @@ import {
   type JsonObject,
   type UnstructuredObject,
 } from '@naru/api';
+import { acceptStream, systemClock, type Clock, type Connect } from '@naru/component';
+import { InProcessNetwork } from '@naru/embedded/in-process-network';
 
 interface Change {
   readonly revision: number;
@@ -68,7 +71,12 @@ export class FakeApiServer implements AsyncDisposable {
    * grace period 0.
    */
   podsEndGracefully = false;
+  /** The options of a `RestClient` with in-process connections, which `settle()` waits for. */
+  readonly access: { readonly server: string; readonly connect: Connect };
+  readonly #clock: Clock;
   readonly #server: Server;
+  readonly #network = new InProcessNetwork();
+  readonly #connections = new Set<Duplex>();
   readonly #objects = new Map<string, UnstructuredObject>();
   #log: Change[] = [];
   #compacted = 0;
@@ -79,7 +87,9 @@ export class FakeApiServer implements AsyncDisposable {
   /** Snapshots for paginated lists: the objects at the revision of the first page. */
   readonly #snapshots = new Map<string, readonly UnstructuredObject[]>();
 
-  constructor() {
+  /** @param options.clock the source of deletion timestamps */
+  constructor({ clock = systemClock }: { readonly clock?: Clock } = {}) {
+    this.#clock = clock;
     this.#server = createServer((request, response) => {
       this.#serve(request, response).catch((error: unknown) => {
         const status =
@@ -87,8 +97,15 @@ export class FakeApiServer implements AsyncDisposable {
         respond(response, status.code ?? 500, status);
       });
     });
+    this.#server.on('connection', (connection: Duplex) => {
+      this.#connections.add(connection);
+      connection.once('close', () => this.#connections.delete(connection));
+    });
+    const connect = this.#network.connectTo({ accept: (stream) => acceptStream(this.#server, stream) });
+    this.access = { server: 'http://127.0.0.1:0', connect };
   }
 
+  /** Also listens on a free TCP port, for tests of real sockets or of another process. Returns the URL. */
   async start(): Promise<string> {
     await new Promise<void>((resolve) => {
       this.#server.listen(0, '127.0.0.1', resolve);
@@ -126,7 +143,7 @@ export class FakeApiServer implements AsyncDisposable {
 
   /** Drops all connections, as in a server crash. */
   breakConnections(): void {
-    this.#server.closeAllConnections();
+    for (const connection of this.#connections) connection.destroy();
   }
 
   /** Compacts the history: watches from older revisions and existing continue tokens then fail with 410. */
@@ -145,7 +162,8 @@ export class FakeApiServer implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    this.#server.closeAllConnections();
+    this.breakConnections();
+    this.#network[Symbol.dispose]();
     await new Promise((resolve) => {
       this.#server.close(resolve);
     });
@@ -227,7 +245,7 @@ export class FakeApiServer implements AsyncDisposable {
       return { kind: 'Status', apiVersion: 'v1', metadata: {}, status: 'Success' };
     }
     if (stored.metadata.deletionTimestamp !== undefined) return stored;
-    const metadata = { ...stored.metadata, deletionTimestamp: formatTime(Date.now()) };
+    const metadata = { ...stored.metadata, deletionTimestamp: formatTime(this.#clock.now()) };
     return this.#commit('MODIFIED', target.collection, key, { ...stored, metadata });
   }
 

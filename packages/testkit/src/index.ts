@@ -1,5 +1,6 @@
 export { eventually } from './eventually.ts';
 export * from './fake-api-server.ts';
+export { settle } from './settle.ts';
 export { VirtualClock } from './virtual-clock.ts';
 export { testEnvironment } from './test-environment.ts';
 export { startRealEtcd, type RealEtcd } from './real-etcd.ts';

@@ -1,25 +1,26 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import type { Cancel, Clock } from '@naru/component';
+import { settle } from './settle.ts';
 
 interface Timer {
   readonly atMs: number;
   readonly fn: () => void;
 }
 
-/** The default number of event loop turns that `advance` yields after each timer, so that its effects can run. */
-const SETTLE_TURNS_DEFAULT = 3;
-
 /** A Clock that moves only when `advance` is called. Timers fire in deadline order, then in creation order. */
 export class VirtualClock implements Clock {
   readonly #originMs: number;
-  readonly #settleTurns: number;
+  readonly #settleTurns: number | undefined;
   #elapsedMs = 0;
   #timers = new Set<Timer>();
 
-  /** Starts at `originMs`, by default January 1, 2026. */
+  /**
+   * Starts at `originMs`, by default January 1, 2026.
+   * @param options.settleTurns replaces `settle()` with this many event loop turns, for simulations that fire very many timers
+   */
   constructor(originMs: number = Date.UTC(2026, 0, 1), options: { readonly settleTurns?: number } = {}) {
     this.#originMs = originMs;
-    this.#settleTurns = options.settleTurns ?? SETTLE_TURNS_DEFAULT;
+    this.#settleTurns = options.settleTurns;
   }
 
   /** The number of pending timers. */
@@ -60,8 +61,8 @@ export class VirtualClock implements Clock {
   }
 
   /**
-   * Advances the clock by `ms` and fires each timer that falls due. Promises settle between timers, so timers that they set
-   * within the interval fire too. It waits for promises and a few event loop turns, but not for sockets.
+   * Advances the clock by `ms` and fires each timer that falls due. It settles before the first timer and after each one, so
+   * timers that they set within the interval fire too.
    */
   async advance(ms: number): Promise<void> {
     const endMs = this.#elapsedMs + ms;
@@ -78,8 +79,9 @@ export class VirtualClock implements Clock {
     this.#elapsedMs = endMs;
   }
 
-  /** Runs pending promise continuations and callbacks without advancing the clock. */
+  /** Waits like `settle()`, without advancing the clock. */
   async settle(): Promise<void> {
-    for (let i = 0; i < this.#settleTurns; i++) await turn();
+    if (this.#settleTurns === undefined) await settle();
+    else for (let i = 0; i < this.#settleTurns; i++) await turn();
   }
 }
