@@ -4,13 +4,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Agent, request, type Dispatcher } from 'undici';
-import { eventually } from '@naru/testkit';
+import { eventually, freePorts, type StoreCluster } from '@naru/testkit';
 import { CertificateAuthority } from '../../packages/naru/src/pki/certificate-authority.ts';
 import { componentCommand } from '../../packages/naru/src/supervisor/component-command.ts';
 import { apiserverFlags } from '../../test/interop/apiserver-flags.ts';
 import { upstreamProgram } from '../../test/interop/upstream-programs.ts';
 import type { Side } from '../compare.ts';
-import { freePorts, StoreCluster } from '../kv/store-cluster.ts';
+import { membersCpuSeconds, membersResidentMiB, startStoreCluster } from '../kv/store-cluster.ts';
 import { cpuSecondsOf, residentMiBOf } from '../process-figures.ts';
 import { endProgram, startProgram, type Program } from '../program.ts';
 import { NAMESPACE } from './objects.ts';
@@ -54,7 +54,7 @@ export class ApiSystem implements AsyncDisposable {
     const folder = await mkdtemp(join(tmpdir(), 'naru-bench-apiserver-'));
     await writeCertificates(folder);
     const startMs = performance.now();
-    const store = await StoreCluster.start(side === 'ours' ? 'kv-raft' : 'etcd', ['a']);
+    const store = await startStoreCluster(side === 'ours' ? 'kv-raft' : 'etcd', 1);
     return new ApiSystem(side, folder, store, performance.now() - startMs);
   }
 
@@ -82,7 +82,7 @@ export class ApiSystem implements AsyncDisposable {
   }
 
   get storePid(): number | undefined {
-    return this.#store.members[0]?.program?.child.pid;
+    return this.#store.members[0]?.child?.pid;
   }
 
   get url(): string {
@@ -174,11 +174,11 @@ export class ApiSystem implements AsyncDisposable {
   }
 
   async storeCpuSeconds(): Promise<number> {
-    return await this.#store.cpuSeconds();
+    return await membersCpuSeconds(this.#store);
   }
 
   async storeResidentMiB(): Promise<number> {
-    const [member = Number.NaN] = await this.#store.residentMiB();
+    const [member = Number.NaN] = await membersResidentMiB(this.#store);
     return member;
   }
 

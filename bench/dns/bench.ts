@@ -4,12 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { namespaces, services } from '@naru/api';
 import { RestClient } from '@naru/client';
-import { eventually, FakeApiServer, runProgram } from '@naru/testkit';
+import { eventually, FakeApiServer, freePorts, runProgram } from '@naru/testkit';
 import { componentCommand } from '../../packages/naru/src/supervisor/component-command.ts';
 import { ensureDnsBench } from '../../scripts/programs.ts';
 import type { Bench } from '../bench.ts';
 import { compareSides, none, type Side } from '../compare.ts';
-import { freePorts } from '../kv/store-cluster.ts';
 import { endProgram, startProgram } from '../program.ts';
 
 const SERVICES = 1000;

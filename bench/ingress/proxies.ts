@@ -2,12 +2,11 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { endpointSlices, ingresses, services } from '@naru/api';
 import { RestClient } from '@naru/client';
-import { eventually, FakeApiServer } from '@naru/testkit';
+import { eventually, FakeApiServer, freePorts } from '@naru/testkit';
 import { request } from 'undici';
 import { componentCommand } from '../../packages/naru/src/supervisor/component-command.ts';
 import { ensureHaproxy, ensureNginx } from '../../scripts/programs.ts';
 import { commandAtCommit } from '../earlier-commit.ts';
-import { freePorts } from '../kv/store-cluster.ts';
 import { endProgram, startProgram } from '../program.ts';
 
 export interface RunningProxy {

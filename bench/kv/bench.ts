@@ -6,7 +6,7 @@ import { loads, type Effort } from './loads.ts';
 import { measureMemory } from './memory.ts';
 import { measureRestart } from './restart.ts';
 import type { Row } from '../row.ts';
-import { StoreCluster } from './store-cluster.ts';
+import { startStoreCluster } from './store-cluster.ts';
 
 const full: Effort = { seconds: 5, rounds: 3, watchPuts: 1000, memoryPuts: 1_000_000, kills: 20 };
 const quick: Effort = { seconds: 2, rounds: 1, watchPuts: 200, memoryPuts: 100_000, kills: 3 };
@@ -24,8 +24,8 @@ NAME: ${names.join(', ')}
 async function measureLoads(effort: Effort, wanted: (name: string) => boolean, rows: Row[]): Promise<void> {
   const chosen = Object.entries(loads).filter(([name]) => wanted(name));
   if (chosen.length === 0) return;
-  await using ours = await StoreCluster.start('kv-raft');
-  await using etcd = await StoreCluster.start('etcd');
+  await using ours = await startStoreCluster('kv-raft');
+  await using etcd = await startStoreCluster('etcd');
   // The first calls compile code and fill caches, and the range needs its key.
   await loads['put-64']({ ours, etcd }, { ...effort, rounds: 1 });
   for (const [name, measure] of chosen) {

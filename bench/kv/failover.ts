@@ -1,9 +1,9 @@
 import { EtcdClient } from '@naru/etcd-client';
-import { eventually } from '@naru/testkit';
+import { eventually, type StoreMember } from '@naru/testkit';
 import { percentile } from '../machine.ts';
 import type { Effort } from './loads.ts';
 import type { Row } from '../row.ts';
-import { StoreCluster, type StoreMember, type StoreName } from './store-cluster.ts';
+import { startStoreCluster, type StoreName } from './store-cluster.ts';
 
 const MUST_MS = 2000;
 const AIM_MS = 1000;
@@ -26,7 +26,7 @@ async function writeUntil(signal: AbortSignal, member: StoreMember, successes: n
 
 /** For each kill of the leader, how long no put into any of the other members succeeded. */
 async function gapsMs(store: StoreName, kills: number): Promise<readonly number[]> {
-  await using cluster = await StoreCluster.start(store);
+  await using cluster = await startStoreCluster(store);
   const gaps: number[] = [];
   for (let i = 0; i < kills; i++) {
     const leader = await cluster.leader();

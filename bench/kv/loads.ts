@@ -1,10 +1,10 @@
 import { join } from 'node:path';
-import { runProgram } from '@naru/testkit';
+import { runProgram, type StoreCluster } from '@naru/testkit';
 import { compareSides, none, type Figures } from '../compare.ts';
 import type { GrpcLoadOptions } from './grpc-load.ts';
 import type { LoadResult } from '../load-result.ts';
 import type { Row } from '../row.ts';
-import type { StoreCluster } from './store-cluster.ts';
+import { membersCpuSeconds } from './store-cluster.ts';
 import type { WatchLoadOptions, WatchLoadResult } from './watch-load.ts';
 import { wrk } from '../wrk.ts';
 
@@ -37,9 +37,9 @@ async function compare(clusters: Clusters, effort: Effort, load: Load): Promise<
   return await compareSides(effort.rounds, async (side) => {
     const cluster = side === 'ours' ? clusters.ours : clusters.etcd;
     const { clientUrl } = await cluster.leader();
-    const cpuBefore = await cluster.cpuSeconds();
+    const cpuBefore = await membersCpuSeconds(cluster);
     const result = await load(clientUrl, effort);
-    const cpuSeconds = (await cluster.cpuSeconds()) - cpuBefore;
+    const cpuSeconds = (await membersCpuSeconds(cluster)) - cpuBefore;
     const { operations } = result;
     return operations === undefined ? result : { ...result, cpuMicros: (cpuSeconds * 1e6) / operations };
   });

@@ -2,7 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { EtcdClient } from '@naru/etcd-client';
 import { grpcLoad, type Effort } from './loads.ts';
 import type { Row } from '../row.ts';
-import { StoreCluster, type StoreName } from './store-cluster.ts';
+import { membersResidentMiB, startStoreCluster, type StoreName } from './store-cluster.ts';
 
 const KEYS = 10_000;
 /** By then the compaction is done (etcd's of a million revisions takes longer than a request may), and garbage given back, or not. */
@@ -12,7 +12,7 @@ async function residentAfterPuts(
   store: StoreName,
   puts: number,
 ): Promise<{ readonly full: number; readonly compacted: number }> {
-  await using cluster = await StoreCluster.start(store);
+  await using cluster = await startStoreCluster(store);
   const { clientUrl } = await cluster.leader();
   await grpcLoad({
     url: clientUrl,
@@ -23,12 +23,12 @@ async function residentAfterPuts(
     keyBytes: 16,
     valueBytes: 256,
   });
-  const full = Math.max(...(await cluster.residentMiB()));
+  const full = Math.max(...(await membersResidentMiB(cluster)));
   await using client = new EtcdClient({ endpoints: [clientUrl] });
   const { header } = await client.status();
   await client.compact({ revision: header.revision });
   await delay(SETTLE_MS);
-  return { full, compacted: Math.max(...(await cluster.residentMiB())) };
+  return { full, compacted: Math.max(...(await membersResidentMiB(cluster))) };
 }
 
 /** Resident memory of the largest member after many puts over few keys, before and after compaction. */

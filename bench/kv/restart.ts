@@ -3,14 +3,14 @@ import { eventually } from '@naru/testkit';
 import { median } from '../machine.ts';
 import { grpcLoad, type Effort } from './loads.ts';
 import type { Row } from '../row.ts';
-import { StoreCluster, type StoreName } from './store-cluster.ts';
+import { startStoreCluster, type StoreName } from './store-cluster.ts';
 
 const VALUE_BYTES = 4096;
 const KEYS = 25_600;
 
 /** How long a follower with 100 MB in 4 KiB values takes from its start to its first linearizable read. */
 async function restartMs(store: StoreName, restarts: number): Promise<number> {
-  await using cluster = await StoreCluster.start(store);
+  await using cluster = await startStoreCluster(store);
   const leader = await cluster.leader();
   await grpcLoad({
     url: leader.clientUrl,

@@ -1,92 +1,63 @@
-import { spawn, type ChildProcess } from 'node:child_process';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { createServer } from 'node:net';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
+// Shorthands for a StoreCluster of the `etcd` on the PATH.
+import assert from 'node:assert';
+import type { ChildProcess } from 'node:child_process';
+import { runProgram } from './process-cluster.ts';
+import { StoreCluster } from './store-cluster.ts';
 
-/** A single-member `etcd` from the PATH with an empty data directory, for comparisons with upstream. */
+/** A single-member `etcd` with an empty data directory, for comparisons with upstream. */
 export interface RealEtcd extends AsyncDisposable {
   readonly name: string;
   readonly clientUrl: string;
   readonly process: ChildProcess;
 }
 
-/** Finds a free port. The scan starts at an offset derived from the PID, so that concurrent tests rarely collide. */
-async function freePort(range: {
-  readonly from: number;
-  readonly to: number;
-  readonly except?: number;
-}): Promise<number> {
-  const count = range.to - range.from + 1;
-  for (let i = 0; i < count; i++) {
-    const port = range.from + ((process.pid * 2 + i) % count);
-    if (port === range.except) continue;
-    const server = createServer();
-    const free = await new Promise<boolean>((resolve) => {
-      server.once('error', () => resolve(false));
-      server.listen({ host: '127.0.0.1', port, exclusive: true }, () => resolve(true));
-    });
-    if (free) {
-      await new Promise((resolve) => server.close(resolve));
-      return port;
-    }
-  }
-  throw new Error(`no free port from ${range.from} to ${range.to}`);
+/** Starts etcd and waits until it leads. `ports` is ignored: the port allocator chooses them. */
+export async function startRealEtcd(
+  options: { readonly ports?: unknown; readonly args?: readonly string[] } = {},
+): Promise<RealEtcd> {
+  const cluster = await StoreCluster.start({ kind: 'etcd', size: 1, flags: options.args ?? [] });
+  const { name, clientUrl, child } = cluster.member('a');
+  assert(child !== undefined, 'the member is started');
+  return { name, clientUrl, process: child, [Symbol.asyncDispose]: async () => await cluster[Symbol.asyncDispose]() };
 }
 
-/**
- * Starts etcd and waits until it is healthy.
- * @throws Error that names the package to install if there is no `etcd` on the PATH
- */
-export async function startRealEtcd(options: {
-  readonly ports: { readonly from: number; readonly to: number };
-  readonly args?: readonly string[];
-}): Promise<RealEtcd> {
-  const dataDir = await mkdtemp(join(tmpdir(), 'naru-etcd-'));
-  const port = await freePort(options.ports);
-  const peerPort = await freePort({ ...options.ports, except: port });
-  const clientUrl = `http://127.0.0.1:${port}`;
-  const peerUrl = `http://127.0.0.1:${peerPort}`;
-  const flags = {
-    name: 'real',
-    'data-dir': dataDir,
-    'listen-client-urls': clientUrl,
-    'advertise-client-urls': clientUrl,
-    'listen-peer-urls': peerUrl,
-    'initial-advertise-peer-urls': peerUrl,
-    'initial-cluster': `real=${peerUrl}`,
-  };
-  const argv = Object.entries(flags).flatMap(([name, value]) => [`--${name}`, value]);
-  const child = spawn('etcd', [...argv, ...(options.args ?? [])], { stdio: 'ignore' });
-  // Kill etcd if the test process exits without disposing of it, for example after an uncaught error.
-  const endWithParent = (): boolean => child.kill('SIGKILL');
-  process.once('exit', endWithParent);
-  child.once('exit', () => process.off('exit', endWithParent));
-  let failure: Error | undefined;
-  child.once('error', (error) => {
-    failure = new Error('etcd is missing: install etcd-server', { cause: error });
-  });
-  const stop = async (): Promise<void> => {
-    if (child.exitCode === null && child.signalCode === null && child.pid !== undefined) {
-      const exited = new Promise((resolve) => child.once('exit', resolve));
-      child.kill('SIGKILL');
-      await exited;
-    }
-    await rm(dataDir, { recursive: true, force: true });
-  };
-  for (let tries = 0; ; tries++) {
-    if (failure === undefined && child.exitCode !== null) failure = new Error(`etcd exited with ${child.exitCode}`);
-    if (failure === undefined && tries > 200) failure = new Error('etcd is not healthy after 10 s');
-    if (failure !== undefined) {
-      await stop();
-      throw failure;
-    }
-    const healthy = await fetch(`${clientUrl}/health`).then(
-      (answer) => answer.ok,
-      () => false,
-    );
-    if (healthy) return { name: flags.name, clientUrl, process: child, [Symbol.asyncDispose]: stop };
-    await delay(50);
+/** Three members of etcd, restored from a snapshot. They require TLS client certificates. */
+export class RealEtcdCluster implements AsyncDisposable {
+  /** Paths of the CA certificate, the client certificate and the client key. */
+  readonly tls: StoreCluster['tls'];
+  readonly clientUrls: readonly string[];
+  readonly #cluster: StoreCluster;
+
+  private constructor(cluster: StoreCluster) {
+    this.#cluster = cluster;
+    this.tls = cluster.tls;
+    this.clientUrls = cluster.urls;
+  }
+
+  /** Resolves when the members agree on a leader. */
+  static async restore(snapshot: string): Promise<RealEtcdCluster> {
+    await using stack = new AsyncDisposableStack();
+    const cluster = stack.use(await StoreCluster.prepare({ kind: 'etcd', tlsUser: 'client' }));
+    for (const member of cluster.members)
+      await runProgram('etcdctl', ['snapshot', 'restore', snapshot, ...cluster.identityFlags(member)]);
+    await cluster.startAll();
+    stack.move();
+    return new RealEtcdCluster(cluster);
+  }
+
+  /** Runs etcdctl against the running members; resolves with its output. */
+  async etcdctl(...args: readonly string[]): Promise<string> {
+    return (await this.#cluster.etcdctl(args)).stdout;
+  }
+
+  /** Kills the leader with SIGKILL. @returns its client URL */
+  async killLeader(): Promise<string> {
+    const leader = await this.#cluster.leader();
+    await this.#cluster.stopMember(leader, 'SIGKILL');
+    return leader.clientUrl;
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#cluster[Symbol.asyncDispose]();
   }
 }

@@ -1,14 +1,7 @@
-import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtemp, rm } from 'node:fs/promises';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { createInterface } from 'node:readline';
 import type { Duplex } from 'node:stream';
-import { componentMain } from './component-main.ts';
-import { eventually } from './eventually.ts';
-import { startRealEtcd } from './real-etcd.ts';
+import { StoreCluster } from './store-cluster.ts';
 import { testEnvironment } from './test-environment.ts';
 
 export type StoreKind = 'in-memory' | 'kv-raft' | 'etcd';
@@ -24,9 +17,6 @@ interface NamedStore extends Store {
   /** The member's name. */
   readonly name: string;
 }
-
-const ANY_PORT_URL = 'http://127.0.0.1:0';
-const ETCD_PORTS = { from: 21_200, to: 21_299 };
 
 async function startInProcess(): Promise<NamedStore> {
   const { startInMemory } = await import('@naru/kv-raft');
@@ -49,47 +39,10 @@ async function startInProcess(): Promise<NamedStore> {
   };
 }
 
-async function startKvRaft(): Promise<NamedStore> {
-  const dataDir = await mkdtemp(join(tmpdir(), 'naru-kv-'));
-  const name = 'a';
-  const urlFlags = ['listen-client-urls', 'advertise-client-urls', 'listen-peer-urls', 'initial-advertise-peer-urls'];
-  const args = [
-    `--name=${name}`,
-    `--data-dir=${dataDir}`,
-    `--initial-cluster=${name}=${ANY_PORT_URL}`,
-    ...urlFlags.map((flag) => `--${flag}=${ANY_PORT_URL}`),
-  ];
-  const child = spawn(process.execPath, [componentMain('kv-raft'), ...args], { stdio: ['ignore', 'pipe', 'inherit'] });
-  const exited = once(child, 'close');
-  // Kill the store on exit, because a test file that throws outside its tests skips disposal.
-  const kill = (): boolean => child.kill('SIGKILL');
-  process.once('exit', kill);
-  const stop = async (): Promise<void> => {
-    process.off('exit', kill);
-    kill();
-    await exited;
-    await rm(dataDir, { recursive: true, force: true });
-  };
-  try {
-    const clientUrl = await new Promise<string>((resolve, reject) => {
-      let lastLine = '';
-      createInterface({ input: child.stdout }).on('line', (line) => {
-        lastLine = line;
-        if (!line.includes('"msg":"listening"')) return;
-        const { port, purpose } = JSON.parse(line) as { readonly port: number; readonly purpose: string };
-        if (purpose === 'client') resolve(`http://127.0.0.1:${port}`);
-      });
-      exited.then(() => reject(new Error(`kv-raft exited with ${child.exitCode}: ${lastLine}`)), reject);
-    });
-    await eventually(async () => {
-      const answer = await fetch(`${clientUrl}/v3/kv/range`, { method: 'POST', body: '{"key":"AA=="}' });
-      if (!answer.ok) throw new Error(`kv-raft returned HTTP ${answer.status}`);
-    });
-    return { name, clientUrl, [Symbol.asyncDispose]: stop };
-  } catch (error) {
-    await stop();
-    throw error;
-  }
+async function startProcess(kind: 'kv-raft' | 'etcd'): Promise<NamedStore> {
+  const cluster = await StoreCluster.start({ kind, size: 1 });
+  const { name, clientUrl } = cluster.member('a');
+  return { name, clientUrl, [Symbol.asyncDispose]: async () => await cluster[Symbol.asyncDispose]() };
 }
 
 /**
@@ -100,6 +53,5 @@ async function startKvRaft(): Promise<NamedStore> {
 export async function startStore(
   kind: StoreKind = process.env['NARU_TEST_STORE'] === 'etcd' ? 'etcd' : 'in-memory',
 ): Promise<NamedStore> {
-  if (kind === 'in-memory') return await startInProcess();
-  return kind === 'kv-raft' ? await startKvRaft() : await startRealEtcd({ ports: ETCD_PORTS });
+  return kind === 'in-memory' ? await startInProcess() : await startProcess(kind);
 }
