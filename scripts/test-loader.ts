@@ -6,11 +6,13 @@ import root, { type Test } from 'tap';
 
 const SLOT = 'naru.currentTestFile';
 const slots = globalThis as Record<symbol, Test>;
+const tapUrl = import.meta.resolve('tap');
 let fileCount = 0;
 
 registerHooks({
   resolve: (specifier, context, next) => {
-    if (specifier !== 'tap') return next(specifier, context);
+    const resolved = next(specifier, context);
+    if (resolved.url !== tapUrl) return resolved;
     // Modules are cached by URL, so each file needs its own.
     const url = `data:text/javascript,export default globalThis[Symbol.for('${SLOT}')]; // ${fileCount}`;
     return { url, shortCircuit: true };

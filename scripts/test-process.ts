@@ -51,7 +51,10 @@ function killIfRunning(pid: number): void {
 }
 
 /** On SIGALRM, tap prints the current test and the open handles, and `eventually` prints its pending conditions. */
-async function endHung(child: ChildProcessByStdio<null, Readable, null>, print: (line: string) => void): Promise<void> {
+export async function endHung(
+  child: ChildProcessByStdio<null, Readable, null>,
+  print: (line: string) => void,
+): Promise<void> {
   const descendants = await descendantsOf(child.pid ?? -1);
   for (const { pid, command } of descendants) print(`# child process ${pid}: ${command.slice(0, COMMAND_LENGTH_MAX)}`);
   child.kill('SIGALRM');
@@ -96,39 +99,50 @@ export async function runAlone(file: string, silenceSeconds: number): Promise<Fi
   return { file, ok, lines, seconds: (performance.now() - startedMs) / 1000 };
 }
 
-/**
- * Runs files in one process through test-loader.ts. If the process ends early, the current file fails and the remaining ones run in a
- * new process.
- */
+/** Runs one process of test-loader.ts, and removes from `pending` the files that it started. */
+async function runLoader(
+  pending: string[],
+  silenceSeconds: number,
+  onOutput: (output: FileOutput) => void,
+): Promise<void> {
+  const start = () => ({
+    ok: true,
+    isHung: false,
+    hasEnded: false,
+    lines: [] as string[],
+    startedMs: performance.now(),
+  });
+  let current = start();
+  let failedCount = 0;
+  const finish = (): void => {
+    const { ok, lines, startedMs } = current;
+    if (!ok) failedCount++;
+    onOutput({ file: pending.shift() ?? '', ok, lines, seconds: (performance.now() - startedMs) / 1000 });
+    current = start();
+  };
+  /** The loader's own output: the result of each file, and errors that were thrown after their test had ended. */
+  const readLoaderLine = (line: string): void => {
+    current.isHung ||= line.startsWith('# hung:');
+    if (current.isHung || line.startsWith('not ok')) current.ok = false;
+    if (!current.ok) current.lines.push(`# ${line.replace(/^# /u, '')}`);
+    current.hasEnded ||= /^(?:not )?ok \d+ - (\S+)/u.exec(line)?.[1] === pending[0];
+    // The last file also answers for the exit of the process, which a leaked handle prevents.
+    if (current.hasEnded && !current.isHung && pending.length > 1) finish();
+  };
+  const isSuccess = await runNode(['scripts/test-loader.ts', ...pending], silenceSeconds, (line) => {
+    if (line.startsWith('    ')) current.lines.push(line.slice(4));
+    else readLoaderLine(line);
+  });
+  if (!current.hasEnded || (!isSuccess && failedCount === 0)) current.ok = false;
+  finish();
+}
+
+/** Runs files in one process. If it crashes or hangs, the current file fails and the remaining ones run in a new process. */
 export async function runTogether(
   files: readonly string[],
   silenceSeconds: number,
   onOutput: (output: FileOutput) => void,
 ): Promise<void> {
   const pending = [...files];
-  for (let file = pending.shift(); file !== undefined; file = pending.shift()) {
-    let current = { file, ok: true, lines: [] as string[], startedMs: performance.now() };
-    let failedCount = 0;
-    const finish = (): void => {
-      if (!current.ok) failedCount++;
-      onOutput({ ...current, seconds: (performance.now() - current.startedMs) / 1000 });
-    };
-    const ok = await runNode(['scripts/test-loader.ts', file, ...pending], silenceSeconds, (line) => {
-      const [next] = pending;
-      if (next !== undefined && line === `# Subtest: ${next}`) {
-        finish();
-        pending.shift();
-        current = { file: next, ok: true, lines: [], startedMs: performance.now() };
-      } else if (line.startsWith('    ')) current.lines.push(line.slice(4));
-      else {
-        // The loader's own output, such as an error that was thrown after its test had ended.
-        if (line.startsWith('not ok')) current.ok = false;
-        if (!current.ok || /^# (?!Subtest)/u.test(line)) current.lines.push(line.startsWith('#') ? line : `# ${line}`);
-      }
-    });
-    // An earlier file's failure explains the exit status, but not a hang.
-    const isHung = current.lines.some((line) => line.startsWith('# hung:'));
-    if (isHung || (!ok && (failedCount === 0 || pending.length > 0))) current.ok = false;
-    finish();
-  }
+  while (pending.length > 0) await runLoader(pending, silenceSeconds, onOutput);
 }

@@ -1,6 +1,6 @@
 // Finds the test files. A file's directory decides its suite, and whether it shares a process with others.
 import { globSync, statSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 
 const root = join(import.meta.dirname, '..');
 
@@ -61,7 +61,7 @@ export function stagesOf(files: readonly TestFile[]): readonly (readonly (readon
   const stageKey = ({ path, suite, area }: TestFile): string =>
     suite !== 'default' && path.startsWith('test/') ? area : suite;
   const bytesOf = (group: readonly TestFile[]): number =>
-    group.reduce((sum, { path }) => sum + statSync(join(root, path)).size, 0);
+    group.reduce((sum, { path }) => sum + statSync(resolve(root, path)).size, 0);
   // Long processes should start first. Unlike recorded times, size gives the same order on every machine.
   return [...Map.groupBy(files, stageKey).values()].map((stage) =>
     [...Map.groupBy(stage, ({ processKey }) => processKey).values()].toSorted((a, b) => bytesOf(b) - bytesOf(a)),

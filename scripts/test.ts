@@ -46,8 +46,9 @@ function selectFiles(chosen: readonly Suite[], names: readonly string[]): readon
   const isChosen = ({ suite }: TestFile): boolean => chosen.includes(suite);
   if (names.length === 0) return all.filter(isChosen);
   const selected = names.flatMap((name) => {
-    const path = relative(root, resolve(root, name));
-    if (statSync(join(root, path), { throwIfNoEntry: false })?.isFile() === true) return [testFileAt(path)];
+    const absolute = resolve(root, name);
+    const path = absolute.startsWith(`${root}/`) ? relative(root, absolute) : absolute;
+    if (statSync(absolute, { throwIfNoEntry: false })?.isFile() === true) return [testFileAt(path)];
     const files = all.filter((each) => each.area === name || each.path.startsWith(`${path}/`));
     if (files.length === 0) exitWithUsage(`no test file, directory or area is named ${name}`);
     return files.some(isChosen) ? files.filter(isChosen) : files;

@@ -1,10 +1,15 @@
 // The runner behind `npm test`, on small test files that tap really runs.
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
 import { runProgram } from '@naru/testkit';
 import { machineLimits } from '../machine-limits.ts';
+import { readTap } from '../tap-report.ts';
+import { endHung, runTogether, type FileOutput } from '../test-process.ts';
+import { stagesOf, testFileAt } from '../test-suites.ts';
 
 const folder = await mkdtemp(join(tmpdir(), 'naru-runner-'));
 t.teardown(async () => await rm(folder, { recursive: true }));
@@ -24,15 +29,32 @@ const sources = {
   fails: `await t.test('wrong', async (t) => t.fail('quotes TAP', { output: 'x\\n  ok 1 - a # SKIP b\\nok 2 - c # SKIP d' }));`,
   crashes: `await t.test('first', async (t) => t.ok(true)); process.kill(process.pid, 'SIGKILL');`,
   silent: '',
+  waits: `
+    const { eventually } = await import('${import.meta.resolve('../../packages/testkit/src/eventually.ts')}');
+    const { spawn } = await import('node:child_process');
+    let tries = 0;
+    await t.test('the stuck test', async () => {
+      spawn('sleep', ['600'], { stdio: 'inherit' });
+      await eventually(() => { if (tries++ === 1) console.log('# is waiting'); throw new Error('the pod is Pending'); });
+    });`,
+  teardown: `
+    globalThis.events = [];
+    t.teardown(() => globalThis.events.push('teardown'));
+    await t.test('sets up', async (t) => t.ok(true));`,
+  'after-teardown': `await t.test('runs in the same process', async (t) => t.strictSame(globalThis.events, ['teardown']));`,
+  throws: `throw new Error('thrown on import');`,
 };
 for (const [name, source] of Object.entries(sources))
   await writeFile(join(folder, `${name}.mjs`), `import t from '${import.meta.resolve('tap')}';\n${source}`);
 
+type Name = keyof typeof sources;
+const pathOf = (name: Name): string => join(folder, `${name}.mjs`);
+
 async function run(
-  names: readonly (keyof typeof sources)[],
-  { CI }: { readonly CI: string },
+  names: readonly Name[],
+  { CI, flags = [] }: { readonly CI: string; readonly flags?: readonly string[] },
 ): Promise<{ readonly code: number; readonly lines: readonly string[] }> {
-  const args = [join(import.meta.dirname, '..', 'test.ts'), ...names.map((name) => join(folder, `${name}.mjs`))];
+  const args = [join(import.meta.dirname, '..', 'test.ts'), ...flags, ...names.map(pathOf)];
   const { code, stdout } = await runProgram(process.execPath, args, {
     env: { ...process.env, CI },
     allowFailure: true,
@@ -49,6 +71,10 @@ await t.test('skips at any depth are listed with their reasons, and do not count
     'skipped: parts.mjs > later: todo: not written',
     'skipped: parts.mjs > top: no program #1',
   ]);
+  t.match(
+    lines.join('\n'),
+    /^default suite: \d+ s, 3 files, 2 tests passed; slowest files:\n +[\d.]+ s {2}\w+\.mjs$/mu,
+  );
   t.equal(lines.at(-1), '2 passed, 0 failed, 5 skipped');
   t.equal(code, 0);
 });
@@ -75,4 +101,61 @@ await t.test('a failure, a crash and a file without tests fail; quoted TAP is no
   t.ok(lines.includes('    not ok 1 - quotes TAP'), 'the failure is repeated at the end');
   t.match(lines.at(-1), /^[01] passed, 3 failed, 0 skipped$/u);
   t.equal(code, 1);
+});
+
+await t.test('--resume leaves out the files that passed, but not those that failed or were skipped', async (t) => {
+  // The tests above have run these files.
+  const { lines } = await run(['passes', 'fails', 'file'], { CI: '', flags: ['--resume', '--list'] });
+  t.strictSame(lines, ['fails.mjs', 'file.mjs']);
+});
+
+await t.test('an unknown flag or area exits 2', async (t) => {
+  for (const flags of [['--slow'], ['--long', 'no-such-area']])
+    t.equal((await run([], { CI: '', flags })).code, 2, flags.join(' '));
+});
+
+await t.test('a file that prints nothing for --timeout seconds fails', async (t) => {
+  const { code, lines } = await run(['waits'], { CI: '', flags: ['--timeout=1'] });
+  t.ok(lines.includes('    # hung: no output for 1 s'));
+  t.equal(code, 1);
+});
+
+await t.test('a hung file prints its current test, its pending condition and its child processes', async (t) => {
+  const env = { ...process.env, TAP_TIMEOUT: '0' };
+  const child = spawn(process.execPath, [pathOf('waits')], { env, stdio: ['ignore', 'pipe', 'inherit'] });
+  let output = '';
+  child.stdout.setEncoding('utf8').on('data', (text: string) => (output += text));
+  while (!output.includes('is waiting')) await once(child.stdout, 'data');
+  await endHung(child, (line) => (output += line));
+  for (const part of ['Subtest: the stuck test', 'last failure: Error: the pod is Pending', 'sleep 600'])
+    t.match(output, part);
+});
+
+await t.test('files that share a process get their own results, and the rest still run after a crash', async (t) => {
+  const outputs: FileOutput[] = [];
+  const names = ['teardown', 'after-teardown', 'fails', 'throws', 'crashes', 'parts', 'passes'] as const;
+  await runTogether(names.map(pathOf), 180, (output) => outputs.push(output));
+  t.strictSame(
+    outputs.map(({ file, ok }) => [file, ok]),
+    names.map((name) => [pathOf(name), !['fails', 'throws', 'crashes'].includes(name)]),
+  );
+  t.match(outputs[3]?.lines.join('\n'), 'thrown on import');
+  t.match(readTap(outputs[5]?.lines ?? []), { passed: 1, failed: 0, skips: { length: 4 }, isComplete: true });
+});
+
+await t.test('the directory decides the suite and the process', async (t) => {
+  for (const [path, suite, processKey] of [
+    ['packages/api/test/a.test.ts', 'default', 'packages/api'],
+    ['packages/api/test/nested/a.test.ts', 'default', 'packages/api'],
+    ['packages/api/test/isolated/a.test.ts', 'default'],
+    ['packages/api/test/system/a.test.ts', 'system'],
+    ['packages/api/test/long/a.test.ts', 'long'],
+    ['test/integration/a.test.ts', 'default'],
+    ['test/e2e/a.test.ts', 'system'],
+    ['test/interop/a.test.ts', 'long'],
+  ] as const)
+    t.hasStrict(testFileAt(path), { suite, processKey: processKey ?? path }, path);
+  t.throws(() => testFileAt('test/new/a.test.ts'), /belongs to no suite/u);
+  const files = ['packages/api/test/ip.test.ts', 'packages/api/test/meta.test.ts'].map(testFileAt);
+  t.strictSame(stagesOf(files), [[files]]);
 });

@@ -19,13 +19,13 @@ function pauseMs(tryMs: number, waitedMs: number): number {
 /** For each pending wait, a function that describes it. */
 const pendingWaits = new Set<() => string>();
 
-/** The test runner sends SIGALRM to a test file that hangs. */
+/** The test runner sends SIGALRM to a test file that hangs. tap handles it next, provided that no other listener remains. */
 function printPendingWaits(): void {
   for (const describe of pendingWaits) process.stdout.write(`${describe().replaceAll(/^/gmu, '# ')}\n`);
 }
 
 function trackWait(describe: () => string): Disposable {
-  if (pendingWaits.size === 0) process.prependListener('SIGALRM', printPendingWaits);
+  if (pendingWaits.size === 0) process.prependOnceListener('SIGALRM', printPendingWaits);
   pendingWaits.add(describe);
   return {
     [Symbol.dispose]: () => {
