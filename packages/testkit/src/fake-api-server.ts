@@ -81,6 +81,7 @@ export class FakeApiServer implements AsyncDisposable {
   #log: Change[] = [];
   #compacted = 0;
   #revision = 1;
+  #nextWrite = Promise.withResolvers<void>();
   readonly #watchers = new Set<Watcher>();
   /** Changes withheld from watchers by `holdWatches`; undefined during normal delivery. */
   #held: Change[] | undefined;
@@ -123,6 +124,16 @@ export class FakeApiServer implements AsyncDisposable {
 
   get watchers(): number {
     return this.#watchers.size;
+  }
+
+  /** Calls `check` now and after each write, until it does not return false. Use it where real sockets rule out `settle()`. */
+  async until<T>(check: () => T | Promise<T>): Promise<Exclude<T, false>> {
+    for (;;) {
+      const written = this.#nextWrite.promise;
+      const value = await check();
+      if (value !== false) return value as Exclude<T, false>;
+      await written;
+    }
   }
 
   /** Closes all watches cleanly, as on a server-side timeout. */
@@ -278,6 +289,8 @@ export class FakeApiServer implements AsyncDisposable {
     this.#log.push(change);
     if (this.#held === undefined) for (const watcher of this.#watchers) deliver(watcher, change);
     else this.#held.push(change);
+    this.#nextWrite.resolve();
+    this.#nextWrite = Promise.withResolvers();
     return object;
   }
 

@@ -1,24 +1,30 @@
 import { setImmediate as turn } from 'node:timers/promises';
-import type { Cancel, Clock } from '@naru/component';
-import { settle } from './settle.ts';
+import type { Cancel, Clock, VirtualTime } from '@naru/component';
+import { beginWork, settle } from './settle.ts';
 
 interface Timer {
   readonly atMs: number;
   readonly fn: () => void;
 }
 
+interface VirtualClockOptions {
+  /** Replaces `settle()` with this many event loop turns, for simulations that fire very many timers. */
+  readonly settleTurns?: number;
+  /** Whether `settle()` also waits for the work that components declare through `virtual`, such as signing. Default false. */
+  readonly awaitsWork?: boolean;
+}
+
 /** A Clock that moves only when `advance` is called. Timers fire in deadline order, then in creation order. */
 export class VirtualClock implements Clock {
+  readonly virtual: VirtualTime | undefined;
   readonly #originMs: number;
   readonly #settleTurns: number | undefined;
   #elapsedMs = 0;
   #timers = new Set<Timer>();
 
-  /**
-   * Starts at `originMs`, by default January 1, 2026.
-   * @param options.settleTurns replaces `settle()` with this many event loop turns, for simulations that fire very many timers
-   */
-  constructor(originMs: number = Date.UTC(2026, 0, 1), options: { readonly settleTurns?: number } = {}) {
+  /** Starts at `originMs`, by default January 1, 2026. */
+  constructor(originMs: number = Date.UTC(2026, 0, 1), options: VirtualClockOptions = {}) {
+    this.virtual = options.awaitsWork === true ? { cluster: this, real: this, begin: beginWork } : undefined;
     this.#originMs = originMs;
     this.#settleTurns = options.settleTurns;
   }

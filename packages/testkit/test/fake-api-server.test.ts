@@ -1,3 +1,4 @@
+import { readFile } from 'node:fs/promises';
 import { configMaps } from '@naru/api';
 import { RestClient, SharedInformerFactory } from '@naru/client';
 import { silentLogger } from '@naru/component';
@@ -46,4 +47,14 @@ await t.test('advance completes the requests of each timer before it fires the n
   void createEachSecond();
   await clock.advance(3000);
   t.strictSame(completedAt, [1000, 2000, 3000]);
+});
+
+await t.test('settle waits for file operations, including the close of each file', async (t) => {
+  let reads = 0;
+  const readRepeatedly = async (): Promise<void> => {
+    for (; reads < 100; reads++) await readFile(import.meta.filename);
+  };
+  void readRepeatedly();
+  await settle();
+  t.equal(reads, 100);
 });

@@ -116,6 +116,7 @@ export class TokensController implements ControlLoop {
         await client.delete(secrets, name, { namespace, signal, body: { preconditions: { uid } } });
       } else if (plan.type === 'fill') {
         const { claims } = plan;
+        using _ = this.context.clock.virtual?.begin({ description: `signing of the token in ${namespace}/${name}` });
         const filled = claims === undefined ? plan.secret : withToken(plan.secret, await issueJwt(claims, this.#key));
         await client.update(secrets, filled, { signal });
       }

@@ -16,6 +16,9 @@ const NAMED_MAX = 5;
 /** Only users connect by TLS; components have in-process connections. */
 const isExternal = (work: Work): boolean => work.request?.socket instanceof TLSSocket;
 
+/** @param resource a name from `process.getActiveResourcesInfo`. Closing a FileHandle has a name of its own. */
+const isFileOperation = (resource: string): boolean => resource.startsWith('FSReq') || resource === 'CloseReq';
+
 /** Knows whether anything in this thread can still make progress without a timer. */
 export class Activity implements Disposable {
   readonly #real: Clock;
@@ -71,8 +74,7 @@ export class Activity implements Disposable {
       await once(this.#channel.port2, 'message', { signal });
       const resources = process.getActiveResourcesInfo();
       if (resources.includes('Immediate')) await setImmediate();
-      else if (this.#inFlight.size > parked() || resources.some((each) => each.startsWith('FSReq')))
-        await this.#nextEnd();
+      else if (this.#inFlight.size > parked() || resources.some(isFileOperation)) await this.#nextEnd();
       else return;
     }
   }
