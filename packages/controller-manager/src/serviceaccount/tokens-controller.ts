@@ -116,13 +116,17 @@ export class TokensController implements ControlLoop {
         await client.delete(secrets, name, { namespace, signal, body: { preconditions: { uid } } });
       } else if (plan.type === 'fill') {
         const { claims } = plan;
-        using _ = this.context.clock.virtual?.begin({ description: `signing of the token in ${namespace}/${name}` });
-        const filled = claims === undefined ? plan.secret : withToken(plan.secret, await issueJwt(claims, this.#key));
+        const filled = claims === undefined ? plan.secret : withToken(plan.secret, await this.#sign(claims));
         await client.update(secrets, filled, { signal });
       }
     } catch (error) {
       if (!isNotFound(error)) throw error;
     }
+  }
+
+  async #sign(claims: Parameters<typeof issueJwt>[0]): Promise<string> {
+    using _ = this.#context.clock.virtual?.begin({ description: 'signing of a ServiceAccount token' });
+    return await issueJwt(claims, this.#key);
   }
 
   /**
