@@ -33,7 +33,7 @@ async function story(
   return events;
 }
 
-await t.test('it is what Node 24 has', async (t) => {
+await t.test('the polyfill behaves like the AsyncDisposableStack of Node 24', async (t) => {
   const events = await story(t, OrderedDisposal);
   t.equal(events.length, 12);
   t.strictSame(events, await story(t, AsyncDisposableStack));

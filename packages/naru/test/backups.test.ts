@@ -1,4 +1,4 @@
-// Full and scheduled backups, on a single store and on files. With a supervisor: test/e2e/scheduled-backups.test.ts.
+// Full and scheduled backups, on a single store and on files. With a supervisor: test/e2e/backup.test.ts.
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { existsSync, globSync, readdirSync, readFileSync, statSync } from 'node:fs';
@@ -6,7 +6,6 @@ import { mkdir, rename, rm, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { basename, join } from 'node:path';
-import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import t from 'tap';
 import { systemClock } from '@naru/component';
@@ -28,33 +27,18 @@ import { networksOf } from '../src/machine/host-addresses.ts';
 import { tar } from '../src/machine/oci-archive.ts';
 import { ensureClusterPki } from '../src/pki/cluster-pki.ts';
 import { defaultOptions, type ClusterOptions } from '../src/topology.ts';
+import { runCommand } from './run-command.ts';
 
 const MINUTE = 60_000;
 const HOUR = 60 * MINUTE;
-
-t.setTimeout(5 * MINUTE);
 
 const home = t.testdir();
 await using store = await startStore();
 const put = { key: btoa('/registry/kept'), value: btoa('the value') };
 await fetch(`${store.clientUrl}/v3/kv/put`, { method: 'POST', body: JSON.stringify(put) });
 
-/** @returns stdout and stderr */
-async function run(command: Command, dataDir: string, ...args: readonly string[]): Promise<string> {
-  const lines: string[] = [];
-  const print = (line: string): void => void lines.push(line);
-  await command.run({
-    argv: [...args, `--data-dir=${dataDir}`],
-    signal: new AbortController().signal,
-    env: process.env,
-    cwd: home,
-    stdin: Readable.from([]),
-    stdout: process.stdout,
-    print,
-    remark: print,
-  });
-  return lines.join('\n');
-}
+const run = async (command: Command, dataDir: string, ...args: readonly string[]): Promise<string> =>
+  await runCommand(command, [...args, `--data-dir=${dataDir}`], { cwd: home, env: process.env });
 
 async function createCluster(name: string, options: Partial<ClusterOptions>): Promise<string> {
   const dataDir = join(home, name);
@@ -319,12 +303,18 @@ await t.test('the schedule survives restarts, retries failures, and never runs d
   t.same(await attemptsOf(dataDir, { fromMs: 0, toMs: HOUR }), [10], 'a damaged record begins anew');
 });
 
-await t.test('wrong flags are refused', async (t) => {
+await t.test('invalid flags are refused', async (t) => {
   const dataDir = join(home, 'none');
   await t.rejects(run(upCommand, dataDir, '--backup-interval=12'), /add a unit/u);
   await t.rejects(run(upCommand, dataDir, '--backup-interval=-1h'), /--backup-interval/u);
   await t.rejects(run(upCommand, dataDir, '--backup-retention=0'), /--backup-retention/u);
   await t.rejects(run(backupCommand, source, '--rotate', 'file'), /cannot be used with FILE/u);
+  for (const [args, message] of [
+    [['--format', 'tar', 'file'], /must be one of native, etcd/u],
+    [['file', '--disable-auth'], /requires --format etcd/u],
+    [['--format', 'etcd'], /usage: naru backup/u],
+  ] as const)
+    await t.rejects(run(backupCommand, source, ...args), { name: 'UsageError', message });
   await t.rejects(run(backupCommand, dataDir, '--rotate'), /no cluster found/u);
   t.notOk(existsSync(dataDir));
 });

@@ -1,4 +1,4 @@
-// The launcher of `--runtime docker`, with a script in place of `docker`. test/containers/docker-runtime.test.ts uses a real engine.
+// The launcher of `--runtime docker`, with a script in place of `docker`. test/runtimes/docker-runtime.test.ts uses a real engine.
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';

@@ -1,6 +1,6 @@
-// `naru reset` and the claim of a data directory, on files alone. Mounts and container nodes: test/containers/egress.test.ts.
+// `naru reset` and the claim of a data directory, on files alone. Mounts and container nodes: test/runtimes/egress.test.ts.
 import { existsSync, globSync } from 'node:fs';
-import { chmod, mkdir, readFile, rm, symlink, writeFile } from 'node:fs/promises';
+import { chmod, cp, mkdir, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { Readable } from 'node:stream';
 import t from 'tap';
@@ -45,13 +45,19 @@ const filesIn = (dir: string): readonly string[] =>
     .map((each) => join(each.parentPath, each.name).slice(dir.length + 1))
     .toSorted();
 
+/** Certificates and kubeconfigs, generated once because that is slow. */
+const credentials = t.testdir();
+{
+  const { pki, server, nodeAddresses } = describeCluster({ ...defaultOptions, dataDir: credentials });
+  const subjects = certificateSubjects({ hosts: ['localhost'], kv: 3, nodeAddresses });
+  await ensureClusterPki({ dir: pki, kubeconfigDir: credentials, server, adminServer: server, ...subjects });
+}
+
 /** The files of a cluster that has run, as a release leaves them: without a record of ownership. */
 async function writeCluster(dataDir: string): Promise<void> {
   const options = { ...defaultOptions, dataDir };
-  const { pki, server, nodeAddresses } = describeCluster(options);
   await saveOptions(options);
-  const subjects = certificateSubjects({ hosts: ['localhost'], kv: 3, nodeAddresses });
-  await ensureClusterPki({ dir: pki, kubeconfigDir: dataDir, server, adminServer: server, ...subjects });
+  await cp(credentials, dataDir, { recursive: true });
   const { processes } = describeCluster({ ...options, runtime: 'containerd' });
   await write(
     dataDir,

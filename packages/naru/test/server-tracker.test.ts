@@ -61,7 +61,7 @@ await t.test('only a node with credentials and without an answer has an outage',
   const dataDir = t.testdir();
   const answer = { status: 503 };
   await using client = new NodeClient(dataDir);
-  await using tracker = new ServerTracker({ client });
+  await using tracker = new ServerTracker({ client, pollIntervalMs: 10 });
   t.equal(await tracker.takeOutage(), undefined);
   await writeKubeconfig(dataDir, await startServer(t, answer));
   await eventually(async () => (await tracker.takeOutage())?.includes('503') === true);

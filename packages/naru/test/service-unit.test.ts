@@ -1,4 +1,4 @@
-// The unit commands of a user other than root, against a fake systemctl. test/containers/service.test.ts runs a cluster in a system unit.
+// The unit commands of a user other than root, against a fake systemctl. test/runtimes/systemd-unit.test.ts runs a cluster in a system unit.
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';

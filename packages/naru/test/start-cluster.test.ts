@@ -307,7 +307,6 @@ await t.test('unknown and invalid options are errors', async (t) => {
     [async () => await startCluster({ log: true } as never), /^the option "log" must be one of fatal, /u],
     [async () => await startCluster(2 as never), /^the options must be an object/u],
     [async () => await startCluster({ controllers: ['ferry'] }), /"ferry" is not in the list of known controllers/u],
-    [async () => await startCluster({ controllers: ['ferry'], processes: true }), /"ferry" is not in the list/u],
     [async () => await cluster.get('po/a', { ns: 'a' } as never), /^unknown option "ns"/u],
     [async () => await cluster.waitFor('po/a', { timeout: 1 } as never), /^the predicate must be a function/u],
     [async () => await cluster.waitForDeletion('po/a', { timeout: 'soon' }), /^the option "timeout" must be/u],

@@ -1,27 +1,43 @@
+import { once } from 'node:events';
+import { createServer } from 'node:net';
 import { silentLogger } from '@naru/component';
-import { eventually } from '@naru/testkit';
-import t from 'tap';
+import { eventually, freePort } from '@naru/testkit';
+import t, { type Test } from 'tap';
 import { Supervisor } from '../src/supervisor/supervisor.ts';
 
-await t.test("the API's clients wait for a server to listen, but not for ever", async (t) => {
-  await using supervisor = new Supervisor({
+/** Supervises an API server that does not listen on `port`, and a client. @returns a function that lists the spawned processes */
+async function supervise(t: Test, { port, listenWaitMs }: { readonly port: number; readonly listenWaitMs: number }) {
+  const supervisor = new Supervisor({
     dataDir: t.testdir(),
-    // Nothing can listen on port 0.
     processes: (['apiserver', 'scheduler'] as const).map((role) => ({
       name: role,
       role,
       package: role,
       args: [],
-      healthUrl: 'http://127.0.0.1:0',
+      healthUrl: `http://127.0.0.1:${port}`,
     })),
     command: () => ['sleep', '600'],
     env: process.env,
     logger: silentLogger(),
+    listenWaitMs,
   });
+  t.teardown(async () => await supervisor[Symbol.asyncDispose]());
   const none = async (): Promise<never[]> => await Promise.resolve([]);
-  const spawned = (): readonly string[] =>
-    supervisor.status().processes.flatMap(({ name, pid }) => (pid === undefined ? [] : name));
   await supervisor.start({ isHealthy: async () => await Promise.resolve(false), readyNodes: none, storeStatus: none });
+  return (): readonly string[] =>
+    supervisor.status().processes.flatMap(({ name, pid }) => (pid === undefined ? [] : name));
+}
+
+await t.test("the API's clients start once an API server listens", async (t) => {
+  const port = await freePort();
+  const spawned = await supervise(t, { port, listenWaitMs: Infinity });
   t.same(spawned(), ['apiserver']);
+  await using server = createServer((socket) => socket.destroy());
+  await once(server.listen(port, '127.0.0.1'), 'listening');
+  await t.resolves(eventually(() => spawned().includes('scheduler')));
+});
+
+await t.test("the API's clients start after a limited wait if no API server listens", async (t) => {
+  const spawned = await supervise(t, { port: await freePort(), listenWaitMs: 50 });
   await t.resolves(eventually(() => spawned().includes('scheduler')));
 });

@@ -17,7 +17,6 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
-import { createSecureContext } from 'node:tls';
 import t from 'tap';
 import { lastGoodOptions, resolveOptions, saveOptions } from '../src/cluster-file.ts';
 import { checkIdentityFiles } from '../src/joining/identity-check.ts';
@@ -28,6 +27,7 @@ import { watchCredentials } from '../src/observer/cluster-access.ts';
 import { earliestExpiry } from '../src/pki/certificate-expiry.ts';
 import { ensureClusterPki, type ClusterPkiOptions } from '../src/pki/cluster-pki.ts';
 import { killLeftovers, processStartTime, writeProcessTable } from '../src/supervisor/process-table.ts';
+import { readDuringRenewals } from './renewal-race.ts';
 
 const scratch = mkdtempSync(join(tmpdir(), 'naru-state-files-'));
 t.teardown(() => rmSync(scratch, { recursive: true, force: true }));
@@ -129,29 +129,7 @@ await t.test('each other certificate, key and kubeconfig is rebuilt, and command
 });
 
 await t.test('credentials that are read during a renewal are not reported as damaged', async (t) => {
-  const dataDir = newDir();
-  await ensureClusterPki({ ...pkiOf(dataDir), certificateValidityMs: 60_000 });
-  const renewed = new AbortController();
-  const errors: string[] = [];
-  const keys = new Set<string | undefined>();
-  const endpoints = { server, storeEndpoints: [], pki: join(dataDir, 'pki') };
-  const read = async (): Promise<void> => {
-    while (!renewed.signal.aborted)
-      try {
-        const { store } = await watchCredentials(endpoints, AbortSignal.abort());
-        createSecureContext(store.current);
-        keys.add(store.current.key);
-      } catch (error) {
-        errors.push((error as Error).message);
-      }
-  };
-  const reading = Promise.all([read(), read()]);
-  for (let i = 1; i <= 20; i++)
-    await ensureClusterPki({ ...pkiOf(dataDir), nowMs: Date.now() + i * 60_000, certificateValidityMs: 60_000 });
-  renewed.abort();
-  await reading;
-  t.strictSame(errors, []);
-  t.ok(keys.size > 1, 'the reads overlapped the renewals');
+  await readDuringRenewals(t, 3);
 });
 
 await t.test("entries that a user added to the admin's kubeconfig are no damage", async (t) => {

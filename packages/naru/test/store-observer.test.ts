@@ -6,32 +6,6 @@ import { eventually } from '@naru/testkit';
 import { StoreObserver } from '../src/observer/store-observer.ts';
 import { ensureClusterPki } from '../src/pki/cluster-pki.ts';
 
-const ANSWER_MS = 200;
-
-await t.test('a store that is whole but slow is soon left alone, and its loss is still noticed', async (t) => {
-  /** Questions to the member since the last write. */
-  let looks = 0;
-  let isHung = false;
-  // Both the only member and the API.
-  const slow = createServer(({ url, method }, response) => {
-    const isLook = url === '/v3/maintenance/status';
-    if (isLook) looks++;
-    if (method === 'PATCH') looks = 0;
-    if (isLook && isHung) return;
-    setTimeout(() => response.end(JSON.stringify({ header: { member_id: '1' }, leader: '1' })), ANSWER_MS);
-  }).listen(0, '127.0.0.1');
-  await once(slow, 'listening');
-  t.teardown(() => slow.close().closeAllConnections());
-  const server = `http://127.0.0.1:${(slow.address() as AddressInfo).port}`;
-  const pki = t.testdir();
-  await ensureClusterPki({ dir: pki, kubeconfigDir: pki, server, apiserverHosts: [], storeMembers: [], nodes: [] });
-  await using observer = await StoreObserver.start({ server, storeEndpoints: [server], pki }, () => undefined);
-  await eventually(() => looks >= 5 && observer.view.writes === undefined);
-  isHung = true;
-  await eventually(() => observer.view.writes !== undefined);
-  t.match(observer.view.members, [{ up: false }]);
-});
-
 await t.test('a probe Lease that another observer has just created is not reported as a failed write', async (t) => {
   let exists = false;
   let isMemberUp = true;

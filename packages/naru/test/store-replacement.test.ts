@@ -20,6 +20,7 @@ const managed = (count: number) =>
 class ModelStore {
   members: Member[];
   readonly down: Set<string>;
+  readonly corrupt = new Set<string>();
   readonly changes: string[] = [];
   losesAnswers = false;
 
@@ -35,7 +36,8 @@ class ModelStore {
     const voters = (all: readonly Member[]): number => all.filter(({ isLearner }) => !isLearner).length;
     const hasLeader = 2 * voters(up) > voters(this.members);
     const statuses = up.map(({ name, id, isLearner }): StoreStatus => {
-      return { member: name, id, isLearner, hasLeader, leader: false, term: 1, revision: 1, alarms: [] };
+      const alarms = this.corrupt.has(name) ? (['CORRUPT'] as const) : [];
+      return { member: name, id, isLearner, hasLeader, leader: false, term: 1, revision: 1, alarms };
     });
     return { statuses, members: hasLeader ? this.members : undefined };
   }
@@ -114,7 +116,33 @@ await t.test('members are replaced only while all other voters are healthy and e
     );
 });
 
-await t.test('the founding is recorded once the store has a leader', async (t) => {
+await t.test('while a member has the CORRUPT alarm, only that member can be replaced', async (t) => {
+  const store = new ModelStore(3);
+  store.corrupt.add('kv-3');
+  t.equal(findObstacle(['kv-1'], managed(3), store.now), 'kv-3 has the CORRUPT alarm');
+  t.equal(findObstacle(['kv-3'], managed(3), store.now), undefined);
+});
+
+for (const { name } of managed(3))
+  await t.test(`a wiped ${name} is replaced automatically only once, and the others keep their IDs`, async (t) => {
+    const store = new ModelStore(3);
+    const { record, printed, newKeeper } = setUp(t, store);
+    const others = store.members.filter((each) => each.name !== name);
+    const keeper = newKeeper();
+    for (const startMs of [0, 100_000]) {
+      store.down.add(name);
+      await record.markEmpty(name);
+      for (let i = 0; i < 15; i++) await keeper.reconcile(startMs + i * 1000);
+      t.strictSame(store.changes, ['remove', 'add', 'promote']);
+    }
+    t.strictSame(
+      store.members.filter((each) => each.name !== name),
+      others,
+    );
+    t.match(printed.at(-1), new RegExp(`replaced automatically only once[^]*member replace ${name}$`, 'u'));
+  });
+
+await t.test('the bootstrap is recorded once the store has a leader', async (t) => {
   const store = new ModelStore(3, ['kv-2', 'kv-3']);
   const { record, newKeeper } = setUp(t, store);
   t.equal(await record.state(), 'existing', 'no record permits no bootstrap');

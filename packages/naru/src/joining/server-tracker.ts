@@ -28,6 +28,8 @@ interface ServerTrackerOptions {
   readonly client: Pick<NodeClient, 'get'>;
   /** Where to save the servers. Only the node's supervisor does that. */
   readonly save?: { readonly dataDir: string; readonly logger: Logger };
+  /** Default: 5 s. */
+  readonly pollIntervalMs?: number;
 }
 
 /** Polls the list of control-plane machines until it is disposed of. A cluster with one such machine has no list. */
@@ -59,13 +61,14 @@ export class ServerTracker implements AsyncDisposable {
 
   async #run(): Promise<void> {
     const { signal } = this.#stop;
+    const { pollIntervalMs = POLL_INTERVAL_MS } = this.#options;
     while (!signal.aborted) {
       const client = await this.#options.client.get();
       await client?.get(configMaps, MACHINES.name, { ...MACHINES, signal }).then(
         async ({ data }) => await this.#onList(data),
         (error: unknown) => this.#onError(error),
       );
-      const pauseMs = client === undefined ? CREDENTIALS_POLL_MS : POLL_INTERVAL_MS;
+      const pauseMs = client === undefined ? CREDENTIALS_POLL_MS : pollIntervalMs;
       await delay(pauseMs, undefined, { signal }).catch(() => undefined);
     }
   }

@@ -3,7 +3,15 @@ import { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
-import { kubeconfigTls, readKubeconfig, readSubject, systemClock, type KeyPairPem, type Logger } from '@naru/component';
+import {
+  kubeconfigTls,
+  readKubeconfig,
+  readSubject,
+  systemClock,
+  type Clock,
+  type KeyPairPem,
+  type Logger,
+} from '@naru/component';
 import { encodeYaml } from '@naru/component/configuration';
 import { CLUSTER_NAME, kubeconfigOf } from '@naru/embedded/kubeconfig';
 import { syncMachineContexts, type NamedServer } from './admin-contexts.ts';
@@ -78,15 +86,19 @@ const RENEWAL_INTERVAL_MS = 3_600_000;
 /** Renews a running cluster's certificates until the signal aborts. The components reload them without a restart. */
 export async function keepRenewed(
   options: Omit<ClusterPkiOptions, 'nowMs'> | (() => Omit<ClusterPkiOptions, 'nowMs'>),
-  { logger, signal }: { readonly logger: Logger; readonly signal: AbortSignal },
+  {
+    logger,
+    signal,
+    clock = systemClock,
+  }: { readonly logger: Logger; readonly signal: AbortSignal; readonly clock?: Clock },
 ): Promise<void> {
   const current = typeof options === 'function' ? options : () => options;
   const { certificateValidityMs = CERTIFICATE_VALIDITY_MS } = current();
   const intervalMs = Math.min(RENEWAL_INTERVAL_MS, certificateValidityMs / 20);
   while (!signal.aborted) {
-    await systemClock.sleep(intervalMs, { signal }).catch(() => undefined);
+    await clock.sleep(intervalMs, { signal }).catch(() => undefined);
     if (signal.aborted) return;
-    await ensureClusterPki(current()).catch((error: unknown) =>
+    await ensureClusterPki({ ...current(), nowMs: clock.now() }).catch((error: unknown) =>
       logger.error({ err: error }, 'failed to renew certificates'),
     );
   }

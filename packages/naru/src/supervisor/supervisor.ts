@@ -33,6 +33,8 @@ interface SupervisorOptions {
   readonly print?: (line: string) => void;
   /** Returns the hook, if any, to run before each start of a process. */
   readonly prepare?: ((spec: ProcessSpec) => Prepare | undefined) | undefined;
+  /** How long the API's clients wait for an API server to listen. Default: 3 s. */
+  readonly listenWaitMs?: number;
 }
 
 /** Determines when a cluster counts as ready although a minority of its store members is down. */
@@ -204,7 +206,7 @@ export class Supervisor implements AsyncDisposable {
   }
 
   async #untilListening(server: ManagedProcess): Promise<void> {
-    const deadline = performance.now() + LISTEN_WAIT_MS;
+    const deadline = performance.now() + (this.#options.listenWaitMs ?? LISTEN_WAIT_MS);
     while (server.state === 'starting' && performance.now() < deadline && !this.#stop.signal.aborted) {
       if (await isListening(server.spec.healthUrl)) return;
       await delay(LISTEN_POLL_MS);

@@ -1,0 +1,202 @@
+import { createHash, createPublicKey, X509Certificate } from 'node:crypto';
+import { readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { createServer, request } from 'node:https';
+import { join } from 'node:path';
+import t, { type Test } from 'tap';
+import { silentLogger, systemClock } from '@naru/component';
+import { decodeYaml } from '@naru/component/configuration';
+import { caCertHash } from '../src/joining/ca-cert-hash.ts';
+import { CertificateAuthority } from '../src/pki/certificate-authority.ts';
+import { certificateExpiries, earliestExpiry } from '../src/pki/certificate-expiry.ts';
+import { ensureClusterPki, keepRenewed, type ClusterPkiOptions } from '../src/pki/cluster-pki.ts';
+
+const pkiIn = (dir: string): ClusterPkiOptions => ({
+  dir: join(dir, 'pki'),
+  kubeconfigDir: dir,
+  server: 'https://127.0.0.1:6443',
+  apiserverHosts: ['localhost', '127.0.0.1'],
+  storeMembers: [{ name: 'kv-1', hosts: ['127.0.0.1'] }],
+  nodes: [{ name: 'node-1', number: 1, hosts: ['127.0.0.9'] }],
+});
+
+await t.test('the hash of a CA is the one that kubeadm prints, and survives renewal', async (t) => {
+  const authority = await CertificateAuthority.create('ca', Date.now());
+  const key = new X509Certificate(authority.pem.cert).publicKey.export({ type: 'spki', format: 'der' });
+  t.equal(caCertHash(authority.pem.cert), `sha256:${createHash('sha256').update(key).digest('hex')}`);
+  t.equal(caCertHash((await authority.renewed(Date.now())).pem.cert), caCertHash(authority.pem.cert));
+});
+
+await t.test('certificates have the right CA, subject and file mode, and are kept on the next start', async (t) => {
+  const dir = t.testdir();
+  const pki = pkiIn(dir);
+  await ensureClusterPki(pki);
+  const read = async (name: string): Promise<string> => await readFile(join(dir, 'pki', name), 'utf8');
+  const certificate = async (name: string): Promise<X509Certificate> => new X509Certificate(await read(`${name}.crt`));
+  const [ca, etcdCa] = [await certificate('ca'), await certificate('etcd/ca')];
+  t.ok(ca.ca && etcdCa.ca);
+  const store = await certificate('apiserver-etcd-client');
+  t.ok(store.verify(etcdCa.publicKey));
+  t.notOk(store.verify(ca.publicKey), 'the store has a CA of its own');
+  t.match((await certificate('kubelet-1')).subject, /O=system:nodes\s+CN=system:node:node-1/u);
+  t.ok((await certificate('apiserver')).checkIP('127.0.0.1') !== undefined);
+  const kubeconfig = decodeYaml(await readFile(join(dir, 'admin.kubeconfig'))).value as {
+    users: [{ user: { 'client-certificate-data': string } }];
+  };
+  const admin = new X509Certificate(Buffer.from(kubeconfig.users[0].user['client-certificate-data'], 'base64'));
+  t.match(admin.subject, /O=system:masters\s+CN=admin/u);
+
+  const before = await read('apiserver.crt');
+  await ensureClusterPki({ ...pki, nodes: [...pki.nodes, { name: 'node-2', number: 2, hosts: ['127.0.0.10'] }] });
+  t.equal(await read('apiserver.crt'), before);
+  t.ok((await certificate('kubelet-2')).verify(ca.publicKey), 'a new node is certified by the same CA');
+  await mutualTls(t, read);
+  const pem = await readFile(join(dir, 'admin.pem'), 'utf8');
+  t.match(pem, /^(-----BEGIN (CERTIFICATE|PRIVATE KEY)-----\n[^-]+-----END \2-----\n){3}$/u);
+  t.ok(new X509Certificate(pem).verify(ca.publicKey), 'the certificate comes first');
+  t.equal(createPublicKey(await read('sa.pub')).asymmetricKeyType, 'rsa', 'tokens are signed with RS256');
+  for (const name of ['admin.pem', 'admin.kubeconfig', 'pki/ca.key', 'pki/sa.key', 'pki/apiserver.key'])
+    t.equal((await stat(join(dir, name))).mode & 0o777, 0o600, name);
+});
+
+await t.test('expired certificates are renewed at the start, under the same CAs', async (t) => {
+  const dir = t.testdir();
+  const pki = pkiIn(dir);
+  const dayMs = 86_400_000;
+  const nowMs = Date.now();
+  const yearOf = async (): Promise<number> => Number((await earliestExpiry(pki.dir, dir)).slice(0, 4));
+  const read = async (name: string): Promise<string> => await readFile(join(dir, 'pki', name), 'utf8');
+  await ensureClusterPki({ ...pki, nowMs: nowMs - 730 * dayMs });
+  t.ok(new X509Certificate(await read('apiserver.crt')).validToDate.getTime() < nowMs, 'it has expired');
+  const [ca, key] = [await read('ca.crt'), await read('sa.key')];
+  await ensureClusterPki(pki);
+  t.equal(
+    await yearOf(),
+    new Date(nowMs).getUTCFullYear() + 1,
+    'all are valid for a year, including those in kubeconfigs',
+  );
+  t.strictSame([await read('ca.crt'), await read('sa.key')], [ca, key]);
+  await mutualTls(t, read);
+
+  const renewed = await read('apiserver.crt');
+  await ensureClusterPki({ ...pki, nowMs: nowMs + 200 * dayMs });
+  t.equal(await read('apiserver.crt'), renewed, 'more than a third of its life is left');
+  await ensureClusterPki({ ...pki, nowMs: nowMs + 230 * dayMs });
+  t.not(await read('apiserver.crt'), renewed);
+
+  await ensureClusterPki({ ...pki, nowMs: nowMs + 5 * 365 * dayMs });
+  const authority = new X509Certificate(await read('ca.crt'));
+  t.not(authority.toString(), new X509Certificate(ca).toString(), 'CAs are renewed too');
+  const old = new X509Certificate(renewed);
+  t.ok(
+    old.verify(authority.publicKey) && old.checkIssued(authority),
+    'certificates from before the renewal stay valid',
+  );
+});
+
+await t.test('a certificate is reissued if its names have changed or its key does not match', async (t) => {
+  const dir = t.testdir();
+  const pki = {
+    dir: join(dir, 'pki'),
+    kubeconfigDir: dir,
+    server: 'https://127.0.0.1:6443',
+    apiserverHosts: ['localhost', '127.0.0.1', '::1'],
+    storeMembers: [{ name: 'kv-1', hosts: ['kv-1'] }],
+    nodes: [],
+  };
+  const read = async (name: string): Promise<string> => await readFile(join(dir, 'pki', name), 'utf8');
+  await ensureClusterPki(pki);
+  const [server, member] = [await read('apiserver.crt'), await read('etcd/kv-1.crt')];
+  await writeFile(join(pki.dir, 'etcd', 'kv-1.key'), await read('apiserver.key'));
+  await ensureClusterPki(pki);
+  t.equal(await read('apiserver.crt'), server);
+  t.not(await read('etcd/kv-1.crt'), member, 'a crash between writing the certificate and its key is repaired');
+  await ensureClusterPki({ ...pki, apiserverHosts: [...pki.apiserverHosts, 'naru.example.com'] });
+  t.ok(new X509Certificate(await read('apiserver.crt')).checkHost('naru.example.com'));
+});
+
+await t.test('replacing a CA, directly or through a bundle, reissues its certificates', async (t) => {
+  const dir = t.testdir();
+  const pki = pkiIn(dir);
+  const read = async (name: string): Promise<string> => await readFile(join(dir, 'pki', name), 'utf8');
+  const isOf = async (name: string, ca: string): Promise<boolean> =>
+    new X509Certificate(await read(name)).verify(new X509Certificate(ca).publicKey);
+  await ensureClusterPki(pki);
+  const first = await read('ca.crt');
+  await Promise.all([rm(join(pki.dir, 'ca.crt')), rm(join(pki.dir, 'ca.key'))]);
+  await ensureClusterPki(pki);
+  const second = await read('ca.crt');
+  t.not(second, first);
+  t.ok(await isOf('apiserver.crt', second));
+  await mutualTls(t, read);
+  t.notOk(await isOf('etcd/kv-1.crt', second), 'other CAs are unchanged');
+
+  const third = await CertificateAuthority.create('third');
+  await writeFile(join(pki.dir, 'ca.crt'), `${second}\n${third.pem.cert}`);
+  await ensureClusterPki(pki);
+  t.ok(await isOf('apiserver.crt', second), 'a later CA in the bundle is trusted, but does not sign');
+  t.match(await readFile(join(dir, 'admin.pem'), 'utf8'), third.pem.cert.trim());
+  await writeFile(join(pki.dir, 'ca.crt'), `${third.pem.cert}\n${second}`);
+  await t.rejects(ensureClusterPki(pki), /the private key does not match the certificate/u);
+  await writeFile(join(pki.dir, 'ca.key'), third.pem.key);
+  await ensureClusterPki(pki);
+  t.ok(await isOf('apiserver.crt', third.pem.cert));
+  await mutualTls(t, read);
+});
+
+await t.test('a running cluster renews every certificate before it expires, also after a failed attempt', async (t) => {
+  const dir = t.testdir();
+  const certificateValidityMs = 20 * 3_600_000;
+  const pki = { ...pkiIn(dir), certificateValidityMs };
+  const startMs = Date.UTC(2026, 0, 1);
+  await ensureClusterPki({ ...pki, nowMs: startMs });
+  const caKeyFile = join(pki.dir, 'ca.key');
+  const caKey = await readFile(caKeyFile, 'utf8');
+
+  const stop = new AbortController();
+  const expired: string[] = [];
+  let nowMs = startMs;
+  const sleep = async (ms: number): Promise<void> => {
+    await writeFile(caKeyFile, nowMs === startMs ? 'damaged' : caKey);
+    nowMs += ms;
+    for (const { name, notAfterMs } of await certificateExpiries(pki.dir, dir))
+      if (notAfterMs <= nowMs) expired.push(name);
+    if (nowMs > startMs + 1.5 * certificateValidityMs) stop.abort();
+  };
+  const logger = silentLogger();
+  const errors = t.capture(logger, 'error');
+  await keepRenewed(pki, { logger, signal: stop.signal, clock: { ...systemClock, now: () => nowMs, sleep } });
+  t.strictSame(expired, []);
+  t.strictSame(
+    errors.args().map(([, message]) => message),
+    ['failed to renew certificates'],
+  );
+});
+
+/** Checks that a server with the cluster's certificate accepts its client certificate, and refuses a client without one. */
+async function mutualTls(test: Test, read: (name: string) => Promise<string>): Promise<void> {
+  const ca = await read('ca.crt');
+  const server = createServer(
+    {
+      ca,
+      cert: await read('apiserver.crt'),
+      key: await read('apiserver.key'),
+      requestCert: true,
+      rejectUnauthorized: true,
+    },
+    (_, answer) => answer.end('ok'),
+  );
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  test.teardown(() => server.close());
+  const { port } = server.address() as { port: number };
+  const status = async (tls: object): Promise<number | undefined> =>
+    await new Promise((resolve, reject) => {
+      const call = request({ host: '127.0.0.1', port, ca, agent: false, ...tls }, (answer) => {
+        answer.resume();
+        resolve(answer.statusCode);
+      });
+      call.on('error', reject).end();
+    });
+  const cert = await read('apiserver-kubelet-client.crt');
+  test.equal(await status({ cert, key: await read('apiserver-kubelet-client.key') }), 200);
+  await test.rejects(status({}));
+}

@@ -1,0 +1,143 @@
+import { once } from 'node:events';
+import { createServer, type Server } from 'node:net';
+import t from 'tap';
+import { reservePortBase } from '@naru/testkit';
+import { resolveOptions, saveOptions } from '../src/cluster-file.ts';
+import { describePortConflict } from '../src/machine/port-conflict.ts';
+import { controlSocketPath } from '../src/supervisor/control-socket.ts';
+import { describeCluster, parseExtraConfig, type ClusterOptions } from '../src/topology.ts';
+
+const options: ClusterOptions = {
+  dataDir: '/data',
+  portBase: 6440,
+  kv: 3,
+  apiservers: 2,
+  nodes: 2,
+  runtime: 'process',
+};
+
+await t.test('the default cluster has 14 processes, and serves the API on port 6443', async (t) => {
+  const topology = describeCluster(options);
+  t.same(
+    topology.processes.map(({ name }) => name),
+    'kv-1 kv-2 kv-3 apiserver-1 apiserver-2 controller-manager scheduler metrics-server cluster-dns ingress kubelet-1 kube-proxy-1 kubelet-2 kube-proxy-2'.split(
+      ' ',
+    ),
+  );
+  t.equal(topology.server, 'https://127.0.0.1:6443');
+  t.equal(new Set(topology.processes.map(({ healthUrl }) => healthUrl)).size, 13, 'only the apiservers share a port');
+  t.same(describeCluster(options), topology, 'the same options describe the same cluster');
+});
+
+await t.test('--extra-config adds or overrides the flags of a component', async (t) => {
+  const extraConfig = ['kubelet.max-pods=7', 'kv.election-timeout=2000', 'kv.snapshot-count=9'];
+  const { processes } = describeCluster({ ...options, extraConfig });
+  const argsOf = (name: string): readonly string[] => processes.find((each) => each.name === name)?.args ?? [];
+  for (const kubelet of ['kubelet-1', 'kubelet-2']) t.equal(argsOf(kubelet).at(-1), '--max-pods=7');
+  t.same(
+    argsOf('kv-2').filter((each) => /election-timeout|snapshot-count/u.test(each)),
+    ['--election-timeout=2000', '--snapshot-count=9'],
+  );
+  t.same(argsOf('scheduler'), describeCluster(options).processes.find(({ name }) => name === 'scheduler')?.args);
+  for (const wrong of ['max-pods=7', 'kubelet.max-pods', 'containerd.x=1', 'nobody.x=1'])
+    t.equal(parseExtraConfig(wrong), undefined, wrong);
+});
+
+await t.test('--extra-config for kube-proxy applies to the nodes, but not to the host', async (t) => {
+  const extraConfig = ['kube-proxy.proxy-mode=iptables'];
+  const { processes } = describeCluster({ ...options, runtime: 'containerd', extraConfig });
+  const proxies = processes.filter(({ role }) => role === 'kube-proxy');
+  t.same(
+    proxies.map(({ name, args }) => [name, args.filter((each) => each.startsWith('--proxy-mode='))]),
+    [
+      ['kube-proxy-host', []],
+      ['kube-proxy-1', ['--proxy-mode=iptables']],
+      ['kube-proxy-2', ['--proxy-mode=iptables']],
+    ],
+  );
+});
+
+await t.test('the kube-proxies on the host keep Services off the ports of the control plane', async (t) => {
+  for (const runtime of ['process', 'containerd'] as const) {
+    const { processes } = describeCluster({ ...options, portBase: 7000, runtime });
+    const reserved = processes
+      .find(({ role }) => role === 'kube-proxy')
+      ?.args.find((each) => each.startsWith('--reserved'));
+    t.equal(reserved, '--reserved-ports=7000-7047,10248,10250,10256', runtime);
+  }
+});
+
+await t.test('--node-capacity is passed to every kubelet', async (t) => {
+  const { processes } = describeCluster({ ...options, runtime: 'hollow', nodeCapacity: 'cpu=2,example.com/gpu=1' });
+  const kubelets = processes.filter(({ role }) => role === 'kubelet');
+  t.equal(kubelets.length, 2);
+  for (const { args } of kubelets) t.ok(args.includes('--node-capacity=cpu=2,example.com/gpu=1'));
+});
+
+await t.test('clusters side by side share neither ports nor addresses', async (t) => {
+  const clusters = [6440, 6540, 17_100].map((portBase) => describeCluster({ ...options, portBase, kv: 9, nodes: 300 }));
+  for (const pick of [
+    (each: (typeof clusters)[number]) => each.storeEndpoints,
+    (each: (typeof clusters)[number]) => each.nodeAddresses,
+    (each: (typeof clusters)[number]) => [each.server],
+    (each: (typeof clusters)[number]) => [each.serviceCidr],
+    (each: (typeof clusters)[number]) => [each.podCidr],
+  ]) {
+    const all = clusters.flatMap(pick);
+    t.equal(new Set(all).size, all.length);
+  }
+});
+
+await t.test('a port conflict names the port and the remedy', async (t) => {
+  using ports = await reservePortBase();
+  const mine = { ...options, portBase: ports.portBase };
+  t.equal(await describePortConflict(describeCluster(mine).processes, mine.portBase), undefined);
+  const listen = async (host: string, port: number): Promise<Server> => {
+    const server = createServer().listen({ host, port });
+    t.teardown(() => server.close());
+    await once(server, 'listening');
+    return server;
+  };
+  const [node = ''] = describeCluster(mine).nodeAddresses;
+  const kubelet = await listen(node, 10_250);
+  t.equal(
+    await describePortConflict(describeCluster(mine).processes, mine.portBase),
+    `cannot start kubelet-1: ${node}:10250 is already in use; stop the process that listens on this port, possibly on 0.0.0.0`,
+  );
+  kubelet.close();
+  await once(kubelet, 'close');
+  await listen('127.0.0.1', mine.portBase + 13);
+  t.equal(
+    await describePortConflict(describeCluster(mine).processes, mine.portBase),
+    `cannot start kv-2: 127.0.0.1:${mine.portBase + 13} is already in use; choose another port range, for example --port-base ${mine.portBase + 1000}`,
+    'peer ports are checked too',
+  );
+});
+
+await t.test(
+  '--kv and --port-base cannot change, and other saved options apply until a flag overrides them',
+  async (t) => {
+    const dataDir = t.testdir();
+    t.equal((await resolveOptions(dataDir, { nodes: 4 })).nodes, 4);
+    await saveOptions({ ...options, dataDir, portBase: 7000, nodes: 4 });
+    t.same(await resolveOptions(dataDir, { apiservers: 1 }), {
+      ...options,
+      dataDir,
+      portBase: 7000,
+      nodes: 4,
+      apiservers: 1,
+    });
+    await t.rejects(
+      resolveOptions(dataDir, { kv: 5 }),
+      /--kv cannot be changed: the cluster in .* was created with --kv 3/u,
+    );
+    await t.rejects(resolveOptions(dataDir, { portBase: 1 }), /--port-base/u);
+  },
+);
+
+await t.test('the path of the control socket fits into a Unix socket address for any data directory', async (t) => {
+  t.equal(controlSocketPath('/data'), '/data/naru.sock');
+  const long = `/${'x'.repeat(120)}`;
+  t.ok(controlSocketPath(long).length < 104);
+  t.not(controlSocketPath(long), controlSocketPath(`${long}y`));
+});
