@@ -1,4 +1,4 @@
-// What `naru status` says.
+// Parses the output of `naru status` and `naru member list`.
 import { eventually, type ProcessCluster } from '@naru/testkit';
 
 interface Member {
@@ -21,6 +21,13 @@ export async function allRunning(cluster: ProcessCluster): Promise<void> {
     const down = (await processes(cluster)).filter(({ state }) => state !== 'running');
     if (down.length > 0) throw new Error(`not running: ${down.map(({ name }) => name).join(', ')}`);
   });
+}
+
+/** Waits until `naru status` shows a leader of the store. @returns its name */
+export async function leaderOf(cluster: ProcessCluster): Promise<string> {
+  return await eventually(
+    async () => (await processes(cluster)).find(({ store }) => store.startsWith('leader'))?.name ?? false,
+  );
 }
 
 export interface StoreMember {

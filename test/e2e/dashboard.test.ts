@@ -6,21 +6,19 @@ import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import t from 'tap';
 import { eventually, ProcessCluster } from '@naru/testkit';
+import { portOffsets } from '../../packages/naru/src/placement.ts';
 import { pageDirOf } from '../../packages/naru/src/supervisor/bundle.ts';
 import { dashboardUrlIn, launchBrowser, openPage } from './browser.ts';
 import { act, button, goTo, sees, tourDashboard } from './dashboard-tour.ts';
 
 const root = join(import.meta.dirname, '..', '..');
-const PORT_BASE = 22_800;
-const PORT = PORT_BASE + 30;
-t.setTimeout(20 * 60_000);
 
-const cluster = await ProcessCluster.start({ root, portBase: PORT_BASE });
-t.teardown(async () => await cluster[Symbol.asyncDispose]());
+await using cluster = await ProcessCluster.start();
+const port = cluster.portBase + portOffsets.dashboard;
 const url = dashboardUrlIn(await cluster.naru('dashboard'));
 
-await t.test('the tour', async (t) => {
-  t.match(url, `http://127.0.0.1:${PORT}/#token=`);
+await t.test('the page follows a pod, rolls out the example and shows a failover', async (t) => {
+  t.match(url, `http://127.0.0.1:${port}/#token=`);
   await tourDashboard(t, { url });
   await eventually(async () => !(await cluster.kubectl('get', 'leases', '-n', 'kube-system')).includes('naru-watch'));
 });
@@ -50,7 +48,7 @@ await t.test("the dashboard's identity reads no Secrets, and writes only the exa
   }
 });
 
-await t.test('a stuck pod, a phone in Korean, and no API server', async (t) => {
+await t.test('the page explains a stuck pod, fits a phone in Korean, and works without an API server', async (t) => {
   await using browser = await launchBrowser();
   const { page, errors } = await openPage(browser, url);
   await sees(page.locator('.nodes'), /node-2/u);
@@ -101,12 +99,12 @@ await t.test('a stuck pod, a phone in Korean, and no API server', async (t) => {
   t.strictSame([...errors, ...phone.errors], []);
 });
 
-await t.test('a cluster starts although the port is taken, with a new token', async (t) => {
-  await using taken = createServer().listen(PORT, '127.0.0.1');
+await t.test('a restarted cluster has a new token, and another port if its own is taken', async (t) => {
+  await using taken = createServer().listen(port, '127.0.0.1');
   await once(taken, 'listening');
   const printed = dashboardUrlIn(await cluster.up());
   t.equal(dashboardUrlIn(await cluster.naru('dashboard')), printed);
-  t.not(new URL(printed).port, String(PORT));
+  t.not(new URL(printed).port, String(port));
   t.not(new URL(printed).hash, new URL(url).hash);
   t.equal((await fetch(printed)).status, 200);
 });

@@ -2,7 +2,6 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { chmod, mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
-import { createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { delimiter, dirname, join } from 'node:path';
 import t, { type Test } from 'tap';
@@ -10,13 +9,12 @@ import { Agent, request } from 'undici';
 import {
   componentMain,
   eventually,
+  freePort,
   runProgram,
   selfSignedCertificate,
   TestAuthority,
   type Result,
 } from '@naru/testkit';
-
-t.setTimeout(300_000);
 
 const directory = await mkdtemp(join(tmpdir(), "naru envtest's $dir-"));
 const dispatcher = new Agent({ connect: { rejectUnauthorized: false } });
@@ -37,13 +35,6 @@ async function assetsOf(flags: readonly string[], env: NodeJS.ProcessEnv = {}): 
   const { code, stdout, stderr } = await envtest(flags, env);
   if (code !== 0) throw new Error(stderr);
   return stdout.replace(/\n$/u, '');
-}
-
-/** envtest, too, finds a port first and passes it on. */
-async function freePort(): Promise<number> {
-  await using server = createServer().listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  return (server.address() as AddressInfo).port;
 }
 
 /** Starts a launcher in a process group of its own, and waits until `healthUrl` responds with 200. */

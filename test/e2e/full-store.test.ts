@@ -1,16 +1,12 @@
 // A store at its quota, below an API server.
-import { eventually } from '@naru/testkit';
+import { eventually, freePort, StoreCluster } from '@naru/testkit';
 import t from 'tap';
 import { ApiFixture } from '../../packages/apiserver/test/api-fixture.ts';
-import { Members } from '../../packages/kv-raft/test/cluster/members.ts';
-
-t.setTimeout(10 * 60_000);
 
 const NS = '/api/v1/namespaces/default';
 
 await t.test('a full store can be emptied, across restarts, and then takes writes again', async (t) => {
-  const ports = { from: 23_960, to: 23_969 };
-  await using members = await Members.startWith({ size: 1, ports, flags: ['--quota-backend-bytes=5000000'] });
+  await using members = await StoreCluster.start({ size: 1, flags: ['--quota-backend-bytes=5000000'] });
   const member = await members.leader();
   const store = { clientUrl: member.clientUrl, [Symbol.asyncDispose]: async () => {} };
   let api = await ApiFixture.start(store);
@@ -51,7 +47,7 @@ await t.test('a full store can be emptied, across restarts, and then takes write
     t.equal((await api.request('PATCH', `${NS}/configmaps/terminating`, patch)).status, 200);
     for (let i = 0; i < 5; i++) t.equal(await remove(`configmaps/fill-${i}`), 200);
 
-    await eventually(async () => (await create('configmaps', 'small')) === 201, { deadlineMs: 60_000 });
+    await eventually(async () => (await create('configmaps', 'small')) === 201);
     t.equal(await remove('configmaps/held'), 200);
     t.equal((await api.request('GET', `${NS}/configmaps`)).body.items?.length, filled - 5 + 2);
   } finally {
@@ -60,9 +56,8 @@ await t.test('a full store can be emptied, across restarts, and then takes write
 });
 
 await t.test('an API server that cannot write its bootstrap objects serves deletes meanwhile', async (t) => {
-  const ports = { from: 23_960, to: 23_968 };
-  const port = 23_969;
-  await using members = await Members.startWith({ size: 1, ports, flags: ['--quota-backend-bytes=5000000'] });
+  const port = await freePort();
+  await using members = await StoreCluster.start({ size: 1, flags: ['--quota-backend-bytes=5000000'] });
   const store = { clientUrl: members.urls.join(), [Symbol.asyncDispose]: async () => {} };
   const role = '/apis/rbac.authorization.k8s.io/v1/clusterroles/view';
   {
@@ -80,7 +75,7 @@ await t.test('an API server that cannot write its bootstrap objects serves delet
     await answer.arrayBuffer();
     return answer.ok;
   };
-  await eventually(emptied, { deadlineMs: 30_000 });
+  await eventually(emptied);
   await using api = await starting;
   t.equal((await api.request('GET', role)).status, 200);
 });

@@ -33,7 +33,7 @@ const snapshotOf = (dir: string): readonly string[] =>
     .filter((entry) => !entry.isSymbolicLink())
     .map(({ parentPath, name }) => `${join(parentPath, name)} ${statSync(join(parentPath, name)).ctimeMs}`);
 
-/** @param original a running cluster with one node, which has `image` */
+/** @param original a running cluster whose only schedulable node is node-1, which has `image` */
 export async function copyAndMove(t: Test, original: ProcessCluster, image: string): Promise<void> {
   const [copy, moved] = [`${original.dataDir}-copy`, `${original.dataDir}-moved`];
   const naru = async (dataDir: string, ...args: readonly string[]) =>

@@ -3,18 +3,19 @@ import { chmod, mkdir, mkdtemp, readFile, readdir, rm, stat, writeFile } from 'n
 import { tmpdir } from 'node:os';
 import { delimiter, dirname, join, resolve } from 'node:path';
 import t, { type Test } from 'tap';
-import { runProgram } from '@naru/testkit';
+import { reservePortBase, runProgram } from '@naru/testkit';
 import { testInstalledLibrary } from './installed-library.ts';
+import { nodePortOf } from './node-port.ts';
 
 const root = join(import.meta.dirname, '..', '..');
-const PORT_BASE = 24_600;
+const { portBase } = await reservePortBase();
 const PACKED_BYTES_MAX = 12e6;
 const INSTALL_TIMEOUT_MS = 600_000;
 
 const folder = await mkdtemp(join(tmpdir(), 'naru-package-'));
 t.teardown(async () => await rm(folder, { recursive: true, force: true }));
 
-/** Without what npm tells its children of this checkout. */
+/** Without the variables that npm sets for this checkout's scripts. */
 const env: NodeJS.ProcessEnv = {
   ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^npm_/iu.test(name))),
   PATH: [dirname(process.execPath), process.env['PATH']].join(delimiter),
@@ -30,7 +31,7 @@ async function emptyFolder(name: string): Promise<string> {
   return path;
 }
 
-/** What somebody does first; `naru` is the command and its first arguments. */
+/** A new user's first steps; `naru` is the command and its first arguments. */
 async function useCluster(
   t: Test,
   cwd: string,
@@ -42,14 +43,13 @@ async function useCluster(
     await run(cwd, 'kubectl', '--kubeconfig=.naru/admin.kubeconfig', ...rest);
   try {
     const shape = program === 'npx' ? ['--compact'] : ['--kv=1', '--apiservers=1'];
-    const flags = [...shape, '--nodes=1', `--port-base=${PORT_BASE}`];
+    const flags = [...shape, '--nodes=1', `--port-base=${portBase}`];
     const banner = await run(cwd, program, ...args, 'up', '--detach', ...flags);
     t.match(banner, /^ready in /mu);
     t.equal(banner.includes('npx'), program === 'npx', 'npx is suggested only in a project that has naru');
     t.match(banner, /^To run images, .*: (?:npx )?\S*naru\S* up --runtime (?:docker|containerd)/mu);
-    // The demo's cluster may have its NodePort.
     const hello = await readFile(resolve(cwd, examples, 'hello.yaml'), 'utf8');
-    await writeFile(join(cwd, 'hello.yaml'), hello.replaceAll('30080', '30082'));
+    await writeFile(join(cwd, 'hello.yaml'), hello.replaceAll('30080', String(nodePortOf(portBase))));
     await kubectl('apply', '-f', 'hello.yaml');
     await kubectl('rollout', 'status', 'deployment/hello', '--timeout=60s');
     for (const each of ['pod', 'deployment', 'ingress', 'volume'])
@@ -60,7 +60,7 @@ async function useCluster(
     // A YAML body of this size is parsed by a worker thread, which is a bundle of its own.
     await writeFile(join(cwd, 'large.yaml'), `metadata: { name: large }\ndata: { text: ${'x'.repeat(20_000)} }\n`);
     const post = ['--cacert', '.naru/admin.pem', '--cert', '.naru/admin.pem', '-H', 'content-type: application/yaml'];
-    const url = `https://127.0.0.1:${PORT_BASE + 3}/api/v1/namespaces/default/configmaps`;
+    const url = `https://127.0.0.1:${portBase + 3}/api/v1/namespaces/default/configmaps`;
     t.match(await run(cwd, 'curl', '-s', ...post, '--data-binary', '@large.yaml', url), /"text": ?"x{20000}"/u);
     const [, dashboard = '', token = ''] = /^dashboard: (\S+)#token=(\S+)$/mu.exec(banner) ?? [];
     t.match(await run(cwd, 'curl', '-sf', `${dashboard}page.mjs`), /Kill the leader/u);

@@ -16,20 +16,21 @@ export function quote(text: string): string {
 export class Terminal {
   shown = '';
   readonly #process: ChildProcess;
+  #hasEnded = false;
 
   constructor(child: ChildProcess) {
-    this.#process = child;
+    this.#process = child.once('close', () => (this.#hasEnded = true));
     for (const stream of [child.stdout, child.stderr])
       stream?.setEncoding('utf8').on('data', (text: string) => (this.shown += text));
   }
 
+  /** Waits for output. @throws Error if the command ends without it */
   async sees(words: RegExp): Promise<void> {
-    await eventually(
-      () => {
-        if (!words.test(this.shown)) throw new Error(`${String(words)} is not in:\n${this.shown}`);
-      },
-      { deadlineMs: SLOW_MACHINE_MS },
-    );
+    const check = (): void => {
+      if (!words.test(this.shown)) throw new Error(`${String(words)} is not in:\n${this.shown}`);
+    };
+    await eventually(() => this.#hasEnded || check(), { deadlineMs: SLOW_MACHINE_MS });
+    check();
   }
 
   /** Ctrl-C; resolves when it has ended. */
@@ -51,7 +52,7 @@ export class ShellSession {
     this.#options = options;
   }
 
-  /** Runs a command to its end. @returns what it printed @throws Error when it fails */
+  /** Runs a command to its end. @returns its output @throws Error when it fails */
   async type(command: string): Promise<string> {
     if (/^(alias |export |[A-Z]+=)/u.test(command)) this.#settings.push(command);
     const { stdout } = await run('sh', ['-ec', this.#script(command)], {

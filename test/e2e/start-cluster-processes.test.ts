@@ -27,7 +27,7 @@ async function clusterProcesses(): Promise<string[]> {
   return lines.filter((line) => line.includes(dir));
 }
 
-await t.test('two clusters of processes run side by side, survive faults, and leave nothing', async (t) => {
+await t.test('two clusters of processes run side by side, survive faults, and leave no process or file', async (t) => {
   const source = `import { startCluster } from '${pathToFileURL(bundleOf(root, 'index')).href}';
     const cluster = await startCluster({ processes: true, nodes: 0, log: 'info', controllers: ['*', '-serviceaccount'] });
     console.log(JSON.stringify([cluster.server, await cluster.list('ServiceAccount')]));
@@ -74,4 +74,11 @@ await t.test('two clusters of processes run side by side, survive faults, and le
 
   await cluster.stop();
   t.strictSame([await clusterProcesses(), await readdir(dir)], [[], []]);
+});
+
+await t.test('a component that rejects its flags fails the start with its message', async (t) => {
+  await t.rejects(startCluster({ controllers: ['ferry'], processes: true }), {
+    name: 'ClusterError',
+    message: /"ferry" is not in the list/u,
+  });
 });

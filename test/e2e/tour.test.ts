@@ -1,28 +1,29 @@
 // The manual's commands on the cluster of `npm start`, as a user without root: the tutorial, the kubectl tour and fault injection.
+import { existsSync } from 'node:fs';
 import { cp, lchown, mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { delimiter, dirname, join } from 'node:path';
-import { eventually, runProgram } from '@naru/testkit';
+import { eventually, reservePortBase, runProgram } from '@naru/testkit';
 import t from 'tap';
 import { ensureJq, ensureKubectl, onPath } from '../../scripts/programs.ts';
 import { commandsOf, linesOf, stepsOf } from './manual.ts';
+import { nodePortOf } from './node-port.ts';
 import { quote, ShellSession } from './shell-session.ts';
 import { followTutorial } from './tutorial.ts';
 
 const root = join(import.meta.dirname, '..', '..');
 const NOBODY = 65_534;
 const isRoot = process.getuid?.() === 0;
-const PORT_BASE = 22_600;
+const { portBase } = await reservePortBase();
 /** The manual's ports, and this test's: other tests' clusters run beside this one. */
 const ports: Readonly<Record<string, number>> = {
-  6443: PORT_BASE + 3,
-  6448: PORT_BASE + 8,
-  6450: PORT_BASE + 10,
-  6540: PORT_BASE + 100,
-  30_080: 31_580,
+  6443: portBase + 3,
+  6448: portBase + 8,
+  6450: portBase + 10,
+  6540: (await reservePortBase()).portBase,
+  30_080: nodePortOf(portBase),
 };
 const patiently = { deadlineMs: 120_000 };
-t.setTimeout(20 * 60_000);
 
 const withOwnPorts = (text: string): string => text.replaceAll(/\b\d{4,5}\b/gu, (each) => String(ports[each] ?? each));
 
@@ -32,7 +33,8 @@ async function makeHome(home: string, etcdctl: string): Promise<void> {
   const { stdout } = await runProgram('git', ['ls-files', '-z', '--cached', '--others', '--exclude-standard'], {
     cwd: root,
   });
-  for (const file of stdout.split('\0').slice(0, -1)) await cp(join(root, file), join(checkout, file));
+  const files = stdout.split('\0').filter((file) => file !== '' && existsSync(join(root, file)));
+  for (const file of files) await cp(join(root, file), join(checkout, file));
   const hello = join(checkout, 'examples', 'hello.yaml');
   await writeFile(hello, withOwnPorts(await readFile(hello, 'utf8')));
   await mkdir(join(home, 'bin'));
@@ -85,10 +87,14 @@ cleanup.defer(async () => await rm(home, { recursive: true, force: true }));
 await makeHome(home, etcdctl);
 
 const [start = ''] = await commandsOf('README.md', 'Run it without containers');
-const terminal = shell.open(asUser(`${start} -- --port-base ${PORT_BASE}`));
+const terminal = shell.open(asUser(`${start} -- --port-base ${portBase}`));
 cleanup.defer(async () => await terminal.interrupt());
 await terminal.sees(/Ctrl-C stops the cluster/u);
 const lowestPort = Number(await readFile('/proc/sys/net/ipv4/ip_unprivileged_port_start', 'utf8'));
+
+await t.test('a fresh checkout generates its schemas, and then starts the cluster', async (t) => {
+  t.match(terminal.shown, /generating API and configuration schemas[^]*generating certificates\n[^]*^ready in /mu);
+});
 
 await t.test('the banner names the runtime and its limits', async (t) => {
   t.not(await type('id -u'), '0\n');
@@ -146,7 +152,7 @@ await t.test('a pod reaches the API through its environment', async (t) => {
   t.match(await type(command), /"APIVersions"/u);
 });
 
-await t.test('kubectl warns at once of images that do not run or are ignored', async (t) => {
+await t.test('kubectl warns about images that do not run or are ignored', async (t) => {
   t.match(await type('kubectl create deployment nginx --image=nginx'), /^Warning: container "nginx" will not start/mu);
   t.match(
     await type('kubectl run a --image=alpine --restart=Never --command -- true'),
@@ -154,7 +160,7 @@ await t.test('kubectl warns at once of images that do not run or are ignored', a
   );
 });
 
-await t.test('examples/apps go to a cluster that executes nothing', async (t) => {
+await t.test('examples/apps can be applied to a hollow cluster', async (t) => {
   cleanup.defer(async () => {
     await type('bin/naru.mjs reset --data-dir .naru-hollow');
   });

@@ -5,21 +5,14 @@ import t from 'tap';
 import { eventually, ProcessCluster } from '@naru/testkit';
 import { describeCluster } from '../../packages/naru/src/topology.ts';
 import { resolveOptions } from '../../packages/naru/src/cluster-file.ts';
+import { portOffsets } from '../../packages/naru/src/placement.ts';
 import { ControlClient } from '../../packages/naru/src/supervisor/control-client.ts';
 import { processStartTime } from '../../packages/naru/src/supervisor/process-table.ts';
+import { nodePortOf } from './node-port.ts';
 import { underTraffic } from './steady-requests.ts';
 
-const root = join(import.meta.dirname, '..', '..');
-const PORT_BASE = 27_410;
-const NODE_PORT = 30_741;
-
-const cluster = await ProcessCluster.start({
-  root,
-  portBase: PORT_BASE,
-  flags: ['--nodes=1'],
-  commandTimeoutMs: 400_000,
-});
-t.teardown(async () => await cluster[Symbol.asyncDispose]());
+await using cluster = await ProcessCluster.start({ flags: ['--nodes=1'], commandTimeoutMs: 400_000 });
+const { portBase } = cluster;
 const client = new ControlClient(cluster.dataDir);
 const pids = async (): Promise<Record<string, number | undefined>> =>
   Object.fromEntries((await client.status()).processes.map(({ name, pid }) => [name, pid]));
@@ -27,7 +20,7 @@ const pids = async (): Promise<Record<string, number | undefined>> =>
 const serve = `require('http').createServer((_, r) => r.end(String(process.pid))).listen(8080, process.env.POD_IP)`;
 const env = [{ name: 'POD_IP', valueFrom: { fieldRef: { fieldPath: 'status.podIP' } } }];
 const container = { name: 'web', image: 'none', command: [process.execPath, '-e', serve], env };
-const ports = [{ port: 8000, targetPort: 8080, nodePort: NODE_PORT }];
+const ports = [{ port: 8000, targetPort: 8080, nodePort: nodePortOf(portBase) }];
 const backend = { service: { name: 'web', port: { number: 8000 } } };
 const items = [
   { apiVersion: 'v1', kind: 'Pod', spec: { containers: [container] } },
@@ -35,7 +28,7 @@ const items = [
   { apiVersion: 'networking.k8s.io/v1', kind: 'Ingress', spec: { defaultBackend: backend } },
 ].map((each) => ({ ...each, metadata: { name: 'web', labels: { app: 'web' } } }));
 await cluster.kubectlResult(['apply', '-f-'], { input: JSON.stringify({ apiVersion: 'v1', kind: 'List', items }) });
-const nodePort = `http://127.0.0.1:${NODE_PORT}/`;
+const nodePort = `http://127.0.0.1:${nodePortOf(portBase)}/`;
 const podPid = async (): Promise<string> => await (await fetch(nodePort, { headers: { connection: 'close' } })).text();
 const firstPodPid = await eventually(podPid, { deadlineMs: 120_000 });
 
@@ -92,15 +85,15 @@ await t.test('a new supervisor that fails to start leaves the processes and the 
   t.equal(await podPid(), firstPodPid);
 });
 
-await t.test('run again, it restarts every process, and fails no request', async (t) => {
+await t.test('a repeated upgrade restarts every process without a failed request', async (t) => {
   const table = await readFile(join(cluster.dataDir, 'processes.json'), 'utf8');
   const old = (JSON.parse(table) as readonly { pid: number }[]).map(({ pid }) => pid);
   const clusterIP = await cluster.kubectl('get', 'service', 'web', '-o', 'jsonpath={.spec.clusterIP}');
   const targets = [
     nodePort,
     `http://${clusterIP}:8000/`,
-    `http://127.0.0.1:${PORT_BASE + 8}/`,
-    `dns://127.0.0.1:${PORT_BASE + 6}/web.default.svc.cluster.local`,
+    `http://127.0.0.1:${portBase + portOffsets.ingressHttp}/`,
+    `dns://127.0.0.1:${portBase + portOffsets.clusterDns}/web.default.svc.cluster.local`,
   ];
   let output = '';
   const tallies = await underTraffic(targets, async () => void (output = await cluster.naru('upgrade')));

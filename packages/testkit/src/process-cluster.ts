@@ -98,15 +98,19 @@ export class ProcessCluster implements AsyncDisposable {
     this.dataDir = dataDir;
     this.portBase = ports.portBase;
     this.kubeconfig = join(dataDir, 'admin.kubeconfig');
-    this.#guardian = runAtEnd(this.#command('reset', []));
+    this.#guardian = runAtEnd(this.command('reset'));
+  }
+
+  /** Reserves the ports and the data directory, for a test that starts the cluster itself. */
+  static async create(options: Omit<ClusterStart, 'flags' | 'prepare'> = {}): Promise<ProcessCluster> {
+    const ports = options.portBase === undefined ? await reservePortBase() : { portBase: options.portBase };
+    return new ProcessCluster(options, await mkdtemp(join(tmpdir(), 'naru-cluster-')), ports);
   }
 
   static async start(options: ClusterStart = {}): Promise<ProcessCluster> {
-    const ports = options.portBase === undefined ? await reservePortBase() : { portBase: options.portBase };
-    const dataDir = await mkdtemp(join(tmpdir(), 'naru-cluster-'));
-    const cluster = new ProcessCluster(options, dataDir, ports);
+    const cluster = await ProcessCluster.create(options);
     try {
-      options.prepare?.(dataDir);
+      options.prepare?.(cluster.dataDir);
       await cluster.up(options.flags);
     } catch (error) {
       await cluster[Symbol.asyncDispose]();
@@ -123,15 +127,22 @@ export class ProcessCluster implements AsyncDisposable {
     return await this.naru('up', '--detach', `--port-base=${this.portBase}`, ...flags);
   }
 
-  #command(name: string, args: readonly string[]): readonly string[] {
+  /** The command line of `naru COMMAND …` for this cluster. Its last argument is the data directory. */
+  command(name: string, ...args: readonly string[]): readonly [string, ...string[]] {
     const bin = join(this.#root, 'packages', 'naru', 'src', 'main.ts');
     return [process.execPath, bin, name, ...args, `--data-dir=${this.dataDir}`];
   }
 
   /** Runs `naru COMMAND …` on this cluster; resolves with its output. */
   async naru(command: string, ...args: readonly string[]): Promise<string> {
-    const [program = '', ...rest] = this.#command(command, args);
+    const [program, ...rest] = this.command(command, ...args);
     return (await runProgram(program, rest, { timeoutMs: this.#commandTimeoutMs })).stdout;
+  }
+
+  /** Like `naru`, but allows failure. Resolves with the exit status and both outputs. */
+  async naruResult(command: string, ...args: readonly string[]): Promise<Result> {
+    const [program, ...rest] = this.command(command, ...args);
+    return await runProgram(program, rest, { timeoutMs: this.#commandTimeoutMs, allowFailure: true });
   }
 
   /** Runs kubectl as the cluster's admin; resolves with its output. */

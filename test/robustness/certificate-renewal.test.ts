@@ -1,4 +1,4 @@
-// A cluster outlives its certificates: here they are good for half a minute instead of a year, and it runs for two such years.
+// A running cluster renews its certificates in real time. They are valid for half a minute here.
 import { X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -9,24 +9,19 @@ import { followKubeconfig, RestClient } from '@naru/client';
 import { silentLogger, systemClock } from '@naru/component';
 import { eventually, ProcessCluster } from '@naru/testkit';
 
-const root = join(import.meta.dirname, '..', '..');
-const PORT_BASE = 22_000;
-const YEAR_MS = 30_000;
+const VALIDITY_MS = 30_000;
 const WRITE_INTERVAL_MS = 100;
 
-const cluster = await ProcessCluster.start({
-  root,
-  portBase: PORT_BASE,
-  flags: ['--apiservers', '1', '--nodes', '1', `--certificate-validity-period=${YEAR_MS}ms`],
+await using cluster = await ProcessCluster.start({
+  flags: ['--apiservers', '1', '--nodes', '1', `--certificate-validity-period=${VALIDITY_MS}ms`],
 });
-t.teardown(async () => await cluster[Symbol.asyncDispose]());
 
 const stop = new AbortController();
 t.teardown(() => stop.abort());
 const context = { clock: systemClock, logger: silentLogger(), signal: stop.signal };
 await using client = new RestClient(await followKubeconfig(cluster.kubeconfig, context));
 
-await t.test('it is written to and watched for two years without a failure, by the same processes', async (t) => {
+await t.test('writes and a watch continue for two validity periods without a restart', async (t) => {
   const endOf = async (name: string): Promise<number> =>
     Date.parse(new X509Certificate(await readFile(join(cluster.dataDir, 'pki', name))).validTo);
   const pids = async (): Promise<string[]> =>
@@ -55,7 +50,7 @@ await t.test('it is written to and watched for two years without a failure, by t
   watching.catch(() => undefined);
   const started = performance.now();
   let written = 0;
-  while (performance.now() - started < 2 * YEAR_MS + 5000) {
+  while (performance.now() - started < 2 * VALIDITY_MS + 5000) {
     written++;
     await client.patch(configMaps, name, 'merge', { data: { n: String(written) } }, { namespace: 'default' });
     await delay(WRITE_INTERVAL_MS);
@@ -66,16 +61,19 @@ await t.test('it is written to and watched for two years without a failure, by t
     t.ok((await endOf(file)) > Date.now(), file);
 });
 
-await t.test('then everybody still finds everybody: members of the store, nodes, logs', async (t) => {
-  await cluster.naru('restart', 'kv-leader');
-  await client.patch(configMaps, 'counter', 'merge', { data: { n: 'x' } }, { namespace: 'default' });
-  const pod = {
-    apiVersion: 'v1',
-    kind: 'Pod',
-    metadata: { name: 'said' },
-    spec: { restartPolicy: 'Never', containers: [{ name: 'a', image: 'x', command: ['echo', 'still here'] }] },
-  };
-  await cluster.kubectlResult(['apply', '-f', '-'], { input: JSON.stringify(pod) });
-  await cluster.kubectl('wait', '--for=jsonpath={.status.phase}=Succeeded', 'pod/said', '--timeout=30s');
-  t.equal(await cluster.kubectl('logs', 'said'), 'still here\n');
-});
+await t.test(
+  'new connections between store members, the API server and the kubelet use the renewed certificates',
+  async (t) => {
+    await cluster.naru('restart', 'kv-leader');
+    await client.patch(configMaps, 'counter', 'merge', { data: { n: 'x' } }, { namespace: 'default' });
+    const pod = {
+      apiVersion: 'v1',
+      kind: 'Pod',
+      metadata: { name: 'said' },
+      spec: { restartPolicy: 'Never', containers: [{ name: 'a', image: 'x', command: ['echo', 'still here'] }] },
+    };
+    await cluster.kubectlResult(['apply', '-f', '-'], { input: JSON.stringify(pod) });
+    await cluster.kubectl('wait', '--for=jsonpath={.status.phase}=Succeeded', 'pod/said', '--timeout=30s');
+    t.equal(await cluster.kubectl('logs', 'said'), 'still here\n');
+  },
+);

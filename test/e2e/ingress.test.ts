@@ -1,10 +1,11 @@
-// The addresses and ports in an Ingress's status, on the process runtime, with and without the right to bind low ports.
-import { join } from 'node:path';
+// The bundled ingress on the process runtime: its published addresses, with or without the right to bind low ports, and its restarts.
 import { setTimeout as delay } from 'node:timers/promises';
+import { defaultOptions, describeCluster } from '@naru/naru';
 import { lowestBindablePort } from '@naru/node';
 import { eventually, ProcessCluster } from '@naru/testkit';
 import t from 'tap';
 import { request } from 'undici';
+import { portOffsets } from '../../packages/naru/src/placement.ts';
 import {
   answersHello,
   apply,
@@ -16,27 +17,25 @@ import {
   statusOf,
 } from './hello-ingress.ts';
 
-const PORT_BASE = 23_000;
-const LISTEN = '127.0.0.77';
-const OWN = '127.180.239.1';
-const base = `http://127.0.0.1:${PORT_BASE + 8}/`;
-const [httpPort, httpsPort] = lowestBindablePort() <= 80 ? [80, 443] : [PORT_BASE + 8, PORT_BASE + 9];
+await using cluster = await ProcessCluster.create();
+const { portBase } = cluster;
+const { ingressAddress } = describeCluster({ ...defaultOptions, dataDir: cluster.dataDir, portBase });
+/** Outside the cluster's own address ranges, and unique to its port base. */
+const listenAddress = `127.0.77.${ingressAddress.split('.')[1]}`;
+const [ownHttpPort, ownHttpsPort] = [portBase + portOffsets.ingressHttp, portBase + portOffsets.ingressHttps];
+const base = `http://127.0.0.1:${ownHttpPort}/`;
+const [httpPort, httpsPort] = lowestBindablePort() <= 80 ? [80, 443] : [ownHttpPort, ownHttpsPort];
 
-const cluster = await ProcessCluster.start({
-  root: join(import.meta.dirname, '..', '..'),
-  portBase: PORT_BASE,
-  flags: ['--kv=1', '--apiservers=1', '--nodes=1', `--listen=${LISTEN}`],
-});
-t.teardown(async () => await cluster[Symbol.asyncDispose]());
+await cluster.up(['--kv=1', '--apiservers=1', '--nodes=1', `--listen=${listenAddress}`]);
 await apply(cluster, helloManifest);
 
 await t.test('every address and port in the status answers, the --listen address first', async (t) => {
   const urls = await publishedUrls(cluster);
   t.strictSame(
     urls,
-    [LISTEN, OWN].flatMap((ip) => [`http://${ip}:${httpPort}/`, `https://${ip}:${httpsPort}/`]),
+    [listenAddress, ingressAddress].flatMap((ip) => [`http://${ip}:${httpPort}/`, `https://${ip}:${httpsPort}/`]),
   );
-  for (const url of [...urls, base, `http://${LISTEN}:${PORT_BASE + 8}/`]) t.ok(await answersHello(url), url);
+  for (const url of [...urls, base, `http://${listenAddress}:${ownHttpPort}/`]) t.ok(await answersHello(url), url);
 });
 
 await t.test('a restarted ingress answers every request', async (t) => {
@@ -52,7 +51,7 @@ await t.test('a restarted ingress answers every request', async (t) => {
       );
   })();
   await cluster.naru('restart', 'ingress');
-  await answersHello(`http://${OWN}:${httpPort}/`).finally(() => done.abort());
+  await answersHello(`http://${ingressAddress}:${httpPort}/`).finally(() => done.abort());
   await asking;
   t.strictSame([...answers], ['200']);
 });
@@ -81,12 +80,15 @@ await t.test(
 await t.test('a redirect to HTTPS names the port that belongs to the HTTP port', async (t) => {
   await cluster.kubectl('annotate', 'ingress', 'hello', 'nginx.ingress.kubernetes.io/force-ssl-redirect=true');
   await eventually(async () => (await askHello(base)).startsWith('308'), patiently);
-  t.equal(await askHello(base), `308 https://${HELLO_HOST}:${PORT_BASE + 9}/`);
-  t.equal(await askHello(`http://${OWN}:${httpPort}/`), `308 ${new URL(`https://${HELLO_HOST}:${httpsPort}/`).href}`);
+  t.equal(await askHello(base), `308 https://${HELLO_HOST}:${ownHttpsPort}/`);
+  t.equal(
+    await askHello(`http://${ingressAddress}:${httpPort}/`),
+    `308 ${new URL(`https://${HELLO_HOST}:${httpsPort}/`).href}`,
+  );
 });
 
 await t.test(
-  "an Ingress that changes its class loses our address, and another controller's address stays",
+  "an Ingress that changes its class loses this controller's address, and another controller's address stays",
   async (t) => {
     await cluster.kubectl('create', 'ingress', 'foreign', '--class=other', '--rule=foreign.example/=hello:8080');
     const ours = await statusOf(cluster, 'hello');

@@ -1,23 +1,16 @@
-// Claims are made, used and deleted while the kubelets and the controller-manager are killed at every step of it.
+// Claims are created, used and deleted while the kubelets and the controller-manager are killed at each step.
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import t from 'tap';
 import { eventually, ProcessCluster } from '@naru/testkit';
 
-const root = join(import.meta.dirname, '..', '..');
-const PORT_BASE = 18_500;
 const BYTES = 123_456;
 const COUNT = 5;
-/** Between a change and the kill: each time another step is under way. */
+/** The delay between a change and the kill grows by this much, so that each kill interrupts another step. */
 const STEP_MS = 200;
 
-const cluster = await ProcessCluster.start({
-  root,
-  portBase: PORT_BASE,
-  flags: ['--kv=1', '--apiservers=1', '--nodes=2'],
-});
-t.teardown(async () => await cluster[Symbol.asyncDispose]());
+await using cluster = await ProcessCluster.start({ flags: ['--kv=1', '--apiservers=1', '--nodes=2'] });
 
 const write = `cd data && { [ -f whole ] || { head -c ${BYTES} /dev/zero > part && mv part whole; }; } && exec sleep 3600`;
 const objectsOf = (i: number): object[] => {
@@ -38,7 +31,7 @@ const objectsOf = (i: number): object[] => {
   ];
 };
 
-/** SIGKILL, as the kernel sends it: they come back by themselves. */
+/** Kills by pid, so the supervisor restarts the processes. */
 async function killAll(): Promise<void> {
   const status = await cluster.naru('status');
   const pids = [...status.matchAll(/^(?:kubelet-\d|controller-manager) +\S+ +(\d+)/gmu)].map(([, pid]) => Number(pid));
@@ -54,7 +47,7 @@ async function volumes(): Promise<readonly Volume[]> {
   return list.items;
 }
 
-/** What the nodes have on disk for claims. */
+/** The volume directories of all nodes. */
 const folders = (): string[] =>
   ['node-1', 'node-2'].flatMap((node) => {
     const path = join(cluster.dataDir, node, 'local-volumes');
@@ -77,7 +70,7 @@ const sizes = async (): Promise<Readonly<Record<string, number>>> =>
   );
 const whole = Object.fromEntries(Array.from({ length: COUNT }, (_, i) => [`disk-${i}`, BYTES]));
 
-await t.test('every claim gets one volume, with all that was written', async (t) => {
+await t.test('each claim gets exactly one volume with the complete data', async (t) => {
   for (let i = 0; i < COUNT; i++) {
     const list = { apiVersion: 'v1', kind: 'List', items: objectsOf(i) };
     await cluster.kubectlResult(['apply', '-f', '-'], { input: JSON.stringify(list) });
@@ -87,10 +80,10 @@ await t.test('every claim gets one volume, with all that was written', async (t)
   await allRun();
   // A file is missing until all of it is written.
   t.same(await eventually(sizes), whole);
-  t.equal(folders().length, COUNT, 'no folder was made twice');
+  t.equal(folders().length, COUNT, 'no volume directory was created twice');
 });
 
-await t.test('pods are replaced, and what was written stays', async (t) => {
+await t.test('the data survives the deletion of its pods', async (t) => {
   for (let i = 0; i < COUNT; i++) {
     await cluster.kubectl('delete', 'pod', `disk-${i}`, '--wait=false');
     await delay(i * STEP_MS);
@@ -102,7 +95,7 @@ await t.test('pods are replaced, and what was written stays', async (t) => {
   t.same(await sizes(), whole);
 });
 
-await t.test('with the claims all of it goes, and nothing else', async (t) => {
+await t.test('deleting claims deletes their volumes and no others', async (t) => {
   for (let i = 1; i < COUNT; i++) {
     await cluster.kubectl('delete', 'pvc', `disk-${i}`, '--wait=false');
     await delay(i * STEP_MS);

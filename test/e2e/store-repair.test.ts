@@ -1,18 +1,16 @@
-// Store members of `naru up` whose data is damaged or lost, and `naru member`.
+// Store members of `naru up` whose data is damaged or lost: one case of each repair. packages/naru/test has the decision tables.
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { eventually, ProcessCluster } from '@naru/testkit';
 import { Agent, request } from 'undici';
-import { allRunning, processes, storeMembers, wholeStore } from './cluster-status.ts';
+import { portOffsets } from '../../packages/naru/src/placement.ts';
+import { allRunning, leaderOf, processes, storeMembers, wholeStore } from './cluster-status.ts';
 
-const root = join(import.meta.dirname, '..', '..');
-const PORT_BASE = 28_700;
 const patiently = { deadlineMs: 120_000 } as const;
-t.setTimeout(15 * 60_000);
 
-const cluster = await ProcessCluster.start({ root, portBase: PORT_BASE, flags: ['--nodes=0', '--apiservers=1'] });
-t.teardown(async () => await cluster[Symbol.asyncDispose]());
+await using cluster = await ProcessCluster.start({ flags: ['--nodes=0', '--apiservers=1'] });
+const kvPort = cluster.portBase + portOffsets.kv;
 const path = (...parts: readonly string[]): string => join(cluster.dataDir, ...parts);
 const idOf = async (name: string): Promise<string> =>
   (await storeMembers(cluster)).find((each) => each.name === name)?.id ?? '';
@@ -26,7 +24,7 @@ async function askStore(method: string, body: object): Promise<unknown> {
   );
   const dispatcher = new Agent({ pipelining: 0, connect: { ca, cert, key } });
   return await eventually(async () => {
-    const url = `https://127.0.0.1:${PORT_BASE + 12}/v3/${method}`;
+    const url = `https://127.0.0.1:${kvPort + 2}/v3/${method}`;
     const answer = await request(url, { method: 'POST', body: JSON.stringify(body), dispatcher });
     const json = await answer.body.json();
     if (answer.statusCode !== 200) throw new Error(JSON.stringify(json));
@@ -52,11 +50,6 @@ await t.test('with a damaged member the cluster starts degraded, and `member rep
   await cluster.kubectl('create', 'configmap', 'while-degraded');
   t.match(await cluster.naru('backup', path('degraded.db')), /MiB/u);
   await t.rejects(cluster.naru('member', 'replace', 'kv-2'), /cannot replace kv-2: kv-1 is also down/u);
-  await t.rejects(
-    cluster.naru('member', 'replace', 'kv-4'),
-    /status 2[^]*unknown store member kv-4; the members are kv-1, kv-2 and kv-3/u,
-  );
-  await t.rejects(cluster.naru('member', 'replace'), /status 2[^]*usage/u);
 
   const [aside = ''] = /member\.replaced-\w+/u.exec(await cluster.naru('member', 'replace', 'kv-1')) ?? [];
   t.ok(readFileSync(path('kv-1', aside, 'wal', file)).equals(bytes), 'the damaged log is kept as it was');
@@ -66,6 +59,27 @@ await t.test('with a damaged member the cluster starts degraded, and `member rep
   await eventually(async () => /first[^]*while-degraded/u.test(await configMaps()), patiently);
   await cluster.naru('restart', 'kv-2');
 });
+
+await t.test(
+  'a write that one member has missed survives the loss of another while the cluster is stopped',
+  async (t) => {
+    const before = await wholeStore(cluster);
+    await cluster.naru('kill', 'kv-3');
+    await leaderOf(cluster);
+    const uid = await cluster.kubectl('create', 'configmap', 'precious', '-o', 'jsonpath={.metadata.uid}');
+    await cluster.naru('down');
+    // Earlier releases kept no store record.
+    for (const name of ['kv-1', 'store']) rmSync(path(name), { recursive: true });
+    t.match(await cluster.up(), 'kv-1 has lost its data; replacing it');
+    t.equal(await cluster.kubectl('get', 'configmap', 'precious', '-o', 'jsonpath={.metadata.uid}'), uid);
+    const replaced = (await wholeStore(cluster)).filter(({ id }) => !before.some((each) => each.id === id));
+    t.strictSame(
+      replaced.map(({ name }) => name),
+      ['kv-1'],
+    );
+    await eventually(async () => new Set((await storeMembers(cluster)).map(({ revision }) => revision)).size === 1);
+  },
+);
 
 await t.test('the leader is replaced, and a replacement survives a restart of the cluster', async (t) => {
   await wholeStore(cluster);
@@ -83,7 +97,7 @@ await t.test('the leader is replaced, and a replacement survives a restart of th
 await t.test('a member that was removed and added by hand joins under its new ID', async (t) => {
   await askStore('cluster/member/remove', { ID: String(BigInt(`0x${await idOf('kv-1')}`)) });
   await eventually(async () => (await storeMembers(cluster))[0]?.state === 'removed');
-  const added = await askStore('cluster/member/add', { peerURLs: [`https://127.0.0.1:${PORT_BASE + 11}`] });
+  const added = await askStore('cluster/member/add', { peerURLs: [`https://127.0.0.1:${kvPort + 1}`] });
   await cluster.naru('kill', 'kv-1');
   rmSync(path('kv-1'), { recursive: true });
   await cluster.naru('restart', 'kv-1');
@@ -100,13 +114,12 @@ await t.test(
     t.match((await processes(cluster))[2]?.store, /alarm CORRUPT/u);
     await eventually(() => /kv-3 has the CORRUPT alarm/u.test(supervisorLog()));
     await eventually(() => /rejects writes[^]*member replace kv-3/u.test(supervisorLog()));
-    await t.rejects(cluster.naru('member', 'replace', 'kv-1'), /cannot replace kv-1: kv-3 has the CORRUPT alarm/u);
     await cluster.naru('member', 'replace', 'kv-3');
     await cluster.kubectl('create', 'configmap', 'after-alarm');
   },
 );
 
-await t.test('a member is replaced automatically only once', async (t) => {
+await t.test('a member that is wiped in a running cluster is replaced, but only the first time', async (t) => {
   const wipe = async (): Promise<void> => {
     await cluster.naru('kill', 'kv-2');
     rmSync(path('kv-2'), { recursive: true });
@@ -133,7 +146,4 @@ await t.test('without a quorum, `up` changes nothing and prints the commands tha
   await cluster.naru('restore', path('survivor.db'));
   t.notMatch(await cluster.up(), /degraded|replac/u);
   t.match(await configMaps(), /after-alarm[^]*first[^]*while-degraded/u);
-  await cluster.naru('down');
-  for (const name of ['kv-1', 'kv-2', 'kv-3']) rmSync(path(name), { recursive: true });
-  await t.rejects(cluster.up(), /have no data, but this cluster has run before[^]*reset/u);
 });

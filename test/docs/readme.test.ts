@@ -1,0 +1,54 @@
+// The README's tour without containers. This is the default suite's only cluster of real processes.
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { ProcessCluster } from '@naru/testkit';
+import t from 'tap';
+import { Agent, request } from 'undici';
+import { onPath } from '../../scripts/programs.ts';
+import { failOver } from '../e2e/failover.ts';
+import { commandsOf } from '../e2e/manual.ts';
+import { quote, ShellSession } from '../e2e/shell-session.ts';
+
+const [start = '', ...queries] = await commandsOf('README.md', 'Run it without containers');
+const shell = new ShellSession({
+  cwd: join(import.meta.dirname, '..', '..'),
+  env: { ...process.env, npm_config_update_notifier: 'false', NO_PROXY: '127.0.0.1', no_proxy: '127.0.0.1' },
+});
+
+await using cluster = await ProcessCluster.create();
+const terminal = shell.open(`${start} -- --port-base ${cluster.portBase} --data-dir ${quote(cluster.dataDir)}`);
+await using _ = { [Symbol.asyncDispose]: async () => await terminal.interrupt() };
+
+/** Sends the request of the README's curl command, for a machine without curl. */
+async function likeCurl(command: string): Promise<string> {
+  const pem = await readFile(join(cluster.dataDir, 'admin.pem'));
+  const dispatcher = new Agent({ pipelining: 0, connect: { ca: pem, cert: pem, key: pem } });
+  return await (await request(command.split(' ').at(-1) ?? '', { dispatcher })).body.text();
+}
+
+await t.test('npm start reports each phase until the cluster is ready', async (t) => {
+  t.equal(start, 'npm start');
+  await terminal.sees(/Ctrl-C stops the cluster/u);
+  t.match(
+    terminal.shown.replaceAll(/ \(\d.*\)$/gmu, ''),
+    /generating certificates\n[^]* {2}store ready\n[^]* {2}API ready\n[^]* {2}nodes ready\ndashboard: http:\S+\nready in /u,
+  );
+});
+
+await t.test('kubectl and curl list the nodes', async (t) => {
+  t.match(queries, [/^kubectl /u, /^curl /u]);
+  const hasCurl = (await onPath('curl')) !== undefined;
+  for (const query of queries) {
+    const command = query.replace('https://127.0.0.1:6443', cluster.server).replaceAll('.naru', quote(cluster.dataDir));
+    const output = command.startsWith('curl ') && !hasCurl ? await likeCurl(command) : await shell.type(command);
+    t.match(output, /node-1[^]*node-2/u, query);
+  }
+});
+
+await t.test("writes continue after the store's leader is killed", async (t) => await failOver(t, cluster));
+
+await t.test('Ctrl-C stops the cluster', async (t) => {
+  await terminal.interrupt();
+  t.match(terminal.shown, /^stopping…$/mu);
+  t.match(await cluster.naruResult('status'), { code: 1 });
+});
