@@ -6,17 +6,14 @@ import { pods as podResource, type Pod } from '@naru/api';
 import { loadKubeconfig, RestClient } from '@naru/client';
 import { eventually, ProcessCluster } from '@naru/testkit';
 import { ensureContainerd } from '../../scripts/programs.ts';
-import { writeBusyboxImage } from '../../test/containers/busybox-image.ts';
+import { BUSYBOX_IMAGE as IMAGE, loadBusybox } from '../../test/containers/busybox-image.ts';
 import { median, print } from '../machine.ts';
 import { benchOptions } from '../options.ts';
 import { cpuSecondsOf, residentMiBOf } from '../process-figures.ts';
 import { printTable, type Row } from '../row.ts';
 import { CriPods } from './cri-pods.ts';
 
-const root = join(import.meta.dirname, '..', '..');
-const PORT_BASE = 20_100;
 const NODE = 'node-1';
-const IMAGE = 'naru.test/busybox:1';
 const IDLE_MS = 30_000;
 const GONE_MS = 120_000;
 /** The number of pods that start at once, and of rounds. */
@@ -110,16 +107,13 @@ export async function benchContainers(args: readonly string[]): Promise<void> {
   const wanted = sizes
     .filter(({ name }) => options.only.includes(name))
     .map(({ count, rounds }) => ({ count, rounds: options.quick ? 1 : rounds }));
-  const programs = await ensureContainerd();
-  if (programs === undefined) throw new Error('container nodes need root and containerd');
+  if ((await ensureContainerd()) === undefined) throw new Error('container nodes need root and containerd');
   await using stack = new AsyncDisposableStack();
   const folder = await mkdtemp(join(tmpdir(), 'naru-bench-'));
   stack.defer(async () => await rm(folder, { recursive: true, force: true }));
   const flags = ['--runtime=containerd', '--nodes=1'];
-  const cluster = stack.use(await ProcessCluster.start({ root, portBase: PORT_BASE, flags }));
-  const archive = join(folder, 'busybox.tar');
-  await writeBusyboxImage(archive, { name: IMAGE, busybox: programs.busybox });
-  await cluster.naru('load', archive);
+  const cluster = stack.use(await ProcessCluster.start({ flags }));
+  await loadBusybox(async (...args) => await cluster.naru(...args));
   const client = stack.use(new RestClient(await loadKubeconfig(cluster.kubeconfig)));
   const api = new ApiPods(client);
   const rows: Row[] = [];
@@ -132,7 +126,7 @@ export async function benchContainers(args: readonly string[]): Promise<void> {
   {
     await using cri = await CriPods.open({
       folder,
-      socket: `/run/naru-${PORT_BASE}/${NODE}/containerd.sock`,
+      socket: `/run/naru-${cluster.portBase}/${NODE}/containerd.sock`,
       image: IMAGE,
     });
     await cri.start(1);

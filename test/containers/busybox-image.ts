@@ -1,10 +1,15 @@
 import { execFile } from 'node:child_process';
-import { readFile, writeFile } from 'node:fs/promises';
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { imageArchive } from '../../packages/naru/src/machine/oci-archive.ts';
 import { imageArchitecture } from '../../packages/naru/src/machine/built-in-images.ts';
+import { onPath } from '../../scripts/programs.ts';
 
 const run = promisify(execFile);
+
+export const BUSYBOX_IMAGE = 'naru.test/busybox:1';
 
 /** Writes an archive of an image that holds this machine's static busybox and its applets, so that no registry is needed. */
 export async function writeBusyboxImage(
@@ -27,4 +32,20 @@ export async function writeBusyboxImage(
     ],
   });
   await writeFile(path, archive);
+}
+
+/**
+ * Loads `BUSYBOX_IMAGE` into the nodes of a cluster.
+ * @param naru runs a `naru` command on that cluster
+ * @returns the output of `naru load`
+ */
+export async function loadBusybox(naru: (command: string, archive: string) => Promise<string>): Promise<string> {
+  const dir = await mkdtemp(join(tmpdir(), 'naru-busybox-'));
+  try {
+    const archive = join(dir, 'busybox.tar');
+    await writeBusyboxImage(archive, { name: BUSYBOX_IMAGE, busybox: (await onPath('busybox')) ?? '' });
+    return await naru('load', archive);
+  } finally {
+    await rm(dir, { recursive: true });
+  }
 }

@@ -13,6 +13,7 @@ import { basename, delimiter, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { eventually } from '@naru/testkit';
 import { debianMirror, ensureDocker, onPath } from '../../scripts/programs.ts';
+import { runBuild } from './image-build.ts';
 import { cachedArchive } from './image-cache.ts';
 
 const run = promisify(execFile);
@@ -54,7 +55,7 @@ export class DockerEngine implements AsyncDisposable {
   private constructor(folder: string, programs: string) {
     this.folder = folder;
     this.#programs = programs;
-    this.bridge = `naru-${process.pid}`;
+    this.bridge = `naru-dk${process.pid}`;
     this.env = {
       ...process.env,
       PATH: [join(programs, 'usr', 'bin'), join(programs, 'usr', 'sbin'), process.env['PATH']].join(delimiter),
@@ -154,14 +155,8 @@ export class DockerEngine implements AsyncDisposable {
     }
     await mkdir(join(local, 'etc'), { recursive: true });
     await writeFile(join(local, 'etc', 'npmrc'), `${settings.join('\n')}\n`);
-    const flags = [
-      '--quiet',
-      '--mode=root',
-      '--variant=apt',
-      '--include=libstdc++6',
-      `--customize-hook=sync-in ${layer} /`,
-    ];
-    await run('mmdebstrap', [...flags, 'bookworm', archive, await debianMirror()], {
+    const flags = `--verbose --mode=root --variant=apt --include=libstdc++6 --customize-hook='sync-in ${layer} /'`;
+    await runBuild(`exec mmdebstrap ${flags} bookworm '${archive}' '${await debianMirror()}'`, {
       env: this.env,
       signal: this.#stop.signal,
     });

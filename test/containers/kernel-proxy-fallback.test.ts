@@ -1,6 +1,6 @@
 // --proxy-mode=auto against the real kernel: with fewer and fewer programs on the PATH, a Service keeps answering.
 // The file runs itself again in a network namespace that has only a loopback interface.
-import { execFileSync, spawn, spawnSync } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { mkdtemp, rm, symlink } from 'node:fs/promises';
@@ -10,22 +10,20 @@ import { delimiter, join } from 'node:path';
 import { endpointSlices, services } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { eventually, FakeApiServer } from '@naru/testkit';
+import t from 'tap';
 import { newService, newSlice } from '../../packages/kube-proxy/test/fixtures.ts';
 import { mainOf } from '../../scripts/flags-doc.ts';
 import { ensureKernelProxy } from '../../scripts/programs.ts';
+import { enterPrivateNetwork } from './private-namespaces.ts';
 
-if (!process.argv.includes('--in-namespace')) {
-  if (!(await ensureKernelProxy())) {
-    process.stdout.write('TAP version 14\n1..0 # SKIP network namespaces and kernel rules need root\n');
-    process.exit(0);
-  }
-  const again = ['--net', process.execPath, import.meta.filename, '--in-namespace'];
-  process.exit(spawnSync('unshare', again, { stdio: 'inherit' }).status ?? 1);
+if (!(await ensureKernelProxy())) {
+  t.plan(0, 'network namespaces and kernel rules need root');
+  process.exit(0);
 }
-const { default: t } = await import('tap');
+enterPrivateNetwork();
 
 const run = (command: string): string => execFileSync('sh', ['-c', command], { encoding: 'utf8', stdio: 'pipe' });
-run('ip link set lo up && ip addr add 10.244.1.2/32 dev lo && ip route add local 10.96.0.0/16 dev lo src 10.244.1.2');
+run('ip addr add 10.244.1.2/32 dev lo && ip route add local 10.96.0.0/16 dev lo src 10.244.1.2');
 
 await using api = new FakeApiServer();
 const server = await api.start();

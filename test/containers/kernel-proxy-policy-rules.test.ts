@@ -1,24 +1,21 @@
 // The NetworkPolicy rules against the real nft and conntrack, in a network namespace without interfaces.
-import { execFileSync, spawnSync } from 'node:child_process';
+import { execFileSync } from 'node:child_process';
 import { oddObjects } from '@naru/testkit';
 import fc from 'fast-check';
-import type { Test } from 'tap';
+import t, { type Test } from 'tap';
 import { deleteFlowsOf } from '../../packages/kube-proxy/src/network-policy/released-addresses.ts';
 import { Nft } from '../../packages/kube-proxy/src/nftables/nft.ts';
 import { planNetworkPolicies } from '../../packages/kube-proxy/src/plan/network-policy.ts';
 import { replacePolicyTable, updatePolicyTable } from '../../packages/kube-proxy/src/plan/policy-table.ts';
 import { inputOf, largeCluster, pod, policy, type Cluster } from '../../packages/kube-proxy/test/policy-fixtures.ts';
 import { ensureKernelProxy } from '../../scripts/programs.ts';
+import { enterPrivateNetwork } from './private-namespaces.ts';
 
-if (!process.argv.includes('--in-namespace')) {
-  if (!(await ensureKernelProxy())) {
-    process.stdout.write('TAP version 14\n1..0 # SKIP network namespaces and kernel rules need root\n');
-    process.exit(0);
-  }
-  const again = ['--net', process.execPath, import.meta.filename, '--in-namespace'];
-  process.exit(spawnSync('unshare', again, { stdio: 'inherit' }).status ?? 1);
+if (!(await ensureKernelProxy())) {
+  t.plan(0, 'network namespaces and kernel rules need root');
+  process.exit(0);
 }
-const { default: t } = await import('tap');
+enterPrivateNetwork();
 
 const nft = new Nft();
 const run = (program: string, ...args: readonly string[]): string =>

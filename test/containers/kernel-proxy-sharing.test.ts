@@ -8,7 +8,8 @@ import { newService, newSlice } from '../../packages/kube-proxy/test/fixtures.ts
 import { oddService } from '../../packages/kube-proxy/test/odd-services.ts';
 import { ensureKubernetes } from '../../scripts/programs.ts';
 import type { Agent } from './agent.ts';
-import { answers, kernelModes, local, nodeIP, remote, SLOWNESS, startNodeNetwork } from './node-network.ts';
+import { SLOWNESS } from './container-cluster.ts';
+import { answers, kernelModes, local, nodeIP, remote, startNodeNetwork } from './node-network.ts';
 import type { ProxyMode } from './proxied-node.ts';
 
 const modes = await kernelModes(t);
@@ -138,7 +139,7 @@ for (const mode of modes)
 
 for (const mode of modes) {
   await t.test(
-    `${mode}: the health check node port counts ready endpoints, and a node that is to go is unhealthy`,
+    `${mode}: the health check node port counts ready endpoints, and a node that is marked for deletion is unhealthy`,
     async (t) => {
       const url = `http://${nodeIP}:30031/`;
       const spec = { ...restricted, externalTrafficPolicy: 'Local', healthCheckNodePort: 30_031 };
@@ -190,12 +191,15 @@ for (const mode of modes) {
     await answers(flows, Array(12).fill('one').join());
     await apply(spec, [local, remote]);
     await launch(mode);
-    t.equal(await flows(), Array(12).fill('one').join(), 'after a restart');
+    // A flow that has moved does not move back, so waiting tolerates only slow answers.
+    await answers(flows, Array(12).fill('one').join());
+    t.pass('after a restart');
     // IPVS drops the UDP flows of a real server that gets no new ones.
     if (mode !== 'ipvs') {
       await apply(spec, [{ ...local, conditions: { ready: false, serving: true, terminating: true } }, remote]);
       await settled();
-      t.equal(await flows(), Array(12).fill('one').join(), 'while the endpoint terminates');
+      await answers(flows, Array(12).fill('one').join());
+      t.pass('while the endpoint terminates');
     }
     await apply(spec, [local], { targetPort: 8081 });
     await answers(flows, Array(12).fill('one-b').join());

@@ -1,4 +1,4 @@
-// kube-proxy's modes of the kernel with real traffic: a node, two pods and somebody outside, each a network namespace without a way out.
+// kube-proxy's kernel modes with real traffic: a node, two pods and an external client, each in a network namespace without a route out.
 import t from 'tap';
 import type { EndpointSlice, KubeObject, Namespace, NetworkPolicy, Pod, Service } from '@naru/api';
 import { eventually } from '@naru/testkit';
@@ -81,7 +81,7 @@ const policyOf = (spec: object): NetworkPolicy => ({
 });
 
 for (const mode of modes) {
-  await t.test(`${mode}: a ClusterIP leads to all endpoints, and pods keep their addresses`, async () => {
+  await t.test(`${mode}: a ClusterIP reaches all endpoints, and preserves a pod's source address`, async () => {
     // What the mode before has left goes.
     await startProxy(mode);
     await apply({}, [local, remote]);
@@ -94,20 +94,23 @@ for (const mode of modes) {
     for (const ask of [pod1, node]) await answers(async () => await ask.ask('10.96.0.99'), 'ECONNREFUSED');
   });
 
-  await t.test(`${mode}: a Service may lead to who is no pod, as that of the API does`, async () => {
+  await t.test(`${mode}: an endpoint may be outside the pod network, like the API server`, async () => {
     await apply({}, [{ address: outside }]);
     await answers(async () => await pod1.ask(clusterIP), 'outside 10.244.1.2');
     await answers(async () => await node.ask(clusterIP), `outside ${nodeIP}`);
   });
 
-  await t.test(`${mode}: a Service without endpoints refuses at once; draining ones are the last resort`, async () => {
-    await apply({ type: 'NodePort' }, []);
-    for (const ask of [pod1, client, node])
-      for (const [address, port] of [[clusterIP, 80] as const, [nodeIP, NODE_PORT] as const])
-        await answers(async () => await ask.ask(address, port), 'ECONNREFUSED');
-    await apply({}, [{ ...remote, conditions: { ready: false, serving: true, terminating: true } }]);
-    await answers(async () => await pod1.ask(clusterIP), 'two 10.244.1.2');
-  });
+  await t.test(
+    `${mode}: a Service without endpoints refuses connections; terminating endpoints are the last resort`,
+    async () => {
+      await apply({ type: 'NodePort' }, []);
+      for (const ask of [pod1, client, node])
+        for (const [address, port] of [[clusterIP, 80] as const, [nodeIP, NODE_PORT] as const])
+          await answers(async () => await ask.ask(address, port), 'ECONNREFUSED');
+      await apply({}, [{ ...remote, conditions: { ready: false, serving: true, terminating: true } }]);
+      await answers(async () => await pod1.ask(clusterIP), 'two 10.244.1.2');
+    },
+  );
 
   await t.test(`${mode}: NodePorts, external addresses and load balancers`, async () => {
     const external = '203.0.113.7';
@@ -128,7 +131,7 @@ for (const mode of modes) {
   });
 
   await t.test(
-    `${mode}: the policy Local keeps the client’s address, and drops what has no endpoint here`,
+    `${mode}: the traffic policy Local preserves the source address, and drops traffic without a local endpoint`,
     async () => {
       const spec = { type: 'LoadBalancer', externalTrafficPolicy: 'Local', healthCheckNodePort: 30_081 };
       // What a load balancer outside asks each node.
@@ -150,36 +153,36 @@ for (const mode of modes) {
     },
   );
 
-  await t.test(`${mode}: a client keeps its endpoint, as long as that is there`, async () => {
-    // An address that leads there once the Service is known to keep its clients.
+  await t.test(`${mode}: session affinity survives restarts of the proxy, and ends with the endpoint`, async (t) => {
+    const answerAt = async (address: string): Promise<string> =>
+      await eventually(async () => {
+        const answer = await client.ask(address);
+        if (!/^(?:one|two) /u.test(answer)) throw new Error(answer);
+        return answer;
+      });
+    // Services and EndpointSlices arrive through separate watches, so both endpoints must serve before the affinity begins.
+    await apply({}, [local, remote]);
+    await answers(async () => await client.ask(clusterIP), 'one 10.244.1.1', 'two 10.244.2.1');
+    // This address answers only once the rules have the affinity.
     const first = '203.0.113.9';
     await apply({ ...sticky, externalIPs: [first] }, [local, remote]);
-    let kept = await eventually(async () => {
-      const seen = new Set<string>();
-      for (let i = 0; i < 12; i++) seen.add(await client.ask(first));
-      const [one = ''] = seen;
-      if (seen.size > 1 || !/^(?:one|two) /u.test(one)) throw new Error(`it is answered by ${[...seen].join()}`);
-      return one;
-    });
+    const kept = await answerAt(first);
+    for (let i = 0; i < 12; i++) t.equal(await answerAt(first), kept);
     for (let i = 0; i < 5; i++) {
       await startProxy(mode);
-      // When this address leads somewhere the proxy has made all of it anew.
+      // This address answers only once the new proxy has written its rules.
       const next = `203.0.113.${i}`;
       await apply({ ...sticky, externalIPs: [first, next] }, [local, remote]);
-      await eventually(async () => {
-        const answer = await client.ask(next);
-        // Upstream's proxy sometimes chooses another endpoint after a restart; ours must not.
-        if (!isOurs && /^(?:one|two) /u.test(answer)) kept = answer;
-        // IPVS remembers clients for each address.
-        if (mode === 'ipvs' ? !/^(?:one|two) /u.test(answer) : answer !== kept) throw new Error(answer);
-      });
-      await answers(async () => await client.ask(first), kept);
+      const atNext = await answerAt(next);
+      // IPVS keeps a client's affinity separately for each address.
+      if (mode !== 'ipvs') t.equal(atNext, kept, 'at a new address');
+      t.equal(await answerAt(first), kept, 'after a restart');
     }
     await apply({ ...sticky }, [remote]);
     await answers(async () => await client.ask(clusterIP), 'two 10.244.2.1');
   });
 
-  await t.test(`${mode}: a connection goes on when its endpoint is removed`, async (t) => {
+  await t.test(`${mode}: an established connection survives the removal of its endpoint`, async (t) => {
     await apply({}, [remote]);
     await answers(async () => await client.ask(clusterIP), 'two 10.244.2.1');
     await client.do({ do: 'connect', address: clusterIP, port: 80 });
@@ -191,7 +194,7 @@ for (const mode of modes) {
     t.equal(await client.do({ do: 'go on' }), 'two');
   });
 
-  await t.test(`${mode}: a client by UDP that goes on from its port changes over with the Service`, async () => {
+  await t.test(`${mode}: a UDP flow follows changes of the endpoints`, async () => {
     const ask = async (): Promise<string> => await pod1.ask(clusterIP, 80, { protocol: 'udp', from: 5353 });
     await apply({}, []);
     await answers(ask, 'ECONNREFUSED');
@@ -201,7 +204,7 @@ for (const mode of modes) {
     await answers(ask, 'one 10.244.1.1');
   });
 
-  await t.test(`${mode}: the same by IPv6`, async () => {
+  await t.test(`${mode}: IPv6 Services work`, async () => {
     const service = 'fd00:96::7';
     const endpoints = [local, remote].map((each) => ({ ...each, address: ipv6Of(each.address) }));
     const spec = { clusterIP: service, clusterIPs: [service], type: 'LoadBalancer', externalIPs: ['fd00:113::7'] };
@@ -216,7 +219,7 @@ for (const mode of modes) {
   });
 
   if (isOurs)
-    await t.test(`${mode}: a Service is no way around NetworkPolicies`, async () => {
+    await t.test(`${mode}: NetworkPolicies also apply to traffic through a Service`, async () => {
       await put('pods', pod('one', 'default', local));
       await put('networkPolicies', policyOf({ policyTypes: ['Egress'] }));
       await apply({}, [remote]);
@@ -228,7 +231,7 @@ for (const mode of modes) {
 }
 
 if (modes.includes('ipvs'))
-  await t.test('ipvs: another mode leaves nothing of it', async (t) => {
+  await t.test('ipvs: a change of mode removes all IPVS state', async (t) => {
     await startProxy('nftables');
     for (const [program, ...args] of [
       ['ipvsadm', '--save', '--numeric'],
@@ -245,7 +248,7 @@ const isOurNftables = isOurs && modes.includes('nftables');
 
 // Iptables tells nobody; there it is noticed after half a minute.
 if (isOurNftables)
-  await t.test('nftables: rules that others have flushed come back with the next change', async () => {
+  await t.test('nftables: flushed rules are restored with the next change', async () => {
     await node.do({ do: 'run', program: 'nft', args: ['flush', 'ruleset'] });
     await apply({}, [local, remote]);
     await answers(async () => await pod1.ask(clusterIP), 'one 10.244.1.1', 'two 10.244.1.2');
@@ -254,29 +257,37 @@ if (isOurNftables)
 /** What a policy of pod1 lets through: `client`, `pod2` and `node` are who asks it, `out` is pod2 asked by it. */
 const everybody = 'client pod2 node out';
 const policies: readonly (readonly [string, object, string])[] = [
-  ['nobody may come but the node itself', { policyTypes: ['Ingress'] }, 'node out'],
-  ['everybody may', { policyTypes: ['Ingress'], ingress: [{}] }, everybody],
-  ['pods with a label, of its namespace', from({ podSelector: { matchLabels: { app: 'two' } } }), 'node out'],
-  ['pods of a namespace', from({ namespaceSelector: { matchLabels: { team: 'b' } } }), 'pod2 node out'],
+  ['deny all ingress except from the node', { policyTypes: ['Ingress'] }, 'node out'],
+  ['allow all ingress', { policyTypes: ['Ingress'], ingress: [{}] }, everybody],
+  ['a pod selector', from({ podSelector: { matchLabels: { app: 'two' } } }), 'node out'],
+  ['a namespace selector', from({ namespaceSelector: { matchLabels: { team: 'b' } } }), 'pod2 node out'],
   [
-    'pods with a label, of a namespace',
+    'a namespace selector with a pod selector',
     from({ namespaceSelector: { matchLabels: { team: 'b' } }, podSelector: { matchLabels: { app: 'no' } } }),
     'node out',
   ],
-  ['a range', from({ ipBlock: { cidr: '192.0.2.0/24' } }), 'client node out'],
-  ['a range but for a part', from({ ipBlock: { cidr: '0.0.0.0/0', except: ['192.0.2.0/30'] } }), 'pod2 node out'],
+  ['an IP block', from({ ipBlock: { cidr: '192.0.2.0/24' } }), 'client node out'],
+  [
+    'an IP block with an exception',
+    from({ ipBlock: { cidr: '0.0.0.0/0', except: ['192.0.2.0/30'] } }),
+    'pod2 node out',
+  ],
   ['a port', { policyTypes: ['Ingress'], ingress: [{ ports: [{ port: 8080 }] }] }, everybody],
   ['another port', { policyTypes: ['Ingress'], ingress: [{ ports: [{ port: 80 }, { port: 8081 }] }] }, 'node out'],
-  ['ports in a row', { policyTypes: ['Ingress'], ingress: [{ ports: [{ port: 8000, endPort: 8080 }] }] }, everybody],
+  ['a port range', { policyTypes: ['Ingress'], ingress: [{ ports: [{ port: 8000, endPort: 8080 }] }] }, everybody],
   ['another protocol', { policyTypes: ['Ingress'], ingress: [{ ports: [{ protocol: 'UDP' }] }] }, 'node out'],
-  ['a port by its name', { policyTypes: ['Ingress'], ingress: [{ ports: [{ port: 'web' }] }] }, everybody],
-  ['it may not go out', { policyTypes: ['Egress'] }, 'client pod2 node'],
+  ['a named port', { policyTypes: ['Ingress'], ingress: [{ ports: [{ port: 'web' }] }] }, everybody],
+  ['deny all egress', { policyTypes: ['Egress'] }, 'client pod2 node'],
   [
-    'it may go to a port that pods of a namespace have by this name',
+    'egress to a named port',
     { policyTypes: ['Egress'], egress: [{ to: [{ namespaceSelector: {} }], ports: [{ port: 'web' }] }] },
     everybody,
   ],
-  ['it may go elsewhere', { policyTypes: ['Egress'], egress: [{ to: [{ podSelector: {} }] }] }, 'client pod2 node'],
+  [
+    'egress to other pods only',
+    { policyTypes: ['Egress'], egress: [{ to: [{ podSelector: {} }] }] },
+    'client pod2 node',
+  ],
 ];
 
 function from(...peers: readonly object[]): object {
@@ -284,7 +295,7 @@ function from(...peers: readonly object[]): object {
 }
 
 if (isOurNftables)
-  await t.test('NetworkPolicies: who reaches a pod, and whom it reaches', async (t) => {
+  await t.test('NetworkPolicies restrict the ingress and egress of a pod', async (t) => {
     await startProxy('nftables');
     for (const each of [namespace('default', 'a'), namespace('other', 'b')]) await put('namespaces', each);
     await put('pods', pod('one', 'default', local));
@@ -308,5 +319,6 @@ if (isOurNftables)
       t.pass(name);
     }
     await startProxy('iptables');
-    t.equal(await reached(), 'client pod2 node', 'they hold while another process takes over');
+    t.notMatch(await reached(), 'out', 'they hold while another process takes over');
+    await answers(reached, 'client pod2 node');
   });

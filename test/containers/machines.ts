@@ -1,8 +1,11 @@
 import { execFile, spawn, type ChildProcessByStdio } from 'node:child_process';
-import { rm } from 'node:fs/promises';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Readable, Writable } from 'node:stream';
 import { promisify } from 'node:util';
+import type { TAP } from 'tap';
+import { reservePortBase } from '@naru/testkit';
 import { MachineSystem } from './machine-system.ts';
 
 const run = promisify(execFile);
@@ -50,7 +53,7 @@ export class Machines implements AsyncDisposable {
   }
 
   namespaceOf(machine: string): string {
-    return `naru-${process.pid}-${machine}`;
+    return `naru-test-${process.pid}-${machine}`;
   }
 
   addressOf(machine: string): string {
@@ -133,6 +136,20 @@ export class Machines implements AsyncDisposable {
     return (await this.#run(machine, [program, ...args])).stdout;
   }
 
+  /** Runs kubectl on a control-plane machine, as the cluster's admin. */
+  async kubectl(machine: string, ...args: readonly string[]): Promise<string> {
+    const kubeconfig = join(this.dataDirOf(machine), 'admin.kubeconfig');
+    return await this.within(machine, 'kubectl', `--kubeconfig=${kubeconfig}`, ...args);
+  }
+
+  /** The routes, links, firewall rules and forwarding setting of a machine, without the empty tables that iptables leaves. */
+  async networkStateOf(machine: string): Promise<string> {
+    const commands =
+      'ip -4 route show table all; ip -br link; iptables-save; nft list tables; sysctl net.ipv4.ip_forward';
+    const text = await this.within(machine, 'sh', '-ec', commands);
+    return text.replaceAll(/^(?:[#:*].*|COMMIT|table ip6? (?:nat|filter|mangle|raw))\n/gmu, '');
+  }
+
   async naru(machine: string, ...args: readonly string[]): Promise<string> {
     return await this.naruIn(machine, this.dataDirOf(machine), ...args);
   }
@@ -154,4 +171,19 @@ export class Machines implements AsyncDisposable {
     }
     for (const each of [...this.#names, 'switch']) await ip('netns', 'del', this.namespaceOf(each));
   }
+}
+
+/** Starts machines in a temporary directory, until the test ends. The port base is for their cluster, whose names are host-wide. */
+export async function startMachines(
+  t: TAP,
+  names: readonly string[],
+): Promise<{ readonly machines: Machines; readonly folder: string; readonly portBase: number }> {
+  const { portBase } = await reservePortBase();
+  const folder = await mkdtemp(join(tmpdir(), 'naru-machines-'));
+  const machines = await Machines.start(folder, names);
+  t.teardown(async () => {
+    await machines[Symbol.asyncDispose]();
+    await rm(folder, { recursive: true, force: true });
+  });
+  return { machines, folder, portBase };
 }

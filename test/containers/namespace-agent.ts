@@ -22,6 +22,8 @@ export type Request =
   | { readonly do: 'run'; readonly program: string; readonly args: readonly string[] };
 
 const TIMEOUT_MS = 700 * Number(process.env['SLOWNESS'] ?? 1);
+/** For the persistent connection, on which no test expects silence. */
+const EXPECTED_ANSWER_TIMEOUT_MS = 60_000;
 let connection: Socket | undefined;
 
 async function serve(name: string, port: number): Promise<string> {
@@ -38,10 +40,10 @@ async function serve(name: string, port: number): Promise<string> {
   return 'serving';
 }
 
-/** The next that comes by a connection. */
-async function nextOf(socket: Socket): Promise<string> {
+/** The next data or error on a connection, or `silence`. */
+async function nextOf(socket: Socket, timeoutMs: number): Promise<string> {
   return await new Promise((resolve) => {
-    socket.setTimeout(TIMEOUT_MS, () => resolve('silence'));
+    socket.setTimeout(timeoutMs, () => resolve('silence'));
     socket.once('error', (error: NodeJS.ErrnoException) => resolve(error.code ?? error.message));
     socket.once('data', (data) => resolve(data.toString()));
     socket.once('end', () => resolve('end'));
@@ -50,7 +52,7 @@ async function nextOf(socket: Socket): Promise<string> {
 
 async function askByTcp(address: string, port: number): Promise<string> {
   const socket = connect({ host: address, port });
-  const answer = await nextOf(socket);
+  const answer = await nextOf(socket, TIMEOUT_MS);
   socket.destroy();
   return answer;
 }
@@ -78,10 +80,10 @@ async function answer(request: Request): Promise<string> {
     case 'connect':
       connection?.destroy();
       connection = connect({ host: request.address, port: request.port });
-      return await nextOf(connection);
+      return await nextOf(connection, EXPECTED_ANSWER_TIMEOUT_MS);
     case 'go on':
       connection?.write('?');
-      return connection === undefined ? 'no connection' : await nextOf(connection);
+      return connection === undefined ? 'no connection' : await nextOf(connection, EXPECTED_ANSWER_TIMEOUT_MS);
     case 'proxy':
     case 'launch':
     case 'cleanup':

@@ -5,14 +5,13 @@ import type { TAP } from 'tap';
 import { machineLimits } from '../../scripts/machine-limits.ts';
 import { ensureKernelProxy, hasIpvs } from '../../scripts/programs.ts';
 import { Agent } from './agent.ts';
+import { SLOWNESS } from './container-cluster.ts';
 import type { ProxyMode } from './proxied-node.ts';
 
 export const nodeIP = '192.0.2.1';
 export const outside = '192.0.2.2';
 export const local = { address: '10.244.1.2', nodeName: 'node-1' };
 export const remote = { address: '10.244.2.2', nodeName: 'node-2' };
-/** How many times longer everything takes, in an emulator. */
-export const SLOWNESS = Number(process.env['SLOWNESS'] ?? 1);
 
 const prefix = `naru-nft-${process.pid}`;
 

@@ -1,11 +1,10 @@
-// What the kubelet counts on, of each runtime whose containers are real: processes of the host, and containerd's.
-import { execFile, spawn } from 'node:child_process';
+// The contract between the kubelet and a runtime, checked on the process runtime and on containerd.
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
 import type { Container, Pod, Stored } from '@naru/api';
 import { silentLogger, systemClock } from '@naru/component';
@@ -28,11 +27,12 @@ import { ContainerRuntimes, importImages } from '../../packages/naru/src/machine
 import { findCniPluginDir } from '../../packages/naru/src/machine/requirements.ts';
 import { machineLimits } from '../../scripts/machine-limits.ts';
 import { ensureContainerd } from '../../scripts/programs.ts';
-import { writeBusyboxImage } from './busybox-image.ts';
+import { BUSYBOX_IMAGE as IMAGE, writeBusyboxImage } from './busybox-image.ts';
+import { enterPrivateNetwork } from './private-namespaces.ts';
 
-const run = promisify(execFile);
-const IMAGE = 'naru.test/busybox:1';
 const programs = await ensureContainerd();
+// The CNI plugins add a bridge, and turn on IP forwarding.
+if (programs !== undefined) enterPrivateNetwork();
 const folder = mkdtempSync(join(tmpdir(), 'naru-contract-'));
 t.teardown(() => rmSync(folder, { recursive: true, force: true, maxRetries: 20, retryDelay: 50 }));
 
@@ -131,7 +131,7 @@ const cases: Cases = {
     for (let i = 0; i < 2; i++) await runtime.removePodSandbox(pod.id);
     t.same(await runtime.listPodSandbox(pod.filter), []);
   },
-  'a container runs, ends, and is told of': async (t, runtime) => {
+  'a container reports its exit code, its log and an event': async (t, runtime) => {
     const seen: string[] = [];
     const pod = await new TestPod(runtime).start();
     const stop = runtime.onContainerEvent(({ podUid, type }) => podUid === pod.config.metadata.uid && seen.push(type));
@@ -146,7 +146,7 @@ const cases: Cases = {
     t.match(await pod.exited(await pod.run('true', 'well')), { exitCode: 0, reason: 'Completed' });
     t.equal((await runtime.listContainers(pod.filter)).length, 2);
   },
-  'who is stopped may end by itself, for as long as it is given': async (t, runtime) => {
+  'a stopped container gets SIGTERM, and SIGKILL after the grace period': async (t, runtime) => {
     const pod = await new TestPod(runtime).start();
     const ready = async (name: string): Promise<boolean> => await eventually(() => pod.log(name).length > 0);
     const polite = await pod.run("trap 'exit 5' TERM; echo ready; while :; do sleep 0.1; done", 'polite');
@@ -159,7 +159,7 @@ const cases: Cases = {
     t.equal((await pod.exited(deaf)).exitCode, 137);
     await runtime.stopContainer(deaf, { timeoutSeconds: 1 });
   },
-  'programs run beside it': async (t, runtime) => {
+  'exec and stats work in a running container': async (t, runtime) => {
     const pod = await new TestPod(runtime).start();
     const id = await pod.run('exec sleep 600');
     const options = { timeoutSeconds: 30 };
@@ -172,11 +172,11 @@ const cases: Cases = {
     running.stderr.resume();
     t.equal(await running.exited, 7);
     const [stats] = (await runtime.listContainerStats()).filter((each) => each.id === id);
-    t.ok((stats?.workingSetBytes ?? 0) > 0, 'it is said what it uses');
+    t.ok((stats?.workingSetBytes ?? 0) > 0, 'it has memory stats');
     await runtime.stopContainer(id, { timeoutSeconds: 0 });
     await t.rejects(runtime.execSync(id, ['true'], options), 'not once it has ended');
   },
-  'what is not there is said so': async (t, runtime) => {
+  'an unknown container and a missing program are errors': async (t, runtime) => {
     await t.rejects(runtime.containerStatus('0'.repeat(64)), { code: 'not-found' });
     const pod = await new TestPod(runtime).start();
     const id = await pod.create(['/no/such/program']);
@@ -185,7 +185,7 @@ const cases: Cases = {
     for (let i = 0; i < 2; i++) await runtime.removeContainer(id);
     await t.rejects(runtime.containerStatus(id), { code: 'not-found' });
   },
-  'its log goes on in a new file': async (t, runtime) => {
+  'a reopened log continues in a new file': async (t, runtime) => {
     const pod = await new TestPod(runtime).start();
     const id = await pod.run('while :; do echo tick; sleep 0.1; done');
     await eventually(() => pod.log().length > 0);
@@ -196,7 +196,7 @@ const cases: Cases = {
     await runtime.removeContainer(id);
     t.ok(pod.log().includes('stdout tick'), 'it stays when the container is removed');
   },
-  'another kubelet finds all that runs': async (t, runtime, reopen) => {
+  'a restarted kubelet finds the running sandboxes and containers': async (t, runtime, reopen) => {
     const pod = await new TestPod(runtime).start();
     const id = await pod.run('exec sleep 600');
     const next = await reopen();
@@ -357,8 +357,7 @@ const plugins = findCniPluginDir();
 const skip = programs === undefined || plugins === undefined ? 'containerd needs root' : false;
 await t.test('containerd', { skip }, async (t) => {
   const runFolder = `/run/naru-contract-${process.pid}`;
-  // Nobody asks its pods anything, and no route leads from them.
-  const place = { containerdDir: join(folder, 'containerd'), runFolder, bridge: `naru-${process.pid}` };
+  const place = { containerdDir: join(folder, 'containerd'), runFolder, bridge: 'cni0' };
   const runtimes = await ContainerRuntimes.prepare([place], { plugins: plugins ?? '' });
   const containerd = spawn('containerd', ['--config', join(place.containerdDir, 'config.toml')], { stdio: 'ignore' });
   try {
@@ -378,14 +377,13 @@ await t.test('containerd', { skip }, async (t) => {
     await contract(t, open, {
       'a container has its limits, and the pod the sum of them': limitsHold,
       'an image is mounted, or the container fails': imagesAreMounted,
-      'a pod has users of its own where the runtime can': async (t, runtime) =>
+      'a pod gets a user namespace if the runtime supports it': async (t, runtime) =>
         await usersAreOfThePod(t, runtime, features),
     });
   } finally {
     await runtimes[Symbol.asyncDispose]();
     containerd.kill();
     await once(containerd, 'exit');
-    await run('ip', ['link', 'del', place.bridge]).catch(() => undefined);
     rmSync(runFolder, { recursive: true, force: true });
   }
 });

@@ -2,14 +2,12 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { eventually, ProcessCluster } from '@naru/testkit';
-import { ensureContainerd } from '../../scripts/programs.ts';
-import { writeBusyboxImage } from './busybox-image.ts';
+import { eventually, type ProcessCluster } from '@naru/testkit';
+import { BUSYBOX_IMAGE } from './busybox-image.ts';
+import { apply } from './container-cluster.ts';
 
-const root = join(import.meta.dirname, '..', '..');
 /** As long as Kubernetes' own tests of autoscaling wait. */
 const DEADLINE_MS = 15 * 60_000;
-const IMAGE = 'naru.test/busybox:1';
 
 /**
  * Uses as much CPU as $load/cpu says, in thousandths of a core, shared with all who are in $load/pods. What it and its children have used
@@ -48,30 +46,14 @@ done`;
 /** What the autoscaler said at one time. */
 export interface Observation {
   readonly at: number;
+  /** `status.lastScaleTime`; NaN before the first scaling. */
+  readonly scaledAt: number;
   readonly desiredReplicas: number;
   /** Reasons of the conditions AbleToScale and ScalingLimited. */
   readonly ability: string;
   readonly limit: string;
   /** Percent of the requests; undefined while it is not known. */
   readonly utilization: number | undefined;
-}
-
-/** A cluster with all defaults, whose node runs containers where the machine can, and else processes. */
-export async function startScalingCluster(portBase: number): Promise<ProcessCluster> {
-  const programs = await ensureContainerd();
-  const runtime = programs === undefined ? 'process' : 'containerd';
-  const flags = ['--kv=1', '--apiservers=1', '--nodes=1', `--runtime=${runtime}`];
-  const cluster = await ProcessCluster.start({ root, portBase, flags });
-  if (programs === undefined) return cluster;
-  try {
-    const archive = join(cluster.dataDir, 'busybox.tar');
-    await writeBusyboxImage(archive, { name: IMAGE, busybox: programs.busybox });
-    await cluster.naru('load', archive);
-    return cluster;
-  } catch (error) {
-    await cluster[Symbol.asyncDispose]();
-    throw error;
-  }
 }
 
 /** A Deployment whose pods share a load, as behind a Service, with its HorizontalPodAutoscaler. */
@@ -100,7 +82,7 @@ export class ScaledApp implements AsyncDisposable {
     const labels = { app: name };
     const container = (called: string, cpu: number, command: readonly string[]): object => ({
       name: called,
-      image: IMAGE,
+      image: BUSYBOX_IMAGE,
       command,
       resources: { requests: { cpu: `${cpu}m`, memory: '8Mi' } },
     });
@@ -134,8 +116,7 @@ export class ScaledApp implements AsyncDisposable {
         spec: { scaleTargetRef: { apiVersion: 'apps/v1', kind: 'Deployment', name }, ...options.spec },
       },
     ];
-    const input = JSON.stringify({ apiVersion: 'v1', kind: 'List', items: objects });
-    await cluster.kubectlResult(['apply', '-f', '-'], { input });
+    await apply(cluster, ...objects);
     app.#observe();
     return app;
   }
@@ -148,14 +129,15 @@ export class ScaledApp implements AsyncDisposable {
   #observe(): void {
     const reasonOf = (type: string): string => `{.status.conditions[?(@.type=="${type}")].reason}`;
     const utilization = '{.status.currentMetrics[*]..averageUtilization}';
-    const output = `jsonpath={.status.desiredReplicas},${reasonOf('AbleToScale')},${reasonOf('ScalingLimited')},${utilization}{"\\n"}`;
+    const output = `jsonpath={.status.desiredReplicas},${reasonOf('AbleToScale')},${reasonOf('ScalingLimited')},{.status.lastScaleTime},${utilization}{"\\n"}`;
     const args = [`--kubeconfig=${this.#cluster.kubeconfig}`, 'get', 'hpa', this.name, '--watch', '-o', output];
     this.#watch = spawn('kubectl', args, { stdio: ['ignore', 'pipe', 'inherit'] });
     if (this.#watch.stdout === null) throw new Error('kubectl has no output');
     createInterface(this.#watch.stdout).on('line', (line) => {
-      const [replicas, ability = '', limit = '', percent = ''] = line.split(',');
+      const [replicas, ability = '', limit = '', scaled = '', percent = ''] = line.split(',');
       this.#observations.push({
         at: Date.now(),
+        scaledAt: Date.parse(scaled),
         desiredReplicas: Number(replicas),
         ability,
         limit,

@@ -4,7 +4,7 @@ import { copyFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { eventually } from '@naru/testkit';
-import { ensureContainerd } from '../../scripts/programs.ts';
+import { requireContainerd } from '../containers/container-cluster.ts';
 import { announcerOf, awaitAllPods, deployApplication, nodePortAt, type Application } from './application.ts';
 import { describeFailures, nowMs } from './attempts.ts';
 import { MachineCluster } from './machine-cluster.ts';
@@ -14,11 +14,7 @@ import { upgradeAll } from './rolling-upgrade.ts';
 import { runScenario } from './scenario.ts';
 import { ensureRelease } from '../e2e/release.ts';
 
-if ((await ensureContainerd()) === undefined) {
-  t.plan(0, 'container nodes need root and containerd');
-  process.exit(0);
-}
-t.setTimeout(30 * 60_000);
+await requireContainerd(t);
 
 const root = join(import.meta.dirname, '..', '..');
 const release = await ensureRelease('3c4077a');
@@ -57,17 +53,6 @@ async function checkNodeToken(t: Test, joinAsNode: readonly string[], invitation
     await t.rejects(machines.within('worker', 'kubectl', ...credentials, 'get', secret, '-n', 'kube-system'), {
       message: /Forbidden/u,
     });
-}
-
-async function checkOneVoterEach(t: Test, machine: string): Promise<void> {
-  await cluster.survives(machine, '1 of 3');
-  // A machine lists a member that it has given up as `removed`, until it has stopped the member's process.
-  const rows = await eventually(async () => {
-    const listed = await cluster.members(machine);
-    return listed.every((row) => row['STATE'] !== 'removed') && listed;
-  });
-  const members = rows.map((row) => `${row['MACHINE']} ${row['ROLE']}`);
-  t.same(members.toSorted(), ['first voter', 'second voter', 'third voter'], `${machine} sees one voter per machine`);
 }
 
 async function checkData(t: Test, machine: string): Promise<void> {
@@ -122,9 +107,9 @@ await runScenario(t, cluster, {
       t.comment(`${each} joins at ${nowMs() - startMs} ms`);
       await machines.naru(each, ...joinControlPlane);
     }
-    for (const each of controlPlane) await checkOneVoterEach(t, each);
+    for (const each of controlPlane) await cluster.checkOneVoterEach(t, each);
     await awaitAllPods(cluster, 'first', application.loadBalancer);
-    checkWrites(t, writes, 'while the cluster grows', startMs);
+    await checkWrites(t, writes, 'while the cluster grows', startMs);
     await traffic.stop();
     t.same(describeFailures(traffic.attempts, startMs), [], 'no request failed');
     for (const line of describeFailures(writes.attempts, startMs)) t.comment(line);
@@ -163,9 +148,9 @@ await runScenario(t, cluster, {
     await writes.add({ machine: 'client' }, await cluster.writesTo(controlPlane));
     const startMs = nowMs();
     await machines.naru('second', ...(await documented('member replace', { 'kv-4': before?.['NAME'] ?? '' })));
-    await checkOneVoterEach(t, 'second');
+    await cluster.checkOneVoterEach(t, 'second');
     t.not((await memberOfThird())?.['ID'], before?.['ID']);
-    checkWrites(t, writes, 'during the replacement', startMs);
+    await checkWrites(t, writes, 'during the replacement', startMs);
   },
 
   'the first machine is wiped, removed and replaced': async (t) => {
@@ -186,9 +171,9 @@ await runScenario(t, cluster, {
 
     await machines.boot('first');
     await machines.naru('first', ...(await cluster.invite('third')));
-    await checkOneVoterEach(t, 'first');
+    await cluster.checkOneVoterEach(t, 'first');
     await awaitAllPods(cluster, 'first', application.loadBalancer);
-    checkWrites(t, writes, 'during the replacement', startMs);
+    await checkWrites(t, writes, 'during the replacement', startMs);
     await eventually(async () => (await cluster.get('first', '{.status.readyReplicas}', 'deployment/hello')) === '3');
   },
 

@@ -1,6 +1,7 @@
 import { copyFile, cp, glob, mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import type { Test } from 'tap';
 import { eventually } from '@naru/testkit';
 import { Machines } from '../containers/machines.ts';
 import type { Target } from './attempts.ts';
@@ -47,7 +48,7 @@ export class MachineCluster implements AsyncDisposable {
 
   /** Uses the API server of a control-plane machine. */
   async kubectl(machine: string, ...args: readonly string[]): Promise<string> {
-    return await this.machines.within(machine, 'kubectl', `--kubeconfig=${this.kubeconfigOf(machine)}`, ...args);
+    return await this.machines.kubectl(machine, ...args);
   }
 
   async get(machine: string, jsonPath: string, ...args: readonly string[]): Promise<string> {
@@ -88,6 +89,18 @@ export class MachineCluster implements AsyncDisposable {
       },
       { deadlineMs: 120_000 },
     );
+  }
+
+  /** Asserts that a machine sees one voter on each of `first`, `second` and `third`. */
+  async checkOneVoterEach(t: Test, machine: string): Promise<void> {
+    await this.survives(machine, '1 of 3');
+    // A machine lists a member that it has given up as `removed`, until it has stopped the member's process.
+    const rows = await eventually(async () => {
+      const listed = await this.members(machine);
+      return listed.every((row) => row['STATE'] !== 'removed') && listed;
+    });
+    const members = rows.map((row) => `${row['MACHINE']} ${row['ROLE']}`);
+    t.same(members.toSorted(), ['first voter', 'second voter', 'third voter'], `${machine} sees one voter per machine`);
   }
 
   probes(): Probes {

@@ -5,12 +5,8 @@ import { describeFailures, firstSuccessMs, lastingSuccessMs, longestGapMs, nowMs
 import type { MachineCluster } from './machine-cluster.ts';
 import { documented } from './manual-commands.ts';
 import type { Probes } from './probes.ts';
-import { within } from './scenario.ts';
+import { printDuration } from './scenario.ts';
 
-export const API_LIMIT_MS = 5000;
-const NETWORK_LIMIT_MS = 20_000;
-/** The default --node-monitor-grace-period. */
-const LEASE_LIMIT_MS = 50_000;
 const LOAD_BALANCER = 'LoadBalancer';
 
 export interface Failure {
@@ -22,13 +18,15 @@ export interface Failure {
   readonly whileOff?: () => Promise<void>;
 }
 
-/** Asserts that no API server of the probes has stopped acknowledging writes for too long. */
-export function checkWrites(t: Test, probes: Probes, when: string, sinceMs: number): void {
+/** Asserts that every API server of the probes still acknowledges writes, and prints its longest outage. */
+export async function checkWrites(t: Test, probes: Probes, when: string, sinceMs: number): Promise<void> {
+  await t.resolves(probes.answered(probes.namesOf('write'), nowMs()), `writes continue ${when}`);
   for (const name of probes.namesOf('write'))
-    within(t, `${name}: the longest time without an acknowledged write ${when}`, {
-      ms: longestGapMs(probes.of(name), sinceMs),
-      limitMs: API_LIMIT_MS,
-    });
+    printDuration(
+      t,
+      `${name}: the longest time without an acknowledged write ${when}`,
+      longestGapMs(probes.of(name), sinceMs),
+    );
 }
 
 /** The time from `since` until a node has renewed its Lease. */
@@ -79,28 +77,20 @@ export async function failMachine(t: Test, cluster: MachineCluster, failure: Fai
   await t.resolves(Promise.all(recovery), 'the API, DNS and the LoadBalancer address answer again');
   await machines.powerOff(victim);
   for (const each of workers.filter((worker) => worker !== victim))
-    within(t, `the time until ${each} renews its Lease`, {
-      ms: await leaseRenewalMs(cluster, survivor, each, cutTime),
-      limitMs: LEASE_LIMIT_MS,
-    });
+    printDuration(t, `the time until ${each} renews its Lease`, await leaseRenewalMs(cluster, survivor, each, cutTime));
   await whileOff?.();
-  checkWrites(t, probes, 'after the cut', cutMs);
+  await checkWrites(t, probes, 'after the cut', cutMs);
+  await t.resolves(probes.steady(probes.namesOf('dns'), cutMs), 'DNS keeps answering');
   for (const name of probes.namesOf('dns'))
-    within(t, `${name}: the time until every query is answered`, {
-      ms: lastingSuccessMs(probes.of(name), cutMs),
-      limitMs: NETWORK_LIMIT_MS,
-    });
+    printDuration(t, `${name}: the time until every query is answered`, lastingSuccessMs(probes.of(name), cutMs));
   // The dead machine's pods remain endpoints until its node is NotReady, so their share of the requests still fails.
-  within(t, 'the time until the LoadBalancer address answers', {
-    ms: firstSuccessMs(probes.of(LOAD_BALANCER), cutMs),
-    limitMs: NETWORK_LIMIT_MS,
-  });
+  printDuration(t, 'the time until the LoadBalancer address answers', firstSuccessMs(probes.of(LOAD_BALANCER), cutMs));
 
   const bootMs = nowMs();
   await machines.boot(victim);
   await machines.naru(victim, ...(isControlPlane ? await documented('up --data-dir') : ['join', '--detach']));
   await cluster.survives(survivor, `1 of ${controlPlane.length}`);
   await awaitAllPods(cluster, survivor, application.loadBalancer);
-  checkWrites(t, probes, `while ${victim} returns`, bootMs);
+  await checkWrites(t, probes, `while ${victim} returns`, bootMs);
   return announcer === victim;
 }

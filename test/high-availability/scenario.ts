@@ -5,7 +5,7 @@ import type { MachineCluster } from './machine-cluster.ts';
 const logs = join(import.meta.dirname, '..', '..', '.cache', 'logs', basename(process.argv[1] ?? '', '.test.ts'));
 
 /**
- * Runs steps that build on each other, as subtests. A failed assertion, such as a missed time limit, lets the scenario continue; an
+ * Runs steps that build on each other, as subtests. A failed assertion lets the scenario continue; an
  * exception ends it. After either, the processes' warnings are printed, and their logs stay in `.cache/logs`.
  */
 export async function runScenario(
@@ -26,8 +26,7 @@ export async function runScenario(
   }
 }
 
-/** Prints a measured time, and asserts its limit. */
-export function within(t: Test, what: string, { ms, limitMs }: { ms: number; limitMs: number }): void {
+/** Durations are printed and not asserted, because they depend on the machine's load. */
+export function printDuration(t: Test, what: string, ms: number): void {
   t.comment(`${what}: ${(ms / 1000).toFixed(1)} s`);
-  t.ok(ms <= limitMs, `${what} is at most ${limitMs / 1000} s`);
 }

@@ -10,7 +10,7 @@ import { clusterRoot } from '../../packages/naru/src/rootless/namespace-processe
 import { ControlClient } from '../../packages/naru/src/supervisor/control-client.ts';
 import { onPath } from '../../scripts/programs.ts';
 import { writeBusyboxImage } from '../containers/busybox-image.ts';
-import { RootlessHost } from '../containers/rootless-host.ts';
+import { RootlessHost } from '../runtimes/rootless-host.ts';
 
 const ROOT = '/sys/fs/cgroup';
 const IMAGE = 'naru.test/busybox:1';

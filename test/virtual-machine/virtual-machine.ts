@@ -3,6 +3,7 @@
  * of the host's files, which it cannot change, and has no network device.
  */
 import { execFileSync, spawn } from 'node:child_process';
+import { globSync } from 'node:fs';
 import { copyFile, mkdir, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -184,11 +185,19 @@ ${init}
   return status;
 }
 
+/** The path of the test or program with this file name. */
+function sourceOf(name: string): string {
+  const [path] = globSync(`test/{containers,runtimes,virtual-machine}/${name}`, { cwd: root });
+  if (path === undefined) throw new Error(`${name} is not in test/containers, test/runtimes or test/virtual-machine`);
+  return path;
+}
+
 /** Bundles tests with their imports, so that they start quickly. */
 async function bundleTests(folder: string, names: readonly string[]): Promise<void> {
   await build({
     absWorkingDir: root,
-    entryPoints: names.map((each) => join('test', 'e2e', each)),
+    entryPoints: names.map(sourceOf),
+    entryNames: '[name]',
     outdir: folder,
     outExtension: { '.js': '.mjs' },
     bundle: true,
@@ -204,7 +213,7 @@ async function bundleTests(folder: string, names: readonly string[]): Promise<vo
 }
 
 interface TestRun {
-  /** Files in this directory, which run in order until one fails. */
+  /** File names, which run in order until one fails. */
   readonly tests: readonly string[];
   /** Programs that the tests start. */
   readonly programs?: readonly string[];
@@ -259,7 +268,7 @@ export async function runTests({ tests, programs = [], args = [], prepare = '', 
 }
 
 interface RebootRun {
-  /** A file in this directory. Its argument is `before` in the first boot, and `after` in the second. */
+  /** A file name. Its argument is `before` in the first boot, and `after` in the second. */
   readonly test: string;
   /** Adds files to a directory that becomes the guest's `DISK`. */
   readonly fillDisk: (dir: string) => Promise<void>;

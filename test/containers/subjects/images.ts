@@ -1,0 +1,58 @@
+import assert from 'node:assert/strict';
+import { mkdtemp, rm, statfs, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { Test } from 'tap';
+import { eventually, type ProcessCluster } from '@naru/testkit';
+import { CriClient } from '../../../packages/kubelet/src/runtime/cri/cri-client.ts';
+import { CriImages } from '../../../packages/kubelet/src/runtime/cri/cri-images.ts';
+import type { StoredImage } from '../../../packages/kubelet/src/runtime-service.ts';
+import { imageArchitecture } from '../../../packages/naru/src/machine/built-in-images.ts';
+import { imageArchive } from '../../../packages/naru/src/machine/oci-archive.ts';
+import { BUSYBOX_IMAGE, loadBusybox } from '../busybox-image.ts';
+import { apply, socketOf } from '../container-cluster.ts';
+
+export async function testImages(t: Test, cluster: ProcessCluster): Promise<void> {
+  await t.test('naru load imports an image into every node', async (t) => {
+    const printed = await loadBusybox(async (...args) => await cluster.naru(...args));
+    t.match(printed, /node-1: naru\.test\/busybox:1\nnode-2: naru\.test\/busybox:1/u);
+  });
+
+  await t.test('the kubelet lists and removes images', async (t) => {
+    const dir = await mkdtemp(join(tmpdir(), 'naru-images-'));
+    t.teardown(async () => await rm(dir, { recursive: true }));
+    const archive = join(dir, 'spare.tar');
+    const spare = 'docker.io/library/spare:1';
+    const files = [{ name: 'spare', data: Buffer.alloc(1000, 'x') }];
+    await writeFile(
+      archive,
+      imageArchive({ name: 'spare:1', architecture: imageArchitecture(), config: { Cmd: ['/spare'] }, files }),
+    );
+    await cluster.naru('load', archive);
+    using client = new CriClient(socketOf(cluster, 'node-1'));
+    const images = new CriImages(client);
+    const find = async (name: string): Promise<StoredImage | undefined> =>
+      (await images.listImages()).find(({ names }) => names.includes(name));
+    const found = await find(spare);
+    t.ok((found?.sizeBytes ?? 0) > 0);
+    t.ok((await statfs(await images.imageFolder())).blocks > 0);
+    for (let i = 0; i < 2; i++) await images.removeImage(found?.id ?? '');
+    t.equal(await find(spare), undefined);
+    t.ok(await find(BUSYBOX_IMAGE), 'the others stay');
+  });
+
+  await t.test('a missing image leads to ImagePullBackOff', async (t) => {
+    await apply(cluster, {
+      apiVersion: 'v1',
+      kind: 'Pod',
+      metadata: { name: 'missing' },
+      spec: { containers: [{ name: 'main', image: '127.0.0.1:1/none:1' }] },
+    });
+    const reason = 'jsonpath={.status.containerStatuses[0].state.waiting.reason}';
+    await eventually(async () =>
+      assert.equal(await cluster.kubectl('get', 'pod', 'missing', '-o', reason), 'ImagePullBackOff'),
+    );
+    const events = ['get', 'events', '--field-selector=involvedObject.name=missing'];
+    t.ok(await eventually(async () => (await cluster.kubectl(...events)).includes('Back-off pulling image')));
+  });
+}

@@ -1,0 +1,106 @@
+/** examples/tickets: its images, and what an application of three tiers must do, whatever kind of nodes it runs on. */
+import { mkdir, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import type { Test } from 'tap';
+import { eventually } from '@naru/testkit';
+import { request } from 'undici';
+
+const example = join(import.meta.dirname, '..', '..', 'examples', 'tickets');
+const DEADLINE_MS = 120_000;
+
+/** What Docker Hub's image of that name does with these variables, with Debian's packages. */
+const postgres = {
+  Dockerfile: `FROM node:24-bookworm-slim
+RUN groupadd --gid 999 postgres && useradd --uid 999 --gid 999 --home-dir /var/lib/postgresql postgres
+RUN apt-get update && apt-get install -y --no-install-recommends postgresql-15 \\
+  && rm -rf /usr/lib/*/libLLVM* /usr/share/doc /usr/share/locale /var/lib/apt/lists /var/cache/apt
+ENV PATH=/usr/lib/postgresql/15/bin:/usr/bin:/bin
+COPY start.sh /
+ENTRYPOINT ["sh", "/start.sh"]
+`,
+  'start.sh': `set -e
+if [ "$(id -u)" = 0 ]; then
+  mkdir -p "$PGDATA"
+  chown postgres "$PGDATA"
+  exec setpriv --reuid=postgres --regid=postgres --clear-groups sh "$0"
+fi
+if [ ! -e "$PGDATA/PG_VERSION" ]; then
+  echo "$POSTGRES_PASSWORD" > /tmp/password
+  initdb --auth=scram-sha-256 --pwfile=/tmp/password
+  echo 'host all all all scram-sha-256' >> "$PGDATA/pg_hba.conf"
+fi
+exec postgres -c 'listen_addresses=*' -c unix_socket_directories=/tmp
+`,
+};
+
+/** Builds the example's images as its manifest says. `type` runs a command, and `flags` are for `docker build`. */
+export async function buildImages(
+  type: (command: string) => Promise<unknown>,
+  options: { readonly folder: string; readonly flags: string },
+): Promise<void> {
+  const context = join(options.folder, 'postgres');
+  await mkdir(context);
+  for (const [name, text] of Object.entries(postgres)) await writeFile(join(context, name), text);
+  await type(`docker build ${options.flags} --tag postgres:17 ${context}`);
+  await type(`docker build ${options.flags} --tag tickets:1 ${example}`);
+}
+
+export class Tickets {
+  readonly #url: string;
+  readonly #kubectl: (args: string) => Promise<string>;
+  #sold = 0;
+
+  /** `url` leads to the NodePort of its front. */
+  constructor(url: string, kubectl: (args: string) => Promise<string>) {
+    this.#url = url;
+    this.#kubectl = kubectl;
+  }
+
+  async #buy(): Promise<void> {
+    const { statusCode, body } = await request(`${this.#url}/tickets?passenger=ada`, { method: 'POST' });
+    const text = await body.text();
+    if (statusCode !== 200) throw new Error(`${statusCode}: ${text}`);
+    this.#sold++;
+  }
+
+  async start(): Promise<void> {
+    await this.#kubectl(`apply -f ${join(example, 'tickets.yaml')}`);
+    await this.#kubectl('rollout status statefulset/database --timeout=120s');
+    await this.#kubectl('rollout status deployment/web --timeout=120s');
+    // Proxies hear of ready pods a moment after kubectl.
+    await eventually(async () => await (await request(`${this.#url}/healthz`)).body.text(), {
+      deadlineMs: DEADLINE_MS,
+    });
+  }
+
+  /** Sells while the front is replaced, and once more when the database was. */
+  async survivesChange(t: Test): Promise<void> {
+    const done = new AbortController();
+    const selling = (async () => {
+      for (; !done.signal.aborted; await delay(10)) await this.#buy();
+    })();
+    await this.#kubectl('set env deployment/web VERSION=2');
+    await this.#kubectl('rollout status deployment/web --timeout=120s');
+    done.abort();
+    await selling;
+    t.ok(this.#sold > 100, `${this.#sold} tickets sold during the rollout, and nobody was turned away`);
+    await this.#kubectl('delete pod database-0');
+    await eventually(async () => await this.#buy(), { deadlineMs: DEADLINE_MS });
+    await this.hasAll(t, 'after the database was replaced');
+  }
+
+  /** Every ticket is there, once, and somebody has boarded its passenger. */
+  async hasAll(t: Test, when: string): Promise<void> {
+    const boarded = await eventually(
+      async () => {
+        const { statusCode, body } = await request(`${this.#url}/tickets`);
+        const text = await body.text();
+        if (statusCode !== 200 || / -$/mu.test(text)) throw new Error(text);
+        return text.split('\n').filter((line) => line !== '').length;
+      },
+      { deadlineMs: DEADLINE_MS },
+    );
+    t.equal(boarded, this.#sold, `tickets ${when}`);
+  }
+}
