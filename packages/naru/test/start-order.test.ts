@@ -5,7 +5,7 @@ import { eventually, freePort } from '@naru/testkit';
 import t, { type Test } from 'tap';
 import { Supervisor } from '../src/supervisor/supervisor.ts';
 
-/** Supervises an API server that does not listen on `port`, and a client. @returns a function that lists the spawned processes */
+/** Supervises an API server that does not listen on `port`, and a client. */
 async function supervise(t: Test, { port, listenWaitMs }: { readonly port: number; readonly listenWaitMs: number }) {
   const supervisor = new Supervisor({
     dataDir: t.testdir(),
@@ -21,23 +21,24 @@ async function supervise(t: Test, { port, listenWaitMs }: { readonly port: numbe
     logger: silentLogger(),
     listenWaitMs,
   });
-  t.teardown(async () => await supervisor[Symbol.asyncDispose]());
   const none = async (): Promise<never[]> => await Promise.resolve([]);
   await supervisor.start({ isHealthy: async () => await Promise.resolve(false), readyNodes: none, storeStatus: none });
-  return (): readonly string[] =>
-    supervisor.status().processes.flatMap(({ name, pid }) => (pid === undefined ? [] : name));
+  return supervisor;
 }
+
+const spawnedBy = (supervisor: Supervisor): readonly string[] =>
+  supervisor.status().processes.flatMap(({ name, pid }) => (pid === undefined ? [] : name));
 
 await t.test("the API's clients start once an API server listens", async (t) => {
   const port = await freePort();
-  const spawned = await supervise(t, { port, listenWaitMs: Infinity });
-  t.same(spawned(), ['apiserver']);
+  await using supervisor = await supervise(t, { port, listenWaitMs: Infinity });
+  t.same(spawnedBy(supervisor), ['apiserver']);
   await using server = createServer((socket) => socket.destroy());
   await once(server.listen(port, '127.0.0.1'), 'listening');
-  await t.resolves(eventually(() => spawned().includes('scheduler')));
+  await t.resolves(eventually(() => spawnedBy(supervisor).includes('scheduler')));
 });
 
 await t.test("the API's clients start after a limited wait if no API server listens", async (t) => {
-  const spawned = await supervise(t, { port: await freePort(), listenWaitMs: 50 });
-  await t.resolves(eventually(() => spawned().includes('scheduler')));
+  await using supervisor = await supervise(t, { port: await freePort(), listenWaitMs: 50 });
+  await t.resolves(eventually(() => spawnedBy(supervisor).includes('scheduler')));
 });
