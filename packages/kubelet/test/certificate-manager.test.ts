@@ -1,4 +1,6 @@
+import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
+import { EventEmitter, once } from 'node:events';
 import { lstat, mkdtemp, readdir, readlink, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -7,7 +9,14 @@ import t, { type Test } from 'tap';
 import { certificateSigningRequests, type CertificateSigningRequest } from '@naru/api';
 import { loadKubeconfig, RestClient } from '@naru/client';
 import { CertificateSigner, parseCertificateRequest, silentLogger } from '@naru/component';
-import { eventually, FakeApiServer, selfSignedCertificate, VirtualClock } from '@naru/testkit';
+import {
+  FakeApiServer,
+  FastForwardClock,
+  selfSignedCertificate,
+  settle,
+  testEnvironment,
+  VirtualClock,
+} from '@naru/testkit';
 import { bootstrapIdentity } from '../src/certificate/bootstrap.ts';
 import { CertificateManager } from '../src/certificate/certificate-manager.ts';
 import { CertificateStore } from '../src/certificate/certificate-store.ts';
@@ -15,40 +24,67 @@ import { CertificateStore } from '../src/certificate/certificate-store.ts';
 const DAY_MS = 86_400_000;
 const signer = await CertificateSigner.load(await selfSignedCertificate('ca'));
 
-/** What the signer of the controller manager makes of a request. */
-async function sign({ spec }: CertificateSigningRequest, nowMs: number): Promise<string> {
-  const request = await parseCertificateRequest(spec.request);
-  return btoa(await signer.sign(request, { notBeforeMs: nowMs, notAfterMs: nowMs + 100 * DAY_MS }));
+/** An API server whose CertificateSigningRequests the test answers. */
+class SigningApi implements AsyncDisposable {
+  readonly server = new FakeApiServer();
+  readonly client = new RestClient(this.server.access);
+  readonly #events = new EventEmitter();
+  #created = 0;
+  #taken = 0;
+
+  constructor() {
+    this.server.reactor = ({ method }) => {
+      if (method === 'POST') this.#events.emit('created', ++this.#created);
+      return false;
+    };
+  }
+
+  async requests(): Promise<readonly CertificateSigningRequest[]> {
+    return (await this.client.list(certificateSigningRequests)).items;
+  }
+
+  /** Waits for the next request. `settle()` alone would not wait for its key to be generated. */
+  async next(): Promise<CertificateSigningRequest> {
+    if (this.#created === this.#taken++) await once(this.#events, 'created');
+    await settle();
+    const [newest] = (await this.requests()).toSorted(
+      (a, b) => Number(b.metadata.resourceVersion) - Number(a.metadata.resourceVersion),
+    );
+    assert(newest !== undefined);
+    return newest;
+  }
+
+  async answer(request: CertificateSigningRequest, status: CertificateSigningRequest['status']): Promise<void> {
+    const { name = '' } = request.metadata;
+    await this.client.patch(certificateSigningRequests, name, 'merge', { status }, { subresource: 'status' });
+  }
+
+  /** Signs the next request for 100 days. */
+  async sign(nowMs: number): Promise<CertificateSigningRequest> {
+    const request = await this.next();
+    const validity = { notBeforeMs: nowMs, notAfterMs: nowMs + 100 * DAY_MS };
+    const certificate = await signer.sign(await parseCertificateRequest(request.spec.request), validity);
+    await this.answer(request, { certificate: btoa(certificate) });
+    return request;
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.client[Symbol.asyncDispose]();
+    await this.server[Symbol.asyncDispose]();
+  }
 }
 
+/** A running certificate manager on a virtual clock. */
 class Rotation implements AsyncDisposable {
   readonly clock = new VirtualClock();
-  readonly server: FakeApiServer;
-  readonly stop = new AbortController();
-  rotations = 0;
-  readonly #client: RestClient;
+  readonly api = new SigningApi();
+  readonly #stop = new AbortController();
   readonly #running: Promise<void>;
+  #rotations = 0;
 
-  static async start(t: Test, purpose: 'client' | 'server') {
-    const dir = await mkdtemp(join(tmpdir(), 'naru-csr-'));
-    t.teardown(async () => await rm(dir, { recursive: true }));
-    return { dir, open: async (...hosts: readonly string[]) => await Rotation.#open(dir, purpose, hosts) };
-  }
-
-  static async #open(dir: string, purpose: 'client' | 'server', hosts: readonly string[]): Promise<Rotation> {
-    const server = new FakeApiServer();
-    return new Rotation(server, await server.start(), { dir, purpose, hosts });
-  }
-
-  private constructor(
-    server: FakeApiServer,
-    url: string,
-    { dir, purpose, hosts }: { dir: string; purpose: 'client' | 'server'; hosts: readonly string[] },
-  ) {
-    this.server = server;
-    this.#client = new RestClient({ server: url });
+  constructor(dir: string, purpose: 'client' | 'server', hosts: readonly string[] = []) {
     const manager = new CertificateManager({
-      client: this.#client,
+      client: this.api.client,
       store: new CertificateStore(dir, `kubelet-${purpose}`),
       nodeName: 'node-1',
       purpose,
@@ -56,60 +92,38 @@ class Rotation implements AsyncDisposable {
       clock: this.clock,
       logger: silentLogger(),
       random: () => 0.5,
-      onRotated: async () => await Promise.resolve(this.rotations++),
+      onRotated: async () => await Promise.resolve(this.#rotations++),
     });
-    this.#running = manager.run(this.stop.signal);
-  }
-
-  async requests(): Promise<readonly CertificateSigningRequest[]> {
-    return (await this.#client.list(certificateSigningRequests)).items;
-  }
-
-  /** The request that waits for an answer. */
-  async next(): Promise<CertificateSigningRequest> {
-    return await eventually(async () => {
-      const found = (await this.requests()).find(
-        ({ status }) => status?.certificate === undefined && !status?.conditions,
-      );
-      if (found === undefined) throw new Error('nothing is asked for');
-      return found;
-    });
-  }
-
-  async answer(request: CertificateSigningRequest, status: CertificateSigningRequest['status']): Promise<void> {
-    const { name = '' } = request.metadata;
-    await this.#client.patch(certificateSigningRequests, name, 'merge', { status }, { subresource: 'status' });
+    this.#running = manager.run(this.#stop.signal);
   }
 
   async issue(): Promise<CertificateSigningRequest> {
-    const request = await this.next();
-    const before = this.rotations;
-    await this.answer(request, { certificate: await sign(request, this.clock.now()) });
-    await this.until(() => this.rotations > before);
+    const before = this.#rotations;
+    const request = await this.api.sign(this.clock.now());
+    await this.clock.advance(1000);
+    assert.equal(this.#rotations, before + 1);
     return request;
   }
 
-  async until(fn: () => boolean): Promise<void> {
-    await eventually(async () => {
-      await this.clock.advance(1000);
-      return fn();
-    });
-  }
-
   async [Symbol.asyncDispose](): Promise<void> {
-    this.stop.abort();
+    this.#stop.abort();
     await this.#running;
-    await this.#client[Symbol.asyncDispose]();
-    await this.server[Symbol.asyncDispose]();
+    await this.api[Symbol.asyncDispose]();
   }
 }
 
-await t.test('a client certificate is asked for at once, and again before it ends', async (t) => {
-  const { dir, open } = await Rotation.start(t, 'client');
+async function newDir(t: Test): Promise<string> {
+  const dir = await mkdtemp(join(tmpdir(), 'naru-csr-'));
+  t.teardown(async () => await rm(dir, { recursive: true }));
+  return dir;
+}
+
+await t.test('a client certificate is requested at once, and rotated before it expires', async (t) => {
+  const dir = await newDir(t);
   const current = join(dir, 'kubelet-client-current.pem');
   const store = new CertificateStore(dir, 'kubelet-client');
   {
-    await using rotation = await open();
+    await using rotation = new Rotation(dir, 'client');
     const { spec } = await rotation.issue();
     t.match(spec, {
       signerName: 'kubernetes.io/kube-apiserver-client-kubelet',
@@ -123,43 +137,53 @@ await t.test('a client certificate is asked for at once, and again before it end
     t.equal((await stat(current)).mode & 0o777, 0o600);
 
     await rotation.clock.advance(79 * DAY_MS);
-    t.equal((await rotation.requests()).length, 1, 'four fifths of its life are not over');
+    t.same(
+      [(await rotation.api.requests()).length, rotation.clock.pending],
+      [1, 1],
+      'it waits for 80% of the lifetime',
+    );
     await rotation.clock.advance(1 * DAY_MS);
     await rotation.issue();
     t.not((await store.read())?.cert, first?.cert);
     t.equal((await readdir(dir)).length, 3);
   }
-  await using again = await open();
+  await using again = new Rotation(dir, 'client');
   await again.clock.advance(10_000);
-  t.same(await again.requests(), [], 'who starts again has one');
+  t.same(
+    [await again.api.requests(), again.clock.pending],
+    [[], 1],
+    'a restarted kubelet keeps the stored certificate',
+  );
 });
 
-await t.test('a request that is refused or forgotten is followed by another', async (t) => {
-  const { open } = await Rotation.start(t, 'server');
-  await using rotation = await open('node-1', '10.0.0.1');
+await t.test('a denied or unanswered request is followed by a new one', async (t) => {
+  const dir = await newDir(t);
+  await using rotation = new Rotation(dir, 'server', ['node-1', '10.0.0.1']);
   const condition = { status: 'True', reason: 'No', message: 'not now' };
-  const denied = await rotation.next();
+  const denied = await rotation.api.next();
   t.match(denied.spec, { signerName: 'kubernetes.io/kubelet-serving', usages: ['digital signature', 'server auth'] });
-  await rotation.answer(denied, { conditions: [{ type: 'Denied', ...condition }] });
-  await rotation.until(() => rotation.server.requests.filter(({ method }) => method === 'POST').length === 2);
+  await rotation.api.answer(denied, { conditions: [{ type: 'Denied', ...condition }] });
+  await rotation.clock.advance(10_000);
+  await rotation.api.next();
   await rotation.clock.advance(16 * 60_000);
-  await rotation.until(() => rotation.server.requests.filter(({ method }) => method === 'POST').length === 3);
+  await rotation.api.next();
+  t.equal((await rotation.api.requests()).length, 3);
 });
 
-await t.test('a serving certificate is for the addresses that the node has now', async (t) => {
-  const { dir, open } = await Rotation.start(t, 'server');
+await t.test('a serving certificate is replaced when the node’s addresses change', async (t) => {
+  const dir = await newDir(t);
   for (const address of ['10.0.0.1', '10.0.0.2']) {
-    await using rotation = await open('node-1', address);
+    await using rotation = new Rotation(dir, 'server', ['node-1', address]);
     await rotation.issue();
     const pair = await new CertificateStore(dir, 'kubelet-server').read();
     t.equal(new X509Certificate(pair?.cert ?? '').subjectAltName, `DNS:node-1, IP Address:${address}`);
   }
 });
 
-await t.test('a node without an identity gets one by its bootstrap kubeconfig', async (t) => {
-  const dir = await mkdtemp(join(tmpdir(), 'naru-bootstrap-'));
-  t.teardown(async () => await rm(dir, { recursive: true }));
-  await using server = new FakeApiServer();
+await t.test('TLS bootstrapping requests a certificate and writes a kubeconfig', async (t) => {
+  const dir = await newDir(t);
+  await using api = new SigningApi();
+  const { server } = api;
   const cluster = { server: await server.start() };
   const bootstrapKubeconfig = join(dir, 'bootstrap');
   const config = {
@@ -169,30 +193,14 @@ await t.test('a node without an identity gets one by its bootstrap kubeconfig', 
     'current-context': 'a',
   };
   await writeFile(bootstrapKubeconfig, JSON.stringify(config));
-  const clock = new VirtualClock();
+  const clock = new FastForwardClock();
   const kubeconfig = join(dir, 'kubeconfig');
   const store = new CertificateStore(dir, 'kubelet-client');
   const bootstrap = async (): Promise<void> => {
-    const { signal } = new AbortController();
     const files = { kubeconfig, bootstrapKubeconfig, store, nodeName: 'node-1' };
-    await bootstrapIdentity({ ...files, clock, random: Math.random, signal, logger: silentLogger() });
+    await bootstrapIdentity({ ...testEnvironment({ clock }), ...files });
   };
-  await using client = new RestClient(cluster);
-  const issue = async (): Promise<void> => {
-    let isDone = false;
-    const running = bootstrap().then(() => (isDone = true));
-    await eventually(async () => {
-      await clock.advance(1000);
-      for (const request of (await client.list(certificateSigningRequests)).items) {
-        if (request.status?.certificate !== undefined) continue;
-        const status = { certificate: await sign(request, clock.now()) };
-        const { name } = request.metadata;
-        await client.patch(certificateSigningRequests, name, 'merge', { status }, { subresource: 'status' });
-      }
-      return isDone;
-    });
-    await running;
-  };
+  const issue = async (): Promise<unknown> => await Promise.all([bootstrap(), api.sign(clock.now())]);
   await issue();
   t.equal(
     server.requests.find(({ method }) => method === 'POST')?.headers['authorization'],
@@ -204,8 +212,8 @@ await t.test('a node without an identity gets one by its bootstrap kubeconfig', 
   t.equal((await stat(kubeconfig)).mode & 0o777, 0o600);
 
   await bootstrap();
-  t.equal((await client.list(certificateSigningRequests)).items.length, 1, 'it has one');
-  await clock.advance(101 * DAY_MS);
+  t.equal((await api.requests()).length, 1, 'a valid certificate is kept');
+  clock.skip(101 * DAY_MS);
   await issue();
-  t.equal((await client.list(certificateSigningRequests)).items.length, 2, 'another where that has ended');
+  t.equal((await api.requests()).length, 2, 'an expired certificate is replaced');
 });

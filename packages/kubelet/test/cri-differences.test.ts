@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { silentLogger, systemClock } from '@naru/component';
-import { eventually } from '@naru/testkit';
+import { eventually, FastForwardClock } from '@naru/testkit';
 import t, { type Test } from 'tap';
 import { GrpcServer } from '../src/grpc/grpc-server.ts';
 import { LogManager } from '../src/log/log-manager.ts';
@@ -40,7 +40,7 @@ async function open(t: Test): Promise<OpenedRuntime> {
     path: '',
     runtimeVersion: '',
     containerRuntimeEndpoint: `unix://${socket}`,
-    clock: systemClock,
+    clock: new FastForwardClock(),
     logger: silentLogger(),
   });
   t.teardown(async () => await opened.runtime[Symbol.asyncDispose]());
@@ -173,7 +173,7 @@ await t.test('a runtime that restarts between two status checks gets the pod CID
   await eventually(() => received.length === 1);
   await first[Symbol.asyncDispose]();
   await using _second = await serve({ UpdateRuntimeConfig, Version: () => ({ runtimeVersion: '2' }) });
-  await eventually(() => received.length === 2, { deadlineMs: 60_000 });
+  await eventually(() => received.length === 2);
   t.same(received[1], { networkConfig: { podCidr: '10.0.0.0/24' } });
   t.equal(opened.runtime.version.runtimeVersion, '2');
 });

@@ -13,11 +13,10 @@ import {
   type Stored,
   type VolumeAttachment,
 } from '@naru/api';
-import { loadKubeconfig, RestClient } from '@naru/client';
+import { RestClient } from '@naru/client';
 import { silentLogger, systemClock } from '@naru/component';
 import { attachmentNameOf } from '@naru/node';
-import { startCluster } from '@naru/naru';
-import { eventually } from '@naru/testkit';
+import { eventually, FakeApiServer } from '@naru/testkit';
 import { CsiDrivers } from '../src/volume/csi/csi-drivers.ts';
 import { CsiNodeRecord } from '../src/volume/csi/csi-node-record.ts';
 import { belongsToFsGroup, ephemeralCsiVolume, persistentCsiVolume } from '../src/volume/csi/csi-volume.ts';
@@ -90,7 +89,7 @@ async function nodeWith(driver: TestDriver): Promise<TestNode> {
   return node;
 }
 
-await t.test('a volume is attached, staged once, published for each pod, and given back', async (t) => {
+await t.test('a volume is attached, staged once, published for each pod, and released', async (t) => {
   await using driver = await startDriver('shared');
   await using node = await nodeWith(driver);
   await node.start();
@@ -113,7 +112,7 @@ await t.test('a volume is attached, staged once, published for each pod, and giv
 
   node.delete('a', 1);
   await node.until(() => node.get('a') === undefined);
-  t.strictSame(driver.names.slice(3), ['unpublish'], 'the other pod has it yet');
+  t.strictSame(driver.names.slice(3), ['unpublish'], 'the other pod still uses it');
   node.delete('b', 1);
   await node.until(() => node.get('b') === undefined);
   await node.until(() => node.reportedInUse.length === 0);
@@ -121,7 +120,7 @@ await t.test('a volume is attached, staged once, published for each pod, and giv
   t.notOk(existsSync(String(staged['stagingTargetPath'])));
 });
 
-await t.test('another kubelet gives back what the one before had, and waits for the driver', async (t) => {
+await t.test('a restarted kubelet releases the volumes of deleted pods, and retries a busy driver', async (t) => {
   await using driver = await startDriver('restarted');
   await using node = await nodeWith(driver);
   node.putObject(described({ attachRequired: false }));
@@ -261,7 +260,7 @@ await t.test('suspend unpublishes and unstages, and reports a failure', async (t
   t.strictSame([driver.names.slice(2), node.volumes.inUse], [['unpublish', 'unstage', 'unstage'], []]);
 });
 
-await t.test('a volume that has grown is enlarged, and its claim says so', async (t) => {
+await t.test('a resized volume is expanded on the node, and its claim reports the new capacity', async (t) => {
   await using driver = await startDriver('grown');
   await using node = await nodeWith(driver);
   node.putObject(described({ attachRequired: false }));
@@ -272,22 +271,22 @@ await t.test('a volume that has grown is enlarged, and its claim says so', async
   node.putObject(volume({ capacity: { storage: '2Gi' } }));
   await node.until(() => driver.names.includes('expand'));
   t.match(driver.calls.at(-1)?.[1], { capacityRange: { requiredBytes: 2 ** 31 } });
-  const isTold = (): boolean => {
+  const isReported = (): boolean => {
     const { status = {} } = node.object('data') as PersistentVolumeClaim;
     return status.capacity?.['storage'] === '2Gi' && status.conditions?.length === 0;
   };
-  await node.until(isTold);
-  t.ok(isTold());
+  await node.until(isReported);
+  t.ok(isReported());
 });
 
-await t.test('volumes that live as long as their pod', async (t) => {
+await t.test('an ephemeral volume is published only if the driver supports the mode', async (t) => {
   await using driver = await startDriver('ephemeral');
   await using node = await nodeWith(driver);
   const volumes = [{ name: 'own', csi: { driver: DRIVER, volumeAttributes: { size: '1' } } }];
   await node.start();
   const { metadata } = node.create('p', { volumes });
   await node.until(() => node.events.includes('FailedMount'));
-  t.strictSame(driver.names, [], 'the driver must say that it makes such');
+  t.strictSame(driver.names, [], 'the driver has not declared the Ephemeral mode');
   node.putObject(described({ volumeLifecycleModes: ['Ephemeral'], podInfoOnMount: true }));
   await node.until(() => node.status('p').phase === 'Running');
   t.strictSame(driver.names, ['publish']);
@@ -318,7 +317,7 @@ await t.test('service account tokens are passed in the volume context, or as sec
   }
 });
 
-await t.test('whose files are given to the pod’s group', (t) => {
+await t.test('fsGroup applies by policy, file system type and access mode', (t) => {
   const { csi } = volume().spec ?? {};
   if (csi === undefined) throw new Error('no source');
   const disk = persistentCsiVolume(volume(), csi, { readOnly: false });
@@ -336,11 +335,10 @@ await t.test('whose files are given to the pod’s group', (t) => {
   t.end();
 });
 
-await t.test('a driver registers, and goes', async (t) => {
+await t.test('registering a driver updates the Node and CSINode, and removing its socket reverts them', async (t) => {
   await using driver = await startDriver('registered');
-  // The controllers would add annotations to the node.
-  await using cluster = await startCluster({ nodes: 0, controllers: [] });
-  await using client = new RestClient(await loadKubeconfig(cluster.kubeconfigPath));
+  await using api = new FakeApiServer();
+  await using client = new RestClient(api.access);
   await client.create(nodes, { apiVersion: 'v1', kind: 'Node', metadata: { name: 'n1', labels: { a: 'b' } } });
   const registry = join(dir, 'plugins_registry');
   const drivers = new CsiDrivers(new CsiNodeRecord({ client, nodeName: 'n1' }));
@@ -355,24 +353,23 @@ await t.test('a driver registers, and goes', async (t) => {
   });
   watcher.start();
   writeFileSync(join(registry, 'no-socket'), '');
-  const told: Request[] = [];
+  const statuses: Request[] = [];
   const service = { proto: 'plugin-registration-v1.proto', package: 'pluginregistration', name: 'Registration' };
   const register = async (name: string, supportedVersions: string[]): Promise<GrpcServer> =>
     await GrpcServer.listen(join(registry, `${name}.sock`), service, {
       GetInfo: () => ({ type: 'CSIPlugin', name, endpoint: driver.endpoint, supportedVersions }),
       NotifyRegistrationStatus(status) {
-        told.push(status);
+        statuses.push(status);
         return {};
       },
     });
 
-  await using old = await register('old.example.com', ['0.3.0']);
-  await eventually(() => told.length > 0);
-  t.match(told[0], { error: /does not support CSI 1\.x; its versions are: 0\.3\.0/u });
-  t.ok(old);
+  await using _old = await register('old.example.com', ['0.3.0']);
+  await eventually(() => statuses.length > 0);
+  t.match(statuses[0], { error: /does not support CSI 1\.x; its versions are: 0\.3\.0/u });
   t.throws(() => drivers.get(DRIVER), /not found in the list of registered CSI drivers/u);
   const registration = await register(DRIVER, ['1.0.0']);
-  await eventually(() => told.some(({ pluginRegistered }) => pluginRegistered === true));
+  await eventually(() => statuses.some(({ pluginRegistered }) => pluginRegistered === true));
   t.equal(drivers.get(DRIVER).name, DRIVER);
   const node = await client.get(nodes, 'n1');
   t.strictSame(node.metadata.labels, { a: 'b', 'disk.example.com/rack': 'r1' });
@@ -382,5 +379,5 @@ await t.test('a driver registers, and goes', async (t) => {
   ]);
   await registration[Symbol.asyncDispose]();
   await eventually(async () => ((await client.get(csiNodes, 'n1')).spec.drivers ?? []).length === 0);
-  t.strictSame((await client.get(nodes, 'n1')).metadata.annotations, undefined);
+  t.strictSame((await client.get(nodes, 'n1')).metadata.annotations, {});
 });

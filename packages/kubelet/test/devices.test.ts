@@ -1,10 +1,12 @@
+import { EventEmitter, once } from 'node:events';
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
 import t from 'tap';
 import type { Container, Pod, Stored } from '@naru/api';
 import { silentLogger } from '@naru/component';
-import { eventually, VirtualClock } from '@naru/testkit';
+import { FastForwardClock } from '@naru/testkit';
 import { DeviceManager } from '../src/devices/device-manager.ts';
 import { GrpcClient } from '../src/grpc/grpc-client.ts';
 import { GrpcServer } from '../src/grpc/grpc-server.ts';
@@ -12,7 +14,7 @@ import { chooseDevices, deviceCandidates, type DeviceRequest } from '../src/plan
 
 const RESOURCE = 'example.com/camera';
 
-void t.test('a container gets what is free and well, in upstream’s order', (t) => {
+await t.test('free, healthy devices are allocated in upstream’s order', (t) => {
   const of = (more: Partial<DeviceRequest>): DeviceRequest => {
     const none = { allocated: [], reusable: [], inUse: new Set<string>() };
     return { resource: 'r', required: 2, healthy: ['a', 'b', 'c'], ...none, ...more };
@@ -130,19 +132,18 @@ const podOf = (uid: string, containers: Container[], initContainers: Container[]
   spec: { containers, initContainers },
 });
 
-void t.test('plugins offer devices, and containers get them', async (t) => {
+await t.test('devices of a plugin are allocated, and allocations survive a kubelet restart', async (t) => {
   const dir = mkdtempSync(join(tmpdir(), 'devices-'));
   t.teardown(() => rmSync(dir, { recursive: true, force: true }));
   const active = new Set<string>();
-  const clock = new VirtualClock();
+  const clock = new FastForwardClock();
   let hasAllPods = true;
   const activePods = (): Set<string> | undefined => (hasAllPods ? active : undefined);
-  const options = { dir, activePods, onChange: () => undefined, clock, logger: silentLogger() };
+  const changes = new EventEmitter();
+  const options = { dir, activePods, onChange: () => void changes.emit('change'), clock, logger: silentLogger() };
+  /** Waits until the manager reports these counts. */
   const counts = async (manager: DeviceManager, capacity: number, allocatable: number): Promise<void> => {
-    await eventually(() => {
-      const found = manager.counts[RESOURCE];
-      if (found?.capacity !== capacity || found.allocatable !== allocatable) throw new Error(JSON.stringify(found));
-    });
+    while (!isDeepStrictEqual(manager.counts[RESOURCE], { capacity, allocatable })) await once(changes, 'change');
   };
   const pod = podOf('one', [container('main', 1), container('other')], [container('init', 2)]);
   {
@@ -169,7 +170,7 @@ void t.test('plugins offer devices, and containers get them', async (t) => {
       cdiDevices: [{ name: 'example.com/camera=cam-2' }],
     });
     t.same(more, []);
-    t.same(plugin.calls.at(-1), ['cam-2'], 'it is told before each start');
+    t.same(plugin.calls.at(-1), ['cam-2'], 'PreStartContainer is called before each start');
     t.same(await manager.prepare(pod, container('other')), []);
     await t.rejects(manager.allocate(podOf('two', [container('main', 1)])), {
       message: `requested number of devices unavailable for ${RESOURCE}. Requested: 1, Available: 0`,
@@ -189,7 +190,7 @@ void t.test('plugins offer devices, and containers get them', async (t) => {
   );
   t.notOk(existsSync(join(dir, 'camera.sock')), 'plugins see that they have to register again');
   t.same(manager.counts, { [RESOURCE]: { capacity: 0, allocatable: 0 } });
-  t.equal((await manager.prepare(pod, container('main', 1))).length, 1, 'who had one still has it');
+  t.equal((await manager.prepare(pod, container('main', 1))).length, 1, 'the allocation is restored');
   await t.rejects(manager.allocate(podOf('two', [container('main', 1)])), {
     message: `cannot allocate unregistered device ${RESOURCE}`,
   });
@@ -208,6 +209,6 @@ void t.test('plugins offer devices, and containers get them', async (t) => {
     await manager.allocate(podOf('two', [container('main', 1)]));
   }
   await counts(manager, 1, 0);
-  await clock.advance(6 * 60_000);
-  await counts(manager, 0, 0);
+  clock.skip(6 * 60_000);
+  t.same(manager.counts[RESOURCE], { capacity: 0, allocatable: 0 });
 });

@@ -4,18 +4,18 @@ import { join } from 'node:path';
 import { nodes } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { silentLogger } from '@naru/component';
-import { eventually, FakeApiServer, selfSignedCertificate, VirtualClock } from '@naru/testkit';
+import { FakeApiServer, selfSignedCertificate, VirtualClock } from '@naru/testkit';
 import t from 'tap';
 import { Kubelet } from '../src/index.ts';
 import { TestNode } from './support/test-node.ts';
 
 await t.test('a kubelet with the options of the first release runs, and leaves no timer', async (t) => {
   await using server = new FakeApiServer();
-  await using client = new RestClient({ server: await server.start(), bearerToken: 'token' });
+  await using client = new RestClient(server.access);
   // Short, because it holds a Unix socket.
   const rootDir = mkdtempSync(join(tmpdir(), 'kubelet-'));
   t.teardown(() => rmSync(rootDir, { recursive: true }));
-  const clock = new VirtualClock(Date.now());
+  const clock = new VirtualClock();
   const { cert, key } = await selfSignedCertificate('n1');
   {
     await using kubelet = new Kubelet({
@@ -37,10 +37,8 @@ await t.test('a kubelet with the options of the first release runs, and leaves n
       clock,
     });
     await kubelet.start();
-    await eventually(async () => {
-      await clock.advance(1000);
-      await client.get(nodes, 'n1');
-    });
+    await clock.advance(1000);
+    t.equal((await client.get(nodes, 'n1')).metadata.name, 'n1');
     t.ok(clock.pending > 0);
   }
   t.equal(clock.pending, 0);

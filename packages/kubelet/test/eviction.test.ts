@@ -1,9 +1,9 @@
-import { randomBytes } from 'node:crypto';
+import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import t from 'tap';
 import type { Pod, Stored } from '@naru/api';
-import { silentLogger } from '@naru/component';
-import { eventually, VirtualClock } from '@naru/testkit';
+import { silentLogger, systemClock } from '@naru/component';
+import { VirtualClock } from '@naru/testkit';
 import { EvictionManager, type EvictionManagerOptions } from '../src/node/eviction-manager.ts';
 import { observeMachine } from '../src/node/machine.ts';
 import { readStorageUsage } from '../src/node/storage-usage.ts';
@@ -154,11 +154,14 @@ await t.test('an evicted pod has failed, and says why', async (t) => {
   t.equal(worker?.isActive, false);
 });
 
-await t.test('pods that take more of the disk than their limits are evicted', async (t) => {
+/** Bytes that take their full size on a file system with compression. */
+const incompressible = (outputLength: number): Buffer => createHash('shake128', { outputLength }).digest();
+
+await t.test('pods that exceed their ephemeral storage limits are evicted', async (t) => {
   // 2 MiB in the emptyDir, 1 MiB of logs, and a writable layer of 1 MiB.
   const dir = t.testdir({
-    data: { file: randomBytes(2 * MI), link: t.fixture('symlink', '../logs') },
-    logs: { c: { '0.log': randomBytes(MI) } },
+    data: { file: incompressible(2 * MI), link: t.fixture('symlink', '../logs') },
+    logs: { c: { '0.log': incompressible(MI) } },
   });
   const limited = (name: string, sizeLimit: string, own: string, others = '0'): Stored<Pod> => ({
     ...pod(name),
@@ -178,11 +181,16 @@ await t.test('pods that take more of the disk than their limits are evicted', as
     limited('container', '0', '1500Ki', '1Gi'),
   ];
   const evicted: unknown[] = [];
+  const thirdEviction = Promise.withResolvers<void>();
+  const evict = (name: string, cause: unknown): void => {
+    if (evicted.push([name, cause]) === 3) thirdEviction.resolve();
+  };
+  const stop = new AbortController();
+  t.teardown(() => stop.abort());
   new EvictionManager({
     policy: { thresholds: [], transitionMs: 0, maxPodGraceSeconds: 0 },
     observe: async () => ({}),
-    pods: () =>
-      pods.map((pod) => ({ pod, isActive: true, evict: (cause) => evicted.push([pod.metadata.name, cause]) })),
+    pods: () => pods.map((pod) => ({ pod, isActive: true, evict: (cause) => evict(pod.metadata.name, cause) })),
     usage: async () => ({
       node: { name: 'n', startedAt: 0, timestamp: 0, cpuSeconds: 0, workingSetBytes: 0, availableBytes: 0 },
       pods: pods.map(({ metadata }) => usage(metadata.name ?? '', 1)),
@@ -192,11 +200,11 @@ await t.test('pods that take more of the disk than their limits are evicted', as
     reclaimDisk: async () => {},
     warn: () => {},
     onPressure: () => {},
-    clock: new VirtualClock(),
+    clock: systemClock,
     logger: silentLogger(),
-    signal: new AbortController().signal,
+    signal: stop.signal,
   }).start();
-  await eventually(() => evicted.length >= 3);
+  await thirdEviction.promise;
   t.strictSame(evicted, [
     ['volume', { message: 'Usage of EmptyDir volume "data" exceeds the limit "1Mi". ' }],
     ['total', { message: 'Pod ephemeral local storage usage exceeds the total limit of containers 4000Ki. ' }],

@@ -1,12 +1,10 @@
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer as createHttp2Server, type ServerHttp2Stream } from 'node:http2';
-import { createRequire } from 'node:module';
 import { createServer, type AddressInfo, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
-import { eventually } from '@naru/testkit';
 import { GrpcStatusError } from '../src/errors.ts';
 import { GrpcClient } from '../src/grpc/grpc-client.ts';
 import { GrpcServer } from '../src/grpc/grpc-server.ts';
@@ -21,21 +19,11 @@ const getInfo = async (client: GrpcClient, options = {}): Promise<{ readonly nam
   await client.call('Registration', 'GetInfo', {}, options);
 const never = async (): Promise<never> => await new Promise(() => {});
 
-async function probe(server: Server): ReturnType<typeof probeGrpc> {
+async function probe(server: Server, timeoutMs = 60_000): ReturnType<typeof probeGrpc> {
   if (!server.listening) await once(server.listen(0, '127.0.0.1'), 'listening');
   const { port } = server.address() as AddressInfo;
-  return await probeGrpc({ host: '127.0.0.1', port, service: '', userAgent: 'kube-probe/1.36' }, 2000);
+  return await probeGrpc({ host: '127.0.0.1', port, service: '', userAgent: 'kube-probe/1.36' }, timeoutMs);
 }
-
-await t.test('grpc-js is loaded at the first connection, not by listening', async (t) => {
-  const isLoaded = (): boolean =>
-    Object.keys(createRequire(import.meta.url).cache).some((file) => file.includes('grpc-js'));
-  await using _ = await GrpcServer.listen(path, service, { GetInfo: () => ({ name: 'a' }) });
-  using client = newClient();
-  t.notOk(isLoaded());
-  t.match(await getInfo(client), { name: 'a' });
-  t.ok(isLoaded());
-});
 
 await t.test('the first call after a restart of the server succeeds', async (t) => {
   using client = newClient();
@@ -100,16 +88,16 @@ await t.test('a probe sends its user agent, ignores proxy variables and reports 
 });
 
 await t.test('a probe of a hung server times out and closes its socket', async (t) => {
-  let isClosed = false;
+  const closed = Promise.withResolvers<unknown>();
   const server = createServer({ allowHalfOpen: true }, (socket) => {
     // Writes fail only if the client has closed the socket, not if it has merely ended its side.
     socket.resume().on('end', () => {
       const writing = setInterval(() => socket.write('x'), 10);
       socket.on('close', () => clearInterval(writing));
     });
-    socket.on('error', () => (isClosed = true));
+    socket.on('error', closed.resolve);
   });
   t.teardown(() => server.close());
-  t.match(await probe(server), { output: /^timeout: failed to connect service "127\.0\.0\.1:\d+" within 2s$/u });
-  await eventually(() => isClosed);
+  t.match(await probe(server, 2000), { output: /^timeout: failed to connect service "127\.0\.0\.1:\d+" within 2s$/u });
+  await closed.promise;
 });

@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import t from 'tap';
 import type { Pod, Stored } from '@naru/api';
 import { createLogger } from '@naru/component';
-import { eventually, VirtualClock } from '@naru/testkit';
+import { settle, VirtualClock } from '@naru/testkit';
 import { LogLinks } from '../src/log/log-links.ts';
 import { podLogDir } from '../src/log/log-path.ts';
 import { CniConfigFile } from '../src/node/cni-config-file.ts';
@@ -67,7 +67,7 @@ await t.test('log links follow the containers, and other files stay', async (t) 
   const clock = new VirtualClock();
   const { signal } = new AbortController();
   new LogLinks({ runtime, directories: { pods, links, isRedirected: true }, clock, logger, signal }).start();
-  await eventually(() => readdirSync(links).includes('p_ns_c-a.log'));
+  await settle();
   t.strictSame(readdirSync(links), ['file', 'foreign.log', 'p_ns_c-a.log', `${'x'.repeat(251)}.log`]);
   t.equal(readlinkSync(join(links, 'p_ns_c-a.log')), '/var/log/pods/a/c/0.log');
   containers = [];

@@ -840,7 +840,7 @@ await t.test('an unchanged node status is not written again; amounts are canonic
   t.same(nodeStatusPatch(first, later), later);
 });
 
-void t.test('what a process of the node’s user is not given is named, once', (t) => {
+await t.test('what a process of the node’s user is not given is named, once', (t) => {
   const token = { name: 'token', readOnly: true, mountPath: '/var/run/secrets/kubernetes.io/serviceaccount' };
   const container: Container = { name: 'c', image: 'i', volumeMounts: [token] };
   const fieldsOf = (spec: Partial<PodSpec>): readonly string[] =>
@@ -863,7 +863,7 @@ void t.test('what a process of the node’s user is not given is named, once', (
   t.end();
 });
 
-void t.test('a status patch leaves out the changes that the API would refuse', async (t) => {
+await t.test('a status patch leaves out the changes that the API would refuse', async (t) => {
   const pod = newPod({ restartPolicy: 'OnFailure', initContainers: [{ name: 'init' }] });
   const inState = (state: object) => [{ name: 'init', image: '', imageID: '', ready: false, restartCount: 0, state }];
   const before = { qosClass: 'Burstable', initContainerStatuses: inState({ terminated: { exitCode: 0 } }) };

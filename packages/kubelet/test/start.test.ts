@@ -1,16 +1,18 @@
+import { once } from 'node:events';
 import { readdirSync } from 'node:fs';
+import { createServer, type AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import t from 'tap';
 import { Agent, request } from 'undici';
 import { nodes, pods } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { parseFlags, systemClock } from '@naru/component';
-import { eventually, FakeApiServer, selfSignedCertificate, testEnvironment, VirtualClock } from '@naru/testkit';
+import { FakeApiServer, selfSignedCertificate, settle, testEnvironment, VirtualClock } from '@naru/testkit';
 import { flags, toOptions } from '../src/flags.ts';
 import { hollowNodeOptions, start, type StartOptions } from '../src/index.ts';
 
 await using server = new FakeApiServer();
-const api = { server: await server.start(), bearerToken: 'token' };
+const api = server.access;
 await using client = new RestClient(api);
 
 async function hollowNode(rootDir: string, ...more: readonly string[]): Promise<StartOptions> {
@@ -26,7 +28,7 @@ async function hollowNode(rootDir: string, ...more: readonly string[]): Promise<
 }
 
 await t.test('a kubelet runs in-process on a virtual clock, and leaves no timer on it', async (t) => {
-  const clock = new VirtualClock(Date.now());
+  const clock = new VirtualClock();
   {
     await using _ = await start(await hollowNode(t.testdir()), testEnvironment({ clock }));
     await client.create(pods, {
@@ -35,10 +37,8 @@ await t.test('a kubelet runs in-process on a virtual clock, and leaves no timer 
       metadata: { name: 'web', namespace: 'default' },
       spec: { nodeName: 'n1', containers: [{ name: 'main', image: 'web' }] },
     });
-    await eventually(async () => {
-      await clock.advance(100);
-      return (await client.get(pods, 'web', { namespace: 'default' })).status?.phase === 'Running';
-    });
+    await clock.advance(1000);
+    t.equal((await client.get(pods, 'web', { namespace: 'default' })).status?.phase, 'Running');
     t.equal((await client.get(nodes, 'n1')).metadata.name, 'n1');
     t.ok(clock.pending > 0);
   }
@@ -46,7 +46,7 @@ await t.test('a kubelet runs in-process on a virtual clock, and leaves no timer 
 });
 
 await t.test('a hollow node uses no file of its host, and leaves no timer for the pods that wait', async (t) => {
-  const clock = new VirtualClock(Date.now());
+  const clock = new VirtualClock();
   const dir = t.testdir();
   const options = { ...hollowNodeOptions('n3'), rootDir: join(dir, 'root'), podCIDR: '10.3.0.0/24' };
   const main = { name: 'main', image: 'web' };
@@ -62,10 +62,8 @@ await t.test('a hollow node uses no file of its host, and leaves no timer for th
     for (const [name, spec] of Object.entries(specs)) {
       const metadata = { name, namespace: 'default' };
       await client.create(pods, { apiVersion: 'v1', kind: 'Pod', metadata, spec: { ...spec, nodeName: 'n3' } });
-      await eventually(async () => {
-        await clock.advance(100);
-        return (await client.get(pods, name, { namespace: 'default' })).status?.containerStatuses !== undefined;
-      });
+      await clock.advance(1000);
+      t.ok((await client.get(pods, name, { namespace: 'default' })).status?.containerStatuses, name);
     }
     t.match((await client.get(nodes, 'n3')).status?.nodeInfo, { architecture: 'amd64', osImage: 'naru hollow node' });
   }
@@ -74,8 +72,10 @@ await t.test('a hollow node uses no file of its host, and leaves no timer for th
 });
 
 await t.test('a start that fails reports its cause, and leaves no timer', async (t) => {
-  const clock = new VirtualClock(Date.now());
-  const options = { ...(await hollowNode(t.testdir())), port: Number(new URL(api.server).port) };
+  const clock = new VirtualClock();
+  await using taken = createServer().listen(0, '127.0.0.1');
+  await once(taken, 'listening');
+  const options = { ...(await hollowNode(t.testdir())), port: (taken.address() as AddressInfo).port };
   await t.rejects(start(options, testEnvironment({ clock })), { code: 'EADDRINUSE' });
   t.equal(clock.pending, 0);
 });
@@ -87,9 +87,8 @@ await t.test('the flags that restrict the kubelet API take effect', async (t) =>
   ];
   const options = { ...(await hollowNode(t.testdir(), ...restrictions)), nodeName: 'n2' };
   await using _ = await start(options, testEnvironment({ clock: systemClock }));
-  const port = await eventually(
-    async () => (await client.get(nodes, 'n2')).status?.daemonEndpoints?.kubeletEndpoint?.Port ?? false,
-  );
+  await settle();
+  const port = (await client.get(nodes, 'n2')).status?.daemonEndpoints?.kubeletEndpoint?.Port;
   const get = async (path: string, connect: object = {}): Promise<number> => {
     const dispatcher = new Agent({ connect: { rejectUnauthorized: false, ...connect } });
     t.teardown(async () => await dispatcher.destroy());

@@ -15,8 +15,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
 import { loadKubeconfig } from '@naru/client';
-import { silentLogger, systemClock } from '@naru/component';
-import { eventually, selfSignedCertificate as newCertificate } from '@naru/testkit';
+import { eventually, selfSignedCertificate as newCertificate, testEnvironment } from '@naru/testkit';
 import { bootstrapIdentity } from '../src/certificate/bootstrap.ts';
 import { CertificateStore, isKeyPair } from '../src/certificate/certificate-store.ts';
 import { DeviceManager } from '../src/devices/device-manager.ts';
@@ -32,7 +31,7 @@ import { selfSignedCertificate } from '../src/server/serving-certificate.ts';
 const scratch = mkdtempSync(join(tmpdir(), 'kubelet-state-'));
 t.teardown(() => rmSync(scratch, { recursive: true, force: true, maxRetries: 20, retryDelay: 50 }));
 const newDir = (): string => mkdtempSync(join(scratch, 'root-'));
-const context = { clock: systemClock, random: Math.random, logger: silentLogger() };
+const context = testEnvironment();
 
 const damaged = (text: string): readonly string[] => ['', text.slice(0, text.length / 2), '{}', 'null'];
 

@@ -1,4 +1,4 @@
-// Streams to and from containers, as a client of the kubelet's own API has them.
+// Exec, attach and port-forward through the kubelet API, with real processes.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
@@ -118,7 +118,7 @@ function statusOf(client: Client): Record<string, unknown> {
 function processesWith(entry: string): readonly string[] {
   return readdirSync('/proc').filter((pid) => {
     try {
-      return /^\d+$/u.test(pid) && readFileSync(`/proc/${pid}/environ`, 'latin1').includes(`\0${entry}\0`);
+      return /^\d+$/u.test(pid) && readFileSync(`/proc/${pid}/environ`, 'latin1').split('\0').includes(entry);
     } catch {
       return false;
     }
@@ -147,7 +147,7 @@ const webSocketHeaders = {
   'sec-websocket-protocol': 'v5.channel.k8s.io',
 };
 
-await t.test('exec: streams, environment, working folder and exit code', async (t) => {
+await t.test('exec: streams, environment, working directory and exit code', async (t) => {
   const client = await open(
     execPath(['sh', '-c', 'echo $GREETING $POD_IP; [ "$PWD" = "$NARU_ROOT" ]; echo $? >&2; exit 42']),
   );
@@ -161,7 +161,7 @@ await t.test('exec: streams, environment, working folder and exit code', async (
   });
   const fine = await open(execPath(['true']), ['v4.channel.k8s.io', 'v3.channel.k8s.io']);
   await fine.closed;
-  t.equal(fine.socket.protocol, 'v4.channel.k8s.io', 'the best that both know');
+  t.equal(fine.socket.protocol, 'v4.channel.k8s.io', 'the newest common protocol');
   t.match(statusOf(fine), { status: 'Success' });
   const missing = await open(execPath(['no-such-program']));
   await missing.closed;
@@ -171,7 +171,7 @@ await t.test('exec: streams, environment, working folder and exit code', async (
 await t.test('exec: protocols before v4, in bytes and in base64', async (t) => {
   const fine = await open(execPath(['echo', 'said']), ['channel.k8s.io']);
   await fine.closed;
-  t.same([fine.text(1), fine.text(2), fine.text(3)], ['said\n', '', ''], 'who did well says no more');
+  t.same([fine.text(1), fine.text(2), fine.text(3)], ['said\n', '', ''], 'success sends no status');
   const failed = await open(execPath(['sh', '-c', 'exit 42']), ['channel.k8s.io']);
   await failed.closed;
   t.equal(failed.text(3), 'command terminated with non-zero exit code: exit status 42');
@@ -194,7 +194,7 @@ await t.test('exec: protocols before v4, in bytes and in base64', async (t) => {
   }
 });
 
-await t.test('exec: stdin, more than buffers hold, until v5 closes it', async (t) => {
+await t.test('exec: stdin larger than the buffers is delivered, and v5 closes it', async (t) => {
   const client = await open(execPath(['sh', '-c', 'sleep 0.2; md5sum; wc -c </dev/null'], 'input=1&output=1'));
   const chunk = Buffer.concat([Buffer.of(0), Buffer.alloc(64 * 1024, 'x')]);
   for (let i = 0; i < 100; i++) client.socket.send(chunk);
@@ -204,34 +204,31 @@ await t.test('exec: stdin, more than buffers hold, until v5 closes it', async (t
   t.match(client.text(1), /^[0-9a-f]{32} {2}-\n0\n$/u);
 });
 
-await t.test('exec: output without end waits for its reader', async (t) => {
-  const client = await open(execPath(['sh', '-c', 'yes'], 'output=1'));
-  await eventually(() => {
-    if (client.text(1).length < 100_000) throw new Error('too little yet');
-  });
-  t.equal(processesWith('GREETING=hello').length >= 2, true);
+await t.test('exec: endless output is streamed until the client disconnects', async (t) => {
+  const mark = `MARK=${dir}/yes`;
+  const client = await open(execPath(['env', mark, 'yes'], 'output=1'));
+  await eventually(() => client.text(1).length >= 100_000);
+  t.equal(processesWith(mark).length, 1);
   client.socket.terminate();
-  await eventually(() => {
-    const left = processesWith('GREETING=hello').length;
-    if (left > 2) throw new Error(`${left} processes`);
-  });
+  await eventually(() => processesWith(mark).length === 0);
 });
 
-await t.test('exec: a client that goes takes its processes along', async (t) => {
-  const client = await open(execPath(['sh', '-c', 'export MARK=of-this-test; setsid sleep 500 & exec sleep 501']));
+await t.test('exec: a disconnect kills the command and its children', async (t) => {
+  const mark = `MARK=${dir}/sleep`;
+  const client = await open(execPath(['sh', '-c', `export '${mark}'; setsid sleep 500 & exec sleep 501`]));
   const before = await eventually(() => {
-    const found = processesWith('MARK=of-this-test');
+    const found = processesWith(mark);
     if (found.length < 1) throw new Error('not begun');
     return found;
   });
   t.ok(before.length > 0);
   client.socket.terminate();
   await eventually(() => {
-    if (processesWith('MARK=of-this-test').length > 0) throw new Error('still there');
+    if (processesWith(mark).length > 0) throw new Error('still there');
   });
 });
 
-await t.test('exec: a terminal, its size and its end', async (t) => {
+await t.test('exec: a terminal is resized, and reports the exit code', async (t) => {
   const client = await open(execPath(['sh'], 'input=1&output=1&error=1&tty=1'));
   const say = (line: string): void => client.socket.send(Buffer.concat([Buffer.of(0), Buffer.from(line)]));
   client.socket.send(Buffer.concat([Buffer.of(4), Buffer.from('{"Width":101,"Height":41}')]));
@@ -247,7 +244,7 @@ await t.test('exec: a terminal, its size and its end', async (t) => {
   t.match(statusOf(client), { details: { causes: [{ message: '7' }] } });
 });
 
-await t.test('attach: what is written from now on, by stream, until the end', async (t) => {
+await t.test('attach: only new output is sent, by stream, until the container exits', async (t) => {
   const gate = join(dir, 'gate');
   await runContainer('talker', `echo early; while ! [ -e ${gate} ]; do sleep 0.05; done; echo out; echo err >&2`);
   await eventually(() => {
@@ -263,7 +260,7 @@ await t.test('attach: what is written from now on, by stream, until the end', as
   t.match(statusOf(client), { status: 'Success' });
 });
 
-await t.test('attach: input, prompts without a line end, and its end when the client goes', async (t) => {
+await t.test('attach: prompts without a newline are sent, and stdinOnce closes stdin', async (t) => {
   await runContainer('reader', 'while printf "> "; read -r line; do echo "got $line"; done; echo over', {
     stdin: true,
     stdinOnce: true,
@@ -281,7 +278,7 @@ await t.test('attach: input, prompts without a line end, and its end when the cl
   t.match(statusOf(client), { status: 'Success' });
 });
 
-await t.test('attach: a container that may be attached to again keeps its input', async (t) => {
+await t.test('attach: without stdinOnce, stdin stays open for the next client', async (t) => {
   await runContainer('patient', 'while read -r line; do echo "got $line"; done', { stdin: true });
   for (const word of ['one', 'two']) {
     const client = await open('/attach/default/pod/patient?output=1&input=1');
@@ -296,7 +293,7 @@ await t.test('attach: a container that may be attached to again keeps its input'
   t.pass();
 });
 
-await t.test('a size that comes before its terminal is there is not lost', async (t) => {
+await t.test('a resize that precedes the terminal is applied later', async (t) => {
   const file = join(dir, 'late-tty');
   const terminal = new TerminalResizer(file, () => false);
   terminal.resize({ width: 80, height: 24 });
@@ -323,7 +320,7 @@ await t.test('attach: a container with a terminal', async (t) => {
   t.match(statusOf(client), { status: 'Success' });
 });
 
-await t.test('SPDY itself: exec, with input, output, errors and the exit code', async (t) => {
+await t.test('SPDY: exec, with input, output, errors and the exit code', async (t) => {
   const path = execPath(['sh', '-c', 'cat; echo err >&2; exit 5'], 'input=1&output=1&error=1');
   const client = await SpdyClient.open(port, path, ['v5.channel.k8s.io', 'v4.channel.k8s.io']);
   t.equal(client.protocol, 'v4.channel.k8s.io');
@@ -396,7 +393,7 @@ await t.test('port-forward: a server that closes first ends the connection', asy
   t.match(channels.text(0), /bye channels$/u);
 });
 
-await t.test('port-forward on channels: bytes of a port, and why there are none', async (t) => {
+await t.test('port-forward on channels carries data, and reports a refused connection', async (t) => {
   const { ip = '' } = (await runtime.listPodSandbox())[0] ?? {};
   const server = createServer((socket) => socket.pipe(socket));
   server.listen(0, ip);
@@ -426,7 +423,7 @@ await t.test('SPDY: the dictionary is that of draft 3', (t) => {
   t.end();
 });
 
-await t.test('port-forward: connections, in pieces of any size, and what cannot be reached', async (t) => {
+await t.test('port-forward reassembles frames of any size, and reports a refused connection', async (t) => {
   const { ip = '' } = (await runtime.listPodSandbox())[0] ?? {};
   const server = createServer({ allowHalfOpen: true }, (socket) => socket.pipe(socket));
   server.listen(0, ip);
@@ -487,7 +484,7 @@ await t.test('port-forward: connections, in pieces of any size, and what cannot 
   await t.rejects(session.receive(Buffer.from('GET / HTTP/1.1\r\n\r\n')), { message: /SPDY/u });
 });
 
-await t.test('refusals come instead of the upgrade', async (t) => {
+await t.test('invalid requests are rejected before the upgrade', async (t) => {
   const cases: readonly [string, Readonly<Record<string, string>>, number, RegExp][] = [
     [execPath(['true'], 'output=1', 'other'), webSocketHeaders, 500, /container not found \("other"\)/u],
     ['/exec/default/other/main?output=1&command=true', webSocketHeaders, 404, /pod does not exist/u],
@@ -526,7 +523,7 @@ await t.test('an upgrade that is pipelined behind another request is answered af
   t.same(received.match(/HTTP\/1.1 \d+/gu), ['HTTP/1.1 404', 'HTTP/1.1 101']);
 });
 
-await t.test('hollow pods say why not', async (t) => {
+await t.test('hollow pods reject exec and port-forward with an explanation', async (t) => {
   const hollow = new HollowStreamTargets({ runtime, find });
   await t.rejects(hollow.container({ namespace: 'default', pod: 'pod', container: 'main' }), {
     status: 400,
@@ -535,7 +532,7 @@ await t.test('hollow pods say why not', async (t) => {
   await t.rejects(hollow.ports('default', 'pod'), { status: 400, message: /hollow/u });
 });
 
-await t.test('the kubelet stops: streams are cut', async () => {
+await t.test('stopping the kubelet closes its streams', async () => {
   const client = await open(execPath(['sleep', '400']));
   stop.abort();
   await client.closed;

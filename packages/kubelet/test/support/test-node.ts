@@ -18,7 +18,8 @@ import {
 import type { Client, Informer, InformerHandlers } from '@naru/client';
 import { silentLogger } from '@naru/component';
 import { removeTree, unmountTree, type NetworkPolicyState } from '@naru/node';
-import { eventually, testEnvironment, VirtualClock } from '@naru/testkit';
+import { testEnvironment, VirtualClock } from '@naru/testkit';
+import type { CsiDriver } from '../../src/volume/csi/csi-driver.ts';
 import { CsiDrivers } from '../../src/volume/csi/csi-drivers.ts';
 import { ImagePuller } from '../../src/pod/image-puller.ts';
 import { LifecycleHooks } from '../../src/pod/lifecycle-hooks.ts';
@@ -69,17 +70,32 @@ const noLinuxPods: Partial<LinuxPods> = {
   hostsMount: () => undefined,
 };
 
-/** Virtual time stands still while a file system call is in flight, so tests do not depend on the disk's speed. */
-class FileSystemClock extends VirtualClock {
+/** How much virtual time `until` allows. */
+const UNTIL_MS_MAX = 600_000;
+
+/** Virtual time stands still while a tracked call or a program such as `mount` runs, so tests do not depend on their speed. */
+class NodeClock extends VirtualClock {
+  readonly #calls = new Set<Promise<unknown>>();
+
+  async track<T>(call: Promise<T>): Promise<T> {
+    this.#calls.add(call);
+    return await call.finally(() => this.#calls.delete(call));
+  }
+
   override async settle(): Promise<void> {
-    do await super.settle();
-    while (process.getActiveResourcesInfo().some((type) => /^(?:FSReq|CloseReq)/u.test(type)));
+    do {
+      await Promise.allSettled(this.#calls);
+      await super.settle();
+    } while (
+      this.#calls.size > 0 ||
+      process.getActiveResourcesInfo().some((type) => /^(?:CloseReq|ProcessWrap)/u.test(type))
+    );
   }
 }
 
-/** The pods' part of a kubelet on a clock that tests advance, with a runtime that they script and an API in memory. */
+/** The pod subsystem of a kubelet, with a virtual clock, a scripted runtime and an in-memory API. */
 export class TestNode implements AsyncDisposable {
-  readonly clock = new FileSystemClock();
+  readonly clock = new NodeClock();
   readonly runtime: ScriptedRuntime;
   readonly dir: string;
   readonly events: string[] = [];
@@ -173,12 +189,13 @@ export class TestNode implements AsyncDisposable {
     this.workers = this.#newWorkers();
   }
 
-  /** Advances the clock until the condition holds; for tests whose drivers or programs answer in real time. */
+  /** Advances the clock in steps until the condition holds. */
   async until(condition: () => boolean): Promise<void> {
-    await eventually(async () => {
+    for (let ms = 0; ms < UNTIL_MS_MAX; ms += 500) {
       await this.clock.advance(500);
-      return condition();
-    });
+      if (condition()) return;
+    }
+    throw new Error(`condition not met in virtual time: ${String(condition)}`);
   }
 
   create(name: string, spec: Partial<PodSpec>, metadata: Pod['metadata'] = {}): Stored<Pod> {
@@ -311,6 +328,16 @@ export class TestNode implements AsyncDisposable {
     return client as Client;
   }
 
+  #trackedDriver(name: string): CsiDriver {
+    const driver = this.#csiDrivers.get(name);
+    const tracked: Pick<CsiDriver, 'name' | 'call' | 'hasCapability'> = {
+      name,
+      call: async (...args) => await this.clock.track(driver.call(...args)),
+      hasCapability: async (capability) => await this.clock.track(driver.hasCapability(capability)),
+    };
+    return tracked as CsiDriver;
+  }
+
   #newWorkers(): PodWorkers {
     const { clock, runtime, dir } = this;
     const { signal } = this.#stop;
@@ -347,7 +374,7 @@ export class TestNode implements AsyncDisposable {
       }),
       client,
       objects,
-      drivers: this.#csiDrivers,
+      drivers: { get: (name) => this.#trackedDriver(name) },
       localVolumes: new LocalVolumes(join(dir, 'local-volumes')),
       isolates: this.#isolates,
       reportInUse: async () => void (this.reportedInUse = volumes.inUse),

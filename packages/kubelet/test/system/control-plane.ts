@@ -1,4 +1,4 @@
-// A store and an API server as processes of their own, and kubelets on them, for tests of the kubelet as it is run.
+// A store, an API server and kubelets, each as a separate process.
 import { spawn, type ChildProcess } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

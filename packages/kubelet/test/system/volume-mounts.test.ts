@@ -17,9 +17,9 @@ import { setImmediate as turn } from 'node:timers/promises';
 import t from 'tap';
 import type { KubeObject, PersistentVolume, Pod, PodSpec, Stored } from '@naru/api';
 import { isMountPoint, mountsAt, mountsBelow, removeTree, unmountTree } from '@naru/node';
-import { applyFsGroup } from '../src/volume/volume-ownership.ts';
-import { DRIVER, TestDriver } from './support/test-driver.ts';
-import { TestNode } from './support/test-node.ts';
+import { applyFsGroup } from '../../src/volume/volume-ownership.ts';
+import { DRIVER, TestDriver } from '../support/test-driver.ts';
+import { TestNode } from '../support/test-node.ts';
 
 const skip = process.getuid?.() !== 0 && 'only root can mount';
 const scratch = mkdtempSync(join(tmpdir(), 'kubelet-volume-mounts-'));

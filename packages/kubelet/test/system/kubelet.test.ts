@@ -1,4 +1,4 @@
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import {
   configMaps,
@@ -11,13 +11,11 @@ import {
   type Pod,
   type PodSpec,
 } from '@naru/api';
-import { eventually } from '@naru/testkit';
+import { eventually, freePort } from '@naru/testkit';
 import t from 'tap';
 import { Agent, request } from 'undici';
-import { ControlPlane } from './support/control-plane.ts';
+import { ControlPlane } from './control-plane.ts';
 
-// Eight processes start one after the other; on a machine that is busy that takes its time.
-t.setTimeout(300_000);
 const plane = new ControlPlane();
 t.teardown(async () => await plane[Symbol.asyncDispose]());
 await plane.start();
@@ -28,14 +26,10 @@ t.teardown(async () => await insecure.destroy());
 const namespace = 'kubelet-test';
 const { client } = plane;
 await client.create(namespaces, { apiVersion: 'v1', kind: 'Namespace', metadata: { name: namespace } });
-await eventually(async () => {
-  await client
-    .create(
-      serviceAccounts,
-      { apiVersion: 'v1', kind: 'ServiceAccount', metadata: { name: 'default', namespace } },
-      { namespace },
-    )
-    .catch(async () => await client.get(serviceAccounts, 'default', { namespace }));
+await client.create(serviceAccounts, {
+  apiVersion: 'v1',
+  kind: 'ServiceAccount',
+  metadata: { name: 'default', namespace },
 });
 
 async function create(name: string, spec: Partial<PodSpec> & Pick<PodSpec, 'containers'>, metadata = {}): Promise<Pod> {
@@ -50,15 +44,12 @@ async function create(name: string, spec: Partial<PodSpec> & Pick<PodSpec, 'cont
 
 const get = async (name: string): Promise<Pod> => await client.get(pods, name, { namespace });
 
-async function until(name: string, check: (pod: Pod) => boolean, deadlineMs = 60_000): Promise<Pod> {
-  return await eventually(
-    async () => {
-      const pod = await get(name);
-      if (!check(pod)) throw new Error(JSON.stringify(pod.status));
-      return pod;
-    },
-    { deadlineMs },
-  );
+async function until(name: string, check: (pod: Pod) => boolean): Promise<Pod> {
+  return await eventually(async () => {
+    const pod = await get(name);
+    if (!check(pod)) throw new Error(JSON.stringify(pod.status));
+    return pod;
+  });
 }
 
 async function remove(name: string, gracePeriodSeconds?: number): Promise<void> {
@@ -68,14 +59,11 @@ async function remove(name: string, gracePeriodSeconds?: number): Promise<void> 
   });
 }
 
-async function gone(name: string, deadlineMs = 60_000): Promise<void> {
-  await eventually(
-    async () => {
-      const { items } = await client.list(pods, { namespace });
-      return !items.some(({ metadata }) => metadata.name === name);
-    },
-    { deadlineMs },
-  );
+async function gone(name: string): Promise<void> {
+  await eventually(async () => {
+    const { items } = await client.list(pods, { namespace });
+    return !items.some(({ metadata }) => metadata.name === name);
+  });
 }
 
 const isReady = ({ status }: Pod): boolean =>
@@ -134,13 +122,15 @@ await t.test('the node registers with its capacity, addresses and conditions, an
   });
 });
 
-await t.test('the hello image serves on its own address; its log can be read, followed and cut', async (t) => {
+await t.test('the hello image serves on the pod IP, and its log can be read, followed and limited', async (t) => {
+  const port = await freePort();
   await create('hello', {
     containers: [
       {
         name: 'hello',
         image: 'naru.dev/hello:5',
-        ports: [{ name: 'http', containerPort: 8080 }],
+        env: [{ name: 'PORT', value: String(port) }],
+        ports: [{ name: 'http', containerPort: port }],
         readinessProbe: { httpGet: { path: '/healthz', port: 'http' }, periodSeconds: 1 },
       },
     ],
@@ -150,7 +140,7 @@ await t.test('the hello image serves on its own address; its log can be read, fo
   t.match(pod.status?.podIP, /^127\.98\./u);
   t.equal(pod.status?.qosClass, 'BestEffort');
   const answer = async (path: string): Promise<string> =>
-    await (await request(`http://${pod.status?.podIP}:8080${path}`, { dispatcher: insecure })).body.text();
+    await (await request(`http://${pod.status?.podIP}:${port}${path}`, { dispatcher: insecure })).body.text();
   t.match(await answer('/a'), /hello from hello\nnode: node-1\nversion: 5\nrequest: GET \/a HTTP\/1\.1/u);
   const follow = await request(
     `https://127.0.0.1:${kubelet.port}/containerLogs/${namespace}/hello/hello?follow=true&tailLines=0`,
@@ -172,7 +162,7 @@ await t.test('the hello image serves on its own address; its log can be read, fo
 });
 
 await t.test(
-  'a container that keeps failing is restarted with backoff; its last end and previous log are kept',
+  'a container that keeps failing is restarted with backoff; its last state and previous log are kept',
   async (t) => {
     await create('crash', { terminationGracePeriodSeconds: 1, containers: [shell('echo run; exit 3')] });
     const pod = await until('crash', (pod) => container(pod)?.state?.waiting?.reason === 'CrashLoopBackOff');
@@ -190,8 +180,8 @@ await t.test(
   },
 );
 
-await t.test('what a pod uses is told to whom scrapes the kubelet', async (t) => {
-  // It works half of the time, in a child that ends and one that goes on, and keeps 64 MiB.
+await t.test('a pod’s CPU and memory usage is reported in the summary and in metrics', async (t) => {
+  // It is busy half of the time, and holds 64 MiB.
   const script = `
     const work = (ms) => { for (const end = Date.now() + ms; Date.now() < end; ); };
     const kept = Buffer.alloc(64 << 20, 1);
@@ -247,7 +237,7 @@ await t.test("a pod's volumes, logs and probes are measured, until it is deleted
   await eventually(async () => !(await ask('/metrics/probes')).includes('measured'));
 });
 
-await t.test('init containers run in order, sidecars beside the rest; a pod that may end ends', async (t) => {
+await t.test('init containers run in order beside sidecars, and pods reach Succeeded or Failed', async (t) => {
   const init = (name: string, script: string) => ({ ...shell(script), name });
   await create('job', {
     restartPolicy: 'Never',
@@ -320,7 +310,7 @@ await t.test('a RestartAllContainers rule runs init containers and finished cont
   await gone('restart-all');
 });
 
-await t.test('an ephemeral container is started beside the others, once, and says how it ended', async (t) => {
+await t.test('an ephemeral container runs once and reports its exit code', async (t) => {
   await create('debugged', { containers: [shell('sleep 300')] });
   await until('debugged', isReady);
   const body = { spec: { ephemeralContainers: [{ ...shell('echo looking; exit 3'), name: 'debugger' }] } };
@@ -333,13 +323,13 @@ await t.test('an ephemeral container is started beside the others, once, and say
     { name: 'debugger', ready: false, restartCount: 0, state: { terminated: { exitCode: 3 } } },
   ]);
   t.notOk('started' in (pod.status?.ephemeralContainerStatuses?.[0] ?? {}));
-  t.ok(isReady(pod), 'the pod is as it was');
+  t.ok(isReady(pod), 'the pod stays ready');
   t.equal(await logs('debugged', '', 'debugger'), 'looking\n');
   await remove('debugged');
   await gone('debugged');
 });
 
-await t.test('configuration that is missing says so, and its arrival starts the container', async (t) => {
+await t.test('a missing ConfigMap is reported, and creating it starts the container', async (t) => {
   await create('config', {
     containers: [
       {
@@ -386,7 +376,7 @@ await t.test('configuration that is missing says so, and its arrival starts the 
   for (const name of ['image', 'program']) await gone(name);
 });
 
-await t.test('volumes are folders below the container; a changed ConfigMap changes its files', async (t) => {
+await t.test('volumes appear below the container’s root, and follow changes of a ConfigMap', async (t) => {
   const map = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'files', namespace } };
   await client.create(configMaps, { ...map, data: { 'a.txt': 'one', 'b.txt': 'b' } }, { namespace });
   await client.create(
@@ -449,43 +439,55 @@ await t.test('volumes are folders below the container; a changed ConfigMap chang
   await gone('no-volume');
 });
 
-await t.test('a failing liveness probe restarts the container; startup and readiness hold it back', async (t) => {
-  await create('probes', {
-    terminationGracePeriodSeconds: 1,
-    containers: [
+await t.test(
+  'a failing liveness probe restarts the container; startup and readiness probes gate its status',
+  async (t) => {
+    await create('probes', {
+      terminationGracePeriodSeconds: 1,
+      containers: [
+        {
+          ...shell('touch alive started; exec sleep 300'),
+          startupProbe: {
+            exec: { command: ['test', '-e', 'started'] },
+            failureThreshold: 60,
+            periodSeconds: 1,
+            timeoutSeconds: 60,
+          },
+          livenessProbe: {
+            exec: { command: ['test', '-e', 'alive'] },
+            periodSeconds: 1,
+            timeoutSeconds: 60,
+            failureThreshold: 1,
+          },
+          readinessProbe: { exec: { command: ['test', '-e', 'ready'] }, periodSeconds: 1, timeoutSeconds: 60 },
+        },
+      ],
+    });
+    const started = await until('probes', (pod) => container(pod)?.started === true);
+    t.equal(container(started)?.ready, false);
+    t.match(
+      started.status?.conditions?.find(({ type }) => type === 'Ready'),
       {
-        ...shell('touch alive started; exec sleep 300'),
-        startupProbe: { exec: { command: ['test', '-e', 'started'] }, periodSeconds: 1 },
-        livenessProbe: { exec: { command: ['test', '-e', 'alive'] }, periodSeconds: 1, failureThreshold: 1 },
-        readinessProbe: { exec: { command: ['test', '-e', 'ready'] }, periodSeconds: 1 },
+        reason: 'ContainersNotReady',
+        message: 'containers with unready status: [main]',
       },
-    ],
-  });
-  const started = await until('probes', (pod) => container(pod)?.started === true);
-  t.equal(container(started)?.ready, false);
-  t.match(
-    started.status?.conditions?.find(({ type }) => type === 'Ready'),
-    {
-      reason: 'ContainersNotReady',
-      message: 'containers with unready status: [main]',
-    },
-  );
-  const id = container(started)?.containerID?.slice('process://'.length) ?? '';
-  const root = join(kubelet.rootDir, 'runtime', 'containers', id, 'root');
-  const { writeFileSync, rmSync } = await import('node:fs');
-  writeFileSync(join(root, 'ready'), '');
-  await until('probes', isReady);
-  rmSync(join(root, 'alive'));
-  const restarted = await until('probes', (pod) => container(pod)?.restartCount === 1);
-  t.equal(container(restarted)?.lastState?.terminated?.exitCode, 143);
-  const seen = await eventually(async () => {
-    const seen = await reasons('probes');
-    return seen.includes('Unhealthy') && seen.includes('Killing') && seen;
-  });
-  t.ok(seen);
-  await remove('probes');
-  await gone('probes');
-});
+    );
+    const id = container(started)?.containerID?.slice('process://'.length) ?? '';
+    const root = join(kubelet.rootDir, 'runtime', 'containers', id, 'root');
+    writeFileSync(join(root, 'ready'), '');
+    await until('probes', isReady);
+    rmSync(join(root, 'alive'));
+    const restarted = await until('probes', (pod) => container(pod)?.restartCount === 1);
+    t.equal(container(restarted)?.lastState?.terminated?.exitCode, 143);
+    const seen = await eventually(async () => {
+      const seen = await reasons('probes');
+      return seen.includes('Unhealthy') && seen.includes('Killing') && seen;
+    });
+    t.ok(seen);
+    await remove('probes');
+    await gone('probes');
+  },
+);
 
 await t.test('termination runs preStop, then SIGTERM, then SIGKILL after the grace period', async (t) => {
   await create('slow', {
@@ -516,47 +518,47 @@ await t.test('termination runs preStop, then SIGTERM, then SIGKILL after the gra
   });
   await eventually(async () => (await reasons('hook')).includes('Started'));
   await remove('hook');
-  await gone('hook', 10_000);
+  await gone('hook');
   t.ok(last.metadata.deletionTimestamp);
   t.ok((await reasons('slow')).includes('Killing'));
 });
 
-await t.test(
-  'a killed kubelet finds its pods again: same processes, and what was deleted meanwhile ends',
-  async (t) => {
-    const containers = [
-      { ...shell('trap "exit 0" TERM; while :; do sleep 0.1; done'), readinessProbe: { exec: { command: ['true'] } } },
-    ];
-    await create('stays', { containers });
-    await create('leaves', { containers });
-    await create('forced', { containers });
-    const before = await until('stays', isReady);
-    await until('leaves', isReady);
-    await until('forced', isReady);
-    await kubelet.stop('SIGKILL');
-    await remove('leaves');
-    await remove('forced', 0);
-    await gone('forced');
-    kubelet = await plane.startKubelet();
-    await gone('leaves');
-    const runtimeDir = join(kubelet.rootDir, 'runtime', 'sandboxes');
-    await eventually(() => readdirSync(runtimeDir).length === 1);
-    const after = await until('stays', isReady);
-    t.equal(container(after)?.containerID, container(before)?.containerID);
-    t.equal(container(after)?.restartCount, 0);
-    t.equal(after.status?.podIP, before.status?.podIP);
-    const readyTime = (pod: Pod) => pod.status?.conditions?.find(({ type }) => type === 'Ready')?.lastTransitionTime;
-    t.equal(readyTime(after), readyTime(before), 'it was never unready');
-    await kubelet.stop('SIGTERM');
-    kubelet = await plane.startKubelet();
-    t.equal(container(await until('stays', isReady))?.containerID, container(before)?.containerID);
-    await remove('stays');
-    await gone('stays');
-  },
-);
+await t.test('a restarted kubelet adopts running pods, and terminates those deleted while it was down', async (t) => {
+  const containers = [
+    {
+      ...shell('trap "exit 0" TERM; while :; do sleep 0.1; done'),
+      readinessProbe: { exec: { command: ['true'] }, timeoutSeconds: 60 },
+    },
+  ];
+  await create('stays', { containers });
+  await create('leaves', { containers });
+  await create('forced', { containers });
+  const before = await until('stays', isReady);
+  await until('leaves', isReady);
+  await until('forced', isReady);
+  await kubelet.stop('SIGKILL');
+  await remove('leaves');
+  await remove('forced', 0);
+  await gone('forced');
+  kubelet = await plane.startKubelet();
+  await gone('leaves');
+  const runtimeDir = join(kubelet.rootDir, 'runtime', 'sandboxes');
+  await eventually(() => readdirSync(runtimeDir).length === 1);
+  const after = await until('stays', isReady);
+  t.equal(container(after)?.containerID, container(before)?.containerID);
+  t.equal(container(after)?.restartCount, 0);
+  t.equal(after.status?.podIP, before.status?.podIP);
+  const readyTime = (pod: Pod) => pod.status?.conditions?.find(({ type }) => type === 'Ready')?.lastTransitionTime;
+  t.equal(readyTime(after), readyTime(before), 'it was never unready');
+  await kubelet.stop('SIGTERM');
+  kubelet = await plane.startKubelet();
+  t.equal(container(await until('stays', isReady))?.containerID, container(before)?.containerID);
+  await remove('stays');
+  await gone('stays');
+});
 
 await t.test(
-  'hollow pods are ready at once, have addresses of their own, survive the kubelet, and are no more than the node may have',
+  'hollow pods get distinct addresses, survive a kubelet restart, and are limited by --max-pods',
   async (t) => {
     await kubelet.stop('SIGTERM');
     const args = ['--container-runtime=hollow', '--max-pods=101'];
@@ -567,14 +569,11 @@ await t.test(
       names.map(async (name) => await create(name, { containers: [{ name: 'main', image: 'nginx' }] })),
     );
     const list = async () => (await client.list(pods, { namespace })).items;
-    const running = await eventually(
-      async () => {
-        const items = await list();
-        if (!items.every(isReady)) throw new Error(`${items.filter(isReady).length} ready`);
-        return items;
-      },
-      { deadlineMs: 60_000 },
-    );
+    const running = await eventually(async () => {
+      const items = await list();
+      if (!items.every(isReady)) throw new Error(`${items.filter(isReady).length} ready`);
+      return items;
+    });
     t.equal(new Set(running.map(({ status }) => status?.podIP)).size, 100);
     await kubelet.stop('SIGKILL');
     kubelet = await plane.startKubelet(args);
@@ -594,12 +593,12 @@ await t.test(
       running.map((pod) => [pod.metadata.name, container(pod)?.containerID]),
     );
     await Promise.all([...names, 'late'].map(async (name) => await remove(name)));
-    await eventually(async () => (await list()).length === 0, { deadlineMs: 60_000 });
+    await eventually(async () => (await list()).length === 0);
   },
 );
 
 await t.test(
-  'hollow containers end, fail and become ready as their kind or the annotations of their pod say',
+  'hollow containers end, fail and become ready according to their kind and their pod’s annotations',
   async (t) => {
     await kubelet.stop('SIGTERM');
     kubelet = await plane.startKubelet(['--container-runtime=hollow']);
