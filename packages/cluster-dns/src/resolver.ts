@@ -13,13 +13,15 @@ import { DEFAULT_CACHE_TTL_SECONDS, UpstreamCache } from './upstream-cache.ts';
 /** Maximum length of a CNAME chain. */
 const ALIASES_MAX = 8;
 
+type Upstream = Pick<Forwarder, 'forward'>;
+
 interface ResolverOptions {
   readonly view: ClusterView & { readonly hasSynced: boolean; readonly changes: number };
   readonly zone: ZoneOptions;
   /** Forwards queries for external names; if undefined, they are refused. */
-  readonly forwarder: Forwarder | undefined;
+  readonly forwarder: Upstream | undefined;
   /** Forwarders that replace `forwarder` for specific domains, keyed by `nameKey`. */
-  readonly stubDomains?: ReadonlyMap<string, Forwarder>;
+  readonly stubDomains?: ReadonlyMap<string, Upstream>;
   /** The longest time for which a forwarded response is cached, in seconds. */
   readonly cacheTtl?: number | undefined;
   readonly metrics: DnsMetrics;
@@ -134,7 +136,7 @@ export class Resolver {
   }
 
   /** The forwarder of the longest matching stub domain, or else the default forwarder. */
-  #forwarderOf(name: Name): Forwarder | undefined {
+  #forwarderOf(name: Name): Upstream | undefined {
     const { stubDomains, forwarder } = this.#options;
     for (let i = 0; i < name.length; i++) {
       const found = stubDomains?.get(nameKey(name.slice(i)));
@@ -143,7 +145,7 @@ export class Resolver {
     return forwarder;
   }
 
-  async #forward(query: Query, protocol: Protocol, forwarder: Forwarder): Promise<Answer | Buffer> {
+  async #forward(query: Query, protocol: Protocol, forwarder: Upstream): Promise<Answer | Buffer> {
     const { metrics, logger } = this.#options;
     const cached = this.#forwarded.get(query);
     metrics.cacheLookup(cached === undefined ? undefined : isDenial(cached) ? 'denial' : 'success');
@@ -160,7 +162,7 @@ export class Resolver {
   async #resolveAliasTarget(
     aliases: readonly ResourceRecord[],
     question: { readonly name: Name; readonly type: number },
-    forwarder: Forwarder,
+    forwarder: Upstream,
   ): Promise<Answer> {
     const query = readQuery(writeQuery(question));
     assert(query !== undefined, 'an encoded query can be decoded');

@@ -1,9 +1,10 @@
+import assert from 'node:assert';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import packet from 'dns-packet';
 import { Registry } from 'prom-client';
 import t from 'tap';
-import { parseFlags, silentLogger, type HostPort } from '@naru/component';
+import { parseFlags, silentLogger, systemClock, type Clock, type HostPort } from '@naru/component';
 import { testEnvironment, VirtualClock } from '@naru/testkit';
 import { flags, toOptions } from '../src/flags.ts';
 import { Forwarder, type Protocol } from '../src/forwarder.ts';
@@ -13,7 +14,7 @@ import { readResponse } from '../src/message/upstream-response.ts';
 import { DnsMetrics } from '../src/metrics.ts';
 import { Resolver } from '../src/resolver.ts';
 import { RESPONSE_BYTES_MAX, RESPONSES_MAX, UpstreamCache } from '../src/upstream-cache.ts';
-import { dataOf, newQuery, rcodeOf, responseTo, startUpstream } from './exchange.ts';
+import { dataOf, newQuery, rcodeOf, responseTo, startUpstream, type Upstream } from './exchange.ts';
 import { newService, newView } from './fixtures.ts';
 
 const name = 'a.example.test';
@@ -31,13 +32,33 @@ const opt = (fields: object = {}): packet.Packet => ({
 const responding = (fields: packet.Packet) => (query: Buffer) => [responseTo(query, fields)];
 const healthy = responding({ answers: [a('192.0.2.1')] });
 
-function newResolver(servers: readonly HostPort[], { hasSynced = true, cacheTtl = 30 } = {}) {
-  const clock = new VirtualClock();
+/** An upstream resolver without sockets, for tests of the cache. It counts its queries. */
+function scripted(respond: Upstream['respond']) {
+  const upstream = {
+    queries: 0,
+    async forward(query: Query, protocol: Protocol) {
+      upstream.queries++;
+      const [response] = respond(query.message, protocol).map((each) => readResponse(each, query));
+      assert(response !== undefined);
+      return await Promise.resolve(response);
+    },
+  };
+  return upstream;
+}
+
+function newResolver(
+  forwarder: Pick<Forwarder, 'forward'>,
+  {
+    hasSynced = true,
+    cacheTtl = 30,
+    clock = new VirtualClock(),
+  }: { hasSynced?: boolean; cacheTtl?: number; clock?: Clock } = {},
+) {
   const registry = new Registry();
   const resolver = new Resolver({
     view: { ...newView([newService('far', { type: 'ExternalName', externalName: name })]), hasSynced, changes: 0 },
     zone: { domain: ['cluster', 'local'], ttl: 5 },
-    forwarder: new Forwarder(servers),
+    forwarder,
     cacheTtl,
     metrics: new DnsMetrics(registry),
     clock,
@@ -45,8 +66,10 @@ function newResolver(servers: readonly HostPort[], { hasSynced = true, cacheTtl 
   });
   const ask = async (message = newQuery(name), protocol: Protocol = 'udp'): Promise<Buffer> =>
     await new Promise((resolve) => resolver.resolve(message, protocol, resolve));
-  return { clock, registry, ask };
+  return { registry, ask };
 }
+
+const overSockets = (servers: readonly HostPort[]) => newResolver(new Forwarder(servers), { clock: systemClock });
 
 await t.test('a response is cached for its shortest TTL, at most --cache-ttl, and its TTLs count down', async (t) => {
   const cases: [string, packet.Packet, number][] = [
@@ -56,8 +79,9 @@ await t.test('a response is cached for its shortest TTL, at most --cache-ttl, an
     ["no data with the SOA's TTL", { authorities: [soa(8, 20)] }, 8],
   ];
   for (const [title, fields, seconds] of cases) {
-    const upstream = await startUpstream(t, responding(fields));
-    const { ask, clock } = newResolver([upstream]);
+    const upstream = scripted(responding(fields));
+    const clock = new VirtualClock();
+    const { ask } = newResolver(upstream, { clock });
     const observe = async (): Promise<unknown[]> => {
       const response = await ask();
       const { answers = [], authorities = [] } = packet.decode(response);
@@ -91,22 +115,22 @@ await t.test('errors, truncated responses and responses without a usable TTL are
     ['a client subnet', { answers }, subnet],
   ];
   for (const [title, fields, query] of cases) {
-    const upstream = await startUpstream(t, responding(fields));
-    const { ask } = newResolver([upstream]);
+    const upstream = scripted(responding(fields));
+    const { ask } = newResolver(upstream);
     await ask(query);
     await ask(query);
     t.equal(upstream.queries, 2, title);
   }
-  const upstream = await startUpstream(t, healthy);
-  const { ask } = newResolver([upstream], { cacheTtl: 0 });
+  const upstream = scripted(healthy);
+  const { ask } = newResolver(upstream, { cacheTtl: 0 });
   await ask();
   t.match(packet.decode(await ask()).answers, [{ ttl: 300 }], '--cache-ttl=0');
   t.equal(upstream.queries, 2);
 });
 
 await t.test('the cache ignores the case of a name, but not the type, EDNS, DO, CD, AD or RD', async (t) => {
-  const upstream = await startUpstream(t, healthy);
-  const { ask, registry } = newResolver([upstream]);
+  const upstream = scripted(healthy);
+  const { ask, registry } = newResolver(upstream);
   const rd = packet.RECURSION_DESIRED;
   const queries = [
     newQuery(name),
@@ -132,8 +156,8 @@ await t.test('the cache ignores the case of a name, but not the type, EDNS, DO, 
 
 await t.test("a cached response has no other client's cookie, rotates its addresses and fits the client", async (t) => {
   const cookie = opt({ options: [{ code: 10, data: Buffer.alloc(16, 1) }] });
-  const upstream = await startUpstream(t, responding({ answers: many(30), ...cookie }));
-  const { ask } = newResolver([upstream]);
+  const upstream = scripted(responding({ answers: many(30), ...cookie }));
+  const { ask } = newResolver(upstream);
   const first = dataOf(await ask(newQuery(name, 'A', cookie)));
   const second = await ask(newQuery(name, 'A', opt()));
   t.same(dataOf(second), [...first.slice(1), first[0]]);
@@ -164,40 +188,40 @@ await t.test('a full cache evicts the least recently used response', (t) => {
 await t.test(
   'the next resolver is tried after SERVFAIL, REFUSED, a malformed response or a missing route',
   async (t) => {
+    const good = await startUpstream(t, healthy);
     const failing = [
       await startUpstream(t, responding({ flags: rcodes.servFail })),
       await startUpstream(t, responding({ flags: rcodes.refused, questions: [] })),
       await startUpstream(t, (query) => healthy(query).map((each) => each.subarray(0, -1))),
-      // The kernel refuses to connect to a link-local address without a zone.
-      { host: 'fe80::1', port: 53 },
+      // The kernel refuses to connect to a broadcast address.
+      { host: '127.255.255.255', port: good.port },
     ];
-    const good = await startUpstream(t, healthy);
     for (const protocol of ['udp', 'tcp'] as const) {
-      t.same(dataOf(await newResolver([...failing, good]).ask(newQuery(name), protocol)), ['192.0.2.1'], protocol);
-      t.equal(rcodeOf(await newResolver(failing).ask(newQuery(name), protocol)), rcodes.refused, 'the last response');
+      t.same(dataOf(await overSockets([...failing, good]).ask(newQuery(name), protocol)), ['192.0.2.1'], protocol);
+      t.equal(rcodeOf(await overSockets(failing).ask(newQuery(name), protocol)), rcodes.refused, 'the last response');
     }
     const denying = await startUpstream(t, responding({ flags: rcodes.nxDomain }));
-    t.equal(rcodeOf(await newResolver([denying, good]).ask()), rcodes.nxDomain, 'NXDOMAIN is final');
+    t.equal(rcodeOf(await overSockets([denying, good]).ask()), rcodes.nxDomain, 'NXDOMAIN is final');
   },
 );
 
 await t.test('a response to another question is ignored', async (t) => {
   const other = responding({ questions: [{ name: 'b.example.test', type: 'A' }], answers: [a('192.0.2.66')] });
   const upstream = await startUpstream(t, (query) => [...other(query), ...healthy(query)]);
-  t.same(dataOf(await newResolver([upstream]).ask()), ['192.0.2.1']);
+  t.same(dataOf(await overSockets([upstream]).ask()), ['192.0.2.1']);
 });
 
 await t.test("an ExternalName's target is fetched over TCP if it is truncated, and cached", async (t) => {
-  const upstream = await startUpstream(t, (query, protocol) => [
+  const upstream = scripted((query, protocol) => [
     responseTo(query, protocol === 'udp' ? { flags: packet.TRUNCATED_RESPONSE } : { answers: many(100) }),
   ]);
-  const { ask } = newResolver([upstream]);
+  const { ask } = newResolver(upstream);
   for (let i = 0; i < 2; i++) t.equal(dataOf(await ask(newQuery('far.default.svc.cluster.local'), 'tcp')).length, 101);
   t.equal(upstream.queries, 2);
 });
 
 await t.test('before the informers have synced, only names that cannot be in the cluster are forwarded', async (t) => {
-  const { ask } = newResolver([await startUpstream(t, healthy)], { hasSynced: false });
+  const { ask } = newResolver(scripted(healthy), { hasSynced: false });
   t.same(dataOf(await ask()), ['192.0.2.1']);
   t.equal(rcodeOf(await ask(newQuery('7.0.96.10.in-addr.arpa', 'PTR'))), rcodes.servFail);
   t.equal(rcodeOf(await ask(newQuery('web.default.svc.cluster.local'))), rcodes.servFail);

@@ -8,7 +8,7 @@ import t from 'tap';
 import { endpointSlices, services, type EndpointSlice, type Service, type Stored } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { systemClock } from '@naru/component';
-import { eventually, FakeApiServer, oddObjects, testEnvironment } from '@naru/testkit';
+import { FakeApiServer, oddObjects, settle, testEnvironment } from '@naru/testkit';
 import { Forwarder, type Protocol } from '../src/forwarder.ts';
 import { readQuery } from '../src/message/query.ts';
 import { rcodes } from '../src/message/resource-record.ts';
@@ -20,6 +20,7 @@ import { ask, dataOf, newQuery, rcodeOf, responseTo, startUpstream } from './exc
 import { newService, newSlice, newView } from './fixtures.ts';
 
 const seed = Number(process.env['SEED'] ?? 1);
+const runs = Number(process.env['RUNS'] ?? 50);
 const zone = { domain: ['cluster', 'local'], ttl: 5 };
 const neighbour = newService('web', { clusterIP: '10.96.0.7', ports: [{ port: 80 }] });
 const neighbourQuery = newQuery('web.default.svc.cluster.local');
@@ -46,8 +47,7 @@ function newResolver(view: ClusterView, forwarder?: Forwarder) {
 
 await t.test('objects that DNS cannot express get well-formed answers without their records', async (t) => {
   await using api = new FakeApiServer();
-  const server = await api.start();
-  await using client = new RestClient({ server });
+  await using client = new RestClient(api.access);
   const options = { namespace: 'default' };
   const long = newService('long', { type: 'ExternalName', externalName: `${'a'.repeat(70)}.example.test` });
   const headless = ['db', 'old'].map((name) => newService(name, { clusterIP: 'None' }));
@@ -69,7 +69,7 @@ await t.test('objects that DNS cannot express get well-formed answers without th
   };
   await using running = await start(
     {
-      api: { server },
+      api: api.access,
       zone,
       addresses: [{ host: '127.0.0.1', port: 0 }],
       forward: [],
@@ -82,7 +82,7 @@ await t.test('objects that DNS cannot express get well-formed answers without th
     const answer = await ask(running.ports[0] ?? 0, newQuery(name, type));
     return [rcodeOf(answer), dataOf(answer)];
   };
-  await eventually(async () => (await resolve('web.default.svc.cluster.local'))[0] === rcodes.noError);
+  await settle();
   t.same(await resolve('db.default.svc.cluster.local'), [rcodes.nxDomain, []]);
   t.same(await resolve('long.default.svc.cluster.local'), [rcodes.nxDomain, []]);
   t.same(await resolve('9.9.9.10.in-addr.arpa', 'PTR'), [rcodes.refused, []]);
@@ -136,8 +136,8 @@ await t.test('whatever objects are stored, every name gets a well-formed answer'
       assert.deepEqual(dataOf(await resolve(neighbourQuery)), ['10.96.0.7']);
     },
   );
-  await fc.assert(property, { seed, numRuns: 150 });
-  t.ok(records > 500, `${records} records were served`);
+  await fc.assert(property, { seed, numRuns: runs });
+  t.ok(records > 3.4 * runs, `${records} records were served`);
 });
 
 /** Changes to a few bytes, some of them to the values that start a compression pointer or end a name, and a cut. */
@@ -171,8 +171,8 @@ await t.test('whatever bytes a client sends, the answer is well-formed', async (
     await resolve(message, protocol);
     answered++;
   });
-  await fc.assert(property, { seed, numRuns: 3000 });
-  t.ok(answered > 1000);
+  await fc.assert(property, { seed, numRuns: 20 * runs });
+  t.ok(answered > 7 * runs);
   t.same(errors, []);
   t.same(dataOf(await resolve(neighbourQuery)), ['10.96.0.7']);
 });
@@ -207,6 +207,6 @@ await t.test('whatever an upstream resolver sends, the answer is well-formed, fr
     assert.deepEqual(errors, []);
     assert.deepEqual(dataOf(await resolve(neighbourQuery)), ['10.96.0.7']);
   });
-  await fc.assert(property, { seed, numRuns: 250 });
+  await fc.assert(property, { seed, numRuns: 2 * runs });
   t.ok([rcodes.noError, rcodes.nxDomain, rcodes.servFail, rcodes.refused].every((rcode) => seen.has(rcode)));
 });

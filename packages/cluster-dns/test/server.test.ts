@@ -1,4 +1,5 @@
-// The server as resolvers see it: c-ares, which Node has, and bytes that nobody should send.
+// The server as clients see it: Node's c-ares resolver, and malformed messages.
+import assert from 'node:assert/strict';
 import { promises as dns } from 'node:dns';
 import { connect } from 'node:net';
 import { once } from 'node:events';
@@ -8,7 +9,7 @@ import { endpointSlices, services } from '@naru/api';
 import { loadKubeconfig, RestClient } from '@naru/client';
 import { silentLogger, systemClock } from '@naru/component';
 import { startCluster } from '@naru/naru';
-import { eventually, testEnvironment } from '@naru/testkit';
+import { eventually, freePort, testEnvironment } from '@naru/testkit';
 import { Registry } from 'prom-client';
 import { DnsServer } from '../src/dns-server.ts';
 import { Forwarder } from '../src/forwarder.ts';
@@ -19,7 +20,7 @@ import { parseName, rcodes, recordTypes } from '../src/message/resource-record.t
 import { DnsMetrics } from '../src/metrics.ts';
 import type { ClusterView } from '../src/plan/cluster-names.ts';
 import { Resolver } from '../src/resolver.ts';
-import { start } from '../src/server.ts';
+import { start, type DnsOptions } from '../src/server.ts';
 import { newService, newSlice, newView } from './fixtures.ts';
 
 interface Options {
@@ -50,14 +51,18 @@ const newResolver = ({
     logger: silentLogger(),
   });
 
+function clientOf(port: number, options = { timeout: 60_000, tries: 1 }): dns.Resolver {
+  const client = new dns.Resolver(options);
+  client.setServers([`127.0.0.1:${port}`]);
+  return client;
+}
+
 async function serve(t: Test, options: Options): Promise<{ readonly port: number; readonly client: dns.Resolver }> {
   const resolver = newResolver(options);
   const server = new DnsServer({ resolve: resolver.resolve.bind(resolver), logger: silentLogger() });
   t.teardown(async () => await server[Symbol.asyncDispose]());
   const port = await server.listen({ host: '127.0.0.1', port: 0 });
-  const client = new dns.Resolver({ timeout: 1000, tries: 1 });
-  client.setServers([`127.0.0.1:${port}`]);
-  return { port, client };
+  return { port, client: clientOf(port) };
 }
 
 const many = Array.from({ length: 300 }, (_, i) => `10.244.${Math.floor(i / 200)}.${(i % 200) + 1}`);
@@ -94,7 +99,7 @@ await t.test('c-ares understands all kinds of records', async (t) => {
   await t.rejects(client.resolve4('example.com'), { code: 'EREFUSED' });
 });
 
-await t.test('an answer that is too large for a datagram comes whole by TCP', async (t) => {
+await t.test('an answer that is too large for UDP is served over TCP', async (t) => {
   const { client } = await serve(t, { view });
   const first = await client.resolve4('many.default.svc.cluster.local');
   t.same(first.toSorted(), many.toSorted());
@@ -102,28 +107,32 @@ await t.test('an answer that is too large for a datagram comes whole by TCP', as
   t.not(second[0], first[0], 'each answer begins with another address');
 });
 
-await t.test('before the cluster is known nothing is said of it', async (t) => {
+await t.test('cluster names get SERVFAIL until the informers have synced', async (t) => {
   const { client } = await serve(t, { view, hasSynced: false });
   await t.rejects(client.resolve4('web.default.svc.cluster.local'), { code: 'ESERVFAIL' });
 });
 
-await t.test('other names are asked of other servers, the next one when one is silent', async (t) => {
+await t.test('external names are forwarded, to the next resolver if one is unreachable', async (t) => {
   const other = newView([newService('shop', { clusterIP: '192.0.2.7', ports: [{ name: 'http', port: 80 }] })]);
   const { port } = await serve(t, { view: other, domain: 'other.example' });
   const aliases = newView([
     newService('far', { type: 'ExternalName', externalName: 'shop.default.svc.other.example' }),
   ]);
-  // Port 1 refuses.
-  const { client } = await serve(t, { view: aliases, forward: [1, port] });
+  const closed = await freePort();
+  const { client } = await serve(t, { view: aliases, forward: [closed, port] });
   t.same(await client.resolve4('shop.default.svc.other.example'), ['192.0.2.7']);
-  t.same(await client.resolve4('far.default.svc.cluster.local'), ['192.0.2.7'], 'and what a Service stands for');
+  t.same(
+    await client.resolve4('far.default.svc.cluster.local'),
+    ['192.0.2.7'],
+    'the target of an ExternalName Service',
+  );
   await t.rejects(client.resolve4('none.default.svc.other.example'), { code: 'ENOTFOUND' });
   await t.rejects(client.resolve4('none.default.svc.cluster.local'), { code: 'ENOTFOUND' });
-  const { client: alone } = await serve(t, { forward: [1] });
+  const { client: alone } = await serve(t, { forward: [closed] });
   await t.rejects(alone.resolve4('example.com'), { code: 'ESERVFAIL' });
 });
 
-await t.test('a name is asked of the servers of the longest stub domain that holds it', async (t) => {
+await t.test('a name is forwarded to the resolvers of the longest matching stub domain', async (t) => {
   const serverOf = async (domain: string, clusterIP: string): Promise<number> =>
     (await serve(t, { domain, view: newView([newService('a', { clusterIP })]) })).port;
   const stubs = {
@@ -162,7 +171,7 @@ await t.test('many queries in one connection are all answered', async (t) => {
   );
 });
 
-await t.test('whatever comes, the answer is a message of the allowed size, or none', (t) => {
+await t.test('any query gets a well-formed answer within the size limit, or none', (t) => {
   const resolver = newResolver({ view });
   const valid = writeQuery({ name: parseName('many.default.svc.cluster.local'), type: recordTypes.A });
   const damaged = fc.array(fc.tuple(fc.nat(valid.length - 1), fc.nat(255)), { maxLength: 4 }).map((changes) => {
@@ -186,7 +195,7 @@ await t.test('whatever comes, the answer is a message of the allowed size, or no
   t.end();
 });
 
-await t.test('a repeated query gets its own id, and several addresses still take turns', (t) => {
+await t.test('a repeated query gets its own id, and addresses still rotate', (t) => {
   const resolver = newResolver({ view });
   const ask = (service: string, id: number): string => {
     const withEdns = writeQuery({ name: parseName(`${service}.default.svc.cluster.local`), type: recordTypes.A });
@@ -203,46 +212,82 @@ await t.test('a repeated query gets its own id, and several addresses still take
   t.end();
 });
 
-await t.test('the server follows the cluster, makes its Service, and goes on without an API server', async (t) => {
-  await using cluster = await startCluster({ nodes: 0 });
-  const api = await loadKubeconfig(cluster.kubeconfigPath);
-  await using client = new RestClient(api);
-  const options = { namespace: 'default' };
-  const createService = async (name: string, clusterIP: string): Promise<unknown> =>
-    await cluster.apply({
-      apiVersion: 'v1',
-      kind: 'Service',
-      metadata: { name },
-      spec: { clusterIP, ports: [{ port: 80 }] },
-    });
-  await createService('web', '127.1.0.7');
-  const running = await start(
-    {
-      api,
-      zone: { domain: ['cluster', 'local'], ttl: 5 },
-      addresses: [{ host: '127.0.0.1', port: 0 }],
-      forward: [],
-      service: { clusterIP: '127.1.0.10', address: '127.0.0.1' },
-      healthz: undefined,
-    },
-    testEnvironment(),
-  );
-  t.teardown(async () => await running[Symbol.asyncDispose]());
-  const resolver = new dns.Resolver({ timeout: 1000, tries: 1 });
-  resolver.setServers([`127.0.0.1:${running.ports[0]}`]);
-  const resolve = async (name: string): Promise<string[]> => await resolver.resolve4(`${name}.svc.cluster.local`);
-  await eventually(async () => t.same(await resolve('web.default'), ['127.1.0.7']));
-  await eventually(async () => t.same(await resolve('kube-dns.kube-system'), ['127.1.0.10']));
-  const slice = await eventually(
-    async () => await client.get(endpointSlices, 'kube-dns-127-0-0-1', { namespace: 'kube-system' }),
-  );
-  t.equal(slice.ports?.[0]?.port, running.ports[0]);
-  await t.rejects(resolve('late.default'), { code: 'ENOTFOUND' });
-  await createService('late', '127.1.0.8');
-  await eventually(async () => t.same(await resolve('late.default'), ['127.1.0.8']));
-  t.same(await resolve('web.default'), ['127.1.0.7']);
-  await client.delete(services, 'web', options);
-  await eventually(async () => (await resolve('web.default').catch(() => [])).length === 0);
-  await cluster.stop();
-  t.same(await resolve('late.default'), ['127.1.0.8']);
+// The last test stops this cluster.
+await using cluster = await startCluster({ nodes: 0, controllers: [] });
+const api = await loadKubeconfig(cluster.kubeconfigPath);
+await using client = new RestClient(api);
+
+async function startServer(options: Partial<DnsOptions> = {}) {
+  const defaults = {
+    zone: { domain: ['cluster', 'local'], ttl: 5 },
+    addresses: [{ host: '127.0.0.1', port: 0 }],
+    forward: [],
+    service: { clusterIP: '127.1.0.10', address: '127.0.0.1' },
+    healthz: undefined,
+  };
+  return await start({ ...defaults, api, ...options }, testEnvironment());
+}
+
+await t.test('a successor takes over the port and the slice, and no query fails', async (t) => {
+  const port = await freePort();
+  const shared = { addresses: [{ host: '127.0.0.1', port }], reusePort: true };
+  await using old = await startServer(shared);
+  const slice = async () => await client.get(endpointSlices, 'kube-dns-127-0-0-1', { namespace: 'kube-system' });
+  const { metadata } = await eventually(slice);
+  const answers = new Set<string>();
+  const ask = async (): Promise<void> => {
+    // A new client has a new source port, which the kernel may assign to either server.
+    const resolver = clientOf(port, { timeout: 5000, tries: 2 });
+    answers.add(String(await resolver.resolve4('kubernetes.default.svc.cluster.local').catch(String)));
+  };
+  const askDuring = async <T>(work: PromiseLike<T>): Promise<T> => {
+    const state = { isDone: false };
+    const done = Promise.resolve(work).finally(() => (state.isDone = true));
+    while (!state.isDone) await ask();
+    return await done;
+  };
+  await using _successor = await askDuring(startServer(shared));
+  await askDuring(eventually(async () => (await slice()).metadata.resourceVersion !== metadata.resourceVersion));
+  await askDuring(old[Symbol.asyncDispose]());
+  await ask();
+  t.same([...answers], [(await client.get(services, 'kubernetes', { namespace: 'default' })).spec?.clusterIP]);
+  t.equal((await slice()).metadata.uid, metadata.uid);
 });
+
+await t.test(
+  'the server follows the cluster, publishes its Service, and keeps answering without an API server',
+  async (t) => {
+    const options = { namespace: 'default' };
+    const createService = async (name: string, clusterIP: string): Promise<unknown> =>
+      await cluster.apply({
+        apiVersion: 'v1',
+        kind: 'Service',
+        metadata: { name },
+        spec: { clusterIP, ports: [{ port: 80 }] },
+      });
+    await createService('web', '127.1.0.7');
+    await using running = await startServer();
+    const resolver = clientOf(running.ports[0] ?? 0);
+    const resolve = async (name: string): Promise<string[]> => await resolver.resolve4(`${name}.svc.cluster.local`);
+    await eventually(async () => assert.deepEqual(await resolve('web.default'), ['127.1.0.7']));
+    await eventually(async () => assert.deepEqual(await resolve('kube-dns.kube-system'), ['127.1.0.10']));
+    await eventually(async () => {
+      const { ports } = await client.get(endpointSlices, 'kube-dns-127-0-0-1', { namespace: 'kube-system' });
+      assert.equal(ports?.[0]?.port, running.ports[0]);
+    });
+    await using _ipv6 = await startServer({ service: { clusterIP: '127.1.0.10', address: '::1' } });
+    await eventually(async () =>
+      (await client.list(endpointSlices, { namespace: 'kube-system' })).items.some(
+        ({ addressType }) => addressType === 'IPv6',
+      ),
+    );
+    await t.rejects(resolve('late.default'), { code: 'ENOTFOUND' });
+    await createService('late', '127.1.0.8');
+    await eventually(async () => assert.deepEqual(await resolve('late.default'), ['127.1.0.8']));
+    t.same(await resolve('web.default'), ['127.1.0.7']);
+    await client.delete(services, 'web', options);
+    await eventually(async () => (await resolve('web.default').catch(() => [])).length === 0);
+    await cluster.stop();
+    t.same(await resolve('late.default'), ['127.1.0.8']);
+  },
+);

@@ -1,24 +1,23 @@
 import { services } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { parseFlags, silentLogger } from '@naru/component';
-import { eventually, FakeApiServer, testEnvironment, VirtualClock } from '@naru/testkit';
+import { FakeApiServer, settle, testEnvironment, VirtualClock } from '@naru/testkit';
 import { pino } from 'pino';
 import t from 'tap';
 import { flags, toOptions } from '../src/flags.ts';
 import { start, startDns } from '../src/index.ts';
 
 const api = new FakeApiServer();
-const server = await api.start();
-const client = new RestClient({ server });
+const client = new RestClient(api.access);
 t.teardown(async () => await Promise.all([client[Symbol.asyncDispose](), api[Symbol.asyncDispose]()]));
 const argv = [
-  `--master=${server}`,
+  `--master=${api.access.server}`,
   '--bind-address=127.0.0.1',
   '--port=0',
   '--cluster-ip=10.96.0.10',
   '--healthz-bind-address=127.0.0.1:0',
 ];
-const options = await toOptions(parseFlags(flags, argv), testEnvironment());
+const options = { ...(await toOptions(parseFlags(flags, argv), testEnvironment())), api: api.access };
 
 await t.test('start logs each port, and disposal leaves no timer on the clock', async (t) => {
   const clock = new VirtualClock();
@@ -29,7 +28,8 @@ await t.test('start logs each port, and disposal leaves no timer on the clock', 
   };
   {
     await using running = await start(options, testEnvironment({ clock, logger: pino({}, { write }) }));
-    await eventually(async () => await client.get(services, 'kube-dns', { namespace: 'kube-system' }));
+    await settle();
+    t.ok(await client.get(services, 'kube-dns', { namespace: 'kube-system' }));
     t.same(running.ports, [ports.get('dns')]);
     t.same([...ports.keys()], ['dns', 'health']);
   }

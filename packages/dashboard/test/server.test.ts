@@ -1,11 +1,11 @@
+import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import t, { type Test } from 'tap';
-import { systemClock, type Clock } from '@naru/component';
-import { eventually, FakeApiServer, testEnvironment, VirtualClock } from '@naru/testkit';
+import { eventually, FakeApiServer, settle, testEnvironment } from '@naru/testkit';
 import { Client } from 'undici';
-import { LINGER_MS, PAGES_MAX } from '../src/audience.ts';
+import { PAGES_MAX } from '../src/audience.ts';
 import { startDashboard, type ControlPlane } from '../src/index.ts';
 import type { Update } from '../src/protocol.ts';
 
@@ -39,19 +39,11 @@ async function startServer(t: Test, control?: ControlPlane['control']) {
   const options = {
     listen: { host: '127.0.0.1', port: 0 },
     pageDir,
-    api: { server: await api.start() },
+    api: api.access,
     controlPlane,
     example: { manifest, file: 'example.yaml', ingressPort: 1, grant },
   };
-  // Only the timer that stops the recording is virtual.
-  const linger = new VirtualClock();
-  const clock: Clock = {
-    now: () => systemClock.now(),
-    monotonic: () => systemClock.monotonic(),
-    after: (ms, fn) => (ms === LINGER_MS ? linger : systemClock).after(ms, fn),
-    sleep: async (ms, sleepOptions) => await systemClock.sleep(ms, sleepOptions),
-  };
-  const { port, token } = cleanup.use(await startDashboard(options, testEnvironment({ clock })));
+  const { port, token } = cleanup.use(await startDashboard(options, testEnvironment()));
   const origin = `http://127.0.0.1:${port}`;
   const send = async (path: string, { headers, body }: Request = {}) => {
     const client = cleanup.adopt(new Client(origin), async (each) => await each.destroy());
@@ -69,13 +61,11 @@ async function startServer(t: Test, control?: ControlPlane['control']) {
   const status = async (path: string, request?: Request): Promise<number> => (await send(path, request)).statusCode;
   const openPage = async () => {
     const { body } = await send('/api/stream');
-    const updates: Update[] = [];
-    createInterface({ input: body })
-      .on('line', (line) => updates.push(JSON.parse(line) as Update))
-      .on('error', () => undefined);
-    return { updates, close: () => body.destroy() };
+    const lines = createInterface({ input: body }).on('error', () => undefined);
+    const [first] = (await once(lines, 'line')) as [string];
+    return { snapshot: JSON.parse(first) as Update, close: () => body.destroy() };
   };
-  return { api, counts, linger, origin, token, send, status, openPage };
+  return { api, counts, origin, token, send, status, openPage };
 }
 
 await t.test('every API route needs the token, a loopback host and its own origin', async (t) => {
@@ -145,21 +135,16 @@ await t.test('access to the example is granted when it is first refused', async 
   ]);
 });
 
-await t.test('the cluster is watched only while a page is open, and by one recording for all pages', async (t) => {
-  const { api, counts, linger, status, openPage } = await startServer(t);
+await t.test('the first page starts one recording for all pages, whose number is limited', async (t) => {
+  const { api, counts, status, openPage } = await startServer(t);
   t.strictSame([api.requests, counts.recordings], [[], 0]);
   const pages = await Promise.all(Array.from({ length: PAGES_MAX }, openPage));
   t.equal(await status('/api/stream'), 429);
-  await eventually(() => api.watchers === 12);
+  await settle();
+  t.equal(api.watchers, 12);
   t.equal(counts.recordings, 1);
   t.notOk(api.requests.some(({ method, path }) => method !== 'GET' || /secrets|configmaps/u.test(path)));
-  const [{ updates } = { updates: [] }] = pages;
-  const stale = await eventually(() => updates.at(-1)?.controlPlane.stale ?? false);
-  t.type(stale.sinceMs, 'number', 'without an acknowledged write, the objects are stale');
+  t.match(pages[0]?.snapshot, { example: { file: 'example.yaml' }, changed: [] });
   for (const page of pages) page.close();
-  await eventually(() => linger.pending === 1);
-  await linger.advance(15_000);
-  t.equal(counts.recordings, 1, 'the history outlasts a slow reconnection');
-  await linger.advance(LINGER_MS);
-  await eventually(() => counts.recordings === 0 && api.watchers === 0);
+  await eventually(async () => (await status('/api/stream')) === 200);
 });

@@ -1,8 +1,7 @@
 import { endpointSlices, parseCidr, services } from '@naru/api';
-import { loadKubeconfig, RestClient } from '@naru/client';
-import { parseFlags, silentLogger } from '@naru/component';
-import { startCluster } from '@naru/naru';
-import { eventually, testEnvironment } from '@naru/testkit';
+import { RestClient } from '@naru/client';
+import { parseFlags, silentLogger, systemClock, type Clock } from '@naru/component';
+import { FakeApiServer, settle, testEnvironment, VirtualClock } from '@naru/testkit';
 import t from 'tap';
 import { flags, toOptions } from '../src/flags.ts';
 import { IngressListeners } from '../src/ingress-listeners.ts';
@@ -69,37 +68,36 @@ await t.test('only connections to pods come from the pod network address', async
 });
 
 await t.test('the proxy serves its pod network address, and keeps it in its EndpointSlice', async (t) => {
-  await using cluster = await startCluster({ nodes: 0 });
-  await using client = new RestClient(await loadKubeconfig(cluster.kubeconfigPath));
-  // The signal ends the polling of the kubeconfig.
-  const done = new AbortController();
-  t.teardown(() => done.abort());
-  const startAt = async (address: string) => {
+  await using api = new FakeApiServer();
+  await using client = new RestClient(api.access);
+  const startAt = async (address: string, clock: Clock = systemClock) => {
     const argv = ['--http-bind-address=127.0.0.1:0', '--https-bind-address=', '--healthz-bind-address='];
-    const values = parseFlags(flags, [
-      ...argv,
-      `--kubeconfig=${cluster.kubeconfigPath}`,
-      `--pod-network-address=${address}`,
-    ]);
-    return await start(await toOptions(values, testEnvironment({ signal: done.signal })), testEnvironment());
+    const values = parseFlags(flags, [...argv, `--master=${api.access.server}`, `--pod-network-address=${address}`]);
+    return await start(
+      { ...(await toOptions(values, testEnvironment())), api: api.access },
+      testEnvironment({ clock }),
+    );
   };
   const namespace = 'kube-system';
-  const sliceAt = async (address: string) =>
-    await eventually(async () => {
-      const [slice, ...stale] = (await client.list(endpointSlices, { namespace })).items;
-      return stale.length === 0 && slice?.endpoints?.[0]?.addresses[0] === address && slice;
-    });
+  const slices = async () => (await client.list(endpointSlices, { namespace })).items;
   for (const address of ['127.0.0.2', '127.0.0.3']) {
     await using running = await startAt(address);
-    t.match(await sliceAt(address), {
+    await settle();
+    const [slice, ...stale] = await slices();
+    t.match(slice, {
       metadata: { labels: { 'app.kubernetes.io/name': 'naru-ingress' } },
+      endpoints: [{ addresses: [address] }],
       ports: [{ name: 'http', port: running.httpPort }],
     });
-    t.ok(await eventually(async () => (await fetch(`http://${address}:${running.httpPort}/`)).status === 404));
+    t.same(stale, []);
+    t.equal((await fetch(`http://${address}:${running.httpPort}/`)).status, 404);
   }
-  await using _running = await startAt('127.0.0.3');
+  const clock = new VirtualClock();
+  await using _running = await startAt('127.0.0.3', clock);
+  await settle();
   await client.delete(endpointSlices, 'naru-ingress-127-0-0-3', { namespace });
-  await sliceAt('127.0.0.3');
+  await clock.advance(1000);
+  t.match(await slices(), [{ endpoints: [{ addresses: ['127.0.0.3'] }] }], 'a deleted slice is restored');
   t.equal((await client.get(services, 'naru-ingress', { namespace })).spec?.clusterIP, 'None');
   await t.rejects(startAt('nowhere'), /"--pod-network-address" flag: must be an IP address/u);
 });

@@ -3,6 +3,7 @@ import { createServer } from 'node:http';
 import { createSecureServer, createServer as createH2cServer } from 'node:http2';
 import { createServer as createTlsServer } from 'node:https';
 import { newSelfSignedCertificate } from '@naru/component/self-signed-certificate';
+import { settle } from '@naru/testkit';
 import t from 'tap';
 import { IngressFixture, nginx, rule, type RequestOptions } from './ingress-fixture.ts';
 
@@ -198,7 +199,7 @@ await t.test('an affinity cookie keeps a client on its pod', async (t) => {
     t.same(await moves(sessions), []);
   }
   for (let i = 0; i < 3; i++) await fixture.endpoint('pods', await fixture.echo('pods', 9));
-  await fixture.settled();
+  await settle();
   t.same(await moves(balanced), [9], 'balanced sessions move only to new pods');
   t.same(await moves(persistent), []);
   const forged = await fixture.get('persistent', '/shop', { tls: true, headers: { cookie: 'route=127.0.0.1:1' } });

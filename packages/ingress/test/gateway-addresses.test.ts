@@ -11,7 +11,16 @@ import {
   type Service,
 } from '@naru/api';
 import { RestClient } from '@naru/client';
-import { eventually, FakeApiServer, selfSignedCertificate, testEnvironment } from '@naru/testkit';
+import type { Clock } from '@naru/component';
+import {
+  eventually,
+  FakeApiServer,
+  FastForwardClock,
+  selfSignedCertificate,
+  settle,
+  testEnvironment,
+  VirtualClock,
+} from '@naru/testkit';
 import t from 'tap';
 import {
   gatewayClasses,
@@ -37,7 +46,7 @@ import {
 } from './gateway-fixtures.ts';
 
 const api = new FakeApiServer();
-const client = new RestClient({ server: await api.start() });
+const client = new RestClient(api.access);
 const backends = {
   a: await startHttpBackend('a'),
   b: await startHttpBackend('b'),
@@ -45,11 +54,11 @@ const backends = {
 };
 const http = { name: 'http', port: 80, protocol: 'HTTP' };
 
-async function startProxy(): Promise<RunningIngress> {
+async function startProxy(clock: Clock = new FastForwardClock()): Promise<RunningIngress> {
   const loopback = { host: '127.0.0.1', port: 0 };
   const addresses = { http: loopback, https: loopback, publishAddress: '127.0.0.1', podNetworkAddress: '127.0.0.1' };
-  const options = { api: { server: api.url }, ingressClass: 'naru', timeoutMs: 60_000, accessLog: false };
-  return await start({ ...addresses, ...options, healthz: undefined }, testEnvironment());
+  const options = { api: api.access, ingressClass: 'naru', timeoutMs: 60_000, accessLog: false };
+  return await start({ ...addresses, ...options, healthz: undefined }, testEnvironment({ clock }));
 }
 
 for (const resource of gatewayResources)
@@ -157,75 +166,82 @@ await t.test('two Gateways with the same listener get an address each, and only 
 await t.test(
   "an Ingress does not reach a Gateway's address, and its wildcard does not hide a route's host",
   async (t) => {
-    await eventually(async () => await client.get(ingressClasses, 'naru'));
+    t.ok(await client.get(ingressClasses, 'naru'));
     const paths = [{ path: '/only', pathType: 'Prefix', backend: { service: { name: 'b', port: { number: 80 } } } }];
     await create(ingresses, 'two', 'wild', { spec: { rules: [{ host: '*.test', http: { paths } }] } });
-    await eventually(async () => (await ask(sharedPort(), { host: 'x.test', path: '/only' })).outcome === 'b');
+    await settle();
+    t.equal((await ask(sharedPort(), { host: 'x.test', path: '/only' })).outcome, 'b');
     t.equal((await ask(await endpointOf('one'), { host: 'x.test', path: '/only' })).outcome, 404);
     t.equal((await ask(sharedPort(), { host: 'one.test' })).outcome, 'a');
     await client.delete(ingresses, 'wild', { namespace: 'two' });
   },
 );
 
-await t.test('routes as people write them are served, and lose their status with the Gateway', async (t) => {
-  const none = { ...http, name: 'none', hostname: 'none.test', allowedRoutes: { kinds: [{ kind: 'Boat' }] } };
-  await newGateway('odd', { listeners: [http, none] });
-  await newRoute('odd', 'wide', { hostnames: ['*.wild.test'], rules: [ruleTo('a')] });
-  await newRoute('odd', 'narrow', { hostnames: ['app.wild.test'], rules: [ruleTo('b', prefix('/one'))] });
-  const timed = (path: string, timeouts: NonNullable<RouteRule['timeouts']>): RouteRule => ({
-    ...ruleTo('a', prefix(path)),
-    timeouts,
-  });
-  const rules = [
-    ruleTo('a'),
-    timed('/slow', { request: '50ms' }),
-    timed('/try', { backendRequest: '50ms' }),
-    timed('/patient', { request: '0s' }),
-  ];
-  t.same(await newRoute('odd', 'part', { hostnames: ['part.test'], rules }), {
-    Accepted: 'True Accepted',
-    ResolvedRefs: 'True ResolvedRefs',
-  });
-  const setting = (path: string, value: string): RouteRule => ({
-    ...ruleTo('a', prefix(path)),
-    filters: [{ type: 'RequestHeaderModifier', requestHeaderModifier: { set: [{ name: 'x-a', value }] } }],
-  });
-  const rewrite = { type: 'URLRewrite', urlRewrite: { path: { type: 'ReplacePrefixMatch', replacePrefixMatch: '/' } } };
-  const encoded = [
-    { ...ruleTo('a', prefix('/api')), filters: [rewrite] },
-    ruleTo('a', prefix('/x%20y')),
-    setting('/line', '1\r\nx-b: 2'),
-    setting('/korean', '나루'),
-  ];
-  t.match(await newRoute('odd', 'enc', { hostnames: ['enc.test'], rules: encoded }), {
-    PartiallyInvalid: 'True UnsupportedValue',
-  });
-  const target = await endpointOf('odd');
-  for (const each of [target, sharedPort()]) {
-    t.equal((await ask(each, { host: 'app.wild.test' })).outcome, 'a');
-    const outcomes = { '/': 'a', '/slow?delay=60000': 504, '/try?delay=60000': 504, '/patient?delay=100': 'a' };
-    for (const [path, outcome] of Object.entries(outcomes))
-      t.equal((await ask(each, { host: 'part.test', path })).outcome, outcome, path);
-    const host = 'enc.test';
-    t.equal((await ask(each, { host, path: '/api/a%20b%2Cc' })).seen?.url, '/a%20b%2Cc');
-    t.equal((await ask(each, { host, path: '/x%20y' })).outcome, 'a');
-    t.equal((await ask(each, { host, path: '/line' })).outcome, 500);
-    t.equal(
-      Buffer.from(String((await ask(each, { host, path: '/korean' })).seen?.headers['x-a']), 'latin1').toString(),
-      '나루',
+await t.test(
+  'routes with wildcards, timeouts and encoded paths are served, and lose their status with the Gateway',
+  async (t) => {
+    const none = { ...http, name: 'none', hostname: 'none.test', allowedRoutes: { kinds: [{ kind: 'Boat' }] } };
+    await newGateway('odd', { listeners: [http, none] });
+    await newRoute('odd', 'wide', { hostnames: ['*.wild.test'], rules: [ruleTo('a')] });
+    await newRoute('odd', 'narrow', { hostnames: ['app.wild.test'], rules: [ruleTo('b', prefix('/one'))] });
+    const timed = (path: string, timeouts: NonNullable<RouteRule['timeouts']>): RouteRule => ({
+      ...ruleTo('a', prefix(path)),
+      timeouts,
+    });
+    const rules = [
+      ruleTo('a'),
+      timed('/slow', { request: '50ms' }),
+      timed('/try', { backendRequest: '50ms' }),
+      timed('/patient', { request: '0s' }),
+    ];
+    t.same(await newRoute('odd', 'part', { hostnames: ['part.test'], rules }), {
+      Accepted: 'True Accepted',
+      ResolvedRefs: 'True ResolvedRefs',
+    });
+    const setting = (path: string, value: string): RouteRule => ({
+      ...ruleTo('a', prefix(path)),
+      filters: [{ type: 'RequestHeaderModifier', requestHeaderModifier: { set: [{ name: 'x-a', value }] } }],
+    });
+    const rewrite = {
+      type: 'URLRewrite',
+      urlRewrite: { path: { type: 'ReplacePrefixMatch', replacePrefixMatch: '/' } },
+    };
+    const encoded = [
+      { ...ruleTo('a', prefix('/api')), filters: [rewrite] },
+      ruleTo('a', prefix('/x%20y')),
+      setting('/line', '1\r\nx-b: 2'),
+      setting('/korean', '나루'),
+    ];
+    t.match(await newRoute('odd', 'enc', { hostnames: ['enc.test'], rules: encoded }), {
+      PartiallyInvalid: 'True UnsupportedValue',
+    });
+    const target = await endpointOf('odd');
+    for (const each of [target, sharedPort()]) {
+      t.equal((await ask(each, { host: 'app.wild.test' })).outcome, 'a');
+      const outcomes = { '/': 'a', '/slow?delay=60000': 504, '/try?delay=60000': 504, '/patient?delay=100': 'a' };
+      for (const [path, outcome] of Object.entries(outcomes))
+        t.equal((await ask(each, { host: 'part.test', path })).outcome, outcome, path);
+      const host = 'enc.test';
+      t.equal((await ask(each, { host, path: '/api/a%20b%2Cc' })).seen?.url, '/a%20b%2Cc');
+      t.equal((await ask(each, { host, path: '/x%20y' })).outcome, 'a');
+      t.equal((await ask(each, { host, path: '/line' })).outcome, 500);
+      t.equal(
+        Buffer.from(String((await ask(each, { host, path: '/korean' })).seen?.headers['x-a']), 'latin1').toString(),
+        '나루',
+      );
+    }
+    const { listeners = [] } = (await programmed('odd', 'AddressNotAssigned')) ?? {};
+    t.same(
+      listeners.map(({ supportedKinds }) => supportedKinds.map(({ kind }) => kind)),
+      [['HTTPRoute'], []],
     );
-  }
-  const { listeners = [] } = (await programmed('odd', 'AddressNotAssigned')) ?? {};
-  t.same(
-    listeners.map(({ supportedKinds }) => supportedKinds.map(({ kind }) => kind)),
-    [['HTTPRoute'], []],
-  );
-  await client.delete(gateways, 'web', { namespace: 'odd' });
-  await eventually(async () =>
-    (await client.list(httpRoutes, { namespace: 'odd' })).items.every(({ status }) => status?.parents.length === 0),
-  );
-  await t.rejects(ask(target), { code: 'ECONNREFUSED' });
-});
+    await client.delete(gateways, 'web', { namespace: 'odd' });
+    await eventually(async () =>
+      (await client.list(httpRoutes, { namespace: 'odd' })).items.every(({ status }) => status?.parents.length === 0),
+    );
+    await t.rejects(ask(target), { code: 'ECONNREFUSED' });
+  },
+);
 
 await t.test("a user's Service keeps its name and contents", async (t) => {
   await create(services, 'taken', 'web-naru', { spec: { ports: [{ port: 5 }] } });
@@ -295,7 +311,8 @@ await t.test('GRPCRoutes are served once their CRD is installed, which does not 
   let lists = 0;
   api.reactor = ({ path }, response) => path.endsWith('/grpcroutes') && ++lists > 0 && refuse(response, 500, 'not yet');
   await client.create(customResourceDefinitions, definitionOf(grpcRoutes));
-  await eventually(() => lists > 0);
+  await settle();
+  t.ok(lists > 0);
   t.equal((await ask(sharedPort(), { host: 'one.test' })).outcome, 'a');
   api.reactor = undefined;
   const { cert, key } = await selfSignedCertificate('grpc.test', ['grpc.test']);
@@ -324,12 +341,14 @@ await t.test('until every cache has synced, requests get 503 and no Gateway API 
   for (const { resource } of [customResourceDefinitions, services, secrets, gatewayClasses, gateways, grpcRoutes]) {
     await proxy[Symbol.asyncDispose]();
     const from = api.requests.length;
-    let lists = 0;
-    api.reactor = ({ path }, response) =>
-      path.endsWith(`/${resource}`) && ++lists > 0 && refuse(response, 500, 'not yet');
+    api.reactor = ({ path }, response) => path.endsWith(`/${resource}`) && refuse(response, 500, 'not yet');
+    {
+      const clock = new VirtualClock();
+      await using _waiting = await startProxy(clock);
+      await clock.advance(10_000);
+    }
     proxy = await startProxy();
-    // The other informers sync while this one backs off.
-    await eventually(() => lists > 2);
+    await settle();
     t.equal((await ask(sharedPort(), { host: 'one.test' })).outcome, 503, resource);
     const writes = api.requests
       .slice(from)

@@ -2,6 +2,7 @@
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import {
+  customResourceDefinitions,
   endpointSlices,
   isConditionTrue,
   secrets,
@@ -10,10 +11,9 @@ import {
   type KubeObject,
   type Resource,
 } from '@naru/api';
-import { loadKubeconfig, RestClient } from '@naru/client';
+import { RestClient } from '@naru/client';
 import { newSelfSignedCertificate } from '@naru/component/self-signed-certificate';
-import { startCluster } from '@naru/naru';
-import { eventually, testEnvironment } from '@naru/testkit';
+import { eventually, FakeApiServer, settle, testEnvironment } from '@naru/testkit';
 import t from 'tap';
 import { Agent, request } from 'undici';
 import {
@@ -27,24 +27,23 @@ import {
 import { start } from '../src/server.ts';
 import { apiVersion, definitionOf, reasons } from './gateway-fixtures.ts';
 
-const cluster = await startCluster({ nodes: 0 });
-const api = await loadKubeconfig(cluster.kubeconfigPath);
-const client = new RestClient(api);
+const api = new FakeApiServer();
+const client = new RestClient(api.access);
 const loopback = { host: '127.0.0.1', port: 0 };
 const proxy = await start(
   {
-    api,
+    api: api.access,
     http: loopback,
     https: loopback,
     publishAddress: '192.0.2.1',
     ingressClass: 'naru',
-    timeoutMs: 1000,
+    timeoutMs: 60_000,
     accessLog: false,
     healthz: undefined,
   },
   testEnvironment(),
 );
-/** Says what it was asked, as JSON. */
+/** Responds with the request, as JSON. */
 const pod = createServer((incoming, response) => {
   const { url, headers } = incoming;
   response.setHeader('x-pod', 'yes');
@@ -56,7 +55,7 @@ t.teardown(async () => {
   await client[Symbol.asyncDispose]();
   pod.close();
   pod.closeAllConnections();
-  await cluster.stop();
+  await api[Symbol.asyncDispose]();
 });
 
 async function newService(name: string, namespace = 'default'): Promise<void> {
@@ -72,7 +71,8 @@ async function newService(name: string, namespace = 'default'): Promise<void> {
   });
 }
 
-async function settled<T extends KubeObject>(
+/** Waits for a status, which is written after a batching delay. */
+async function awaitConditions<T extends KubeObject>(
   resource: Resource<T>,
   name: string,
   conditionsOf: (object: T) => readonly ConditionLike[] | undefined,
@@ -88,7 +88,7 @@ async function newRoute(name: string, spec: GatewayRoute['spec'], gateway = 'web
   const metadata = { name, namespace: 'default' };
   const whole = { parentRefs: [{ name: gateway }], ...spec };
   await client.create(httpRoutes, { apiVersion, kind: 'HTTPRoute', metadata, spec: whole });
-  return await settled(httpRoutes, name, ({ status }) => status?.parents[0]?.conditions);
+  return await awaitConditions(httpRoutes, name, ({ status }) => status?.parents[0]?.conditions);
 }
 
 interface Answer {
@@ -105,10 +105,12 @@ async function get(host: string, path = '/', headers: Record<string, string> = {
   return { status: answer.statusCode, headers: answer.headers, seen };
 }
 
-await t.test('once the definitions are there, Gateways are served and say so', async (t) => {
+await t.test('Gateways are served and get a status once the CRDs are installed', async (t) => {
   await newService('a');
+  await settle();
   t.equal((await get('a.example.org')).status, 404);
-  await cluster.apply(([gatewayClasses, gateways, httpRoutes, referenceGrants] as Resource[]).map(definitionOf));
+  for (const resource of [gatewayClasses, gateways, httpRoutes, referenceGrants] as Resource[])
+    await client.create(customResourceDefinitions, definitionOf(resource));
   await eventually(async () =>
     isConditionTrue((await client.get(gatewayClasses, 'naru')).status?.conditions, 'Accepted'),
   );
@@ -122,7 +124,7 @@ await t.test('once the definitions are there, Gateways are served and say so', a
     ],
   };
   await client.create(gateways, { apiVersion, kind: 'Gateway', metadata: { name: 'web', namespace: 'default' }, spec });
-  t.same(await settled(gateways, 'web', ({ status }) => status?.conditions), {
+  t.same(await awaitConditions(gateways, 'web', ({ status }) => status?.conditions), {
     Accepted: 'True ListenersNotValid',
     Programmed: 'True Programmed',
   });
@@ -139,7 +141,7 @@ await t.test('once the definitions are there, Gateways are served and say so', a
   );
 });
 
-await t.test('a route leads to pods, and changes requests and answers on their way', async (t) => {
+await t.test('a route forwards to pods, and applies its request and response filters', async (t) => {
   const accepted = { Accepted: 'True Accepted', ResolvedRefs: 'True ResolvedRefs' };
   const backendRefs = [{ name: 'a', port: 80 }];
   t.same(
@@ -177,7 +179,7 @@ await t.test('a route leads to pods, and changes requests and answers on their w
   t.equal((await get('other.example.org')).status, 404);
 });
 
-await t.test('what cannot be served as it is written is refused with a reason', async (t) => {
+await t.test('invalid routes are rejected with a reason', async (t) => {
   const hostnames = ['b.example.org'];
   const rules = [{ backendRefs: [{ name: 'nobody', port: 80 }] }];
   t.match(await newRoute('nobody', { hostnames, rules }), { ResolvedRefs: 'False BackendNotFound' });
@@ -199,8 +201,7 @@ await t.test('what cannot be served as it is written is refused with a reason', 
   for (const [name, spec, reason] of cases) t.match(await newRoute(name, spec), { Accepted: `False ${reason}` }, name);
 });
 
-await t.test('another namespace is referred to with its leave', async (t) => {
-  await cluster.apply({ apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'elsewhere' } });
+await t.test('a backend in another namespace needs a ReferenceGrant', async (t) => {
   await newService('far', 'elsewhere');
   const rules = [{ backendRefs: [{ name: 'far', namespace: 'elsewhere', port: 80 }] }];
   t.match(await newRoute('far', { hostnames: ['far.example.org'], rules }), { ResolvedRefs: 'False RefNotPermitted' });
@@ -214,10 +215,11 @@ await t.test('another namespace is referred to with its leave', async (t) => {
       to: [{ group: '', kind: 'Service' }],
     },
   });
-  await eventually(async () => (await get('far.example.org')).status === 200);
+  await settle();
+  t.equal((await get('far.example.org')).status, 200);
 });
 
-await t.test('a listener has the certificate that it names', async (t) => {
+await t.test('a listener serves the certificate that it refers to', async (t) => {
   const { cert, key } = await newSelfSignedCertificate({
     commonName: 'a.example.org',
     dnsNames: ['a.example.org'],
@@ -232,10 +234,9 @@ await t.test('a listener has the certificate that it names', async (t) => {
   });
   const dispatcher = new Agent({ connect: { ca: cert, servername: 'a.example.org' } });
   t.teardown(async () => await dispatcher.close());
-  await eventually(async () => {
-    const url = `https://127.0.0.1:${proxy.httpsPort}/`;
-    const { statusCode, body } = await request(url, { headers: { host: 'a.example.org' }, dispatcher });
-    await body.dump();
-    return statusCode === 200;
-  });
+  await settle();
+  const url = `https://127.0.0.1:${proxy.httpsPort}/`;
+  const { statusCode, body } = await request(url, { headers: { host: 'a.example.org' }, dispatcher });
+  await body.dump();
+  t.equal(statusCode, 200);
 });

@@ -6,7 +6,7 @@ import type { AddressInfo, Server } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { endpointSlices, events, ingressClasses, ingresses, secrets, services, type Ingress } from '@naru/api';
 import { RestClient } from '@naru/client';
-import { eventually, FakeApiServer, testEnvironment } from '@naru/testkit';
+import { eventually, FakeApiServer, settle, testEnvironment } from '@naru/testkit';
 import { newIngressClass } from '../src/plan/ingress-class.ts';
 import { start, type IngressOptions, type RunningIngress } from '../src/server.ts';
 
@@ -59,11 +59,10 @@ export class IngressFixture implements AsyncDisposable {
   readonly client: RestClient;
   readonly ingress: RunningIngress;
   readonly #stack = new AsyncDisposableStack();
-  #markers = 0;
 
   private constructor(api: FakeApiServer, ingress: RunningIngress) {
     this.api = this.#stack.use(api);
-    this.client = this.#stack.use(new RestClient({ server: api.url }));
+    this.client = this.#stack.use(new RestClient(api.access));
     this.ingress = this.#stack.use(ingress);
   }
 
@@ -73,7 +72,7 @@ export class IngressFixture implements AsyncDisposable {
     const defaults = { http: loopback, https: loopback, timeoutMs: 60_000, accessLog: false, healthz: undefined };
     const ingress = await start(
       {
-        api: { server: await api.start() },
+        api: api.access,
         publishAddress: undefined,
         ingressClass: undefined,
         ...defaults,
@@ -147,17 +146,7 @@ export class IngressFixture implements AsyncDisposable {
     const [name = '', namespace = 'default'] = key.split('/').toReversed();
     const metadata = { name, namespace, annotations };
     await this.client.create(ingresses, { apiVersion: 'networking.k8s.io/v1', kind: 'Ingress', metadata, spec });
-    await this.settled();
-  }
-
-  /** Waits until the proxy has seen all earlier Ingresses, Services and EndpointSlices, by following them with one of each. */
-  async settled(): Promise<void> {
-    const name = `marker-${this.#markers++}`;
-    await this.service(name);
-    const spec = { rules: [rule(name, { '/': name })] };
-    const metadata = { name, namespace: 'default' };
-    await this.client.create(ingresses, { apiVersion: 'networking.k8s.io/v1', kind: 'Ingress', metadata, spec });
-    await eventually(async () => (await this.get(name)).seen?.service === name);
+    await settle();
   }
 
   /** Sends the path exactly as given. */
@@ -195,7 +184,7 @@ export class IngressFixture implements AsyncDisposable {
       .map(({ reason, message }) => `${reason}: ${message}`);
   }
 
-  /** Waits for a Warning event with this reason. */
+  /** Waits for a Warning event with this reason. Events are batched on the system clock. */
   async warning(name: string, reason: string): Promise<string> {
     return await eventually(async () => (await this.warnings(name)).find((each) => each.startsWith(reason)) ?? false);
   }

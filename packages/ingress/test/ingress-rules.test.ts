@@ -1,7 +1,7 @@
 // Hosts, paths, default backends and classes. These cover the scenarios of Kubernetes' Ingress conformance suite.
 import { customResourceDefinitions, endpointSlices, ingressClasses, services, type IngressClass } from '@naru/api';
 import { newSelfSignedCertificate } from '@naru/component/self-signed-certificate';
-import { eventually } from '@naru/testkit';
+import { eventually, settle } from '@naru/testkit';
 import t from 'tap';
 import { gatewayClasses, gateways, httpRoutes, referenceGrants } from '../src/plan/gateway/objects.ts';
 import { IngressFixture, rule, to } from './ingress-fixture.ts';
@@ -63,7 +63,7 @@ await t.test('hosts, paths, classes and balancing', async (t) => {
       rules: [{ host, http: { paths: [{ path: '/', pathType: 'Prefix', backend: to('exact', 'http') }] } }],
     });
     const seen = { service: 'exact', headers: { host } };
-    t.match(await eventually(async () => await fixture.get(host, '/', { tls: cert })), { seen });
+    t.match(await fixture.get(host, '/', { tls: cert }), { seen });
     t.match(await fixture.get(host, '/long/path'), { seen }, 'TLS alone does not redirect');
     t.match(await fixture.get('eu.shop.test'), { seen: { service: 'wild', headers: { host: 'eu.shop.test' } } });
     for (const other of ['a.eu.shop.test', 'shop.test', '.shop.test', 'www.other.test'])
@@ -119,7 +119,8 @@ await t.test('hosts, paths, classes and balancing', async (t) => {
     const warning = await fixture.warning('class', 'IngressClassNotFound');
     const [, manifest = ''] = /echo '(.*)' \| kubectl create -f -$/u.exec(warning) ?? [];
     await fixture.client.create(ingressClasses, JSON.parse(manifest) as IngressClass & { metadata: { name: string } });
-    await eventually(async () => (await served(fixture, 'class')) === 'exact');
+    await settle();
+    t.equal(await served(fixture, 'class'), 'exact');
     await fixture.apply('quoted', { rules: [{ host: 'quoted' }] }, { 'kubernetes.io/ingress.class': "a'b" });
     t.notMatch(await fixture.warning('quoted', 'IngressClassNotFound'), 'echo', 'no command for an invalid name');
   });
@@ -132,7 +133,7 @@ await t.test('hosts, paths, classes and balancing', async (t) => {
     t.match(await fixture.warning('bucket', 'UnsupportedBackend'), 'spec.rules[1].http.paths[0].backend');
   });
 
-  await t.test('the loser of a conflict is told', async (t) => {
+  await t.test('the Ingress that loses a path conflict gets an event', async (t) => {
     await fixture.apply('first', { rules: [rule('taken', { '/': 'exact' })] });
     await fixture.apply(
       'second',
@@ -195,6 +196,7 @@ await t.test('between an Ingress and an HTTPRoute, the more specific host wins',
       rules: [{ backendRefs: [{ name: 'route', port: 80 }] }],
     },
   });
+  // The GatewayClass is created after a batching delay.
   await eventually(async () => (await served(fixture, 'app.x.test')) === 'route');
   const rules = [rule('*.x.test', { '/only': 'ingress' }), rule('tie.x.test', { '/': 'ingress' })];
   await fixture.apply('web', { rules: [...rules, rule(undefined, { '/': 'ingress' })] });

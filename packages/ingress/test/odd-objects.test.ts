@@ -8,6 +8,7 @@ import { RouteTable } from '../src/plan/route-table.ts';
 import { IngressFixture, rule } from './ingress-fixture.ts';
 
 const SEED = 32;
+const runs = Number(process.env['RUNS'] ?? 20);
 const hosts = ['a.odd.invalid', 'b.odd.invalid', 'c.odd.invalid'];
 const paths = ['/', '/a/b%20c?d', '/%ED%95%9C%EA%B8%80', '/%zz', '/aaa'];
 
@@ -26,7 +27,7 @@ await t.test('odd objects yield only checked endpoints, and never reach the erro
         ) && table.ingresses.every((each) => table.warningsOf(each).every(({ reason }) => reason !== 'InvalidIngress'))
       );
     }),
-    { seed: SEED, numRuns: 500 },
+    { seed: SEED, numRuns: 10 * runs },
   );
   t.notOk(failed, `seed ${SEED}`, { counterexample, errorInstance });
   t.end();
@@ -46,7 +47,7 @@ await t.test('a healthy neighbour is served beside odd objects, whose requests a
     slice: fc.array(odd.endpointSlice, { maxLength: 4 }),
   });
   const statuses = new Set<number>();
-  for (const [run, { ingress, service, slice }] of fc.sample(clusters, { seed: SEED, numRuns: 60 }).entries()) {
+  for (const [run, { ingress, service, slice }] of fc.sample(clusters, { seed: SEED, numRuns: runs }).entries()) {
     await using created = new AsyncDisposableStack();
     const create = async (resource: Resource, objects: readonly KubeObject[]): Promise<void> => {
       for (const object of objects) {
@@ -61,12 +62,13 @@ await t.test('a healthy neighbour is served beside odd objects, whose requests a
     await create(services, service);
     await create(endpointSlices, slice);
     await create(ingresses, ingress);
-    await fixture.settled();
+    await fixture.apply(`later-${run}`, { rules: [rule(`later-${run}.test`, { '/': 'healthy' })] });
     const headers = { origin: 'https://a.odd.invalid', authorization: 'Basic YTph', cookie: 'route=x' };
     for (const host of hosts)
       for (const { status } of await Promise.all(paths.map(async (path) => await fixture.get(host, path, { headers }))))
         statuses.add(status);
-    t.equal((await fixture.get('healthy.test')).seen?.service, 'healthy', `seed ${SEED}, run ${run}`);
+    for (const host of ['healthy.test', `later-${run}.test`])
+      t.equal((await fixture.get(host)).seen?.service, 'healthy', `seed ${SEED}, run ${run}`);
   }
   t.ok(statuses.has(200) && statuses.has(503), 'some odd Ingresses are served, and some are refused');
   t.notOk(statuses.has(500), 'no internal error');

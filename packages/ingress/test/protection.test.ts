@@ -1,7 +1,7 @@
 // An Ingress that asks for protection is never served without it.
 import { secrets } from '@naru/api';
 import { systemClock } from '@naru/component';
-import { eventually } from '@naru/testkit';
+import { settle } from '@naru/testkit';
 import t from 'tap';
 import { verifyPassword } from '../src/basic-auth/password-hashes.ts';
 import { PasswordVerifier, QUEUED_CHECKS_MAX } from '../src/basic-auth/password-verifier.ts';
@@ -75,8 +75,10 @@ await t.test('passwords longer than a digest are hashed as OpenSSL does', (t) =>
 
 await t.test('the Secret is followed as it appears, changes and disappears', async (t) => {
   await expose('map', { ...basic('default/map'), 'auth-secret-type': 'auth-map' });
-  const becomes = async (expected: number) =>
-    await eventually(async () => (await status('map', '/', login('ann'))) === expected);
+  const becomes = async (expected: number): Promise<void> => {
+    await settle();
+    t.equal(await status('map', '/', login('ann')), expected);
+  };
   t.equal(await status('map', '/', login('ann')), 503);
   t.match(await fixture.warning('map', 'InvalidAuthSecret'), 'Secret default/map does not exist');
   await fixture.secret('map', { ann: `${hashes.apr1}\n` });

@@ -1,4 +1,5 @@
-// The proxy's timeouts and limits. Sockets are real, and the clock is virtual unless noted.
+// The proxy's timeouts and limits. They depend on the kernel's buffers, so sockets are real. The clock is virtual unless noted,
+// and moves only after the socket event that shows a timer to be armed, or while no other timer can end the exchange.
 import { once } from 'node:events';
 import { constants } from 'node:http2';
 import { createServer } from 'node:net';

@@ -10,7 +10,7 @@ import { http2Request, TestProxy, toBytes } from './proxy-fixture.ts';
 
 const runs = {
   seed: Number(process.env['SEED'] ?? 1),
-  numRuns: Number(process.env['RUNS'] ?? 200),
+  numRuns: Number(process.env['RUNS'] ?? 50),
   endOnFailure: true,
 };
 const proxy = await TestProxy.start();

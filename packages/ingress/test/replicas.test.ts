@@ -2,22 +2,21 @@
 import { Agent, get } from 'node:http';
 import { customResourceDefinitions, endpointSlices, ingresses, services, type Resource } from '@naru/api';
 import { RestClient } from '@naru/client';
-import { isPortInUse } from '@naru/component';
-import { eventually, FakeApiServer, testEnvironment } from '@naru/testkit';
+import { isPortInUse, systemClock, type Clock } from '@naru/component';
+import { eventually, FakeApiServer, freePort, settle, testEnvironment, VirtualClock } from '@naru/testkit';
 import t from 'tap';
 import { gateways } from '../src/plan/gateway/objects.ts';
 import { start, type IngressOptions } from '../src/server.ts';
 import { apiVersion, definitionOf, gatewayResources } from './gateway-fixtures.ts';
 
 await using api = new FakeApiServer();
-await using client = new RestClient({ server: await api.start() });
+await using client = new RestClient(api.access);
 const namespace = 'default';
-const patient = { deadlineMs: 60_000 };
 
-async function startProxy(host: string, options: Partial<IngressOptions> = {}) {
+async function startProxy(host: string, clock: Clock, options: Partial<IngressOptions> = {}) {
   const addresses = { http: { host, port: 0 }, https: undefined, publishAddress: host, podNetworkAddress: host };
-  const rest = { api: { server: api.url }, ingressClass: 'naru', timeoutMs: 60_000, accessLog: false };
-  return await start({ ...addresses, ...rest, healthz: undefined, ...options }, testEnvironment());
+  const rest = { api: api.access, ingressClass: 'naru', timeoutMs: 60_000, accessLog: false };
+  return await start({ ...addresses, ...rest, healthz: undefined, ...options }, testEnvironment({ clock }));
 }
 
 async function create(resource: Resource, name: string, spec: object): Promise<void> {
@@ -48,36 +47,48 @@ const listeners = [{ name: 'http', port: 80, protocol: 'HTTP' }];
 await create(gateways, 'own', { gatewayClassName: 'naru', listeners });
 
 await t.test('Services and statuses list every proxy, and follow when the leader stops', async (t) => {
-  await using first = await startProxy('127.0.0.3');
-  await eventually(async () => (await endpointsOf('naru-ingress')).length === 1, patient);
-  await using _second = await startProxy('127.0.0.2');
+  const clock = new VirtualClock();
+  const startOnClock = async (host: string): Promise<AsyncDisposable> => {
+    const proxy = await startProxy(host, clock);
+    await settle();
+    // A proxy that leaves others behind waits on the clock until it is withdrawn.
+    return {
+      async [Symbol.asyncDispose]() {
+        await Promise.all([proxy[Symbol.asyncDispose](), clock.advance(5000)]);
+      },
+    };
+  };
+  await using first = await startOnClock('127.0.0.3');
+  t.equal((await endpointsOf('naru-ingress')).length, 1);
+  await using _second = await startOnClock('127.0.0.2');
   await create(ingresses, 'web', { ingressClassName: 'naru' });
   await create(gateways, 'pinned', { gatewayClassName: 'naru', listeners, addresses: [{ value: '127.0.0.2' }] });
   const hostsAre = async (...expected: readonly string[]): Promise<void> => {
-    await eventually(async () => {
-      const { status } = await client.get(ingresses, 'web', { namespace });
-      const lists = [status?.loadBalancer?.ingress?.map(({ ip }) => ip) ?? []];
-      for (const service of ['naru-ingress', 'own-naru'])
-        lists.push((await endpointsOf(service)).map((each) => each.split(':')[0]));
-      if (lists.some((each) => each.join() !== expected.join())) throw new Error(JSON.stringify(lists));
-      return true;
-    }, patient);
+    await clock.advance(5000);
+    const { status } = await client.get(ingresses, 'web', { namespace });
+    t.same(
+      status?.loadBalancer?.ingress?.map(({ ip }) => ip),
+      expected,
+    );
+    for (const service of ['naru-ingress', 'own-naru'])
+      t.same(
+        (await endpointsOf(service)).map((each) => each.split(':')[0]),
+        expected,
+        service,
+      );
   };
   await hostsAre('127.0.0.2', '127.0.0.3');
-  for (const endpoint of await endpointsOf('own-naru')) t.equal(await statusOf(`http://${endpoint}/`), 404);
-  const pinned = await eventually(async () => {
-    const { status } = await client.get(gateways, 'pinned', { namespace });
-    return status?.addresses?.length === 1 && status;
-  }, patient);
-  t.match(pinned, { addresses: [{ value: '127.0.0.2' }] }, 'a Gateway may request the address of any proxy');
+  const { status } = await client.get(gateways, 'pinned', { namespace });
+  t.same(
+    status?.addresses?.map(({ value }) => value),
+    ['127.0.0.2'],
+    'a Gateway may request the address of any proxy',
+  );
 
-  const writes = (from: number) => api.requests.slice(from).filter(({ method }) => method !== 'GET');
-  // Three heartbeats of each proxy take longer than any repair is delayed.
-  await eventually(async () => {
-    const from = api.requests.length;
-    await eventually(() => writes(from).length >= 6, patient);
-    return writes(from).every(({ path }) => path.includes('/leases/'));
-  }, patient);
+  const from = api.requests.length;
+  await clock.advance(10_000);
+  const writes = api.requests.slice(from).filter(({ method }) => method !== 'GET');
+  t.same([...new Set(writes.map(({ path }) => path.split('/').at(-2)))], ['leases'], 'only heartbeats are written');
   t.same(
     (await client.list(services, { namespace })).items.map(({ metadata }) => metadata.name),
     ['own-naru'],
@@ -90,31 +101,27 @@ await t.test('Services and statuses list every proxy, and follow when the leader
 
 await t.test('a successor takes over the ports and the slices, and no request fails', async (t) => {
   const host = '127.0.0.4';
-  const finder = await startProxy(host, { publishAddress: undefined, podNetworkAddress: undefined });
-  await finder[Symbol.asyncDispose]();
-  const shared = { http: { host, port: finder.httpPort }, reusePort: true };
-  await using old = await startProxy(host, shared);
+  const port = await freePort();
+  const shared = { http: { host, port }, reusePort: true };
+  await using old = await startProxy(host, systemClock, shared);
   t.ok(await isPortInUse(shared.http), 'a shared port does not pass for a free one');
   const gatewayEndpoint = async (): Promise<string> => (await endpointsOf('own-naru')).join();
-  const before = await eventually(
-    async () => /^127\.0\.0\.4:\d+$/u.exec(await gatewayEndpoint())?.[0] ?? false,
-    patient,
-  );
+  const before = await eventually(async () => /^127\.0\.0\.4:\d+$/u.exec(await gatewayEndpoint())?.[0] ?? false);
   const agent = new Agent({ keepAlive: true });
   t.teardown(() => agent.destroy());
   const outcomes = new Set<unknown>();
   const state = { isDone: false };
   const traffic = (async () => {
     while (!state.isDone) {
-      outcomes.add(await statusOf(`http://${host}:${finder.httpPort}/`, agent));
+      outcomes.add(await statusOf(`http://${host}:${port}/`, agent));
       outcomes.add(await statusOf(`http://${await gatewayEndpoint()}/`, agent));
     }
   })();
-  await using _successor = await startProxy(host, shared);
-  await eventually(async () => (await gatewayEndpoint()) !== before, patient);
+  await using _successor = await startProxy(host, systemClock, shared);
+  await eventually(async () => (await gatewayEndpoint()) !== before);
   await old[Symbol.asyncDispose]();
   state.isDone = true;
   await traffic;
   t.same([...outcomes], [404]);
-  t.same(await endpointsOf('naru-ingress'), [`${host}:${finder.httpPort}`]);
+  t.same(await endpointsOf('naru-ingress'), [`${host}:${port}`]);
 });

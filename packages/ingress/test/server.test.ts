@@ -8,28 +8,26 @@ import { checkServerIdentity, connect as connectTls } from 'node:tls';
 import { endpointSlices, ingressClasses, ingresses, secrets, services, type Ingress } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { newSelfSignedCertificate } from '@naru/component/self-signed-certificate';
-import { eventually, FakeApiServer, testEnvironment } from '@naru/testkit';
+import { eventually, FakeApiServer, settle, testEnvironment } from '@naru/testkit';
 import t from 'tap';
 import { Agent, request } from 'undici';
 import { WebSocket, WebSocketServer } from 'ws';
 import { start } from '../src/server.ts';
 
 const api = new FakeApiServer();
-const client = new RestClient({ server: await api.start() });
+const client = new RestClient(api.access);
 const loopback = { host: '127.0.0.1', port: 0 };
-const ingress = await start(
-  {
-    api: { server: api.url },
-    http: loopback,
-    https: loopback,
-    publishAddress: '192.0.2.1',
-    ingressClass: 'naru',
-    timeoutMs: 1000,
-    accessLog: true,
-    healthz: undefined,
-  },
-  testEnvironment(),
-);
+const proxyOptions = {
+  api: api.access,
+  http: loopback,
+  https: loopback,
+  publishAddress: '192.0.2.1',
+  ingressClass: 'naru',
+  timeoutMs: 60_000,
+  accessLog: true,
+  healthz: undefined,
+};
+const ingress = await start(proxyOptions, testEnvironment());
 const stack = new AsyncDisposableStack();
 stack.use(api);
 stack.use(client);
@@ -49,7 +47,7 @@ async function serve(listener: RequestListener): Promise<{ readonly server: Serv
   return { server, port: (server.address() as AddressInfo).port };
 }
 
-/** A Service whose pods are these ports, and an Ingress that leads a host to it. */
+/** A Service whose pods are these ports, and an Ingress that routes a host to it. */
 async function expose(
   name: string,
   ports: readonly number[],
@@ -91,11 +89,7 @@ async function expose(
       ...(tls === undefined ? {} : { tls: [{ hosts: [host], secretName: tls }] }),
     },
   });
-  // Served once its status says where.
-  await eventually(async () => {
-    const { status } = await client.get(ingresses, name, { namespace });
-    return status?.loadBalancer?.ingress?.[0]?.ip === '192.0.2.1';
-  });
+  await settle();
   return host;
 }
 
@@ -111,7 +105,7 @@ async function get(
   return { status: statusCode, headers, body: await body.text() };
 }
 
-await t.test('a request comes to the pod as it was, with who asked', async (t) => {
+await t.test('a request reaches the pod unchanged, with forwarding headers', async (t) => {
   const { port } = await serve((incoming, response) => {
     void text(incoming).then((body) => {
       response.writeHead(201, 'Made', { 'set-cookie': ['a=1', 'b=2'], connection: 'close, x-hop', 'x-hop': '1' });
@@ -138,50 +132,62 @@ await t.test('a request comes to the pod as it was, with who asked', async (t) =
   });
 });
 
-await t.test('a request for two hosts is for none', async (t) => {
+await t.test('a request with two Host headers gets 400', async (t) => {
   const socket = connect(ingress.httpPort, '127.0.0.1');
   socket.end('GET / HTTP/1.1\r\nhost: a.example.org\r\nHost: b.example.org\r\nconnection: close\r\n\r\n');
   t.match(await text(socket), /^HTTP\/1\.1 400 Bad Request\r\n[^]*too many Host headers/u);
 });
 
-await t.test('who has no way, no pod or a slow one is told so', async (t) => {
-  t.match(await get('nobody.example.org'), {
-    status: 404,
-    body: 'no Ingress or HTTPRoute matches this host and path\n',
-  });
-  t.match(await get(await expose('empty', [])), {
-    status: 503,
-    body: 'no ready endpoints for Service default/empty:80\n',
-  });
-  const { port, server } = await serve(() => undefined);
-  const host = await expose('silent', [port]);
-  t.match(await get(host), { status: 504, body: 'timed out waiting for the backend\n' });
-  server.close();
-  server.closeAllConnections();
-  t.match(await get(host), { status: 502, body: 'failed to connect to an endpoint of Service default/silent:80\n' });
-});
+await t.test(
+  'a missing route, no endpoints, a slow backend and a dead backend get 404, 503, 504 and 502',
+  async (t) => {
+    t.match(await get('nobody.example.org'), {
+      status: 404,
+      body: 'no Ingress or HTTPRoute matches this host and path\n',
+    });
+    t.match(await get(await expose('empty', [])), {
+      status: 503,
+      body: 'no ready endpoints for Service default/empty:80\n',
+    });
+    const { port, server } = await serve(() => undefined);
+    const host = await expose('silent', [port]);
+    await using impatient = await start(
+      { ...proxyOptions, publishAddress: undefined, timeoutMs: 50 },
+      testEnvironment(),
+    );
+    await settle();
+    const { statusCode, body } = await request(`http://127.0.0.1:${impatient.httpPort}`, { headers: { host } });
+    t.same([statusCode, await body.text()], [504, 'timed out waiting for the backend\n']);
+    server.close();
+    server.closeAllConnections();
+    t.match(await get(host), { status: 502, body: 'failed to connect to an endpoint of Service default/silent:80\n' });
+  },
+);
 
-await t.test('pods take turns, one that is gone is passed over, and a sticky Service keeps to one', async (t) => {
-  const pods = await Promise.all(
-    ['a', 'b', 'c'].map(async (name) => await serve((_request, response) => response.end(name))),
-  );
-  const ports = pods.map(({ port }) => port);
-  const host = await expose('web', ports);
-  const ask = async (from: string, times: number): Promise<string[]> => {
-    const answers: string[] = [];
-    for (let i = 0; i < times; i++) answers.push((await get(from)).body);
-    return answers.toSorted();
-  };
-  t.same(await ask(host, 6), ['a', 'a', 'b', 'b', 'c', 'c']);
-  pods[1]?.server.close();
-  pods[1]?.server.closeAllConnections();
-  const left = await ask(host, 12);
-  t.same([...new Set(left)], ['a', 'c'], 'without an error');
-  const sticky = await expose('sticky', [ports[0] ?? 0, ports[2] ?? 0], { sessionAffinity: 'ClientIP' });
-  t.equal(new Set(await ask(sticky, 8)).size, 1);
-});
+await t.test(
+  'requests are balanced round-robin, dead endpoints are skipped, and session affinity applies',
+  async (t) => {
+    const pods = await Promise.all(
+      ['a', 'b', 'c'].map(async (name) => await serve((_request, response) => response.end(name))),
+    );
+    const ports = pods.map(({ port }) => port);
+    const host = await expose('web', ports);
+    const ask = async (from: string, times: number): Promise<string[]> => {
+      const answers: string[] = [];
+      for (let i = 0; i < times; i++) answers.push((await get(from)).body);
+      return answers.toSorted();
+    };
+    t.same(await ask(host, 6), ['a', 'a', 'b', 'b', 'c', 'c']);
+    pods[1]?.server.close();
+    pods[1]?.server.closeAllConnections();
+    const left = await ask(host, 12);
+    t.same([...new Set(left)], ['a', 'c'], 'without an error');
+    const sticky = await expose('sticky', [ports[0] ?? 0, ports[2] ?? 0], { sessionAffinity: 'ClientIP' });
+    t.equal(new Set(await ask(sticky, 8)).size, 1);
+  },
+);
 
-await t.test('answers come while they are written, and an answer that breaks off is not whole', async (t) => {
+await t.test('responses are streamed, and an aborted response is an error', async (t) => {
   const { port } = await serve((incoming, response) => {
     response.write('first');
     if (incoming.url === '/broken') setImmediate(() => response.destroy());
@@ -192,7 +198,7 @@ await t.test('answers come while they are written, and an answer that breaks off
   upload.push('ready');
   const { body } = await request(base, { method: 'POST', headers: { host }, body: upload });
   const chunks = body[Symbol.asyncIterator]();
-  t.equal(String((await chunks.next()).value), 'first', 'before the request is whole');
+  t.equal(String((await chunks.next()).value), 'first', 'before the request has ended');
   upload.push('go');
   t.equal(String((await chunks.next()).value), ' last');
   upload.push(null);
@@ -235,7 +241,7 @@ await t.test('an upgrade that is pipelined behind another request is answered af
   }
 });
 
-await t.test('TLS: the certificate of the name, also after it has changed; HTTP/2 as well', async (t) => {
+await t.test('TLS: the certificate is chosen by SNI and reloaded, for HTTP/1.1 and HTTP/2', async (t) => {
   const host = 'secure.example.org';
   const { port } = await serve((incoming, response) => response.end(incoming.headers['x-forwarded-proto']));
   const newSecret = async () => {
@@ -265,10 +271,11 @@ await t.test('TLS: the certificate of the name, also after it has changed; HTTP/
   const first = await newSecret();
   const created = await client.create(secrets, first.object);
   await expose('secure', [port], { tls: 'secure' });
-  await eventually(async () => (await ask(first.cert)) === 'https');
+  t.equal(await ask(first.cert), 'https');
   const second = await newSecret();
   await client.update(secrets, { ...created, data: second.object.data });
-  await eventually(async () => (await ask(second.cert)) === 'https');
+  await settle();
+  t.equal(await ask(second.cert), 'https');
 
   const session = connectHttp2(`https://127.0.0.1:${ingress.httpsPort}`, { ca: second.cert, servername: host });
   const stream = session.request({ ':path': '/', ':authority': host });
@@ -303,7 +310,7 @@ await t.test('gRPC: HTTP/2 to the pod, messages both ways, and the status in the
   await closed(session);
 });
 
-await t.test('the class is made once, and Ingresses of others are left alone', async (t) => {
+await t.test('the IngressClass is created once, and only its own Ingresses get a status', async (t) => {
   const { items } = await client.list(ingressClasses);
   t.match(items, [{ metadata: { name: 'naru' }, spec: { controller: 'naru.dev/ingress' } }]);
   const foreign: Ingress = await client.create(ingresses, {
@@ -317,6 +324,11 @@ await t.test('the class is made once, and Ingresses of others are left alone', a
     },
   });
   await expose('later', []);
+  // Statuses are written after a delay, on the system clock.
+  await eventually(async () => {
+    const { status } = await client.get(ingresses, 'later', { namespace });
+    return status?.loadBalancer?.ingress?.[0]?.ip === '192.0.2.1';
+  });
   t.equal((await client.get(ingresses, 'foreign', { namespace })).status, foreign.status);
   t.match(await get('foreign.example.org'), { status: 404 });
 });

@@ -1,24 +1,23 @@
 import { ingressClasses } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { parseFlags, silentLogger } from '@naru/component';
-import { eventually, FakeApiServer, testEnvironment, VirtualClock } from '@naru/testkit';
+import { FakeApiServer, settle, testEnvironment, VirtualClock } from '@naru/testkit';
 import { pino } from 'pino';
 import t from 'tap';
 import { flags, toOptions } from '../src/flags.ts';
 import { start, startIngress } from '../src/index.ts';
 
 const api = new FakeApiServer();
-const server = await api.start();
-const client = new RestClient({ server });
+const client = new RestClient(api.access);
 t.teardown(async () => await Promise.all([client[Symbol.asyncDispose](), api[Symbol.asyncDispose]()]));
 const argv = [
-  `--master=${server}`,
+  `--master=${api.access.server}`,
   '--http-bind-address=127.0.0.1:0',
   '--https-bind-address=127.0.0.1:0',
   '--publish-status-address=127.0.0.1',
   '--healthz-bind-address=127.0.0.1:0',
 ];
-const options = await toOptions(parseFlags(flags, argv), testEnvironment());
+const options = { ...(await toOptions(parseFlags(flags, argv), testEnvironment())), api: api.access };
 
 await t.test('start logs each port, and disposal leaves no timer on the clock', async (t) => {
   const clock = new VirtualClock();
@@ -29,7 +28,8 @@ await t.test('start logs each port, and disposal leaves no timer on the clock', 
   };
   {
     await using running = await start(options, testEnvironment({ clock, logger: pino({}, { write }) }));
-    await eventually(async () => await client.get(ingressClasses, 'naru'));
+    await settle();
+    t.ok(await client.get(ingressClasses, 'naru'));
     t.same([running.httpPort, running.httpsPort], [ports.get('http'), ports.get('https')]);
     t.same([...ports.keys()], ['http', 'https', 'health']);
   }
@@ -38,5 +38,6 @@ await t.test('start logs each port, and disposal leaves no timer on the clock', 
 
 await t.test('the deprecated startIngress takes the logger in its options', async (t) => {
   await using running = await startIngress({ ...options, logger: silentLogger() }, new AbortController().signal);
-  t.ok(await eventually(async () => (await fetch(`http://127.0.0.1:${running.httpPort}/`)).status === 404));
+  await settle();
+  t.equal((await fetch(`http://127.0.0.1:${running.httpPort}/`)).status, 404);
 });

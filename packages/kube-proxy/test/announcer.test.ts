@@ -16,7 +16,7 @@ import {
 import { RestClient, SharedInformerFactory, type Client } from '@naru/client';
 import { silentLogger } from '@naru/component';
 import type { InterfaceAddress } from '@naru/node';
-import { eventually, FakeApiServer, VirtualClock } from '@naru/testkit';
+import { FakeApiServer, settle, VirtualClock } from '@naru/testkit';
 import { Announcer, type AnnounceOptions, type AnnouncingHost } from '../src/announcer/announcer.ts';
 import type { HostNetwork } from '../src/plan/announcement.ts';
 import type { AnnouncedPorts } from '../src/plan/announcement-filter.ts';
@@ -92,12 +92,10 @@ class Lan implements AsyncDisposable {
   readonly #stack = new AsyncDisposableStack();
   readonly #announcers = new Set<Announcer>();
   readonly #plans = new Map<string, readonly ServicePortPlan[]>();
-  readonly #requests = new Set<Promise<unknown>>();
-  #client: RestClient | undefined;
+  readonly client = new RestClient(this.server.access);
 
   static async start(...names: readonly string[]): Promise<Lan> {
     const lan = new Lan();
-    lan.#client = lan.#stack.use(new RestClient({ server: await lan.#stack.use(lan.server).start() }));
     const metadata = {
       ...LOAD_BALANCER_LEASE,
       annotations: { [LOAD_BALANCER_POOL_ANNOTATION]: '192.0.2.100-192.0.2.250' },
@@ -112,11 +110,6 @@ class Lan implements AsyncDisposable {
       await lan.client.create(nodes, { apiVersion: 'v1', kind: 'Node', metadata: { name } });
     }
     return lan;
-  }
-
-  get client(): RestClient {
-    assert(this.#client !== undefined, 'started');
-    return this.#client;
   }
 
   host(name: string): SimulatedHost {
@@ -140,9 +133,7 @@ class Lan implements AsyncDisposable {
     const [host, logger, stop] = [this.host(nodeName), silentLogger(), new AbortController()];
     const request = async <T>(send: () => Promise<T>): Promise<T> => {
       if (host.isCutOff) throw new Error('unreachable');
-      const sent = send();
-      this.#requests.add(sent);
-      return await sent.finally(() => this.#requests.delete(sent));
+      return await send();
     };
     const client: Pick<Client, 'get' | 'patch'> = {
       get: async (...args) => await request(async () => await this.client.get(...args)),
@@ -170,8 +161,8 @@ class Lan implements AsyncDisposable {
     return announcer;
   }
 
-  holders(address = ADDRESS): readonly string[] {
-    return [...this.hosts].flatMap(([name, host]) => (host.addresses.includes(address) ? [name] : []));
+  holders(): readonly string[] {
+    return [...this.hosts].flatMap(([name, host]) => (host.addresses.includes(ADDRESS) ? [name] : []));
   }
 
   /** Advances the clock, and checks at each step that at most one host has the address. Returns the holders that it saw. */
@@ -179,25 +170,23 @@ class Lan implements AsyncDisposable {
     const seen = new Set<string>();
     for (let left = ms; left > 0; left -= STEP_MS) {
       await this.clock.advance(STEP_MS);
-      do {
-        await Promise.allSettled(this.#requests);
-        // A round trip, in which watch events arrive.
-        await this.client.list(leases, LOAD_BALANCER_LEASE);
-      } while (this.#requests.size > 0);
       assert(this.holders().length <= 1, 'two hosts have the address');
       seen.add(this.holders()[0] ?? 'none');
     }
     return [...seen];
   }
 
-  /** Waits without advancing the clock, so no entry expires. */
-  async heldBy(...names: readonly string[]): Promise<void> {
-    await eventually(() => this.holders().join() === names.join());
+  /** Asserts the address's holder without advancing the clock, so no entry expires. */
+  async assertHeldBy(name: string): Promise<void> {
+    await settle();
+    assert.deepEqual(this.holders(), [name]);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     for (const each of this.#announcers) await each[Symbol.asyncDispose]();
     await this.#stack.disposeAsync();
+    await this.client[Symbol.asyncDispose]();
+    await this.server[Symbol.asyncDispose]();
   }
 }
 
@@ -206,7 +195,7 @@ async function startPair(options: AnnounceOptions = {}): Promise<readonly [Lan, 
   const lan = await Lan.start('a', 'b');
   await lan.addService('web', ADDRESS);
   const announcer = await lan.run('a', options);
-  await lan.heldBy('a');
+  await lan.assertHeldBy('a');
   await lan.run('b');
   return [lan, announcer];
 }
@@ -274,7 +263,7 @@ await t.test('a machine that has all nodes keeps the address without the API', a
     await using lan = await Lan.start('a', 'b');
     await lan.addService('web', ADDRESS);
     await lan.run('a', { forNodes });
-    await lan.heldBy('a');
+    await lan.assertHeldBy('a');
     lan.host('a').isCutOff = true;
     t.same(await lan.pass(15_000), expected);
   }
@@ -295,7 +284,7 @@ await t.test('the address moves at once when its holder leaves', async (t) => {
   const [lan, announcer] = await startPair({ isLeaving: () => true });
   await using _lan = lan;
   await announcer[Symbol.asyncDispose]();
-  await lan.heldBy('b');
+  await lan.assertHeldBy('b');
   t.equal(lan.host('a').filter.size, 0);
 });
 
@@ -304,7 +293,7 @@ await t.test('a node that cannot assign the address leaves it to another', async
   await using _lan = lan;
   lan.host('a').isBroken = true;
   await lan.pass(3000);
-  await lan.heldBy('b');
+  await lan.assertHeldBy('b');
   t.match(
     lan.events.join('\n'),
     'FailedToAnnounce: node "a" cannot announce the address: Error: Operation not permitted',
@@ -342,15 +331,16 @@ await t.test(
     const status = { addresses: [{ type: 'InternalIP', address: '192.0.2.60' }] };
     await lan.client.create(nodes, { apiVersion: 'v1', kind: 'Node', metadata: { name: 'other' }, status });
     await lan.run('a');
-    await lan.heldBy('a');
+    await lan.assertHeldBy('a');
     t.same(lan.host('a').addresses, [ADDRESS]);
     const { name, namespace } = LOAD_BALANCER_LEASE;
     const annotations = { [LOAD_BALANCER_POOL_ANNOTATION]: '192.0.2.0/26,192.0.2.255' };
     await lan.client.patch(leases, name, 'merge', { metadata: { annotations } }, { namespace });
-    await eventually(() => lan.holders('192.0.2.50').length > 0);
+    await settle();
     t.same(lan.host('a').addresses, ['192.0.2.50']);
     await lan.client.delete(leases, name, { namespace });
-    await eventually(() => lan.host('a').filter.size === 0);
+    await settle();
+    t.equal(lan.host('a').filter.size, 0);
     t.same(lan.host('a').addresses, []);
   },
 );

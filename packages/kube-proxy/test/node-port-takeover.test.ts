@@ -53,7 +53,7 @@ await t.test('a NodePort is shared with the successor of its kube-proxy, and wit
   server.close();
   await eventually(async () => await answers('first'));
   await using _second = await proxy('second', port, { isInherited: await portsOf(process.pid) });
-  for (const name of ['second', 'first']) await eventually(async () => await answers(name), { deadlineMs: 60_000 });
+  for (const name of ['second', 'first']) await eventually(async () => await answers(name));
   const refused = Promise.withResolvers<Error>();
   await using _other = await proxy('other cluster', port, {
     isInherited: await portsOf(process.ppid),

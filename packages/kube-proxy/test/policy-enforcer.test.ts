@@ -5,7 +5,7 @@ import { networkPolicies, nodes, pods, type Pod } from '@naru/api';
 import { RestClient, SharedInformerFactory } from '@naru/client';
 import { parseFlags } from '@naru/component';
 import { readNetworkPolicyState, writeNetworkPolicyState } from '@naru/node';
-import { eventually, FakeApiServer, testEnvironment, VirtualClock } from '@naru/testkit';
+import { FakeApiServer, testEnvironment, VirtualClock } from '@naru/testkit';
 import { Registry } from 'prom-client';
 import t, { type Test } from 'tap';
 import { flags, toOptions } from '../src/flags.ts';
@@ -18,18 +18,18 @@ import { BRIDGE, NODE, pod, podCIDRs, policy } from './policy-fixtures.ts';
 const namespace = 'default';
 const ADDRESS = '10.244.0.2';
 
-/** An enforcer on a virtual clock, with a kernel that records what it is asked. */
+/** An enforcer on a virtual clock, with a kernel that records its calls. */
 async function setUp(t: Test) {
   const dir = await mkdtemp(join(tmpdir(), 'naru-policy-'));
   const stack = new AsyncDisposableStack();
   t.teardown(async () => await stack.disposeAsync());
   stack.defer(async () => await rm(dir, { recursive: true }));
   const api = stack.use(new FakeApiServer());
-  const client = stack.use(new RestClient({ server: await api.start() }));
+  const client = stack.use(new RestClient(api.access));
   await client.create(nodes, { apiVersion: 'v1', kind: 'Node', metadata: { name: NODE }, spec: { podCIDRs } });
-  const { logger, signal, clock: realClock } = testEnvironment();
-  const informers = stack.use(new SharedInformerFactory({ client, clock: realClock, logger }));
+  const { logger, signal } = testEnvironment();
   const clock = new VirtualClock();
+  const informers = stack.use(new SharedInformerFactory({ client, clock, logger }));
   const health = new ProxyHealth({ clock, syncPeriodMs: 30_000 });
   const stateFile = join(dir, 'state.json');
   const kernel = { transactions: [] as string[], deleted: [] as string[], fails: false, deletion: Promise.resolve() };
@@ -57,11 +57,8 @@ async function setUp(t: Test) {
     logger,
   });
   stack.use(enforcer).attach(signal);
-  const until = async (condition: () => boolean | Promise<boolean>): Promise<boolean> =>
-    await eventually(async () => {
-      await clock.advance(100);
-      return await condition();
-    });
+  /** Lets the enforcer see and write the latest changes. */
+  const sync = async (): Promise<void> => await clock.advance(100);
   const owner = async (): Promise<string | undefined> => {
     const state = await readNetworkPolicyState(stateFile);
     return state?.enforces === true ? state.pods[ADDRESS] : undefined;
@@ -69,16 +66,17 @@ async function setUp(t: Test) {
   const createPod = async (object: Pod): Promise<string> =>
     (await client.create(pods, object, { namespace })).metadata.uid;
   const connect = (): void => informers.start(signal);
-  return { client, clock, health, stateFile, kernel, events, enforcer, until, owner, createPod, connect };
+  return { client, clock, health, stateFile, kernel, events, enforcer, sync, owner, createPod, connect };
 }
 
 await t.test('the rules stay untouched until the informers have synced', async (t) => {
-  const { clock, kernel, health, stateFile, connect, until, enforcer } = await setUp(t);
+  const { clock, kernel, health, stateFile, connect, sync, enforcer } = await setUp(t);
   await clock.advance(300_000);
   t.same(kernel.transactions, []);
   t.equal(await readNetworkPolicyState(stateFile), undefined);
   connect();
-  await until(() => health.isReady);
+  await sync();
+  t.ok(health.isReady);
   t.match(
     kernel.transactions[0],
     /^delete table ip naru-network-policies$/mu,
@@ -91,11 +89,12 @@ await t.test('the rules stay untouched until the informers have synced', async (
 });
 
 await t.test('the whole table is rewritten within the sync period', async (t) => {
-  const { client, clock, kernel, health, connect, until, createPod } = await setUp(t);
+  const { client, clock, kernel, health, connect, sync, createPod } = await setUp(t);
   await client.create(networkPolicies, policy({}), { namespace });
   await createPod(pod('a', ADDRESS));
   connect();
-  await until(() => health.isReady);
+  await sync();
+  t.ok(health.isReady);
   const [first] = kernel.transactions.splice(0);
   t.match(first, 'ip daddr 10.244.0.0/24 drop');
   await clock.advance(31_000);
@@ -103,65 +102,75 @@ await t.test('the whole table is rewritten within the sync period', async (t) =>
 });
 
 await t.test('while nft fails, no new pod is listed for the kubelet, and health fails', async (t) => {
-  const { client, clock, kernel, health, connect, until, createPod, owner } = await setUp(t);
+  const { client, clock, kernel, health, connect, sync, createPod, owner } = await setUp(t);
   await client.create(networkPolicies, policy({}), { namespace });
   connect();
-  await until(() => health.isReady);
+  await sync();
+  t.ok(health.isReady);
   kernel.fails = true;
   const uid = await createPod(pod('a', ADDRESS));
-  await until(() => !health.isReady);
+  await sync();
+  t.notOk(health.isReady);
   await clock.advance(61_000);
   t.notOk(health.isHealthy);
   t.equal(await owner(), undefined);
   kernel.fails = false;
   await clock.advance(31_000);
-  await until(() => health.isReady);
+  await sync();
+  t.ok(health.isReady);
   t.equal(await owner(), uid);
 });
 
 await t.test("a reused address is listed once its former pod and that pod's flows are gone", async (t) => {
-  const { client, kernel, connect, until, createPod, owner } = await setUp(t);
+  const { client, kernel, connect, sync, createPod, owner } = await setUp(t);
   await client.create(networkPolicies, policy({}), { namespace });
   const old = await createPod(pod('old', ADDRESS));
   connect();
-  await until(async () => (await owner()) === old);
+  await sync();
+  t.equal(await owner(), old);
   const deletion = Promise.withResolvers<void>();
   kernel.deletion = deletion.promise;
   const uid = await createPod(pod('a', ADDRESS));
-  await until(async () => (await owner()) === undefined);
+  await sync();
+  t.equal(await owner(), undefined);
   await client.delete(pods, 'old', { namespace });
-  await until(() => kernel.transactions.join().includes(`${ADDRESS} : goto`));
+  await sync();
+  t.match(kernel.transactions.join(), `${ADDRESS} : goto`);
   // The next write starts after this one has published.
   await createPod(pod('other', '10.244.0.9'));
-  await until(() => kernel.transactions.join().includes('10.244.0.9'));
+  await sync();
+  t.match(kernel.transactions.join(), '10.244.0.9');
   t.same(kernel.deleted, [ADDRESS]);
   t.equal(await owner(), undefined);
   deletion.resolve();
-  await until(async () => (await owner()) === uid);
+  await sync();
+  t.equal(await owner(), uid);
 });
 
 await t.test(
   'flows are deleted for addresses that changed hands while kube-proxy was stopped, and no others',
   async (t) => {
-    const { client, kernel, stateFile, connect, until, createPod, owner } = await setUp(t);
+    const { client, kernel, stateFile, connect, sync, createPod, owner } = await setUp(t);
     await client.create(networkPolicies, policy({}), { namespace });
     const [uid, kept] = [await createPod(pod('a', ADDRESS)), await createPod(pod('kept', '10.244.0.3'))];
     const before = { [ADDRESS]: 'deleted', '10.244.0.3': kept };
     await writeNetworkPolicyState(stateFile, { enforces: true, hasPolicies: true, pods: before });
     connect();
-    await until(async () => (await owner()) === uid);
+    await sync();
+    t.equal(await owner(), uid);
     t.same(kernel.deleted, [ADDRESS]);
   },
 );
 
 await t.test('an invalid policy gets a warning event, and the rules of other policies are written', async (t) => {
-  const { client, kernel, events, health, connect, until, createPod } = await setUp(t);
+  const { client, kernel, events, health, connect, sync, createPod } = await setUp(t);
   const typo = policy({ podSelector: {}, ingress: [{ ports: [{ port: 1024, endPort: 65_536 }] }] }, 'high-ports');
   for (const each of [typo, policy({ ingress: [{ ports: [{ port: 443 }] }] })])
     await client.create(networkPolicies, each, { namespace });
   await createPod(pod('a', ADDRESS));
   connect();
-  await until(() => health.isReady);
+  await sync();
+  t.ok(health.isReady);
   const message = 'spec.ingress[0] is invalid and allows no traffic: port 65536 is not between 1 and 65535';
   t.same(events, [{ name: 'high-ports', type: 'Warning', reason: 'InvalidNetworkPolicy', message }]);
   t.match(kernel.transactions[0], 'tcp dport 443 accept');
@@ -171,10 +180,10 @@ await t.test('an invalid policy gets a warning event, and the rules of other pol
 await t.test('a kube-proxy that enforces no policies tells the kubelet not to wait', async (t) => {
   const { stateFile } = await setUp(t);
   await using api = new FakeApiServer();
-  const argv = [`--master=${await api.start()}`, '--healthz-bind-address=', `--network-policy-state-file=${stateFile}`];
+  const argv = [`--master=${api.access.server}`, '--healthz-bind-address=', `--network-policy-state-file=${stateFile}`];
   const parse = async (...more: readonly string[]) =>
     await toOptions(parseFlags(flags, [...argv, ...more]), testEnvironment());
-  await using _running = await start(await parse(), testEnvironment());
+  await using _running = await start({ ...(await parse()), api: api.access }, testEnvironment());
   t.same(await readNetworkPolicyState(stateFile), { enforces: false });
   await t.rejects(parse('--pod-bridge-interface=a" accept'), /must be the name of a network interface/u);
 });

@@ -1,69 +1,61 @@
-// kube-proxy with real sockets and an API server in memory.
+// The userspace mode with real sockets, on the system clock.
 import { createSocket } from 'node:dgram';
+import { once } from 'node:events';
 import { createServer as createHttpServer, get } from 'node:http';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
-import { endpointSlices, events, nodes, services, type EndpointSlice } from '@naru/api';
+import { endpointSlices, events, nodes, services } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { silentLogger, systemClock, type Component } from '@naru/component';
-import { eventually, FakeApiServer, testEnvironment } from '@naru/testkit';
+import { eventually, FakeApiServer, freePort, settle, testEnvironment } from '@naru/testkit';
 import t from 'tap';
 import { start } from '../src/server.ts';
 import { TcpService } from '../src/userspace/tcp-service.ts';
 import { newBackend, newService, newSlice } from './fixtures.ts';
 
-/** Each test has Service addresses of its own, so that what one leaves behind meets no other. */
+const [servicePort, nodePort] = [await freePort(), await freePort()];
+/** Each test has its own cluster IP. */
 let tests = 0;
 
 class Cluster implements AsyncDisposable {
-  readonly server = new FakeApiServer();
   readonly stack = new AsyncDisposableStack();
-  readonly clusterIP = `127.241.${process.pid % 250}.${++tests}`;
-  #client: RestClient | undefined;
-
-  get client(): RestClient {
-    if (this.#client === undefined) throw new Error('not started');
-    return this.#client;
-  }
-
-  async start(): Promise<this> {
-    this.stack.use(this.server);
-    this.#client = this.stack.use(new RestClient({ server: await this.server.start() }));
-    return this;
-  }
+  readonly server = this.stack.use(new FakeApiServer());
+  readonly client = this.stack.use(new RestClient(this.server.access));
+  readonly clusterIP = `127.241.0.${++tests}`;
 
   async proxy(nodeName = 'node-1', nodeIP?: string): Promise<Component> {
     const options = {
-      api: { server: this.server.url },
+      api: this.server.access,
       nodeName,
       nodeIP,
       nodePortAddresses: { kind: 'primary' },
       healthz: undefined,
     } as const;
-    return this.stack.use(await start(options, testEnvironment()));
+    const proxy = this.stack.use(await start(options, testEnvironment()));
+    await settle();
+    return proxy;
   }
 
   async service(spec: object = {}): Promise<void> {
-    await this.client.create(services, newService({ clusterIP: this.clusterIP, ports: [{ port: 24150 }], ...spec }), {
-      namespace: 'default',
-    });
+    await this.client.create(
+      services,
+      newService({ clusterIP: this.clusterIP, ports: [{ port: servicePort }], ...spec }),
+      {
+        namespace: 'default',
+      },
+    );
   }
 
-  /** Makes these the endpoints, each with its own port. */
+  /** Replaces the endpoints with these ports, adding before it removes, and lets the proxies see the change. */
   async endpoints(ports: readonly number[], protocol = 'TCP'): Promise<void> {
-    for (const port of ports) {
+    const options = { namespace: 'default' };
+    const before = (await this.client.list(endpointSlices, options)).items.map((each) => each.ports?.[0]?.port ?? 0);
+    for (const port of ports.filter((each) => !before.includes(each))) {
       const slice = newSlice([{ address: '127.0.0.1' }], { name: `web-${port}`, ports: [{ port, protocol }] });
-      if (await this.#has(slice)) continue;
-      await this.client.create(endpointSlices, slice, { namespace: 'default' });
+      await this.client.create(endpointSlices, slice, options);
     }
-    const { items } = await this.client.list(endpointSlices, { namespace: 'default' });
-    for (const slice of items)
-      if (!ports.includes(slice.ports?.[0]?.port ?? 0))
-        await this.client.delete(endpointSlices, slice.metadata.name ?? '', { namespace: 'default' });
-  }
-
-  async #has(slice: EndpointSlice): Promise<boolean> {
-    const { items } = await this.client.list(endpointSlices, { namespace: 'default' });
-    return items.some(({ metadata }) => metadata.name === slice.metadata.name);
+    for (const port of before.filter((each) => !ports.includes(each)))
+      await this.client.delete(endpointSlices, `web-${port}`, options);
+    await settle();
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -116,112 +108,98 @@ async function ask(host: string, port: number, text = '', localAddress?: string)
 
 const nameOf = (answer: string): string => answer.split('\n')[0] ?? '';
 
-await t.test('a ClusterIP is refused without endpoints, served with some, refused again without', async (t) => {
-  await using cluster = await new Cluster().start();
+await t.test('a ClusterIP accepts connections only while it has endpoints', async (t) => {
+  await using cluster = new Cluster();
   const { clusterIP } = cluster;
   await cluster.service();
   await cluster.proxy();
-  await t.rejects(ask(clusterIP, 24150), { code: 'ECONNREFUSED' });
+  await t.rejects(ask(clusterIP, servicePort), { code: 'ECONNREFUSED' });
   const a = await echoServer(cluster, 'a');
   const b = await echoServer(cluster, 'b');
   await cluster.endpoints([a.port, b.port]);
   const text = 'x'.repeat(3_000_000);
-  const answer = await eventually(async () => await ask(clusterIP, 24150, text));
-  t.equal(answer.length, text.length + 2, 'all of it passes, after the client’s end too');
-  await eventually(async () => {
-    const names = new Set<string>();
-    for (let i = 0; i < 4; i++) names.add(nameOf(await ask(clusterIP, 24150)));
-    return names.size === 2;
-  });
+  const answer = await ask(clusterIP, servicePort, text);
+  t.equal(answer.length, text.length + 2, 'all data passes, also after the client’s half-close');
+  const names = new Set<string>();
+  for (let i = 0; i < 4; i++) names.add(nameOf(await ask(clusterIP, servicePort)));
+  t.equal(names.size, 2);
   await cluster.endpoints([]);
-  await eventually(async () => {
-    const error: unknown = await ask(clusterIP, 24150).catch((error: unknown) => error);
-    return (error as { code?: string }).code === 'ECONNREFUSED';
-  });
+  await t.rejects(ask(clusterIP, servicePort), { code: 'ECONNREFUSED' });
   await cluster.endpoints([b.port]);
-  t.equal(nameOf(await eventually(async () => await ask(clusterIP, 24150))), 'b');
+  t.equal(nameOf(await ask(clusterIP, servicePort)), 'b');
   await cluster.client.delete(services, 'web', { namespace: 'default' });
-  await eventually(async () => {
-    const error: unknown = await ask(clusterIP, 24150).catch((error: unknown) => error);
-    return (error as { code?: string }).code === 'ECONNREFUSED';
-  });
+  await settle();
+  await t.rejects(ask(clusterIP, servicePort), { code: 'ECONNREFUSED' });
 });
 
-await t.test('an endpoint that does not answer is passed over', async (t) => {
-  await using cluster = await new Cluster().start();
+await t.test('an endpoint that refuses connections is skipped', async (t) => {
+  await using cluster = new Cluster();
   const dead = await echoServer(cluster, 'dead');
   const alive = await echoServer(cluster, 'alive');
   await cluster.service();
   await cluster.endpoints([dead.port, alive.port]);
   await cluster.proxy();
-  await eventually(async () => await ask(cluster.clusterIP, 24150));
   dead.stop();
-  for (let i = 0; i < 6; i++) t.equal(nameOf(await ask(cluster.clusterIP, 24150)), 'alive');
+  for (let i = 0; i < 6; i++) t.equal(nameOf(await ask(cluster.clusterIP, servicePort)), 'alive');
 });
 
-await t.test('connections to a removed endpoint go on; new ones go elsewhere', async (t) => {
-  await using cluster = await new Cluster().start();
+await t.test('connections to a removed endpoint stay open, and new ones avoid it', async (t) => {
+  await using cluster = new Cluster();
   const old = await echoServer(cluster, 'old');
   await cluster.service();
   await cluster.endpoints([old.port]);
   await cluster.proxy();
-  await eventually(async () => await ask(cluster.clusterIP, 24150));
-  const socket = connect({ host: cluster.clusterIP, port: 24150 });
+  const socket = connect({ host: cluster.clusterIP, port: servicePort });
   cluster.stack.defer(() => void socket.destroy());
-  let received = '';
-  socket.setEncoding('utf8').on('data', (data: string) => (received += data));
-  await eventually(() => received === 'old\n');
+  socket.setEncoding('utf8');
+  t.same(await once(socket, 'data'), ['old\n']);
   const fresh = await echoServer(cluster, 'fresh');
   await cluster.endpoints([fresh.port]);
-  await eventually(async () => nameOf(await ask(cluster.clusterIP, 24150)) === 'fresh');
-  for (let i = 0; i < 4; i++) t.equal(nameOf(await ask(cluster.clusterIP, 24150)), 'fresh');
+  for (let i = 0; i < 4; i++) t.equal(nameOf(await ask(cluster.clusterIP, servicePort)), 'fresh');
   socket.write('still here');
-  await eventually(() => received === 'old\nstill here');
+  t.same(await once(socket, 'data'), ['still here']);
   await cluster.endpoints([]);
-  socket.write(', and now');
-  await eventually(() => received === 'old\nstill here, and now');
+  socket.write('without endpoints');
+  t.same(await once(socket, 'data'), ['without endpoints']);
 });
 
-await t.test('what breaks one side breaks the other', async (t) => {
-  await using cluster = await new Cluster().start();
+await t.test('a closed backend connection closes the client’s', async (t) => {
+  await using cluster = new Cluster();
   const server = await echoServer(cluster, 'a');
   await cluster.service();
   await cluster.endpoints([server.port]);
   await cluster.proxy();
-  await eventually(async () => await ask(cluster.clusterIP, 24150));
-  const socket = connect({ host: cluster.clusterIP, port: 24150 });
+  const socket = connect({ host: cluster.clusterIP, port: servicePort });
   const ended = new Promise((resolve) => {
     socket.on('error', resolve).on('close', resolve).resume();
   });
-  await new Promise((resolve) => socket.once('connect', resolve));
-  await eventually(() => socket.bytesRead > 0);
+  await once(socket, 'data');
   server.stop();
   await ended;
-  t.pass('the client was told');
+  t.pass('the client’s connection was closed');
 });
 
 await t.test('sessionAffinity ClientIP keeps a client at its endpoint', async (t) => {
-  await using cluster = await new Cluster().start();
+  await using cluster = new Cluster();
   const [a, b, c] = [await echoServer(cluster, 'a'), await echoServer(cluster, 'b'), await echoServer(cluster, 'c')];
   await cluster.service({ sessionAffinity: 'ClientIP' });
   await cluster.endpoints([a.port, b.port, c.port]);
   await cluster.proxy();
-  await eventually(async () => await ask(cluster.clusterIP, 24150));
-  const first = nameOf(await ask(cluster.clusterIP, 24150, '', '127.0.0.7'));
-  for (let i = 0; i < 5; i++) t.equal(nameOf(await ask(cluster.clusterIP, 24150, '', '127.0.0.7')), first);
+  const first = nameOf(await ask(cluster.clusterIP, servicePort, '', '127.0.0.7'));
+  for (let i = 0; i < 5; i++) t.equal(nameOf(await ask(cluster.clusterIP, servicePort, '', '127.0.0.7')), first);
   const clients = Array.from({ length: 60 }, (_, i) => `127.0.0.${i + 10}`);
   const names = await Promise.all(
-    clients.map(async (client) => nameOf(await ask(cluster.clusterIP, 24150, '', client))),
+    clients.map(async (client) => nameOf(await ask(cluster.clusterIP, servicePort, '', client))),
   );
   t.equal(new Set(names).size, 3, 'different clients are spread');
 });
 
-await t.test('several proxies share a ClusterIP, each has its own NodePort, and any may go', async (t) => {
-  await using cluster = await new Cluster().start();
+await t.test('several proxies share a ClusterIP, each has its own NodePort, and one may stop', async (t) => {
+  await using cluster = new Cluster();
   const a = await echoServer(cluster, 'a');
-  await cluster.service({ type: 'NodePort', ports: [{ port: 24150, nodePort: 24151 }] });
+  await cluster.service({ type: 'NodePort', ports: [{ port: servicePort, nodePort }] });
   await cluster.endpoints([a.port]);
-  const addresses = [`127.242.${process.pid % 250}.1`, `127.242.${process.pid % 250}.2`];
+  const addresses = [`127.242.0.1`, `127.242.0.2`];
   for (const [i, address] of addresses.entries())
     await cluster.client.create(nodes, {
       apiVersion: 'v1',
@@ -230,36 +208,39 @@ await t.test('several proxies share a ClusterIP, each has its own NodePort, and 
       status: { addresses: [{ type: 'InternalIP', address }] },
     });
   const [first] = [await cluster.proxy('node-0'), await cluster.proxy('node-1', addresses[1])];
-  for (const address of addresses) await eventually(async () => await ask(address, 24151));
-  for (let i = 0; i < 20; i++) t.equal(nameOf(await ask(cluster.clusterIP, 24150)), 'a');
+  for (const address of addresses) t.equal(nameOf(await ask(address, nodePort)), 'a');
+  for (let i = 0; i < 20; i++) t.equal(nameOf(await ask(cluster.clusterIP, servicePort)), 'a');
   await first?.[Symbol.asyncDispose]();
-  for (let i = 0; i < 20; i++) t.equal(nameOf(await ask(cluster.clusterIP, 24150)), 'a');
-  t.equal(nameOf(await ask(addresses[1] ?? '', 24151)), 'a');
-  await t.rejects(ask(addresses[0] ?? '', 24151), { code: 'ECONNREFUSED' });
+  for (let i = 0; i < 20; i++) t.equal(nameOf(await ask(cluster.clusterIP, servicePort)), 'a');
+  t.equal(nameOf(await ask(addresses[1] ?? '', nodePort)), 'a');
+  await t.rejects(ask(addresses[0] ?? '', nodePort), { code: 'ECONNREFUSED' });
 });
 
-await t.test('a port that is taken is reported, and had when it is free', async (t) => {
-  await using cluster = await new Cluster().start();
+await t.test('a port in use is reported, and bound once it is free', async (t) => {
+  await using cluster = new Cluster();
   const squatter = createServer((socket) => socket.end('squatter\n'));
-  await new Promise<void>((resolve) => squatter.listen({ port: 24152, host: '127.0.0.1' }, resolve));
+  await new Promise<void>((resolve) => squatter.listen({ port: nodePort, host: '127.0.0.1' }, resolve));
   cluster.stack.defer(() => void squatter.close());
   const a = await echoServer(cluster, 'a');
-  await cluster.service({ type: 'NodePort', ports: [{ port: 24150, nodePort: 24152 }] });
+  await cluster.service({ type: 'NodePort', ports: [{ port: servicePort, nodePort }] });
   await cluster.endpoints([a.port]);
   await cluster.proxy('node-1', '127.0.0.1');
-  t.equal(nameOf(await eventually(async () => await ask(cluster.clusterIP, 24150))), 'a', 'the ClusterIP is served');
+  t.equal(nameOf(await ask(cluster.clusterIP, servicePort)), 'a', 'the ClusterIP is served');
   const event = await eventually(async () => (await cluster.client.list(events)).items[0] ?? false);
   t.match(event, {
     type: 'Warning',
     reason: 'FailedToOpenPort',
-    message: /^can't open port "nodePort for default\/web" \(127\.0\.0\.1:24152\/tcp\), skipping it: .*EADDRINUSE/u,
+    message: new RegExp(
+      String.raw`^can't open port "nodePort for default/web" \(127\.0\.0\.1:${nodePort}/tcp\), skipping it: .*EADDRINUSE`,
+      'u',
+    ),
   });
   squatter.close();
-  await eventually(async () => nameOf(await ask('127.0.0.1', 24152)) === 'a');
+  await eventually(async () => nameOf(await ask('127.0.0.1', nodePort)) === 'a');
 });
 
-await t.test('UDP: answers find their clients, refused endpoints are left', async (t) => {
-  await using cluster = await new Cluster().start();
+await t.test('UDP: replies reach their clients, and a session moves when its endpoint is removed', async (t) => {
+  await using cluster = new Cluster();
   const udpServer = async (name: string): Promise<number> => {
     const socket = createSocket('udp4');
     socket.on('message', (message, { port, address }) => socket.send(`${name}:${String(message)}`, port, address));
@@ -268,38 +249,32 @@ await t.test('UDP: answers find their clients, refused endpoints are left', asyn
     return socket.address().port;
   };
   const [a, b] = [await udpServer('a'), await udpServer('b')];
-  await cluster.service({ ports: [{ port: 24150, protocol: 'UDP' }] });
+  await cluster.service({ ports: [{ port: servicePort, protocol: 'UDP' }] });
   await cluster.endpoints([a, b], 'UDP');
   await cluster.proxy();
   const newClient = () => {
     const socket = createSocket('udp4');
     cluster.stack.defer(() => void socket.close());
-    const answers: string[] = [];
-    socket.on('message', (message) => answers.push(String(message)));
-    socket.on('error', () => undefined);
-    return {
-      /** Datagrams may be lost, and sockets not be there yet, so it asks until it is answered. */
-      ask: async (text: string): Promise<string> => {
-        answers.length = 0;
-        const answer = await eventually(() => {
-          socket.send(text, 24150, cluster.clusterIP);
-          return answers.find((each) => each.endsWith(`:${text}`)) ?? false;
-        });
-        return answer;
-      },
+    /** Returns the name of the backend that echoes `text`. */
+    return async (text: string): Promise<string> => {
+      socket.send(text, servicePort, cluster.clusterIP);
+      const [name = '', echoed] = String(await once(socket, 'message').then(([message]) => message as Buffer)).split(
+        ':',
+      );
+      t.equal(echoed, text);
+      return name;
     };
   };
   const [one, two] = [newClient(), newClient()];
-  const first = (await one.ask('1')).split(':')[0];
-  const second = (await two.ask('2')).split(':')[0];
+  const [first, second] = [await one('1'), await two('2')];
   t.same(new Set([first, second]), new Set(['a', 'b']), 'clients are spread');
-  t.equal((await one.ask('3')).split(':')[0], first, 'a client stays');
+  t.equal(await one('3'), first, 'a client keeps its endpoint');
   await cluster.endpoints([second === 'a' ? a : b], 'UDP');
-  await eventually(async () => (await one.ask('4')).split(':')[0] === second);
+  t.equal(await one('4'), second);
 });
 
-await t.test('an address serves so many connections and drops further ones, until one ends', async (t) => {
-  await using cluster = await new Cluster().start();
+await t.test('connections beyond the limit are dropped until one ends', async (t) => {
+  await using cluster = new Cluster();
   const a = await echoServer(cluster, 'a');
   const backends = [newBackend('127.0.0.1', a.port)];
   const address = cluster.clusterIP;
@@ -333,7 +308,7 @@ await t.test('an address serves so many connections and drops further ones, unti
 });
 
 await t.test('a rolling update under steady traffic loses no request', async (t) => {
-  await using cluster = await new Cluster().start();
+  await using cluster = new Cluster();
   await cluster.service();
   const startHttp = async (name: string) => {
     const server = createHttpServer((_request, response) => response.end(name));
@@ -347,7 +322,6 @@ await t.test('a rolling update under steady traffic loses no request', async (t)
   let running = [await startHttp('v0'), await startHttp('v0')];
   await cluster.endpoints(running.map(({ port }) => port));
   await cluster.proxy();
-  await eventually(async () => await ask(cluster.clusterIP, 24150, 'GET / HTTP/1.0\r\n\r\n'));
   const failures: unknown[] = [];
   const bodies = new Set<string>();
   let requests = 0;
@@ -355,7 +329,7 @@ await t.test('a rolling update under steady traffic loses no request', async (t)
   const clients = Array.from({ length: 4 }, async () => {
     while (traffic.on) {
       await new Promise<void>((resolve) => {
-        const request = get({ host: cluster.clusterIP, port: 24150, agent: false }, (response) => {
+        const request = get({ host: cluster.clusterIP, port: servicePort, agent: false }, (response) => {
           let body = '';
           response.setEncoding('utf8').on('data', (data: string) => (body += data));
           response.on('end', () => {
@@ -381,7 +355,7 @@ await t.test('a rolling update under steady traffic loses no request', async (t)
       await cluster.endpoints(running.map(({ port }) => port));
       oldest?.drain();
     }
-    await eventually(() => bodies.has(`v${round}`));
+    await eventually(() => bodies.has(`v${round}`) && requests > 5 * round);
   }
   traffic.on = false;
   await Promise.all(clients);

@@ -1,10 +1,11 @@
 // An invalid or conflicting Service harms only itself: the userspace mode with real sockets, on loopback addresses.
+import assert from 'node:assert/strict';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo } from 'node:net';
 import { endpointSlices, events, services, type Service } from '@naru/api';
 import { RestClient } from '@naru/client';
-import { eventually, FakeApiServer, testEnvironment } from '@naru/testkit';
+import { FakeApiServer, freePort, freePorts, settle, testEnvironment } from '@naru/testkit';
 import fc from 'fast-check';
 import t, { type Test } from 'tap';
 import { start, type ProxyOptions } from '../src/server.ts';
@@ -15,8 +16,8 @@ const prefix = `127.242.${process.pid % 250}.`;
 const nodeIP = `${prefix}99`;
 const clusterIP = `${prefix}100`;
 const otherIP = `${prefix}101`;
-const PORT = 24_160;
-const patience = { deadlineMs: 60_000 };
+const PORT = await freePort();
+const oddPorts = await freePorts(7);
 
 /** A server that sends its name and closes. */
 async function serve(test: Test, name: string, host = nodeIP): Promise<number> {
@@ -37,16 +38,17 @@ async function ask(host: string, port = PORT): Promise<string> {
   return answer;
 }
 
-async function answers(host: string, name: string, port = PORT): Promise<void> {
-  await eventually(async () => (await ask(host, port)) === name, patience);
+async function assertAnswers(host: string, name: string, port = PORT): Promise<void> {
+  await settle();
+  assert.equal(await ask(host, port), name);
 }
 
 async function startCluster(test: Test, options: Partial<ProxyOptions> = {}) {
   const stack = new AsyncDisposableStack();
   test.teardown(async () => await stack.disposeAsync());
-  const server = await stack.use(new FakeApiServer()).start();
-  const client = stack.use(new RestClient({ server }));
-  const defaults = { api: { server }, nodeName: 'node-1', nodeIP, healthz: undefined };
+  const api = stack.use(new FakeApiServer()).access;
+  const client = stack.use(new RestClient(api));
+  const defaults = { api, nodeName: 'node-1', nodeIP, healthz: undefined };
   stack.use(await start({ ...defaults, ...options }, testEnvironment()));
   const create = async ({ service, slices }: OddService): Promise<void> => {
     const { namespace = '' } = service.metadata;
@@ -69,14 +71,13 @@ async function startCluster(test: Test, options: Partial<ProxyOptions> = {}) {
         slices: [newSlice([{ address }], { service: name, ports: [{ port: target }] })],
       });
     },
-    /** Waits for a Warning event, and returns its message. */
+    /** The message of a Warning event, which must exist. */
     async warning(name: string, reason: string): Promise<string> {
-      return await eventually(async () => {
-        const { items } = await client.list(events, { namespace: 'default' });
-        const event = items.find((each) => each.involvedObject.name === name && each.reason === reason);
-        if (event?.type !== 'Warning') throw new Error(`no ${reason} event`);
-        return event.message ?? '';
-      }, patience);
+      await settle();
+      const { items } = await client.list(events, { namespace: 'default' });
+      const event = items.find((each) => each.involvedObject.name === name && each.reason === reason);
+      assert(event?.type === 'Warning', `no ${reason} event`);
+      return event.message ?? '';
     },
   };
 }
@@ -90,21 +91,21 @@ await t.test('ports above 65535 are reported and skipped', async (t) => {
   t.match(await cluster.warning('health', 'InvalidValueIgnored'), 'spec.healthCheckNodePort 320000 must be between');
   t.match(await cluster.warning('slice', 'InvalidValueIgnored'), 'EndpointSlice slice-1: port 80800 must be between');
   t.equal(await ask(otherIP), 'ECONNREFUSED');
-  await answers(clusterIP, 'a');
+  await assertAnswers(clusterIP, 'a');
 });
 
 await t.test('a cluster IP stays with its Service while others claim it, and after they are deleted', async (t) => {
   const cluster = await startCluster(t);
   const [a, b] = [await serve(t, 'a'), await serve(t, 'b')];
   await cluster.add('a', { clusterIP }, a);
-  await answers(clusterIP, 'a');
+  await assertAnswers(clusterIP, 'a');
   await cluster.add('b', { clusterIP: otherIP, externalIPs: [clusterIP] }, b);
   await cluster.add('c', { clusterIP: `${prefix}102`, type: 'LoadBalancer' }, b, { balancerIP: clusterIP });
   for (const name of ['b', 'c'])
     t.match(await cluster.warning(name, 'AddressConflict'), 'is the cluster IP of another Service');
   t.equal(await ask(clusterIP), 'a');
   for (const name of ['c', 'b']) await cluster.client.delete(services, name, { namespace: 'default' });
-  await answers(otherIP, 'ECONNREFUSED');
+  await assertAnswers(otherIP, 'ECONNREFUSED');
   t.equal(await ask(clusterIP), 'a');
 });
 
@@ -114,9 +115,9 @@ await t.test('a contested external IP passes to the next Service when its owner 
   await cluster.add('a', { clusterIP, externalIPs: [external] }, await serve(t, 'a'));
   await cluster.add('b', { clusterIP: otherIP, externalIPs: [external] }, await serve(t, 'b'));
   await cluster.warning('b', 'AddressConflict');
-  await answers(external, 'a');
+  await assertAnswers(external, 'a');
   await cluster.client.delete(services, 'a', { namespace: 'default' });
-  await answers(external, 'b');
+  await assertAnswers(external, 'b');
 });
 
 await t.test('no Service takes a port of the control plane on the host’s addresses', async (t) => {
@@ -130,7 +131,7 @@ await t.test('no Service takes a port of the control plane on the host’s addre
   });
   await cluster.add('balancer', { ...spec, clusterIP: otherIP }, target, { balancerIP: '127.0.0.1' });
   for (const name of ['external', 'balancer']) t.match(await cluster.warning(name, 'AddressConflict'), 'is reserved');
-  for (const own of [clusterIP, otherIP, `${prefix}111`]) await answers(own, 'pod', port);
+  for (const own of [clusterIP, otherIP, `${prefix}111`]) await assertAnswers(own, 'pod', port);
   t.same(
     new Set(await Promise.all(Array.from({ length: 30 }, async () => await ask('127.0.0.1', port)))),
     new Set(['api']),
@@ -143,7 +144,7 @@ await t.test('Services that are each other’s endpoints fail without using up s
   await cluster.add('b', { clusterIP: otherIP }, PORT, { address: clusterIP });
   await cluster.add('c', { clusterIP: `${prefix}102` }, await serve(t, 'c'));
   await cluster.add('d', { clusterIP: `${prefix}103` }, PORT, { address: `${prefix}102` });
-  await answers(`${prefix}103`, 'c');
+  await assertAnswers(`${prefix}103`, 'c');
   const sockets = (): number => process.getActiveResourcesInfo().filter((each) => each === 'TCPSocketWrap').length;
   const before = sockets();
   t.equal(await ask(clusterIP), 'ECONNRESET');
@@ -157,7 +158,7 @@ function onLoopback(odd: OddService): OddService {
     .replaceAll('"::1"', '"fd00:96::9"');
   const moved = JSON.parse(text) as OddService;
   for (const port of moved.service.spec?.ports ?? [])
-    if (port.port > 0 && port.port <= 65_535) port.port = PORT + 1 + (port.port % 7);
+    if (port.port > 0 && port.port <= 65_535) port.port = oddPorts[port.port % oddPorts.length] ?? 0;
   return moved;
 }
 
@@ -177,14 +178,14 @@ await t.test('whatever Services and EndpointSlices are stored, a neighbour is se
       for (const each of all) await cluster.create(each);
       const neighbourIP = `${prefix}${120 + (++runs % 100)}`;
       await cluster.add(`neighbour-${runs}`, { clusterIP: neighbourIP }, healthy);
-      await answers(neighbourIP, 'healthy');
+      await assertAnswers(neighbourIP, 'healthy');
       for (const { service } of all)
         for (const host of [1, 2, 3, 4].map((i) => `${prefix}${i}`))
           for (const { port } of (service.spec?.ports ?? []).filter((each) => each.port > 0 && each.port <= 65_535)) {
             seen.add(await ask(host, port));
             udp.send('?', port, host);
           }
-      await answers(neighbourIP, 'healthy');
+      await assertAnswers(neighbourIP, 'healthy');
       for (const { service, slices } of all) {
         const { name = '', namespace = '' } = service.metadata;
         await cluster.client.delete(services, name, { namespace });

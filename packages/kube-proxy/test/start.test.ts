@@ -1,15 +1,14 @@
 import { parseFlags, silentLogger } from '@naru/component';
-import { eventually, FakeApiServer, testEnvironment, VirtualClock } from '@naru/testkit';
+import { FakeApiServer, freePort, settle, testEnvironment, VirtualClock } from '@naru/testkit';
 import { pino } from 'pino';
 import t from 'tap';
 import { flags, toOptions } from '../src/flags.ts';
 import { start, startProxy } from '../src/index.ts';
 
 const api = new FakeApiServer();
-const server = await api.start();
 t.teardown(async () => await api[Symbol.asyncDispose]());
-const argv = [`--master=${server}`, '--healthz-bind-address=127.0.0.1:0'];
-const options = await toOptions(parseFlags(flags, argv), testEnvironment());
+const argv = [`--master=${api.access.server}`, '--healthz-bind-address=127.0.0.1:0'];
+const options = { ...(await toOptions(parseFlags(flags, argv), testEnvironment())), api: api.access };
 
 await t.test('start logs each port, and disposal leaves no timer on the clock', async (t) => {
   const clock = new VirtualClock();
@@ -20,10 +19,18 @@ await t.test('start logs each port, and disposal leaves no timer on the clock', 
   };
   {
     await using _running = await start(options, testEnvironment({ clock, logger: pino({}, { write }) }));
-    await eventually(async () => (await fetch(`http://127.0.0.1:${ports.get('health')}/readyz`)).ok);
+    await settle();
+    t.ok(clock.pending > 0, 'the next sync is scheduled on the clock');
     t.same([...ports.keys()], ['health']);
   }
   t.equal(clock.pending, 0);
+});
+
+await t.test('/readyz passes once the informers have synced', async (t) => {
+  const healthz = { host: '127.0.0.1', port: await freePort() };
+  await using _running = await start({ ...options, healthz }, testEnvironment());
+  await settle();
+  t.equal((await fetch(`http://127.0.0.1:${healthz.port}/readyz`)).status, 200);
 });
 
 await t.test('the deprecated startProxy takes the logger in its options', async (t) => {

@@ -1,16 +1,17 @@
-// The server between a kubelet and the API servers that ask it, each of them played.
+// The server between a fake kubelet and a client that acts as the API servers' front proxy.
+import { once } from 'node:events';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { apiServices, configMaps, nodes, pods, services } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { selfSign } from '@naru/component';
 import { newSelfSignedCertificate } from '@naru/component/self-signed-certificate';
-import { eventually, FakeApiServer, testEnvironment } from '@naru/testkit';
+import { FakeApiServer, FastForwardClock, settle, testEnvironment } from '@naru/testkit';
 import t from 'tap';
 import { Agent, request } from 'undici';
 import { start } from '../src/server.ts';
 
-/** Its own authority, as the front proxy's is to extensions. */
+/** Self-signed, so that it is also the CA to trust. */
 async function newClientCertificate(name: string): Promise<{ readonly cert: string; readonly key: string }> {
   const validity = { notBeforeMs: Date.now() - 60_000, notAfterMs: Date.now() + 3_600_000 };
   return await selfSign({ subject: [{ CN: [name] }], usages: ['client auth'], ...validity });
@@ -22,22 +23,22 @@ const names = { dnsNames: ['localhost'], ipAddresses: ['127.0.0.1'], nowMs: Date
 const frontProxy = await newClientCertificate('front-proxy-client');
 const kubeletIdentity = await newSelfSignedCertificate({ ...names, commonName: 'kubelet' });
 
-/** Between any two answers half of ten seconds was work. */
+/** Consecutive samples are ten seconds apart, with five seconds of CPU time. */
 let answers = 0;
 const kubelet = createServer(kubeletIdentity, (incoming, response) => {
   answers++;
   const [cpuSeconds, at] = [answers * 5, answers * 10_000];
   const labelsOf = (container: string, pod: string): string =>
     `{container="${container}",namespace="default",pod="${pod}"}`;
-  const told = (labels: string, seconds: number): string =>
+  const samples = (labels: string, seconds: number): string =>
     `container_cpu_usage_seconds_total${labels} ${seconds} ${at}\ncontainer_memory_working_set_bytes${labels} 2048 ${at}\n`;
   response.end(
     incoming.url === '/metrics/resource'
       ? `node_cpu_usage_seconds_total ${cpuSeconds} ${at}\nnode_memory_working_set_bytes 4096 ${at}\n` +
-          told(labelsOf('web', 'web-1'), cpuSeconds) +
-          told(labelsOf('web', 'web-3'), cpuSeconds) +
-          // It has just started each time.
-          told(labelsOf('restarting', 'web-3'), 1 / answers)
+          samples(labelsOf('web', 'web-1'), cpuSeconds) +
+          samples(labelsOf('web', 'web-3'), cpuSeconds) +
+          // Its counter decreases, as after a restart.
+          samples(labelsOf('restarting', 'web-3'), 1 / answers)
       : undefined,
   );
 });
@@ -48,7 +49,7 @@ stack.defer(() => {
 });
 
 const api = stack.use(new FakeApiServer());
-const client = stack.use(new RestClient({ server: await api.start() }));
+const client = stack.use(new RestClient(api.access));
 await client.create(configMaps, {
   apiVersion: 'v1',
   kind: 'ConfigMap',
@@ -75,19 +76,18 @@ api.reactor = ({ path }, response) => path === '/api/v1/pods' && response.writeH
 const server = stack.use(
   await start(
     {
-      api: { server: api.url, tls: { ca: kubeletIdentity.cert } },
+      api: { ...api.access, tls: { ca: kubeletIdentity.cert } },
       address: { host: '127.0.0.1', port: 0 },
       advertiseAddress: '127.0.0.1',
-      // Also the timeout of a scrape, which a busy machine must meet.
-      resolutionMs: 2000,
+      resolutionMs: 60_000,
       insecureKubelets: false,
       healthz: undefined,
     },
-    testEnvironment(),
+    testEnvironment({ clock: new FastForwardClock() }),
   ),
 );
 
-/** As an API server asks, by what the APIService says. */
+/** Sends a request as an API server does, with the APIService's port and CA bundle. */
 async function ask(
   path: string,
   identity: object = frontProxy,
@@ -106,13 +106,14 @@ async function ask(
 }
 
 await t.test('until its caches have synced, it answers 503 rather than that there are no metrics', async (t) => {
-  await eventually(async () => await ask(''));
+  await settle();
   t.match(await ask('/pods'), { status: 503, body: { reason: 'ServiceUnavailable' } });
   api.reactor = undefined;
 });
 
-await t.test('API servers find it, and get what pods and nodes use', async (t) => {
-  await eventually(async () => ((await ask('/pods')).body as { readonly items: readonly [] }).items.length > 0);
+await t.test('it registers with the aggregation layer, and serves pod and node metrics', async (t) => {
+  // Usage needs two samples, and a scrape starts only after the previous one has been recorded.
+  for (let i = 0; i < 3; i++) await once(kubelet, 'request');
   const { spec } = await client.get(services, 'metrics-server', { namespace: 'kube-system' });
   t.match(spec, { type: 'ExternalName', externalName: '127.0.0.1' });
   t.match(await ask(''), {
@@ -126,29 +127,28 @@ await t.test('API servers find it, and get what pods and nodes use', async (t) =
   t.match((await ask('/nodes/node-1')).body, { window: '10s', usage: { cpu: '500000000n', memory: '4Ki' } });
 });
 
-await t.test('what is not there, is no selector, or is no API server', async (t) => {
+await t.test('unknown pods, unsupported selectors and unauthenticated clients are rejected', async (t) => {
   t.match(await ask('/namespaces/default/pods/web-2'), { status: 404, body: { reason: 'NotFound' } });
-  t.match(await ask('/namespaces/default/pods/web-3'), { status: 404 }, 'one container of two is not known');
+  t.match(await ask('/namespaces/default/pods/web-3'), { status: 404 }, 'one of two containers has no usage yet');
   t.match(await ask('/namespaces/other/pods'), { status: 200, body: { items: [] } });
   t.match(await ask('/pods/web-1'), { status: 404 });
   t.match(await ask('/pods?fieldSelector=spec.nodeName%3Dx'), { status: 400 });
   await t.rejects(ask('/pods', {}), 'without a certificate');
-  await t.rejects(ask('/pods', kubeletIdentity), 'with another one');
+  await t.rejects(ask('/pods', kubeletIdentity), 'with an untrusted certificate');
 });
 
 await t.test('instances on several machines share the APIService', async (t) => {
-  const options = { api: { server: api.url }, resolutionMs: 60_000, insecureKubelets: false, healthz: undefined };
+  const options = { api: api.access, resolutionMs: 60_000, insecureKubelets: false, healthz: undefined };
   const address = { host: '127.0.0.2', port: server.port };
   await using _other = await start({ ...options, address, advertiseAddress: address.host }, testEnvironment());
   const serviceHost = async (): Promise<unknown> =>
     (await client.get(services, 'metrics-server', { namespace: 'kube-system' })).spec?.externalName;
-  await eventually(async () => (await serviceHost()) === address.host);
-  for (const host of [address.host, '127.0.0.1'])
-    t.match(await eventually(async () => await ask('', frontProxy, host)), { status: 200 });
+  await settle();
+  t.equal(await serviceHost(), address.host);
+  for (const host of [address.host, '127.0.0.1']) t.match(await ask('', frontProxy, host), { status: 200 });
   const registered = await client.get(apiServices, 'v1beta1.metrics.k8s.io');
   // A scrape later, the instances have had time to disagree.
-  const scrapes = answers;
-  await eventually(() => answers > scrapes + 1);
+  for (let i = 0; i < 2; i++) await once(kubelet, 'request');
   t.equal(await serviceHost(), address.host);
   t.same(await client.get(apiServices, 'v1beta1.metrics.k8s.io'), registered);
 });
@@ -160,7 +160,7 @@ await t.test('it lists and watches only Running pods', async (t) => {
   t.same([...new Set(selectors)], ['status.phase=Running']);
 });
 
-await t.test('a Service with pods behind it is left to them', async (t) => {
+await t.test('the APIService is left alone if the Service has a selector', async (t) => {
   const { metadata } = await client.get(services, 'metrics-server', { namespace: 'kube-system' });
   const spec = { selector: { 'k8s-app': 'metrics-server' }, ports: [{ port: 443 }] };
   await client.update(services, { apiVersion: 'v1', kind: 'Service', metadata, spec });
@@ -169,14 +169,8 @@ await t.test('a Service with pods behind it is left to them', async (t) => {
     ...before,
     spec: { ...before.spec, service: { name: 'metrics-server', namespace: 'kube-system', port: 443 } },
   };
-  await eventually(async () => {
-    const { resourceVersion } = (await client.get(apiServices, 'v1beta1.metrics.k8s.io')).metadata;
-    await client.update(apiServices, {
-      ...changed,
-      metadata: { ...changed.metadata, resourceVersion },
-    } as typeof before);
-    await new Promise((resolve) => setTimeout(resolve, 50));
-    return (await client.get(apiServices, 'v1beta1.metrics.k8s.io')).spec?.service?.port === 443;
-  });
-  t.ok(server.port > 0);
+  await settle();
+  const updated = await client.update(apiServices, changed as typeof before);
+  await settle();
+  t.same(await client.get(apiServices, 'v1beta1.metrics.k8s.io'), updated);
 });

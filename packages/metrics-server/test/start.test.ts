@@ -1,18 +1,17 @@
 import { apiServices } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { silentLogger } from '@naru/component';
-import { eventually, FakeApiServer, testEnvironment, VirtualClock } from '@naru/testkit';
+import { FakeApiServer, settle, testEnvironment, VirtualClock } from '@naru/testkit';
 import { pino } from 'pino';
 import t from 'tap';
 import { start, startMetricsServer } from '../src/index.ts';
 
 const api = new FakeApiServer();
-const server = await api.start();
-const client = new RestClient({ server });
+const client = new RestClient(api.access);
 t.teardown(async () => await Promise.all([client[Symbol.asyncDispose](), api[Symbol.asyncDispose]()]));
 const loopback = { host: '127.0.0.1', port: 0 };
 const options = {
-  api: { server },
+  api: api.access,
   address: loopback,
   advertiseAddress: '127.0.0.1',
   resolutionMs: 15_000,
@@ -29,7 +28,8 @@ await t.test('start logs each port, and disposal leaves no timer on the clock', 
   };
   {
     await using running = await start(options, testEnvironment({ clock, logger: pino({}, { write }) }));
-    await eventually(async () => await client.get(apiServices, 'v1beta1.metrics.k8s.io'));
+    await settle();
+    t.ok(await client.get(apiServices, 'v1beta1.metrics.k8s.io'));
     t.equal(running.port, ports.get('api'));
     t.ok(clock.pending > 0, 'the next scrape is scheduled on the clock');
     t.same([...ports.keys()], ['api', 'health']);

@@ -1,21 +1,13 @@
-// When and how the kernel modes write. Scripts stand in for nft and conntrack, so that no test changes the machine's firewall.
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+// When and how the kernel modes write their rules. Scripts stand in for nft and conntrack.
 import { endpointSlices, events, services, type Service } from '@naru/api';
-import { RestClient } from '@naru/client';
-import { parseFlags } from '@naru/component';
-import { eventually, FakeApiServer, testEnvironment, VirtualClock } from '@naru/testkit';
-import { pino } from 'pino';
+import { eventually } from '@naru/testkit';
 import t, { type Test } from 'tap';
-import { flags, toOptions } from '../src/flags.ts';
-import { start } from '../src/server.ts';
-import { newService, newSlice } from './fixtures.ts';
+import { newService, newSlice } from '../fixtures.ts';
+import { scriptedProxy } from './scripted-proxy.ts';
 
-const patience = { deadlineMs: 60_000 };
 const namespace = 'default';
 
-/** Each script logs its calls. nft refuses input that matches the file `refused`; conntrack waits while `blocked` exists. */
+/** nft refuses input that matches the file `refused`; conntrack waits while `blocked` exists. */
 const scripts = {
   nft: `for input; do :; done
 if [ -f refused ] && [ -f "$input" ] && /bin/grep -qf refused "$input"; then echo 'Error: not supported' >&2; exit 1; fi
@@ -25,44 +17,12 @@ case $1 in -f) /bin/cat "$input" >> rules;; -j) echo '{}';; esac`,
 };
 
 async function setUp(test: Test) {
-  const stack = new AsyncDisposableStack();
-  test.teardown(async () => await stack.disposeAsync());
-  const bin = await mkdtemp(join(tmpdir(), 'naru-kernel-sync-'));
-  stack.defer(async () => await rm(bin, { recursive: true }));
-  for (const [name, body] of Object.entries(scripts))
-    await writeFile(join(bin, name), `#!/bin/sh\ncd ${bin}\necho ${name} "$1" >> calls\n${body}\n`, { mode: 0o755 });
-  process.env['PATH'] = bin;
-  const api = stack.use(new FakeApiServer());
-  const server = await api.start();
-  const client = stack.use(new RestClient({ server }));
-  const clock = new VirtualClock();
-  let healthPort = 0;
-  const write = (line: string): void => {
-    const { purpose, port } = JSON.parse(line) as { purpose?: string; port: number };
-    if (purpose === 'health') healthPort = port;
-  };
-  const read = async (name: string): Promise<string> => await readFile(join(bin, name), 'utf8').catch(() => '');
-  /** Waits for a condition, while the proxy's clock runs in steps of `stepMs`. */
-  const until = async (condition: () => Promise<boolean>, stepMs = 0): Promise<unknown> =>
-    await eventually(async () => {
-      await clock.advance(stepMs);
-      return await condition();
-    }, patience);
+  const proxy = await scriptedProxy(test, scripts);
+  const { client } = proxy;
   return {
-    api,
-    client,
-    clock,
-    read,
-    until,
-    write: async (name: string, text: string) => await writeFile(join(bin, name), text),
-    remove: async (name: string) => await rm(join(bin, name)),
-    status: async (path: string) => (await fetch(`http://127.0.0.1:${healthPort}${path}`)).status,
-    hasRule: (text: string) => async () => (await read('rules')).includes(text),
-    async start() {
-      const argv = [`--master=${server}`, '--healthz-bind-address=127.0.0.1:0', '--proxy-mode=nftables'];
-      const environment = testEnvironment({ clock, logger: pino({}, { write }) });
-      stack.use(await start(await toOptions(parseFlags(flags, argv), environment), environment));
-    },
+    ...proxy,
+    hasRule: (text: string) => async () => (await proxy.read('rules')).includes(text),
+    start: async (...args: readonly string[]) => await proxy.start('--proxy-mode=nftables', ...args),
     async add(name: string, spec: NonNullable<Service['spec']>) {
       const ports = (spec.ports ?? [{}]).map((port) => ({ ...port, port: 8080 }));
       await client.create(endpointSlices, newSlice([{ address: '10.244.0.4' }], { service: name, ports }), {
@@ -84,8 +44,9 @@ for (const resource of ['services', 'endpointslices', 'nodes'])
       response.writeHead(503).end();
       return true;
     };
-    await node.start();
-    await node.until(async () => refusals >= 5, 40_000);
+    // Several sync periods pass between the refusals.
+    await node.start('--iptables-sync-period=10ms');
+    await eventually(() => refusals >= 5);
     t.same(
       [
         /kube-proxy|iptables/u.test((await node.read('rules')) + (await node.read('calls'))),
@@ -95,26 +56,25 @@ for (const resource of ['services', 'endpointslices', 'nodes'])
       [false, 500, 200],
     );
     isDown = false;
-    await node.until(async () => (await node.status('/readyz')) === 200, 5000);
-    t.match(await node.read('rules'), 'delete table ip kube-proxy', 'stale rules go even without any Service');
-    t.match(await node.read('calls'), /iptables-save/u, 'and so do those of other modes');
+    // The rules of other modes are looked up after the first write.
+    await eventually(async () => (await node.read('calls')).includes('iptables-save'));
+    t.match(await node.read('rules'), 'delete table ip kube-proxy', 'stale rules are removed even without any Service');
   });
 
 await t.test('failing syncs fail /readyz at once, and /healthz and /livez after two sync periods', async (t) => {
   const node = await setUp(t);
   const statuses = async () => await Promise.all(['/readyz', '/healthz', '/livez'].map(node.status));
   await node.start();
-  await node.until(async () => (await node.status('/readyz')) === 200);
+  await eventually(async () => (await node.status('/readyz')) === 200);
   await node.write('refused', 'kube-proxy');
   await node.add('a', { clusterIP: '10.96.0.1' });
-  await node.until(async () => (await node.status('/readyz')) === 500);
-  await node.clock.advance(59_000);
+  await eventually(async () => (await node.status('/readyz')) === 500);
   t.same(await statuses(), [500, 200, 200]);
-  await node.clock.advance(1000);
+  node.clock.skip(60_000);
   t.same(await statuses(), [500, 503, 503]);
   await node.remove('refused');
-  await node.until(node.hasRule('10.96.0.1'), 1000);
-  await node.until(async () => (await statuses()).join() === '200,200,200');
+  await eventually(node.hasRule('10.96.0.1'));
+  await eventually(async () => (await statuses()).join() === '200,200,200');
 });
 
 await t.test('a Service whose rules the kernel refuses is left out and reported', async (t) => {
@@ -123,9 +83,9 @@ await t.test('a Service whose rules the kernel refuses is left out and reported'
   for (const i of [1, 2, 3, 4, 5])
     await node.add(`s${i}`, { clusterIP: `10.96.0.${i}`, ports: [{ port: 80, protocol: i === 4 ? 'SCTP' : 'TCP' }] });
   await node.start();
-  await node.until(async () => (await node.status('/readyz')) === 200, 100);
+  await eventually(async () => (await node.status('/readyz')) === 200);
   t.same(new Set((await node.read('rules')).match(/(?<=10\.96\.0\.)\d/gu)), new Set(['1', '2', '3', '5']));
-  await node.until(async () => (await node.client.list(events)).items.length > 0);
+  await eventually(async () => (await node.client.list(events)).items.length > 0);
   t.match((await node.client.list(events)).items, [
     { reason: 'FailedToSyncRules', involvedObject: { name: 's4' }, message: /not supported/u },
   ]);
@@ -145,11 +105,11 @@ await t.test('the flows of 500 UDP ports are deleted in one batch, which delays 
   await node.write('blocked', '');
   await node.add('media', { clusterIP: '10.96.0.50', ports });
   await node.start();
-  await node.until(async () => (await node.read('calls')).includes('conntrack'));
+  await eventually(async () => (await node.read('calls')).includes('conntrack'));
   await node.add('other', { clusterIP: '10.96.0.77' });
-  await node.until(node.hasRule('10.96.0.77'));
+  await eventually(node.hasRule('10.96.0.77'));
   await node.remove('blocked');
-  await node.until(async () =>
+  await eventually(async () =>
     (await node.read('deleted')).includes('10499 --reply-src 10.244.0.9 --reply-port-src 8080\n'),
   );
   const deleted = (await node.read('deleted')).trim().split('\n');

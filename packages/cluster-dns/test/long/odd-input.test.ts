@@ -1,0 +1,3 @@
+// The default suite's properties, with more runs.
+process.env['RUNS'] ??= '500';
+await import('../odd-input.test.ts');
