@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net';
 import { PassThrough } from 'node:stream';
 import { createSecureContext, type SecureContextOptions } from 'node:tls';
+import { systemClock, type Cancel, type Clock } from '@naru/component';
 import { buildConnector, errors } from 'undici';
 
 /** Delay before a slow connection attempt is hedged with a parallel one. */
@@ -16,7 +17,7 @@ interface Dial {
   readonly target: buildConnector.Options;
   readonly attempts: Socket[];
   readonly settle: buildConnector.Callback;
-  timer?: NodeJS.Timeout;
+  cancelNextAttempt?: Cancel;
 }
 
 /**
@@ -25,14 +26,16 @@ interface Dial {
  * and extra attempts would delay Lease renewals and heartbeats. Completion order distinguishes the cases: a slow server completes
  * dials in order, while a dial to a hung server is overtaken by later ones.
  */
-class Dialer {
+export class Dialer {
   readonly #connect: buildConnector.connector;
+  readonly #clock: Clock;
   readonly #waiting = new Set<Dial>();
   /** Dials in progress that no later attempt has overtaken, oldest first. */
   readonly #active = new Set<Dial>();
 
-  constructor(connect: buildConnector.connector) {
+  constructor(connect: buildConnector.connector, clock: Clock = systemClock) {
     this.#connect = connect;
+    this.#clock = clock;
   }
 
   /** @returns a placeholder stream, which undici destroys to cancel the dial when no request needs the connection */
@@ -41,8 +44,8 @@ class Dialer {
     const settle: buildConnector.Callback = (...result) => {
       if (settled) return;
       settled = true;
-      clearTimeout(deadline);
-      clearInterval(dial.timer);
+      cancelDeadline();
+      dial.cancelNextAttempt?.();
       for (const socket of dial.attempts) if (socket !== result[1]) socket.destroy();
       this.#waiting.delete(dial);
       this.#active.delete(dial);
@@ -51,7 +54,9 @@ class Dialer {
     };
     const dial: Dial = { target, attempts: [], settle };
     const late = `failed to connect to ${target.hostname}:${target.port} within ${CONNECT_TIMEOUT_MS} ms`;
-    const deadline = setTimeout(() => settle(new errors.ConnectTimeoutError(late), null), CONNECT_TIMEOUT_MS).unref();
+    const cancelDeadline = this.#clock.after(CONNECT_TIMEOUT_MS, () =>
+      settle(new errors.ConnectTimeoutError(late), null),
+    );
     this.#waiting.add(dial);
     this.#beginNext();
     return new PassThrough().once('close', () => settle(new errors.RequestAbortedError(), null));
@@ -62,9 +67,16 @@ class Dialer {
       if (this.#active.size >= DIALS_MAX) return;
       this.#waiting.delete(dial);
       this.#active.add(dial);
-      dial.timer = setInterval(() => this.#attemptAgain(dial), ATTEMPT_DELAY_MS).unref();
+      this.#scheduleAttempt(dial);
       this.#attempt(dial);
     }
+  }
+
+  #scheduleAttempt(dial: Dial): void {
+    dial.cancelNextAttempt = this.#clock.after(ATTEMPT_DELAY_MS, () => {
+      this.#scheduleAttempt(dial);
+      this.#attemptAgain(dial);
+    });
   }
 
   /** Starts another attempt. Among the dials that were not overtaken, only the oldest with attempts left may do so. */

@@ -69,7 +69,7 @@ export interface RestClientOptions {
   readonly bearerToken?: string;
   /** Path of a token file that is reread periodically; takes precedence over `bearerToken`. */
   readonly bearerTokenFile?: string;
-  /** Schedules the rereading of `bearerTokenFile`. Request deadlines always use real time. Default: the system clock. */
+  /** Schedules the rereading of `bearerTokenFile`. Default: the system clock. */
   readonly clock?: Clock;
   /** The name to verify in the server's certificate, if it differs from the URL's host. */
   readonly tlsServerName?: string;
@@ -85,6 +85,8 @@ export interface RestClientOptions {
   readonly leavesFailingServer?: boolean;
   /** Total timeout of a request, including queueing and connecting. Does not apply to watches. Default: none. */
   readonly timeoutMs?: number;
+  /** Measures `timeoutMs`. It is separate from `clock`, which may be virtual while connections are real. Default: the system clock. */
+  readonly timeoutClock?: Clock;
   /** Timeout for the response headers, and between body chunks. Default: 30 s for GET requests, otherwise 60 s. */
   readonly requestTimeoutMs?: number;
   /** How long past its `timeoutSeconds` a watch may stay idle before it is aborted. Default 30 s. */
@@ -179,6 +181,16 @@ export class RestClient implements Client, AsyncDisposable {
     return { ...this.#headers, authorization: `Bearer ${await this.#tokenFile.read()}` };
   }
 
+  /** An in-process connection has no address, so only the Host header names the server. */
+  #address(
+    route: Route | undefined,
+    headers: Readonly<Record<string, string>>,
+  ): Pick<Dispatcher.RequestOptions, 'origin' | 'headers'> {
+    const origin = route?.origin ?? this.#origin;
+    if (this.#options.connect === undefined) return { origin, headers };
+    return { origin, headers: { ...headers, host: origin.slice(origin.indexOf('//') + 2) } };
+  }
+
   async get<T extends KubeObject>(
     resource: Resource<T>,
     name: string,
@@ -219,10 +231,9 @@ export class RestClient implements Client, AsyncDisposable {
     // The connection to a server that was left may be dead, and must not be reused when the client returns.
     route?.signal.addEventListener('abort', () => this.#watches.renew(agent));
     const { statusCode, body } = await agent.request({
-      origin: route?.origin ?? this.#origin,
+      ...this.#address(route, headers),
       path: `${this.#prefix}${pathOf(resource, { namespace: options.namespace })}${query}`,
       method: 'GET',
-      headers,
       headersTimeout: this.#options.requestTimeoutMs ?? READ_TIMEOUT_MS,
       bodyTimeout: isKeptAlive ? bookmarkMs : endsMs,
       ...anySignal(route?.signal, options.signal),
@@ -323,9 +334,9 @@ export class RestClient implements Client, AsyncDisposable {
   }
 
   async #call(method: string, path: string, options: RequestOptions): Promise<unknown> {
-    const { requestTimeoutMs, timeoutMs } = this.#options;
+    const { requestTimeoutMs, timeoutMs, timeoutClock = systemClock } = this.#options;
     const silentMs = requestTimeoutMs ?? (method === 'GET' ? READ_TIMEOUT_MS : REQUEST_TIMEOUT_MS);
-    using deadline = timeoutMs === undefined ? undefined : newDeadline(timeoutMs);
+    using deadline = timeoutMs === undefined ? undefined : newDeadline(timeoutMs, timeoutClock);
     const headers = {
       ...(await this.#headersNow()),
       ...(options.accept === undefined ? {} : { accept: options.accept }),
@@ -335,10 +346,9 @@ export class RestClient implements Client, AsyncDisposable {
     const agent = this.#calls.current;
     try {
       const answer = await agent.request({
-        origin: route?.origin ?? this.#origin,
+        ...this.#address(route, headers),
         path: `${this.#prefix}${path}`,
         method,
-        headers,
         body: options.body === undefined ? null : JSON.stringify(options.body),
         // Without this, undici closes the connection after each DELETE that has a body.
         reset: false,
@@ -370,9 +380,9 @@ function anySignal(...candidates: readonly (AbortSignal | undefined)[]): { reado
 }
 
 /** Like `AbortSignal.timeout`, but disposal cancels the timer. */
-function newDeadline(ms: number): Disposable & { readonly signal: AbortSignal } {
+function newDeadline(ms: number, clock: Clock): Disposable & { readonly signal: AbortSignal } {
   const late = new AbortController();
-  const cancel = systemClock.after(ms, () =>
+  const cancel = clock.after(ms, () =>
     late.abort(new DOMException('The operation was aborted due to timeout', 'TimeoutError')),
   );
   return { signal: late.signal, [Symbol.dispose]: cancel };

@@ -1,7 +1,7 @@
 import t from 'tap';
 import { events, type CoreEvent, type Pod } from '@naru/api';
 import { silentLogger } from '@naru/component';
-import { eventually, FakeApiServer, VirtualClock } from '@naru/testkit';
+import { FakeApiServer, settle, VirtualClock } from '@naru/testkit';
 import { EventRecorder, listAll, RestClient, type Client } from '@naru/client';
 
 const pod: Pod = {
@@ -12,7 +12,7 @@ const pod: Pod = {
 
 await t.test('EventRecorder', async (t) => {
   await using server = new FakeApiServer();
-  await using client = new RestClient({ server: await server.start() });
+  await using client = new RestClient(server.access);
   const clock = new VirtualClock();
   const recorder = (): EventRecorder =>
     new EventRecorder({ client, clock, component: 'kubelet', host: 'n1', logger: silentLogger() });
@@ -23,7 +23,7 @@ await t.test('EventRecorder', async (t) => {
     return items;
   };
 
-  await t.test('writes what happened to which object, and who says so', async (t) => {
+  await t.test('writes an event with its involved object and source', async (t) => {
     await using recording = recorder();
     const note = { type: 'Normal', reason: 'Started', message: 'Started container' } as const;
     recording.event(pod, note, { fieldPath: 'spec.containers{web}' });
@@ -59,7 +59,7 @@ await t.test('EventRecorder', async (t) => {
     );
   });
 
-  await t.test('puts events of what has no namespace into default', async (t) => {
+  await t.test('puts the events of cluster-scoped objects into the default namespace', async (t) => {
     await using recording = recorder();
     const node = { apiVersion: 'v1', kind: 'Node', metadata: { name: 'n1' } };
     recording.event(node, { type: 'Normal', reason: 'Registered', message: 'x' });
@@ -83,10 +83,10 @@ await t.test('EventRecorder', async (t) => {
     ]);
     recording.event(pod, note);
     await recording.flushed();
-    t.match(await stored(), [{ message: 'Back-off', count: 1 }], 'anew when the first has expired');
+    t.match(await stored(), [{ message: 'Back-off', count: 1 }], 'an expired event is created again');
   });
 
-  await t.test('combines many similar events and holds back a source that is too loud', async (t) => {
+  await t.test('aggregates similar events and rate-limits their source', async (t) => {
     await using recording = recorder();
     for (let i = 0; i < 40; i++) recording.event(pod, { type: 'Warning', reason: 'Failed', message: `failure ${i}` });
     await recording.flushed();
@@ -97,7 +97,7 @@ await t.test('EventRecorder', async (t) => {
     await clock.advance(300_000);
     recording.event(pod, { type: 'Normal', reason: 'Recovered', message: '' });
     await recording.flushed();
-    t.equal((await stored()).length, 1, 'it may speak again after a while');
+    t.equal((await stored()).length, 1, 'the rate limit recovers');
   });
 
   await t.test('drops events beyond its queue, and never fails', async (t) => {
@@ -109,14 +109,12 @@ await t.test('EventRecorder', async (t) => {
     const node = (i: number) => ({ apiVersion: 'v1', kind: 'Node', metadata: { name: `n${i}` } });
     for (let i = 0; i < 1005; i++) recording.event(node(i), { type: 'Normal', reason: 'X', message: '' });
     t.equal(recording.dropped, 5);
-    await eventually(() => clock.pending > 0);
+    await settle();
     server.reactor = undefined;
-    server.requests.length = 0;
     await clock.advance(2000);
-    await eventually(() => server.requests.length > 0);
     await recording[Symbol.asyncDispose]();
     recording.event(node(0), { type: 'Normal', reason: 'X', message: '' });
-    t.ok((await stored()).length >= 1, 'the first was tried again');
+    t.equal((await client.list(events)).items.length, 1000, 'the queued events are retried');
   });
 });
 

@@ -1,59 +1,63 @@
-import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
-import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { pods } from '@naru/api';
-import { apiAccessFromFlags, RestClient } from '@naru/client';
+import { apiAccessFromFlags, RestClient, withFailover } from '@naru/client';
 import { silentLogger } from '@naru/component';
-import { eventually, VirtualClock } from '@naru/testkit';
+import { FakeApiServer, settle, VirtualClock } from '@naru/testkit';
 
-/** Answers each request with its name, and keeps watches open. `no-quorum` fails only /readyz, and leaves other requests pending. */
-async function startServer(test: Test, name: string) {
-  const http = createServer((request, response) => {
-    if (request.url === '/readyz') server.probes++;
-    else server.requests++;
-    if (server.state === 'silent') return;
-    if (request.url === '/readyz') response.writeHead(server.state === 'ready' ? 200 : 500).end();
-    else if (server.state === 'no-quorum') return;
-    else if (request.url?.includes('watch=true') === true) response.flushHeaders();
-    else response.end(name);
-  }).listen(0, '127.0.0.1');
-  await once(http, 'listening');
-  const server = {
-    url: `http://127.0.0.1:${(http.address() as AddressInfo).port}`,
-    state: 'ready' as 'ready' | 'no-quorum' | 'silent',
-    probes: 0,
-    requests: 0,
-    stop: () => http.close().closeAllConnections(),
+/** Responds with its name, and keeps watches open. `no-quorum` fails only /readyz, and leaves other requests pending. */
+class Replica {
+  readonly name: string;
+  readonly url: string;
+  state: 'ready' | 'no-quorum' | 'silent' | 'stopped' = 'ready';
+  probes = 0;
+  requests = 0;
+
+  constructor(name: string) {
+    this.name = name;
+    this.url = `http://${name}.localhost`;
+  }
+}
+
+const newReplicas = () => [new Replica('a'), new Replica('b'), new Replica('c')] as const;
+
+/** One in-process server plays all replicas, and tells them apart by the Host header. */
+function serve(replicas: readonly Replica[]): FakeApiServer {
+  const server = new FakeApiServer();
+  server.reactor = ({ path, query, headers }, response) => {
+    const replica = replicas.find(({ url }) => url === `http://${headers.host}`);
+    if (replica === undefined || replica.state === 'stopped') return response.destroy().destroyed;
+    const isProbe = path === '/readyz';
+    replica[isProbe ? 'probes' : 'requests']++;
+    if (replica.state === 'no-quorum' && isProbe) response.writeHead(500).end();
+    if (replica.state !== 'ready') return true;
+    if (query.has('watch')) response.flushHeaders();
+    else response.end(replica.name);
+    return true;
   };
-  test.teardown(server.stop);
   return server;
 }
 
-/** A client whose probes run only while `until` advances its clock. */
-async function clientOf(test: Test, master: string, listed: readonly string[]) {
+/** A client that prefers the first replica. */
+async function clientOf(test: Test, replicas: readonly [Replica, ...Replica[]], listed: readonly Replica[]) {
   const file = join(test.testdir(), 'api-servers');
-  const list = async (urls: readonly string[]): Promise<void> => await writeFile(file, urls.join('\n'));
-  if (listed.length > 0) await list(listed);
+  const list = async (...servers: readonly Replica[]): Promise<void> =>
+    await writeFile(file, servers.map(({ url }) => url).join('\n'));
+  await list(...listed);
+  const server = serve(replicas);
   const clock = new VirtualClock();
   const stop = new AbortController();
-  const environment = { clock, logger: silentLogger(), signal: stop.signal };
-  const client = new RestClient(await apiAccessFromFlags({ master, 'api-servers-file': file }, environment));
+  const access = { ...server.access, server: replicas[0].url, timeoutClock: clock };
+  const client = new RestClient(
+    await withFailover(access, file, { clock, logger: silentLogger(), signal: stop.signal }),
+  );
   test.teardown(async () => {
     stop.abort();
     await client[Symbol.asyncDispose]();
+    await server[Symbol.asyncDispose]();
   });
-  const until = async (isDone: () => boolean | Promise<boolean>): Promise<void> => {
-    await eventually(async () => {
-      await clock.advance(500);
-      return await isDone();
-    });
-  };
-  const untilServedBy = async (name: string): Promise<void> =>
-    await until(async () => (await client.raw('GET', '/name')) === name);
-  return { client, clock, list, until, untilServedBy };
+  return { client, clock, list };
 }
 
 /** Collects the error messages of requests as they fail. */
@@ -65,47 +69,63 @@ function failuresOf(...requests: readonly Promise<unknown>[]): readonly string[]
 
 for (const state of ['silent', 'no-quorum'] as const)
   await t.test(`calls and watches leave a server that is ${state}, and return when it is ready`, async (t) => {
-    const [a, b, c] = [await startServer(t, 'a'), await startServer(t, 'b'), await startServer(t, 'c')];
-    const { client, until, untilServedBy } = await clientOf(t, a.url, [b.url, c.url, a.url]);
+    const [a, b, c] = newReplicas();
+    const { client, clock } = await clientOf(t, [a, b, c], [b, c, a]);
     t.equal(await client.raw('GET', '/name'), 'a');
     a.state = state;
     b.state = state;
     const failures = failuresOf(client.watch(pods).next(), client.raw('POST', '/name'));
-    await until(() => failures.length === 2);
-    for (const message of failures) t.equal(message, `the client has moved from ${a.url} to ${c.url}`);
+    await clock.advance(4000);
+    const moved = `the client has moved from ${a.url} to ${c.url}`;
+    t.strictSame(failures, [moved, moved]);
     t.equal(c.requests, 0, 'nothing is resent');
     const ended = failuresOf(client.watch(pods).next());
-    await eventually(() => c.requests === 1);
+    await settle();
+    t.equal(c.requests, 1);
     a.state = 'ready';
-    await untilServedBy('a');
-    await eventually(() => ended.length === 1);
+    await clock.advance(10_000);
+    t.equal(await client.raw('GET', '/name'), 'a');
+    t.strictSame(ended, [`the client has moved from ${c.url} to ${a.url}`]);
   });
 
-await t.test('a client starts at another server if its own is gone, and follows the list', async (t) => {
-  const [a, b, c] = [await startServer(t, 'a'), await startServer(t, 'b'), await startServer(t, 'c')];
-  a.stop();
-  const { client, list, untilServedBy } = await clientOf(t, a.url, [b.url]);
+await t.test('a client starts at another server if the preferred one is down, and follows the list', async (t) => {
+  const [a, b, c] = newReplicas();
+  a.state = 'stopped';
+  const { client, clock, list } = await clientOf(t, [a, b, c], [b]);
   t.equal(await client.raw('GET', '/name'), 'b');
-  await list([c.url]);
-  await untilServedBy('c');
+  await list(c);
+  await clock.advance(3000);
+  t.equal(await client.raw('GET', '/name'), 'c');
 });
 
-await t.test('a client stays while no server is ready', async (t) => {
-  const [a, b] = [await startServer(t, 'a'), await startServer(t, 'b')];
-  const { client, until } = await clientOf(t, a.url, [b.url]);
+await t.test('a client does not move while no server is ready', async (t) => {
+  const [a, b] = newReplicas();
+  const { client, clock } = await clientOf(t, [a, b], [b]);
   const failures = failuresOf(client.watch(pods).next());
   a.state = 'no-quorum';
   b.state = 'no-quorum';
-  await until(() => b.probes >= 3);
+  await clock.advance(3000);
+  t.equal(b.probes, 3);
   t.same(failures, []);
 });
 
 await t.test('a single server is not probed, until the list names a second one', async (t) => {
-  const [a, b] = [await startServer(t, 'a'), await startServer(t, 'b')];
-  const { client, clock, list, until } = await clientOf(t, a.url, [a.url]);
+  const [a, b] = newReplicas();
+  const { client, clock, list } = await clientOf(t, [a, b], [a]);
   await clock.advance(60_000);
   t.equal(await client.raw('GET', '/name'), 'a');
   t.equal(a.probes, 0);
-  await list([a.url, b.url]);
-  await until(() => a.probes > 0);
+  await list(a, b);
+  await clock.advance(3000);
+  t.ok(a.probes > 0);
+});
+
+await t.test('--api-servers-file enables failover, with --master as the preferred server', async (t) => {
+  const stop = new AbortController();
+  t.teardown(() => stop.abort());
+  const environment = { clock: new VirtualClock(), logger: silentLogger(), signal: stop.signal };
+  const master = 'http://127.0.0.1:0';
+  const access = await apiAccessFromFlags({ master, 'api-servers-file': join(t.testdir(), 'absent') }, environment);
+  using route = access.serverChoice?.route('call');
+  t.equal(route?.origin, master);
 });

@@ -8,8 +8,6 @@ import { RestClient, type RestClientOptions } from '@naru/client';
 import { DynamicTls } from '@naru/component';
 import { eventually, TestAuthority } from '@naru/testkit';
 
-t.setTimeout(120_000);
-
 const authority = await TestAuthority.create('ca');
 const issue = async (name: string): Promise<{ ca: string; cert: string; key: string }> => ({
   ca: authority.cert,

@@ -3,7 +3,7 @@ import { pino } from 'pino';
 import t from 'tap';
 import { configMaps, namespaces, networkPolicies, type ConfigMap } from '@naru/api';
 import { silentLogger } from '@naru/component';
-import { eventually, FakeApiServer, VirtualClock } from '@naru/testkit';
+import { FakeApiServer, settle, VirtualClock } from '@naru/testkit';
 import { RestClient, SharedInformerFactory } from '@naru/client';
 
 function configMap(name: string, value: string): ConfigMap {
@@ -17,7 +17,7 @@ const respond = (response: ServerResponse, body: unknown): boolean =>
 
 await t.test('an informer', async (t) => {
   await using server = new FakeApiServer();
-  await using client = new RestClient({ server: await server.start() });
+  await using client = new RestClient(server.access);
   const clock = new VirtualClock();
   await using factory = new SharedInformerFactory({ client, clock, logger: silentLogger(), random: () => 0 });
   const informer = factory.informer(configMaps, { indexers: { value: ({ data }) => [data?.['value'] ?? ''] } });
@@ -30,7 +30,7 @@ await t.test('an informer', async (t) => {
       events.push(`deleted ${metadata.name} ${informer.get(namespace, metadata.name ?? '') === undefined}`),
   });
   const seen = async (...expected: readonly string[]): Promise<void> => {
-    await eventually(() => events.length >= expected.length);
+    await settle();
     t.same(events.splice(0), expected);
   };
   const requests = (kind: 'list' | 'watch'): number =>
@@ -63,7 +63,7 @@ await t.test('an informer', async (t) => {
     t.throws(() => informer.byIndex('nonsense', ''), /index nonsense does not exist/u);
   });
 
-  await t.test('calls late handlers with what is cached', (t) => {
+  await t.test('calls a late handler with the cached objects', (t) => {
     const late: string[] = [];
     informer.addHandlers({ added: ({ metadata }) => late.push(metadata.name ?? '') });
     t.same(late, ['a', 'c']);
@@ -75,18 +75,17 @@ await t.test('an informer', async (t) => {
     await client.create(namespaces, { apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'elsewhere' } });
     server.bookmark();
     const { revision } = server;
-    await eventually(
-      () => (informer as unknown as { lastSyncResourceVersion: string }).lastSyncResourceVersion === String(revision),
-    );
+    await settle();
     const watches = requests('watch');
     server.endWatches();
-    await eventually(() => requests('watch') === watches + 1);
+    await settle();
+    t.equal(requests('watch'), watches + 1);
     t.equal(server.requests.at(-1)?.query.get('resourceVersion'), String(revision));
     t.equal(server.requests.at(-1)?.query.get('allowWatchBookmarks'), 'true');
     t.equal(requests('list'), lists);
   });
 
-  await t.test('lists again after 410 and delivers what it missed, deletions too', async (t) => {
+  await t.test('relists after 410 and delivers the missed changes, including deletions', async (t) => {
     const lists = requests('list');
     server.reactor = (request, response) => {
       if (!request.query.has('watch')) return false;
@@ -94,7 +93,7 @@ await t.test('an informer', async (t) => {
       return true;
     };
     server.breakConnections();
-    await eventually(() => clock.pending > 0);
+    await settle();
     await client.delete(configMaps, 'c', { namespace });
     await client.create(configMaps, configMap('d', '4'));
     await client.patch(configMaps, 'a', 'merge', { data: { value: '3' } }, { namespace });
@@ -106,9 +105,8 @@ await t.test('an informer', async (t) => {
     t.equal(requests('list'), lists + 1);
   });
 
-  await t.test('backs off while the server fails, and does not list again for that', async (t) => {
+  await t.test('backs off while the watch fails, without a relist', async (t) => {
     // A watch that ends at once would be a failure of its own.
-    await eventually(() => server.watchers === 1);
     await clock.advance(1000);
     const lists = requests('list');
     let refused = 0;
@@ -120,15 +118,16 @@ await t.test('an informer', async (t) => {
     };
     server.endWatches();
     // Delays without jitter: 100 ms, 150 ms, 225 ms.
-    await eventually(() => refused === 1 && clock.pending === 1);
+    await settle();
+    t.equal(refused, 1);
     await clock.advance(99);
     t.equal(refused, 1);
     await clock.advance(1);
-    await eventually(() => refused === 2 && clock.pending === 1);
+    t.equal(refused, 2);
     await clock.advance(149);
     t.equal(refused, 2);
     await clock.advance(1);
-    await eventually(() => refused === 3 && clock.pending === 1);
+    t.equal(refused, 3);
     server.reactor = undefined;
     await clock.advance(225);
     await client.create(configMaps, configMap('e', '5'));
@@ -139,9 +138,11 @@ await t.test('an informer', async (t) => {
   await t.test('is shared, and ends with its signal', async (t) => {
     t.equal(factory.informer(configMaps), informer);
     t.not(factory.informer(configMaps, { namespace }), informer);
-    await eventually(() => server.watchers === 1);
+    await settle();
+    t.equal(server.watchers, 1);
     stop.abort(new Error('stop'));
-    await eventually(() => server.watchers === 0);
+    await settle();
+    t.equal(server.watchers, 0);
   });
 });
 
@@ -151,8 +152,13 @@ await t.test('synced rejects with the signal of the informer that never synced',
     response.writeHead(500).end('{}');
     return true;
   };
-  await using client = new RestClient({ server: await server.start() });
-  await using factory = new SharedInformerFactory({ client, clock: new VirtualClock(), logger: silentLogger() });
+  await using client = new RestClient(server.access);
+  await using factory = new SharedInformerFactory({
+    client,
+    clock: new VirtualClock(),
+    logger: silentLogger(),
+    random: () => 0,
+  });
   const informer = factory.informer(configMaps);
   const stop = new AbortController();
   informer.start(stop.signal);
@@ -165,7 +171,7 @@ await t.test('synced rejects with the signal of the informer that never synced',
   await t.rejects(forever, /stopped/u);
 });
 
-await t.test('a resource that the server does not know has no objects, until it does', async (t) => {
+await t.test('an unserved resource syncs as empty, and is retried after 30 s', async (t) => {
   await using server = new FakeApiServer();
   let asked = 0;
   server.reactor = ({ path }, response) => {
@@ -176,7 +182,7 @@ await t.test('a resource that the server does not know has no objects, until it 
     response.end(JSON.stringify({ kind: 'Status', reason: 'NotFound', code: 404, message, details: {} }));
     return true;
   };
-  await using client = new RestClient({ server: await server.start() });
+  await using client = new RestClient(server.access);
   const clock = new VirtualClock();
   await using factory = new SharedInformerFactory({ client, clock, logger: silentLogger(), random: () => 0 });
   const informer = factory.informer(configMaps);
@@ -184,13 +190,12 @@ await t.test('a resource that the server does not know has no objects, until it 
   informer.start(stop.signal);
   await informer.synced();
   t.strictSame(informer.list(), []);
-  await eventually(() => clock.pending === 1);
   await clock.advance(29_999);
   t.equal(asked, 1);
   server.reactor = undefined;
   await client.create(configMaps, configMap('a', '1'));
   await clock.advance(1);
-  await eventually(() => informer.list().length === 1);
+  t.equal(informer.list().length, 1);
   stop.abort(new Error('stop'));
 });
 
@@ -212,12 +217,13 @@ await t.test('a 404 counts as an empty list only if discovery confirms it', asyn
       path in discovery
         ? respond(response, discovery[path])
         : response.writeHead(404).end('404 page not found').writableEnded;
-    await using client = new RestClient({ server: await server.start() });
+    await using client = new RestClient(server.access);
     const clock = new VirtualClock();
-    await using factory = new SharedInformerFactory({ client, clock, logger: silentLogger() });
+    await using factory = new SharedInformerFactory({ client, clock, logger: silentLogger(), random: () => 0 });
     const informer = factory.informer(networkPolicies);
     informer.start(new AbortController().signal);
-    await eventually(() => clock.pending === 1);
+    await settle();
+    t.equal(clock.pending, 1, 'the list will be retried');
     t.equal(informer.hasSynced, hasSynced, title);
   }
 });
@@ -226,10 +232,10 @@ await t.test(
   'an object that makes a handler, index or transform throw is logged, and others are processed',
   async (t) => {
     await using server = new FakeApiServer();
-    await using client = new RestClient({ server: await server.start() });
+    await using client = new RestClient(server.access);
     const logged: unknown[] = [];
     const logger = pino({ level: 'error' }, { write: (line) => logged.push(JSON.parse(line)) });
-    await using factory = new SharedInformerFactory({ client, clock: new VirtualClock(), logger });
+    await using factory = new SharedInformerFactory({ client, clock: new VirtualClock(), logger, random: () => 0 });
     const checked = (object: ConfigMap): ConfigMap => {
       if (object.metadata.name === 'bad') throw new TypeError('unexpected');
       return object;
@@ -242,7 +248,7 @@ await t.test(
     informer.addHandlers({ added: (object) => added.push(checked(object).metadata.name) });
     for (const name of ['bad', 'good']) await client.create(configMaps, configMap(name, '1'));
     informer.start(new AbortController().signal);
-    await eventually(() => informer.hasSynced);
+    await informer.synced();
     t.same([added, informer.list().length, informer.byIndex('kind', 'ConfigMap').length], [['good'], 2, 1]);
     t.match(
       logged,
@@ -255,8 +261,13 @@ await t.test(
   'a scope gets the cache at its start and no events after its disposal, without another list',
   async (t) => {
     await using server = new FakeApiServer();
-    await using client = new RestClient({ server: await server.start() });
-    await using factory = new SharedInformerFactory({ client, clock: new VirtualClock(), logger: silentLogger() });
+    await using client = new RestClient(server.access);
+    await using factory = new SharedInformerFactory({
+      client,
+      clock: new VirtualClock(),
+      logger: silentLogger(),
+      random: () => 0,
+    });
     await client.create(configMaps, configMap('a', '1'));
     const events: string[] = [];
     for (const name of ['first', 'second']) {
@@ -268,7 +279,8 @@ await t.test(
       await scope.synced();
     }
     await client.create(configMaps, configMap('b', '1'));
-    await eventually(() => factory.informer(configMaps).list().length === 2);
+    await settle();
+    t.equal(factory.informer(configMaps).list().length, 2);
     t.strictSame(events, ['first starts', 'first added a', 'second starts', 'second added a']);
     t.equal(server.requests.filter(({ method, query }) => method === 'GET' && !query.has('watch')).length, 1);
   },

@@ -1,7 +1,7 @@
 import t from 'tap';
 import { leases, type Lease } from '@naru/api';
 import { silentLogger } from '@naru/component';
-import { eventually, FakeApiServer, VirtualClock } from '@naru/testkit';
+import { FakeApiServer, settle, VirtualClock } from '@naru/testkit';
 import { LeaderElector, newLeaderElectionClient, RestClient, type Client } from '@naru/client';
 
 interface Candidate {
@@ -37,24 +37,15 @@ function candidate(client: Client, clock: VirtualClock, identity: string): Candi
 
 await t.test('LeaderElector', async (t) => {
   await using server = new FakeApiServer();
-  await using client = new RestClient({ server: await server.start() });
+  await using client = new RestClient(server.access);
   const clock = new VirtualClock();
   const lease = async (): Promise<Lease> => await client.get(leases, 'kube-scheduler', { namespace: 'kube-system' });
-  /** Lets virtual time pass in small steps, with real time for the requests in between. */
-  const pass = async (ms: number): Promise<void> => {
-    for (let passed = 0; passed < ms; passed += 500) {
-      await clock.advance(500);
-      const { length } = server.requests;
-      await client.raw('GET', '/api/v1/pods');
-      await clock.settle();
-      if (server.requests.length > length + 1) await client.raw('GET', '/api/v1/pods');
-    }
-  };
 
   const a = candidate(client, clock, 'a');
-  await eventually(() => a.leading);
+  await settle();
 
   await t.test('the first candidate creates the Lease and leads', async (t) => {
+    t.ok(a.leading);
     t.match((await lease()).spec, { holderIdentity: 'a', leaseDurationSeconds: 15, leaseTransitions: 0 });
     t.match((await lease()).spec?.renewTime, /^2026-01-01T00:00:00\.000000Z$/u);
   });
@@ -62,7 +53,7 @@ await t.test('LeaderElector', async (t) => {
   const b = candidate(client, clock, 'b');
 
   await t.test('the leader renews and the other waits', async (t) => {
-    await pass(30_000);
+    await clock.advance(30_000);
     t.ok(a.leading);
     t.notOk(b.leading);
     t.equal(b.elector.leader, 'a');
@@ -72,33 +63,33 @@ await t.test('LeaderElector', async (t) => {
     t.ok(Date.parse(spec?.renewTime ?? '') >= clock.now() - 4000, String(spec?.renewTime));
   });
 
-  await t.test('a leader goes on as long as one of several servers answers', async (t) => {
+  await t.test('the leader keeps its Lease while some renewals get no response', async (t) => {
     let silent = 3;
     server.reactor = ({ method }) => method === 'PUT' && silent-- > 0;
-    await pass(12_000);
+    await clock.advance(12_000);
     t.ok(silent < 0);
     t.ok(a.leading);
     server.reactor = undefined;
   });
 
-  await t.test('a leader that stops gives the Lease back, and the other need not wait', async (t) => {
+  await t.test('a stopped leader releases the Lease, and the other candidate takes over', async (t) => {
     a.stop.abort(new Error('stop'));
     t.equal(await a.ended, 'stopped');
     t.match((await lease()).spec, { holderIdentity: '', leaseDurationSeconds: 1 });
-    await pass(3000);
-    await eventually(() => b.leading);
+    await clock.advance(3000);
+    t.ok(b.leading);
     t.match((await lease()).spec, { holderIdentity: 'b', leaseTransitions: 1 });
   });
 
-  await t.test('a leader that cannot renew stops leading before its Lease runs out', async (t) => {
+  await t.test('a leader that cannot renew steps down before its Lease expires', async (t) => {
     server.reactor = ({ method }, response) => {
       if (method === 'GET') return false;
       response.writeHead(500).end('{}');
       return true;
     };
-    await pass(8000);
+    await clock.advance(8000);
     t.ok(b.leading);
-    await pass(5000);
+    await clock.advance(5000);
     t.equal(await b.ended, 'lost');
     t.notOk(b.leading);
     server.reactor = undefined;
@@ -106,10 +97,10 @@ await t.test('LeaderElector', async (t) => {
 
   await t.test('a Lease that is not renewed is taken after its duration, counted from when it was seen', async (t) => {
     const c = candidate(client, clock, 'c');
-    await pass(14_000);
+    await clock.advance(14_000);
     t.notOk(c.leading);
-    await pass(4000);
-    await eventually(() => c.leading);
+    await clock.advance(4000);
+    t.ok(c.leading);
     t.match((await lease()).spec, { holderIdentity: 'c', leaseTransitions: 2 });
     await client.patch(
       leases,
@@ -118,11 +109,11 @@ await t.test('LeaderElector', async (t) => {
       { spec: { holderIdentity: 'd' } },
       { namespace: 'kube-system' },
     );
-    await pass(4000);
-    t.equal(await c.ended, 'lost', 'and one that another holds is lost');
+    await clock.advance(4000);
+    t.equal(await c.ended, 'lost', 'leadership is lost when the Lease names another holder');
   });
 
-  await t.test('refuses times that cannot work', (t) => {
+  await t.test('rejects inconsistent durations', (t) => {
     const options = { client, namespace: '', name: '', identity: '', logger: silentLogger() };
     t.throws(() => new LeaderElector({ ...options, leaseDurationMs: 10_000 }), /greater than the renew deadline/u);
     t.throws(() => new LeaderElector({ ...options, retryPeriodMs: 9000 }), /times the retry period/u);
@@ -130,68 +121,55 @@ await t.test('LeaderElector', async (t) => {
   });
 });
 
-await t.test('a candidate that is there before the server leads soon after', async (t) => {
+await t.test('a candidate that starts before the API server leads within a second of it', async (t) => {
   await using server = new FakeApiServer();
-  await using client = new RestClient({ server: await server.start() });
+  await using client = new RestClient(server.access);
   const clock = new VirtualClock();
   server.reactor = (_request, response) => {
     response.writeHead(503).end('{}');
     return true;
   };
   const waiting = candidate(client, clock, 'a');
-  for (let tries = 1; tries <= 4; tries++) {
-    await eventually(() => server.requests.length >= tries && clock.pending === 1);
-    await clock.advance(400);
-  }
+  await clock.advance(1000);
+  t.equal(server.requests.length, 5, 'the backoff starts at 100 ms and grows by half');
   server.reactor = undefined;
-  const startedMs = clock.monotonic();
-  await eventually(async () => {
-    await clock.advance(50);
-    return waiting.leading;
-  });
-  t.ok(clock.monotonic() - startedMs < 1000, `${clock.monotonic() - startedMs} ms`);
+  await clock.advance(1000);
+  t.ok(waiting.leading);
   waiting.stop.abort();
   await waiting.ended;
 });
 
-await t.test('a leader keeps its Lease while most tries reach a server without a store', async (t) => {
+await t.test('a leader keeps its Lease while five of six requests fail with 503', async (t) => {
   await using server = new FakeApiServer();
-  await using client = newLeaderElectionClient({ server: await server.start() });
   const clock = new VirtualClock();
+  await using client = newLeaderElectionClient({ ...server.access, timeoutClock: clock });
   const leader = candidate(client, clock, 'a');
-  await eventually(() => leader.leading);
+  await settle();
   let tries = 0;
   server.reactor = (_request, response) => ++tries % 6 !== 0 && response.writeHead(503).end('{}').writableEnded;
-  const untilMs = clock.monotonic() + 20_000;
-  await eventually(async () => {
-    await clock.advance(50);
-    return clock.monotonic() > untilMs;
-  });
+  await clock.advance(20_000);
   t.ok(leader.leading);
   leader.stop.abort();
   await leader.ended;
 });
 
-await t.test('a leader keeps its Lease when all connections that it had lead to a server that hangs', async (t) => {
+await t.test('a leader keeps its Lease when all its pooled connections hang', async (t) => {
   await using server = new FakeApiServer();
-  await using client = newLeaderElectionClient({ server: await server.start() });
   const clock = new VirtualClock();
+  await using client = newLeaderElectionClient({ ...server.access, timeoutClock: clock });
   const old = new Set<unknown>();
   server.reactor = (_request, { socket }) => {
     old.add(socket);
     return false;
   };
   const leader = candidate(client, clock, 'a');
-  await eventually(() => leader.leading);
+  await settle();
   let hung = 0;
   server.reactor = (_request, { socket }) => old.has(socket) && ++hung > 0;
-  const untilMs = clock.monotonic() + 20_000;
-  await eventually(async () => {
-    await clock.advance(50);
-    return clock.monotonic() > untilMs;
-  });
-  t.ok(hung > 0, 'it tries those first');
+  await clock.advance(20_000);
+  t.ok(hung > 0, 'the old connections are tried first');
   t.ok(leader.leading);
   leader.stop.abort();
-  await leader.ended;
+  t.equal(await leader.ended, 'stopped');
+  t.match((await client.get(leases, 'kube-scheduler', { namespace: 'kube-system' })).spec, { holderIdentity: '' });
 });

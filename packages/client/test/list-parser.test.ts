@@ -37,7 +37,7 @@ await t.test('a list that is cut short is an error', async (t) => {
 
 await t.test('a list of metadata has the type meta of its resource', async (t) => {
   await using server = new FakeApiServer();
-  await using client = new RestClient({ server: await server.start() });
+  await using client = new RestClient(server.access);
   server.reactor = (_request, response) => {
     const item = { kind: 'PartialObjectMetadata', apiVersion: 'meta.k8s.io/v1', metadata: { name: 'a' } };
     response

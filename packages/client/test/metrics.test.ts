@@ -2,7 +2,7 @@ import t from 'tap';
 import { configMaps, type ConfigMap } from '@naru/api';
 import { Controller, LeaderElector, RestClient } from '@naru/client';
 import { checkpointMetrics, HealthServer, RestClientMetrics, silentLogger, type Registry } from '@naru/component';
-import { eventually, FakeApiServer, VirtualClock } from '@naru/testkit';
+import { FakeApiServer, settle, VirtualClock } from '@naru/testkit';
 
 const logger = silentLogger();
 const newRegistry = (): Registry => new HealthServer({ host: '127.0.0.1', port: 0, logger }).registry;
@@ -100,14 +100,23 @@ await t.test('a REST client reports calls, watches and connection failures', asy
 await t.test('a leader elector reports whether it leads', async (t) => {
   const registry = newRegistry();
   await using server = new FakeApiServer();
-  await using client = new RestClient({ server: await server.start() });
-  const elector = new LeaderElector({ client, registry, logger, namespace: 'default', name: 'lock', identity: 'a' });
+  await using client = new RestClient(server.access);
+  const elector = new LeaderElector({
+    client,
+    clock: new VirtualClock(),
+    registry,
+    logger,
+    namespace: 'default',
+    name: 'lock',
+    identity: 'a',
+  });
   const status = async (): Promise<unknown> =>
     (await samples(registry, 'leader_election_master_status'))['{name="lock"}'];
   t.equal(await status(), 0);
   const term = Promise.withResolvers<void>();
   const ended = elector.run(async () => await term.promise, new AbortController().signal);
-  await eventually(async () => (await status()) === 1);
+  await settle();
+  t.equal(await status(), 1);
   term.resolve();
   await ended;
   t.equal(await status(), 0);

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { configMaps, isConflict, isGone, isNotFound, isStatusError, nodes, pods, type ConfigMap } from '@naru/api';
 import { silentLogger } from '@naru/component';
-import { eventually, FakeApiServer, TestAuthority, VirtualClock } from '@naru/testkit';
+import { FakeApiServer, TestAuthority, VirtualClock } from '@naru/testkit';
 import { followKubeconfig, KubeconfigError, listAll, loadKubeconfig, RestClient } from '@naru/client';
 import { splitLines } from '../src/split-lines.ts';
 
@@ -38,7 +38,7 @@ await t.test('RestClient', async (t) => {
     t.match(error, { message: 'configmaps "a" not found', code: 404 });
   });
 
-  await t.test('tells the code of a failure whose body is no Status', async (t) => {
+  await t.test('converts an error response without a Status body by its code', async (t) => {
     server.reactor = (_request, response) => {
       response.writeHead(503, { 'retry-after': '7' });
       response.end('<html>');
@@ -88,7 +88,7 @@ await t.test('RestClient', async (t) => {
     t.ok(isGone(expired));
   });
 
-  await t.test('ends the request of a watch that nobody reads any more', async (t) => {
+  await t.test('cancels a watch when its consumer stops', async (t) => {
     await client.create(nodes, { apiVersion: 'v1', kind: 'Node', metadata: { name: 'n2' } });
     for await (const { object } of client.watch(nodes, { resourceVersion: String(server.revision - 1) })) {
       t.equal(object.metadata.name, 'n2');
@@ -101,7 +101,7 @@ await t.test('RestClient', async (t) => {
   });
 });
 
-await t.test('calls share connections, deletions with options too', async (t) => {
+await t.test('calls reuse connections, including deletions with a body', async (t) => {
   let connections = 0;
   let code = 200;
   const server = createServer((request, response) =>
@@ -217,7 +217,7 @@ contexts:
   await t.rejects(loadKubeconfig(join(folder, 'none')), /kubeconfig .*none: ENOENT/u);
 });
 
-await t.test('a kubeconfig is followed: a renewed certificate is used, one that was issued comes first', async (t) => {
+await t.test('followKubeconfig reloads a renewed certificate, and prefers an issued one', async (t) => {
   const folder = await mkdtemp(join(tmpdir(), 'naru-kubeconfig-'));
   t.teardown(async () => await rm(folder, { recursive: true }));
   const authority = await TestAuthority.create('ca');
@@ -243,13 +243,10 @@ current-context: x`,
   const readPair = async (): Promise<typeof first> => await Promise.resolve(own[0]);
   const { tls } = await followKubeconfig(path, { clock, logger: silentLogger(), signal: stop.signal, readPair });
   t.equal(tls.current.cert, first?.cert);
-  const becomes = async (pair: typeof first): Promise<boolean> =>
-    await eventually(async () => {
-      await clock.advance(5000);
-      return tls.current.cert === pair?.cert;
-    });
   await write(second);
-  await becomes(second);
+  await clock.advance(5000);
+  t.equal(tls.current.cert, second?.cert);
   own.push(issued);
-  await becomes(issued);
+  await clock.advance(5000);
+  t.equal(tls.current.cert, issued?.cert);
 });

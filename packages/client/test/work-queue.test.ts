@@ -1,7 +1,7 @@
 import t from 'tap';
 import { newModifiedConflict } from '@naru/api';
 import { silentLogger } from '@naru/component';
-import { eventually, VirtualClock } from '@naru/testkit';
+import { settle, VirtualClock } from '@naru/testkit';
 import { Controller, WorkQueue } from '@naru/client';
 
 await t.test('WorkQueue', async (t) => {
@@ -195,5 +195,6 @@ await t.test('a requeue delay of NaN is a failure with backoff, not a busy loop'
   });
   controller.start(new AbortController().signal);
   controller.queue.add('a');
-  t.equal(await eventually(() => controller.queue.numRequeues('a') || false), 1);
+  await settle();
+  t.equal(controller.queue.numRequeues('a'), 1);
 });
