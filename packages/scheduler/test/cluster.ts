@@ -1,41 +1,30 @@
 import { events, nodes, pods, type Node, type Pod } from '@naru/api';
 import { RestClient } from '@naru/client';
-import { type Component } from '@naru/component';
-import { eventually, FakeApiServer, testEnvironment, type FakeReactor } from '@naru/testkit';
+import { type Clock, type Component } from '@naru/component';
+import { FakeApiServer, testEnvironment, VirtualClock, type FakeReactor } from '@naru/testkit';
 import { defaultConfig, type SchedulerConfig } from '../src/config/config.ts';
 import { start } from '../src/server.ts';
 import { newNode, newPod, type NodeShorthand, type PodShorthand } from './fixtures.ts';
 
-export const quick: SchedulerConfig = {
+export const unelected: SchedulerConfig = {
   ...defaultConfig(),
-  podInitialBackoffMs: 20,
-  podMaxBackoffMs: 100,
-  leaderElection: {
-    ...defaultConfig().leaderElection,
-    leaseDurationMs: 1500,
-    renewDeadlineMs: 1000,
-    retryPeriodMs: 100,
-  },
+  leaderElection: { ...defaultConfig().leaderElection, leaderElect: false },
 };
-export const unelected: SchedulerConfig = { ...quick, leaderElection: { ...quick.leaderElection, leaderElect: false } };
 
-/** An API server with a `binding` subresource, and a client of it. */
-export class Cluster implements AsyncDisposable {
+/** An in-process API server with a `binding` subresource, a client, and the schedulers that a test starts. */
+export class Cluster<C extends Clock> implements AsyncDisposable {
+  readonly clock: C;
   readonly server = new FakeApiServer();
+  readonly client = new RestClient(this.server.access);
   readonly bindings: { readonly pod: string; readonly node: string }[] = [];
-  /** Asked before a binding is carried out: true when it was answered. */
+  /** Called before a binding is applied. Returns true if it has responded. */
   onBinding: FakeReactor = () => false;
   readonly #stack = new AsyncDisposableStack();
-  #client: RestClient | undefined;
 
-  get client(): RestClient {
-    if (this.#client === undefined) throw new Error('not started');
-    return this.#client;
-  }
-
-  async start(): Promise<void> {
+  constructor(clock: C) {
+    this.clock = clock;
     this.#stack.use(this.server);
-    this.#client = this.#stack.use(new RestClient({ server: await this.server.start() }));
+    this.#stack.use(this.client);
     this.server.reactor = (request, response) => {
       const match = /\/namespaces\/([^/]+)\/pods\/([^/]+)\/binding$/u.exec(request.path);
       if (match === null) return false;
@@ -56,7 +45,9 @@ export class Cluster implements AsyncDisposable {
   }
 
   async scheduler(config: SchedulerConfig = unelected): Promise<Component> {
-    return this.#stack.use(await start({ api: { server: this.server.url }, config }, testEnvironment()));
+    const { clock } = this;
+    const api = { ...this.server.access, timeoutClock: clock };
+    return this.#stack.use(await start({ api, config }, testEnvironment({ clock })));
   }
 
   async createNode(node: NodeShorthand): Promise<Node> {
@@ -73,8 +64,8 @@ export class Cluster implements AsyncDisposable {
     return await this.client.get(pods, name, { namespace: 'default' });
   }
 
-  async nodeOf(name: string): Promise<string> {
-    return await eventually(async () => (await this.pod(name)).spec?.nodeName ?? false);
+  async nodeOf(name: string): Promise<string | undefined> {
+    return (await this.pod(name)).spec?.nodeName;
   }
 
   async messages(reason: string): Promise<string[]> {
@@ -87,8 +78,4 @@ export class Cluster implements AsyncDisposable {
   }
 }
 
-export async function newCluster(): Promise<Cluster> {
-  const cluster = new Cluster();
-  await cluster.start();
-  return cluster;
-}
+export const newCluster = (): Cluster<VirtualClock> => new Cluster(new VirtualClock());

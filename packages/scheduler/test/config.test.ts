@@ -1,15 +1,16 @@
-import { spawnSync } from 'node:child_process';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { parseFlags } from '@naru/component';
+import { testEnvironment } from '@naru/testkit';
 import t from 'tap';
 import { defaultConfig, parseConfig } from '../src/config/config.ts';
+import { flags, toOptions } from '../src/flags.ts';
 import type { Profile } from '../src/framework/framework.ts';
 import { invalidConfigs, validConfigs } from './config-cases.ts';
 import { appSelector, cacheOf, infoOf, newFramework } from './fixtures.ts';
 
 const head = 'apiVersion: kubescheduler.config.k8s.io/v1\nkind: KubeSchedulerConfiguration\n';
-const main = join(import.meta.dirname, '..', 'src', 'main.ts');
 
 await t.test('without a file everything is upstream’s default', (t) => {
   const config = defaultConfig();
@@ -255,20 +256,16 @@ await t.test('what is wrong is named', (t) => {
   t.end();
 });
 
-await t.test('the process exits 2 and names the flag or the field', async (t) => {
+await t.test('a usage error names the flag or the field', async (t) => {
   const folder = await mkdtemp(join(tmpdir(), 'naru-scheduler-'));
   t.teardown(async () => await rm(folder, { recursive: true }));
   const file = join(folder, 'config.yaml');
   await writeFile(file, `${head}bogus: 1\n`);
-  const run = (...args: string[]) => spawnSync(process.execPath, [main, ...args], { encoding: 'utf8' });
   const cases: readonly [string[], RegExp][] = [
     [[], /required flag: --kubeconfig/u],
     [[`--config=${file}`], /unknown field "bogus"/u],
     [['--master=http://127.0.0.1:1', '--healthz-bind-address=nowhere'], /--healthz-bind-address/u],
   ];
-  for (const [args, message] of cases) {
-    const { status, stderr } = run(...args);
-    t.equal(status, 2, args.join(' '));
-    t.match(stderr, message);
-  }
+  for (const [args, message] of cases)
+    await t.rejects(toOptions(parseFlags(flags, args), testEnvironment()), { name: 'UsageError', message });
 });

@@ -1,11 +1,11 @@
-// Extenders: services on loopback that speak upstream's extender/v1, each in the way that a program of that kind does.
+// Extenders are HTTP servers on loopback that speak upstream's extender/v1. The sockets are real, so the clock is too.
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
-import { eventually } from '@naru/testkit';
+import { systemClock, type Clock } from '@naru/component';
 import t, { type Test } from 'tap';
-import { defaultConfig, parseConfig, type SchedulerConfig } from '../src/config/config.ts';
-import { newCluster, unelected } from './cluster.ts';
+import { parseConfig, type SchedulerConfig } from '../src/config/config.ts';
+import { Cluster, unelected } from './cluster.ts';
 
 interface Question {
   readonly Pod?: { readonly metadata: { readonly name: string } };
@@ -39,12 +39,20 @@ async function extender(t: Test, verbs: Readonly<Record<string, Verb>>): Promise
 
 function configOf(extenders: readonly object[]): SchedulerConfig {
   const head = { apiVersion: 'kubescheduler.config.k8s.io/v1', kind: 'KubeSchedulerConfiguration' };
-  const { extenders: parsed, profiles } = parseConfig(JSON.stringify({ ...head, extenders }));
-  return { ...defaultConfig(), ...unelected, extenders: parsed, profiles };
+  const { extenders: parsed, profiles } = parseConfig(
+    JSON.stringify({ ...head, extenders: extenders.map((each) => ({ httpTimeout: '10m', ...each })) }),
+  );
+  return { ...unelected, podInitialBackoffMs: 20, podMaxBackoffMs: 100, extenders: parsed, profiles };
 }
 
-await t.test('an extender keeps pods from nodes and prefers others', async (t) => {
-  await using cluster = await newCluster();
+const boundNode = async (cluster: Cluster<Clock>, pod: string): Promise<string> =>
+  await cluster.server.until(async () => (await cluster.nodeOf(pod)) ?? false);
+
+const firstFailure = async (cluster: Cluster<Clock>): Promise<string> =>
+  await cluster.server.until(async () => (await cluster.messages('FailedScheduling'))[0] ?? false);
+
+await t.test('an extender filters and scores nodes', async (t) => {
+  await using cluster = new Cluster(systemClock);
   for (const name of ['a', 'b', 'c']) await cluster.createNode({ name });
   const { url, asked } = await extender(t, {
     filter: ({ Nodes }) => ({
@@ -62,12 +70,12 @@ await t.test('an extender keeps pods from nodes and prefers others', async (t) =
     configOf([{ urlPrefix: url, filterVerb: 'filter', prioritizeVerb: 'prioritize', weight: 10 }]),
   );
   for (const name of ['one', 'two', 'three']) await cluster.createPod({ name });
-  for (const name of ['one', 'two', 'three']) t.equal(await cluster.nodeOf(name), 'c');
+  for (const name of ['one', 'two', 'three']) t.equal(await boundNode(cluster, name), 'c');
   t.same(asked.slice(0, 2), ['filter one', 'prioritize one']);
 });
 
-await t.test('a pod that no extender lets in says why, and is tried again when something happens', async (t) => {
-  await using cluster = await newCluster();
+await t.test('a pod that an extender rejects reports the reasons, and is retried when a node is added', async (t) => {
+  await using cluster = new Cluster(systemClock);
   for (const name of ['a', 'b']) await cluster.createNode({ name });
   const { url } = await extender(t, {
     // As Python's programs write it.
@@ -88,16 +96,15 @@ await t.test('a pod that no extender lets in says why, and is tried again when s
     ]),
   );
   await cluster.createPod({ name: 'plain' });
-  t.match(await cluster.nodeOf('plain'), /[ab]/u, 'it is not asked about other pods');
+  t.match(await boundNode(cluster, 'plain'), /[ab]/u, 'it is not asked about other pods');
   await cluster.createPod({ name: 'learner', requests: { 'example.com/gpu': '1' } });
-  const message = await eventually(async () => (await cluster.messages('FailedScheduling'))[0] ?? false);
-  t.match(message, '0/2 nodes are available: 1 has no GPU, 1 no GPU is free.');
+  t.match(await firstFailure(cluster), '0/2 nodes are available: 1 has no GPU, 1 no GPU is free.');
   await cluster.createNode({ name: 'new' });
-  t.equal(await cluster.nodeOf('learner'), 'new');
+  t.equal(await boundNode(cluster, 'learner'), 'new');
 });
 
-await t.test('without an extender that may fail pods are placed, without another they wait', async (t) => {
-  await using cluster = await newCluster();
+await t.test('a failing extender delays a pod only if it is not ignorable', async (t) => {
+  await using cluster = new Cluster(systemClock);
   await cluster.createNode({ name: 'a' });
   let failures = 0;
   const broken = await extender(t, {
@@ -118,13 +125,13 @@ await t.test('without an extender that may fail pods are placed, without another
     ]),
   );
   await cluster.createPod({ name: 'patient' });
-  t.equal(await cluster.nodeOf('patient'), 'a');
-  t.match((await cluster.messages('FailedScheduling'))[0], /failed filter with extender at URL .*, code 503/u);
-  t.same(broken.asked, ['filter patient'], 'those that may fail are asked last');
+  t.equal(await boundNode(cluster, 'patient'), 'a');
+  t.match(await firstFailure(cluster), /failed filter with extender at URL .*, code 503/u);
+  t.same(broken.asked, ['filter patient'], 'ignorable extenders are called last');
 });
 
-await t.test('an extender binds, and chooses whom a more important pod evicts', async (t) => {
-  await using cluster = await newCluster();
+await t.test('an extender binds pods and selects preemption victims', async (t) => {
+  await using cluster = new Cluster(systemClock);
   for (const name of ['a', 'b']) await cluster.createNode({ name, allocatable: { cpu: '1' } });
   const { url, asked } = await extender(t, {
     preempt: ({ NodeNameToMetaVictims = {} }) => ({
@@ -151,9 +158,9 @@ await t.test('an extender binds, and chooses whom a more important pod evicts', 
     requests: { cpu: '1' },
     spec: { nodeSelector: { 'kubernetes.io/hostname': 'b' } },
   });
-  t.same([await cluster.nodeOf('low'), await cluster.nodeOf('mid')], ['a', 'b']);
+  t.same([await boundNode(cluster, 'low'), await boundNode(cluster, 'mid')], ['a', 'b']);
   await cluster.createPod({ name: 'high', priority: 100, requests: { cpu: '1' } });
-  t.equal(await cluster.nodeOf('high'), 'b');
+  t.equal(await boundNode(cluster, 'high'), 'b');
   await t.rejects(cluster.pod('mid'), { code: 404 });
   t.same(cluster.bindings, [], 'the scheduler has bound nothing itself');
   t.ok(asked.includes('bind high'));

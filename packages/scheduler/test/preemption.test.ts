@@ -13,7 +13,7 @@ const together = (app: string) => ({
 const frameworkWith = (nominated: Readonly<Record<string, readonly PodInfo[]>>, profile = newProfile()): Framework =>
   new Framework(profile, { random: () => 0, nominations: { podsFor: (name) => nominated[name] ?? [] } });
 
-void t.test('pods that are nominated for a node count for affinity and spreading', async (t) => {
+await t.test('pods that are nominated for a node count for affinity and spreading', async (t) => {
   const nodes = [{ name: 'a' }, { name: 'b' }];
   const web = infoOf({ name: 'nominated', labels: { app: 'web' }, priority: 10 });
   const placesOf = (pod: PodInfo, nominated: PodInfo): string[] => {
@@ -46,7 +46,7 @@ void t.test('pods that are nominated for a node count for affinity and spreading
   t.same(placesOf(spread, infoOf({ name: 'other', priority: 10 })), ['a', 'b']);
 });
 
-void t.test('preemption looks at the cluster once, however many victims there are', async (t) => {
+await t.test('preemption looks at the cluster once, however many victims there are', async (t) => {
   const pods = ['a', 'b', 'c'].flatMap((nodeName) =>
     Array.from({ length: 20 }, (_, i) => ({
       name: `${nodeName}${i}`,
@@ -88,7 +88,7 @@ void t.test('preemption looks at the cluster once, however many victims there ar
   );
 });
 
-void t.test('victims take their anti-affinity with them', async (t) => {
+await t.test('victims take their anti-affinity with them', async (t) => {
   const guard = { nodeName: 'a', name: 'guard', spec: { affinity: { podAntiAffinity: together('web') } } };
   const cache = cacheOf([{ name: 'a' }], [guard, { nodeName: 'a', name: 'bystander' }]);
   const framework = frameworkWith({});

@@ -3,8 +3,8 @@ import type { Client } from '@naru/client';
 import { eventually } from '@naru/testkit';
 import { newNode, newPod, type NodeShorthand, type PodShorthand } from './fixtures.ts';
 
-/** Far below the five-minute retry of unschedulable pods. */
-const deadline = { deadlineMs: 30_000 };
+/** Resolves with the result of `check` once it is not false. It must fail long before the five-minute retry of unschedulable pods. */
+export type Wait = <T>(check: () => Promise<T>) => Promise<Exclude<T, false>>;
 
 const scopeOf = (resource: Resource) => (resource.namespaced ? { namespace: 'default' } : {});
 
@@ -12,10 +12,12 @@ const scopeOf = (resource: Resource) => (resource.namespaced ? { namespace: 'def
 export class ScenarioCluster implements AsyncDisposable {
   readonly #client: Client;
   readonly #startScheduler: () => Promise<AsyncDisposable>;
+  readonly #wait: Wait;
   readonly #created: (readonly [Resource, string])[] = [];
   #scheduler: AsyncDisposable | undefined;
 
-  constructor(client: Client, startScheduler: () => Promise<AsyncDisposable>) {
+  constructor(client: Client, startScheduler: () => Promise<AsyncDisposable>, wait: Wait = eventually) {
+    this.#wait = wait;
     this.#client = client;
     this.#startScheduler = startScheduler;
   }
@@ -80,41 +82,41 @@ export class ScenarioCluster implements AsyncDisposable {
   }
 
   async until(name: string, holds: (pod: Pod) => boolean): Promise<void> {
-    await eventually(async () => holds(await this.pod(name)), deadline);
+    await this.#wait(async () => holds(await this.pod(name)));
   }
 
   /** Waits until the pod is bound, and returns its node. */
   async nodeOf(name: string): Promise<string> {
-    return await eventually(async () => (await this.pod(name)).spec?.nodeName ?? false, deadline);
+    return await this.#wait(async () => (await this.pod(name)).spec?.nodeName ?? false);
   }
 
   /** Waits for the first scheduling attempt. Returns why it failed, or `bound to NODE`. */
   async outcome(name: string): Promise<string> {
-    return await eventually(async () => {
+    return await this.#wait(async () => {
       const { spec, status } = await this.pod(name);
       if (spec?.nodeName !== undefined) return `bound to ${spec.nodeName}`;
       return status?.conditions?.find(({ type }) => type === 'PodScheduled')?.message ?? false;
-    }, deadline);
+    });
   }
 
   /** Waits for a FailedScheduling event of the pod, and returns its message. */
   async failureEvent(name: string): Promise<string> {
-    return await eventually(async () => {
+    return await this.#wait(async () => {
       const { items } = await this.#client.list(events, { namespace: 'default' });
       const found = items.find((each) => each.involvedObject.name === name && each.reason === 'FailedScheduling');
       return found?.message ?? false;
-    }, deadline);
+    });
   }
 
   /** Waits until admission denies deleting the pod. */
   async untilUndeletable(name: string): Promise<void> {
-    await eventually(async () => {
+    await this.#wait(async () => {
       const attempt = this.#client.delete(pods, name, { namespace: 'default', body: { dryRun: ['All'] } });
       return await attempt.then(
         () => false,
         () => true,
       );
-    }, deadline);
+    });
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

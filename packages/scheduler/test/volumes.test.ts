@@ -10,9 +10,9 @@ import {
   type StorageClass,
   type Stored,
 } from '@naru/api';
-import { eventually } from '@naru/testkit';
+import { settle } from '@naru/testkit';
 import { podVolumesAt } from '../src/plugins/volume-binding.ts';
-import { Cluster } from './cluster.ts';
+import { newCluster } from './cluster.ts';
 import {
   cacheOf,
   infoOf,
@@ -102,7 +102,7 @@ const csiNode = (count: number) => ({
 });
 const csi = (volumeHandle: string): PersistentVolume['spec'] => ({ csi: { driver: 'p', volumeHandle } });
 
-await t.test('where a pod’s volumes let it go, and in which words not', (t) => {
+await t.test('volumes restrict a pod to nodes, with upstream’s failure messages', (t) => {
   const cases: readonly {
     readonly it: string;
     readonly pod?: PodShorthand;
@@ -243,7 +243,7 @@ await t.test('where a pod’s volumes let it go, and in which words not', (t) =>
   t.end();
 });
 
-await t.test('what is to be done for a pod’s volumes on its node', (t) => {
+await t.test('podVolumesAt lists the claims to bind and to provision', (t) => {
   const volumes = volumesOf({
     claims: [claim('c'), claim('d'), claim('e', { volumeName: 'x' }, bound)],
     classes: [late],
@@ -263,8 +263,7 @@ await t.test('what is to be done for a pod’s volumes on its node', (t) => {
 });
 
 await t.test('a pod is bound once its volumes are', async (t) => {
-  await using cluster = new Cluster();
-  await cluster.start();
+  await using cluster = newCluster();
   await cluster.scheduler();
   const { client } = cluster;
   const namespace = 'default';
@@ -275,30 +274,35 @@ await t.test('a pod is bound once its volumes are', async (t) => {
   await cluster.createNode({ name: 'n1' });
   await cluster.createPod({ name: 'first', ...using('data') });
 
-  await t.test('its claim names the node, for whoever makes volumes', async (t) => {
-    await eventually(async () => (await read('data')).metadata.annotations?.[selectedNode] === 'n1');
+  await t.test('the claim is annotated with the selected node', async (t) => {
+    await settle();
+    t.equal((await read('data')).metadata.annotations?.[selectedNode], 'n1');
     await cluster.createPod({ name: 'plain' });
+    await settle();
     t.equal(await cluster.nodeOf('plain'), 'n1', 'pods without volumes need not wait');
     t.equal((await cluster.pod('first')).spec?.nodeName, undefined);
   });
 
-  await t.test('the claim is bound: so is the pod', async (t) => {
+  await t.test('the pod is bound when its claim is', async (t) => {
     const claimRef = { namespace, name: 'data' };
     await client.create(persistentVolumes, volume('v', { ...at('n1'), claimRef }));
     const now = await read('data');
     const metadata = { ...now.metadata, annotations: { ...now.metadata.annotations, ...bound } };
     await client.update(persistentVolumeClaims, { ...now, metadata, spec: { ...now.spec, volumeName: 'v' } });
+    await settle();
     t.equal(await cluster.nodeOf('first'), 'n1');
   });
 
-  await t.test('a provisioner that fails takes the node back: another is chosen', async (t) => {
+  await t.test('another node is selected when the provisioner removes the annotation', async (t) => {
     await cluster.createPod({ name: 'second', ...using('other') });
-    await eventually(async () => (await read('other')).metadata.annotations?.[selectedNode] === 'n1');
+    await settle();
+    t.equal((await read('other')).metadata.annotations?.[selectedNode], 'n1');
     await cluster.createNode({ name: 'n2' });
     await client.patch(nodes, 'n1', 'merge', { spec: { unschedulable: true } });
     const now = await read('other');
     await client.update(persistentVolumeClaims, { ...now, metadata: { ...now.metadata, annotations: {} } });
-    await eventually(async () => (await read('other')).metadata.annotations?.[selectedNode] === 'n2');
+    await cluster.clock.advance(2000);
+    t.equal((await read('other')).metadata.annotations?.[selectedNode], 'n2');
     t.match(
       (await cluster.pod('second')).status?.conditions?.[0]?.message,
       /binding volumes: provisioning failed for PVC "other"/u,

@@ -1,5 +1,7 @@
 export { eventually } from './eventually.ts';
+export { FastForwardClock } from './fast-forward-clock.ts';
 export * from './fake-api-server.ts';
+export { InProcessNetwork } from '@naru/embedded/in-process-network';
 export { settle } from './settle.ts';
 export { VirtualClock } from './virtual-clock.ts';
 export { testEnvironment } from './test-environment.ts';
@@ -9,6 +11,7 @@ export * from './test-store.ts';
 export { StoreRecorder } from './store-recorder.ts';
 export { freePort, freePorts, reservePortBase } from './ports.ts';
 export { componentMain } from './component-main.ts';
+export { startControlPlaneProcesses } from './control-plane-processes.ts';
 export * from './process-cluster.ts';
 export { Mutator } from './mutator.ts';
 export { oddObjects, type OddCluster, type OddObjectOptions, type OddObjects } from './odd-objects.ts';

@@ -1,25 +1,45 @@
 // Requeueing, preemption, volume limits and ResourceClaims against the real API server, as system:kube-scheduler.
+import assert from 'node:assert/strict';
 import { resourceClaims } from '@naru/api';
+import { RestClient } from '@naru/client';
 import { testEnvironment } from '@naru/testkit';
 import t from 'tap';
-import { start } from '../src/server.ts';
-import { unelected } from './cluster.ts';
-import { client, server } from './control-plane.ts';
-import { ScenarioCluster } from './scenario-cluster.ts';
-import { scenarios } from './scenarios.ts';
+import { startComponents } from '../../packages/embedded/src/cluster-components.ts';
+import { OperationQueue } from '../../packages/embedded/src/operation-queue.ts';
+import { ClusterTime } from '../../packages/embedded/src/time/cluster-time.ts';
+import { ScenarioCluster, type Wait } from '../../packages/scheduler/test/scenario-cluster.ts';
+import { scenarios } from '../../packages/scheduler/test/scenarios.ts';
 
-const startScheduler = async () =>
-  await start({ api: { server, bearerToken: 'scheduler' }, config: unelected }, testEnvironment());
+// The parts of an embedded cluster, because each scenario creates its objects before the scheduler starts.
+const environment = testEnvironment();
+await using time = new ClusterTime({ time: 'frozen', seed: 1 }, environment, new OperationQueue());
+await using components = await startComponents({ nodes: 0, controllers: [], time }, environment);
+await using client = new RestClient(components.api);
+await time.start(client, () => false);
+await components.scheduler.stop();
 await ScenarioCluster.prepare(client);
+
+async function startScheduler(): Promise<AsyncDisposable> {
+  await components.scheduler.start();
+  return { [Symbol.asyncDispose]: async () => await components.scheduler.stop() };
+}
+
+/** Checks once, after twice the longest backoff: a preemptor backs off both before and after the eviction. */
+const wait: Wait = async <T>(check: () => Promise<T>) => {
+  await time.advance('20s');
+  const value = await check();
+  assert.notEqual(value, false);
+  return value as Exclude<T, false>;
+};
 
 for (const [name, run] of Object.entries(scenarios))
   await t.test(name, async (t) => {
-    await using cluster = new ScenarioCluster(client, startScheduler);
+    await using cluster = new ScenarioCluster(client, startScheduler, wait);
     await run(cluster, t);
   });
 
 await t.test('a pod stays Pending, with an event, until its ResourceClaim is allocated', async (t) => {
-  await using cluster = new ScenarioCluster(client, startScheduler);
+  await using cluster = new ScenarioCluster(client, startScheduler, wait);
   await cluster.addNode({ name: 'a', allocatable: { cpu: '64' } });
   await cluster.addNode({ name: 'b' });
   await cluster.addPod('named', { spec: { resourceClaims: [{ name: 'g', resourceClaimName: 'gpu' }] } });

@@ -1,12 +1,15 @@
-// The scheduler's process against the real API server on kv-raft, under RBAC as system:kube-scheduler.
+// The scheduler's process against an API server process, under RBAC as system:kube-scheduler.
+import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
 import { events, leases, nodes, pods, priorityClasses, serviceAccounts, type Pod } from '@naru/api';
-import { eventually } from '@naru/testkit';
+import { componentMain, eventually, startControlPlaneProcesses } from '@naru/testkit';
 import t from 'tap';
-import { apiserver, client, kubeconfig, start } from './control-plane.ts';
-import { newNode, newPod, type PodShorthand } from './fixtures.ts';
+import { newNode, newPod, type PodShorthand } from '../fixtures.ts';
 
+await using controlPlane = await startControlPlaneProcesses('system:kube-scheduler');
+const { apiserver, client } = controlPlane;
 const namespace = 'default';
-// Nodes that are not ready keep pods off by a taint; here none becomes ready, so the pods tolerate it.
+// No node becomes ready here, so the pods tolerate the taint that admission adds.
 const tolerations = [{ key: 'node.kubernetes.io/not-ready', operator: 'Exists' }];
 
 async function createPod({ spec, ...pod }: PodShorthand): Promise<void> {
@@ -21,16 +24,14 @@ const nodeOf = async (name: string): Promise<string> =>
 const conditionOf = async (name: string) =>
   (await podOf(name)).status?.conditions?.find(({ type }) => type === 'PodScheduled');
 
-await eventually(async () => {
-  await client.create(
-    serviceAccounts,
-    { apiVersion: 'v1', kind: 'ServiceAccount', metadata: { name: 'default' } },
-    { namespace },
-  );
-});
-const scheduler = await start('scheduler', [`--kubeconfig=${kubeconfig}`, '--healthz-bind-address=127.0.0.1:0']);
+await client.create(
+  serviceAccounts,
+  { apiVersion: 'v1', kind: 'ServiceAccount', metadata: { name: 'default' } },
+  { namespace },
+);
+const scheduler = await controlPlane.start('scheduler');
 
-await t.test('pods are bound to nodes and told why when they fit none', async (t) => {
+await t.test('pods are bound, and a pod that fits no node gets a condition and an event', async (t) => {
   for (const name of ['a', 'b']) await client.create(nodes, newNode({ name, allocatable: { cpu: '1' } }));
   for (const name of ['p1', 'p2']) await createPod({ name, requests: { cpu: '900m' } });
   t.same(new Set([await nodeOf('p1'), await nodeOf('p2')]), new Set(['a', 'b']));
@@ -51,13 +52,13 @@ await t.test('pods are bound to nodes and told why when they fit none', async (t
   await eventually(async () => (await reasons()).includes(scheduled));
 });
 
-await t.test('a pod that goes makes room for one that waits', async (t) => {
+await t.test('deleting a pod frees capacity for a pending pod', async (t) => {
   const freed = await nodeOf('p1');
   await client.delete(pods, 'p1', { namespace, body: { gracePeriodSeconds: 0 } });
   t.equal(await nodeOf('p3'), freed);
 });
 
-await t.test('a pod that has ended makes room too', async (t) => {
+await t.test('a completed pod frees capacity', async (t) => {
   await createPod({ name: 'p4', requests: { cpu: '900m' } });
   await eventually(async () => (await conditionOf('p4'))?.status === 'False');
   const freed = await nodeOf('p2');
@@ -66,7 +67,7 @@ await t.test('a pod that has ended makes room too', async (t) => {
   await client.delete(pods, 'p2', { namespace, body: { gracePeriodSeconds: 0 } });
 });
 
-await t.test('a more important pod takes the place of another', async (t) => {
+await t.test('a pod with a higher priority preempts another', async (t) => {
   await client.create(priorityClasses, {
     apiVersion: 'scheduling.k8s.io/v1',
     kind: 'PriorityClass',
@@ -81,40 +82,46 @@ await t.test('a more important pod takes the place of another', async (t) => {
       (items.length < 3 ? 'gone' : false)
     );
   });
-  // There is no kubelet that would end it.
+  // There is no kubelet to complete the deletion.
   if (victim !== 'gone')
     await client.delete(pods, victim, { namespace, body: { gracePeriodSeconds: 0 } }).catch(() => undefined);
   t.match(await nodeOf('vip'), /^[ab]$/u);
 });
 
-await t.test('health, metrics, and an orderly end that gives the Lease back', async (t) => {
+await t.test('the process serves health and metrics, and releases its Lease on SIGTERM', async (t) => {
   const ready = await fetch(`http://127.0.0.1:${scheduler.port}/readyz`);
   t.equal(ready.status, 200);
-  const metrics = await (await fetch(`http://127.0.0.1:${scheduler.port}/metrics`)).text();
-  t.match(metrics, /^scheduler_schedule_attempts_total\{result="scheduled",profile="default-scheduler"\} 5$/mu);
-  t.match(metrics, /^scheduler_pending_pods\{queue="active"\} 0$/mu);
+  // An attempt is counted when the response to its binding arrives.
+  await eventually(async () => {
+    const metrics = await (await fetch(`http://127.0.0.1:${scheduler.port}/metrics`)).text();
+    assert.match(metrics, /^scheduler_schedule_attempts_total\{result="scheduled",profile="default-scheduler"\} 5$/mu);
+    assert.match(metrics, /^scheduler_pending_pods\{queue="active"\} 0$/mu);
+  });
   scheduler.child.kill('SIGTERM');
   t.equal(await scheduler.exited, 0);
   const lease = await client.get(leases, 'kube-scheduler', { namespace: 'kube-system' });
   t.equal(lease.spec?.holderIdentity ?? '', '');
 });
 
-await t.test('a scheduler that could not renew in time takes up its own Lease again', async (t) => {
+await t.test('a scheduler that missed its renew deadline reacquires its own Lease', async (t) => {
   const times = ['lease-duration=10m', 'renew-deadline=2s', 'retry-period=500ms'].map(
     (each) => `--leader-elect-${each}`,
   );
-  const { said } = await start('scheduler', [
-    `--kubeconfig=${kubeconfig}`,
-    '--healthz-bind-address=127.0.0.1:0',
-    ...times,
-  ]);
+  const { countLogged } = await controlPlane.start('scheduler', times);
   const holder = async () =>
     (await client.get(leases, 'kube-scheduler', { namespace: 'kube-system' })).spec?.holderIdentity;
-  await eventually(() => said('scheduling') > 0);
+  await eventually(() => countLogged('scheduling') > 0);
   const before = await holder();
   apiserver.child.kill('SIGSTOP');
-  await eventually(() => said('leadership lost') > 0);
+  await eventually(() => countLogged('leadership lost') > 0);
   apiserver.child.kill('SIGCONT');
-  await eventually(() => said('scheduling') > 1);
+  await eventually(() => countLogged('scheduling') > 1);
   t.equal(await holder(), before);
+});
+
+await t.test('a usage error exits with 2', (t) => {
+  const { status, stderr } = spawnSync(process.execPath, [componentMain('scheduler')], { encoding: 'utf8' });
+  t.equal(status, 2);
+  t.match(stderr, /required flag: --kubeconfig/u);
+  t.end();
 });
