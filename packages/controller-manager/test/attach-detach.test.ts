@@ -14,6 +14,7 @@ import {
   type VolumeAttachment,
 } from '@naru/api';
 import { attachmentNameOf } from '@naru/node';
+import { settle } from '@naru/testkit';
 import { AttachDetachController } from '../src/attachdetach/attach-detach-controller.ts';
 import {
   MAX_WAIT_FOR_UNMOUNT_MS,
@@ -93,7 +94,7 @@ await t.test('which nodes get the volume, and which give it back', (t) => {
   t.end();
 });
 
-await t.test('whose volumes may go, and what others are told meanwhile', (t) => {
+await t.test('terminated pods release their volumes, and Multi-Attach errors name the other pods', (t) => {
   const deletionTimestamp = '2026-01-01T00:00:00Z';
   const running = [{ name: 'c', image: 'i', imageID: '', ready: true, restartCount: 0, state: { running: {} } }];
   t.equal(isPodTerminated({ ...pod('p', 'n'), status: { phase: 'Running' } }), false);
@@ -127,26 +128,28 @@ await t.test('a volume follows its pod from node to node', async (t) => {
     spec,
   });
   await client.create(pods, pod('a', 'n1'));
-  await running.until(async () => (await attachedTo()) === 'n1');
+  await settle();
+  t.equal(await attachedTo(), 'n1');
   // The driver's attacher does its work, the node's kubelet its own.
   const { name } = attachment('n1').metadata;
   const status = { attached: true };
   await client.patch(volumeAttachments, name, 'merge', { status }, { subresource: 'status' });
-  await running.until(async () => (await running.reasons('a')).includes('SuccessfulAttachVolume'));
-  await running.until(
-    async () => (await client.get(nodes, 'n1')).status?.volumesAttached?.map((each) => each.name).join() === uniqueName,
-  );
+  await settle();
+  t.ok((await running.reasons('a')).includes('SuccessfulAttachVolume'));
+  t.equal((await client.get(nodes, 'n1')).status?.volumesAttached?.map((each) => each.name).join(), uniqueName);
   const volumesInUse = [uniqueName];
   await client.patch(nodes, 'n1', 'merge', { status: { volumesInUse } }, { subresource: 'status' });
 
   await client.create(pods, pod('b', 'n2'));
-  await running.until(async () => (await running.reasons('b')).includes('FailedAttachVolume'));
+  await settle();
+  t.ok((await running.reasons('b')).includes('FailedAttachVolume'));
   await client.delete(pods, 'a', { namespace });
   await running.clock.advance(60_000);
   t.equal(await attachedTo(), 'n1', 'the node has not let go');
   await client.patch(nodes, 'n1', 'merge', { status: { volumesInUse: [] } }, { subresource: 'status' });
-  await running.until(async () => (await attachedTo()) === 'n2');
-  await running.until(async () => (await client.get(nodes, 'n1')).status?.volumesAttached?.length === 0);
+  await settle();
+  t.equal(await attachedTo(), 'n2');
+  t.equal((await client.get(nodes, 'n1')).status?.volumesAttached?.length, 0);
 });
 
 await t.test('drivers that do not attach are left alone', async (t) => {

@@ -1,6 +1,6 @@
 import { createHmac } from 'node:crypto';
-import { configMaps, isNotFound, secrets, type ConfigMap, type Secret } from '@naru/api';
-import { eventually } from '@naru/testkit';
+import { configMaps, secrets, type ConfigMap, type Secret } from '@naru/api';
+import { settle } from '@naru/testkit';
 import t from 'tap';
 import { BootstrapSignerController, detachedSignature } from '../src/bootstrap-tokens/bootstrap-signer-controller.ts';
 import { planSignatures, tokenOf } from '../src/bootstrap-tokens/plan.ts';
@@ -26,7 +26,7 @@ const clusterInfo = (data: Record<string, string>): ConfigMap => ({
   data,
 });
 
-void t.test('tokens that are good sign the kubeconfig, others do not', async (t) => {
+await t.test('tokens that are good sign the kubeconfig, others do not', async (t) => {
   const now = Date.UTC(2026, 0, 1);
   const tokens = [
     tokenSecret('aaaaaa'),
@@ -52,7 +52,7 @@ void t.test('tokens that are good sign the kubeconfig, others do not', async (t)
   t.equal(signature, createHmac('sha256', '0123456789abcdef').update(input).digest('base64url'));
 });
 
-void t.test('signatures follow the tokens, and expired tokens are deleted', async (t) => {
+await t.test('signatures follow the tokens, and expired tokens are deleted', async (t) => {
   await using running = await Running.start((context) => [
     new BootstrapSignerController(context),
     new TokenCleanerController(context),
@@ -61,19 +61,12 @@ void t.test('signatures follow the tokens, and expired tokens are deleted', asyn
   await client.create(configMaps, clusterInfo({ kubeconfig: 'x' }));
   await client.create(secrets, tokenSecret('aaaaaa', { expiration: '2026-01-01T01:00:00Z' }));
   await client.create(secrets, tokenSecret('bbbbbb'));
-  const become = async (...names: string[]): Promise<void> => {
-    await eventually(async () => {
-      const { data = {} } = await client.get(configMaps, 'cluster-info', { namespace: 'kube-public' });
-      const found = Object.keys(data).toSorted().join();
-      if (found !== [...names, 'kubeconfig'].join()) throw new Error(`there is ${found}`);
-    });
-  };
-  await become('jws-kubeconfig-aaaaaa', 'jws-kubeconfig-bbbbbb');
+  const keys = async (): Promise<readonly string[]> =>
+    Object.keys((await client.get(configMaps, 'cluster-info', { namespace: 'kube-public' })).data ?? {}).toSorted();
+  await settle();
+  t.strictSame(await keys(), ['jws-kubeconfig-aaaaaa', 'jws-kubeconfig-bbbbbb', 'kubeconfig']);
   await clock.advance(3_600_000);
-  await eventually(async () => {
-    const gone = await client.get(secrets, 'bootstrap-token-aaaaaa', { namespace: 'kube-system' }).catch(isNotFound);
-    if (gone !== true) throw new Error('still there');
-  });
-  await become('jws-kubeconfig-bbbbbb');
+  await t.rejects(client.get(secrets, 'bootstrap-token-aaaaaa', { namespace: 'kube-system' }), { code: 404 });
+  t.strictSame(await keys(), ['jws-kubeconfig-bbbbbb', 'kubeconfig']);
   t.ok(await client.get(secrets, 'bootstrap-token-bbbbbb', { namespace: 'kube-system' }));
 });

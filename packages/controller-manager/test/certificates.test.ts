@@ -5,7 +5,6 @@ import { join } from 'node:path';
 import {
   certificateSigningRequests,
   formatTime,
-  isNotFound,
   nodes,
   signerNames,
   type CertificateSigningRequest,
@@ -22,7 +21,7 @@ import {
   type AlternativeName,
   type RequestedCertificate,
 } from '@naru/component';
-import { eventually } from '@naru/testkit';
+import { settle } from '@naru/testkit';
 import t from 'tap';
 import { CsrApprovingController } from '../src/certificates/csr-approving-controller.ts';
 import { CsrCleanerController } from '../src/certificates/csr-cleaner-controller.ts';
@@ -69,7 +68,7 @@ function signingRequest(
 const approved = (request: CertificateSigningRequest): CertificateSigningRequest =>
   withCondition(request, { type: 'Approved', reason: 'Test', message: 'x' }, '2026-01-01T00:00:00Z');
 
-void t.test('signers sign what upstream lets them', async (t) => {
+await t.test('signers sign what upstream lets them', async (t) => {
   const nothing = { dnsNames: [], ipAddresses: [], emailAddresses: [], uris: [] };
   const node = { commonName: 'system:node:a', organizations: ['system:nodes'], ...nothing };
   const client = ['digital signature', 'client auth'];
@@ -109,7 +108,7 @@ void t.test('signers sign what upstream lets them', async (t) => {
   t.same(recognize({ ...own, spec: { ...own.spec, signerName: signerNames.client } }, node, []), []);
 });
 
-void t.test('a serving certificate is for the node’s own names', (t) => {
+await t.test('a serving certificate is for the node’s own names', (t) => {
   const nodeOf = (name: string, address: string): Stored<Node> => ({
     apiVersion: 'v1',
     kind: 'Node',
@@ -138,7 +137,7 @@ void t.test('a serving certificate is for the node’s own names', (t) => {
   t.end();
 });
 
-void t.test('certificates last as long as is asked for, as far as that is given', async (t) => {
+await t.test('certificates last as long as is asked for, as far as that is given', async (t) => {
   const request = (expirationSeconds?: number): CertificateSigningRequest =>
     signingRequest('a', '', signerNames.client, expirationSeconds === undefined ? {} : { expirationSeconds });
   t.equal(durationMs(request(), 24 * HOUR), 24 * HOUR);
@@ -152,7 +151,7 @@ void t.test('certificates last as long as is asked for, as far as that is given'
   t.same(validity(24 * HOUR, now, now + 5), { notBeforeMs: early, notAfterMs: now + 5 });
 });
 
-void t.test('requests that are over are deleted', async (t) => {
+await t.test('requests that are over are deleted', async (t) => {
   const made = Date.UTC(2026, 0, 1);
   const base = signingRequest('a', '', signerNames.client);
   const request = { ...base, metadata: { ...base.metadata, creationTimestamp: formatTime(made) } };
@@ -168,7 +167,7 @@ void t.test('requests that are over are deleted', async (t) => {
   );
 });
 
-void t.test('approved requests get certificates, by keys of every kind', async (t) => {
+await t.test('approved requests are signed with ECDSA and RSA keys', async (t) => {
   for (const key of [ecdsa, rsa]) {
     const ca = await authority(key);
     const signers = new Map(Object.values(signerNames).map((signer) => [signer, new DynamicTls(ca)]));
@@ -176,13 +175,10 @@ void t.test('approved requests get certificates, by keys of every kind', async (
       new CsrSigningController(context, { signers, durationMs: 24 * HOUR }),
     ]);
     const { client, clock } = running;
-    const stateOf = async (name: string): Promise<CertificateSigningRequest> =>
-      await eventually(async () => {
-        const request = await client.get(certificateSigningRequests, name);
-        if ((request.status?.certificate ?? '') === '' && request.status?.conditions?.length !== 2)
-          throw new Error(`${name} waits`);
-        return request;
-      });
+    const stateOf = async (name: string): Promise<CertificateSigningRequest> => {
+      await settle();
+      return await client.get(certificateSigningRequests, name);
+    };
     const pem = await requestPem({ cn: 'joe', organizations: ['devs', 'ops'] });
     const usages = ['digital signature', 'client auth'];
     await client.create(
@@ -234,69 +230,66 @@ void t.test('approved requests get certificates, by keys of every kind', async (
       message: 'subject organization is not system:nodes',
     });
     await client.create(certificateSigningRequests, signingRequest('pending', pem, signerNames.client));
-    t.equal((await client.get(certificateSigningRequests, 'pending')).status?.certificate, undefined);
+    t.equal((await stateOf('pending')).status?.certificate, undefined);
   }
 });
 
-void t.test('a kubelet’s own request is approved if its sender may have it', async (t) => {
-  await using running = await Running.start((context) => [
-    new CsrApprovingController(context),
-    new CsrCleanerController(context),
-  ]);
-  const { client, clock, server } = running;
-  const allowed = new Set(['selfnodeclient']);
-  server.reactor = ({ method, path, body }, response) => {
-    if (method !== 'POST' || !path.endsWith('/subjectaccessreviews')) return false;
-    const { spec } = body as { spec: { resourceAttributes: { subresource: string } } };
-    const status = { allowed: allowed.has(spec.resourceAttributes.subresource) };
-    response.writeHead(201, { 'content-type': 'application/json' });
-    response.end(JSON.stringify({ ...(body as object), status }));
-    return true;
-  };
-  const pem = await requestPem({ cn: 'system:node:a', organizations: ['system:nodes'] });
-  const usages = ['digital signature', 'client auth'];
-  const create = async (name: string, username: string): Promise<void> => {
-    const request = signingRequest(name, pem, signerNames.kubeletClient, { usages, username });
-    const metadata = { ...request.metadata, creationTimestamp: formatTime(clock.now()) };
-    await client.create(certificateSigningRequests, { ...request, metadata });
-  };
-  await create('own', 'system:node:a');
-  await create('other', 'system:node:b');
-  const reasonOf = async (name: string): Promise<string | undefined> =>
-    (await client.get(certificateSigningRequests, name)).status?.conditions?.[0]?.reason;
-  await eventually(async () => {
-    if ((await reasonOf('own')) !== 'AutoApproved') throw new Error('not yet');
-  });
-  t.equal(await reasonOf('other'), undefined);
+await t.test(
+  'a kubelet’s request is approved if its requester is authorized, and a stale one is deleted',
+  async (t) => {
+    await using running = await Running.start((context) => [
+      new CsrApprovingController(context),
+      new CsrCleanerController(context),
+    ]);
+    const { client, clock, server } = running;
+    const allowed = new Set(['selfnodeclient']);
+    server.reactor = ({ method, path, body }, response) => {
+      if (method !== 'POST' || !path.endsWith('/subjectaccessreviews')) return false;
+      const { spec } = body as { spec: { resourceAttributes: { subresource: string } } };
+      const status = { allowed: allowed.has(spec.resourceAttributes.subresource) };
+      response.writeHead(201, { 'content-type': 'application/json' });
+      response.end(JSON.stringify({ ...(body as object), status }));
+      return true;
+    };
+    const pem = await requestPem({ cn: 'system:node:a', organizations: ['system:nodes'] });
+    const usages = ['digital signature', 'client auth'];
+    const create = async (name: string, username: string): Promise<void> => {
+      const request = signingRequest(name, pem, signerNames.kubeletClient, { usages, username });
+      const metadata = { ...request.metadata, creationTimestamp: formatTime(clock.now()) };
+      await client.create(certificateSigningRequests, { ...request, metadata });
+    };
+    await create('own', 'system:node:a');
+    await create('other', 'system:node:b');
+    const reasonOf = async (name: string): Promise<string | undefined> =>
+      (await client.get(certificateSigningRequests, name)).status?.conditions?.[0]?.reason;
+    await settle();
+    t.equal(await reasonOf('own'), 'AutoApproved');
+    t.equal(await reasonOf('other'), undefined);
 
-  allowed.add('selfnodeserver');
-  const names = [{ type: 'dns', value: 'a' }] as const;
-  const serving = await requestPem({ cn: 'system:node:a', organizations: ['system:nodes'], names: [...names] });
-  const asServer = { usages: ['digital signature', 'server auth'], username: 'system:node:a' };
-  await client.create(
-    certificateSigningRequests,
-    signingRequest('serving', serving, signerNames.kubeletServing, asServer),
-  );
-  // It asks before it is known.
-  await client.create(nodes, { apiVersion: 'v1', kind: 'Node', metadata: { name: 'a' }, status: { addresses: [] } });
-  await eventually(async () => {
-    if ((await reasonOf('serving')) !== 'AutoApproved') throw new Error('not yet');
-  });
-  allowed.add('nodeclient');
-  await eventually(async () => {
+    allowed.add('selfnodeserver');
+    const names = [{ type: 'dns', value: 'a' }] as const;
+    const serving = await requestPem({ cn: 'system:node:a', organizations: ['system:nodes'], names: [...names] });
+    const asServer = { usages: ['digital signature', 'server auth'], username: 'system:node:a' };
+    await client.create(
+      certificateSigningRequests,
+      signingRequest('serving', serving, signerNames.kubeletServing, asServer),
+    );
+    // The request arrives before the Node.
+    await settle();
+    await client.create(nodes, { apiVersion: 'v1', kind: 'Node', metadata: { name: 'a' }, status: { addresses: [] } });
+    await settle();
+    t.equal(await reasonOf('serving'), 'AutoApproved');
+    allowed.add('nodeclient');
     await clock.advance(1000);
-    if ((await reasonOf('other')) !== 'AutoApproved') throw new Error('not yet');
-  });
-  await create('forgotten', 'joe');
-  allowed.clear();
-  await eventually(async () => {
-    await clock.advance(HOUR);
-    const gone = await client.get(certificateSigningRequests, 'forgotten').catch(isNotFound);
-    if (gone !== true) throw new Error('still there');
-  });
-});
+    t.equal(await reasonOf('other'), 'AutoApproved');
+    allowed.clear();
+    await create('forgotten', 'joe');
+    await clock.advance(25 * HOUR);
+    await t.rejects(client.get(certificateSigningRequests, 'forgotten'), { code: 404 });
+  },
+);
 
-void t.test('signing flags are read and checked', async (t) => {
+await t.test('signing flags are read and checked', async (t) => {
   const dir = await mkdtemp(join(tmpdir(), 'naru-signing-'));
   t.teardown(async () => await rm(dir, { recursive: true, force: true }));
   const [cert, key, other] = [join(dir, 'ca.crt'), join(dir, 'ca.key'), join(dir, 'other.key')];

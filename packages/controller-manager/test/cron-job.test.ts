@@ -1,7 +1,6 @@
 import t from 'tap';
 import { cronJobs, formatTime, jobs, parseCronSchedule, type CronJob, type Job, type Stored } from '@naru/api';
 import { listAll } from '@naru/client';
-import { eventually } from '@naru/testkit';
 import { CronJobController } from '../src/cronjob/cron-job-controller.ts';
 import { planCronJob, type CronJobPlan } from '../src/cronjob/plan.ts';
 import { Running } from './running.ts';
@@ -113,10 +112,9 @@ await t.test('a changed schedule starts nothing for a time that has passed', asy
   });
   await clock.advance(30 * 60_000);
   await client.patch(cronJobs, 'c', 'merge', { spec: { schedule: '15 * * * *' } }, { namespace: 'default' });
-  await eventually(() => running.context.informers.find(cronJobs)?.list()[0]?.spec?.schedule === '15 * * * *');
   const started = async (): Promise<number> => (await listAll(client, jobs, { namespace: 'default' })).items.length;
   await clock.advance(40 * 60_000);
   t.equal(await started(), 0);
   await clock.advance(6 * 60_000);
-  await running.until(async () => (await started()) === 1);
+  t.equal(await started(), 1);
 });

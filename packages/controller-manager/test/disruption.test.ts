@@ -1,5 +1,6 @@
 import t from 'tap';
 import { findCondition, podDisruptionBudgets, pods, type OwnerReference, type Resource } from '@naru/api';
+import { settle } from '@naru/testkit';
 import { DisruptionController } from '../src/disruption/disruption-controller.ts';
 import { Running, serveDiscovery } from './running.ts';
 
@@ -14,7 +15,7 @@ const widgets: Resource = {
   model: '',
 };
 
-void t.test('the pods of a custom resource are as many as its scale says', async (t) => {
+await t.test('a budget takes the expected pods of a custom resource from its scale subresource', async (t) => {
   await using running = await Running.start(
     (context) => [new DisruptionController(context)],
     {},
@@ -50,11 +51,9 @@ void t.test('the pods of a custom resource are as many as its scale says', async
     });
   };
   await budget('scaled', 'w');
-  const status = await running.until(async () => {
-    const found = await client.get(podDisruptionBudgets, 'scaled', { namespace });
-    return found.status?.expectedPods === 3 && found.status;
-  });
-  t.match(status, { disruptionsAllowed: 1, desiredHealthy: 2, currentHealthy: 3 });
+  await settle();
+  const { status } = await client.get(podDisruptionBudgets, 'scaled', { namespace });
+  t.match(status, { expectedPods: 3, disruptionsAllowed: 1, desiredHealthy: 2, currentHealthy: 3 });
 
   await client.create(pods, {
     apiVersion: 'v1',
@@ -62,11 +61,9 @@ void t.test('the pods of a custom resource are as many as its scale says', async
     metadata: { name: 'x', namespace, labels: { app: 'x' }, ownerReferences: [{ ...owner, kind: 'Gadget' }] },
   });
   await budget('unknown', 'x');
-  const failed = await running.until(async () => {
-    const found = await client.get(podDisruptionBudgets, 'unknown', { namespace });
-    return findCondition(found.status?.conditions, 'DisruptionAllowed') ?? false;
-  });
-  t.match(failed, { status: 'False', reason: 'SyncFailed', message: /no matches for kind "Gadget"/u });
+  await settle();
   const unknown = await client.get(podDisruptionBudgets, 'unknown', { namespace });
-  t.equal(unknown.status?.observedGeneration, undefined, 'nobody may be evicted by counts that are not known');
+  const failed = findCondition(unknown.status?.conditions, 'DisruptionAllowed');
+  t.match(failed, { status: 'False', reason: 'SyncFailed', message: /no matches for kind "Gadget"/u });
+  t.equal(unknown.status?.observedGeneration, undefined, 'eviction is blocked while the counts are unknown');
 });

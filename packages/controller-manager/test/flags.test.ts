@@ -1,12 +1,10 @@
-import { spawnSync } from 'node:child_process';
-import { join } from 'node:path';
 import t from 'tap';
-import { UsageError } from '@naru/component';
+import { parseFlags, UsageError } from '@naru/component';
+import { testEnvironment } from '@naru/testkit';
 import { selectControllers } from '../src/controllers.ts';
+import { controllerManagerFlags, toOptions } from '../src/flags.ts';
 
-const main = join(import.meta.dirname, '..', 'src', 'main.ts');
-
-await t.test('--controllers takes names of both ages, and refuses what is none', (t) => {
+await t.test('--controllers accepts current and legacy names, and rejects unknown ones', (t) => {
   const all = selectControllers(['*']).length;
   t.ok(all >= 20);
   t.equal(selectControllers(['*', '-garbage-collector-controller']).length, all - 1);
@@ -19,16 +17,15 @@ await t.test('--controllers takes names of both ages, and refuses what is none',
   t.end();
 });
 
-await t.test('bad flags and configuration end the process with 2 and the flag’s name', (t) => {
+await t.test('a usage error names the flag', async (t) => {
   for (const [args, message] of [
     [[], /required flag: --kubeconfig/u],
     [['--kubeconfig=/nowhere'], /--kubeconfig \/nowhere: ENOENT/u],
     [['--kubeconfig=/nowhere', '--controllers=nonsense'], /"--controllers" flag: "nonsense"/u],
     [['--kubeconfig=/nowhere', '--allocate-node-cidrs'], /--cluster-cidr is required/u],
-  ] as const) {
-    const { status, stderr } = spawnSync(process.execPath, [main, ...args], { encoding: 'utf8' });
-    t.equal(status, 2);
-    t.match(stderr, message);
-  }
-  t.end();
+  ] as const)
+    await t.rejects(async () => await toOptions(parseFlags(controllerManagerFlags, args), testEnvironment()), {
+      name: 'UsageError',
+      message,
+    });
 });

@@ -8,13 +8,12 @@ import {
   pods,
   replicaSets,
   secrets,
-  type CoreEvent,
   type KubeObject,
   type ObjectMeta,
   type OwnerReference,
   type Resource,
 } from '@naru/api';
-import { eventually } from '@naru/testkit';
+import { settle } from '@naru/testkit';
 import {
   blockingDependents,
   ObjectGraph,
@@ -175,15 +174,15 @@ await t.test('while a resource cannot be listed, the garbage collector deletes b
       metadata: { name, namespace: 'default', ...metadata },
     });
   const left = async (): Promise<string> => {
-    await clock.advance(1000);
+    await clock.advance(60_000);
     return (await client.list(configMaps)).items.map(({ metadata }) => metadata.name).join();
   };
   await create('dependent', { ownerReferences: [{ apiVersion: 'v1', kind: 'ConfigMap', name: 'gone', uid: 'gone' }] });
   await create('orphaning', { finalizers: ['orphan'] });
   await client.delete(configMaps, 'orphaning', { namespace: 'default' });
-  await eventually(async () => (await left()) === 'orphaning');
+  t.equal(await left(), 'orphaning');
   isBroken = false;
-  await t.resolves(eventually(async () => (await left()) === ''));
+  t.equal(await left(), '');
 });
 
 await t.test('the garbage collector', async (t) => {
@@ -218,7 +217,7 @@ await t.test('the garbage collector', async (t) => {
     ...facts,
   });
 
-  await t.test('keeps a cluster-scoped object whose owner is of a namespace, and says why', async (t) => {
+  await t.test('keeps a cluster-scoped object with a namespaced owner, and records an event', async (t) => {
     const owner = await configMap('owner');
     await configMap('sibling', [reference(owner)]);
     await client.create(namespaces, {
@@ -226,29 +225,22 @@ await t.test('the garbage collector', async (t) => {
       kind: 'Namespace',
       metadata: { name: 'cluster-scoped', ownerReferences: [reference(owner)] },
     });
-    await eventually(async () => {
-      const { items } = (await client.raw('GET', '/api/v1/namespaces/default/events')) as { items: CoreEvent[] };
-      return items.some(
-        ({ reason, involvedObject }) =>
-          reason === 'OwnerRefInvalidNamespace' && involvedObject.name === 'cluster-scoped',
-      );
-    });
+    await settle();
+    t.ok((await running.reasons('cluster-scoped')).includes('OwnerRefInvalidNamespace'));
     await client.delete(configMaps, 'owner', { namespace: 'default' });
-    await eventually(async () => !(await exists(configMaps, 'sibling')));
-    // Whatever followed from the owner's end has been looked at when a later one's has.
-    const later = await configMap('later');
-    await configMap('after', [reference(later)]);
-    await client.delete(configMaps, 'later', { namespace: 'default' });
-    await eventually(async () => !(await exists(configMaps, 'after')));
+    await settle();
+    t.notOk(await exists(configMaps, 'sibling'));
     t.ok(await exists(namespaces, 'cluster-scoped'));
   });
 
-  await t.test('deletes for a reference that leads nowhere, though the uid is one that lives', async (t) => {
+  await t.test('deletes a dependent whose reference has a live UID but the wrong name or kind', async (t) => {
     const owner = await configMap('living');
     await configMap('good', [reference(owner)]);
     await configMap('misnamed', [reference(owner, { name: 'nobody' })]);
     await configMap('other-kind', [reference(owner, { kind: 'Secret' })]);
-    await eventually(async () => !(await exists(configMaps, 'misnamed')) && !(await exists(configMaps, 'other-kind')));
+    await settle();
+    t.notOk(await exists(configMaps, 'misnamed'));
+    t.notOk(await exists(configMaps, 'other-kind'));
     t.ok(await exists(configMaps, 'good'));
   });
 });

@@ -58,7 +58,7 @@ function observe(facts: readonly Fact[]): { readonly pods: readonly Stored<Pod>[
   return { pods: all, metrics };
 }
 
-void t.test('how many pods a share of their requests asks for', (t) => {
+await t.test('how many pods a share of their requests asks for', (t) => {
   const cases: readonly [what: string, facts: readonly Fact[], percent: number, replicas: number, current: number][] = [
     ['all above', [{ cpu: 300 }, { cpu: 500 }, { cpu: 700 }], 30, 5, 50],
     ['all below', [{ cpu: 100 }, { cpu: 300 }, { cpu: 500 }, { cpu: 250 }, { cpu: 250 }], 50, 3, 28],
@@ -97,7 +97,7 @@ void t.test('how many pods a share of their requests asks for', (t) => {
   t.end();
 });
 
-void t.test('other targets: an average, a total, a share', (t) => {
+await t.test('other targets: an average, a total, a share', (t) => {
   const input = { ...observe([{ cpu: 20_000 }, { cpu: 10_000 }, { cpu: 30_000 }]), currentReplicas: 3 };
   t.match(replicasForAverage(input, { average: 15_000 }, options), { replicas: 4, current: 20_000 });
   t.match(replicasForTotal(input, { value: 20_000, target: 15_000 }, options), { replicas: 4 });
@@ -107,7 +107,7 @@ void t.test('other targets: an average, a total, a share', (t) => {
   t.end();
 });
 
-void t.test('a target is scaled as fast as its behavior allows', (t) => {
+await t.test('a target is scaled as fast as its behavior allows', (t) => {
   const start = (...recommendations: readonly [secondsAgo: number, replicas: number][]): History => ({
     recommendations: recommendations.map(([ago, replicas]) => ({ at: nowMs - ago * 1000, replicas })),
     ups: [],
@@ -185,7 +185,7 @@ class Load {
     if (!path.startsWith('/apis/metrics.k8s.io/')) return false;
     if (this.cpu === undefined) return json({ kind: 'Status', code: 503, message: 'nobody is there' }, 503);
     const containers = [{ name: 'c', usage: { cpu: `${this.cpu}m`, memory: '1Mi' } }];
-    const timestamp = new Date().toISOString();
+    const timestamp = '2026-01-01T00:00:00Z';
     const item = (name: string) => ({ metadata: { name }, timestamp, window: '15.0s', containers });
     return json({ items: Array.from({ length: PODS }, (_, i) => item(`web-${i}`)) });
   };
@@ -229,21 +229,21 @@ async function startWith(
   return running;
 }
 
-void t.test('a Deployment follows its load, and stays where the metrics are gone', async (t) => {
+await t.test('a Deployment follows its load, and stays where the metrics are gone', async (t) => {
   const load = new Load();
   await using running = await startWith(load);
   const { client } = running;
   const namespace = 'default';
   const status = async (): Promise<HorizontalPodAutoscaler['status']> =>
     (await client.get(horizontalPodAutoscalers, 'web', { namespace })).status;
-  await running.until(() => load.replicas === 2);
+  await running.advanceUntil(() => load.replicas === 2);
   load.cpu = undefined;
-  await running.until(async () => (await running.reasons('web')).includes('FailedGetResourceMetric'));
+  await running.advanceUntil(async () => (await running.reasons('web')).includes('FailedGetResourceMetric'));
   t.equal(load.replicas, 2, 'minReplicas at once, without metrics');
   load.cpu = 200;
-  await running.until(() => load.replicas > 2);
-  await running.until(async () => (await running.reasons('web')).includes('SuccessfulRescale'));
-  const found = await running.until(async () => {
+  await running.advanceUntil(() => load.replicas > 2);
+  await running.advanceUntil(async () => (await running.reasons('web')).includes('SuccessfulRescale'));
+  const found = await running.advanceUntil(async () => {
     const now = await status();
     return now?.currentMetrics !== undefined && now;
   });
@@ -257,10 +257,8 @@ void t.test('a Deployment follows its load, and stays where the metrics are gone
   const before = load.replicas;
   await running.clock.advance(120_000);
   t.ok(load.replicas >= before, 'not before the load was low for a while');
-  await running.until(async () => {
-    await running.clock.advance(10_000);
-    return load.replicas === 2;
-  });
+  await running.clock.advance(300_000);
+  t.equal(load.replicas, 2);
   const { spec } = await client.get(horizontalPodAutoscalers, 'web', { namespace });
   const rival = {
     apiVersion: 'autoscaling/v2',
@@ -268,7 +266,7 @@ void t.test('a Deployment follows its load, and stays where the metrics are gone
     metadata: { name: 'rival', namespace },
   };
   await client.create(horizontalPodAutoscalers, { ...rival, spec });
-  await running.until(async () => (await running.reasons('rival')).includes('AmbiguousSelector'));
+  await running.advanceUntil(async () => (await running.reasons('rival')).includes('AmbiguousSelector'));
   load.cpu = 200;
   await running.clock.advance(60_000);
   t.equal(load.replicas, 2, 'two that count the same pods leave them alone');
@@ -279,27 +277,24 @@ void t.test('a Deployment follows its load, and stays where the metrics are gone
   );
 });
 
-void t.test('a size that was right long ago holds nothing back, though metrics are new', async (t) => {
+await t.test('the initial size leaves the stabilization window, also while metrics are missing', async (t) => {
   const load = new Load();
   [load.replicas, load.cpu] = [6, undefined];
   await using running = await startWith(load);
-  await running.until(async () => (await running.reasons('web')).includes('FailedGetResourceMetric'));
+  await running.advanceUntil(async () => (await running.reasons('web')).includes('FailedGetResourceMetric'));
   const { clock } = running;
   const foundMs = clock.now();
   await clock.advance(290_000);
   load.cpu = 10;
-  await running.until(() => load.replicas === 2);
+  await running.advanceUntil(() => load.replicas === 2);
   t.ok(clock.now() - foundMs < 400_000);
 });
 
-void t.test('pods that minReplicas asked for count as added', async (t) => {
+await t.test('pods that minReplicas asked for count as added', async (t) => {
   const load = new Load();
   const policies = [{ type: 'Pods', value: 4, periodSeconds: 600 }];
   await using running = await startWith(load, { minReplicas: 3, behavior: { scaleUp: { policies } } });
-  await running.until(() => load.replicas === 3);
-  await running.until(async () => {
-    await running.clock.advance(15_000);
-    return load.replicas > 3;
-  });
+  await running.advanceUntil(() => load.replicas === 3);
+  await running.clock.advance(15_000);
   t.equal(load.replicas, 5);
 });

@@ -31,10 +31,7 @@ function serveWidgets(server: FakeApiServer, failing: string): () => void {
 async function untilRetried(running: Running, failing: string): Promise<void> {
   const count = (): number => running.server.requests.filter(({ path }) => path === failing).length;
   const before = count();
-  await running.until(async () => {
-    await running.clock.advance(5000);
-    return count() >= before + 3;
-  });
+  await running.advanceUntil(() => count() >= before + 3);
 }
 
 for (const [what, failing] of Object.entries(failures)) {
@@ -47,9 +44,6 @@ for (const [what, failing] of Object.entries(failures)) {
         (server) => serveDiscovery(server, [configMaps]),
       );
       const { client, server } = running;
-      await running.until(() =>
-        server.requests.some(({ path, query }) => path === '/api/v1/configmaps' && query.has('watch')),
-      );
       const repair = serveWidgets(server, failing);
       await create(running, customResourceDefinitions, { name: 'widgets.example.com' });
       await untilRetried(running, failing);
@@ -60,10 +54,7 @@ for (const [what, failing] of Object.entries(failures)) {
       await untilRetried(running, failing);
       t.equal((await client.list(configMaps)).items.length, 1, 'the owner waits');
       repair();
-      await running.until(async () => {
-        await running.clock.advance(5000);
-        return (await client.list(configMaps)).items.length === 0;
-      });
+      await running.advanceUntil(async () => (await client.list(configMaps)).items.length === 0);
       t.same((await client.get(widgets, 'dependent', { namespace })).metadata.ownerReferences, []);
     },
   );
@@ -81,10 +72,10 @@ for (const [what, failing] of Object.entries(failures)) {
         await create(running, resourceQuotas, { name: `q${i}` }, { spec: { hard }, status: { hard, used: hard } });
       await create(running, resourceQuotas, { name: 'other' }, { spec: { hard: { configmaps: '1' } } });
       await untilRetried(running, failing);
-      await running.until(async () => (await used('other')) === '0');
+      await running.advanceUntil(async () => (await used('other')) === '0');
       t.equal(await used('q0'), '2');
       repair();
-      await running.until(async () => (await used('q0')) === '1');
+      await running.advanceUntil(async () => (await used('q0')) === '1');
     },
   );
 }

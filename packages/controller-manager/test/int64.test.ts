@@ -10,6 +10,7 @@ import {
   type Resource,
 } from '@naru/api';
 import t from 'tap';
+import { settle } from '@naru/testkit';
 import { DaemonSetController } from '../src/daemonset/daemon-set-controller.ts';
 import { DeploymentController } from '../src/deployment/deployment-controller.ts';
 import { StatefulSetController } from '../src/statefulset/stateful-set-controller.ts';
@@ -45,9 +46,10 @@ for (const [workload, revision, Controller] of workloads)
         spec: { replicas: 0, selector: { matchLabels: labels }, template: templateOf(first) },
       };
       await client.create<KubeObject>(workload, object);
-      await running.until(async () => (await periodsIn(revision)).length === 1);
+      await settle();
+      t.equal((await periodsIn(revision)).length, 1);
       await client.patch<KubeObject>(workload, 'a', 'merge', { spec: { template: templateOf(second) } }, { namespace });
-      await running.until(async () => (await periodsIn(revision)).length === 2);
+      await settle();
       t.strictSame(await periodsIn(revision), [first, second]);
       t.strictSame(await periodsIn(workload), [second]);
     },

@@ -51,20 +51,18 @@ class JobWorld implements AsyncDisposable {
     return (await this.running.pods()).filter(isActive);
   }
 
-  /** Resolves with the running pods when there are so many. */
+  /** Advances through batching and backoff until `count` pods are active, and returns them. */
   async untilActive(count: number): Promise<readonly Pod[]> {
-    return await this.running.until(async () => {
+    return await this.running.advanceUntil(async () => {
       const active = await this.active();
-      if (active.length !== count) throw new Error(`${active.length} pods run, not ${count}`);
-      return active;
+      return active.length === count && active;
     });
   }
 
   async untilStatus(matches: (status: NonNullable<Job['status']>) => boolean): Promise<NonNullable<Job['status']>> {
-    return await this.running.until(async () => {
+    return await this.running.advanceUntil(async () => {
       const { status = {} } = await this.job();
-      if (!matches(status)) throw new Error(JSON.stringify(status));
-      return status;
+      return matches(status) && status;
     });
   }
 
@@ -77,7 +75,7 @@ class JobWorld implements AsyncDisposable {
   }
 }
 
-void t.test('runs as many pods at a time as it may until enough have succeeded', async (t) => {
+await t.test('runs `parallelism` pods at a time until `completions` have succeeded', async (t) => {
   await using world = await JobWorld.start({ completions: 3, parallelism: 2, backoffLimit: 6 });
   const { running } = world;
   const [first, second] = await world.untilActive(2);
@@ -91,30 +89,24 @@ void t.test('runs as many pods at a time as it may until enough have succeeded',
   t.match(findCondition(status.conditions, 'Complete'), { status: 'True', reason: 'CompletionsReached' });
   t.equal(status.completionTime, findCondition(status.conditions, 'Complete')?.lastTransitionTime);
   t.notOk((await running.pods()).some((pod) => hasFinalizer(pod, TRACKING_FINALIZER)));
-  await running.until(async () => (await running.reasons('j')).includes('Completed'));
+  t.ok((await running.reasons('j')).includes('Completed'));
   t.match(await running.context.registry.metrics(), /job_controller_jobs_finished_total\{.*result="succeeded".*\} 1/u);
 });
 
-/** Lets the controller try as often as it likes. */
-async function passSeconds(running: Running, seconds: number): Promise<void> {
-  const untilMs = running.clock.now() + seconds * 1000;
-  await running.until(() => running.clock.now() > untilMs);
-}
-
-void t.test('no work is done twice while the watch of Jobs is behind that of pods', async (t) => {
+await t.test('no work is done twice while the watch of Jobs is behind that of pods', async (t) => {
   await using world = await JobWorld.start({ completions: 1, parallelism: 1 });
   const { running } = world;
   await world.untilStatus(({ active }) => active === 1);
-  await passSeconds(running, 3);
+  await running.clock.advance(3000);
   running.server.reactor = ({ path, query }) => path.endsWith('/jobs') && query.has('watch');
   running.server.endWatches();
   for (const pod of await world.active()) await running.end(pod, 0);
   await world.untilFinished();
-  await passSeconds(running, 10);
+  await running.clock.advance(10_000);
   t.equal((await running.pods()).length, 1);
 });
 
-void t.test('no work is done twice when the answer to the creation of a pod is lost', async (t) => {
+await t.test('no work is done twice when the answer to the creation of a pod is lost', async (t) => {
   await using running = await Running.start((context) => [new JobController(context)]);
   const { server, client } = running;
   server.reactor = ({ method, path, body }, response) => {
@@ -126,12 +118,11 @@ void t.test('no work is done twice when the answer to the creation of a pod is l
     return true;
   };
   await client.create(jobs, jobOf({ completions: 1, parallelism: 1 }));
-  await running.until(async () => (await running.pods()).length > 0);
-  await passSeconds(running, 10);
+  await running.clock.advance(10_000);
   t.equal((await running.pods()).length, 1);
 });
 
-void t.test('a suspended Job fails no pod, and goes on when it is resumed', async (t) => {
+await t.test('a suspended Job fails no pod, and goes on when it is resumed', async (t) => {
   await using world = await JobWorld.start({ completions: 7, parallelism: 7, backoffLimit: 6 });
   const { running } = world;
   const before = await world.untilActive(7);
@@ -149,11 +140,11 @@ void t.test('a suspended Job fails no pod, and goes on when it is resumed', asyn
   t.equal(resumed.failed, undefined);
   t.equal(suspended.startTime, undefined, 'suspending clears the start time');
   t.type(resumed.startTime, 'string', 'its deadline starts anew');
-  await running.until(async () => (await running.reasons('j')).includes('Resumed'));
+  t.ok((await running.reasons('j')).includes('Resumed'));
   t.ok((await running.reasons('j')).includes('Suspended'));
 });
 
-void t.test('a Job that fails while it is suspended has a start time', async (t) => {
+await t.test('a Job that fails while it is suspended has a start time', async (t) => {
   await using world = await JobWorld.start({ backoffLimit: 1, suspend: true });
   await world.untilStatus(({ conditions }) => findCondition(conditions, 'Suspended')?.status === 'True');
   const patch = { status: { failed: 2 } };
@@ -161,7 +152,7 @@ void t.test('a Job that fails while it is suspended has a start time', async (t)
   t.type((await world.untilFinished()).startTime, 'string');
 });
 
-void t.test('an indexed Job that shrinks keeps its first indexes', async (t) => {
+await t.test('an indexed Job that shrinks keeps its first indexes', async (t) => {
   await using world = await JobWorld.start({ completions: 5, parallelism: 5, completionMode: 'Indexed' });
   await world.untilActive(5);
   await world.change({ completions: 2, parallelism: 2 });
@@ -170,7 +161,7 @@ void t.test('an indexed Job that shrinks keeps its first indexes', async (t) => 
   t.equal((await world.job()).status?.failed, undefined);
 });
 
-void t.test('pods that a Job left behind may go', async (t) => {
+await t.test('orphaned pods lose the tracking finalizer', async (t) => {
   await using world = await JobWorld.start({ completions: 1, parallelism: 1 });
   const { running } = world;
   const [pod] = await world.untilActive(1);
@@ -183,11 +174,12 @@ void t.test('pods that a Job left behind may go', async (t) => {
     { metadata: { ownerReferences: null } },
     { namespace },
   );
-  await running.until(async () => !(await running.pods()).some((each) => hasFinalizer(each, TRACKING_FINALIZER)));
+  await running.clock.advance(1000);
+  t.notOk((await running.pods()).some((each) => hasFinalizer(each, TRACKING_FINALIZER)));
   t.equal((await running.pods()).length, 1);
 });
 
-void t.test('creates nothing twice while its cache is behind', async (t) => {
+await t.test('creates nothing twice while its cache is behind', async (t) => {
   await using world = await JobWorld.start({ completions: 3, parallelism: 1 });
   const { running } = world;
   await world.untilActive(1);
@@ -204,7 +196,7 @@ void t.test('creates nothing twice while its cache is behind', async (t) => {
   t.equal((await world.untilStatus(({ failed }) => failed === 3)).failed, 3);
 });
 
-void t.test('an end is counted once, though a write between is lost', async (t) => {
+await t.test('a finished pod is counted once although a status update fails', async (t) => {
   await using world = await JobWorld.start({ completions: 2, parallelism: 1 });
   const { running } = world;
   const [pod] = await world.untilActive(1);
@@ -224,7 +216,7 @@ void t.test('an end is counted once, though a write between is lost', async (t) 
   t.equal((await world.untilFinished()).succeeded, 2);
 });
 
-void t.test('fails after too many failures, each replaced later than the one before', async (t) => {
+await t.test('replaces failed pods with backoff, and fails at backoffLimit', async (t) => {
   await using world = await JobWorld.start({ completions: 1, parallelism: 1, backoffLimit: 1 });
   const { running } = world;
   const [first] = await world.untilActive(1);
@@ -238,7 +230,7 @@ void t.test('fails after too many failures, each replaced later than the one bef
   t.equal(status.failed, 2);
 });
 
-void t.test('a podFailurePolicy ignores failures, or fails the Job at once', async (t) => {
+await t.test('a podFailurePolicy ignores failures, or fails the Job at once', async (t) => {
   const rule = (action: string, value: number) => ({ action, onExitCodes: { operator: 'In', values: [value] } });
   await using world = await JobWorld.start({
     completions: 1,
@@ -266,7 +258,7 @@ void t.test('a podFailurePolicy ignores failures, or fails the Job at once', asy
   );
 });
 
-void t.test('with a limit per index the others go on', async (t) => {
+await t.test('with backoffLimitPerIndex a failed index does not stop the others', async (t) => {
   await using world = await JobWorld.start({
     completions: 2,
     parallelism: 2,
@@ -275,7 +267,9 @@ void t.test('with a limit per index the others go on', async (t) => {
   });
   const { running } = world;
   const fail = async (): Promise<void> => {
-    const pod = await running.until(async () => (await world.active()).find((each) => indexOf(each) === 0) ?? false);
+    const pod = await running.advanceUntil(
+      async () => (await world.active()).find((each) => indexOf(each) === 0) ?? false,
+    );
     await running.end(pod, 1);
   };
   await world.untilActive(2);
@@ -291,7 +285,7 @@ void t.test('with a limit per index the others go on', async (t) => {
   t.match(findCondition(status.conditions, 'Failed'), { reason: 'FailedIndexes' });
 });
 
-void t.test('a successPolicy ends the Job and the pods that are not needed', async (t) => {
+await t.test('a successPolicy ends the Job and the pods that are not needed', async (t) => {
   await using world = await JobWorld.start({
     completions: 3,
     parallelism: 3,
@@ -310,7 +304,7 @@ void t.test('a successPolicy ends the Job and the pods that are not needed', asy
   t.same(await world.active(), []);
 });
 
-void t.test('with podReplacementPolicy Failed a pod is replaced when it has ended', async (t) => {
+await t.test('with podReplacementPolicy Failed a pod is replaced when it has ended', async (t) => {
   await using world = await JobWorld.start({ completions: 1, parallelism: 1, podReplacementPolicy: 'Failed' });
   const { running } = world;
   running.server.podsEndGracefully = true;
@@ -326,7 +320,7 @@ void t.test('with podReplacementPolicy Failed a pod is replaced when it has ende
   t.equal((await world.untilStatus(({ failed }) => failed === 1)).failed, 1);
 });
 
-void t.test('a Job that somebody else manages is left alone', async (t) => {
+await t.test('a Job with another managedBy is ignored', async (t) => {
   await using world = await JobWorld.start({ managedBy: 'example.com/queue', completions: 1 });
   await world.running.clock.advance(10_000);
   t.same(await world.running.pods(), []);
@@ -337,7 +331,7 @@ void t.test('a Job that somebody else manages is left alone', async (t) => {
   );
 });
 
-void t.test('the backoff ends with a success', (t) => {
+await t.test('the backoff ends with a success', (t) => {
   const ended = (seconds: number): Pod => ({
     apiVersion: 'v1',
     kind: 'Pod',
@@ -364,7 +358,7 @@ void t.test('the backoff ends with a success', (t) => {
   t.end();
 });
 
-void t.test('rules of policies', (t) => {
+await t.test('rules of policies', (t) => {
   const failed = (status: Pod['status']): Pod => ({
     apiVersion: 'v1',
     kind: 'Pod',
@@ -388,7 +382,7 @@ void t.test('rules of policies', (t) => {
   t.end();
 });
 
-void t.test('indexes as text', (t) => {
+await t.test('indexes as text', (t) => {
   for (const [text, indexes] of [
     ['', []],
     ['1', [1]],

@@ -16,10 +16,9 @@ await t.test('a resource that cannot be listed holds back only the controllers t
     });
   const starting = starter.start(new AbortController().signal);
   await running.clock.advance(SYNC_WAIT_MS);
-  await running.until(() => started.length > 0);
   t.strictSame(started, ['configmaps']);
   running.server.reactor = undefined;
-  await running.until(() => started.length > 1);
+  await running.clock.advance(30_000);
   await starting;
   t.strictSame(started, ['configmaps', 'secrets']);
 });

@@ -1,8 +1,9 @@
 // A pod that becomes available by time alone is counted, however the clock's readings fall around that moment.
+import assert from 'node:assert/strict';
 import t from 'tap';
 import { daemonSets, nodes, replicaSets, statefulSets, type Resource } from '@naru/api';
 import type { Cancel } from '@naru/component';
-import { VirtualClock } from '@naru/testkit';
+import { settle, VirtualClock } from '@naru/testkit';
 import type { ControllerContext, ControlLoop } from '../src/controller-context.ts';
 import { DaemonSetController } from '../src/daemonset/daemon-set-controller.ts';
 import { ReplicaSetController } from '../src/replicaset/replica-set-controller.ts';
@@ -54,18 +55,14 @@ for (const [resource, make, field, earlyMs] of runs)
       },
     };
     await client.create(resource, owner);
-    const pod = await running.until(async () => (await running.pods())[0] ?? false);
+    await settle();
+    const [pod] = await running.pods();
+    assert(pod !== undefined);
     const lastTransitionTime = new Date(running.clock.now()).toISOString();
     await running.report(pod, {
       phase: 'Running',
       conditions: [{ type: 'Ready', status: 'True', lastTransitionTime }],
     });
-    t.ok(
-      await running.until(async () => {
-        const { status = {} } = (await client.get(resource, 'a', { namespace })) as {
-          status?: Record<string, unknown>;
-        };
-        return status[field] === 1;
-      }),
-    );
+    await running.clock.advance(3000);
+    t.has(await client.get(resource, 'a', { namespace }), { status: { [field]: 1 } });
   });

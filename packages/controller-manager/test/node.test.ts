@@ -11,7 +11,7 @@ import {
   type Taint,
 } from '@naru/api';
 import { listAll } from '@naru/client';
-import { eventually } from '@naru/testkit';
+import { settle } from '@naru/testkit';
 import { NodeLifecycleController } from '../src/node-lifecycle/node-lifecycle-controller.ts';
 import { observeHealth, planConditions, planEvictionRates } from '../src/node-lifecycle/plan.ts';
 import { TaintEvictionController } from '../src/node-lifecycle/taint-eviction-controller.ts';
@@ -211,7 +211,7 @@ await t.test('pods that nobody else removes', (t) => {
   t.end();
 });
 
-await t.test('a node that dies: Unknown, tainted, its pods not ready and then evicted; and back again', async (t) => {
+await t.test('a failed node becomes Unknown and tainted, its pods are evicted, and it recovers', async (t) => {
   await using running = await Running.start(
     (context) => [
       new NodeLifecycleController(context),
@@ -238,9 +238,8 @@ await t.test('a node that dies: Unknown, tainted, its pods not ready and then ev
     };
     await client.create(leases, lease);
   }
-  await eventually(
-    async () => (await get('n1')).spec?.podCIDR !== undefined && (await get('n2')).spec?.podCIDR !== undefined,
-  );
+  await settle();
+  for (const name of ['n1', 'n2']) t.match((await get(name)).spec?.podCIDR, /^127\.6\./u);
   t.not((await get('n1')).spec?.podCIDR, (await get('n2')).spec?.podCIDR);
   const status = { phase: 'Running', conditions: [{ type: 'Ready', status: 'True' }] };
   const tolerations = [
@@ -257,33 +256,32 @@ await t.test('a node that dies: Unknown, tainted, its pods not ready and then ev
     await clock.advance(5000);
     await beat('n1', i);
     if (i <= 2) await beat('n2', i);
-    await client.list(nodes);
-    await clock.settle();
   }
-  await eventually(async () => (await ready('n2')) === 'Unknown');
+  await settle();
+  t.equal(await ready('n2'), 'Unknown');
   t.equal(await ready('n1'), 'True');
-  await eventually(async () => (await get('n2')).spec?.taints?.some(({ effect }) => effect === 'NoSchedule') === true);
-  await eventually(
-    async () =>
-      findCondition((await client.get(pods, 'victim', { namespace: 'default' })).status?.conditions, 'Ready')
-        ?.status === 'False',
+  t.ok((await get('n2')).spec?.taints?.some(({ effect }) => effect === 'NoSchedule'));
+  t.equal(
+    findCondition((await client.get(pods, 'victim', { namespace: 'default' })).status?.conditions, 'Ready')?.status,
+    'False',
   );
   await clock.advance(5000);
-  await eventually(async () => (await get('n2')).spec?.taints?.some(({ effect }) => effect === 'NoExecute') === true);
+  t.ok((await get('n2')).spec?.taints?.some(({ effect }) => effect === 'NoExecute'));
   await beat('n1', 100);
   await clock.advance(100_000);
   t.equal((await listAll(client, pods)).items.length, 2, 'still tolerated');
   await beat('n1', 101);
   await clock.advance(250_000);
-  await eventually(async () => (await listAll(client, pods)).items.length === 1);
+  t.equal((await listAll(client, pods)).items.length, 1);
   t.equal((await listAll(client, pods)).items[0]?.metadata.name, 'tolerant');
   await client.patch(nodes, 'n2', 'merge', {
     status: { conditions: [{ type: 'Ready', status: 'True', lastHeartbeatTime: now }] },
   });
-  await eventually(async () => ((await get('n2')).spec?.taints ?? []).length === 0);
+  await settle();
+  t.equal(((await get('n2')).spec?.taints ?? []).length, 0);
 });
 
-await t.test('nodes whose heartbeats come while the watch stands still are not silent', async (t) => {
+await t.test('a node stays Ready if it sends heartbeats while the Lease watch is stalled', async (t) => {
   await using running = await Running.start((context) => [new NodeLifecycleController(context)]);
   const { client, clock, server } = running;
   const namespace = 'kube-node-lease';
@@ -300,7 +298,7 @@ await t.test('nodes whose heartbeats come while the watch stands still are not s
   };
   const isReady = async (): Promise<boolean> =>
     findCondition((await client.get(nodes, 'n1')).status?.conditions, 'Ready')?.status === 'True';
-  await eventually(() => running.context.informers.informer(nodes).get('', 'n1') !== undefined);
+  await settle();
   server.holdWatches();
   const asked = (): number =>
     server.requests.filter(({ path, query }) => path.endsWith('/leases') && !query.has('watch')).length;
@@ -308,12 +306,10 @@ await t.test('nodes whose heartbeats come while the watch stands still are not s
   for (let i = 1; i <= 30; i++) {
     await clock.advance(5000);
     await beat(i);
-    await clock.settle();
   }
-  await eventually(() => asked() > before);
+  await settle();
+  t.ok(asked() > before);
   t.ok(await isReady());
-  await eventually(async () => {
-    await clock.advance(5000);
-    return !(await isReady());
-  });
+  await clock.advance(120_000);
+  t.notOk(await isReady(), 'the heartbeats have stopped');
 });

@@ -1,6 +1,6 @@
+import assert from 'node:assert/strict';
 import t from 'tap';
 import {
-  events,
   LOCAL_PROVISIONER,
   nodes,
   persistentVolumeClaims,
@@ -14,6 +14,7 @@ import {
   type StorageClass,
   type Stored,
 } from '@naru/api';
+import { settle } from '@naru/testkit';
 import { EphemeralVolumeController } from '../src/ephemeral-volume/ephemeral-volume-controller.ts';
 import { LocalVolumeProvisioner } from '../src/local-volume/local-volume-provisioner.ts';
 import { newLocalVolume, planDeletion, planExpansion, planProvision } from '../src/local-volume/plan.ts';
@@ -261,7 +262,7 @@ await t.test('when a folder goes, and when it is said to have grown', (t) => {
   t.end();
 });
 
-await t.test('from a claim to a folder of a node, and back', async (t) => {
+await t.test('the life cycle of a local volume', async (t) => {
   const folders = new Set<string>();
   let isReachable = true;
   await using running = await Running.start(
@@ -293,22 +294,25 @@ await t.test('from a claim to a folder of a node, and back', async (t) => {
     const annotations = { [selectedNode]: node };
     await client.patch(persistentVolumeClaims, name, 'merge', { metadata: { annotations } }, { namespace });
   };
-  const untilBound = async (name: string): Promise<Stored<PersistentVolumeClaim>> =>
-    await running.until(async () => {
-      const found = await read(name);
-      return found.status?.phase === 'Bound' && found;
-    });
+  const expectBound = async (name: string): Promise<Stored<PersistentVolumeClaim>> => {
+    await running.clock.advance(1000);
+    const found = await read(name);
+    assert.equal(found.status?.phase, 'Bound');
+    return found;
+  };
   const labels = { 'kubernetes.io/hostname': 'h1' };
   await client.create(nodes, { apiVersion: 'v1', kind: 'Node', metadata: { name: 'n1', labels } });
-  await running.until(async () => (await client.get(storageClasses, 'standard')).provisioner === LOCAL_PROVISIONER);
+  await settle();
+  t.equal((await client.get(storageClasses, 'standard')).provisioner, LOCAL_PROVISIONER);
   const standard = { storageClassName: 'standard' };
   let volumeName = '';
 
-  await t.test('a volume is made where the scheduler says', async (t) => {
+  await t.test('a volume is provisioned on the selected node', async (t) => {
     await client.create(persistentVolumeClaims, claim('data', { spec: standard }));
-    await running.until(async () => (await running.reasons('data')).includes('WaitForFirstConsumer'));
+    await settle();
+    t.ok((await running.reasons('data')).includes('WaitForFirstConsumer'));
     await choose('data', 'n1');
-    const bound = await untilBound('data');
+    const bound = await expectBound('data');
     volumeName = bound.spec?.volumeName ?? '';
     t.match(bound.status, { accessModes: ['ReadWriteOnce'], capacity: { storage: '1Gi' } });
     const made = await client.get(persistentVolumes, volumeName);
@@ -318,34 +322,38 @@ await t.test('from a claim to a folder of a node, and back', async (t) => {
     t.strictSame([...folders], [`/n1/${volumeName}`]);
   });
 
-  await t.test('it grows', async (t) => {
+  await t.test('the volume is expanded', async (t) => {
     const spec = { resources: { requests: { storage: '3Gi' } } };
     await client.patch(persistentVolumeClaims, 'data', 'merge', { spec }, { namespace });
-    await running.until(async () => (await read('data')).status?.capacity?.['storage'] === '3Gi');
+    await settle();
+    t.equal((await read('data')).status?.capacity?.['storage'], '3Gi');
     t.equal((await client.get(persistentVolumes, volumeName)).spec?.capacity?.['storage'], '3Gi');
-    await running.until(async () => (await running.reasons('data')).includes('VolumeResizeSuccessful'));
+    t.ok((await running.reasons('data')).includes('VolumeResizeSuccessful'));
   });
 
-  await t.test('its claim goes, and it with all its data; a kubelet that is away is asked again', async (t) => {
-    isReachable = false;
-    await client.delete(persistentVolumeClaims, 'data', { namespace });
-    await running.until(async () => {
-      const { items } = await client.list(events, { namespace });
-      return items.some(({ reason }) => reason === 'VolumeFailedDelete');
-    });
-    t.equal((await client.get(persistentVolumes, volumeName)).status?.phase, 'Released');
-    isReachable = true;
-    await running.until(async () => (await client.list(persistentVolumes)).items.length === 0);
-    t.equal(folders.size, 0);
-  });
+  await t.test(
+    'deleting the claim deletes the volume and its data, with retries while the kubelet is unreachable',
+    async (t) => {
+      isReachable = false;
+      await client.delete(persistentVolumeClaims, 'data', { namespace });
+      await settle();
+      t.ok((await running.reasons(volumeName)).includes('VolumeFailedDelete'));
+      t.equal((await client.get(persistentVolumes, volumeName)).status?.phase, 'Released');
+      isReachable = true;
+      await running.clock.advance(1000);
+      t.equal((await client.list(persistentVolumes)).items.length, 0);
+      t.equal(folders.size, 0);
+    },
+  );
 
-  await t.test('a node that is not there is given back to the scheduler', async (t) => {
+  await t.test('the selected-node annotation is removed if the node does not exist', async (t) => {
     await client.create(persistentVolumeClaims, claim('lost', { spec: standard }));
     await choose('lost', 'n9');
-    await running.until(async () => (await read('lost')).metadata.annotations?.[selectedNode] === undefined);
-    await running.until(async () => (await running.reasons('lost')).includes('ProvisioningFailed'));
+    await settle();
+    t.equal((await read('lost')).metadata.annotations?.[selectedNode], undefined);
+    t.ok((await running.reasons('lost')).includes('ProvisioningFailed'));
     await choose('lost', 'n1');
-    t.match((await untilBound('lost')).spec?.volumeName, /^pvc-/u);
+    t.match((await expectBound('lost')).spec?.volumeName, /^pvc-/u);
   });
 
   await t.test('a pod’s ephemeral volume gets a claim of its own', async (t) => {
@@ -358,11 +366,12 @@ await t.test('from a claim to a folder of a node, and back', async (t) => {
     };
     await client.create(pods, pod);
     await client.create(persistentVolumes, volume('by-hand'));
-    const bound = await untilBound('p-tmp');
+    const bound = await expectBound('p-tmp');
     t.match(bound, { metadata: { labels: { a: 'b' }, ownerReferences: [{ name: 'p', controller: true }] } });
     t.equal(bound.spec?.volumeName, 'by-hand');
     t.match((await client.get(persistentVolumes, 'by-hand')).metadata.annotations, { [boundByController]: 'yes' });
     await client.delete(persistentVolumeClaims, 'p-tmp', { namespace });
-    await running.until(async () => (await client.get(persistentVolumes, 'by-hand')).status?.phase === 'Released');
+    await settle();
+    t.equal((await client.get(persistentVolumes, 'by-hand')).status?.phase, 'Released');
   });
 });

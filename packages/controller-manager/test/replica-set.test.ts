@@ -10,7 +10,7 @@ import {
   type Stored,
 } from '@naru/api';
 import { listAll } from '@naru/client';
-import { eventually, VirtualClock } from '@naru/testkit';
+import { settle, VirtualClock } from '@naru/testkit';
 import { Expectations } from '../src/expectations.ts';
 import { planClaims } from '../src/ownership/plan.ts';
 import {
@@ -191,7 +191,7 @@ await t.test('claims: owned, adopted, released', (t) => {
   t.end();
 });
 
-await t.test('expectations are met by what is seen, or by time', async (t) => {
+await t.test('expectations are satisfied by observations, or expire', async (t) => {
   const clock = new VirtualClock();
   const expectations = new Expectations(clock);
   t.ok(expectations.satisfied('a'));
@@ -242,24 +242,25 @@ await t.test('the controller', async (t) => {
   const list = async (): Promise<Stored<Pod>[]> => (await listAll(client, pods, { namespace: 'default' })).items;
   const names = async (): Promise<string[]> => (await list()).map(({ metadata }) => metadata.name ?? '').sort();
 
-  await t.test('creates what is missing, with an owner reference', async (t) => {
+  await t.test('creates missing pods, with an owner reference', async (t) => {
     await client.create(replicaSets, replicaSet);
-    await eventually(async () => (await list()).length === 3);
+    await settle();
+    t.equal((await list()).length, 3);
     const [first] = await list();
     t.match(first?.metadata, {
       labels: { app: 'web' },
       ownerReferences: [{ kind: 'ReplicaSet', name: 'web', controller: true }],
     });
-    await eventually(
-      async () => (await client.get(replicaSets, 'web', { namespace: 'default' })).status?.replicas === 3,
-    );
+    await settle();
+    t.equal((await client.get(replicaSets, 'web', { namespace: 'default' })).status?.replicas, 3);
   });
 
   await t.test('replaces a pod that is deleted', async (t) => {
     const [gone = ''] = await names();
     await client.delete(pods, gone, { namespace: 'default' });
-    await eventually(async () => (await list()).length === 3 && !(await names()).includes(gone));
-    t.pass();
+    await settle();
+    t.equal((await list()).length, 3);
+    t.notOk((await names()).includes(gone));
   });
 
   await t.test('does not create twice while its caches are behind', async (t) => {
@@ -268,24 +269,23 @@ await t.test('the controller', async (t) => {
     const [one = '', two = ''] = await names();
     await client.delete(pods, one, { namespace: 'default' });
     server.releaseWatches();
-    await eventually(async () => (await list()).length === 3);
+    await settle();
+    t.equal((await list()).length, 3);
     server.holdWatches();
     await client.delete(pods, two, { namespace: 'default' });
     // Only a change of the ReplicaSet itself comes through: its pods in the cache are the old ones.
     await client.patch(replicaSets, 'web', 'merge', { spec: { replicas: 5 } }, { namespace: 'default' });
     await clock.settle();
     server.releaseWatches();
-    await eventually(
-      async () => (await client.get(replicaSets, 'web', { namespace: 'default' })).status?.replicas === 5,
-    );
+    await settle();
+    t.equal((await client.get(replicaSets, 'web', { namespace: 'default' })).status?.replicas, 5);
     t.equal((await list()).length, 5);
   });
 
-  await t.test('deletes what is too much', async (t) => {
+  await t.test('deletes surplus pods', async (t) => {
     await client.patch(replicaSets, 'web', 'merge', { spec: { replicas: 1 } }, { namespace: 'default' });
-    await eventually(
-      async () => (await client.get(replicaSets, 'web', { namespace: 'default' })).status?.replicas === 1,
-    );
+    await settle();
+    t.equal((await client.get(replicaSets, 'web', { namespace: 'default' })).status?.replicas, 1);
     t.equal((await list()).length, 1);
     const deletions = server.requests.filter(({ method }) => method === 'DELETE').at(-1)?.body;
     t.match(deletions, { preconditions: { uid: /./u } });
@@ -298,17 +298,15 @@ await t.test('the controller', async (t) => {
       ...rest,
       metadata: { name: 'orphan', namespace: 'default', labels: metadata.labels ?? {} },
     });
-    await eventually(async () => {
-      const found = await list();
-      return found.length === 1 && found[0] !== undefined;
-    });
+    await settle();
+    t.equal((await list()).length, 1);
     t.ok(
       server.requests.some(({ method, path }) => method === 'PATCH' && path.endsWith('/pods/orphan')),
       'adopted',
     );
   });
 
-  await t.test('tells of a pod that cannot be created, and tries again later', async (t) => {
+  await t.test('reports ReplicaFailure if a pod cannot be created, and retries', async (t) => {
     server.reactor = ({ method, path }, response) => {
       if (method !== 'POST' || !path.endsWith('/pods')) return false;
       response.writeHead(403, { 'content-type': 'application/json' });
@@ -317,16 +315,12 @@ await t.test('the controller', async (t) => {
     };
     await client.patch(replicaSets, 'web', 'merge', { spec: { replicas: 20 } }, { namespace: 'default' });
     server.requests.length = 0;
-    await eventually(async () => {
-      const { status } = await client.get(replicaSets, 'web', { namespace: 'default' });
-      return findCondition(status?.conditions, 'ReplicaFailure')?.message === 'exceeded quota';
-    });
+    await settle();
+    const { status } = await client.get(replicaSets, 'web', { namespace: 'default' });
+    t.equal(findCondition(status?.conditions, 'ReplicaFailure')?.message, 'exceeded quota');
     server.reactor = undefined;
-    await eventually(() => clock.pending > 0);
     await clock.advance(1000);
-    await eventually(
-      async () => (await client.get(replicaSets, 'web', { namespace: 'default' })).status?.replicas === 20,
-    );
+    t.equal((await client.get(replicaSets, 'web', { namespace: 'default' })).status?.replicas, 20);
     t.equal((await list()).length, 20);
   });
 });
@@ -348,9 +342,11 @@ await t.test('pods that become ready in a burst share a status update', async (t
   const cached = () => context.informers.informer(replicaSets).get('default', 'web')?.status;
   await client.create(replicaSets, replicaSet);
   await client.patch(replicaSets, 'web', 'merge', { spec: { replicas: 70 } }, { namespace: 'default' });
-  await running.until(() => cached()?.replicas === 70);
+  await running.clock.advance(1000);
+  t.equal(cached()?.replicas, 70);
   server.requests.length = 0;
   for (const each of (await running.pods()).slice(0, 20)) await running.report(each, pod('ready').status ?? {});
   t.ok(server.requests.filter(({ method }) => method === 'PUT').length <= 2, 'only a running and a queued sync write');
-  await t.resolves(running.until(() => cached()?.readyReplicas === 20));
+  await running.clock.advance(500);
+  t.equal(cached()?.readyReplicas, 20);
 });

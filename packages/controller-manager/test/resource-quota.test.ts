@@ -1,5 +1,5 @@
 import { configMaps, newQuantity, pods, resourceQuotas, type Amounts, type ResourceQuota } from '@naru/api';
-import { eventually } from '@naru/testkit';
+import { settle } from '@naru/testkit';
 import t from 'tap';
 import { countedKinds, lowers, planStatus } from '../src/resourcequota/plan.ts';
 import { ResourceQuotaController } from '../src/resourcequota/resource-quota-controller.ts';
@@ -13,7 +13,7 @@ const quota = (hard: Record<string, string>, status?: ResourceQuota['status']): 
   ...(status === undefined ? {} : { status }),
 });
 
-void t.test('which kinds a quota counts, and what its status should say', (t) => {
+await t.test('which kinds a quota counts, and what its status should say', (t) => {
   t.same(countedKinds(quota({ 'limits.cpu': '1', 'count/deployments.apps': '2', secrets: '3', 'count/pods': '1' })), [
     { group: '', resource: 'pods' },
     { group: 'apps', resource: 'deployments' },
@@ -29,7 +29,7 @@ void t.test('which kinds a quota counts, and what its status should say', (t) =>
   t.end();
 });
 
-void t.test('usage is counted when a quota comes, and given back when objects go', async (t) => {
+await t.test('usage is calculated for a new quota, and released when objects are deleted', async (t) => {
   await using running = await Running.start((context) => [new ResourceQuotaController(context)]);
   const { client } = running;
   const pod = (name: string) => ({
@@ -46,16 +46,11 @@ void t.test('usage is counted when a quota comes, and given back when objects go
     metadata: { name: 'm', namespace: 'default' },
   });
   await client.create(resourceQuotas, quota({ pods: '5', 'requests.cpu': '2', 'count/configmaps': '3' }));
-  const used = async (pods: string): Promise<unknown> =>
-    await eventually(
-      async () => {
-        const { status } = await client.get(resourceQuotas, 'q', { namespace: 'default' });
-        if (status?.used?.['pods'] !== pods) throw new Error(`${JSON.stringify(status)}: not ${pods} pods`);
-        return status.used;
-      },
-      { deadlineMs: 60_000 },
-    );
-  t.same(await used('2'), { pods: '2', 'requests.cpu': '1', 'count/configmaps': '1' });
+  const used = async (): Promise<unknown> => {
+    await settle();
+    return (await client.get(resourceQuotas, 'q', { namespace: 'default' })).status?.used;
+  };
+  t.same(await used(), { pods: '2', 'requests.cpu': '1', 'count/configmaps': '1' });
   await client.delete(pods, 'a', { namespace: 'default' });
-  t.same(await used('1'), { pods: '1', 'requests.cpu': '500m', 'count/configmaps': '1' });
+  t.same(await used(), { pods: '1', 'requests.cpu': '500m', 'count/configmaps': '1' });
 });

@@ -1,14 +1,17 @@
 import { apiVersionOf, events, formatTime, pods, type Pod, type Resource, type Stored } from '@naru/api';
 import { silentLogger } from '@naru/component';
 import { EventRecorder, listAll, RestClient, SharedInformerFactory } from '@naru/client';
-import { eventually, FakeApiServer, VirtualClock } from '@naru/testkit';
+import { FakeApiServer, settle, VirtualClock } from '@naru/testkit';
 import { Registry } from 'prom-client';
 import type { ControllerContext, ControlLoop } from '../src/controller-context.ts';
 import { defaultOptions, type ControllerManagerOptions } from '../src/options.ts';
 
-/** Controllers that run against a fake API server, on a virtual clock. */
+const STEP_MS = 500;
+const ADVANCE_MS_MAX = 300_000;
+
+/** Controllers that run against an in-process fake API server, on a virtual clock. */
 export class Running implements AsyncDisposable {
-  readonly server = new FakeApiServer();
+  readonly server: FakeApiServer;
   readonly clock: VirtualClock;
   readonly #stack = new AsyncDisposableStack();
   readonly #stop = new AbortController();
@@ -16,28 +19,30 @@ export class Running implements AsyncDisposable {
 
   constructor(clock: VirtualClock) {
     this.clock = clock;
+    this.server = new FakeApiServer({ clock });
   }
 
   static async start(
     make: (context: ControllerContext) => readonly ControlLoop[],
     options: Partial<ControllerManagerOptions> = {},
     prepare: (server: FakeApiServer) => void = () => {},
-    clock = new VirtualClock(),
+    clock = new VirtualClock(undefined, { awaitsWork: true }),
   ): Promise<Running> {
     const running = new Running(clock);
     const { server } = running;
     prepare(server);
     const stack = running.#stack;
     stack.use(server);
-    const client = stack.use(new RestClient({ server: await server.start() }));
+    const client = stack.use(new RestClient(server.access));
     const logger = silentLogger();
-    const informers = stack.use(new SharedInformerFactory({ client, clock, logger }));
+    const random = (): number => 0.5;
+    const informers = stack.use(new SharedInformerFactory({ client, clock, logger, random }));
     running.#context = {
       client,
       informers,
       clock,
       logger,
-      random: () => 0.5,
+      random,
       registry: new Registry(),
       recorder: (component) => stack.use(new EventRecorder({ client, clock, component, logger })),
       options: { ...defaultOptions, ...options },
@@ -47,6 +52,7 @@ export class Running implements AsyncDisposable {
     informers.start(running.#stop.signal);
     await informers.synced();
     for (const loop of loops) loop.start(running.#stop.signal);
+    await settle();
     return running;
   }
 
@@ -59,12 +65,15 @@ export class Running implements AsyncDisposable {
     return this.context.client as RestClient;
   }
 
-  /** Lets time pass, a tenth of a second at a time, until `fn` neither throws nor returns false. */
-  async until<T>(fn: () => T | Promise<T>): Promise<Exclude<T, false>> {
-    return await eventually(async () => {
-      await this.clock.advance(100);
-      return await fn();
-    });
+  /** Settles, and then advances the clock in steps until `check` does not return false. @throws Error after five virtual minutes */
+  async advanceUntil<T>(check: () => T | Promise<T>): Promise<Exclude<T, false>> {
+    await settle();
+    for (let elapsedMs = 0; elapsedMs < ADVANCE_MS_MAX; elapsedMs += STEP_MS) {
+      const value = await check();
+      if (value !== false) return value as Exclude<T, false>;
+      await this.clock.advance(STEP_MS);
+    }
+    throw new Error(`still false after ${ADVANCE_MS_MAX} ms of virtual time: ${String(check)}`);
   }
 
   async pods(): Promise<readonly Stored<Pod>[]> {
@@ -72,13 +81,13 @@ export class Running implements AsyncDisposable {
     return items.toSorted((a, b) => (a.metadata.name < b.metadata.name ? -1 : 1));
   }
 
-  /** Plays the kubelet: what it says of a pod. */
+  /** Reports a pod's status, as its kubelet would. */
   async report(pod: Pod, status: NonNullable<Pod['status']>): Promise<void> {
     const { name = '', namespace } = pod.metadata;
     await this.client.patch(pods, name, 'merge', { status }, { namespace, subresource: 'status' });
   }
 
-  /** Plays the kubelet: the pod's only container has ended now. */
+  /** Reports that the pod's only container has just exited. */
   async end(pod: Pod, exitCode: number): Promise<void> {
     const terminated = { exitCode, finishedAt: formatTime(this.clock.now()) };
     await this.report(pod, {
@@ -87,7 +96,7 @@ export class Running implements AsyncDisposable {
     });
   }
 
-  /** Events that tell of an object, by their reasons. */
+  /** The reasons of an object's events. */
   async reasons(name: string): Promise<readonly string[]> {
     const { items } = await listAll(this.client, events, { namespace: 'default' });
     return items.filter(({ involvedObject }) => involvedObject.name === name).map(({ reason = '' }) => reason);
@@ -99,7 +108,7 @@ export class Running implements AsyncDisposable {
   }
 }
 
-/** Lets the fake server tell which resources it has, for those who discover them. */
+/** Makes the fake server serve discovery for these resources. */
 export function serveDiscovery(server: FakeApiServer, resources: readonly Resource[]): void {
   const byVersion = Map.groupBy(resources, apiVersionOf);
   server.reactor = ({ method, path }, response) => {

@@ -1,7 +1,7 @@
 import { generateKeyPairSync } from 'node:crypto';
 import { configMaps, namespaces, secrets, serviceAccounts, type Secret, type Stored } from '@naru/api';
 import { decodeJwt, DynamicTls, isJwtSignedBy } from '@naru/component';
-import { eventually, TestAuthority } from '@naru/testkit';
+import { settle, TestAuthority } from '@naru/testkit';
 import t from 'tap';
 import { RootCaPublisher } from '../src/serviceaccount/root-ca-publisher.ts';
 import { planTokenSecret } from '../src/serviceaccount/plan/token.ts';
@@ -19,7 +19,7 @@ const tokenSecret = (annotations: Record<string, string>, data = {}): Stored<Sec
 });
 const named = { 'kubernetes.io/service-account.name': 'a' };
 
-void t.test('what becomes of a token Secret', (t) => {
+await t.test('what becomes of a token Secret', (t) => {
   const present = { ...account, metadata: { ...account.metadata, uid: 'u' } };
   t.same(planTokenSecret(tokenSecret(named), undefined, 'CA'), { type: 'delete' });
   const other = { ...named, 'kubernetes.io/service-account.uid': 'former' };
@@ -39,7 +39,7 @@ void t.test('what becomes of a token Secret', (t) => {
   t.end();
 });
 
-void t.test('Secrets that ask for a token get it, and every account its own where that is wanted', async (t) => {
+await t.test('token Secrets are filled, generated for legacy accounts, and deleted with their account', async (t) => {
   await using running = await Running.start((context) => [new TokensController(context, privateKey)], {
     legacyServiceAccountTokens: true,
   });
@@ -47,37 +47,25 @@ void t.test('Secrets that ask for a token get it, and every account its own wher
   await client.create(serviceAccounts, account);
   const tokenOf = async (name: string): Promise<string> => {
     const secret = await client.get(secrets, name, { namespace: 'default' });
-    if (secret.data?.['token'] === undefined) throw new Error('no token yet');
-    return Buffer.from(secret.data['token'], 'base64').toString();
+    return Buffer.from(secret.data?.['token'] ?? '', 'base64').toString();
   };
-  const generated = await eventually(
-    async () => {
-      const { secrets: references = [] } = await client.get(serviceAccounts, 'a', { namespace: 'default' });
-      return await tokenOf(references[0]?.name ?? '');
-    },
-    { deadlineMs: 60_000 },
-  );
+  await settle();
+  const { secrets: references = [] } = await client.get(serviceAccounts, 'a', { namespace: 'default' });
+  const generated = await tokenOf(references[0]?.name ?? '');
   t.ok(await isJwtSignedBy(generated, [publicKey]));
   await client.create(secrets, tokenSecret(named));
-  const asked = await eventually(async () => await tokenOf('s'), { deadlineMs: 60_000 });
-  t.match(decodeJwt(asked)?.claims, {
+  await settle();
+  t.match(decodeJwt(await tokenOf('s'))?.claims, {
     iss: 'kubernetes/serviceaccount',
     'kubernetes.io/serviceaccount/service-account.name': 'a',
   });
   await client.delete(serviceAccounts, 'a', { namespace: 'default' });
-  const left = await eventually(
-    async () => {
-      const { items } = await client.list(secrets, { namespace: 'default' });
-      if (items.length > 0) throw new Error('token Secrets are still there');
-      return items;
-    },
-    { deadlineMs: 60_000 },
-  );
-  t.same(left, []);
+  await settle();
+  t.same((await client.list(secrets, { namespace: 'default' })).items, []);
 });
 
 for (const legacyServiceAccountTokens of [true, false])
-  void t.test(
+  await t.test(
     `a deleted token Secret leaves the account's secrets (legacy tokens: ${legacyServiceAccountTokens})`,
     async (t) => {
       await using running = await Running.start((context) => [new TokensController(context, privateKey)], {
@@ -89,20 +77,23 @@ for (const legacyServiceAccountTokens of [true, false])
         ((await client.get(serviceAccounts, 'a', { namespace })).secrets ?? []).map(({ name }) => name);
       await client.create(serviceAccounts, { ...account, secrets: [{ name: 'not-created-yet' }, { name: 's' }] });
       await client.create(secrets, tokenSecret(named));
-      await running.until(async () => (await client.get(secrets, 's', { namespace })).data?.['token'] !== undefined);
+      await settle();
+      t.not((await client.get(secrets, 's', { namespace })).data?.['token'], undefined);
       for (const { metadata } of (await client.list(secrets, { namespace })).items)
         await client.delete(secrets, metadata.name, { namespace });
-      await running.until(async () => {
-        const { items } = await client.list(secrets, { namespace });
-        const [, ...tokens] = await names();
-        const exist = tokens.every((name) => items.some(({ metadata }) => metadata.name === name));
-        return exist && tokens.length > 0 === legacyServiceAccountTokens;
-      });
+      await running.clock.advance(1000);
+      const { items } = await client.list(secrets, { namespace });
+      const [, ...tokens] = await names();
+      t.equal(tokens.length, legacyServiceAccountTokens ? 1 : 0);
+      t.same(
+        tokens,
+        items.map(({ metadata }) => metadata.name),
+      );
       t.equal((await names())[0], 'not-created-yet', 'a reference to another Secret stays');
     },
   );
 
-void t.test('pods and token Secrets get a new CA of the cluster', async () => {
+await t.test('a new cluster CA is published to ConfigMaps and token Secrets', async (t) => {
   const [first, second] = [(await TestAuthority.create('a')).cert, (await TestAuthority.create('b')).cert];
   const rootCa = new DynamicTls({ ca: first });
   await using running = await Running.start(
@@ -119,7 +110,9 @@ void t.test('pods and token Secrets get a new CA of the cluster', async () => {
     const secret = await client.get(secrets, 's', { namespace });
     return data?.['ca.crt'] === ca && secret.data?.['ca.crt'] === Buffer.from(ca).toString('base64');
   };
-  await running.until(async () => await isPublished(first));
+  await settle();
+  t.ok(await isPublished(first));
   rootCa.use({ ca: second });
-  await running.until(async () => await isPublished(second));
+  await settle();
+  t.ok(await isPublished(second));
 });

@@ -21,7 +21,7 @@ const address = (name: string): Stored<IPAddress> => ({
   spec: { parentRef: { resource: 'services', name: 's' } },
 });
 
-void t.test('a range is ready, and stays while Services have addresses that only it has', async (t) => {
+await t.test('a range is ready, and stays while Services have addresses that only it has', async (t) => {
   const main = cidr('kubernetes', '10.0.0.0/24');
   const plan = (
     object: Stored<ServiceCIDR>,

@@ -11,6 +11,7 @@ import {
   type IpRange,
   type Service,
 } from '@naru/api';
+import { settle } from '@naru/testkit';
 import { planLoadBalancer } from '../src/service-lb/plan.ts';
 import { ServiceLbController } from '../src/service-lb/service-lb-controller.ts';
 import { Running } from './running.ts';
@@ -68,7 +69,7 @@ await t.test('what becomes of a Service’s address', (t) => {
   t.end();
 });
 
-await t.test('each Service gets an address of its own, and what is given back is given on', async (t) => {
+await t.test('each Service gets a distinct address, and a released address is reused', async (t) => {
   const running = await Running.start((context) => [new ServiceLbController(context, pool)]);
   t.teardown(async () => await running[Symbol.asyncDispose]());
   const { client } = running;
@@ -79,12 +80,14 @@ await t.test('each Service gets an address of its own, and what is given back is
     (await client.list(services, options)).items.flatMap(({ status }) =>
       (status?.loadBalancer?.ingress ?? []).map(({ ip }) => ip ?? ''),
     );
-  await running.until(async () => (await addresses()).length === 6);
+  await running.clock.advance(1000);
+  t.equal((await addresses()).length, 6);
   t.equal(new Set(await addresses()).size, 6);
   const { items } = await client.list(services, options);
   const waiting = items.find(({ status }) => status === undefined)?.metadata.name;
   await client.delete(services, names.find((name) => name !== waiting) ?? '', options);
-  await running.until(async () => (await addresses()).length === 6);
+  await running.clock.advance(1000);
+  t.equal((await addresses()).length, 6);
   t.equal(new Set(await addresses()).size, 6);
 });
 
@@ -127,21 +130,25 @@ await t.test("the pool is published, and a node's address is taken away from a S
   const published = async (): Promise<string | undefined> =>
     (await client.get(leases, name, { namespace })).metadata.annotations?.[LOAD_BALANCER_POOL_ANNOTATION];
   const expected = '192.0.2.8-192.0.2.9,192.0.2.20-192.0.2.20';
-  t.equal(await running.until(published), expected);
+  await settle();
+  t.equal(await published(), expected);
   const annotations = { [LOAD_BALANCER_POOL_ANNOTATION]: '192.0.2.0/24' };
   await client.patch(leases, name, 'merge', { metadata: { annotations } }, { namespace });
-  await running.until(async () => (await published()) === expected);
+  await settle();
+  t.equal(await published(), expected);
   await client.delete(leases, name, { namespace });
-  t.equal(await running.until(published), expected, 'the Lease is created again');
+  await settle();
+  t.equal(await published(), expected, 'the Lease is created again');
 
   const options = { namespace: 'default' };
   const address = async (): Promise<string | undefined> =>
     (await client.get(services, 'a', options)).status?.loadBalancer?.ingress?.[0]?.ip;
   await client.create(services, balanced('a', {}, '10.160.0.1'), options);
-  await running.until(async () => (await address()) === '192.0.2.8');
+  await settle();
+  t.equal(await address(), '192.0.2.8');
   const status = { addresses: [{ type: 'InternalIP', address: '192.0.2.8' }] };
   await client.create(nodes, { apiVersion: 'v1', kind: 'Node', metadata: { name: 'n' }, status });
-  await running.until(async () => (await address()) !== '192.0.2.8');
+  await settle();
   t.equal(await address(), '192.0.2.9');
 });
 
@@ -156,6 +163,6 @@ await t.test('without a pool, the Lease of an earlier one is deleted', async (t)
   );
   await using controller = new ServiceLbController(context, pool, []);
   controller.start(new AbortController().signal);
-  await running.until(async () => (await client.list(leases, { namespace })).items.length === 0);
+  await settle();
   t.same((await client.list(leases, { namespace })).items, []);
 });

@@ -1,38 +1,40 @@
 import { generateKeyPairSync } from 'node:crypto';
-import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import t from 'tap';
+import t, { type Test } from 'tap';
 import { configMaps, leases, namespaces, serviceAccounts } from '@naru/api';
 import { RestClient } from '@naru/client';
-import { parseFlags, silentLogger } from '@naru/component';
-import { eventually, FakeApiServer, testEnvironment, VirtualClock } from '@naru/testkit';
+import { parseFlags, silentLogger, systemClock } from '@naru/component';
+import { FakeApiServer, settle, testEnvironment, VirtualClock } from '@naru/testkit';
 import { toOptions } from '../src/flags.ts';
 import { controllerManagerFlags, defaultOptions, start, startControllerManager } from '../src/index.ts';
 import { serveDiscovery } from './running.ts';
 
-const server = new FakeApiServer();
+await using server = new FakeApiServer();
 serveDiscovery(server, [configMaps]);
-const url = await server.start();
-const client = new RestClient({ server: url });
-t.teardown(async () => {
-  await client[Symbol.asyncDispose]();
-  await server[Symbol.asyncDispose]();
-});
-const kubeconfig = join(t.testdir(), 'kubeconfig');
-writeFileSync(
-  kubeconfig,
-  JSON.stringify({
+await using client = new RestClient(server.access);
+const controllers = ['serviceaccount'];
+
+async function createNamespace(name: string): Promise<void> {
+  await client.create(namespaces, { apiVersion: 'v1', kind: 'Namespace', metadata: { name } });
+}
+
+/** Whether the namespace has its default ServiceAccount, which shows that the controllers run. */
+async function isReconciled(namespace: string): Promise<boolean> {
+  return (await client.list(serviceAccounts, { namespace })).items.length > 0;
+}
+
+async function leaseHolder(): Promise<string | undefined> {
+  return (await client.get(leases, 'kube-controller-manager', { namespace: 'kube-system' })).spec?.holderIdentity;
+}
+
+function kubeconfigFlag(test: Test, url: string): string {
+  const kubeconfig = JSON.stringify({
     'current-context': 'c',
     contexts: [{ name: 'c', context: { cluster: 'c', user: 'u' } }],
     clusters: [{ name: 'c', cluster: { server: url } }],
     users: [{ name: 'u', user: {} }],
-  }),
-);
-
-/** Creates a namespace and waits for its default ServiceAccount, which shows that the controllers run. */
-async function reconciled(namespace: string): Promise<void> {
-  await client.create(namespaces, { apiVersion: 'v1', kind: 'Namespace', metadata: { name: namespace } });
-  await eventually(async () => await client.get(serviceAccounts, 'default', { namespace }));
+  });
+  return `--kubeconfig=${join(test.testdir({ kubeconfig }), 'kubeconfig')}`;
 }
 
 await t.test('start takes credentials as values, and disposal leaves no timer', async (t) => {
@@ -40,40 +42,62 @@ await t.test('start takes credentials as values, and disposal leaves no timer', 
   const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
   await using manager = await start(
     {
-      api: { server: url },
-      healthz: { host: '127.0.0.1', port: 0 },
+      api: { ...server.access, timeoutClock: clock },
       rootCa: { ca: 'the CA bundle' },
       serviceAccountKey: privateKey.export({ type: 'pkcs8', format: 'pem' }).toString(),
     },
     testEnvironment({ clock, uuid: () => 'injected' }),
   );
-  await reconciled('a');
-  const published = await eventually(async () => await client.get(configMaps, 'kube-root-ca.crt', { namespace: 'a' }));
-  t.same(published.data, { 'ca.crt': 'the CA bundle' });
-  const lease = await client.get(leases, 'kube-controller-manager', { namespace: 'kube-system' });
-  t.match(lease.spec?.holderIdentity, /_injected$/u);
-  t.equal((await fetch(`http://127.0.0.1:${manager.healthzPort}/healthz`)).status, 200);
+  await createNamespace('a');
+  await settle();
+  t.ok(await isReconciled('a'));
+  t.same((await client.get(configMaps, 'kube-root-ca.crt', { namespace: 'a' })).data, { 'ca.crt': 'the CA bundle' });
+  t.match(await leaseHolder(), /_injected$/u);
   t.ok(clock.pending > 0);
   await manager[Symbol.asyncDispose]();
   t.equal(clock.pending, 0);
 });
 
+await t.test('when the leader stops, a second controller manager takes over before the Lease expires', async (t) => {
+  const clock = new VirtualClock();
+  const options = { api: { ...server.access, timeoutClock: clock }, controllers };
+  await using first = await start(options, testEnvironment({ clock, uuid: () => 'first' }));
+  await settle();
+  await using _ = await start(options, testEnvironment({ clock, uuid: () => 'second' }));
+  await clock.advance(30_000);
+  t.match(await leaseHolder(), /_first$/u);
+  await first[Symbol.asyncDispose]();
+  await createNamespace('b');
+  await clock.advance(3000);
+  t.match(await leaseHolder(), /_second$/u);
+  t.ok(await isReconciled('b'));
+});
+
+await t.test('the health server listens on the given address', async (t) => {
+  const healthz = { host: '127.0.0.1', port: 0 };
+  await using manager = await start({ api: server.access, controllers, healthz }, testEnvironment());
+  t.equal((await fetch(`http://127.0.0.1:${manager.healthzPort}/healthz`)).status, 200);
+});
+
 await t.test('the default flags give the default options', async (t) => {
-  const values = parseFlags(controllerManagerFlags, [`--kubeconfig=${kubeconfig}`]);
+  const values = parseFlags(controllerManagerFlags, [kubeconfigFlag(t, server.access.server)]);
   t.hasStrict(await toOptions(values, testEnvironment({ clock: new VirtualClock() })), defaultOptions);
 });
 
 await t.test('the deprecated startControllerManager takes flag values, and stops with its signal', async (t) => {
+  // Flags can only name a server on the network.
   const values = parseFlags(controllerManagerFlags, [
-    `--kubeconfig=${kubeconfig}`,
+    kubeconfigFlag(t, await server.start()),
     '--controllers=serviceaccount',
     '--healthz-bind-address=',
   ]);
-  const clock = new VirtualClock();
   const stop = new AbortController();
+  const clock = { ...systemClock, now: () => Date.UTC(2030, 0, 1) };
   await using _ = await startControllerManager(values, { logger: silentLogger(), signal: stop.signal, clock });
-  await reconciled('b');
-  t.ok(clock.pending > 0);
+  await createNamespace('c');
+  await server.until(async () => await isReconciled('c'));
   stop.abort();
-  await eventually(() => clock.pending === 0);
+  await server.until(async () => (await leaseHolder()) === '');
+  const { spec } = await client.get(leases, 'kube-controller-manager', { namespace: 'kube-system' });
+  t.match(spec?.renewTime, /^2030-/u, 'the Lease is released, at the time of the given clock');
 });

@@ -12,6 +12,7 @@ import {
   type StatefulSet,
   type Stored,
 } from '@naru/api';
+import { settle } from '@naru/testkit';
 import { claimsFor, isStale, planClaimOwners } from '../src/statefulset/plan/claims.ts';
 import { identityLabels } from '../src/statefulset/plan/identity.ts';
 import { CREATIONS_MAX, planActions, type ObservedStatefulSet } from '../src/statefulset/plan.ts';
@@ -217,43 +218,43 @@ await t.test('the controller', async (t) => {
       persistentVolumeClaimRetentionPolicy: { whenDeleted: 'Retain', whenScaled: 'Delete' },
     },
   });
-  const member = async (name: string, matches: (pod: Stored<Pod>) => boolean = () => true): Promise<Stored<Pod>> =>
-    await running.until(
-      async () => (await running.pods()).find((each) => each.metadata.name === name && matches(each)) ?? false,
-    );
+  const member = async (name: string): Promise<Stored<Pod>> => {
+    await settle();
+    return await client.get(pods, name, { namespace });
+  };
   const ready: Pod['status'] = {
     phase: 'Running',
     conditions: [{ type: 'Ready', status: 'True', lastTransitionTime: '2026-01-01T00:00:00Z' }],
   };
   const owned = ({ metadata }: Stored<Pod>): boolean => (metadata.ownerReferences ?? []).length > 0;
 
-  await t.test('makes a pod anew whose label was changed and that is then deleted', async (t) => {
+  await t.test('releases a relabeled pod, and recreates it after its deletion', async (t) => {
     const first = await member('db-0');
     await client.patch(pods, 'db-0', 'merge', { metadata: { labels: { app: 'debug' } } }, { namespace });
-    await member('db-0', (each) => !owned(each));
+    t.notOk(owned(await member('db-0')));
     await client.delete(pods, 'db-0', { namespace });
-    const second = await member('db-0', owned);
+    const second = await member('db-0');
+    t.ok(owned(second));
     t.not(second.metadata.uid, first.metadata.uid);
     await running.report(second, ready);
   });
 
-  await t.test('gives a pod the label back by which Services find it', async (t) => {
+  await t.test('restores the pod-name label', async (t) => {
     const label = 'statefulset.kubernetes.io/pod-name';
     await client.patch(pods, 'db-0', 'merge', { metadata: { labels: { [label]: null } } }, { namespace });
-    t.ok(await member('db-0', ({ metadata }) => metadata.labels?.[label] === 'db-0'));
+    t.equal((await member('db-0')).metadata.labels?.[label], 'db-0');
   });
 
-  await t.test('lets the claims of a pod that is scaled away go with it', async (t) => {
+  await t.test('makes a scaled-down pod the owner of its claims', async (t) => {
     await client.patch(statefulSets, 'db', 'merge', { spec: { replicas: 2 } }, { namespace });
     const last = await member('db-1');
     await running.report(last, ready);
+    await settle();
     await client.patch(statefulSets, 'db', 'merge', { spec: { replicas: 1 } }, { namespace });
-    const claim = await running.until(async () => {
-      const found = await client.get(persistentVolumeClaims, 'data-db-1', { namespace });
-      return (found.metadata.ownerReferences ?? []).length > 0 && found;
-    });
+    await settle();
+    const claim = await client.get(persistentVolumeClaims, 'data-db-1', { namespace });
     t.match(claim.metadata.ownerReferences, [{ kind: 'Pod', uid: last.metadata.uid }]);
-    await running.until(async () => (await running.pods()).length === 1);
+    t.equal((await running.pods()).length, 1);
     // The claim is still there: a new pod would get the old one's, and lose it.
     await client.patch(statefulSets, 'db', 'merge', { spec: { replicas: 2 } }, { namespace });
     await running.clock.advance(5000);
@@ -263,7 +264,7 @@ await t.test('the controller', async (t) => {
   });
 });
 
-await t.test('sets whose pods are refused say all the same how many they have', async (t) => {
+await t.test('StatefulSets and DaemonSets report status while pod creation is forbidden', async (t) => {
   await using running = await Running.start((context) => [
     new StatefulSetController(context),
     new DaemonSetController(context),
@@ -280,10 +281,8 @@ await t.test('sets whose pods are refused say all the same how many they have', 
   await client.create(nodes, { apiVersion: 'v1', kind: 'Node', metadata: { name: 'n' } });
   await client.create(statefulSets, { apiVersion: 'apps/v1', kind: 'StatefulSet', metadata, spec });
   await client.create(daemonSets, { apiVersion: 'apps/v1', kind: 'DaemonSet', metadata, spec });
-  await running.until(async () => {
-    const set = await client.get(statefulSets, 'db', metadata);
-    const daemons = await client.get(daemonSets, 'db', metadata);
-    return set.status?.replicas === 0 && daemons.status?.desiredNumberScheduled === 1;
-  });
+  await settle();
+  t.equal((await client.get(statefulSets, 'db', metadata)).status?.replicas, 0);
+  t.equal((await client.get(daemonSets, 'db', metadata)).status?.desiredNumberScheduled, 1);
   t.ok((await running.reasons('db')).includes('FailedCreate'));
 });

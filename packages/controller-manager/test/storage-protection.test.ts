@@ -11,7 +11,7 @@ import {
   type Pod,
   type Volume,
 } from '@naru/api';
-import { eventually } from '@naru/testkit';
+import { settle } from '@naru/testkit';
 import { planFinalizer, podUsesClaim } from '../src/storage-protection/plan.ts';
 import { PvProtectionController } from '../src/storage-protection/pv-protection-controller.ts';
 import { PvcProtectionController } from '../src/storage-protection/pvc-protection-controller.ts';
@@ -68,30 +68,29 @@ await t.test('which pods use a claim', (t) => {
   t.end();
 });
 
-await t.test('claims that pods use stay', async (t) => {
+await t.test('a claim keeps its finalizer while a pod uses it', async (t) => {
   await using running = await Running.start((context) => [new PvcProtectionController(context)]);
   const { client } = running;
   const finalizers = async (name: string): Promise<readonly string[]> =>
     (await client.get(persistentVolumeClaims, name, { namespace })).metadata.finalizers ?? [];
-  const untilFinalizers = async (name: string, wanted: readonly string[]): Promise<void> =>
-    await eventually(async () => {
-      const present = await finalizers(name);
-      if (present.join() !== wanted.join()) throw new Error(`${name} has ${present.join()}`);
-    });
+  const expectFinalizers = async (name: string, wanted: readonly string[]): Promise<void> => {
+    await settle();
+    t.strictSame(await finalizers(name), wanted, name);
+  };
   await client.create(persistentVolumeClaims, claim('old'));
-  await untilFinalizers('old', [wellKnownFinalizers.pvcProtection]);
+  await expectFinalizers('old', [wellKnownFinalizers.pvcProtection]);
 
   const user = await client.create(pods, pod('user', of('used')));
   const deleted = { deletionTimestamp, finalizers: [wellKnownFinalizers.pvcProtection, 'example.com/own'] };
   await client.create(persistentVolumeClaims, claim('used', deleted));
   await client.create(persistentVolumeClaims, claim('unused', deleted));
-  await untilFinalizers('unused', ['example.com/own']);
+  await expectFinalizers('unused', ['example.com/own']);
   t.strictSame(await finalizers('used'), deleted.finalizers);
   await client.delete(pods, user.metadata.name ?? '', { namespace });
-  await untilFinalizers('used', ['example.com/own']);
+  await expectFinalizers('used', ['example.com/own']);
 });
 
-await t.test('volumes that are bound stay', async (t) => {
+await t.test('a volume keeps its finalizer while it is bound', async (t) => {
   await using running = await Running.start((context) => [new PvProtectionController(context)]);
   const { client } = running;
   const volume = (name: string, phase: string, metadata: ObjectMeta = {}): PersistentVolume => ({
@@ -106,15 +105,13 @@ await t.test('volumes that are bound stay', async (t) => {
   const bound = await client.create(persistentVolumes, volume('bound', 'Bound', deleted));
   await client.create(persistentVolumes, volume('free', 'Released', deleted));
   await client.create(persistentVolumes, volume('old', 'Bound'));
-  await eventually(async () => {
-    const all = await Promise.all(['free', 'old'].map(finalizers));
-    if (all.flat().join() !== `example.com/own,${wellKnownFinalizers.pvProtection}`) throw new Error(all.flat().join());
-  });
+  await settle();
+  t.strictSame(await finalizers('free'), ['example.com/own']);
+  t.strictSame(await finalizers('old'), [wellKnownFinalizers.pvProtection]);
   t.strictSame(await finalizers('bound'), deleted.finalizers);
   await client.update(persistentVolumes, { ...bound, status: { phase: 'Released' } });
-  await eventually(async () => {
-    if ((await finalizers('bound')).join() !== 'example.com/own') throw new Error('still protected');
-  });
+  await settle();
+  t.strictSame(await finalizers('bound'), ['example.com/own']);
 });
 
 await t.test('a VolumeAttributesClass stays while a claim uses it', async (t) => {
@@ -127,11 +124,14 @@ await t.test('a VolumeAttributesClass stays while a claim uses it', async (t) =>
   const deleted = { deletionTimestamp, finalizers: [vacProtection, 'example.com/own'] };
   const kind = { apiVersion: 'storage.k8s.io/v1', kind: 'VolumeAttributesClass', driverName: 'd' };
   await client.create(volumeAttributesClasses, { ...kind, metadata: { name: 'old' } });
-  await eventually(async () => (await finalizers('old')) === vacProtection);
+  await settle();
+  t.equal(await finalizers('old'), vacProtection);
   for (const name of ['used', 'unused'])
     await client.create(volumeAttributesClasses, { ...kind, metadata: { name, ...deleted } });
-  await eventually(async () => (await finalizers('unused')) === 'example.com/own');
+  await settle();
+  t.equal(await finalizers('unused'), 'example.com/own');
   t.equal(await finalizers('used'), deleted.finalizers.join());
   await client.delete(persistentVolumeClaims, 'user', { namespace });
-  await eventually(async () => (await finalizers('used')) === 'example.com/own');
+  await settle();
+  t.equal(await finalizers('used'), 'example.com/own');
 });

@@ -230,7 +230,7 @@ export class FakeApiServer implements AsyncDisposable {
         'Invalid',
         `${target.resource} "${target.name}" is invalid: metadata.uid: field is immutable`,
       );
-    const next = target.subresource === 'status' ? { ...stored, status: object.status } : { ...object };
+    const next = target.subresource === 'status' ? withStatusOf(object, stored) : { ...object };
     // A terminating object is deleted when its last finalizer is removed.
     const gone =
       next.metadata.deletionTimestamp !== undefined &&
@@ -334,6 +334,13 @@ function deliver({ collection, namespace, response }: Watcher, { type, object, .
   if (change.collection !== collection) return;
   if (namespace !== '' && object.metadata.namespace !== namespace) return;
   response.write(`${JSON.stringify({ type, object })}\n`);
+}
+
+/** A status update of a Deployment also writes its annotations, which its controller relies on. */
+function withStatusOf({ status, metadata }: UnstructuredObject, stored: UnstructuredObject): UnstructuredObject {
+  const { annotations } = metadata;
+  if (stored.kind !== 'Deployment' || annotations === undefined) return { ...stored, status };
+  return { ...stored, status, metadata: { ...stored.metadata, annotations } };
 }
 
 function respond(response: ServerResponse, code: number, body: unknown): void {
