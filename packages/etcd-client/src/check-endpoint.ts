@@ -6,7 +6,7 @@ import { errorOfText, isHttp2Response, untrustedServerCodes } from './wire-error
 /** The client's TLS settings. `cert` and `key` are the client certificate, for mutual TLS. */
 export type EtcdTls = TlsMaterial | DynamicTls;
 
-/** Timeout for checking one endpoint. */
+/** Default timeout for checking one endpoint. */
 const CHECK_TIMEOUT_MS = 5000;
 /** Maximum response size. The expected response is an empty range or an error. */
 const RESPONSE_BYTES_MAX = 64 * 1024;
@@ -31,6 +31,8 @@ interface CheckOptions {
   readonly tls?: EtcdTls | undefined;
   /** The key prefix that the client will use. Default `/registry`. */
   readonly prefix?: string | undefined;
+  /** Default 5 s. */
+  readonly timeoutMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -43,12 +45,12 @@ const grpcOnly: EndpointProblem = {
 };
 
 /**
- * Checks an endpoint with one linearizable read through its JSON gateway. Resolves within CHECK_TIMEOUT_MS, to undefined if the
+ * Checks an endpoint with one linearizable read through its JSON gateway. Resolves within `timeoutMs`, to undefined if the
  * read succeeded. Rejects only with the signal's reason.
  */
 export async function checkEndpoint(url: string, options: CheckOptions = {}): Promise<EndpointProblem | undefined> {
-  const { tls = {}, prefix = '/registry', signal } = options;
-  const timeout = AbortSignal.timeout(CHECK_TIMEOUT_MS);
+  const { tls = {}, prefix = '/registry', timeoutMs = CHECK_TIMEOUT_MS, signal } = options;
+  const timeout = AbortSignal.timeout(timeoutMs);
   const stop = signal === undefined ? timeout : AbortSignal.any([timeout, signal]);
   let client: Client | undefined;
   let problem: EndpointProblem | undefined;

@@ -1,3 +1,5 @@
+import { systemClock, type Clock } from '@naru/component';
+
 /** A member is probed after it has completed none of its pending requests for this long. */
 const PROBE_AFTER_MS = 1000;
 const CHECK_INTERVAL_MS = 250;
@@ -11,19 +13,21 @@ type Cancel = (reason: Error) => void;
  */
 export class HangDetector implements Disposable {
   readonly #isResponsive: () => Promise<boolean>;
+  readonly #clock: Clock;
   readonly #waiting = new Set<Cancel>();
   #lastResponseMs = 0;
-  #timer: NodeJS.Timeout | undefined;
+  #cancelTimer: (() => void) | undefined;
   #probing = false;
 
-  constructor(isResponsive: () => Promise<boolean>) {
+  constructor(isResponsive: () => Promise<boolean>, clock: Clock = systemClock) {
     this.#isResponsive = isResponsive;
+    this.#clock = clock;
   }
 
   begin(cancel: Cancel): void {
-    if (this.#waiting.size === 0) this.#lastResponseMs = performance.now();
+    if (this.#waiting.size === 0) this.#lastResponseMs = this.#clock.monotonic();
     this.#waiting.add(cancel);
-    this.#timer ??= setInterval(() => void this.#check(), CHECK_INTERVAL_MS).unref();
+    this.#cancelTimer ??= this.#checkLater();
   }
 
   /** Ends a request that got no response, which says nothing about the member. */
@@ -34,25 +38,26 @@ export class HangDetector implements Disposable {
   /** Ends a request that got its response. */
   end(cancel: Cancel): void {
     this.#waiting.delete(cancel);
-    this.#lastResponseMs = performance.now();
+    this.#lastResponseMs = this.#clock.monotonic();
   }
 
   [Symbol.dispose](): void {
-    clearInterval(this.#timer);
-    this.#timer = undefined;
+    this.#cancelTimer?.();
+    this.#cancelTimer = undefined;
+  }
+
+  #checkLater(): () => void {
+    return this.#clock.after(CHECK_INTERVAL_MS, () => void this.#check());
   }
 
   async #check(): Promise<void> {
-    if (this.#waiting.size === 0) {
-      clearInterval(this.#timer);
-      this.#timer = undefined;
-    }
+    this.#cancelTimer = this.#waiting.size === 0 ? undefined : this.#checkLater();
     const lastResponseMs = this.#lastResponseMs;
-    if (this.#waiting.size === 0 || this.#probing || performance.now() - lastResponseMs < PROBE_AFTER_MS) return;
+    if (this.#waiting.size === 0 || this.#probing || this.#clock.monotonic() - lastResponseMs < PROBE_AFTER_MS) return;
     this.#probing = true;
     const isResponsive = await this.#isResponsive();
     this.#probing = false;
-    if (isResponsive) this.#lastResponseMs = performance.now();
+    if (isResponsive) this.#lastResponseMs = this.#clock.monotonic();
     else if (this.#lastResponseMs === lastResponseMs)
       for (const cancel of this.#waiting) cancel(new Error('the member is not responding'));
   }

@@ -7,7 +7,7 @@ import { EtcdClient } from '@naru/etcd-client';
 import { startStore, StoreRecorder } from '@naru/testkit';
 import { TXN_PATH } from '../src/txn-batcher.ts';
 
-const store = await startStore('kv-raft');
+const store = await startStore('in-memory');
 t.teardown(async () => await store[Symbol.asyncDispose]());
 
 function put(key: string, valueBytes = 1): TxnRequest {

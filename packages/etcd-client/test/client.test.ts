@@ -7,12 +7,12 @@ import { startStore, StoreRecorder } from '@naru/testkit';
 
 const bytes = (text: string): Buffer => Buffer.from(text);
 
-const storeProcess = await startStore();
-const client = new EtcdClient({ endpoints: [storeProcess.clientUrl] });
+const store = await startStore();
+const client = new EtcdClient({ endpoints: [store.clientUrl] });
 
 t.teardown(async () => {
   await client[Symbol.asyncDispose]();
-  await storeProcess[Symbol.asyncDispose]();
+  await store[Symbol.asyncDispose]();
 });
 
 async function listen(server: Server): Promise<string> {
@@ -104,10 +104,10 @@ await t.test('grants, renews, describes and revokes leases', async (t) => {
   await t.rejects(client.leaseRevoke(77n), { code: 'leaseNotFound' });
 });
 
-await t.test('tells status and members', async (t) => {
+await t.test('reports status and members', async (t) => {
   const status = await client.status();
   t.match(status, { version: /^3\.4/u, isLearner: false, leader: status.header.memberId });
-  t.match(await client.memberList(), { members: [{ id: status.header.memberId, name: storeProcess.name }] });
+  t.match(await client.memberList(), { members: [{ id: status.header.memberId, name: store.name }] });
 });
 
 await t.test('watches over one stream, both ways at once', async (t) => {
@@ -149,7 +149,7 @@ await t.test('watches over one stream, both ways at once', async (t) => {
   ]);
 });
 
-await t.test('ends a watch with its signal, and tells a compacted start', async (t) => {
+await t.test('ends a watch with its signal, and reports a compacted start revision', async (t) => {
   const stop = new AbortController();
   const stream = client.watch({ key: bytes('z') }, { signal: stop.signal });
   for await (const response of stream) if (response.created) stop.abort();
@@ -161,14 +161,14 @@ await t.test('ends a watch with its signal, and tells a compacted start', async 
   t.ok((compacted[1]?.compactRevision ?? 0) > 1);
 });
 
-await t.test('goes on with the next endpoint when one refuses', async (t) => {
+await t.test('fails over when an endpoint refuses the connection', async (t) => {
   const closed = createServer();
   const refusing = await listen(closed);
   await new Promise((resolve) => closed.close(resolve));
-  await using failover = new EtcdClient({ endpoints: [refusing, storeProcess.clientUrl], random: () => 0 });
+  await using failover = new EtcdClient({ endpoints: [refusing, store.clientUrl], random: () => 0 });
   await failover.put({ key: bytes('failover'), value: bytes('x') });
   t.equal((await failover.range({ key: bytes('failover') })).count, 1);
-  await using watching = new EtcdClient({ endpoints: [refusing, storeProcess.clientUrl], random: () => 0 });
+  await using watching = new EtcdClient({ endpoints: [refusing, store.clientUrl], random: () => 0 });
   for await (const response of watching.watch({ key: bytes('failover') })) {
     t.equal(response.created, true);
     break;
@@ -183,7 +183,7 @@ await t.test('goes on with the next endpoint when one refuses', async (t) => {
   );
 });
 
-await t.test('never sends a write twice when its answer is lost, but does so with a read', async (t) => {
+await t.test('resends a read whose response is lost, but never a write', async (t) => {
   let requests = 0;
   const dropping = createServer((socket) => {
     socket.on('error', () => {});
@@ -194,7 +194,7 @@ await t.test('never sends a write twice when its answer is lost, but does so wit
   });
   const lossy = await listen(dropping);
   t.teardown(() => dropping.close());
-  await using unlucky = new EtcdClient({ endpoints: [lossy, storeProcess.clientUrl], random: () => 0 });
+  await using unlucky = new EtcdClient({ endpoints: [lossy, store.clientUrl], random: () => 0 });
   const error = await unlucky.txn({ success: [{ requestPut: { key: bytes('lost') } }] }).then(
     () => undefined,
     (error: unknown) => error,
@@ -202,7 +202,7 @@ await t.test('never sends a write twice when its answer is lost, but does so wit
   t.ok(isEtcdError(error, 'unknownFate'));
   t.equal(requests, 1);
   t.equal((await client.range({ key: bytes('lost') })).count, 0);
-  await using reader = new EtcdClient({ endpoints: [lossy, storeProcess.clientUrl], random: () => 0 });
+  await using reader = new EtcdClient({ endpoints: [lossy, store.clientUrl], random: () => 0 });
   t.equal((await reader.range({ key: bytes('lost') })).count, 0);
   t.equal(requests, 2);
 });
@@ -235,7 +235,7 @@ await t.test('gives up a silent server by signal or by timeout', async (t) => {
 });
 
 await t.test('concurrent txns are batched on kv-raft, and single calls on etcd', async (t) => {
-  await using recorder = await StoreRecorder.start(storeProcess);
+  await using recorder = await StoreRecorder.start(store);
   await using recorded = new EtcdClient({ endpoints: [recorder.clientUrl] });
   await recorded.status();
   await Promise.all(
@@ -246,5 +246,3 @@ await t.test('concurrent txns are batched on kv-raft, and single calls on etcd',
     process.env['NARU_TEST_STORE'] === 'etcd' ? ['/v3/kv/txn', '/v3/kv/txn'] : [BATCH_PATH],
   );
 });
-
-t.end();

@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { createServer } from 'node:http';
+import { createServer, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import t, { type Test } from 'tap';
 import { EtcdClient } from '@naru/etcd-client';
@@ -7,6 +7,7 @@ import { eventually } from '@naru/testkit';
 
 const key = Buffer.from('k');
 const header = '"header":{"revision":"7"}';
+const done = `{${header}}`;
 
 /** A member that answers every request, unless its `state` says otherwise. */
 async function startMember(test: Test, host = '127.0.0.1') {
@@ -20,7 +21,7 @@ async function startMember(test: Test, host = '127.0.0.1') {
       request.on('data', () => member.state === 'serving' && response.write(`{"result":{${header}}}\n`));
     else {
       if (request.url === '/v3/kv/put') member.writes++;
-      response.end(`{${header}}`);
+      response.end(done);
     }
   }).listen(0, host);
   await once(server, 'listening');
@@ -49,9 +50,35 @@ async function openWatch(client: EtcdClient): Promise<{ readonly ended: Promise<
   return { ended };
 }
 
-t.jobs = 8;
+/** A client of two members. The first has no leader, and treats writes as `write` does. It emits `probe` for each status request. */
+async function leaderlessClient(
+  test: Test,
+  otherHasLeader: boolean,
+  write: (response: ServerResponse, member: Server) => void,
+): Promise<EtcdClient> {
+  const endpoints = [0, 1].map(async (member) => {
+    const server: Server = createServer((request, response) => {
+      if (request.url === '/v3/maintenance/status') {
+        response.end(member !== 0 && otherHasLeader ? '{"leader":"1"}' : '{}');
+        server.emit('probe');
+      } else if (member === 0) write(response, server);
+      else response.end(done);
+    }).listen(0, '127.0.0.1');
+    await once(server, 'listening');
+    test.teardown(() => server.close());
+    return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  });
+  return new EtcdClient({ endpoints: await Promise.all(endpoints), random: () => 0 });
+}
 
-void t.test('a watch leaves a silent member together with the calls, which skip another silent one', async (t) => {
+// These tests mostly wait for the client's probe intervals, so they run at the same time.
+t.jobs = 10;
+const running: Promise<unknown>[] = [];
+function concurrently(title: string, test: (t: Test) => Promise<void>): void {
+  running.push(t.test(title, test));
+}
+
+concurrently('a watch leaves a silent member together with the calls, which skip another silent one', async (t) => {
   const [first, second, third] = [await startMember(t), await startMember(t), await startMember(t)];
   await using client = new EtcdClient({ endpoints: [first.url, second.url, third.url], random: () => 0 });
   const { ended } = await openWatch(client);
@@ -63,7 +90,7 @@ void t.test('a watch leaves a silent member together with the calls, which skip 
   t.equal(third.writes, 1);
 });
 
-void t.test('an idle watch notices that a member on another host is silent', async (t) => {
+concurrently('an idle watch notices that a member on another host is silent', async (t) => {
   const [first, second] = [await startMember(t), await startMember(t, '127.0.0.2')];
   await using client = new EtcdClient({ endpoints: [first.url, second.url], random: () => 0 });
   const { ended } = await openWatch(client);
@@ -73,7 +100,7 @@ void t.test('an idle watch notices that a member on another host is silent', asy
   t.equal(second.writes, 1);
 });
 
-void t.test('the preferred member is used once it is no longer a learner', async (t) => {
+concurrently('the preferred member is used once it is no longer a learner', async (t) => {
   const [local, remote] = [await startMember(t), await startMember(t)];
   local.state = 'learner';
   await using client = new EtcdClient({ endpoints: [remote.url] });
@@ -87,7 +114,7 @@ void t.test('the preferred member is used once it is no longer a learner', async
   });
 });
 
-void t.test('a member that leaves the list loses its calls and watches', async (t) => {
+concurrently('a member that leaves the list loses its calls and watches', async (t) => {
   const [removed, kept] = [await startMember(t), await startMember(t)];
   await using client = new EtcdClient({ endpoints: [removed.url, kept.url], random: () => 0 });
   const { ended } = await openWatch(client);
@@ -97,7 +124,7 @@ void t.test('a member that leaves the list loses its calls and watches', async (
   t.same([removed.writes, kept.writes], [0, 1]);
 });
 
-void t.test('a write waits for the only member to start, and is sent once', async (t) => {
+concurrently('a write waits for the only member to start, and is sent once', async (t) => {
   const member = await startMember(t);
   member.stop();
   await using client = new EtcdClient({ endpoints: [member.url], waitForReadyMs: 60_000 });
@@ -108,3 +135,30 @@ void t.test('a write waits for the only member to start, and is sent once', asyn
   await written;
   t.equal(member.writes, 1);
 });
+
+concurrently('a write does not wait at a member without a leader when another has one', async (t) => {
+  await using client = await leaderlessClient(t, true, () => undefined);
+  await t.rejects(client.put({ key }), { code: 'unknownFate', message: /the member is not responding/u });
+  t.equal((await client.put({ key })).header.revision, 7);
+});
+
+concurrently('a write keeps waiting while no member has a leader', async (t) => {
+  await using client = await leaderlessClient(t, false, (response, member) => {
+    // A second probe shows that the first one did not cancel the write.
+    member.once('probe', () => member.once('probe', () => response.end(done)));
+  });
+  t.equal((await client.put({ key })).header.revision, 7);
+});
+
+for (const message of ['etcdserver: no leader', 'etcdserver: request timed out'])
+  concurrently(`after "${message}" the next write goes to another member`, async (t) => {
+    await using client = await leaderlessClient(
+      t,
+      true,
+      (response) => void response.writeHead(503).end(JSON.stringify({ code: 14, message })),
+    );
+    await t.rejects(client.put({ key }), { message: new RegExp(message, 'u') });
+    t.equal((await client.put({ key })).header.revision, 7);
+  });
+
+await Promise.all(running);

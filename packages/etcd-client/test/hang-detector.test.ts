@@ -1,51 +1,46 @@
-import { setTimeout as delay } from 'node:timers/promises';
 import t from 'tap';
-import { eventually } from '@naru/testkit';
+import { VirtualClock } from '@naru/testkit';
 import { HangDetector } from '../src/hang-detector.ts';
 
-await t.test('who waits for a member that is not there any more is told', async (t) => {
-  let asked = 0;
-  const hangDetector = new HangDetector(async () => {
-    asked++;
-    return false;
-  });
-  const reasons: Error[] = [];
-  const cancel = (reason: Error): void => {
-    reasons.push(reason);
-    hangDetector.end(cancel);
+/** A detector with one pending request, whose probes get their result from `probe`. */
+function pendingRequest(probe: (clock: VirtualClock) => Promise<boolean>) {
+  const clock = new VirtualClock();
+  const seen = { probes: 0, reasons: [] as string[] };
+  const detector = new HangDetector(async () => {
+    seen.probes++;
+    return await probe(clock);
+  }, clock);
+  const cancel = ({ message }: Error): void => {
+    seen.reasons.push(message);
+    detector.end(cancel);
   };
-  hangDetector.begin(cancel);
-  await eventually(() => reasons.length === 1);
-  t.equal(asked, 1);
-  t.match(reasons[0], { message: /is not responding/u });
+  detector.begin(cancel);
+  return { clock, detector, seen };
+}
+
+await t.test('a request to an unresponsive member is canceled after one probe', async (t) => {
+  const { clock, seen } = pendingRequest(async () => false);
+  await clock.advance(999);
+  t.equal(seen.probes, 0);
+  await clock.advance(10_000);
+  t.same(seen, { probes: 1, reasons: ['the member is not responding'] });
+  t.equal(clock.pending, 0, 'an idle detector has no timer');
 });
 
-await t.test('who waits long for a member that is there goes on waiting', async (t) => {
-  let asked = 0;
-  const hangDetector = new HangDetector(async () => {
-    asked++;
-    return true;
-  });
-  const cancel = (): void => void t.fail();
-  hangDetector.begin(cancel);
-  await eventually(() => asked === 1);
-  hangDetector.end(cancel);
+await t.test('a slow request to a responsive member keeps waiting', async (t) => {
+  const { clock, detector, seen } = pendingRequest(async () => true);
+  await clock.advance(3000);
+  t.same(seen, { probes: 3, reasons: [] });
+  detector[Symbol.dispose]();
+  t.equal(clock.pending, 0);
 });
 
-await t.test('an answer during the question is one too', async (t) => {
-  let asked = 0;
-  const hangDetector = new HangDetector(async () => {
-    asked++;
-    await delay(50);
-    hangDetector.end(other);
-    return false;
-  });
-  const cancel = (): void => void t.fail();
+await t.test('a response that arrives during a failing probe keeps the other requests waiting', async (t) => {
+  const { clock, detector, seen } = pendingRequest(async (time) => await time.sleep(100).then(() => false));
   const other = (): void => undefined;
-  hangDetector.begin(cancel);
-  hangDetector.begin(other);
-  await eventually(() => asked === 1);
-  await delay(100);
-  hangDetector.end(cancel);
-  t.pass();
+  detector.begin(other);
+  await clock.advance(1050);
+  detector.end(other);
+  await clock.advance(500);
+  t.same(seen, { probes: 1, reasons: [] });
 });

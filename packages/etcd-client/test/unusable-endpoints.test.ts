@@ -83,5 +83,5 @@ await t.test('checkEndpoint names the cause and the remedy', async (t) => {
 await t.test('checkEndpoint gives up on a silent endpoint, or when its signal aborts', async (t) => {
   const silent = await listen(createServer(() => {}));
   await t.rejects(checkEndpoint(silent, { signal: AbortSignal.abort(new Error('stopped')) }), /stopped/u);
-  t.match(await checkEndpoint(silent), { cause: 'unreachable', message: /\(timed out\)/u });
+  t.match(await checkEndpoint(silent, { timeoutMs: 50 }), { cause: 'unreachable', message: /\(timed out\)/u });
 });

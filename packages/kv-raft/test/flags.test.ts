@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process';
-import { join } from 'node:path';
 import t from 'tap';
 import { parseFlags, UsageError } from '@naru/component';
+import { componentMain } from '@naru/testkit';
 import {
   checkFlags,
   checkInitialCluster,
@@ -80,7 +80,7 @@ await t.test('flags of etcd that are missing are refused by name', async (t) => 
 });
 
 await t.test('a data dir that cannot be written is one clear line', (t) => {
-  const main = join(import.meta.dirname, '..', 'src', 'main.ts');
+  const main = componentMain('kv-raft');
   const ports = ['--listen-client-urls=http://127.0.0.1:0', '--listen-peer-urls=http://127.0.0.1:0'];
   const run = spawnSync(process.execPath, [main, '--data-dir=/dev/null/data', ...ports], { encoding: 'utf8' });
   t.equal(run.status, 2);

@@ -2,7 +2,6 @@ import { createHash } from 'node:crypto';
 import { appendFileSync, globSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { EtcdClient } from '@naru/etcd-client';
 import { backupCommand } from '../../src/backup-command.ts';
 import { readStoppedCluster } from '../../src/backup/stopped-cluster.ts';
 import { nodeDisk as disk } from '../../src/disk/node-disk.ts';
@@ -10,12 +9,8 @@ import { encodeCommand } from '../../src/driver/envelope.ts';
 import { encodeConfChangeContext } from '../../src/driver/membership.ts';
 import { encodeConfChange } from '../../src/raft/conf-change.ts';
 import type { Entry } from '../../src/raft/message.ts';
-import { restoreCommand } from '../../src/restore-command.ts';
 import { CommandEncoder, type Command } from '../../src/state-machine/command.ts';
 import { Wal } from '../../src/wal/wal.ts';
-import { Members } from '../cluster/members.ts';
-
-t.setTimeout(120_000);
 
 const id = { instance: 0n, request: 0 };
 const founding = [1n, 2n, 3n].map((memberId, i): Entry => {
@@ -127,43 +122,4 @@ await t.test('the flags are checked', async (t) => {
   await refused(/either --data-dir or --snapshot/u, 'f', '--data-dir=a', '--snapshot=b');
   await refused(/require --format etcd/u, 'f', '--data-dir=a', '--bump-revision=1');
   await refused(/requires --snapshot/u, 'f', '--data-dir=a', '--skip-hash-check');
-});
-
-await t.test('members started by hand recover from one killed survivor with a damaged snapshot', async (t) => {
-  await using cluster = await Members.startWith({
-    ports: { from: 29_100, to: 29_119 },
-    flags: ['--snapshot-count=20'],
-  });
-  const directoryOf = ({ name }: { readonly name: string }): string => join(cluster.dataDir, name);
-  const leader = await cluster.leader();
-  const file = join(cluster.dataDir, 'backup.db');
-  const told: string[] = [];
-  const backup = async (): Promise<void> =>
-    await backupCommand([file, `--data-dir=${directoryOf(leader)}`], (line) => void told.push(line));
-  const all = { key: Buffer.alloc(1), rangeEnd: Buffer.alloc(1) };
-  await using client = new EtcdClient({ endpoints: [leader.clientUrl] });
-  const lease = await client.leaseGrant({ ttl: 1000 });
-  for (let i = 0; i < 70; i++) await client.put({ key: Buffer.from(`k${i % 50}`), lease: lease.id });
-  const before = await client.range(all);
-  await t.rejects(backup(), /in use/u, 'a running member is not read');
-  await Promise.all(cluster.members.map(async (each) => await cluster.stopMember(each, 'SIGKILL')));
-  damage(filesOf(directoryOf(leader), 'snap/*.snap').at(-1), 400);
-  await backup();
-  t.match(told.join(), /only 1 of 3 members/u);
-  t.equal(statSync(file).mode & 0o777, 0o600);
-
-  const initialCluster = cluster.members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join();
-  for (const member of cluster.members) {
-    rmSync(directoryOf(member), { recursive: true });
-    const own = [`--name=${member.name}`, `--initial-advertise-peer-urls=${member.peerUrl}`];
-    const shared = [`--initial-cluster=${initialCluster}`, '--initial-cluster-token=recovered'];
-    const bump = ['--bump-revision=1000', '--mark-compacted'];
-    await restoreCommand([file, `--data-dir=${directoryOf(member)}`, ...own, ...shared, ...bump], () => {});
-  }
-  await cluster.startAll();
-  await using recovered = new EtcdClient({ endpoints: cluster.urls });
-  const after = await recovered.range(all);
-  t.same(after.kvs, before.kvs);
-  t.equal(after.header.revision, before.header.revision + 1000);
-  t.equal((await recovered.leaseLeases()).leases.length, 1);
 });

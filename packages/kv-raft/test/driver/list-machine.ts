@@ -36,5 +36,6 @@ export class ListMachine implements StateMachine<number> {
 }
 
 async function* chunksOf(bytes: Buffer): AsyncGenerator<Uint8Array> {
-  for (let at = 0; at < bytes.length; at += 1000) yield bytes.subarray(at, at + 1000);
+  const size = Math.max(1000, Math.ceil(bytes.length / 32));
+  for (let at = 0; at < bytes.length; at += size) yield bytes.subarray(at, at + size);
 }

@@ -1,9 +1,7 @@
-import { mkdtemp, rm } from 'node:fs/promises';
-import { createServer, type AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { setImmediate as turn } from 'node:timers/promises';
 import { DynamicTls, silentLogger, systemClock } from '@naru/component';
-import { eventually } from '@naru/testkit';
+import { eventually, freePorts, SeededRandom, SimulatedDisk } from '@naru/testkit';
+import { nodeDisk } from '../../src/disk/node-disk.ts';
 import type { Member } from '../../src/driver/member.ts';
 import { openMember } from '../../src/driver/open-member.ts';
 import { HttpDiscovery } from '../../src/peer/http-discovery.ts';
@@ -11,18 +9,8 @@ import { HttpTransport } from '../../src/peer/http-transport.ts';
 import type { Message } from '../../src/raft/message.ts';
 import { ListMachine } from './list-machine.ts';
 
-export async function freePorts(count: number): Promise<number[]> {
-  const servers = await Promise.all(
-    Array.from({ length: count }, async () => {
-      const server = createServer();
-      await new Promise<void>((done) => server.listen(0, '127.0.0.1', () => done()));
-      return server;
-    }),
-  );
-  const ports = servers.map((server) => (server.address() as AddressInfo).port);
-  await Promise.all(servers.map((server) => new Promise((done) => server.close(done))));
-  return ports;
-}
+/** Options for a request that waits as long as it takes. */
+export const patiently = (): { readonly signal: AbortSignal } => ({ signal: new AbortController().signal });
 
 export interface Running {
   readonly member: Member<number>;
@@ -31,7 +19,9 @@ export interface Running {
 
 export interface LocalClusterOptions {
   readonly snapshotCount?: number;
-  /** How many members begin; default 3. */
+  /** Keeps the data in real files in this directory. Only for a single member: see LocalCluster. */
+  readonly directory?: string;
+  /** The number of founding members. Default: 3. */
   readonly size?: number;
   readonly strictReconfigCheck?: boolean;
   /** Whether a message is lost after it was sent. */
@@ -51,24 +41,33 @@ class LossyTransport extends HttpTransport {
   }
 }
 
-/** Members in this process, over real sockets and files: m1, m2, m3 begin, others may join. */
+/**
+ * Members in this process, connected by real sockets. m1, m2 and m3 found the cluster, and others may join.
+ *
+ * Raft counts ticks, and a timer fires at most once in each turn of the event loop. Messages and the simulated disk need only a few
+ * turns, so no load on the machine can make a member miss its leader. A real disk could stall for any number of turns.
+ */
 export class LocalCluster implements AsyncDisposable {
-  readonly directory: string;
-  /** Of each member, by its number. */
+  /** The peer URL of each member, by its number. */
   readonly urls: readonly string[];
   readonly running = new Map<string, Running>();
   readonly #options: LocalClusterOptions;
+  readonly #random = new SeededRandom(1);
+  readonly #disk = new SimulatedDisk({
+    clock: { ...systemClock, sleep: async () => await turn() },
+    random: this.#random.fork(),
+  });
 
-  private constructor(directory: string, ports: readonly number[], options: LocalClusterOptions) {
-    this.directory = directory;
+  private constructor(ports: readonly number[], options: LocalClusterOptions) {
     this.urls = ports.map((port) => `http://127.0.0.1:${port}`);
     this.#options = options;
   }
 
+  /** Resolves when the founding members have a leader. */
   static async start(options: LocalClusterOptions = {}): Promise<LocalCluster> {
-    const directory = await mkdtemp(join(tmpdir(), 'kv-raft-members-'));
-    const cluster = new LocalCluster(directory, await freePorts(6), options);
+    const cluster = new LocalCluster(await freePorts(6), options);
     await Promise.all(cluster.firstNames.map((name) => cluster.open(name)));
+    await cluster.leader();
     return cluster;
   }
 
@@ -88,17 +87,19 @@ export class LocalCluster implements AsyncDisposable {
   /** Opens a member that listens at `url`. */
   async openAt(name: string, url: string, joining?: readonly string[]): Promise<Running> {
     const machine = new ListMachine();
-    const ports = { clock: systemClock, random: Math.random };
+    const ports = { clock: systemClock, random: this.#random.fork().next };
+    const { directory } = this.#options;
     const member = await openMember({
       ports,
       name,
-      dataDir: join(this.directory, name),
+      dataDir: `${directory ?? ''}/${name}`,
+      disk: directory === undefined ? this.#disk : nodeDisk,
       initialCluster: (joining ?? this.firstNames).map((each) => ({ name: each, peerUrls: [this.urlOf(each)] })),
       initialClusterState: joining === undefined ? 'new' : 'existing',
       discovery: new HttpDiscovery({ listenUrls: [url], tls: new DynamicTls({}), clientCertAuth: false }),
       advertiseClientUrls: [`http://client.${name}`],
-      heartbeatIntervalMs: 50,
-      electionTimeoutMs: 1000,
+      heartbeatIntervalMs: 10,
+      electionTimeoutMs: 300,
       snapshotCount: this.#options.snapshotCount ?? 100_000,
       snapshotCatchUpEntries: 10,
       strictReconfigCheck: this.#options.strictReconfigCheck ?? false,
@@ -121,8 +122,8 @@ export class LocalCluster implements AsyncDisposable {
   }
 
   /** Deletes a member's data dir. */
-  async forget(name: string): Promise<void> {
-    await rm(join(this.directory, name), { recursive: true });
+  forget(name: string): void {
+    this.#disk.wipe(`/${name}`);
   }
 
   get(name: string): Running {
@@ -131,13 +132,22 @@ export class LocalCluster implements AsyncDisposable {
     return running;
   }
 
+  /**
+   * Waits until all running members follow one leader in the same term, and have published their names through it. No election is
+   * in progress then, so a later proposal cannot lose its leader.
+   */
   async leader(): Promise<string> {
-    let name: string | undefined;
-    await eventually(() => {
-      name = [...this.running].find(([, { member }]) => member.isLeader)?.[0];
-      return name !== undefined;
+    return await eventually(() => {
+      const running = [...this.running];
+      const [name, leader] = running.find(([, { member }]) => member.isLeader) ?? [];
+      if (name === undefined || leader === undefined) return false;
+      const expected = leader.member.status();
+      const isSettled = running.every(([each, { member }]) => {
+        const { leaderId, term, members } = member.status();
+        return leaderId === expected.memberId && term === expected.term && members.some((info) => info.name === each);
+      });
+      return isSettled && name;
     });
-    return name ?? '';
   }
 
   async allHave(items: readonly string[]): Promise<void> {
@@ -147,6 +157,5 @@ export class LocalCluster implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all([...this.running.keys()].map((name) => this.stop(name)));
-    await rm(this.directory, { recursive: true });
   }
 }

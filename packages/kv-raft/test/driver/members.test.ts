@@ -1,16 +1,14 @@
 import { globSync } from 'node:fs';
 import { eventually } from '@naru/testkit';
 import t from 'tap';
-import { LocalCluster } from './local-cluster.ts';
-
-const soon = (): { readonly signal: AbortSignal } => ({ signal: AbortSignal.timeout(10_000) });
+import { LocalCluster, patiently } from './local-cluster.ts';
 
 await t.test('three members on localhost', async (t) => {
   await using cluster = await LocalCluster.start();
   const expected: string[] = [];
   const put = async (name: string, item: string): Promise<void> => {
     expected.push(item);
-    t.equal(await cluster.get(name).member.propose(Buffer.from(item), soon()), expected.length);
+    t.equal(await cluster.get(name).member.propose(Buffer.from(item), patiently()), expected.length);
   };
 
   await t.test('a proposal at any member is applied by all', async () => {
@@ -22,7 +20,7 @@ await t.test('three members on localhost', async (t) => {
     for (const name of ['m1', 'm2', 'm3']) {
       await put('m1', `before the read of ${name}`);
       const { member, machine } = cluster.get(name);
-      await member.readIndex(soon());
+      await member.readIndex(patiently());
       t.equal(machine.items.length, expected.length);
     }
   });
@@ -41,7 +39,7 @@ await t.test('three members on localhost', async (t) => {
     const leader = await cluster.leader();
     const { member } = cluster.get(leader);
     const items = Array.from({ length: 500 }, (_, i) => `bulk ${i}`);
-    const results = await Promise.all(items.map((item) => member.propose(Buffer.from(item), soon())));
+    const results = await Promise.all(items.map((item) => member.propose(Buffer.from(item), patiently())));
     const first = expected.length + 1;
     t.strictSame(
       results,
@@ -51,7 +49,7 @@ await t.test('three members on localhost', async (t) => {
     await cluster.allHave(expected);
   });
 
-  await t.test('the leader stops: it hands over, the others go on, and it catches up when it is back', async (t) => {
+  await t.test('a stopping leader hands over, and catches up after its restart', async (t) => {
     const old = await cluster.leader();
     await cluster.stop(old);
     const next = await cluster.leader();
@@ -61,15 +59,12 @@ await t.test('three members on localhost', async (t) => {
     await cluster.allHave(expected);
   });
 
-  await t.test('all stop and start: everything is there', async () => {
+  await t.test('a restart of all members loses nothing', async () => {
     for (const name of ['m1', 'm2', 'm3']) await cluster.stop(name);
     await Promise.all(['m1', 'm2', 'm3'].map((name) => cluster.open(name)));
+    await cluster.leader();
     await put('m2', 'after the restart');
     await cluster.allHave(expected);
-  });
-
-  await t.test('a data dir that is in use is refused', async (t) => {
-    await t.rejects(cluster.open('m1'), { message: /in use/u });
   });
 });
 
@@ -81,7 +76,7 @@ await t.test('a member that lags behind the log gets a snapshot, and starts from
   await cluster.stop(away);
   const items = Array.from({ length: 300 }, (_, i) => `item ${i}`);
   for (let at = 0; at < items.length; at += 20)
-    await Promise.all(items.slice(at, at + 20).map((item) => member.propose(Buffer.from(item), soon())));
+    await Promise.all(items.slice(at, at + 20).map((item) => member.propose(Buffer.from(item), patiently())));
   await cluster.open(away);
   await cluster.allHave(items);
   await cluster.stop(away);
@@ -90,16 +85,22 @@ await t.test('a member that lags behind the log gets a snapshot, and starts from
   t.ok(cluster.get(away).member.status().appliedIndex > 300);
 });
 
-await t.test('a few large entries bring a snapshot, too', async (t) => {
-  await using cluster = await LocalCluster.start({ size: 1 });
+await t.test('a few large entries also trigger a snapshot', async (t) => {
+  const directory = t.testdir();
+  await using cluster = await LocalCluster.start({ size: 1, directory });
   const { member } = cluster.get(await cluster.leader());
-  const snapshots = (): number => globSync('**/*.snap', { cwd: cluster.directory }).length;
+  const snapshots = (): number => globSync('**/*.snap', { cwd: directory }).length;
   const writeMiB = async (count: number): Promise<void> => {
-    for (let i = 0; i < count; i++) await member.propose(Buffer.alloc(1 << 20, 'x'), soon());
+    for (let i = 0; i < count; i++) await member.propose(Buffer.alloc(1 << 20, 'x'), patiently());
   };
   const before = snapshots();
   await writeMiB(30);
   t.equal(snapshots(), before);
   await writeMiB(3);
   await eventually(() => snapshots() === before + 1);
+});
+
+await t.test('a data dir that is in use is refused', async (t) => {
+  await using cluster = await LocalCluster.start({ size: 1, directory: t.testdir() });
+  await t.rejects(cluster.open('m1'), { message: /in use/u });
 });

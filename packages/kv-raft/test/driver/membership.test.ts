@@ -1,38 +1,18 @@
 import { eventually } from '@naru/testkit';
 import t from 'tap';
-import { ConsensusError, MemberRemovedError, type MemberInfo, type MembershipChange } from '../../src/consensus.ts';
+import { MemberRemovedError, type MemberInfo, type MembershipChange } from '../../src/consensus.ts';
 import { joinCluster } from '../../src/driver/join-cluster.ts';
 import { checkReconfiguration, HEALTH_INTERVAL_MS } from '../../src/driver/reconfiguration.ts';
 import type { RemoteCluster } from '../../src/peer/discovery.ts';
 import type { Message } from '../../src/raft/message.ts';
-import { LocalCluster } from './local-cluster.ts';
+import { LocalCluster, patiently } from './local-cluster.ts';
 
-const soon = (): { readonly signal: AbortSignal } => ({ signal: AbortSignal.timeout(15_000) });
-
-/** On a busy machine a leader may be lost at any time: then it is asked for again. */
 async function change(cluster: LocalCluster, at: string, change: MembershipChange): Promise<MemberInfo> {
-  for (;;)
-    try {
-      return await cluster.get(at).member.changeMembership(change, soon());
-    } catch (error) {
-      if (!isLeaderLost(error)) throw error;
-    }
+  return await cluster.get(at).member.changeMembership(change, patiently());
 }
 
-/** Applies an item once, even if the leader that has it is lost. */
 async function put(cluster: LocalCluster, at: string, item: string): Promise<void> {
-  const { member, machine } = cluster.get(at);
-  // What the next leader does not have when it serves reads is lost for good.
-  for (; !machine.items.includes(item); await member.readIndex(soon()))
-    try {
-      await member.propose(Buffer.from(item), soon());
-    } catch (error) {
-      if (!isLeaderLost(error)) throw error;
-    }
-}
-
-function isLeaderLost(error: unknown): boolean {
-  return error instanceof ConsensusError && error.code === 'leader-lost';
+  await cluster.get(at).member.propose(Buffer.from(item), patiently());
 }
 
 function idOf(cluster: LocalCluster, name: string): bigint {
@@ -47,7 +27,7 @@ function memberUrls(cluster: LocalCluster, at: string): string {
     .join();
 }
 
-await t.test('members join, learn, get a vote, move and leave', async (t) => {
+await t.test('members are added, promoted, updated and removed', async (t) => {
   await using cluster = await LocalCluster.start({ snapshotCount: 40 });
   const items: string[] = [];
   const putMore = async (at: string, count: number): Promise<void> => {
@@ -61,7 +41,7 @@ await t.test('members join, learn, get a vote, move and leave', async (t) => {
   const leader = await cluster.leader();
   const follower = cluster.firstNames.find((each) => each !== leader) ?? '';
 
-  await t.test('a learner is added by way of a follower, and gets a snapshot', async (t) => {
+  await t.test('a learner is added through a follower, and receives a snapshot', async (t) => {
     const added = await change(cluster, follower, {
       type: 'add',
       peerUrls: [cluster.urlOf('m4')],
@@ -86,10 +66,10 @@ await t.test('members join, learn, get a vote, move and leave', async (t) => {
         .member.status()
         .members.some(({ name }) => name === 'm4'),
     );
-    await member.readIndex(soon());
+    await member.readIndex(patiently());
   });
 
-  await t.test('it is promoted, restarts from its data dir, and counts', async (t) => {
+  await t.test('the learner is promoted, restarts from its data dir, and counts toward the quorum', async (t) => {
     const promoted = await change(cluster, 'm4', { type: 'promote', id: idOf(cluster, 'm4') });
     t.equal(promoted.isLearner, false);
     await cluster.stop('m4');
@@ -119,7 +99,7 @@ await t.test('members join, learn, get a vote, move and leave', async (t) => {
     t.ok(memberUrls(cluster, 'm2').includes(cluster.urlOf('m6')));
   });
 
-  await t.test('the leader is removed by itself: another leads, it stops, and a restart is refused', async (t) => {
+  await t.test('a leader that removes itself hands over and stops, and its restart is refused', async (t) => {
     const old = await cluster.leader();
     const { member } = cluster.get(old);
     const id = idOf(cluster, old);
@@ -135,10 +115,10 @@ await t.test('members join, learn, get a vote, move and leave', async (t) => {
     const back = await cluster.open(old);
     await t.rejects(back.member.failed, MemberRemovedError);
     await cluster.stop(old);
-    t.equal(cluster.get(next).member.status().term, term, 'it disturbs nobody');
+    t.equal(cluster.get(next).member.status().term, term, 'it causes no election');
   });
 
-  await t.test('a member that was away when it was removed is told so when it comes back', async (t) => {
+  await t.test('a member that was removed while it was down stops after its restart', async (t) => {
     const leader = await cluster.leader();
     const away = [...cluster.running.keys()].find((each) => each !== leader) ?? '';
     const id = idOf(cluster, away);
@@ -149,17 +129,18 @@ await t.test('members join, learn, get a vote, move and leave', async (t) => {
     const moved = away === 'm4' ? cluster.openAt('m4', cluster.urlOf('m6')) : cluster.open(away);
     await t.rejects((await moved).member.failed, MemberRemovedError);
     await cluster.stop(away);
-    t.equal(cluster.get(leader).member.status().term, term, 'it disturbs nobody');
+    t.equal(cluster.get(leader).member.status().term, term, 'it causes no election');
   });
 });
 
-await t.test('a cluster of one grows to two, and shrinks to one again, whoever goes', async (t) => {
+await t.test('a cluster of one grows to two, and either member can then be removed', async (t) => {
   for (const gone of ['m1', 'm2']) {
     await using cluster = await LocalCluster.start({ size: 1 });
     const m1 = idOf(cluster, 'm1');
     await t.rejects(change(cluster, 'm1', { type: 'remove', id: m1 }), { code: 'not-enough-started' });
     const { id } = await change(cluster, 'm1', { type: 'add', peerUrls: [cluster.urlOf('m2')], isLearner: false });
     await cluster.open('m2', ['m1', 'm2']);
+    await cluster.leader();
     await put(cluster, 'm2', 'two');
     await change(cluster, gone, { type: 'remove', id: gone === 'm1' ? m1 : id });
     const left = gone === 'm1' ? 'm2' : 'm1';
@@ -168,9 +149,8 @@ await t.test('a cluster of one grows to two, and shrinks to one again, whoever g
   }
 });
 
-await t.test('a change that had to wait for another is checked by what that made of the members', async (t) => {
+await t.test('a change that waited for another is checked against the new membership', async (t) => {
   await using cluster = await LocalCluster.start({ size: 1, strictReconfigCheck: true });
-  await eventually(() => cluster.get('m1').member.status().members[0]?.name === 'm1');
   const add = (name: string): Promise<MemberInfo> =>
     change(cluster, 'm1', { type: 'add', peerUrls: [cluster.urlOf(name)], isLearner: false });
   const [first, second] = await Promise.allSettled([add('m2'), add('m3')]);
@@ -179,7 +159,7 @@ await t.test('a change that had to wait for another is checked by what that made
   await cluster.open('m2', ['m1', 'm2']);
 });
 
-await t.test('a name that was lost on its way to the leader is told again', async (t) => {
+await t.test('a member publishes its name again if the proposal is lost', async (t) => {
   const lost = new Set<bigint>();
   const loses = ({ type, from }: Message): boolean => {
     if (type !== 'MsgProp' || lost.has(from)) return false;
@@ -188,26 +168,23 @@ await t.test('a name that was lost on its way to the leader is told again', asyn
   };
   await using cluster = await LocalCluster.start({ loses });
   const leader = await cluster.leader();
-  await eventually(() => lost.size >= 2, { deadlineMs: 15_000 });
-  await eventually(
-    () =>
-      cluster
-        .get(leader)
-        .member.status()
-        .members.every(({ name }) => name !== ''),
-    { deadlineMs: 30_000 },
+  t.ok(lost.size >= 2, 'the first proposal of each follower was lost');
+  await eventually(() =>
+    cluster
+      .get(leader)
+      .member.status()
+      .members.every(({ name }) => name !== ''),
   );
-  t.pass('all names are known');
 });
 
-await t.test('a member that lost its data dir may not begin anew', async (t) => {
+await t.test('a member that lost its data dir cannot bootstrap again', async (t) => {
   await using cluster = await LocalCluster.start();
   await eventually(() => {
     const { members } = cluster.get('m1').member.status();
     return members.filter(({ name }) => name !== '').length === 3;
   });
   await cluster.stop('m3');
-  await cluster.forget('m3');
+  cluster.forget('m3');
   await t.rejects(cluster.open('m3'), { message: /has already been bootstrapped/u });
 });
 
@@ -261,7 +238,7 @@ await t.test('changes that endanger the quorum are refused as etcd does', (t) =>
   t.end();
 });
 
-await t.test('who joins must be told of, and must tell all members', (t) => {
+await t.test('a joining member must list all members of the cluster', (t) => {
   const members = [
     { id: 1n, name: 'a', peerUrls: ['http://a'], clientUrls: [], isLearner: false },
     { id: 2n, name: '', peerUrls: ['http://b2', 'http://b1'], clientUrls: [], isLearner: true },

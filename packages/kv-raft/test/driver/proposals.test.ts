@@ -2,7 +2,7 @@ import t from 'tap';
 import { PendingProposals } from '../../src/driver/proposals.ts';
 import { LocalCluster } from './local-cluster.ts';
 
-await t.test('what a leader proposes for its term dies with it, and nothing else does', async (t) => {
+await t.test('only proposals that are bound to a term are rejected when it ends', async (t) => {
   const proposals = new PendingProposals<string>(1n);
   const { signal } = new AbortController();
   const data = (text: string) => (): Buffer => Buffer.from(text);
@@ -27,7 +27,7 @@ await t.test('what a leader proposes for its term dies with it, and nothing else
   t.equal(await bound, 'expired');
 });
 
-await t.test('what a former leader got is given up when the next one has shown what is committed', async (t) => {
+await t.test('uncommitted proposals of a former leader are rejected once a later term is applied', async (t) => {
   const proposals = new PendingProposals<string>(1n);
   const { signal } = new AbortController();
   const committed = proposals.add('normal', () => Buffer.from('a'), { signal });
@@ -45,7 +45,7 @@ await t.test('a leader that hands over fails none of its writes', async (t) => {
   await using cluster = await LocalCluster.start();
   const leader = await cluster.leader();
   const { member, machine } = cluster.get(leader);
-  const signal = AbortSignal.timeout(30_000);
+  const { signal } = new AbortController();
   await member.propose(Buffer.from('first'), { signal });
   const writes: Promise<number>[] = [];
   for (let i = 0; i < 200; i++) {

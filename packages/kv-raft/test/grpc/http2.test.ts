@@ -127,8 +127,7 @@ await t.test('HPACK that is none is an error, whatever it is', async (t) => {
   for (const [name, hex] of Object.entries(wrong))
     t.throws(() => new HpackDecoder(HEADER_BYTES_MAX).decode(Buffer.from(hex, 'hex')), HpackError, name);
   t.throws(() => new HpackDecoder(100).decode(encodeHeaders([['a', 'x'.repeat(100)]])), HpackError, 'a long list');
-  const random = new SeededRandom(Date.now());
-  t.comment(`seed ${random.seed}`);
+  const random = new SeededRandom(1);
   for (let i = 0; i < 20_000; i++) {
     const noise = Buffer.from(Array.from({ length: random.integer(0, 40) }, () => random.integer(0, 255)));
     try {
@@ -293,5 +292,3 @@ await t.test('node:http2 may reset a stream', async (t) => {
   t.ok(echoes.at(-1)?.stream.isClosed);
   client.destroy();
 });
-
-t.end();

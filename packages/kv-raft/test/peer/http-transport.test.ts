@@ -3,7 +3,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import t from 'tap';
 import { silentLogger, systemClock } from '@naru/component';
-import { eventually, VirtualClock } from '@naru/testkit';
+import { eventually, SeededRandom, VirtualClock } from '@naru/testkit';
 import { emptyReport } from '../../src/peer/discovery.ts';
 import { HttpTransport } from '../../src/peer/http-transport.ts';
 import { emptyConfState } from '../../src/raft/conf-change.ts';
@@ -30,7 +30,7 @@ await t.test('a snapshot whose receiver does not answer is given up, so that ano
     listenUrls: ['http://127.0.0.1:0'],
     snapshotIdleTimeoutMs: 200,
     clock: systemClock,
-    random: Math.random,
+    random: new SeededRandom(1).next,
     logger: silentLogger(),
   });
   await transport.start(handlers);
@@ -44,14 +44,19 @@ await t.test('a snapshot whose receiver does not answer is given up, so that ano
     transport.sendSnapshot({ type: 'MsgSnap', from: 1n, to: 2n, term: 1, snapshot }, content(), { signal }),
     { message: 'timed out sending the snapshot' },
   );
-  t.ok(received > 100_000);
+  await eventually(() => received > 100_000);
   hung.closeAllConnections();
   hung.close();
 });
 
 await t.test('a stream stays open when each of its pings meets a message on its way', async (t) => {
   const clock = new VirtualClock();
-  const common = { listenUrls: ['http://127.0.0.1:0'], logger: silentLogger(), clock, random: Math.random };
+  const common = {
+    listenUrls: ['http://127.0.0.1:0'],
+    logger: silentLogger(),
+    clock,
+    random: new SeededRandom(1).next,
+  };
   await using sender = new HttpTransport({ ...common, ids: { memberId: 1n, clusterId: 9n } });
   await using receiver = new HttpTransport({ ...common, ids: { memberId: 2n, clusterId: 9n } });
   const after = clock.after.bind(clock);

@@ -236,5 +236,3 @@ await t.test('a JWT tells who holds it, until it expires, rights change, or it w
     /rsa does not match sign-method ES256/u,
   );
 });
-
-t.end();

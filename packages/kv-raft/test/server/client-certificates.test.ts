@@ -1,17 +1,15 @@
-// Who may connect, and which user a certificate is.
+// Client certificates: access to the ports, and the user name.
 import { once } from 'node:events';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { request } from 'node:https';
 import { connect as connectHttp2 } from 'node:http2';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { spawn } from 'node:child_process';
-import { createInterface } from 'node:readline';
-import type { TlsMaterial } from '@naru/component';
+import { parseFlags, silentLogger, type TlsMaterial } from '@naru/component';
 import { checkEndpoint, EtcdClient } from '@naru/etcd-client';
-import { componentMain, TestAuthority } from '@naru/testkit';
+import { TestAuthority, testEnvironment } from '@naru/testkit';
 import t from 'tap';
+import { flags, toOptions } from '../../src/flags.ts';
+import { start } from '../../src/server.ts';
 import { startTestServer } from './test-server.ts';
 
 const authority = await TestAuthority.create('ca');
@@ -77,33 +75,26 @@ async function enableUsers(url: string): Promise<void> {
 }
 
 await t.test('a trusted CA alone requires client certificates on the client, metrics and peer ports', async (t) => {
-  const folder = await mkdtemp(join(tmpdir(), 'naru-kv-'));
-  for (const [name, pem] of Object.entries(member)) await writeFile(join(folder, name), pem);
+  const folder = t.testdir({ ca, cert: member.cert, key: member.key });
   const urls = ['listen-client', 'advertise-client', 'listen-metrics', 'listen-peer', 'initial-advertise-peer'];
-  const flags = [
+  const argv = [
     '--name=a',
+    `--data-dir=${join(folder, 'data')}`,
     '--initial-cluster=a=https://127.0.0.1:0',
     ...urls.map((each) => `--${each}-urls=https://127.0.0.1:0`),
     ...['--', '--peer-'].flatMap((side) => [
-      `${side}cert-file=cert`,
-      `${side}key-file=key`,
-      `${side}trusted-ca-file=ca`,
+      `${side}cert-file=${join(folder, 'cert')}`,
+      `${side}key-file=${join(folder, 'key')}`,
+      `${side}trusted-ca-file=${join(folder, 'ca')}`,
     ]),
   ];
-  const child = spawn(process.execPath, [componentMain('kv-raft'), ...flags], { cwd: folder });
-  const exited = once(child, 'close');
-  t.teardown(async () => {
-    child.kill('SIGKILL');
-    await exited;
-    await rm(folder, { recursive: true });
-  });
   const ports = new Map<string, string>();
-  for await (const line of createInterface({ input: child.stdout })) {
-    const { msg, purpose, port } = JSON.parse(line) as { msg: string; purpose: string; port: number };
-    if (msg === 'listening') ports.set(purpose, `https://127.0.0.1:${port}`);
-    if (ports.size === 3) break;
-  }
-  child.stdout.resume();
+  const logger = silentLogger();
+  logger.info = (fields: unknown) => {
+    const { purpose, port } = fields as { readonly purpose?: string; readonly port: number };
+    if (purpose !== undefined) ports.set(purpose, `https://127.0.0.1:${port}`);
+  };
+  await using _member = await start(await toOptions(parseFlags(flags, argv)), testEnvironment({ logger }));
   for (const [purpose, path] of Object.entries({ client: '/livez', metrics: '/livez', peer: '/members' })) {
     const url = `${ports.get(purpose)}${path}`;
     t.match(await ask(url, root), /^200 /u, purpose);

@@ -3,7 +3,7 @@ import { VirtualClock } from '@naru/testkit';
 import t from 'tap';
 import type { ConsensusStatus } from '../../src/consensus.ts';
 import { flags } from '../../src/flags.ts';
-import { HASHING_SHARE_MAX } from '../../src/server/corruption-checker.ts';
+import { differingMembers, HASHING_SHARE_MAX, type MemberHash } from '../../src/server/corruption-checker.ts';
 import { Replica, Services } from '../../src/server/services.ts';
 import { hashForPeer, type ComparableHash } from '../../src/state-machine/key-space-hash.ts';
 import type { CommandResult } from '../../src/state-machine/state-machine.ts';
@@ -106,4 +106,30 @@ await t.test('a store that takes long to hash is checked less often', async (t) 
     questions.push(fixture.questions);
   }
   t.same(questions, [2, 2, 2, 4]);
+});
+
+await t.test('the majority identifies the members that differ', (t) => {
+  const hash = (id: number, value: number, compactRevision = 5): MemberHash => ({
+    id: BigInt(id),
+    hash: value,
+    revision: 9,
+    compactRevision,
+  });
+  t.same(differingMembers([], 3), []);
+  t.same(differingMembers([hash(1, 7), hash(2, 7), hash(3, 7)], 3), []);
+  t.same(differingMembers([hash(1, 7), hash(2, 8), hash(3, 7)], 3), [2n]);
+  t.same(differingMembers([hash(1, 8), hash(2, 7), hash(3, 7)], 3), [1n]);
+  t.same(differingMembers([hash(1, 7), hash(2, 8)], 3), [0n], 'two of three that disagree are no majority');
+  t.same(differingMembers([hash(1, 7), hash(2, 8)], 2), [0n]);
+  t.same(differingMembers([hash(1, 7), hash(2, 8, 4), hash(3, 7)], 3), [], 'compacted elsewhere: nothing to compare');
+  t.same(differingMembers([hash(1, 7), hash(2, 8), hash(3, 9)], 3), [0n]);
+  t.same(differingMembers([hash(1, 7), { ...hash(2, 8), revision: 10 }], 3), [], 'another revision');
+  t.same(differingMembers([hash(1, 7), { ...hash(2, 8), hashVersion: 2 }], 3), [], 'another hash version');
+  t.same(differingMembers([{ ...hash(1, 7), hashVersion: 1 }, hash(2, 8), hash(3, 7)], 3), [2n], 'no version is 1');
+  t.same(
+    differingMembers([hash(1, 7), hash(2, 8), { ...hash(3, 8), isLearner: true }], 2),
+    [0n],
+    'learners do not vote',
+  );
+  t.end();
 });

@@ -9,8 +9,6 @@ import { messageHead } from '../../src/grpc/frame-reader.ts';
 import { Messages } from '../../src/grpc/messages.ts';
 import { startTestServer } from './test-server.ts';
 
-t.setTimeout(120_000);
-
 const messages = await Messages.load();
 const server = await startTestServer();
 t.teardown(async () => await server[Symbol.asyncDispose]());
@@ -112,7 +110,7 @@ await t.test('bad calls are answered with the codes of gRPC and etcd', async (t)
   }
 });
 
-await t.test('a server ends, whoever connects while it waits for its last calls', { timeout: 15_000 }, async (t) => {
+await t.test('a server stops even if clients connect while it drains', async (t) => {
   const ending = await startTestServer();
   const { hostname, port } = new URL(ending.url);
   const open = (begin: Buffer): Socket => {
@@ -208,29 +206,21 @@ await t.test('a watch whose client does not read holds up nobody, and is complet
   stream.write(frame(messages.encode('WatchRequest', { create_request: { key: Buffer.from('slow') } })));
   await new Promise((resolve) => stream.once('response', resolve));
   const { store } = server.machine;
-  await eventually(
-    async () => {
-      const text = await (await fetch(`${server.url}/metrics`)).text();
-      if (!/^etcd_debugging_mvcc_watcher_total 1$/mu.test(text)) throw new Error('not yet');
-    },
-    { deadlineMs: 60_000 },
-  );
+  await eventually(async () => {
+    const text = await (await fetch(`${server.url}/metrics`)).text();
+    if (!/^etcd_debugging_mvcc_watcher_total 1$/mu.test(text)) throw new Error('not yet');
+  });
   const from = store.revision;
   const value = Buffer.alloc(256 * 1024, 'x');
   for (let i = 0; i < 32; i++) await client.put({ key: Buffer.from('slow'), value });
   let bytes = 0;
   stream.on('data', (chunk: Buffer) => (bytes += chunk.length));
-  await eventually(() => bytes > 32 * value.length, { deadlineMs: 60_000 });
+  await eventually(() => bytes > 32 * value.length);
   t.equal(store.revision, from + 32);
   stream.close(constants.NGHTTP2_CANCEL);
-  await eventually(
-    async () => {
-      const text = await (await fetch(`${server.url}/metrics`)).text();
-      if (!/^etcd_debugging_mvcc_watcher_total 0$/mu.test(text)) throw new Error('still there');
-    },
-    { deadlineMs: 60_000 },
-  );
+  await eventually(async () => {
+    const text = await (await fetch(`${server.url}/metrics`)).text();
+    if (!/^etcd_debugging_mvcc_watcher_total 0$/mu.test(text)) throw new Error('still there');
+  });
   session.destroy();
 });
-
-t.end();

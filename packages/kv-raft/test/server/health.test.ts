@@ -2,16 +2,16 @@ import { silentLogger } from '@naru/component';
 import { EtcdClient } from '@naru/etcd-client';
 import { VirtualClock } from '@naru/testkit';
 import t from 'tap';
-import { startTestServer } from './test-server.ts';
+import { startInProcessServer, startTestServer, type TestServer } from './test-server.ts';
 
 async function get(url: string): Promise<string> {
   const answer = await fetch(url);
   return `${answer.status} ${await answer.text()}`;
 }
 
-async function raise(url: string, alarm: string, memberID = '1'): Promise<void> {
+async function raise(server: TestServer, alarm: string, memberID = '1'): Promise<void> {
   const body = JSON.stringify({ action: 'ACTIVATE', alarm, memberID });
-  await (await fetch(`${url}/v3/maintenance/alarm`, { method: 'POST', body })).text();
+  await (await server.fetch('/v3/maintenance/alarm', body)).text();
 }
 
 for (const port of ['client', 'metrics'])
@@ -23,6 +23,7 @@ for (const port of ['client', 'metrics'])
       if (listening.purpose === port) base = `http://127.0.0.1:${listening.port}`;
     };
     const listenMetrics = [{ host: '127.0.0.1', port: 0, tls: false }];
+    // The clock stands still, so that the leader does not clear the alarms.
     await using server = await startTestServer({ logger, listenMetrics, clock: new VirtualClock() });
     const expect = async (state: string, answers: Readonly<Record<string, string>>): Promise<void> => {
       for (const [path, answer] of Object.entries(answers))
@@ -58,13 +59,13 @@ for (const port of ['client', 'metrics'])
     server.consensus.failWith = undefined;
     server.consensus.hasLeader = true;
 
-    await raise(server.url, 'NOSPACE');
+    await raise(server, 'NOSPACE');
     await expect('full', {
       '/health?serializable=true': '503 {"health":"false","reason":"ALARM NOSPACE"}\n',
       '/health?exclude=NOSPACE': healthy,
       '/readyz': '200 ok\n',
     });
-    await raise(server.url, 'CORRUPT');
+    await raise(server, 'CORRUPT');
     await expect('corrupt', {
       '/health?exclude=NOSPACE': '503 {"health":"false","reason":"ALARM CORRUPT"}\n',
       '/health?exclude=NOSPACE&exclude=CORRUPT': healthy,
@@ -89,8 +90,8 @@ await t.test('an empty store reports a size above zero', async (t) => {
 
 await t.test('the leader lifts the NOSPACE alarm of a member that is gone', async (t) => {
   const clock = new VirtualClock();
-  await using server = await startTestServer({ clock });
-  await raise(server.url, 'NOSPACE', '12345');
+  await using server = await startInProcessServer({ clock });
+  await raise(server, 'NOSPACE', '12345');
   t.equal(server.machine.alarms.length, 1);
   await clock.advance(5000);
   t.same(server.machine.alarms, []);

@@ -2,7 +2,7 @@ import { silentLogger } from '@naru/component';
 import t from 'tap';
 import { startTestServer } from './test-server.ts';
 
-void t.test('where metrics are served, nothing of what is stored is', async (t) => {
+await t.test('the metrics port serves no stored data', async (t) => {
   const ports = new Map<string, number>();
   const logger = silentLogger();
   logger.info = (fields: unknown) => {

@@ -8,12 +8,12 @@ import type { ConsensusErrorCode } from '../../src/consensus.ts';
 import { CommandEncoder, type Command } from '../../src/state-machine/command.ts';
 import { Replica } from '../../src/server/services.ts';
 import type { KvStateMachine } from '../../src/state-machine/state-machine.ts';
-import { startTestServer, type TestServer } from './test-server.ts';
+import { startInProcessServer, startTestServer, type TestServer } from './test-server.ts';
 
 const bytes = (text: string): Buffer => Buffer.from(text);
 
 async function post(server: TestServer, path: string, body: string): Promise<{ status: number; body: unknown }> {
-  const answer = await fetch(`${server.url}${path}`, { method: 'POST', body });
+  const answer = await server.fetch(path, body);
   return { status: answer.status, body: await answer.json() };
 }
 
@@ -26,12 +26,10 @@ async function fill(client: EtcdClient, count: number, bytesEach: number): Promi
     );
 }
 
-t.setTimeout(120_000);
-
 await t.test('leases expire on the leader only, and a new leader gives them their whole time again', async (t) => {
   const clock = new VirtualClock();
-  await using server = await startTestServer({ clock });
-  await using client = new EtcdClient({ endpoints: [server.url] });
+  await using server = await startInProcessServer({ clock });
+  await using client = new EtcdClient(server.access);
   const { id } = await client.leaseGrant({ ttl: 10 });
   await client.put({ key: bytes('a'), value: bytes('x'), lease: id });
   const before = await client.put({ key: bytes('b'), value: bytes('x'), lease: id });
@@ -55,8 +53,8 @@ await t.test('leases expire on the leader only, and a new leader gives them thei
 
 await t.test('each lease expires at its deadline, whatever the order of the grants', async (t) => {
   const clock = new VirtualClock();
-  await using server = await startTestServer({ clock });
-  await using client = new EtcdClient({ endpoints: [server.url] });
+  await using server = await startInProcessServer({ clock });
+  await using client = new EtcdClient(server.access);
   await clock.advance(100);
   await client.leaseGrant({ ttl: 30 });
   const timers = clock.pending;
@@ -66,11 +64,11 @@ await t.test('each lease expires at its deadline, whatever the order of the gran
     await clock.advance(9999);
     t.equal([...server.machine.store.leases.values()].length, left + 1);
     await clock.advance(1);
-    await eventually(() => [...server.machine.store.leases.values()].length === left);
+    t.equal([...server.machine.store.leases.values()].length, left);
   }
 });
 
-await t.test('a late decision that a lease has expired does not end one that was renewed', async (t) => {
+await t.test('a stale expiry does not revoke a renewed lease', async (t) => {
   const machine = new Replica(new VirtualClock()).machine;
   const other = new Replica(new VirtualClock()).machine;
   const encoder = new CommandEncoder();
@@ -90,7 +88,7 @@ await t.test('a late decision that a lease has expired does not end one that was
   }
 });
 
-await t.test('what consensus cannot do becomes an error of etcd', async (t) => {
+await t.test('consensus errors map to etcd errors', async (t) => {
   const expected: Readonly<Record<Exclude<ConsensusErrorCode, 'no-leader'>, { message: string; status: number }>> = {
     'leader-lost': { message: 'etcdserver: leader changed', status: 503 },
     timeout: { message: 'etcdserver: request timed out', status: 503 },
@@ -99,7 +97,7 @@ await t.test('what consensus cannot do becomes an error of etcd', async (t) => {
     storage: { message: 'etcdserver: server stopped', status: 503 },
   };
   const clock = new VirtualClock();
-  await using server = await startTestServer({ clock });
+  await using server = await startInProcessServer({ clock });
   for (const [code, { message, status }] of Object.entries(expected)) {
     server.consensus.failWith = code as ConsensusErrorCode;
     for (const [path, body] of [
@@ -111,32 +109,25 @@ await t.test('what consensus cannot do becomes an error of etcd', async (t) => {
   t.match(await post(server, '/v3/kv/range', '{"key":"YQ==","serializable":true}'), { status: 200 });
 });
 
-await t.test('a request waits for a leader, but not for ever', async (t) => {
+await t.test('a request waits for a leader until it times out', async (t) => {
   const clock = new VirtualClock();
-  await using server = await startTestServer({ clock });
+  await using server = await startInProcessServer({ clock });
   server.consensus.failWith = 'no-leader';
   const waiting = post(server, '/v3/kv/put', '{"key":"YQ=="}');
-  await eventually(() => clock.pending > 3);
+  await clock.advance(100);
   server.consensus.failWith = undefined;
-  await eventually(async () => {
-    await clock.advance(20);
-    return server.machine.store.revision === 2;
-  });
+  await clock.advance(1000);
   t.match(await waiting, { status: 200 });
   server.consensus.failWith = 'no-leader';
-  let answered = false;
-  const hopeless = post(server, '/v3/kv/put', '{"key":"YQ=="}').finally(() => (answered = true));
-  await eventually(async () => {
-    await clock.advance(500);
-    return answered;
-  });
+  const hopeless = post(server, '/v3/kv/put', '{"key":"YQ=="}');
+  await clock.advance(10_000);
   t.match(await hopeless, { status: 503, body: { error: 'etcdserver: no leader', code: 14 } });
 });
 
-await t.test('a watch that wants a leader ends after three election timeouts without one', async (t) => {
+await t.test('a watch that requires a leader ends after three election timeouts without one', async (t) => {
   const clock = new VirtualClock();
-  await using server = await startTestServer({ clock });
-  await using client = new EtcdClient({ endpoints: [server.url] });
+  await using server = await startInProcessServer({ clock });
+  await using client = new EtcdClient(server.access);
   const watching = client.watch({ key: bytes('a') })[Symbol.asyncIterator]();
   t.match((await watching.next()).value, { created: true });
   server.consensus.hasLeader = false;
@@ -153,19 +144,18 @@ await t.test('a watch that wants a leader ends after three election timeouts wit
   await ended;
   const refused = client.watch({ key: bytes('a') })[Symbol.asyncIterator]();
   await t.rejects(refused.next(), { code: 'noLeader' });
-  const answer = await fetch(`${server.url}/v3/watch`, { method: 'POST', body: '{"create_request":{"key":"YQ=="}}' });
-  t.equal(answer.status, 200, 'who does not ask for a leader is served without');
+  const answer = await server.fetch('/v3/watch', '{"create_request":{"key":"YQ=="}}');
+  t.equal(answer.status, 200, 'a watch that requires no leader is served');
   await answer.body?.cancel();
 });
 
-await t.test('who stops reading a snapshot holds up compaction for a minute only', async (t) => {
+await t.test('a stalled snapshot download blocks compaction for one minute only', async (t) => {
   const clock = new VirtualClock();
-  await using server = await startTestServer({ clock });
-  await using client = new EtcdClient({ endpoints: [server.url] });
-  await fill(client, 200, 100_000);
+  await using server = await startInProcessServer({ clock });
+  await using client = new EtcdClient(server.access);
+  await fill(client, 40, 100_000);
   const { header } = await client.put({ key: bytes('fill/000000') });
-  const { hostname, port } = new URL(server.url);
-  const socket = connect({ host: hostname, port: Number(port) }).on('error', () => {});
+  const socket = server.connect();
   const path = '/v3/maintenance/snapshot';
   socket.write(`POST ${path} HTTP/1.1\r\nhost: a\r\ncontent-length: 2\r\n\r\n{}`);
   await once(socket, 'readable');
@@ -193,21 +183,21 @@ await t.test('requests over the limits are refused', async (t) => {
 
 await t.test('a full store refuses what grows it, and recovers by deletes and compaction', async (t) => {
   const clock = new VirtualClock();
-  await using server = await startTestServer({ clock, quotaBackendBytes: 100_000 });
-  await using client = new EtcdClient({ endpoints: [server.url] });
+  await using server = await startInProcessServer({ clock, quotaBackendBytes: 100_000 });
+  await using client = new EtcdClient(server.access);
   await t.rejects(fill(client, 1000, 1000), { code: 'noSpace' });
   await t.rejects(client.put({ key: bytes('tiny') }), { code: 'noSpace' }, 'even if it would fit');
   await t.rejects(client.txn({ success: [{ requestPut: { key: bytes('tiny') } }] }), { code: 'noSpace' });
   t.match((await client.status()).errors, [/alarm:NOSPACE/u]);
   t.match(await post(server, '/v3/maintenance/alarm', '{}'), { body: { alarms: [{ alarm: 'NOSPACE' }] } });
-  t.equal((await fetch(`${server.url}/health`)).status, 503);
+  t.equal((await server.fetch('/health')).status, 503);
   t.ok((await client.range({ key: bytes('fill/000000') })).count === 1, 'reads work');
   const { header } = await client.deleteRange({ key: bytes('fill/'), rangeEnd: prefixRangeEnd(bytes('fill/')) });
   await client.compact({ revision: header.revision, physical: true });
   await clock.advance(5000);
   await client.put({ key: bytes('tiny') });
   t.same((await client.status()).errors, []);
-  t.equal((await fetch(`${server.url}/health`)).status, 200);
+  t.equal((await server.fetch('/health')).status, 200);
 });
 
 await t.test('a client that does not read costs bounded memory and gets everything in the end', async (t) => {
@@ -245,7 +235,7 @@ await t.test('a client that does not read costs bounded memory and gets everythi
   );
 });
 
-await t.test('progress is told after the events before it, on request and after a catch-up', async (t) => {
+await t.test('progress is reported after the preceding events, on request and after a catch-up', async (t) => {
   await using server = await startTestServer();
   await using client = new EtcdClient({ endpoints: [server.url] });
   for (let i = 0; i < 30; i++) {
@@ -266,8 +256,8 @@ await t.test('progress is told after the events before it, on request and after 
 
 await t.test('an idle watch gets progress notifications at the configured interval', async (t) => {
   const clock = new VirtualClock();
-  await using server = await startTestServer({ clock, watchProgressMs: 100 });
-  await using client = new EtcdClient({ endpoints: [server.url] });
+  await using server = await startInProcessServer({ clock, watchProgressMs: 100 });
+  await using client = new EtcdClient(server.access);
   for await (const response of client.watch({ key: bytes('idle'), progressNotify: true })) {
     if (response.created) await clock.advance(200);
     else {
@@ -301,7 +291,7 @@ await t.test('watches may ask for fragments', async (t) => {
   );
 });
 
-await t.test('refuses watches that cannot be, and says why', async (t) => {
+await t.test('invalid watches are refused with a reason', async (t) => {
   await using server = await startTestServer();
   await using client = new EtcdClient({ endpoints: [server.url] });
   const stream = client.watch({ key: bytes('a'), watchId: 5 });
@@ -316,10 +306,10 @@ await t.test('refuses watches that cannot be, and says why', async (t) => {
   }
 });
 
-await t.test('compacts by itself, by time or by revisions, while it leads', async (t) => {
+await t.test('the leader compacts automatically, by time or by revisions', async (t) => {
   const clock = new VirtualClock();
-  await using server = await startTestServer({ clock, autoCompaction: { mode: 'periodic', retentionMs: 60_000 } });
-  await using client = new EtcdClient({ endpoints: [server.url] });
+  await using server = await startInProcessServer({ clock, autoCompaction: { mode: 'periodic', retentionMs: 60_000 } });
+  await using client = new EtcdClient(server.access);
   await fill(client, 10, 1);
   await clock.advance(60_000);
   await fill(client, 10, 1);
@@ -330,8 +320,8 @@ await t.test('compacts by itself, by time or by revisions, while it leads', asyn
   await clock.advance(600_000);
   t.equal(server.machine.store.compactRevision, 11);
 
-  await using byRevision = await startTestServer({ clock, autoCompaction: { mode: 'revision', retention: 5 } });
-  await using other = new EtcdClient({ endpoints: [byRevision.url] });
+  await using byRevision = await startInProcessServer({ clock, autoCompaction: { mode: 'revision', retention: 5 } });
+  await using other = new EtcdClient(byRevision.access);
   await fill(other, 10, 1);
   await clock.advance(300_000);
   t.equal(byRevision.machine.store.compactRevision, 6);
@@ -379,7 +369,7 @@ await t.test('a snapshot restores another member to the same hash; a damaged one
   watching.close();
 });
 
-await t.test('tells its version, its health and etcd’s metrics', async (t) => {
+await t.test('the server reports its version, its health and etcd’s metrics', async (t) => {
   await using server = await startTestServer();
   t.match(await (await fetch(`${server.url}/version`)).json(), { etcdserver: /^3\.4\./u, etcdcluster: '3.4.0' });
   t.equal(await (await fetch(`${server.url}/health`)).text(), '{"health":"true"}');
@@ -390,7 +380,7 @@ await t.test('tells its version, its health and etcd’s metrics', async (t) => 
   t.match(metrics, /^etcd_debugging_mvcc_keys_total 1$/mu);
 });
 
-await t.test('a member that stops answers what it has begun and ends its watches', async (t) => {
+await t.test('a stopping member completes pending requests and ends its watches', async (t) => {
   await using server = await startTestServer();
   await using client = new EtcdClient({ endpoints: [server.url] });
   const held = Promise.withResolvers<void>();

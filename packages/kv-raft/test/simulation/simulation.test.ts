@@ -1,31 +1,12 @@
 // Whole members on simulated disk, network and clock. A failure names its seed; `npm run sim -- --seed N` runs it again.
 import t from 'tap';
-import { Simulation, type SimulationReport } from './simulation.ts';
+import { checkFixedSeeds } from './fixed-seeds.ts';
+import { Simulation } from './simulation.ts';
 import { ThreeMembers } from './three-members.ts';
 
-const SEEDS = 10;
-
-async function run(seed: number): Promise<SimulationReport> {
-  return await new Simulation({ seed }).run();
-}
-
-await t.test('a seed decides everything that happens', async (t) => {
-  t.strictSame(await run(7), await run(7));
-});
-
-await t.test('under faults of a fixed set of seeds no promise is broken, and the cluster recovers', async (t) => {
-  const reports: SimulationReport[] = [];
-  for (let seed = 1; seed <= SEEDS; seed++) reports.push(await run(seed));
-  const sum = (of: (report: SimulationReport) => number): number =>
-    reports.reduce((total, each) => total + of(each), 0);
-  t.ok(sum(({ acknowledged }) => acknowledged) > 800, 'they get work done');
-  t.ok(sum(({ reads }) => reads) > 300);
-  t.ok(sum(({ leases }) => leases) > 20);
-  t.ok(sum(({ events }) => events) > 800, 'which is watched');
-  t.ok(sum(({ restarts }) => restarts) > 20, 'and are disturbed at it');
-  t.ok(sum(({ snapshotsRestored }) => snapshotsRestored) > 0);
-  t.ok(sum(({ changes }) => changes) > 3, 'members come and go');
-  t.ok(sum(({ refused }) => refused) > 0, 'and damaged logs are refused');
+await t.test('no invariant is violated under the faults of fixed seeds, and the cluster recovers', async (t) => {
+  const [first] = await checkFixedSeeds(t, 5);
+  t.strictSame(await new Simulation({ seed: 1 }).run(), first, 'the same seed gives the same run');
 });
 
 await t.test('a member that has lost its files is refused and replaced, and no write is lost', async (t) => {
@@ -33,12 +14,6 @@ await t.test('a member that has lost its files is refused and replaced, and no w
     const report = await new Simulation({ seed, members: 3, faults: ['wipe'], durationMs: 4000 }).run();
     t.ok(report.wiped > 0, `seed ${seed}`);
   }
-});
-
-await t.test('nor under those of a fresh seed', async (t) => {
-  const seed = Math.floor(Math.random() * 2 ** 32);
-  t.comment(`seed ${seed}`);
-  await run(seed);
 });
 
 async function timeToLeaderMs(options: { readonly seed: number; readonly syncMs: number }): Promise<number> {

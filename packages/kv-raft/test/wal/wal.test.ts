@@ -252,7 +252,7 @@ async function run<T>(clock: VirtualClock, work: Promise<T>): Promise<T> {
 
 await t.test('on a simulated disk', async (t) => {
   const setUp = (seed: number, syncMs: readonly [number, number] = [0, 0]) => {
-    const clock = new VirtualClock();
+    const clock = new VirtualClock(undefined, { settleTurns: 3 });
     const random = new SeededRandom(seed);
     const disk = new SimulatedDisk({ clock, random, syncMs });
     const options: WalOptions = { disk, directory: '/wal', segmentBytes: 2000, monotonic: () => clock.monotonic() };

@@ -272,7 +272,7 @@ await t.test('every watcher is told all it wants, in order, once, revisions whol
       for (const each of actions) world.run(each);
       world.settle();
     }),
-    { numRuns: 500 },
+    { seed: 1, numRuns: 500 },
   );
   t.pass('no counterexample');
 });

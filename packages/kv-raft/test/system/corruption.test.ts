@@ -2,44 +2,13 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { EtcdError, type StatusResponse } from '@naru/etcd';
 import { EtcdClient } from '@naru/etcd-client';
-import { eventually } from '@naru/testkit';
+import { eventually, StoreCluster, type StoreMember } from '@naru/testkit';
 import t from 'tap';
 import { nodeDisk } from '../../src/disk/node-disk.ts';
-import { differingMembers, type MemberHash } from '../../src/server/corruption-checker.ts';
 import { readSnapshot, writeSnapshot } from '../../src/state-machine/snapshot-stream.ts';
 import { SnapshotStore } from '../../src/snapshot/snapshot-store.ts';
-import { Members, type MemberProcess } from './members.ts';
-
-t.setTimeout(240_000);
 
 const bytes = (text: string): Buffer => Buffer.from(text);
-const DEADLINE = { deadlineMs: 90_000 };
-
-await t.test('a majority tells who is wrong', (t) => {
-  const hash = (id: number, value: number, compactRevision = 5): MemberHash => ({
-    id: BigInt(id),
-    hash: value,
-    revision: 9,
-    compactRevision,
-  });
-  t.same(differingMembers([], 3), []);
-  t.same(differingMembers([hash(1, 7), hash(2, 7), hash(3, 7)], 3), []);
-  t.same(differingMembers([hash(1, 7), hash(2, 8), hash(3, 7)], 3), [2n]);
-  t.same(differingMembers([hash(1, 8), hash(2, 7), hash(3, 7)], 3), [1n]);
-  t.same(differingMembers([hash(1, 7), hash(2, 8)], 3), [0n], 'two of three that disagree are no majority');
-  t.same(differingMembers([hash(1, 7), hash(2, 8)], 2), [0n]);
-  t.same(differingMembers([hash(1, 7), hash(2, 8, 4), hash(3, 7)], 3), [], 'compacted elsewhere: nothing to compare');
-  t.same(differingMembers([hash(1, 7), hash(2, 8), hash(3, 9)], 3), [0n]);
-  t.same(differingMembers([hash(1, 7), { ...hash(2, 8), revision: 10 }], 3), [], 'another revision');
-  t.same(differingMembers([hash(1, 7), { ...hash(2, 8), hashVersion: 2 }], 3), [], 'another hash version');
-  t.same(differingMembers([{ ...hash(1, 7), hashVersion: 1 }, hash(2, 8), hash(3, 7)], 3), [2n], 'no version is 1');
-  t.same(
-    differingMembers([hash(1, 7), hash(2, 8), { ...hash(3, 8), isLearner: true }], 2),
-    [0n],
-    'learners do not vote',
-  );
-  t.end();
-});
 
 /** Changes one value in the newest snapshot of a member that is down, so that no checksum shows it. */
 async function tamper(dataDir: string): Promise<void> {
@@ -55,13 +24,12 @@ async function tamper(dataDir: string): Promise<void> {
 }
 
 await t.test(
-  'a member whose keys differ is found, after a compaction, when it starts and periodically, and is replaced',
+  'a corrupt member is detected after a compaction, at its start and periodically, and is replaced',
   async (t) => {
-    await using cluster = await Members.startWith({
-      ports: { from: 21_090, to: 21_099 },
+    await using cluster = await StoreCluster.start({
       flags: ['--snapshot-count=20', '--experimental-compact-hash-check-time=500ms'],
     });
-    const [a, b, c] = cluster.members as [MemberProcess, MemberProcess, MemberProcess];
+    const [a, b, c] = cluster.members as [StoreMember, StoreMember, StoreMember];
     await using client = new EtcdClient({ endpoints: [a.clientUrl, b.clientUrl] });
     await using ofC = new EtcdClient({ endpoints: [c.clientUrl] });
     await client.put({ key: bytes('kept'), value: bytes('good') });
@@ -71,25 +39,25 @@ await t.test(
       await client.compact({ revision: header.revision - 1 });
     };
     const errors = async (): Promise<readonly string[]> => (await client.status()).errors;
-    const { header } = await eventually(async () => await ofC.status(), DEADLINE);
+    const { header } = await eventually(async () => await ofC.status());
     const corrupt = `memberID:${header.memberId} alarm:CORRUPT `;
     await compact();
 
     await cluster.stopMember(c, 'SIGTERM');
-    await tamper(join(cluster.dataDir, 'c'));
+    await tamper(c.dataDir);
     cluster.startMember(c, ['--experimental-initial-corrupt-check=false']);
     const caughtUp = async (): Promise<StatusResponse> => {
       const [own, other] = [await ofC.status(), await client.status()];
       if (own.raftAppliedIndex < other.raftAppliedIndex) throw new Error('behind');
       return own;
     };
-    await eventually(caughtUp, DEADLINE);
+    await eventually(caughtUp);
     t.equal((await ofC.range({ key: bytes('kept'), serializable: true })).kvs[0]?.value.toString(), 'bad');
     // The compaction before is compared again, too: the alarm may come before the next one.
     await compact().catch((error: unknown) => {
       if (!(error instanceof EtcdError && error.code === 'corrupt')) throw error;
     });
-    await eventually(async () => (await errors()).includes(corrupt), DEADLINE);
+    await eventually(async () => (await errors()).includes(corrupt));
     await t.rejects(client.put({ key: bytes('x') }), { code: 'corrupt', message: 'etcdserver: corrupt cluster' });
 
     const disarm = { action: 'DEACTIVATE', memberID: `${header.memberId}`, alarm: 'CORRUPT' };
@@ -100,8 +68,8 @@ await t.test(
     t.match(await disarmed.json(), { alarms: [{ memberID: `${header.memberId}`, alarm: 'CORRUPT' }] });
     await cluster.stopMember(c, 'SIGTERM');
     cluster.startMember(c);
-    await eventually(async () => (await errors()).includes(corrupt), DEADLINE);
-    await eventually(() => c.output.includes('data corruption detected'), DEADLINE);
+    await eventually(async () => (await errors()).includes(corrupt));
+    await eventually(() => c.output.includes('data corruption detected'));
 
     // Neither a start nor a compaction: only the periodic check is left to find it.
     for (const member of cluster.members) await cluster.stopMember(member, 'SIGTERM');
@@ -114,12 +82,12 @@ await t.test(
     await cluster.leader();
     const again = await fetch(`${a.clientUrl}/v3/maintenance/alarm`, { method: 'POST', body: JSON.stringify(disarm) });
     t.equal(again.status, 200, await again.text());
-    await eventually(async () => (await errors()).includes(corrupt), DEADLINE);
+    await eventually(async () => (await errors()).includes(corrupt));
 
     await cluster.stopMember(c, 'SIGTERM');
-    await rm(join(cluster.dataDir, 'c'), { recursive: true });
+    await rm(c.dataDir, { recursive: true });
     const ID = await cluster.addAgain(c, { isLearner: true });
-    await eventually(async () => (await errors()).length === 0, DEADLINE);
+    await eventually(async () => (await errors()).length === 0);
     await client.put({ key: bytes('x') });
     // Membership changes do not depend on the alarm being gone.
     const arm = { action: 'ACTIVATE', memberID: '77', alarm: 'CORRUPT' };
@@ -128,7 +96,7 @@ await t.test(
     const { members } = await cluster.changeMembers('add', { peerURLs: [c.peerUrl], isLearner: true }, c);
     cluster.joinMember(c, cluster.members);
     await cluster.changeMembers('promote', { ID: members.find(({ peerURLs }) => peerURLs.includes(c.peerUrl))?.ID }, c);
-    const repaired = await eventually(async () => await ofC.range({ key: bytes('kept') }), DEADLINE);
+    const repaired = await eventually(async () => await ofC.range({ key: bytes('kept') }));
     t.equal(repaired.kvs[0]?.value.toString(), 'good');
     t.same(await errors(), ['memberID:77 alarm:CORRUPT '], 'an alarm of another ID stays');
   },

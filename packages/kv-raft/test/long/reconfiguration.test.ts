@@ -1,28 +1,9 @@
 import { execFile } from 'node:child_process';
-import { once } from 'node:events';
-import { setTimeout as delay } from 'node:timers/promises';
-import { eventually } from '@naru/testkit';
+import { eventually, freePort, StoreCluster, type StoreClusterOptions, type StoreMember } from '@naru/testkit';
 import t from 'tap';
-import { Members, type MemberProcess } from './members.ts';
-
-t.setTimeout(480_000);
-
-const DEADLINE_MS = 90_000;
-/** Between two looks at a cluster of processes, which need the machine for themselves. */
-const POLL_MS = 200;
-
-async function until<T>(fn: () => Promise<Exclude<T, false> | false>): Promise<Exclude<T, false>> {
-  return await eventually(
-    async () => {
-      await delay(POLL_MS);
-      return await fn();
-    },
-    { deadlineMs: DEADLINE_MS },
-  );
-}
 
 /** Asks a member by the JSON gateway. */
-async function ask(member: MemberProcess, path: string, body: object = {}): Promise<Response> {
+async function ask(member: StoreMember, path: string, body: object = {}): Promise<Response> {
   const init = { method: 'POST', body: JSON.stringify(body), signal: AbortSignal.timeout(5000) };
   return await fetch(`${member.clientUrl}${path}`, init);
 }
@@ -33,7 +14,7 @@ interface Answer {
 }
 
 /** What etcdctl prints, without what is each cluster's own: ids, addresses, times. */
-async function etcdctl(endpoints: readonly MemberProcess[], argv: readonly string[]): Promise<Answer> {
+async function etcdctl(endpoints: readonly StoreMember[], argv: readonly string[]): Promise<Answer> {
   const urls = endpoints.map(({ clientUrl }) => clientUrl).join();
   const { status, output } = await new Promise<Answer>((resolve) => {
     const env = { ...process.env, ETCDCTL_API: '3' };
@@ -62,11 +43,11 @@ function mask({ status, output }: Answer): Answer {
   return { status, output: lines.toSorted().join('\n') };
 }
 
-type Step = (argv: readonly string[], endpoints?: readonly MemberProcess[]) => Promise<Answer>;
+type Step = (argv: readonly string[], endpoints?: readonly StoreMember[]) => Promise<Answer>;
 
 /** Takes a cluster through all changes; what is told on the way goes to `note`. */
-async function tour(cluster: Members, note: (what: string, answer: unknown) => void): Promise<void> {
-  const [a, b, c] = cluster.members as [MemberProcess, MemberProcess, MemberProcess];
+async function tour(cluster: StoreCluster, note: (what: string, answer: unknown) => void): Promise<void> {
+  const [a, b, c] = cluster.members as [StoreMember, StoreMember, StoreMember];
   const run: Step = async (argv, endpoints = [a, b]) => await etcdctl(endpoints, argv);
   const tell: Step = async (argv, endpoints) => {
     const answer = await run(argv, endpoints);
@@ -75,13 +56,13 @@ async function tour(cluster: Members, note: (what: string, answer: unknown) => v
   };
   /** Repeats what is refused for a while: members must have been connected for long enough, a learner must catch up. */
   const succeed: Step = async (argv, endpoints) =>
-    await until(async () => {
+    await eventually(async () => {
       const answer = await run(argv, endpoints);
       if (answer.status !== 0) throw new Error(answer.output);
       note(argv.slice(0, 2).join(' '), mask(answer));
       return answer;
     });
-  const idOf = async (member: MemberProcess): Promise<string> => {
+  const idOf = async (member: StoreMember): Promise<string> => {
     const { output } = await run(['member', 'list']);
     return (
       output
@@ -90,32 +71,33 @@ async function tour(cluster: Members, note: (what: string, answer: unknown) => v
         ?.split(',')[0] ?? ''
     );
   };
-  const started = async (member: MemberProcess): Promise<void> => {
-    await until(async () => {
+  const started = async (member: StoreMember): Promise<void> => {
+    await eventually(async () => {
       const { members } = (await (await ask(a, '/v3/cluster/member/list')).json()) as {
         readonly members: readonly { readonly name?: string; readonly peerURLs: readonly string[] }[];
       };
       return members.some(({ name, peerURLs }) => name === member.name && peerURLs.includes(member.peerUrl));
     });
   };
-  const healthy = async (members: readonly MemberProcess[]): Promise<void> => {
-    for (const member of members) await until(async () => (await fetch(`${member.clientUrl}/health`)).ok);
+  const healthy = async (members: readonly StoreMember[]): Promise<void> => {
+    for (const member of members) await eventually(async () => (await fetch(`${member.clientUrl}/health`)).ok);
   };
 
+  const unusedUrl = `http://127.0.0.1:${await freePort()}`;
   await run(['put', 'before', 'all']);
   const d = await cluster.newMember('d');
   await tell(['member', 'add', 'd', '--peer-urls=nonsense']);
   await succeed(['member', 'add', 'd', '--learner', `--peer-urls=${d.peerUrl}`]);
   await tell(['member', 'add', 'd', `--peer-urls=${d.peerUrl}`]);
-  await tell(['member', 'add', 'e', '--learner', '--peer-urls=http://127.0.0.1:65001']);
+  await tell(['member', 'add', 'e', '--learner', `--peer-urls=${unusedUrl}`]);
   const dId = await idOf(d);
   await tell(['member', 'promote', dId]);
   cluster.joinMember(d, cluster.members);
   await started(d);
-  await until(async () => (await ask(d, '/v3/maintenance/status')).ok);
+  await eventually(async () => (await ask(d, '/v3/maintenance/status')).ok);
   await tell(['get', 'before'], [d]);
   const before = Buffer.from('before').toString('base64');
-  await until(async () => {
+  await eventually(async () => {
     const response = await ask(d, '/v3/kv/range', { key: before, serializable: true });
     return ((await response.json()) as { readonly count?: string }).count === '1';
   });
@@ -124,7 +106,7 @@ async function tour(cluster: Members, note: (what: string, answer: unknown) => v
   await tell(['member', 'promote', dId]);
   await tell(['get', 'before'], [d]);
 
-  await tell(['member', 'update', '1234567890abcdef', '--peer-urls=http://127.0.0.1:65001']);
+  await tell(['member', 'update', '1234567890abcdef', `--peer-urls=${unusedUrl}`]);
   await tell(['member', 'update', dId, `--peer-urls=${a.peerUrl}`]);
   await tell(['member', 'update', dId, `--peer-urls=${d.peerUrl.replace('127.0.0.1', 'localhost')}`]);
   await tell(['member', 'update', dId, `--peer-urls=${d.peerUrl}`]);
@@ -144,7 +126,11 @@ async function tour(cluster: Members, note: (what: string, answer: unknown) => v
   cluster.joinMember(e, [a, b, d, e]);
   await succeed(['put', 'after', 'the restart'], [e]);
 
-  // One that is removed ends by itself, and again when it is started with its old data.
+  // A removed member exits, and exits again when it is started with its old data.
+  const exitOf = async (member: StoreMember): Promise<object> => ({
+    code: await cluster.exitOf(member),
+    logsReason: member.output.includes('permanently removed from the cluster'),
+  });
   await succeed(['member', 'remove', dId]);
   note('the removed member ends', await exitOf(d));
   cluster.startMember(d);
@@ -154,18 +140,10 @@ async function tour(cluster: Members, note: (what: string, answer: unknown) => v
   await tell(['get', '', '--prefix'], [a, b, e]);
 }
 
-async function exitOf(member: MemberProcess): Promise<{ readonly code: number | null; readonly told: boolean }> {
-  const { child } = member;
-  if (child !== undefined && child.exitCode === null)
-    await once(child, 'exit', { signal: AbortSignal.timeout(DEADLINE_MS) });
-  member.child = undefined;
-  return { code: child?.exitCode ?? null, told: member.output.includes('permanently removed from the cluster') };
-}
-
-await t.test('etcdctl changes the members as it does those of etcd', async (t) => {
-  const record = async (options: Parameters<typeof Members.startWith>[0]): Promise<[string, unknown][]> => {
+await t.test('membership changes through etcdctl give the same output as on etcd', async (t) => {
+  const record = async (options: StoreClusterOptions): Promise<[string, unknown][]> => {
     const told: [string, unknown][] = [];
-    await using cluster = await Members.startWith(options);
+    await using cluster = await StoreCluster.start(options);
     try {
       await tour(cluster, (what, answer) => told.push([what, answer]));
     } catch (cause) {
@@ -176,8 +154,8 @@ await t.test('etcdctl changes the members as it does those of etcd', async (t) =
     }
     return told;
   };
-  const etcd = await record({ ports: { from: 21_030, to: 21_059 }, command: ['etcd'] });
-  const ours = await record({ ports: { from: 21_000, to: 21_029 } });
+  const etcd = await record({ kind: 'etcd' });
+  const ours = await record({ kind: 'kv-raft' });
   for (const [i, [what, answer]] of etcd.entries()) t.strictSame(ours[i], [what, answer], what);
   t.equal(ours.length, etcd.length);
 });

@@ -1,14 +1,10 @@
 import t from 'tap';
 import { Etcd3, type IOptions, type Lease } from 'etcd3';
-import { eventually } from '@naru/testkit';
-import { Members } from './members.ts';
+import { eventually, StoreCluster } from '@naru/testkit';
 
 // The npm client, whose users expect that nothing but the address changes.
 
-t.setTimeout(240_000);
-const DEADLINE_MS = 40_000;
-
-const members = await Members.startWith({ ports: { from: 22_200, to: 22_239 }, flags: ['--bcrypt-cost=4'] });
+const members = await StoreCluster.start({ flags: ['--bcrypt-cost=4'] });
 const clients: Etcd3[] = [];
 t.teardown(async () => {
   for (const client of clients) client.close();
@@ -37,7 +33,7 @@ await t.test('values, ranges and deletes', async (t) => {
   t.equal(deleted, '2');
 });
 
-await t.test('transactions, also those that are tried again', async (t) => {
+await t.test('transactions, including retried ones', async (t) => {
   const client = connect();
   await client.put('n').value('1');
   const won = await client
@@ -84,19 +80,16 @@ await t.test('leases, locks and elections', async (t) => {
   await second.resign();
 });
 
-await t.test('a watch goes on after the member it was on is killed', async () => {
+await t.test('a watch resumes after its member is killed', async () => {
   const client = connect();
   const watcher = await client.watch().prefix('w/').create();
   const seen: string[] = [];
   watcher.on('put', (kv) => seen.push(`${kv.key.toString()}=${kv.value.toString()}`));
   watcher.on('delete', (kv) => seen.push(`${kv.key.toString()} deleted`));
   const sees = async (expected: readonly string[]): Promise<void> =>
-    await eventually(
-      () => {
-        if (seen.join() !== expected.join()) throw new Error(`${seen.join()} instead of ${expected.join()}`);
-      },
-      { deadlineMs: DEADLINE_MS },
-    );
+    await eventually(() => {
+      if (seen.join() !== expected.join()) throw new Error(`${seen.join()} instead of ${expected.join()}`);
+    });
   const writer = connect();
   await writer.put('w/1').value('1');
   await writer.delete().key('w/1');
@@ -105,14 +98,11 @@ await t.test('a watch goes on after the member it was on is killed', async () =>
   for (const member of members.members) {
     await members.stopMember(member, 'SIGKILL');
     await members.leader();
-    // The fate of a put that was under way is unknown, so the same is put until it is known to be there.
+    // A put that fails may have been applied, so check before each attempt.
     const key = `w/${member.name}`;
-    await eventually(
-      async () => {
-        if ((await writer.get(key).string()) === null) await writer.put(key).value('x');
-      },
-      { deadlineMs: DEADLINE_MS },
-    );
+    await eventually(async () => {
+      if ((await writer.get(key).string()) === null) await writer.put(key).value('x');
+    });
     members.startMember(member);
     await members.leader();
     expected.push(`${key}=x`);
@@ -155,5 +145,3 @@ await t.test('users, roles and passwords', async (t) => {
   await asRoot.auth.authDisable();
   t.equal(await client.get('pub/1').string(), '1');
 });
-
-t.end();

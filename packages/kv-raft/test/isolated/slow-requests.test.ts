@@ -5,7 +5,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import t from 'tap';
 import { collectGarbage } from '@naru/component';
 import { eventually } from '@naru/testkit';
-import { startTestServer } from './test-server.ts';
+import { startTestServer } from '../server/test-server.ts';
 
 const REQUEST_TIMEOUT_MS = 200;
 
@@ -21,26 +21,23 @@ const post = (path: string, headers: string): string => `POST ${path} HTTP/1.1\r
 const chunked = 'transfer-encoding: chunked';
 const chunk = (text: string): string => `${Buffer.byteLength(text).toString(16)}\r\n${text}\r\n`;
 
-await t.test(
-  'a request that does not come in time is given up, but a watch goes on for as long as it is wanted',
-  async (t) => {
-    await using server = await startTestServer({ requestTimeoutMs: REQUEST_TIMEOUT_MS });
-    const slow = await open(server.url);
-    const watch = await open(server.url);
-    const begun = performance.now();
-    slow.socket.write(post('/v3/kv/range', 'content-length: 16') + '{"key":');
-    watch.socket.write(post('/v3/watch', chunked) + chunk('{"create_request":{"key":"YQ=="}}\n'));
-    await once(slow.socket, 'close');
-    t.match(slow.received(), /^HTTP\/1\.1 408 /u);
-    t.ok(performance.now() - begun >= REQUEST_TIMEOUT_MS);
-    await eventually(() => performance.now() - begun > 3 * REQUEST_TIMEOUT_MS);
-    watch.socket.write(chunk('{"create_request":{"key":"Yg=="}}\n'));
-    await eventually(() => watch.received().split('"created":true').length === 3);
-    watch.socket.destroy();
-  },
-);
+await t.test('an incomplete request times out, but a watch stays open', async (t) => {
+  await using server = await startTestServer({ requestTimeoutMs: REQUEST_TIMEOUT_MS });
+  const slow = await open(server.url);
+  const watch = await open(server.url);
+  const begun = performance.now();
+  slow.socket.write(post('/v3/kv/range', 'content-length: 16') + '{"key":');
+  watch.socket.write(post('/v3/watch', chunked) + chunk('{"create_request":{"key":"YQ=="}}\n'));
+  await once(slow.socket, 'close');
+  t.match(slow.received(), /^HTTP\/1\.1 408 /u);
+  t.ok(performance.now() - begun >= REQUEST_TIMEOUT_MS);
+  await eventually(() => performance.now() - begun > 3 * REQUEST_TIMEOUT_MS);
+  watch.socket.write(chunk('{"create_request":{"key":"Yg=="}}\n'));
+  await eventually(() => watch.received().split('"created":true').length === 3);
+  watch.socket.destroy();
+});
 
-await t.test('a body in pieces of a byte takes as much memory as one in a piece', async (t) => {
+await t.test('a body in one-byte chunks needs no more memory than a single chunk', async (t) => {
   await using server = await startTestServer();
   const { socket, received } = await open(server.url);
   const used = (): number => {

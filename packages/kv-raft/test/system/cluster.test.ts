@@ -1,15 +1,12 @@
 import t from 'tap';
 import { isEtcdError, type KeyValue } from '@naru/etcd';
 import { EtcdClient } from '@naru/etcd-client';
-import { eventually } from '@naru/testkit';
-import { Members, runMain } from './members.ts';
+import { componentMain, eventually, runProgram, StoreCluster } from '@naru/testkit';
 
 const bytes = (text: string): Buffer => Buffer.from(text);
 const WRITERS = 3;
 
-t.setTimeout(300_000);
-
-/** Creates keys one after the other until it is told to stop; knows which were acknowledged. */
+/** Creates keys one at a time until it is stopped, and records which were acknowledged. */
 class Writer {
   readonly acknowledged: string[] = [];
   readonly unknown: string[] = [];
@@ -45,7 +42,7 @@ class Writer {
   }
 }
 
-/** Follows all keys, going on elsewhere from where it was whenever its stream is lost. */
+/** Watches all keys, and resumes at another member whenever its stream is lost. */
 class Follower {
   readonly events: KeyValue[] = [];
   resumed = 0;
@@ -82,24 +79,16 @@ class Follower {
   }
 }
 
-async function hashes(cluster: Members): Promise<Set<string>> {
-  const answers = cluster.members.map(async ({ clientUrl }) => {
-    const answer = await fetch(`${clientUrl}/v3/maintenance/hash`, { method: 'POST', body: '{}' });
-    const { header, hash } = (await answer.json()) as { readonly header: { readonly revision: string }; hash: number };
-    return `${header.revision}/${hash}`;
-  });
-  return new Set(await Promise.all(answers));
-}
+await using cluster = await StoreCluster.start({ flags: ['--snapshot-count=200'] });
 
 await t.test('no acknowledged write is lost and no event missed when leaders are killed', async (t) => {
-  await using cluster = await Members.start('--snapshot-count', '200');
   const writers = Array.from({ length: WRITERS }, (_, i) => new Writer(`${i}`, cluster.urls));
-  // One begins at each member, so that whoever is killed, a watch is lost with it.
+  // One starts at each member, so that every kill breaks a watch.
   const followers = cluster.urls.map((_url, i) => new Follower(cluster.urls, i));
   const acknowledged = (): number => writers.reduce((sum, each) => sum + each.acknowledged.length, 0);
   const more = async (): Promise<void> => {
     const before = acknowledged();
-    await eventually(() => acknowledged() > before + 60, { deadlineMs: 60_000 });
+    await eventually(() => acknowledged() > before + 60);
   };
   await more();
   for (let kills = 0; kills < 2; kills++) {
@@ -115,7 +104,7 @@ await t.test('no acknowledged write is lost and no event missed when leaders are
     await more();
   }
   const leader = await cluster.leader();
-  t.equal(await cluster.stopMember(leader, 'SIGTERM'), 0, 'a leader that is asked to stop does so in order');
+  t.equal(await cluster.stopMember(leader, 'SIGTERM'), 0, 'a leader stops cleanly on SIGTERM');
   t.match(leader.output, /"msg":"stopped"/u);
   await more();
   cluster.startMember(leader);
@@ -141,23 +130,22 @@ await t.test('no acknowledged write is lost and no event missed when leaders are
   t.same(
     [...there].filter((key) => !known.has(key) && !maybe.has(key)),
     [],
-    'and nothing that was refused',
+    'no refused write was applied',
   );
 
   const inOrder = (kvs: readonly KeyValue[]): string[] => kvs.map((kv) => `${kv.modRevision}/${kv.key.toString()}`);
   const byRevision = inOrder([...all.kvs].sort((a, b) => a.modRevision - b.modRevision));
   for (const follower of followers) {
-    await eventually(() => follower.events.length >= all.kvs.length, { deadlineMs: 60_000 });
+    await eventually(() => follower.events.length >= all.kvs.length);
     await follower.stop();
-    t.same(inOrder(follower.events), byRevision, 'the watch told each write once, in order');
+    t.same(inOrder(follower.events), byRevision, 'the watch delivered each write once, in order');
   }
   const resumed = followers.reduce((sum, each) => sum + each.resumed, 0);
   t.ok(resumed > 0, `watches were resumed ${resumed} times`);
-  await eventually(async () => (await hashes(cluster)).size === 1, { deadlineMs: 60_000 });
+  await cluster.converged();
 });
 
-await t.test('every member serves every request, and a cluster comes back with everything it had', async (t) => {
-  await using cluster = await Members.start();
+await t.test('every member serves every request, and a restart of the cluster loses nothing', async (t) => {
   for (const [i, url] of cluster.urls.entries()) {
     await using client = new EtcdClient({ endpoints: [url] });
     const { header } = await client.put({ key: bytes(`k/${i}`), value: bytes('x') });
@@ -173,17 +161,15 @@ await t.test('every member serves every request, and a cluster comes back with e
   await using client = new EtcdClient({ endpoints: cluster.urls });
   await client.put({ key: bytes('leased'), lease: 2n });
   await client.compact({ revision: 3 });
-  const codes = await Promise.all(cluster.members.map(async (each) => await cluster.stopMember(each, 'SIGTERM')));
+  const codes = await cluster.stopAll('SIGTERM');
   t.same(codes, [0, 0, 0]);
-  for (const member of cluster.members) cluster.startMember(member);
-  await cluster.leader();
+  await cluster.startAll();
   t.equal((await client.range({ key: bytes('k/'), rangeEnd: bytes('k0') })).count, 3);
   t.same((await client.leaseTimeToLive({ id: 2n, keys: true })).keys, [bytes('leased')]);
   await t.rejects(client.range({ key: bytes('k/0'), revision: 2 }), { code: 'compacted' });
 });
 
-await t.test('two members of three go on, one does not', async (t) => {
-  await using cluster = await Members.start();
+await t.test('two of three members accept writes, and one does not', async (t) => {
   const leader = await cluster.leader();
   const [first, second] = cluster.members.filter((each) => each !== leader);
   if (first === undefined || second === undefined) throw new Error('no followers');
@@ -199,14 +185,12 @@ await t.test('two members of three go on, one does not', async (t) => {
   t.equal((await client.range({ key: bytes('a'), serializable: true })).count, 1, 'stale reads work');
   t.equal((await fetch(`${leader.clientUrl}/health`)).status, 503);
   cluster.startMember(second);
-  await eventually(async () => await client.put({ key: bytes('c') }), { deadlineMs: 60_000 });
+  await eventually(async () => await client.put({ key: bytes('c') }));
 });
 
-await t.test('bad flags end it with status 2 and the flag’s name', async (t) => {
-  const { code, output } = await runMain('--no-such-flag');
-  t.equal(code, 2);
-  t.match(output, /--no-such-flag/u);
-  const state = await runMain('--initial-cluster-state=else');
-  t.equal(state.code, 2);
-  t.match(state.output, /--initial-cluster-state/u);
+await t.test('a bad flag exits with status 2 and the flag’s name', async (t) => {
+  for (const flag of ['--no-such-flag', '--initial-cluster-state']) {
+    const argv = [componentMain('kv-raft'), `${flag}=else`];
+    t.match(await runProgram(process.execPath, argv, { allowFailure: true }), { code: 2, stderr: flag });
+  }
 });

@@ -2,22 +2,22 @@ import { spawn } from 'node:child_process';
 import { mkdtemp, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { eventually } from '@naru/testkit';
+import { eventually, freePorts, StoreCluster } from '@naru/testkit';
 import t, { type Test } from 'tap';
-import { Members } from './members.ts';
 
-t.setTimeout(240_000);
-
-const ours = await Members.startWith({ ports: { from: 23900, to: 23919 }, flags: ['--bcrypt-cost=4'] });
-const etcd = await Members.startWith({
-  ports: { from: 23920, to: 23939 },
-  command: ['etcd'],
-  flags: ['--bcrypt-cost=4'],
-});
+const ours = await StoreCluster.start({ flags: ['--bcrypt-cost=4'] });
+const etcd = await StoreCluster.start({ kind: 'etcd', flags: ['--bcrypt-cost=4'] });
 t.teardown(async () => {
   await ours[Symbol.asyncDispose]();
   await etcd[Symbol.asyncDispose]();
 });
+
+/** Peer URLs of members that never start. */
+const [peer1, peer2, peer3] = (await freePorts(3)).map((port) => `--peer-urls=http://127.0.0.1:${port}`) as [
+  string,
+  string,
+  string,
+];
 
 interface Answer {
   readonly status: number | null;
@@ -37,7 +37,7 @@ interface Run {
 
 const DEADLINE_MS = 20_000;
 
-async function etcdctl(cluster: Members, argv: readonly string[], run: Run = {}): Promise<Answer> {
+async function etcdctl(cluster: StoreCluster, argv: readonly string[], run: Run = {}): Promise<Answer> {
   const endpoints = run.firstEndpoint === true ? cluster.urls.slice(0, 1) : cluster.urls;
   const child = spawn('etcdctl', [`--endpoints=${endpoints.join()}`, '--dial-timeout=5s', ...argv], {
     env: { ...process.env, ETCDCTL_API: '3' },
@@ -120,7 +120,7 @@ function same(t: Test, actual: Answer, expected: Answer, argv: readonly string[]
 /** The same steps on both, each with ids of its own. */
 async function both(
   t: Test,
-  steps: (cluster: Members) => AsyncGenerator<readonly [readonly string[], Answer]>,
+  steps: (cluster: StoreCluster) => AsyncGenerator<readonly [readonly string[], Answer]>,
 ): Promise<void> {
   const expected = steps(etcd);
   for await (const [argv, answer] of steps(ours)) {
@@ -247,7 +247,7 @@ await t.test('the cluster: endpoints, members, alarms, moving the leader', async
   t.equal(new Set(hashes).size, 1, 'all members have the same keys');
 });
 
-await t.test('a watch that is told what is put after it', async (t) => {
+await t.test('a watch receives later puts', async (t) => {
   for (const cluster of [etcd, ours]) {
     const seen = new AbortController();
     // It does not say when it is ready: keys are put until it tells one.
@@ -269,15 +269,15 @@ await t.test('members: added as learner, promoted, updated, removed', async (t) 
     ];
     // Where members were out of touch, as on a busy machine, they have to be in touch again for 5 s.
     const added = await eventually(async () => {
-      const first = await step('member', 'add', 'new', '--peer-urls=http://127.0.0.1:1', '--learner');
+      const first = await step('member', 'add', 'new', peer1, '--learner');
       if (first[1].stderr.includes('unhealthy cluster')) throw new Error(first[1].stderr);
       return first;
     });
     // Which cluster it is told to join has this cluster's names and ports.
     yield [added[0], { ...added[1], stdout: added[1].stdout.replace(/^ETCD_INITIAL_CLUSTER=.*$/mu, '') }];
     const id = /Member +(\w+) added/u.exec(added[1].stdout)?.[1] ?? '';
-    yield await step('member', 'add', 'again', '--peer-urls=http://127.0.0.1:1', '--learner');
-    yield await step('member', 'add', 'second', '--peer-urls=http://127.0.0.1:2', '--learner');
+    yield await step('member', 'add', 'again', peer1, '--learner');
+    yield await step('member', 'add', 'second', peer2, '--learner');
     yield await step('member', 'promote', id);
     const list = await step('member', 'list');
     yield [
@@ -291,15 +291,15 @@ await t.test('members: added as learner, promoted, updated, removed', async (t) 
       },
     ];
     // etcd 3.4 forgets here that it is a learner.
-    yield await step('member', 'update', id, '--peer-urls=http://127.0.0.1:3');
+    yield await step('member', 'update', id, peer3);
     yield await step('member', 'remove', id);
     yield await step('member', 'remove', id);
     yield await step('member', 'promote', '1234');
-    yield await step('member', 'update', '1234', '--peer-urls=http://127.0.0.1:3');
+    yield await step('member', 'update', '1234', peer3);
   });
 });
 
-await t.test('a snapshot is saved, and its file whole', async (t) => {
+await t.test('a saved snapshot ends with its checksum', async (t) => {
   const folder = await mkdtemp(join(tmpdir(), 'naru-etcdctl-'));
   t.teardown(async () => await rm(folder, { recursive: true }));
   for (const [name, cluster] of [
@@ -329,7 +329,7 @@ await t.test('check perf: 150 writes a second for a minute', async (t) => {
   t.strictSame(essence(actual as Answer), ['Throughput', 'Slowest request', 'Stddev']);
 });
 
-await t.test('users, roles and what they may', async (t) => {
+await t.test('users, roles and permissions', async (t) => {
   const steps: readonly string[][] = [
     ['user', 'list'],
     ['auth', 'enable'],
@@ -369,7 +369,7 @@ await t.test('users, roles and what they may', async (t) => {
     ['--user=alice:alicepw', 'user', 'get', 'alice'],
     ['--user=alice:alicepw', 'role', 'get', 'team'],
     ['--user=alice:alicepw', 'role', 'add', 'more'],
-    ['--user=alice:alicepw', 'member', 'add', 'x', '--peer-urls=http://127.0.0.1:9'],
+    ['--user=alice:alicepw', 'member', 'add', 'x', peer1],
     ['--user=alice:alicepw', 'snapshot', 'save', '/dev/null/x'],
     ['--user=root:rootpw', 'role', 'get', 'root'],
     ['--user=root:rootpw', 'user', 'list'],
@@ -390,5 +390,3 @@ await t.test('users, roles and what they may', async (t) => {
     await compare(t, argv, one ? { firstEndpoint: true } : {});
   }
 });
-
-t.end();

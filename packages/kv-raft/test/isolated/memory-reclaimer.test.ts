@@ -6,7 +6,7 @@ import { MemoryReclaimer } from '../../src/server/memory-reclaimer.ts';
 const MIB = 2 ** 20;
 
 await t.test(
-  'memory is given back once after much was freed, when the member is idle and its store small',
+  'garbage is collected once after a large compaction, when the member is idle and its store is small',
   async (t) => {
     const clock = new VirtualClock();
     const state = { index: 1, sizeBytes: 200 * MIB, collected: 0 };
@@ -35,7 +35,7 @@ await t.test(
   },
 );
 
-await t.test('the garbage of V8 itself goes back to the system', async (t) => {
+await t.test('a collection returns memory to the operating system', async (t) => {
   const clock = new VirtualClock();
   using reclaimer = new MemoryReclaimer({ clock, appliedIndex: () => 1, sizeBytes: () => 0, collect: collectGarbage });
   let garbage: string[] | undefined = Array.from({ length: 400_000 }, (_, i) =>
@@ -48,5 +48,3 @@ await t.test('the garbage of V8 itself goes back to the system', async (t) => {
   await clock.advance(2000);
   t.ok(process.memoryUsage.rss() < full - 60 * MIB, 'at least 60 of 100 MiB');
 });
-
-t.end();

@@ -3,73 +3,52 @@ import { copyFile, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
 import { EtcdClient } from '@naru/etcd-client';
-import { runProgram, type Result } from '@naru/testkit';
+import { runProgram, StoreCluster } from '@naru/testkit';
 import { backupCommand } from '../../src/backup-command.ts';
 import { restoreCommand } from '../../src/restore-command.ts';
-import { Members, type MemberProcess } from './members.ts';
-
-t.setTimeout(240_000);
 
 const bytes = (text: string): Buffer => Buffer.from(text);
 const all = { key: Buffer.alloc(1), rangeEnd: Buffer.alloc(1) };
 const fast = ['--bcrypt-cost=4', '--heartbeat-interval=20', '--election-timeout=200'];
 
-await using etcd = await Members.startWith({
-  size: 1,
-  ports: { from: 29_120, to: 29_129 },
-  command: ['etcd'],
-  flags: fast,
-});
-await using kvRaft = await Members.prepare({ size: 1, ports: { from: 29_130, to: 29_139 }, flags: fast });
-const only = ({ members }: Members): MemberProcess => members[0] as MemberProcess;
-const clientOf = ({ urls }: Members): EtcdClient => new EtcdClient({ endpoints: urls });
-const file = join(etcd.dataDir, 'snapshot.db');
-const converted = join(etcd.dataDir, 'converted.db');
+await using etcd = await StoreCluster.start({ kind: 'etcd', size: 1, flags: fast });
+await using kvRaft = await StoreCluster.prepare({ size: 1, flags: fast });
+const clientOf = ({ urls }: StoreCluster): EtcdClient => new EtcdClient({ endpoints: urls });
+const file = join(etcd.directory, 'snapshot.db');
+const converted = join(etcd.directory, 'converted.db');
 
-async function etcdctl(cluster: Members, command: string): Promise<Result> {
-  const args = [`--endpoints=${only(cluster).clientUrl}`, ...command.split(' ')];
-  return await runProgram('etcdctl', args, { env: { ...process.env, ETCDCTL_API: '3' }, allowFailure: true });
-}
-
-async function run(cluster: Members, ...commands: readonly string[]): Promise<string> {
+async function run(cluster: StoreCluster, ...commands: readonly string[]): Promise<string> {
   let output = '';
-  for (const command of commands) {
-    const { code, stdout, stderr } = await etcdctl(cluster, command);
-    if (code !== 0) throw new Error(`etcdctl ${command}: ${stderr}`);
-    output += stdout;
-  }
+  for (const command of commands) output += (await cluster.etcdctl(command.split(' '))).stdout;
   return output;
 }
 
 /** Stops the member and removes its data. @returns the flags with which both programs restore it */
-async function wipe(cluster: Members): Promise<readonly string[]> {
-  const member = only(cluster);
+async function wipe(cluster: StoreCluster): Promise<readonly string[]> {
+  const member = cluster.member('a');
   await cluster.stopMember(member, 'SIGKILL');
-  const dataDir = join(cluster.dataDir, member.name);
-  await rm(dataDir, { recursive: true, force: true });
-  const { name, peerUrl } = member;
-  const urls = [`--initial-cluster=${name}=${peerUrl}`, `--initial-advertise-peer-urls=${peerUrl}`];
-  return [`--name=${name}`, `--data-dir=${dataDir}`, ...urls];
+  await rm(member.dataDir, { recursive: true, force: true });
+  return cluster.identityFlags(member);
 }
 
 /** @returns what the command prints */
 async function toKvRaft(...flags: readonly string[]): Promise<string> {
-  let told = '';
-  await restoreCommand([file, ...(await wipe(kvRaft)), ...flags], (line) => (told = line));
+  let printed = '';
+  await restoreCommand([file, ...(await wipe(kvRaft)), ...flags], (line) => (printed = line));
   await kvRaft.startAll();
-  return told;
+  return printed;
 }
 
 async function toEtcd(...flags: readonly string[]): Promise<string> {
-  let told = '';
-  await backupCommand([converted, `--snapshot=${file}`, '--format=etcd', ...flags], (line) => (told = line));
-  await run(etcd, `snapshot restore ${converted} ${(await wipe(etcd)).join(' ')}`);
+  let printed = '';
+  await backupCommand([converted, `--snapshot=${file}`, '--format=etcd', ...flags], (line) => (printed = line));
+  await runProgram('etcdctl', ['snapshot', 'restore', converted, ...(await wipe(etcd))]);
   await etcd.startAll();
-  return told;
+  return printed;
 }
 
 /** Keys at a revision with all their fields, and leases with their keys. */
-async function contentOf(cluster: Members, revision = 0): Promise<unknown> {
+async function contentOf(cluster: StoreCluster, revision = 0): Promise<unknown> {
   await using client = clientOf(cluster);
   const leases = [];
   for (const id of (await client.leaseLeases()).leases) {
@@ -81,7 +60,7 @@ async function contentOf(cluster: Members, revision = 0): Promise<unknown> {
   return { keys, leases: leases.toSorted() };
 }
 
-async function revisionOf(cluster: Members): Promise<number> {
+async function revisionOf(cluster: StoreCluster): Promise<number> {
   await using client = clientOf(cluster);
   return (await client.range({ key: bytes('a') })).header.revision;
 }
@@ -143,15 +122,15 @@ await t.test('a damaged snapshot is refused; a copied database needs --skip-hash
   await t.rejects(toKvRaft(), /expected sha256/u);
   await writeFile(file, good.subarray(0, 16_384));
   await t.rejects(toKvRaft('--skip-hash-check'), /damaged: it is truncated/u);
-  await etcd.stopMember(only(etcd), 'SIGTERM');
-  await copyFile(join(etcd.dataDir, only(etcd).name, 'member', 'snap', 'db'), file);
+  await etcd.stopAll('SIGTERM');
+  await copyFile(join(etcd.member('a').dataDir, 'member', 'snap', 'db'), file);
   await etcd.startAll();
   await t.rejects(toKvRaft(), /pass --skip-hash-check/u);
   await toKvRaft('--skip-hash-check');
   t.same(await contentOf(kvRaft), await contentOf(etcd));
 });
 
-await t.test('users and roles move both ways, and nobody is locked out or let in unannounced', async (t) => {
+await t.test('users and roles move both ways, and a password that cannot move is reported', async (t) => {
   await run(etcd, 'user add root:secret', 'user add jane:secret', 'user add robot --no-password');
   await run(etcd, 'role add root', 'role add app', 'user grant-role root root', 'user grant-role jane app');
   await run(etcd, 'role grant-permission app read a --prefix', 'role grant-permission app readwrite z --from-key');
@@ -162,13 +141,12 @@ await t.test('users and roles move both ways, and nobody is locked out or let in
   t.match(await toKvRaft('--disable-auth'), /passwords of these users: jane, root;.*authentication is now disabled/u);
   t.equal(await run(kvRaft, ...describe), expected);
 
-  const args = [`--endpoints=${only(kvRaft).clientUrl}`, 'user', 'passwd', 'root', '--interactive=false'];
-  await runProgram('etcdctl', args, { input: 'other\n', env: { ...process.env, ETCDCTL_API: '3' } });
+  await kvRaft.etcdctl(['user', 'passwd', 'root', '--interactive=false'], { input: 'other\n' });
   await run(kvRaft, 'auth enable', `--user=root:other snapshot save ${file}`);
   await t.rejects(toEtcd(), /etcd cannot verify the passwords of these users: root\./u);
   t.match(await toEtcd('--disable-auth'), /users: root;/u);
   t.equal(await run(etcd, ...describe), expected);
   await run(etcd, 'auth enable');
   t.equal(await run(etcd, '--user=jane:secret put z 1'), 'OK\n', "jane's password has survived the round trip");
-  t.match(await etcdctl(etcd, '--user=jane:secret put a 1'), { stderr: /permission denied/u });
+  await t.rejects(run(etcd, '--user=jane:secret put a 1'), /permission denied/u);
 });

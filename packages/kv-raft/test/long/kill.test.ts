@@ -1,11 +1,10 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
-import { createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { eventually } from '@naru/testkit';
+import { eventually, freePorts } from '@naru/testkit';
 import t from 'tap';
 
 interface Answer {
@@ -59,24 +58,11 @@ class MemberProcess {
   }
 }
 
-async function freeUrls(count: number): Promise<string[]> {
-  const servers = await Promise.all(
-    Array.from({ length: count }, async () => {
-      const server = createServer();
-      await new Promise<void>((done) => server.listen(0, '127.0.0.1', () => done()));
-      return server;
-    }),
-  );
-  const urls = servers.map((server) => `http://127.0.0.1:${(server.address() as AddressInfo).port}`);
-  await Promise.all(servers.map((server) => new Promise((done) => server.close(done))));
-  return urls;
-}
-
 await t.test(
-  'members are killed while a client writes: what was acknowledged is there, once and in order',
+  'acknowledged writes survive killed members, once and in order, across WAL segments and snapshots',
   async (t) => {
     const scratch = await mkdtemp(join(tmpdir(), 'kv-raft-kill-'));
-    const urls = await freeUrls(3);
+    const urls = (await freePorts(3)).map((port) => `http://127.0.0.1:${port}`);
     const names = ['m1', 'm2', 'm3'];
     const members = new Map<string, MemberProcess>();
     const start = (name: string): void => {
@@ -113,7 +99,7 @@ await t.test(
     // Each time one more is acknowledged than before: the cluster is at work, whatever was killed.
     const goOn = async (): Promise<void> => {
       const before = acknowledged.length;
-      await eventually(() => acknowledged.length >= before + 30, { deadlineMs: 60_000 });
+      await eventually(() => acknowledged.length >= before + 30);
     };
     await goOn();
     for (let round = 0; round < 3; round++) {
@@ -134,10 +120,7 @@ await t.test(
     await Promise.all(writers);
 
     const lists = await Promise.all(
-      names.map(
-        async (name) =>
-          await eventually(async () => (await members.get(name)?.ask({}))?.items ?? false, { deadlineMs: 60_000 }),
-      ),
+      names.map(async (name) => await eventually(async () => (await members.get(name)?.ask({}))?.items ?? false)),
     );
     for (const [i, items] of lists.entries()) {
       t.equal(new Set(items).size, items.length, `${names[i]} has nothing twice`);

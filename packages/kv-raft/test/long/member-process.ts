@@ -5,7 +5,7 @@ import { ConsensusError } from '../../src/consensus.ts';
 import { openMember } from '../../src/driver/open-member.ts';
 import { HttpDiscovery } from '../../src/peer/http-discovery.ts';
 import { HttpTransport } from '../../src/peer/http-transport.ts';
-import { ListMachine } from './list-machine.ts';
+import { ListMachine } from '../driver/list-machine.ts';
 
 interface Request {
   readonly id: number;
