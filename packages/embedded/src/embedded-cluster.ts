@@ -45,8 +45,8 @@ export interface EmbeddedCluster extends Component {
   snapshot(): Promise<EmbeddedSnapshot>;
   /** Returns the cluster to a snapshot. Time does not go back. @throws UsageError for a snapshot of another cluster. */
   restore(snapshot: EmbeddedSnapshot): Promise<void>;
-  /** The less common operations on time. */
-  readonly time: Pick<ClusterTime, 'advanceToNextTimer' | 'attach' | 'onChange' | 'settle'>;
+  /** The less common operations on time. `environmentOf` puts a further component in this thread on cluster time. */
+  readonly time: Pick<ClusterTime, 'advanceToNextTimer' | 'attach' | 'environmentOf' | 'onChange' | 'settle'>;
 }
 
 /**

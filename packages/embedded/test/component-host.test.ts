@@ -1,4 +1,5 @@
-import { readFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { eventually, testEnvironment } from '@naru/testkit';
@@ -6,7 +7,10 @@ import t from 'tap';
 import { ComponentHost, type Programs } from '../src/compact/component-host.ts';
 import type { ExitMessage } from '../src/compact/messages.ts';
 
-function newHost(dir: string) {
+const dir = mkdtempSync(join(tmpdir(), 'naru-component-host-'));
+t.teardown(() => rmSync(dir, { recursive: true }));
+
+function newHost() {
   const events: string[] = [];
   const exits: ExitMessage[] = [];
   const failure = Promise.withResolvers<never>();
@@ -32,8 +36,7 @@ function newHost(dir: string) {
 }
 
 await t.test('a component with an invalid flag exits alone, and can start again', async (t) => {
-  const dir = t.testdir();
-  const { host, start, events, exits } = newHost(dir);
+  const { host, start, events, exits } = newHost();
   start('kv-raft');
   start('scheduler', '--wrong');
   await eventually(() => exits.length === 1);
@@ -49,14 +52,14 @@ await t.test('a component with an invalid flag exits alone, and can start again'
 });
 
 await t.test('a component that fails while running fails the host', async (t) => {
-  const { host, start, failure } = newHost(t.testdir());
+  const { host, start, failure } = newHost();
   start('kv-raft');
   failure.reject(new Error('EIO'));
   await t.rejects(host.failed, { message: 'kv-raft failed', cause: { message: 'EIO' } });
 });
 
 await t.test('disposal stops the clients, then the API server, then the store', async (t) => {
-  const { host, start, events } = newHost(t.testdir());
+  const { host, start, events } = newHost();
   for (const name of ['apiserver', 'kv-raft', 'scheduler']) start(name);
   await host[Symbol.asyncDispose]();
   t.same(events, ['scheduler stops', 'stopped', 'apiserver stops', 'stopped', 'kv-raft stops', 'stopped']);

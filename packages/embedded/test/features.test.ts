@@ -1,4 +1,5 @@
-// What tests expect of a cluster, used as a user would: over HTTPS, with a client certificate.
+// The features of an embedded cluster, used over HTTPS with a client certificate.
+import { equal } from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
@@ -16,12 +17,12 @@ import {
   type Pod,
 } from '@naru/api';
 import { RestClient, type RestClientOptions } from '@naru/client';
-import { https, newCertificateRequest, silentLogger, systemEnvironment } from '@naru/component';
-import { eventually } from '@naru/testkit';
+import { https, newCertificateRequest } from '@naru/component';
+import { testEnvironment } from '@naru/testkit';
 import t from 'tap';
 import { start } from '../src/index.ts';
 
-const cluster = await start({ nodes: 2 }, systemEnvironment(silentLogger(), new AbortController().signal));
+const cluster = await start({ nodes: 2, time: 'frozen' }, testEnvironment());
 const cleanup = new AsyncDisposableStack();
 cleanup.use(cluster);
 t.teardown(async () => await cleanup.disposeAsync());
@@ -33,8 +34,6 @@ const client = connect({ tls });
 const inDefault = { namespace: 'default' };
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
 const decode = (text = ''): string => Buffer.from(text, 'base64').toString();
-const until = async <T>(read: () => Promise<T>): Promise<NonNullable<T>> =>
-  await eventually(async () => (await read()) ?? (await Promise.reject(new Error('not yet'))));
 
 async function userOf(options: Omit<RestClientOptions, 'server'>): Promise<unknown> {
   const body = { apiVersion: 'authentication.k8s.io/v1', kind: 'SelfSubjectReview' };
@@ -49,10 +48,10 @@ async function runPod(name: string, spec: Partial<Pod['spec']> = {}): Promise<Po
     { apiVersion: 'v1', kind: 'Pod', metadata, spec: { containers: [{ name, image: 'nginx' }], ...spec } },
     inDefault,
   );
-  return await until(async () => {
-    const pod = await client.get(pods, name, inDefault);
-    return pod.status?.phase === 'Running' ? pod : undefined;
-  });
+  await cluster.settle();
+  const pod = await client.get(pods, name, inDefault);
+  equal(pod.status?.phase, 'Running');
+  return pod;
 }
 
 interface Review {
@@ -90,11 +89,9 @@ await t.test('a pod runs, has an empty log, and is an endpoint of its Service', 
   );
   const spec = { selector: { app: 'web' }, ports: [{ port: 80 }] };
   await client.create(services, { apiVersion: 'v1', kind: 'Service', metadata: { name: 'web' }, spec }, inDefault);
-  const endpoint = await until(async () => {
-    const { items } = await client.list(endpointSlices, { labelSelector: 'kubernetes.io/service-name=web' });
-    return items[0]?.endpoints?.find((each) => each.conditions?.ready === true);
-  });
-  t.same(endpoint.addresses, [pod.status?.podIP]);
+  await cluster.settle();
+  const { items } = await client.list(endpointSlices, { labelSelector: 'kubernetes.io/service-name=web' });
+  t.same(items[0]?.endpoints?.find((each) => each.conditions?.ready === true)?.addresses, [pod.status?.podIP]);
 });
 
 await t.test('a claim binds with the default StorageClass', async (t) => {
@@ -112,7 +109,7 @@ await t.test('a claim binds with the default StorageClass', async (t) => {
 });
 
 await t.test('ServiceAccount tokens work with the published CA', async (t) => {
-  const ca = await until(async () => (await client.get(configMaps, 'kube-root-ca.crt', inDefault)).data?.['ca.crt']);
+  const ca = (await client.get(configMaps, 'kube-root-ca.crt', inDefault)).data?.['ca.crt'] ?? '';
   const body = { apiVersion: 'authentication.k8s.io/v1', kind: 'TokenRequest', spec: {} };
   const requested = await client.raw('POST', '/api/v1/namespaces/default/serviceaccounts/default/token', { body });
   const metadata = { name: 'token', annotations: { 'kubernetes.io/service-account.name': 'default' } };
@@ -121,7 +118,8 @@ await t.test('ServiceAccount tokens work with the published CA', async (t) => {
     { apiVersion: 'v1', kind: 'Secret', metadata, type: 'kubernetes.io/service-account-token' },
     inDefault,
   );
-  const stored = await until(async () => (await client.get(secrets, 'token', inDefault)).data?.['token']);
+  await cluster.settle();
+  const stored = (await client.get(secrets, 'token', inDefault)).data?.['token'];
   for (const bearerToken of [(requested as { status: { token: string } }).status.token, decode(stored)])
     t.match(await userOf({ tls: { ca }, bearerToken }), { username: 'system:serviceaccount:default:default' });
 });
@@ -137,9 +135,8 @@ await t.test('an approved CertificateSigningRequest gives a certificate that the
   });
   const status = { conditions: [{ type: 'Approved', status: 'True' }] };
   await client.update(certificateSigningRequests, { ...created, status }, { subresource: 'approval' });
-  const cert = decode(
-    await until(async () => (await client.get(certificateSigningRequests, 'joe')).status?.certificate),
-  );
+  await cluster.settle();
+  const cert = decode((await client.get(certificateSigningRequests, 'joe')).status?.certificate);
   t.ok(new X509Certificate(cert).checkIssued(new X509Certificate(tls.ca)));
   t.match(await userOf({ tls: { ca: tls.ca, cert, key } }), { username: 'joe' });
 });
@@ -164,7 +161,8 @@ await t.test('a conversion webhook is called by URL', async (t) => {
     spec,
   });
   const body = { apiVersion: 'example.com/v1', kind: 'Ferry', metadata: { name: 'one' } };
-  await until(async () => await client.raw('POST', '/apis/example.com/v1/ferries', { body }));
+  await cluster.settle();
+  await client.raw('POST', '/apis/example.com/v1/ferries', { body });
   t.match(await client.raw('GET', '/apis/example.com/v2/ferries/one'), {
     apiVersion: 'example.com/v2',
     converted: true,
@@ -193,7 +191,6 @@ await t.test('an admission webhook is called by URL, and sees the identities of 
     body: { apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'new' } },
   });
   const pod = await runPod('watched');
-  await cluster.settle();
   for (const user of ['kube-controller-manager', 'kube-scheduler', `node:${pod.spec?.nodeName ?? ''}`])
     t.ok(users.has(`system:${user}`), user);
 });
@@ -206,7 +203,8 @@ await t.test('a restarted node keeps its port and serves logs again', async (t) 
   await cluster.stopNode(name);
   await t.rejects(log(), { code: 500 });
   await cluster.startNode(name);
-  t.equal(await until(log), '');
+  await cluster.settle();
+  t.equal(await log(), '');
   t.same(await portOf(), before);
   await t.rejects(cluster.stopNode('node-3'), /has no node "node-3"/u);
 });

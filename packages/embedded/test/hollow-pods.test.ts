@@ -14,7 +14,7 @@ import {
   type Volume,
 } from '@naru/api';
 import { RestClient } from '@naru/client';
-import { eventually, testEnvironment } from '@naru/testkit';
+import { testEnvironment } from '@naru/testkit';
 import { start } from '../src/index.ts';
 
 await using cluster = await start({ nodes: 1, time: 'frozen' }, testEnvironment());
@@ -30,6 +30,16 @@ async function create(name: string, spec: Partial<PodSpec> = {}, annotations: Re
 async function settled(name: string) {
   await cluster.settle();
   return await client.get(pods, name, { namespace });
+}
+
+/** Deletes a pod and returns its last state. Nothing advances or settles the cluster meanwhile, as when kubectl waits. */
+async function deleteAndWatch(name: string): Promise<Pod | undefined> {
+  const { resourceVersion = '' } = (await client.get(pods, name, { namespace })).metadata;
+  await client.delete(pods, name, { namespace });
+  const fieldSelector = `metadata.name=${name}`;
+  for await (const { type, object } of client.watch(pods, { namespace, resourceVersion, fieldSelector }))
+    if (type === 'DELETED') return object;
+  return undefined;
 }
 
 async function annotate(name: string, annotations: Record<string, string | null>) {
@@ -148,7 +158,7 @@ await t.test('a pod that bypasses the scheduler waits for its claim to be bound'
 await t.test('a pod starts once its generic ephemeral volume is provisioned', async (t) => {
   const spec = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } };
   await create('scratch', { volumes: [{ name: 'v', ephemeral: { volumeClaimTemplate: { spec } } }] });
-  await eventually(async () => isReady(await settled('scratch')));
+  t.ok(isReady(await settled('scratch')));
   t.same(await eventsOf('scratch'), []);
 });
 
@@ -226,25 +236,16 @@ await t.test('annotations end the containers of a running pod, and invalid ones 
 await t.test('a deleted pod reaches a terminal phase before it is removed', async (t) => {
   await create('server');
   await create('stuck', { volumes: [{ name: 'v', secret: { secretName: 'never' } }] });
-  for (const [name, phase] of Object.entries({ server: 'Succeeded', stuck: 'Failed' })) {
-    const { resourceVersion = '' } = (await settled(name)).metadata;
-    await client.delete(pods, name, { namespace });
-    // Nothing advances or settles the cluster here, as when kubectl waits.
-    const fieldSelector = `metadata.name=${name}`;
-    for await (const { type, object } of client.watch(pods, { namespace, resourceVersion, fieldSelector })) {
-      if (type !== 'DELETED') continue;
-      t.equal(object.status?.phase, phase);
-      break;
-    }
-  }
+  await cluster.settle();
+  for (const [name, phase] of Object.entries({ server: 'Succeeded', stuck: 'Failed' }))
+    t.equal((await deleteAndWatch(name))?.status?.phase, phase);
 });
 
 await t.test('a deleted pod outlives the requests that kubectl sends after the deletion', async (t) => {
   await create('slow');
   await cluster.settle();
   const startedMs = performance.now();
-  await client.delete(pods, 'slow', { namespace });
-  await eventually(async () => (await client.list(pods, { namespace })).items.length === 0);
+  await deleteAndWatch('slow');
   t.ok(performance.now() - startedMs >= 200);
 });
 

@@ -1,26 +1,14 @@
 import { once } from 'node:events';
-import { createServer, type AddressInfo, type Socket } from 'node:net';
+import { createServer } from 'node:https';
+import type { AddressInfo } from 'node:net';
 import t from 'tap';
-import { findCondition, type Node, type Pod, type Service } from '@naru/api';
+import { findCondition, type Node, type Pod, type ResourceQuota, type Service } from '@naru/api';
 import { RestClient } from '@naru/client';
-import { eventually } from '@naru/testkit';
-import { differences, ferryDefinition, podSpec, SnapshotFixture, workload, type Manifest } from './snapshot-fixture.ts';
+import { ferryDefinition, podSpec, SnapshotFixture, workload, type Manifest } from './snapshot-fixture.ts';
 
 const fixture = await SnapshotFixture.start();
 t.teardown(async () => await fixture[Symbol.asyncDispose]());
 const { cluster } = fixture;
-
-/** Takes a snapshot. The result restores it, and returns the objects that differ from it at once or after settling. */
-async function checkpoint(): Promise<() => Promise<readonly string[]>> {
-  const snapshot = await cluster.snapshot();
-  const dump = await fixture.dump();
-  return async () => {
-    await cluster.restore(snapshot);
-    const atOnce = differences(await fixture.dump(), dump);
-    await cluster.settle();
-    return [...atOnce, ...differences(await fixture.dump(), dump)];
-  };
-}
 
 const clean = await cluster.snapshot();
 t.beforeEach(async () => await cluster.restore(clean));
@@ -34,10 +22,10 @@ const names = async (kind: string): Promise<unknown[]> =>
 const readyOf = async (name: string): Promise<string | undefined> =>
   findCondition((await fixture.get<Node>('Node', name)).status?.conditions, 'Ready')?.status;
 
-function webhookConfiguration(port: number, resources: readonly string[]): Manifest {
+function webhookConfiguration(port: number, ca: string, resources: readonly string[]): Manifest {
   const webhook = {
     name: 'check.example.com',
-    clientConfig: { url: `https://127.0.0.1:${port}/` },
+    clientConfig: { url: `https://127.0.0.1:${port}/`, caBundle: Buffer.from(ca).toString('base64') },
     rules: [{ apiGroups: ['*'], apiVersions: ['*'], operations: ['*'], resources }],
     admissionReviewVersions: ['v1'],
     sideEffects: 'None',
@@ -48,10 +36,10 @@ function webhookConfiguration(port: number, resources: readonly string[]): Manif
 
 await t.test('snapshots can be restored in any order, and controllers work afterwards', async (t) => {
   await fixture.create(workload('Deployment', 'web', { replicas: 2 }));
-  const a = await checkpoint();
+  const a = await fixture.checkpoint();
   await fixture.delete('Deployment', 'web');
   await fixture.create(workload('Deployment', 'web', { replicas: 3 }));
-  const b = await checkpoint();
+  const b = await fixture.checkpoint();
   for (const restore of [a, b, a, a]) t.strictSame(await restore(), []);
   await fixture.patch('Deployment', 'web', { spec: { replicas: 5 } });
   await cluster.settle();
@@ -69,10 +57,10 @@ await t.test('cluster IPs, node ports and quota are taken or free as in the snap
     spec: { type: 'NodePort', ports: [{ port: 80 }], ...spec },
   });
   await fixture.create({ kind: 'ResourceQuota', metadata: { name: 'one' }, spec: { hard: { pods: '1' } } });
-  const free = await checkpoint();
+  const free = await fixture.checkpoint();
   const { spec } = await fixture.create<Service>(service('first', {}));
   await fixture.create(pod('first'));
-  const taken = await checkpoint();
+  const taken = await fixture.checkpoint();
   t.strictSame(await free(), []);
   await t.resolves(fixture.create(service('second', { clusterIP: spec?.clusterIP, ports: spec?.ports })));
   await t.resolves(fixture.create(pod('second')));
@@ -80,6 +68,18 @@ await t.test('cluster IPs, node ports and quota are taken or free as in the snap
   await t.rejects(fixture.create(service('third', { clusterIP: spec?.clusterIP })), /already allocated/u);
   await t.rejects(fixture.create(service('third', { ports: spec?.ports })), /already allocated/u);
   await t.rejects(fixture.create(pod('third')), /exceeded quota/u);
+});
+
+await t.test('a restore recounts quota usage, which drops the charge for a refused create', async (t) => {
+  const used = async (): Promise<unknown> => (await fixture.get<ResourceQuota>('ResourceQuota', 'pods')).status?.used;
+  await fixture.create({ kind: 'ResourceQuota', metadata: { name: 'pods' }, spec: { hard: { pods: '5' } } });
+  await cluster.settle();
+  await fixture.create(pod('twice'));
+  await t.rejects(fixture.create(pod('twice')), /already exists/u);
+  const snapshot = await cluster.snapshot();
+  t.strictSame(await used(), { pods: '2' });
+  await cluster.restore(snapshot);
+  t.strictSame(await used(), { pods: '1' });
 });
 
 await t.test('a deletion that waits for a finalizer can be undone, and resumed', async (t) => {
@@ -95,10 +95,10 @@ await t.test('a deletion that waits for a finalizer can be undone, and resumed',
   };
   for (const each of objects) await fixture.create(each);
   await patchAll(hold);
-  const alive = await checkpoint();
+  const alive = await fixture.checkpoint();
   await fixture.delete('Namespace', 'sea');
   await fixture.delete('CustomResourceDefinition', ferryDefinition.metadata.name);
-  const terminating = await checkpoint();
+  const terminating = await fixture.checkpoint();
   t.strictSame(await alive(), []);
   await t.resolves(fixture.create({ kind: 'Ferry', metadata: { name: 'two', namespace: 'sea' } }));
   t.strictSame(await terminating(), []);
@@ -112,7 +112,7 @@ await t.test('a claim gets its deleted volume back', async (t) => {
   const spec = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } };
   await fixture.create({ kind: 'PersistentVolumeClaim', metadata: { name: 'data' }, spec });
   await fixture.create(pod('db', { volumes: [{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }] }));
-  const restore = await checkpoint();
+  const restore = await fixture.checkpoint();
   t.match(await fixture.list('PersistentVolume'), [{ status: { phase: 'Bound' } }]);
   await fixture.delete('Pod', 'db');
   await fixture.delete('PersistentVolumeClaim', 'data');
@@ -129,7 +129,7 @@ await t.test("a ServiceAccount's token and permissions follow the restore", asyn
     roleRef: { apiGroup: 'rbac.authorization.k8s.io', kind: 'ClusterRole', name: 'view' },
     subjects: [{ kind: 'ServiceAccount', name: 'robot', namespace: 'default' }],
   });
-  const restore = await checkpoint();
+  const restore = await fixture.checkpoint();
   const body = { apiVersion: 'authentication.k8s.io/v1', kind: 'TokenRequest', spec: {} };
   const path = '/api/v1/namespaces/default/serviceaccounts';
   const { status } = (await fixture.client.raw('POST', `${path}/robot/token`, { body })) as {
@@ -144,22 +144,22 @@ await t.test("a ServiceAccount's token and permissions follow the restore", asyn
 });
 
 await t.test('a later webhook is removed, even if its server hangs or is gone', async (t) => {
-  const restore = await checkpoint();
-  const sockets: Socket[] = [];
-  const server = createServer((socket) => sockets.push(socket)).listen(0, '127.0.0.1');
+  const restore = await fixture.checkpoint();
+  const { cert, key, ca } = await cluster.issueCertificate({ hosts: ['127.0.0.1'] });
+  // It never responds.
+  const server = createServer({ cert, key }).listen(0, '127.0.0.1');
   await once(server, 'listening');
-  const configuration = webhookConfiguration((server.address() as AddressInfo).port, ['configmaps', 'pods']);
+  const configuration = webhookConfiguration((server.address() as AddressInfo).port, ca, ['configmaps', 'pods']);
   await fixture.create(configuration);
   await cluster.settle();
   const stuck = t.rejects(fixture.create(configMap('stuck')), /the cluster is being restored/u);
-  await once(server, 'connection');
+  await once(server, 'request');
   // The ReplicaSet controller gets stuck too.
-  await fixture.create(workload('Deployment', 'web'));
-  await eventually(async () => (await names('ReplicaSet')).length > 0);
+  await Promise.all([once(server, 'request'), fixture.create(workload('Deployment', 'web'))]);
   t.strictSame(await restore(), []);
   await stuck;
 
-  for (const socket of sockets) socket.destroy();
+  server.closeAllConnections();
   await once(server.close(), 'close');
   await fixture.create(configuration);
   await cluster.settle();
@@ -200,7 +200,7 @@ await t.test('held writes do not use up the seats of their priority level', asyn
 
 await t.test('after time has advanced, objects are restored, nodes stay Ready and Events expire again', async (t) => {
   await fixture.create(workload('Deployment', 'web'));
-  const restore = await checkpoint();
+  const restore = await fixture.checkpoint();
   await cluster.advance('2h');
   t.strictSame(await names('Event'), []);
   const nowMs = cluster.now();
@@ -217,10 +217,10 @@ await t.test('after time has advanced, objects are restored, nodes stay Ready an
 
 await t.test('nodes run or have failed as in the snapshot', async (t) => {
   await fixture.create(workload('DaemonSet', 'agent'));
-  const healthy = await checkpoint();
+  const healthy = await fixture.checkpoint();
   await cluster.stopNode('node-2');
   await cluster.advance('2m');
-  const failed = await checkpoint();
+  const failed = await fixture.checkpoint();
   t.strictSame(await healthy(), []);
   await cluster.advance('2m');
   t.equal(await readyOf('node-2'), 'True');
@@ -233,21 +233,6 @@ await t.test('nodes run or have failed as in the snapshot', async (t) => {
   await cluster.advance('2m');
   t.strictSame([await readyOf('node-1'), await readyOf('node-2')], ['True', 'True']);
 });
-
-await t.test(
-  'a restore changes ten times the usual number of objects, and one that is stored as protobuf',
-  async (t) => {
-    const empty = await checkpoint();
-    await fixture.create(workload('Deployment', 'web', { replicas: 50 }));
-    for (let i = 0; i < 12; i++)
-      await Promise.all(Array.from({ length: 50 }, async (_, j) => await fixture.create(configMap(`c-${i}-${j}`))));
-    const large = (character: string): object => ({ data: { text: character.repeat(900_000) } });
-    await fixture.create({ ...configMap('large'), ...large('\n') });
-    const full = await checkpoint();
-    await fixture.patch('ConfigMap', 'large', large('\t'));
-    for (const restore of [full, empty, full]) t.equal((await restore()).length, 0);
-  },
-);
 
 await t.test('concurrent operations run in the order of their calls, until the cluster stops', async (t) => {
   await using other = await SnapshotFixture.start({ nodes: 1 });

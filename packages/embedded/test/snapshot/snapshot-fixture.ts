@@ -102,6 +102,18 @@ export class SnapshotFixture implements AsyncDisposable {
     return dump;
   }
 
+  /** Takes a snapshot. The result restores it, and returns the objects that differ from it at once or after settling. */
+  async checkpoint(): Promise<() => Promise<readonly string[]>> {
+    const snapshot = await this.cluster.snapshot();
+    const dump = await this.dump();
+    return async () => {
+      await this.cluster.restore(snapshot);
+      const atOnce = differences(await this.dump(), dump);
+      await this.cluster.settle();
+      return [...atOnce, ...differences(await this.dump(), dump)];
+    };
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
     await this.client[Symbol.asyncDispose]();
     await this.cluster[Symbol.asyncDispose]();

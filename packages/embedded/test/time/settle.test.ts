@@ -1,10 +1,11 @@
 import t from 'tap';
 import { configMaps, deployments, jobs, statefulSets } from '@naru/api';
-import { eventually } from '@naru/testkit';
+import { systemClock, type Clock } from '@naru/component';
+import { eventually, testEnvironment } from '@naru/testkit';
 import { durationMs } from '../../src/time/duration.ts';
 import { inDefault, jobOf, podOf, startTimed, workloadOf } from './timed-cluster.ts';
 
-await t.test('durations', async (t) => {
+await t.test('durations are parsed, and invalid ones are refused', async (t) => {
   const valid = { '0': 0, '250ms': 250, '1h30m': 5_400_000, '2d': 172_800_000, '0.5d1s': 43_201_000 };
   for (const [text, ms] of Object.entries(valid)) t.equal(durationMs(text), ms, text);
   t.equal(durationMs(1.6), 2);
@@ -32,7 +33,16 @@ await t.test('invalid options are refused', async (t) => {
 });
 
 await t.test('settle and advance', async (t) => {
-  const { cluster, client, create, list } = await startTimed(t);
+  // A timeout of this length expires only when the test calls `expire`.
+  const timeout = 123_456_789;
+  let expire = (): void => {};
+  const after: Clock['after'] = (ms, fn) => {
+    if (ms !== timeout) return systemClock.after(ms, fn);
+    expire = fn;
+    return () => {};
+  };
+  const environment = testEnvironment({ clock: { ...systemClock, after } });
+  const { cluster, client, create, list } = await startTimed(t, {}, environment);
 
   await t.test('settle finishes a rollout and batched updates without moving time', async (t) => {
     const startMs = cluster.now();
@@ -65,27 +75,34 @@ await t.test('settle and advance', async (t) => {
 
   await t.test('the timeout names the object that keeps changing', async (t) => {
     await create('ConfigMap', 'restless');
-    const stop = new AbortController();
-    const writing = (async () => {
-      for (let i = 0; !stop.signal.aborted; i++)
+    const error = /did not settle within 123456789 ms.*\n {2}patch configmaps default\/restless \(/u;
+    for (const wait of [
+      async () => await cluster.settle({ timeout }),
+      async () => await cluster.advance('1h', { timeout }),
+    ]) {
+      const rejected = t.rejects(wait(), error);
+      for (let i = 0; i < 10; i++)
         await client.patch(configMaps, 'restless', 'merge', { data: { i: String(i) } }, inDefault);
-    })();
-    const error = /did not settle within 1000 ms.*\n {2}patch configmaps default\/restless \(/u;
-    await t.rejects(cluster.settle({ timeout: '1s' }), error);
-    await t.rejects(cluster.advance('1h', { timeout: 1000 }), error);
-    stop.abort();
-    await writing;
+      expire();
+      await rejected;
+    }
     await cluster.settle();
   });
 
   await t.test('a participant that never becomes idle fails at the timeout', async (t) => {
-    const never = Promise.withResolvers<void>().promise;
+    const [asked, never] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     using _ = cluster.time.attach({
-      idle: async () => await never,
+      async idle() {
+        asked.resolve();
+        await never.promise;
+      },
       nextTimer: async () => 0,
       advanceTo: async () => {},
     });
-    await t.rejects(cluster.settle({ timeout: 200 }), /an attached program is not idle/u);
+    const rejected = t.rejects(cluster.settle({ timeout }), /an attached program is not idle/u);
+    await asked.promise;
+    expire();
+    await rejected;
   });
 
   await t.test('two clusters in one thread settle at the same time', async (t) => {
@@ -105,11 +122,15 @@ await t.test('flowing time passes by itself, also after an advance', async (t) =
 });
 
 await t.test('stopping the cluster ends an advance', async (t) => {
-  const { cluster, create, recordStops } = await startTimed(t);
+  const { cluster, create } = await startTimed(t);
   await create('CronJob', 'often', { spec: { schedule: '* * * * *', jobTemplate: jobOf() } });
-  const stops = recordStops();
+  const startMs = cluster.now();
+  const advanced = Promise.withResolvers<void>();
+  cluster.time.onChange(({ nowMs }) => {
+    if (nowMs > startMs + 120_000) advanced.resolve();
+  });
   const rejected = t.rejects(cluster.advance('1000d'), /the cluster has stopped/u);
-  await eventually(() => stops.length > 5);
+  await advanced.promise;
   await cluster[Symbol.asyncDispose]();
   await rejected;
   await t.rejects(cluster.settle(), /the cluster has stopped/u);

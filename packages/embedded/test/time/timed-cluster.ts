@@ -1,14 +1,13 @@
 import type { Test } from 'tap';
 import { builtInResources, parseTime, type KubeObject, type Resource, type Stored } from '@naru/api';
 import { RestClient } from '@naru/client';
-import { silentLogger, systemEnvironment } from '@naru/component';
 import { start, type EmbeddedOptions } from '@naru/embedded';
+import { testEnvironment } from '@naru/testkit';
 
 export const inDefault = { namespace: 'default' };
 
 /** Starts a cluster, by default with frozen time, and stops it after the test. */
-export async function startTimed(t: Test, options: Partial<EmbeddedOptions> = {}) {
-  const environment = systemEnvironment(silentLogger(), new AbortController().signal);
+export async function startTimed(t: Test, options: Partial<EmbeddedOptions> = {}, environment = testEnvironment()) {
   const cluster = await start({ nodes: 1, time: 'frozen', ...options }, environment);
   const client = new RestClient(cluster.api);
   t.teardown(async () => {

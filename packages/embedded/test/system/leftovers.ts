@@ -2,7 +2,7 @@
 import { createHook } from 'node:async_hooks';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { silentLogger, systemEnvironment } from '@naru/component';
-import { start } from '../src/index.ts';
+import { start } from '../../src/index.ts';
 
 const open = new Map<number, { readonly resource: object; readonly origin: string }>();
 createHook({
