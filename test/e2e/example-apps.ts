@@ -1,10 +1,10 @@
 /** Applies the manifests of examples/apps to a cluster. */
 import { join } from 'node:path';
-import { eventually, runProgram, type Result } from '@naru/testkit';
+import { eventually, runProgram } from '@naru/testkit';
 
 export const appsFolder = join(import.meta.dirname, '..', '..', 'examples', 'apps');
 
-export interface Workload {
+interface Workload {
   readonly kind: string;
   readonly metadata: { readonly namespace?: string; readonly name: string };
   readonly spec: { readonly replicas?: number };
@@ -32,30 +32,23 @@ function isReady({ kind, spec, status = {} }: Workload): boolean {
   }
 }
 
-export async function applyApps(kubeconfigPath: string): Promise<Result> {
-  return await runProgram('kubectl', [`--kubeconfig=${kubeconfigPath}`, 'apply', '-f', appsFolder], {
-    allowFailure: true,
-  });
+/** @throws Error that lists the workloads that are not ready */
+export async function checkAppsReady(kubeconfigPath: string, env = process.env): Promise<void> {
+  const args = [`--kubeconfig=${kubeconfigPath}`, 'get', 'deploy,sts,ds,job,pod', '-A', '-o', 'json'];
+  const { stdout } = await runProgram('kubectl', args, { env });
+  const { items } = JSON.parse(stdout) as { readonly items: readonly Workload[] };
+  const isOwnedPod = ({ kind, metadata }: Workload): boolean => kind === 'Pod' && !metadata.name.startsWith('spark');
+  const waiting = items.filter((each) => !isOwnedPod(each) && !isReady(each));
+  if (items.length < 40 || waiting.length > 0)
+    throw new Error(
+      waiting.map(({ kind, metadata }) => `${kind} ${metadata.namespace ?? ''}/${metadata.name}`).join('\n'),
+    );
 }
 
 /** Applies the manifests until the kinds that they define are served, then waits until their workloads are ready. */
 export async function deployApps(kubeconfigPath: string): Promise<void> {
-  await eventually(async () => {
-    const { code, stderr } = await applyApps(kubeconfigPath);
-    if (code !== 0) throw new Error(stderr);
-  });
   await eventually(
-    async () => {
-      const args = [`--kubeconfig=${kubeconfigPath}`, 'get', 'deploy,sts,ds,job,pod', '-A', '-o', 'json'];
-      const { stdout } = await runProgram('kubectl', args);
-      const { items } = JSON.parse(stdout) as { readonly items: readonly Workload[] };
-      const ofJob = ({ kind, metadata }: Workload): boolean => kind === 'Pod' && !metadata.name.startsWith('spark');
-      const waiting = items.filter((each) => !ofJob(each) && !isReady(each));
-      if (items.length < 40 || waiting.length > 0)
-        throw new Error(
-          waiting.map(({ kind, metadata }) => `${kind} ${metadata.namespace ?? ''}/${metadata.name}`).join('\n'),
-        );
-    },
-    { deadlineMs: 120_000 },
+    async () => await runProgram('kubectl', [`--kubeconfig=${kubeconfigPath}`, 'apply', '-f', appsFolder]),
   );
+  await eventually(async () => await checkAppsReady(kubeconfigPath), { deadlineMs: 120_000 });
 }

@@ -1,60 +1,32 @@
-// @kubernetes/client-node: CRUD, informers over connections that break, exec, attach, port-forward, logs, leases.
+// @kubernetes/client-node: CRUD, watches, informers and Leases. Its streams to pods are in test/e2e/clients.test.ts.
+import { deepStrictEqual } from 'node:assert';
 import { once } from 'node:events';
-import { readFile } from 'node:fs/promises';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
-import { join } from 'node:path';
-import { PassThrough } from 'node:stream';
 import {
   ApiException,
   AppsV1Api,
   CoordinationV1Api,
   CoreV1Api,
-  Exec,
   KubeConfig,
   KubernetesObjectApi,
-  Log,
   makeInformer,
   PatchStrategy,
-  PortForward,
   setHeaderOptions,
   V1MicroTime,
   Watch,
   type V1ConfigMap,
-  type V1Pod,
-  type V1Status,
 } from '@kubernetes/client-node';
 import t from 'tap';
-import { eventually, ProcessCluster } from '@naru/testkit';
+import { startCluster } from '@naru/naru';
+import { eventually } from '@naru/testkit';
 
-const root = join(import.meta.dirname, '..', '..');
-const PORT_BASE = 25_500;
 const namespace = 'default';
-const cluster = await ProcessCluster.start({
-  root,
-  portBase: PORT_BASE,
-  flags: ['--kv', '1', '--apiservers', '1', '--nodes', '1'],
-});
-t.teardown(async () => await cluster[Symbol.asyncDispose]());
-
+await using cluster = await startCluster();
 const config = new KubeConfig();
-config.loadFromFile(cluster.kubeconfig);
+config.loadFromString(cluster.kubeconfig);
 const core = config.makeApiClient(CoreV1Api);
 
-const pod: V1Pod = {
-  metadata: { name: 'web', labels: { app: 'web' } },
-  spec: {
-    containers: [
-      {
-        name: 'main',
-        image: 'naru.dev/hello:1',
-        readinessProbe: { httpGet: { path: '/', port: 8080 }, periodSeconds: 1 },
-      },
-      { name: 'talk', image: 'x', command: ['sh', '-c', 'echo one; echo two; while :; do sleep 1; done'] },
-    ],
-  },
-};
-
-await t.test('objects are created, read, changed and deleted', async (t) => {
+await t.test('objects are created, read, updated and deleted', async (t) => {
   const apps = config.makeApiClient(AppsV1Api);
   const labels = { app: 'crud' };
   const deployment = await apps.createNamespacedDeployment({
@@ -80,20 +52,10 @@ await t.test('objects are created, read, changed and deleted', async (t) => {
   if (stale.spec !== undefined) stale.spec.replicas = 5;
   await t.rejects(apps.replaceNamespacedDeployment({ namespace, name: 'crud', body: stale }), { code: 409 });
   const list = await apps.listNamespacedDeployment({ namespace, labelSelector: 'app=crud' });
-  t.equal(list.items.length, 0, 'the label is the template’s');
+  t.equal(list.items.length, 0, 'only the pod template has the label');
   await apps.deleteNamespacedDeployment({ namespace, name: 'crud' });
-  await eventually(
-    async () =>
-      await apps.readNamespacedDeployment({ namespace, name: 'crud' }).then(
-        () => {
-          throw new Error('still there');
-        },
-        (error: unknown) => {
-          if (!(error instanceof ApiException) || error.code !== 404) throw error;
-        },
-      ),
-    { deadlineMs: 60_000 },
-  );
+  await cluster.settle();
+  await t.rejects(apps.readNamespacedDeployment({ namespace, name: 'crud' }), { code: 404 });
   const objects = KubernetesObjectApi.makeApiClient(config);
   const made = await objects.create({
     apiVersion: 'v1',
@@ -145,11 +107,10 @@ async function breakingProxy(
   };
 }
 
-await t.test('an informer whose connection breaks over and over misses nothing', async (t) => {
-  const proxy = await breakingProxy(PORT_BASE + 3);
+await t.test('an informer misses no change while its connection is cut repeatedly', async (t) => {
+  const proxy = await breakingProxy(Number(new URL(cluster.server).port));
   const broken = new KubeConfig();
-  const text = await readFile(cluster.kubeconfig, 'utf8');
-  broken.loadFromString(text.replaceAll(cluster.server, `https://127.0.0.1:${proxy.port}`));
+  broken.loadFromString(cluster.kubeconfig.replaceAll(cluster.server, `https://127.0.0.1:${proxy.port}`));
   const client = broken.makeApiClient(CoreV1Api);
   const path = `/api/v1/namespaces/${namespace}/configmaps`;
   const labelSelector = 'set=informed';
@@ -190,23 +151,16 @@ await t.test('an informer whose connection breaks over and over misses nothing',
         .catch(async () => await core.createNamespacedConfigMap({ namespace, body }));
     proxy.cut();
   }
-  await eventually(
-    async () => {
-      const { items } = await core.listNamespacedConfigMap({ namespace, labelSelector: 'set=informed' });
-      const expected = new Map(items.map(({ metadata, data }) => [metadata?.name ?? '', data?.['n'] ?? '']));
-      const text = (map: ReadonlyMap<string, string>): string =>
-        JSON.stringify([...map].toSorted(([a], [b]) => a.localeCompare(b)));
-      if (text(expected) !== text(seen)) throw new Error(`${text(seen)} instead of ${text(expected)}`);
-    },
-    { deadlineMs: 60_000 },
-  );
+  const { items } = await core.listNamespacedConfigMap({ namespace, labelSelector });
+  const expected = new Map(items.map(({ metadata, data }) => [metadata?.name ?? '', data?.['n'] ?? '']));
+  await eventually(() => deepStrictEqual(seen, expected));
   t.ok(proxy.cuts() > ROUNDS / 4, `${proxy.cuts()} connections were cut, ${restarts} restarts`);
   for (const name of ['informed-0', 'informed-1', 'informed-2', 'informed-3', 'informed-4']) {
     const numbers = order.filter((each) => each.startsWith(name)).map((each) => Number(each.split(' ')[1]));
     t.strictSame(
       numbers,
       [...numbers].toSorted((a, b) => a - b),
-      `${name} never goes back`,
+      `${name} never has an older value`,
     );
   }
   stopped = true;
@@ -217,10 +171,14 @@ await t.test('an informer whose connection breaks over and over misses nothing',
 await t.test('a watch from a resourceVersion sees each change once', async (t) => {
   const { metadata } = await core.listNamespacedConfigMap({ namespace });
   const events: string[] = [];
+  const deleted = Promise.withResolvers<void>();
   const abort = await new Watch(config).watch(
     `/api/v1/namespaces/${namespace}/configmaps`,
     { resourceVersion: metadata?.resourceVersion, labelSelector: 'set=watched' },
-    (phase: string, object: V1ConfigMap) => void events.push(`${phase} ${object.data?.['n'] ?? ''}`),
+    (phase: string, object: V1ConfigMap) => {
+      events.push(`${phase} ${object.data?.['n'] ?? ''}`);
+      if (phase === 'DELETED') deleted.resolve();
+    },
     () => undefined,
   );
   const body = (n: string): V1ConfigMap => ({
@@ -230,49 +188,12 @@ await t.test('a watch from a resourceVersion sees each change once', async (t) =
   await core.createNamespacedConfigMap({ namespace, body: body('1') });
   await core.replaceNamespacedConfigMap({ namespace, name: 'watched', body: body('2') });
   await core.deleteNamespacedConfigMap({ namespace, name: 'watched' });
-  await eventually(() => events.length >= 3);
+  await deleted.promise;
   t.strictSame(events, ['ADDED 1', 'MODIFIED 2', 'DELETED 2']);
   abort.abort();
 });
 
-await t.test('exec, logs and port-forward reach a pod', async (t) => {
-  await core.createNamespacedPod({ namespace, body: pod });
-  await cluster.kubectl('wait', '--for=condition=Ready', 'pod/web', '--timeout=60s');
-
-  const output = new PassThrough();
-  let written = '';
-  output.on('data', (chunk: Buffer) => (written += chunk.toString()));
-  const input = new PassThrough();
-  const ended = Promise.withResolvers<V1Status>();
-  const command = ['sh', '-c', 'read line; echo "got $line"; exit 3'];
-  await new Exec(config).exec(namespace, 'web', 'talk', command, output, output, input, false, ended.resolve);
-  input.write('hello\n');
-  const status = await ended.promise;
-  t.match(status, { status: 'Failure', reason: 'NonZeroExitCode', details: { causes: [{ message: '3' }] } });
-  t.equal(written, 'got hello\n');
-
-  const log = new PassThrough();
-  let lines = '';
-  log.on('data', (chunk: Buffer) => (lines += chunk.toString()));
-  // To give up on a log that is followed is an uncaught error in this library: this one has an end.
-  await new Log(config).log(namespace, 'web', 'talk', log, { tailLines: 1, timestamps: false });
-  await once(log, 'end');
-  t.equal(lines, 'two\n');
-
-  const answer = new PassThrough();
-  const request = new PassThrough();
-  let text = '';
-  answer.on('data', (chunk: Buffer) => (text += chunk.toString()));
-  const socket = await new PortForward(config).portForward(namespace, 'web', [8080], answer, null, request);
-  request.write('GET / HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n');
-  await eventually(() => {
-    if (!text.includes('hello from web')) throw new Error(JSON.stringify(text));
-  });
-  t.match(text, /^HTTP\/1\.1 200 OK/u);
-  if ('close' in socket) socket.close();
-});
-
-await t.test('of candidates for a Lease one leads, and another takes over when it has gone', async (t) => {
+await t.test('exactly one of several concurrent updates acquires a Lease, and stale updates conflict', async (t) => {
   const coordination = config.makeApiClient(CoordinationV1Api);
   const name = 'leader';
   const lease = await coordination.createNamespacedLease({

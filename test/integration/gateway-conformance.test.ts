@@ -1,7 +1,8 @@
-// The behavior that Gateway API v1.6's core conformance tests for HTTP and gRPC require, on a cluster of real processes. Each test
-// is named after its upstream counterpart, has its own namespace, and sends its traffic to the address in the Gateway's status.
-import { deepStrictEqual } from 'node:assert';
-import { join } from 'node:path';
+// The behavior that Gateway API v1.6's core conformance tests for HTTP and gRPC require, with the ingress beside an embedded cluster.
+// Each test is named after its upstream counterpart and has its own namespace. test/e2e/clients.test.ts covers the way through kube-proxy.
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import {
   customResourceDefinitions,
   endpoints,
@@ -13,8 +14,10 @@ import {
   type KubeObject,
   type Resource,
 } from '@naru/api';
-import { loadKubeconfig, RestClient } from '@naru/client';
-import { eventually, ProcessCluster, selfSignedCertificate } from '@naru/testkit';
+import { RestClient } from '@naru/client';
+import { start as startEmbedded } from '@naru/embedded';
+import { start as startIngress } from '@naru/ingress';
+import { selfSignedCertificate, testEnvironment } from '@naru/testkit';
 import t, { type Test } from 'tap';
 import {
   gatewayClasses,
@@ -42,40 +45,48 @@ import {
   startGrpcBackend,
   startHttpBackend,
   type Question,
+  type TestBackend,
 } from '../../packages/ingress/test/gateway-fixtures.ts';
 
-const PORT_BASE = 18_300;
-/** Listener ports that need no privileges. */
-const HTTP_PORT = PORT_BASE + 98;
-const HTTPS_PORT = PORT_BASE + 99;
+/** Nothing binds these ports: see `Scope.endpoint`. */
+const HTTP_PORT = 8080;
+const HTTPS_PORT = 8443;
 const GROUP = 'gateway.networking.k8s.io';
+/** Longer than the delays with which the ingress batches changes. */
+const BATCHING_MS = 200;
 
-const cluster = await ProcessCluster.start({
-  root: join(import.meta.dirname, '..', '..'),
-  portBase: PORT_BASE,
-  flags: [
-    '--kv=1',
-    '--apiservers=1',
-    '--nodes=1',
-    // The backends run in this process.
-    '--extra-config=apiserver.allowed-loopback-cidrs=127.0.0.0/8',
-    // Each Gateway takes a node port, which must not be one that another test uses.
-    `--extra-config=apiserver.service-node-port-range=${PORT_BASE + 31}-${PORT_BASE + 97}`,
-  ],
-});
-const client = new RestClient(await loadKubeconfig(cluster.kubeconfig));
-const backends = new Map<string, Awaited<ReturnType<typeof startHttpBackend>>>();
+await using cleanup = new AsyncDisposableStack();
+const backends = new Map<string, TestBackend>();
 for (const name of ['a', 'b', 'c']) {
-  backends.set(name, await startHttpBackend(name));
-  backends.set(`grpc-${name}`, await startGrpcBackend(name));
+  backends.set(name, cleanup.use(await startHttpBackend(name)));
+  backends.set(`grpc-${name}`, cleanup.use(await startGrpcBackend(name)));
 }
-t.teardown(async () => {
-  await client[Symbol.asyncDispose]();
-  await cluster[Symbol.asyncDispose]();
-  for (const backend of backends.values()) backend[Symbol.dispose]();
-});
+const cluster = cleanup.use(await startEmbedded({ nodes: 1, time: 'frozen', seed: 1 }, testEnvironment()));
+const client = cleanup.use(new RestClient(cluster.api));
 for (const resource of gatewayResources) await client.create(customResourceDefinitions, definitionOf(resource));
-for (const resource of gatewayResources) await eventually(async () => await client.list(resource));
+
+async function runIngress(): Promise<AsyncDisposable> {
+  const address = { host: '127.0.0.1', port: 0 };
+  const options = {
+    api: cluster.api,
+    http: address,
+    https: address,
+    publishAddress: address.host,
+    podNetworkAddress: address.host,
+    ingressClass: 'naru',
+    timeoutMs: 60_000,
+    accessLog: false,
+    healthz: undefined,
+  };
+  return cleanup.use(await startIngress(options, testEnvironment(cluster.time.environmentOf('ingress'))));
+}
+
+/** Lets the cluster and the ingress act on all writes so far. */
+const converge = async (): Promise<void> => await cluster.advance(BATCHING_MS);
+
+await cluster.settle();
+const ingress = await runIngress();
+await converge();
 const certificate = await selfSignedCertificate('shop.test', ['shop.test', 'blog.test', 'other.test']);
 
 const http = (change: Partial<Listener> = {}): Listener => ({
@@ -92,7 +103,7 @@ const served = { ...valid, Programmed: 'True Programmed' };
 
 type Outcomes = readonly (readonly [Question, string | number])[];
 
-/** One namespace, and assertions that wait for the state of its objects. */
+/** One namespace, and assertions on its objects. */
 class Scope {
   readonly namespace: string;
   readonly #t: Test;
@@ -164,6 +175,16 @@ class Scope {
     more: Partial<Gateway['spec']> = {},
   ): Promise<void> {
     await this.create(gateways, name, { spec: { gatewayClassName: 'naru', listeners, ...more } });
+    if (listeners.some(({ protocol }) => protocol === 'HTTPS')) await this.httpsOpened(name);
+  }
+
+  /** The ingress generates a key for each HTTPS port on another thread, which cluster time does not wait for. */
+  async httpsOpened(name = 'web'): Promise<void> {
+    await converge();
+    const fieldSelector = `metadata.name=${name}`;
+    for await (const { type, object } of client.watch(gateways, { namespace: this.namespace, fieldSelector }))
+      if (type !== 'BOOKMARK' && object.status?.conditions?.[0]?.observedGeneration === object.metadata.generation)
+        return;
   }
 
   async route(name: string, spec: GatewayRoute['spec'], resource = httpRoutes): Promise<void> {
@@ -178,18 +199,14 @@ class Scope {
     await this.route('route', { rules }, resource);
   }
 
-  /** Waits until the value has the expected fields. */
-  async until(read: () => Promise<unknown>, expected: unknown, what: string): Promise<void> {
-    const actual = await eventually(async () => {
-      const value = pick(await read(), expected);
-      deepStrictEqual(value, expected, `${what}: got ${JSON.stringify(value)}, expected ${JSON.stringify(expected)}`);
-      return value;
-    });
-    this.#t.strictSame(actual, expected, what);
+  /** Asserts that the value has the expected fields once the cluster has converged. */
+  async shows(read: () => Promise<unknown>, expected: unknown, what: string): Promise<void> {
+    await converge();
+    this.#t.strictSame(pick(await read(), expected), expected, what);
   }
 
   async gatewayIs(expected: object, name = 'web'): Promise<void> {
-    await this.until(
+    await this.shows(
       async () => reasons((await this.get(gateways, name)).status?.conditions),
       expected,
       `Gateway ${name}`,
@@ -203,35 +220,54 @@ class Scope {
         ...reasons(conditions),
         kinds: supportedKinds.map(({ kind }) => kind),
       }));
-    await this.until(read, expected, `listeners of ${name}`);
+    await this.shows(read, expected, `listeners of ${name}`);
   }
 
   async routeIs(expected: readonly object[], name = 'route', resource = httpRoutes): Promise<void> {
     const read = async (): Promise<unknown> =>
       (await this.get(resource, name)).status?.parents.map(({ conditions }) => reasons(conditions));
-    await this.until(read, expected, `route ${name}`);
+    await this.shows(read, expected, `route ${name}`);
   }
 
-  /** HOST:PORT of a programmed Gateway, once kube-proxy forwards it. */
-  async target(name = 'web', port = HTTP_PORT): Promise<string> {
+  /** The address in a programmed Gateway's status. */
+  async address(name = 'web'): Promise<string | undefined> {
     await this.gatewayIs({ Programmed: 'True Programmed' }, name);
-    const target = `${(await this.get(gateways, name)).status?.addresses?.[0]?.value}:${port}`;
-    await eventually(async () => await ask(target));
-    return target;
+    return (await this.get(gateways, name)).status?.addresses?.[0]?.value;
+  }
+
+  /** The HOST:PORT to which kube-proxy would forward a connection to a port of the Gateway's address. */
+  async endpoint(name = 'web', port = HTTP_PORT): Promise<string | undefined> {
+    const address = await this.address(name);
+    const { namespace } = this;
+    const service = (await client.list(services, { namespace })).items.find(
+      ({ status }) => address !== undefined && status?.loadBalancer?.ingress?.[0]?.ip === address,
+    );
+    const portName = service?.spec?.ports?.find((each) => each.port === port)?.name;
+    const labelSelector = `kubernetes.io/service-name=${service?.metadata.name}`;
+    const [slice] = (await client.list(endpointSlices, { namespace, labelSelector })).items;
+    const host = slice?.endpoints?.find(({ conditions }) => conditions?.ready !== false)?.addresses[0];
+    const targetPort = slice?.ports?.find((each) => each.name === portName)?.port;
+    return host === undefined || targetPort === undefined ? undefined : `${host}:${targetPort}`;
+  }
+
+  async target(name = 'web', port = HTTP_PORT): Promise<string> {
+    const endpoint = await this.endpoint(name, port);
+    if (endpoint === undefined) throw new Error(`port ${port} of Gateway ${name} has no endpoint`);
+    return endpoint;
   }
 
   async answers(outcomes: Outcomes, name = 'web', port = HTTP_PORT): Promise<void> {
     const target = await this.target(name, port);
     for (const [question, expected] of outcomes) {
       const { ca: _ca, ...shown } = question;
-      await this.until(async () => (await ask(target, question)).outcome, expected, JSON.stringify(shown));
+      this.#t.equal((await ask(target, question)).outcome, expected, JSON.stringify(shown));
     }
   }
 
   async calls(outcomes: Outcomes): Promise<void> {
     const target = await this.target();
     for (const [question, expected] of outcomes)
-      await this.until(async () => await call(target, question), [expected], JSON.stringify(question));
+      this.#t.strictSame(await call(target, question), [expected], JSON.stringify(question));
   }
 }
 
@@ -242,13 +278,31 @@ function pick(value: unknown, expected: unknown): unknown {
   return Object.fromEntries(Object.entries(expected).map(([key, each]) => [key, pick(Reflect.get(value, key), each)]));
 }
 
-t.jobs = 6;
-const running: Promise<unknown>[] = [];
-function conforms(name: string, body: (scope: Scope, t: Test) => Promise<void>): void {
-  running.push(t.test(name, async (t) => await body(await new Scope(t, name.toLowerCase()).init(), t)));
+async function conforms(name: string, body: (scope: Scope, t: Test) => Promise<void>): Promise<void> {
+  await t.test(name, async (t) => await body(await new Scope(t, name.toLowerCase()).init(), t));
 }
 
-conforms('GatewayListenerUnsupportedProtocol', async (s) => {
+// First, so that the restarted ingress has no HTTPS listeners to open.
+await t.test("a Gateway's address survives a restart of the ingress, and is released with the Gateway", async (t) => {
+  const s = await new Scope(t, 'lifetime').init();
+  await s.serve([ruleTo('a')]);
+  const address = await s.address();
+  await ingress[Symbol.asyncDispose]();
+  await runIngress();
+  await s.answers([[{}, 'a']]);
+  t.equal(await s.address(), address);
+  const { namespace } = s;
+  await client.delete(gateways, 'web', { namespace });
+  await s.routeIs([]);
+  for (const resource of [services, endpointSlices] as Resource[])
+    await s.shows(
+      async () => (await client.list(resource, { namespace })).items.map(({ metadata }) => metadata.name),
+      ['a'],
+      resource.resource,
+    );
+});
+
+await conforms('GatewayListenerUnsupportedProtocol', async (s) => {
   const odd = http({ name: 'odd', protocol: 'example.test/Odd', port: 1234 });
   const refused = { Accepted: 'False UnsupportedProtocol', kinds: [], attachedRoutes: 0 };
   await s.gateway([odd], 'none');
@@ -259,7 +313,7 @@ conforms('GatewayListenerUnsupportedProtocol', async (s) => {
   await s.listenersAre([{ ...valid, kinds: ['HTTPRoute', 'GRPCRoute'] }, refused], 'some');
 });
 
-conforms('GatewayInvalidRouteKind', async (s) => {
+await conforms('GatewayInvalidRouteKind', async (s) => {
   const allowing = (...kinds: string[]): Listener[] => [
     http({ allowedRoutes: { kinds: kinds.map((kind) => ({ kind })) } }),
   ];
@@ -269,7 +323,7 @@ conforms('GatewayInvalidRouteKind', async (s) => {
   await s.listenersAre([{ ResolvedRefs: 'False InvalidRouteKinds', kinds: ['HTTPRoute'] }], 'some');
 });
 
-conforms('GatewayInvalidTLSConfiguration', async (s) => {
+await conforms('GatewayInvalidTLSConfiguration', async (s) => {
   await s.secret();
   await s.secret('garbage', { cert: 'no certificate', key: 'no key' });
   const refs = [
@@ -282,19 +336,20 @@ conforms('GatewayInvalidTLSConfiguration', async (s) => {
   await s.listenersAre([...refs.map(() => ({ ResolvedRefs: 'False InvalidCertificateRef' })), served]);
 });
 
-conforms('GatewayInvalidParametersRef', async (s) => {
+await conforms('GatewayInvalidParametersRef', async (s) => {
   await s.gateway([http()], 'web', {
     infrastructure: { parametersRef: { group: 'odd.test', kind: 'Boat', name: 'x' } },
   });
   await s.gatewayIs({ Accepted: 'False InvalidParameters' });
 });
 
-conforms('GatewayModifyListeners', async (s) => {
+await conforms('GatewayModifyListeners', async (s, t) => {
   await s.secret();
   await s.serve([ruleTo('a')]);
-  const target = await s.target();
+  await s.target();
   const state = { ...served, attachedRoutes: 1 };
   await s.patch(gateways, 'web', { listeners: [http(), https({ name: 'tls' })] });
+  await s.httpsOpened();
   await s.listenersAre([
     { name: 'http', ...state },
     { name: 'https', ...state },
@@ -302,31 +357,31 @@ conforms('GatewayModifyListeners', async (s) => {
   await s.answers([[{ host: 'shop.test', ca: certificate.cert }, 'a']], 'web', HTTPS_PORT);
   await s.patch(gateways, 'web', { listeners: [https({ name: 'tls' })] });
   await s.listenersAre([{ name: 'https', ...state }]);
-  await s.until(async () => await ask(target).catch(() => 'closed'), 'closed', 'the removed port');
+  t.equal(await s.endpoint(), undefined, 'the removed port leads nowhere');
 });
 
-/** Changes the spec, and waits for every condition to report the new generation. */
+/** Changes the spec, and asserts that every condition reports the new generation. */
 async function bumpsGeneration(s: Scope, resource: Resource, name: string, spec: object): Promise<void> {
   const generations = async (): Promise<unknown> => [
     ...new Set(JSON.stringify(await s.get(resource, name)).match(/(?<="observedGeneration":)\d+/gu)),
   ];
-  await s.until(generations, ['1'], 'before');
+  await s.shows(generations, ['1'], 'before');
   await s.patch(resource, name, spec);
-  await s.until(generations, ['2'], 'after');
+  await s.shows(generations, ['2'], 'after');
 }
 
-conforms('GatewayObservedGenerationBump', async (s) => {
+await conforms('GatewayObservedGenerationBump', async (s) => {
   await s.gateway();
   await bumpsGeneration(s, gateways, 'web', { listeners: [http(), http({ name: 'more', hostname: 'more.test' })] });
 });
 
-conforms('GatewayClassObservedGenerationBump', async (s) => {
-  await eventually(async () => await s.get(gatewayClasses, 'naru'));
+await conforms('GatewayClassObservedGenerationBump', async (s) => {
+  await s.get(gatewayClasses, 'naru');
   await s.create(gatewayClasses, 'second', { spec: { controllerName: gatewayController } });
   await bumpsGeneration(s, gatewayClasses, 'second', { description: 'changed' });
 });
 
-conforms('HTTPRouteObservedGenerationBump', async (s) => {
+await conforms('HTTPRouteObservedGenerationBump', async (s) => {
   await s.serve([ruleTo('a')]);
   await bumpsGeneration(s, httpRoutes, 'route', { rules: [ruleTo('a', prefix('/new'))] });
 });
@@ -346,12 +401,12 @@ async function nearMisses(s: Scope, far: Scope, [from, to]: Grant): Promise<void
   await s.grant('misplaced', from, to);
 }
 
-function secretGrantCase(
+async function secretGrantCase(
   name: string,
   expected: object,
   grant: (s: Scope, far: Scope, grant: Grant) => Promise<void>,
-): void {
-  conforms(name, async (s) => {
+): Promise<void> {
+  await conforms(name, async (s) => {
     const far = await s.neighbor();
     await far.secret();
     await grant(s, far, [
@@ -364,14 +419,14 @@ function secretGrantCase(
 }
 
 const notPermitted = { ResolvedRefs: 'False RefNotPermitted' };
-secretGrantCase('GatewaySecretMissingReferenceGrant', notPermitted, async () => undefined);
-secretGrantCase('GatewaySecretInvalidReferenceGrant', notPermitted, nearMisses);
-secretGrantCase(
+await secretGrantCase('GatewaySecretMissingReferenceGrant', notPermitted, async () => undefined);
+await secretGrantCase('GatewaySecretInvalidReferenceGrant', notPermitted, nearMisses);
+await secretGrantCase(
   'GatewaySecretReferenceGrantAllInNamespace',
   served,
   async (_s, far, grant) => await far.grant('all', ...grant),
 );
-secretGrantCase('GatewaySecretReferenceGrantSpecific', served, async (_s, far, [from, to]) => {
+await secretGrantCase('GatewaySecretReferenceGrantSpecific', served, async (_s, far, [from, to]) => {
   await far.grant('one', from, { ...to, name: 'tls' });
 });
 
@@ -381,7 +436,7 @@ const selecting = (namespace: string): Partial<Listener> => ({
   },
 });
 
-conforms('GatewayWithAttachedRoutes', async (s) => {
+await conforms('GatewayWithAttachedRoutes', async (s) => {
   await s.backends('a');
   await s.gateway([http({ hostname: 'shop.test', ...selecting(s.namespace) })]);
   await s.route('first', { rules: [ruleTo('a')] });
@@ -398,13 +453,13 @@ conforms('GatewayWithAttachedRoutes', async (s) => {
   await s.routeIs([{ ResolvedRefs: 'False BackendNotFound' }], 'broken');
 });
 
-conforms('HTTPRouteSimpleSameNamespace', async (s) => {
+await conforms('HTTPRouteSimpleSameNamespace', async (s) => {
   await s.serve([ruleTo('a')]);
   await s.routeIs([valid]);
   await s.answers([[{}, 'a']]);
 });
 
-conforms('HTTPRouteCrossNamespace', async (s) => {
+await conforms('HTTPRouteCrossNamespace', async (s) => {
   const far = await s.neighbor();
   await far.backends('a');
   await s.gateway([http(selecting(far.namespace))]);
@@ -413,7 +468,7 @@ conforms('HTTPRouteCrossNamespace', async (s) => {
   await s.answers([[{}, 'a']]);
 });
 
-conforms('HTTPRouteInvalidCrossNamespaceParentRef', async (s) => {
+await conforms('HTTPRouteInvalidCrossNamespaceParentRef', async (s) => {
   const far = await s.neighbor();
   await far.backends('a');
   await s.gateway();
@@ -422,7 +477,7 @@ conforms('HTTPRouteInvalidCrossNamespaceParentRef', async (s) => {
   await s.listenersAre([{ attachedRoutes: 0 }]);
 });
 
-conforms('HTTPRouteDisallowedKind', async (s) => {
+await conforms('HTTPRouteDisallowedKind', async (s) => {
   await s.backends('a');
   await s.gateway([
     http({ protocol: 'TLS', tls: { mode: 'Passthrough' }, allowedRoutes: { kinds: [{ kind: 'TLSRoute' }] } }),
@@ -432,7 +487,7 @@ conforms('HTTPRouteDisallowedKind', async (s) => {
   await s.listenersAre([{ attachedRoutes: 0 }]);
 });
 
-conforms('HTTPRouteInvalidParentRefNotMatchingSectionName', async (s) => {
+await conforms('HTTPRouteInvalidParentRefNotMatchingSectionName', async (s) => {
   await s.gateway();
   await s.route('route', { parentRefs: [{ name: 'web', sectionName: 'other' }], rules: [ruleTo('a')] });
   await s.routeIs([{ Accepted: 'False NoMatchingParent' }]);
@@ -444,12 +499,12 @@ const paths = (outcomes: Readonly<Record<string, string | number>>, question: Qu
 const hosts = (outcomes: Readonly<Record<string, string | number>>, question: Question = {}): Outcomes =>
   Object.entries(outcomes).map(([host, outcome]) => [{ ...question, host }, outcome]);
 
-conforms('HTTPRouteExactPathMatching', async (s) => {
+await conforms('HTTPRouteExactPathMatching', async (s) => {
   await s.serve([ruleTo('a', exact('/cart')), ruleTo('b', exact('/pay'))]);
   await s.answers(paths({ '/cart': 'a', '/pay': 'b', '/': 404, '/cart/1': 404, '/pay/': 404, '/Pay': 404 }));
 });
 
-conforms('HTTPRouteMatching', async (s) => {
+await conforms('HTTPRouteMatching', async (s) => {
   await s.serve([
     ruleTo('a', prefix('/'), { headers: [header('track', 'stable')] }),
     ruleTo('b', prefix('/next'), { headers: [header('track', 'next')] }),
@@ -461,7 +516,7 @@ conforms('HTTPRouteMatching', async (s) => {
   ]);
 });
 
-conforms('HTTPRoutePathMatchOrder', async (s) => {
+await conforms('HTTPRoutePathMatchOrder', async (s) => {
   await s.serve([
     ruleTo('a', exact('/p'), prefix('/p/deep/er')),
     ruleTo('b', exact('/p/exact'), prefix('/p/deep/')),
@@ -472,7 +527,7 @@ conforms('HTTPRoutePathMatchOrder', async (s) => {
   );
 });
 
-conforms('HTTPRouteMatchingAcrossRoutes', async (s) => {
+await conforms('HTTPRouteMatchingAcrossRoutes', async (s) => {
   await s.backends('a', 'b');
   await s.gateway();
   await s.route('one', {
@@ -513,12 +568,12 @@ function headerOutcomes(unmatched: string | number): Outcomes {
   ];
 }
 
-conforms('HTTPRouteHeaderMatching', async (s) => {
+await conforms('HTTPRouteHeaderMatching', async (s) => {
   await s.serve(headerRules('a', 'b'));
   await s.answers(headerOutcomes(404));
 });
 
-conforms('HTTPRouteHostnameIntersection', async (s) => {
+await conforms('HTTPRouteHostnameIntersection', async (s) => {
   await s.backends('a');
   await s.gateway(
     ['www.shop.test', '*.blog.test', '*.wiki.test'].map((hostname, i) => http({ name: `l${i}`, hostname })),
@@ -573,12 +628,12 @@ const byListener = {
   'x.y.blog.test': 'c',
 };
 
-conforms('HTTPRouteListenerHostnameMatching', async (s) => {
+await conforms('HTTPRouteListenerHostnameMatching', async (s) => {
   await listenerHostnames(s, httpRoutes, '');
   await s.answers(hosts({ ...byListener, 'blog.test': 404, 'no.test': 404 }));
 });
 
-conforms('HTTPRouteHTTPSListener', async (s) => {
+await conforms('HTTPRouteHTTPSListener', async (s) => {
   await s.backends('a', 'b');
   await s.secret();
   await s.gateway([https({ name: 'tls' }), https({ name: 'tls' }, { name: 'blog', hostname: 'blog.test' })]);
@@ -591,14 +646,14 @@ conforms('HTTPRouteHTTPSListener', async (s) => {
   );
 });
 
-conforms('HTTPRouteMultipleGateways', async (s, t) => {
+await conforms('HTTPRouteMultipleGateways', async (s, t) => {
   await s.serve([ruleTo('a')]);
   await s.backends('b', 'c');
   await s.gateway([http()], 'second');
   await s.route('second', { parentRefs: [{ name: 'second' }], rules: [ruleTo('b')] });
   await s.route('both', { parentRefs: [{ name: 'web' }, { name: 'second' }], rules: [ruleTo('c', prefix('/both'))] });
   await s.routeIs([valid, valid], 'both');
-  t.not(await s.target(), await s.target('second'));
+  t.not(await s.address(), await s.address('second'));
   await s.answers(paths({ '/': 'a', '/both': 'c' }));
   await s.answers(paths({ '/': 'b', '/both': 'c' }), 'second');
 });
@@ -609,16 +664,16 @@ async function failsWith(s: Scope, reason: string, ref: ObjectReference): Promis
   await s.answers([[{}, 500]]);
 }
 
-conforms('HTTPRouteInvalidBackendRefUnknownKind', async (s) => {
+await conforms('HTTPRouteInvalidBackendRefUnknownKind', async (s) => {
   await failsWith(s, 'InvalidKind', { group: 'odd.test', kind: 'Boat', name: 'a' });
 });
 
-conforms(
+await conforms(
   'HTTPRouteInvalidNonExistentBackendRef',
   async (s) => await failsWith(s, 'BackendNotFound', { name: 'missing' }),
 );
 
-conforms('HTTPRouteInvalidCrossNamespaceBackendRef', async (s) => {
+await conforms('HTTPRouteInvalidCrossNamespaceBackendRef', async (s) => {
   const far = await s.neighbor();
   await far.backends('a');
   await failsWith(s, 'RefNotPermitted', { name: 'a', namespace: far.namespace });
@@ -629,14 +684,14 @@ const serviceGrant = ({ namespace }: Scope, name: string): Grant => [
   { group: '', kind: 'Service', name },
 ];
 
-conforms('HTTPRouteInvalidReferenceGrant', async (s) => {
+await conforms('HTTPRouteInvalidReferenceGrant', async (s) => {
   const far = await s.neighbor();
   await far.backends('a');
   await nearMisses(s, far, serviceGrant(s, 'a'));
   await failsWith(s, 'RefNotPermitted', { name: 'a', namespace: far.namespace });
 });
 
-conforms('HTTPRouteReferenceGrant', async (s) => {
+await conforms('HTTPRouteReferenceGrant', async (s) => {
   const far = await s.neighbor();
   const { namespace } = far;
   await far.backends('a');
@@ -649,7 +704,7 @@ conforms('HTTPRouteReferenceGrant', async (s) => {
   await s.answers([[{}, 500]]);
 });
 
-conforms('HTTPRoutePartiallyInvalidViaInvalidReferenceGrant', async (s) => {
+await conforms('HTTPRoutePartiallyInvalidViaInvalidReferenceGrant', async (s) => {
   const far = await s.neighbor();
   await far.backends('a', 'b');
   await far.grant('grant', ...serviceGrant(s, 'a'));
@@ -663,7 +718,7 @@ conforms('HTTPRoutePartiallyInvalidViaInvalidReferenceGrant', async (s) => {
   await s.answers(paths({ '/': 'a', '/b': 500 }));
 });
 
-conforms('HTTPRouteNoBackendRefs', async (s) => {
+await conforms('HTTPRouteNoBackendRefs', async (s) => {
   await s.serve([
     ruleTo('a', prefix('/a')),
     { matches: [prefix('/omitted')] },
@@ -673,7 +728,7 @@ conforms('HTTPRouteNoBackendRefs', async (s) => {
   await s.answers(paths({ '/a': 'a', '/omitted': 500, '/empty': 500 }));
 });
 
-conforms('HTTPRouteRedirectHostAndStatus', async (s) => {
+await conforms('HTTPRouteRedirectHostAndStatus', async (s) => {
   const redirect = (path: string, more: object): RouteRule => ({
     matches: [prefix(path)],
     filters: [{ type: 'RequestRedirect', requestRedirect: { hostname: 'new.test', ...more } }],
@@ -682,11 +737,11 @@ conforms('HTTPRouteRedirectHostAndStatus', async (s) => {
   const target = await s.target();
   for (const [path, outcome] of Object.entries({ '/found': 302, '/moved': 301 })) {
     const expected = { outcome, headers: { location: `http://new.test:${HTTP_PORT}${path}` } };
-    await s.until(async () => await ask(target, { host: target, path }), expected, path);
+    await s.shows(async () => await ask(target, { host: `old.test:${HTTP_PORT}`, path }), expected, path);
   }
 });
 
-conforms('HTTPRouteRequestHeaderModifier', async (s) => {
+await conforms('HTTPRouteRequestHeaderModifier', async (s) => {
   const requestHeaderModifier = {
     set: [header('X-Set', 'route')],
     add: [header('X-Add', 'route')],
@@ -696,15 +751,15 @@ conforms('HTTPRouteRequestHeaderModifier', async (s) => {
   const target = await s.target();
   const seen = (headers: Record<string, string>) => async (): Promise<unknown> =>
     (await ask(target, { headers })).seen?.headers;
-  await s.until(seen({}), { 'x-set': 'route', 'x-add': 'route' }, 'absent headers');
-  await s.until(
+  await s.shows(seen({}), { 'x-set': 'route', 'x-add': 'route' }, 'absent headers');
+  await s.shows(
     seen({ 'x-set': 'client', 'x-ADD': 'client', 'x-remove': 'client', 'x-keep': 'client' }),
     { 'x-set': 'route', 'x-add': 'client, route', 'x-remove': undefined, 'x-keep': 'client' },
     'present headers',
   );
 });
 
-conforms('HTTPRouteServiceTypes', async (s) => {
+await conforms('HTTPRouteServiceTypes', async (s) => {
   const rules: RouteRule[] = [];
   const service = async (name: string, spec: object): Promise<void> => {
     await s.create(services, name, { spec: { ports: [{ port: 80, targetPort: 8080 }], ...spec } });
@@ -717,9 +772,14 @@ conforms('HTTPRouteServiceTypes', async (s) => {
     const subsets = [{ addresses: [{ ip: '127.0.0.1' }], ports: [{ port: backends.get('b')?.port }] }];
     await s.create(endpoints, `${type}-endpoints`, { subsets });
   }
-  await service('selector', { clusterIP: 'None', selector: { app: 'hello' } });
-  const spec = { containers: [{ name: 'hello', image: 'naru.dev/hello:1' }] };
-  await eventually(async () => await s.create(pods, 'hello', { spec }, { app: 'hello' }));
+  await cluster.settle();
+  await s.create(pods, 'hello', { spec: { containers: [{ name: 'hello', image: 'hello' }] } }, { app: 'hello' });
+  await cluster.settle();
+  // A hollow pod has an address, but no server.
+  await using server = createServer((_request, response) => response.setHeader('connection', 'close').end());
+  await once(server.listen(0, (await s.get(pods, 'hello')).status?.podIP ?? '127.0.0.1'), 'listening');
+  const ports = [{ port: 80, targetPort: (server.address() as AddressInfo).port }];
+  await service('selector', { clusterIP: 'None', selector: { app: 'hello' }, ports });
   await s.serve(rules);
   await s.answers(
     paths({
@@ -743,26 +803,22 @@ const weighted = (backendPrefix: string): RouteRule[] => [
 ];
 const SAMPLES = 200;
 
-/** The tolerance is more than six standard deviations. */
+/** The tolerance is more than six standard deviations, so the result does not depend on the seed. */
 function isWeighted(t: Test, outcomes: readonly unknown[]): void {
   t.same([...new Set(outcomes)].map(String).toSorted(), ['a', 'b']);
   const share = outcomes.filter((each) => each === 'a').length / SAMPLES;
   t.ok(Math.abs(share - 0.75) < 0.19, `share of a: ${share}`);
 }
 
-conforms('HTTPRouteWeight', async (s, t) => {
+await conforms('HTTPRouteWeight', async (s, t) => {
   await s.serve(weighted(''));
-  await s.answers([
-    [{}, 'a'],
-    [{}, 'b'],
-  ]);
   const target = await s.target();
   const outcomes: unknown[] = [];
   while (outcomes.length < SAMPLES) outcomes.push((await ask(target)).outcome);
   isWeighted(t, outcomes);
 });
 
-conforms('GRPCExactMethodMatching', async (s) => {
+await conforms('GRPCExactMethodMatching', async (s) => {
   const method = (name: string): object => ({ method: { service: 'test.One', method: name } });
   await s.serve([ruleTo('grpc-a', method('A')), ruleTo('grpc-b', method('B'))], grpcRoutes);
   await s.routeIs([valid], 'route', grpcRoutes);
@@ -771,44 +827,17 @@ conforms('GRPCExactMethodMatching', async (s) => {
   );
 });
 
-conforms('GRPCRouteHeaderMatching', async (s) => {
+await conforms('GRPCRouteHeaderMatching', async (s) => {
   await s.serve(headerRules('grpc-a', 'grpc-b'), grpcRoutes);
   await s.calls(headerOutcomes('UNIMPLEMENTED'));
 });
 
-conforms('GRPCRouteListenerHostnameMatching', async (s) => {
+await conforms('GRPCRouteListenerHostnameMatching', async (s) => {
   await listenerHostnames(s, grpcRoutes, 'grpc-');
   await s.calls(hosts({ ...byListener, 'blog.test': 'UNIMPLEMENTED', 'no.test': 'UNIMPLEMENTED' }));
 });
 
-conforms('GRPCRouteWeight', async (s, t) => {
+await conforms('GRPCRouteWeight', async (s, t) => {
   await s.serve(weighted('grpc-'), grpcRoutes);
-  await s.calls([
-    [{}, 'a'],
-    [{}, 'b'],
-  ]);
   isWeighted(t, await call(await s.target(), {}, SAMPLES));
-});
-
-await Promise.all(running);
-
-await t.test("a Gateway's address survives a restart of the ingress, and is released with the Gateway", async (t) => {
-  const s = await new Scope(t, 'lifetime').init();
-  await s.serve([ruleTo('a')]);
-  const target = await s.target();
-  await cluster.naru('restart', 'ingress');
-  await s.answers([[{}, 'a']]);
-  t.equal(await s.target(), target);
-  const nodePort = (await s.get(services, 'web-naru')).spec?.ports?.[0]?.nodePort;
-  t.match((await s.get(gateways, 'web')).status?.conditions?.[1]?.message, `node port ${nodePort}`);
-  await s.until(async () => (await ask(`127.0.0.1:${nodePort}`)).outcome, 'a', 'the node port');
-  const { namespace } = s;
-  await client.delete(gateways, 'web', { namespace });
-  await s.routeIs([]);
-  for (const resource of [services, endpointSlices] as Resource[])
-    await s.until(
-      async () => (await client.list(resource, { namespace })).items.map(({ metadata }) => metadata.name),
-      ['a'],
-      resource.resource,
-    );
 });

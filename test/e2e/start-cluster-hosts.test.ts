@@ -5,7 +5,7 @@ import { pathToFileURL } from 'node:url';
 import { runProgram, type Result } from '@naru/testkit';
 import t, { type Test } from 'tap';
 import { bundleOf, makeBundles } from '../../packages/naru/src/supervisor/bundle.ts';
-import { pretendPlatform } from '../e2e/other-platform.ts';
+import { pretendPlatform } from './other-platform.ts';
 
 const root = join(import.meta.dirname, '..', '..');
 await makeBundles(root);
