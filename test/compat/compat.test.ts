@@ -1,40 +1,63 @@
-// Clusters that earlier versions have left on disk (make-data.sh) start with today's, and have all that they had.
+// The data directories and backups of earlier releases (from make-data.sh) work with this one, and lose nothing.
 import { execFileSync } from 'node:child_process';
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import t from 'tap';
+import { gunzipSync } from 'node:zlib';
+import t, { type Test } from 'tap';
 import { loadKubeconfig } from '@naru/client';
-import { ProcessCluster, runProgram } from '@naru/testkit';
+import { eventually, ProcessCluster, reservePortBase, runProgram } from '@naru/testkit';
 import { protobufRoundTrip } from '../../packages/apiserver/test/protobuf-round-trip.ts';
+import { LOOPBACK_BLOCKS, PORTS_PER_CLUSTER } from '../../packages/naru/src/placement.ts';
 
-const root = join(import.meta.dirname, '..', '..');
+const naru = join(import.meta.dirname, '..', '..', 'packages', 'naru', 'src', 'main.ts');
 const objects = join(import.meta.dirname, 'objects.yaml');
+/** Fixed in the recorded data. It lies above the allocator's range. */
 const PORT_BASE = 27_300;
+/** The allocator's port base that has the same block of loopback addresses. */
+const TWIN_PORT_BASE = PORT_BASE - LOOPBACK_BLOCKS * PORTS_PER_CLUSTER;
+
+/** The allocator hands out the lowest free port base. Holding the twin keeps out other clusters, and other runs of this file. */
+async function reserveTwin(): Promise<Disposable | false> {
+  using others = new DisposableStack();
+  for (;;) {
+    const reserved = await reservePortBase();
+    if (reserved.portBase === TWIN_PORT_BASE) return reserved;
+    if (others.use(reserved).portBase > TWIN_PORT_BASE) return false;
+  }
+}
+
+using _ = await eventually(reserveTwin, { deadlineMs: 400_000 });
+
 const commitsWith = (suffix: string): string[] =>
-  readdirSync(import.meta.dirname).flatMap((name) => (name.slice(7) === suffix ? [name.slice(0, 7)] : []));
-const unpack = (archive: string, dataDir: string): void =>
-  void execFileSync('tar', ['-xzf', join(import.meta.dirname, archive), '-C', dataDir]);
+  readdirSync(import.meta.dirname).flatMap((name) =>
+    name.replace(/^\w+/u, '') === suffix ? [name.slice(0, -suffix.length)] : [],
+  );
+const unpack = (archive: string, dir: string): void =>
+  void execFileSync('tar', ['-xzf', join(import.meta.dirname, archive), '-C', dir]);
+const startFrom = async (archive: string): Promise<ProcessCluster> =>
+  await ProcessCluster.start({ portBase: PORT_BASE, prepare: (dataDir) => unpack(archive, dataDir) });
+
+/** Asserts that the cluster has the contents of objects.yaml, and works. */
+async function checkObjects(t: Test, cluster: ProcessCluster): Promise<void> {
+  const applied = (await cluster.kubectl('apply', '-f', objects)).trim().split('\n');
+  t.strictSame(
+    applied.filter((line) => !line.endsWith(' unchanged')),
+    [],
+    `${applied.length} objects are unchanged`,
+  );
+  const kinds = await cluster.kubectl('api-resources', '--verbs=list', '--output=name');
+  const all = await cluster.kubectl('get', kinds.trim().split('\n').join(), '--all-namespaces', '--output=name');
+  t.ok(all.trim().split('\n').length > 100, 'every kind can be listed');
+  await cluster.kubectl('scale', 'deployment/web', '--replicas=3');
+  await cluster.kubectl('rollout', 'status', 'deployment/web', '--timeout=60s');
+  t.match(await cluster.kubectl('get', 'deployment', 'web'), /3\/3/u, 'a Deployment scales');
+}
 
 t.ok(commitsWith('.tar.gz').length > 0);
 for (const commit of commitsWith('.tar.gz'))
-  await t.test(`the data of ${commit}`, async (t) => {
-    await using cluster = await ProcessCluster.start({
-      root,
-      portBase: PORT_BASE,
-      prepare: (dataDir) => unpack(`${commit}.tar.gz`, dataDir),
-    });
-    const applied = (await cluster.kubectl('apply', '-f', objects)).trim().split('\n');
-    t.strictSame(
-      applied.filter((line) => !line.endsWith(' unchanged')),
-      [],
-      `${applied.length} objects are as they were`,
-    );
-    const kinds = await cluster.kubectl('api-resources', '--verbs=list', '--output=name');
-    const all = await cluster.kubectl('get', kinds.trim().split('\n').join(), '--all-namespaces', '--output=name');
-    t.ok(all.trim().split('\n').length > 100, 'everything can be listed');
-    await cluster.kubectl('scale', 'deployment/web', '--replicas=3');
-    await cluster.kubectl('rollout', 'status', 'deployment/web', '--timeout=60s');
-    t.match(await cluster.kubectl('get', 'deployment', 'web'), /3\/3/u, 'it goes on');
+  await t.test(`a cluster starts from the data directory of ${commit}`, async (t) => {
+    await using cluster = await startFrom(`${commit}.tar.gz`);
+    await checkObjects(t, cluster);
     const client = await runProgram(process.execPath, [
       join(import.meta.dirname, '29c474f-client.ts'),
       cluster.kubeconfig,
@@ -42,15 +65,30 @@ for (const commit of commitsWith('.tar.gz'))
     t.equal(client.stdout, 'waiting\nlanded\ngone\nstopped\nnot found: true\n', 'a program of the first release works');
   });
 
+t.ok(commitsWith('-backup.tar.gz').length > 0);
+for (const commit of commitsWith('-backup.tar.gz'))
+  await t.test(`a full backup of ${commit} restores the objects, options, keys and encryption file`, async (t) => {
+    const [dir, name] = [t.testdir(), `${commit}-backup.tar.gz`];
+    const archive = join(dir, 'backup.tar');
+    writeFileSync(archive, gunzipSync(readFileSync(join(import.meta.dirname, name))));
+    await using cluster = await ProcessCluster.start({
+      portBase: PORT_BASE,
+      prepare: (dataDir) => void execFileSync(process.execPath, [naru, 'restore', archive, `--data-dir=${dataDir}`]),
+    });
+    // The Secret among them can be read only with the backup's encryption key.
+    await checkObjects(t, cluster);
+    unpack(name, dir);
+    const read = (base: string, file: string): string => readFileSync(join(base, file), 'utf8');
+    for (const file of ['ca.key', 'etcd/ca.key', 'front-proxy-ca.key', 'sa.key'])
+      t.ok(read(cluster.dataDir, `pki/${file}`) === read(dir, `pki/${file}`), `${file} is the backup's`);
+    t.match(JSON.parse(read(cluster.dataDir, 'cluster.json')), { kv: 1, apiservers: 1, nodes: 1, runtime: 'hollow' });
+  });
+
 t.ok(commitsWith('-volume.tar.gz').length > 0);
 for (const commit of commitsWith('-volume.tar.gz'))
   await t.test(`a new pod reads the file that a pod wrote to a volume under ${commit}`, async (t) => {
     // The PersistentVolume stores the absolute path at which make-data.sh had the data directory, so this is also a move.
-    await using cluster = await ProcessCluster.start({
-      root,
-      portBase: PORT_BASE,
-      prepare: (dataDir) => unpack(`${commit}-volume.tar.gz`, dataDir),
-    });
+    await using cluster = await startFrom(`${commit}-volume.tar.gz`);
     t.equal(await cluster.kubectl('get', 'pvc/notes', '--output=jsonpath={.status.phase}'), 'Bound');
     await cluster.kubectl('apply', '-f', join(import.meta.dirname, 'volume-reader.yaml'));
     await cluster.kubectl('wait', '--for=jsonpath={.status.phase}=Succeeded', 'pod/reader', '--timeout=60s');
@@ -60,11 +98,7 @@ for (const commit of commitsWith('-volume.tar.gz'))
 t.ok(commitsWith('-zeros.tar.gz').length > 0);
 for (const commit of commitsWith('-zeros.tar.gz'))
   await t.test(`workloads that ${commit} stored with zero values keep their pods`, async (t) => {
-    await using cluster = await ProcessCluster.start({
-      root,
-      portBase: PORT_BASE,
-      prepare: (dataDir) => unpack(`${commit}-zeros.tar.gz`, dataDir),
-    });
+    await using cluster = await startFrom(`${commit}-zeros.tar.gz`);
     const field = async (what: string, path: string): Promise<string> =>
       await cluster.kubectl('get', what, `--output=jsonpath={${path}}`);
     const workloads = [

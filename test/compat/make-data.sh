@@ -1,68 +1,114 @@
 #!/bin/bash
-# make-data.sh COMMIT: records a release for the tests in this folder.
-#   COMMIT-interface.json  its exports and flags
-#   COMMIT.tar.gz          the data directory of a used cluster: a snapshot of the store and the log after it
-#   COMMIT-volume.tar.gz   a data directory with a PersistentVolume that a pod has written to
-#   COMMIT-zeros.tar.gz    a data directory with the workloads of zero-values.yaml, and the UIDs of their pods
+# make-data.sh COMMIT [PART…]: records a release for the tests in this folder. Default: all parts but zeros.
+#   interface  COMMIT-interface.json  its exports, commands, flags, routes and startCluster() API
+#   data       COMMIT.tar.gz          the data directory of a used cluster: a snapshot of the store and the log after it
+#   backup     COMMIT-backup.tar.gz   a full backup of a cluster that encrypts its Secrets
+#   volume     COMMIT-volume.tar.gz   a data directory with a PersistentVolume that a pod has written to
+#   zeros      COMMIT-zeros.tar.gz    for a release that stores zero values: the workloads of zero-values.yaml and their pods' UIDs
+# It needs kubectl, etcdctl, ip and user namespaces.
 set -euo pipefail
 commit=$1
+shift
+[ $# -gt 0 ] || set -- interface data backup volume
 folder=$(cd "$(dirname "$0")" && pwd)
-work=$(mktemp -d)
-# A PersistentVolume stores an absolute path: this one must not exist when compat.test.ts runs.
-volume_data=/tmp/naru-compat-$commit
-mkdir "$volume_data"
-trap 'rm -rf "$work" "$volume_data"' EXIT
-git -C "$folder/../.." archive "$commit" | tar -x -C "$work"
-cd "$work"
-npm ci --ignore-scripts --no-audit --no-fund
-PATH=$work/node_modules/node-linux-$(node -p process.arch)/bin:$PATH
-node scripts/generate.ts
-node "$folder/public-interface.ts" "$work" > "$folder/$commit-interface.json"
-data=$work/data
-naru() { node packages/naru/src/main.ts "$@" --data-dir="$data"; }
-naru up --detach --kv=1 --apiservers=1 --nodes=1 --runtime=hollow --port-base=27300
-kubectl() { command kubectl --kubeconfig="$data/admin.kubeconfig" "$@"; }
-# The last object's kind is not there yet.
-kubectl apply -f "$folder/objects.yaml" || true
-kubectl wait --for=condition=Established crd/ferries.example.com
-kubectl apply -f "$folder/objects.yaml"
-kubectl rollout status deployment/web
-naru down
-# With a low count of entries the store writes a snapshot at once.
-pki=$data/pki/etcd
-url=https://127.0.0.1:27310
-node packages/kv-raft/src/main.ts --name=kv-1 --data-dir="$data/kv-1" --snapshot-count=20 \
-  --listen-client-urls=$url --advertise-client-urls=$url \
-  --listen-peer-urls=https://127.0.0.1:27311 --initial-advertise-peer-urls=https://127.0.0.1:27311 \
-  --initial-cluster=kv-1=https://127.0.0.1:27311 \
-  --cert-file="$pki/kv-1.crt" --key-file="$pki/kv-1.key" --client-cert-auth --trusted-ca-file="$pki/ca.crt" \
-  --peer-cert-file="$pki/kv-1.crt" --peer-key-file="$pki/kv-1.key" --peer-client-cert-auth --peer-trusted-ca-file="$pki/ca.crt" &
-store=$!
-for i in $(seq 50); do
-  ETCDCTL_API=3 etcdctl --endpoints=$url --cacert="$pki/ca.crt" --cert="$data/pki/apiserver-etcd-client.crt" \
-    --key="$data/pki/apiserver-etcd-client.key" put compat/$((i % 10)) "$i" > /dev/null || sleep 0.2
+
+if [ -z "${RELEASE_CHECKOUT:-}" ]; then
+  RELEASE_CHECKOUT=$(mktemp -d)
+  export RELEASE_CHECKOUT
+  trap 'rm -rf "$RELEASE_CHECKOUT"' EXIT
+  git -C "$folder/../.." archive "$commit" | tar -x -C "$RELEASE_CHECKOUT"
+  cd "$RELEASE_CHECKOUT"
+  npm ci --ignore-scripts --no-audit --no-fund
+  PATH=$PWD/node_modules/node-linux-$(node -p process.arch)/bin:$PATH
+  node scripts/generate.ts
+  # The namespaces keep this machine's name, ID, addresses and paths out of the data, and end the clusters with the script.
+  unshare --map-root-user --uts --net --pid --fork --mount-proc "$folder/make-data.sh" "$commit" "$@"
+  ls -l "$folder/$commit"*
+  exit
+fi
+
+hostname compat
+ip link set lo up
+mount -t tmpfs tmpfs /mnt
+printf '%032d\n' 1 > /mnt/machine-id
+for file in /etc/machine-id /proc/sys/kernel/random/boot_id; do
+  [ ! -e $file ] || mount --bind /mnt/machine-id $file
 done
-kill $store
-wait $store || true
-# Certificates end, and are made anew.
-tar -czf "$folder/$commit.tar.gz" -C "$data" cluster.json kv-1
 
-data=$volume_data
-naru up --detach --kv=1 --apiservers=1 --nodes=1 --runtime=process --port-base=27300
-kubectl apply -f "$folder/volume-writer.yaml"
-kubectl wait --for=jsonpath='{.status.phase}'=Succeeded pod/writer --timeout=60s
-naru down
-tar -czf "$folder/$commit-volume.tar.gz" --owner=0 --group=0 -C "$data" cluster.json kv-1 node-1/local-volumes
+naru() { node packages/naru/src/main.ts "$@" --data-dir="$data"; }
+up() { naru up --detach --kv=1 --apiservers=1 --nodes=1 --port-base=27300 "$@"; }
+kubectl() { command kubectl --kubeconfig="$data/admin.kubeconfig" --cache-dir=/mnt/kubectl "$@"; }
+pack() { tar -czf "$folder/$commit$1.tar.gz" --owner=0 --group=0 -C "$data" cluster.json kv-1 "${@:2}"; }
 
-data=$work/zeros
-naru up --detach --kv=1 --apiservers=1 --nodes=1 --runtime=hollow --port-base=27300
-kubectl apply -f "$folder/zero-values.yaml"
-kubectl rollout status deployment/zero-twice
-# Releases that store zeros roll this out, so two ReplicaSets differ in nothing else.
-kubectl patch deployment/zero-twice --patch='{"spec":{"template":{"spec":{"hostIPC":false}}}}'
-for each in deployment/zero-{deployment,twice} statefulset/zero-set daemonset/zero-daemon; do kubectl rollout status "$each"; done
-while kubectl get pods | grep -q Terminating; do sleep 1; done
-kubectl get pods --output=jsonpath='{.items[*].metadata.uid}' > "$data/pod-uids"
-naru down
-tar -czf "$folder/$commit-zeros.tar.gz" --owner=0 --group=0 -C "$data" cluster.json kv-1 pod-uids
-ls -l "$folder/$commit"*
+apply_objects() {
+  # The first attempt fails, because the last object's kind is not served yet.
+  kubectl apply -f "$folder/objects.yaml" || true
+  kubectl wait --for=condition=Established crd/ferries.example.com
+  kubectl apply -f "$folder/objects.yaml"
+  kubectl rollout status deployment/web
+}
+
+record_interface() {
+  node "$folder/public-interface.ts" "$PWD" | node_modules/.bin/oxfmt --stdin-filepath=interface.json > "$folder/$commit-interface.json"
+}
+
+record_data() {
+  up --runtime=hollow
+  apply_objects
+  naru down
+  # With a low count of entries the store writes a snapshot at once.
+  local pki=$data/pki/etcd url=https://127.0.0.1:27310
+  node packages/kv-raft/src/main.ts --name=kv-1 --data-dir="$data/kv-1" --snapshot-count=20 \
+    --listen-client-urls=$url --advertise-client-urls=$url \
+    --listen-peer-urls=https://127.0.0.1:27311 --initial-advertise-peer-urls=https://127.0.0.1:27311 \
+    --initial-cluster=kv-1=https://127.0.0.1:27311 \
+    --cert-file="$pki/kv-1.crt" --key-file="$pki/kv-1.key" --client-cert-auth --trusted-ca-file="$pki/ca.crt" \
+    --peer-cert-file="$pki/kv-1.crt" --peer-key-file="$pki/kv-1.key" --peer-client-cert-auth --peer-trusted-ca-file="$pki/ca.crt" &
+  local store=$!
+  for i in $(seq 50); do
+    ETCDCTL_API=3 etcdctl --endpoints=$url --cacert="$pki/ca.crt" --cert="$data/pki/apiserver-etcd-client.crt" \
+      --key="$data/pki/apiserver-etcd-client.key" put compat/$((i % 10)) "$i" > /dev/null || sleep 0.2
+  done
+  kill $store
+  wait $store || true
+  # Certificates expire, so they are left out, and naru issues new ones.
+  pack ''
+}
+
+record_backup() {
+  cat > /mnt/encryption.yaml << END
+apiVersion: apiserver.config.k8s.io/v1
+kind: EncryptionConfiguration
+resources: [{ resources: [secrets], providers: [{ aesgcm: { keys: [{ name: one, secret: '$(head -c 32 /dev/urandom | base64)' }] } }] }]
+END
+  up --runtime=hollow --extra-config=apiserver.encryption-provider-config=/mnt/encryption.yaml
+  apply_objects
+  naru backup - --full | gzip -9 > "$folder/$commit-backup.tar.gz"
+  naru down
+}
+
+record_volume() {
+  up --runtime=process
+  kubectl apply -f "$folder/volume-writer.yaml"
+  kubectl wait --for=jsonpath='{.status.phase}'=Succeeded pod/writer --timeout=60s
+  naru down
+  pack -volume node-1/local-volumes
+}
+
+record_zeros() {
+  up --runtime=hollow
+  kubectl apply -f "$folder/zero-values.yaml"
+  kubectl rollout status deployment/zero-twice
+  # Releases that store zeros roll this out, so two ReplicaSets differ in nothing else.
+  kubectl patch deployment/zero-twice --patch='{"spec":{"template":{"spec":{"hostIPC":false}}}}'
+  for each in deployment/zero-{deployment,twice} statefulset/zero-set daemonset/zero-daemon; do kubectl rollout status "$each"; done
+  while kubectl get pods | grep -q Terminating; do sleep 1; done
+  kubectl get pods --output=jsonpath='{.items[*].metadata.uid}' > "$data/pod-uids"
+  naru down
+  pack -zeros pod-uids
+}
+
+for part in "$@"; do
+  data=/mnt/naru-$part
+  "record_$part"
+done

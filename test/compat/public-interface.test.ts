@@ -14,11 +14,11 @@ const offers = (present: readonly string[], name: string): boolean =>
 
 t.ok(records.length > 0);
 for (const record of records) {
-  const released = JSON.parse(readFileSync(join(import.meta.dirname, record), 'utf8')) as PublicInterface;
-  for (const part of ['exports', 'flags'] as const)
-    await t.test(`all ${part} of ${record.slice(0, 7)} still exist`, (t) => {
-      for (const [owner, names] of Object.entries(released[part])) {
-        const present = current[part][owner];
+  const released = JSON.parse(readFileSync(join(import.meta.dirname, record), 'utf8')) as Partial<PublicInterface>;
+  for (const [part, namesByOwner] of Object.entries(released))
+    await t.test(`nothing is removed from the ${part} of ${record.replace('-interface.json', '')}`, (t) => {
+      for (const [owner, names] of Object.entries(namesByOwner)) {
+        const present = current[part as keyof PublicInterface][owner];
         t.strictSame(present === undefined ? [owner] : names.filter((name) => !offers(present, name)), [], owner);
       }
       t.end();
