@@ -1,68 +1,8 @@
-// Webhooks and policies match the same requests, and see the same objects, as on the real kube-apiserver 1.34.
-import { once } from 'node:events';
-import { createServer } from 'node:https';
-import type { AddressInfo } from 'node:net';
-import { json } from 'node:stream/consumers';
-import { TestAuthority } from '@naru/testkit';
 import t from 'tap';
-import { admissionRequests, admissionSetup, patchesByPath } from './differential/admission-requests.ts';
-import { ApiserverUnderTest, type Side } from './differential/apiserver-under-test.ts';
-import type { Json } from './differential/request.ts';
-import { withoutUpstream } from './upstream-programs.ts';
+import { compareLive } from './comparison.ts';
+import { admissionComparison } from './differential/admission-comparison.ts';
+import { withoutUpstream as skip } from './upstream-programs.ts';
 
-t.setTimeout(300_000);
-
-/** The parts of an object that show its version and the mutations. */
-function summaryOf(object: unknown): unknown {
-  if (object === null) return null;
-  const { apiVersion, kind, spec, note, message, code } = object as Json;
-  if (kind === 'Status') return { code };
-  return { apiVersion, kind, note, message, spec: kind === 'Deployment' || kind === 'Pod' ? undefined : spec };
-}
-
-/** For each request: its response, and the reviews that it caused. */
-async function outcomesOf(side: Side, firstPort: number): Promise<Record<string, unknown>> {
-  const authority = await TestAuthority.create('webhooks');
-  const serving = await authority.issue({ subject: [{ CN: ['webhook'] }], hosts: ['127.0.0.1'] });
-  let reviews: Record<string, unknown> = {};
-  const hook = createServer(serving, (incoming, response) => {
-    void json(incoming).then((review) => {
-      const { request, ...typeMeta } = review as { readonly request: Json };
-      const { uid, userInfo: _userInfo, options: _options, object, oldObject, ...rest } = request;
-      const [path = ''] = (incoming.url ?? '').split('?');
-      if (path === '/moved') return response.writeHead(307, { location: '/target' }).end();
-      reviews[path] = { ...rest, object: summaryOf(object), oldObject: summaryOf(oldObject) };
-      const operations = patchesByPath[path];
-      const patch = operations && { patchType: 'JSONPatch', patch: btoa(JSON.stringify(operations)) };
-      response.writeHead(200, { 'content-type': 'application/json', connection: 'close' });
-      return response.end(JSON.stringify({ ...typeMeta, response: { uid, allowed: true, ...patch } }));
-    });
-  });
-  await using _hook = hook.listen(0, '127.0.0.1');
-  await once(hook, 'listening');
-  await using server = await ApiserverUnderTest.start(side, { from: firstPort, to: firstPort + 9 });
-  const origin = `https://127.0.0.1:${(hook.address() as AddressInfo).port}`;
-  // The bundle has the webhook's own certificate instead of its CA, as with envtest.
-  for (const request of admissionSetup(origin, btoa(serving.cert))) {
-    const answer = await server.ask(request);
-    if (!(request.until?.(answer) ?? answer.status === 201))
-      throw new Error(`${side}: ${request.name}: ${JSON.stringify(answer)}`);
-  }
-  const outcomes: Record<string, unknown> = {};
-  for (const request of admissionRequests) {
-    reviews = {};
-    const { status, headers, body } = await server.ask(request);
-    outcomes[request.name] = { status, warning: headers['warning'], body: summaryOf(body), reviews };
-  }
-  return JSON.parse(JSON.stringify(outcomes)) as Record<string, unknown>;
-}
-
-await t.test('admission sees requests as on kube-apiserver 1.34', { skip: withoutUpstream }, async (t) => {
-  const [ours, upstream] = await Promise.all([outcomesOf('ours', 25_660), outcomesOf('upstream', 25_670)]);
-  for (const { name } of admissionRequests) t.strictSame(ours[name], upstream[name], name);
-  t.match(ours['patch a scale'], {
-    body: { spec: { replicas: 7 } },
-    warning: /replicas 7/u,
-    reviews: { '/scale': {} },
-  });
+await t.test('webhooks and policies see the same requests as on kube-apiserver 1.34', { skip }, async (t) => {
+  await compareLive(t, admissionComparison);
 });

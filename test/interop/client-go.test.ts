@@ -6,8 +6,6 @@ import { eventually, runProgram } from '@naru/testkit';
 import { ensureClientGo } from '../../scripts/programs.ts';
 import { appsFolder, deployApps } from '../e2e/example-apps.ts';
 
-t.setTimeout(900_000);
-
 const root = join(import.meta.dirname, '..', '..');
 const zeroValues = join(root, 'test', 'compat', 'zero-values.yaml');
 const BUILD_TIMEOUT_MS = 600_000;

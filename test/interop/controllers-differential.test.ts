@@ -49,9 +49,8 @@ async function settle(phase: string, planes: readonly [ControlPlane, ControlPlan
 /** What is different in one run of the scenario, on two new clusters. */
 async function allDifferences(log: (line: string) => void): Promise<readonly Difference[]> {
   await using stack = new AsyncDisposableStack();
-  const start = async (side: 'ours' | 'upstream', from: number): Promise<ControlPlane> =>
-    stack.use(await ControlPlane.start(side, { from, to: from + 19 }));
-  const planes = await Promise.all([start('ours', 25_100), start('upstream', 25_120)]);
+  const start = async (side: 'ours' | 'upstream'): Promise<ControlPlane> => stack.use(await ControlPlane.start(side));
+  const planes = await Promise.all([start('ours'), start('upstream')]);
   const all: Difference[] = [];
   for (const { name, changes } of await newPhases()) {
     await Promise.all(
@@ -81,7 +80,7 @@ function judge(differences: readonly Difference[]): ReadonlyMap<string, string> 
   return new Map([...unknown, ...unused]);
 }
 
-await t.test('our controllers and scheduler make of a scenario what the real ones make of it', { skip }, async (t) => {
+await t.test('controllers and scheduler produce the same objects and events as upstream', { skip }, async (t) => {
   const log = (line: string): void => t.comment(line);
   const differences = await allDifferences(log);
   // All of them, for whoever changes the rules.

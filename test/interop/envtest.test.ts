@@ -7,7 +7,6 @@ import { ensureClientGo, ensureEtcd, ensureKubectl } from '../../scripts/program
 import { upstreamProgram, withoutUpstream } from './upstream-programs.ts';
 
 const TIMEOUT_MS = 600_000;
-t.setTimeout(2 * TIMEOUT_MS);
 
 const toolchain = await ensureClientGo();
 const skip = toolchain === undefined && 'Go and client-go cannot be fetched; that needs micromamba and apt';

@@ -6,16 +6,13 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
-import { eventually } from '@naru/testkit';
-import { Members } from '../../packages/kv-raft/test/cluster/members.ts';
+import { eventually, freePort, StoreCluster } from '@naru/testkit';
 import { withoutUpstream, upstreamProgram } from './upstream-programs.ts';
-
-t.setTimeout(600_000);
 
 const program = upstreamProgram('kube-apiserver');
 const skip = withoutUpstream;
 const DEADLINE_MS = 120_000;
-const PORT = 22_100;
+const port = await freePort();
 
 /** kube-apiserver with a token for an admin, and kubectl on it. */
 class KubeApiserver implements AsyncDisposable {
@@ -42,7 +39,7 @@ class KubeApiserver implements AsyncDisposable {
       program,
       [
         `--etcd-servers=${etcdServers.join()}`,
-        `--secure-port=${PORT}`,
+        `--secure-port=${port}`,
         '--bind-address=127.0.0.1',
         '--cert-dir=certs',
         '--service-account-issuer=https://kubernetes.default.svc',
@@ -71,7 +68,7 @@ class KubeApiserver implements AsyncDisposable {
   }
 
   spawnKubectl(argv: readonly string[]): ChildProcess {
-    const access = [`--server=https://127.0.0.1:${PORT}`, '--token=secret', '--insecure-skip-tls-verify'];
+    const access = [`--server=https://127.0.0.1:${port}`, '--token=secret', '--insecure-skip-tls-verify'];
     return spawn('kubectl', [...access, ...argv], { env: { ...process.env, KUBECONFIG: '/dev/null' } });
   }
 
@@ -86,10 +83,10 @@ class KubeApiserver implements AsyncDisposable {
 }
 
 await t.test(
-  'kube-apiserver serves kubectl from three members and survives the death of their leader',
+  'kube-apiserver serves kubectl from three members and survives the loss of their leader',
   { skip },
   async (t) => {
-    await using members = await Members.startWith({ ports: { from: 22_101, to: 22_139 } });
+    await using members = await StoreCluster.start();
     await using apiserver = await KubeApiserver.start(members.urls);
     const kubectl = async (...argv: string[]): Promise<string> => await apiserver.kubectl(argv);
     // The roles take longest and nothing here needs them.
@@ -141,5 +138,3 @@ await t.test(
     await stopped;
   },
 );
-
-t.end();

@@ -17,7 +17,6 @@ import { Machines } from '../containers/machines.ts';
 import { upstreamProgram, withoutUpstream } from './upstream-programs.ts';
 
 const run = promisify(execFile);
-const TIMEOUT_MS = 600_000;
 const waiting = { deadlineMs: 300_000 };
 const NODE = 'control';
 const packages = {
@@ -86,8 +85,7 @@ async function credentials(root: string, tokens: Readonly<Record<string, string>
   };
 }
 
-t.setTimeout(TIMEOUT_MS);
-await t.test("our components run from kubeadm's files", { skip, timeout: TIMEOUT_MS }, async (t) => {
+await t.test("our components run from kubeadm's files", { skip }, async (t) => {
   await using stack = new AsyncDisposableStack();
   const root = await mkdtemp(join(tmpdir(), 'naru-kubeadm-'));
   stack.defer(async () => await removeTree(root));

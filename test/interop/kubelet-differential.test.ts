@@ -21,7 +21,6 @@ import { withoutUpstream } from './upstream-programs.ts';
 const UPSTREAM_ERRORS_SHOWN = 30;
 /** With all cases at once, this process answers as the CSI driver too late for the kubelets. */
 const CONCURRENT_CASES = 12;
-const TIMEOUT_MS = 900_000;
 const programs = withoutUpstream === false ? await ensureContainerd() : undefined;
 const skip = withoutUpstream === false && programs === undefined ? 'needs root and containerd' : withoutUpstream;
 const allCases = [...volumeCases, ...resourceCases, ...statsCases, ...streamCases, ...lifecycleCases];
@@ -38,8 +37,7 @@ async function hostnameOnUpstream(cluster: KubeletCluster): Promise<string> {
   return hostname.trim();
 }
 
-t.setTimeout(TIMEOUT_MS);
-await t.test('our kubelet does with a pod what the real one does', { skip, timeout: TIMEOUT_MS }, async (t) => {
+await t.test('pods behave the same on the naru kubelet and the upstream kubelet', { skip }, async (t) => {
   await using cluster = await KubeletCluster.create();
   await using drivers = new AsyncDisposableStack();
   try {
@@ -71,6 +69,7 @@ await t.test('our kubelet does with a pod what the real one does', { skip, timeo
         each.differs === undefined ? runners.upstream.run(each) : undefined,
       ]);
       results[i] = { name: each.name, expected: each.expected, ours, upstream };
+      t.comment(`finished: ${each.name}`);
     }
   };
   await Promise.all(Array.from({ length: CONCURRENT_CASES }, work));

@@ -12,7 +12,7 @@ import { scenarios } from '../../packages/scheduler/test/scenarios.ts';
 import { UpstreamParts } from './upstream-parts.ts';
 import { upstreamProgram } from './upstream-programs.ts';
 
-const parts = await UpstreamParts.prepare({ from: 29_460, to: 29_469 });
+const parts = await UpstreamParts.prepare();
 t.teardown(async () => await parts[Symbol.asyncDispose]());
 await parts.startApiserver('ours');
 const client = new RestClient({

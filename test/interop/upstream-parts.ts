@@ -6,13 +6,14 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { closeSync, openSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { eventually, runProgram, startRealEtcd, type RealEtcd } from '@naru/testkit';
+import { componentMain, eventually, freePort, runProgram, startStore, type Store } from '@naru/testkit';
 import { Agent, request, type Dispatcher } from 'undici';
 import { apiserverFlags } from './apiserver-flags.ts';
 import { upstreamProgram } from './upstream-programs.ts';
 import { CertificateAuthority } from '../../packages/naru/src/pki/certificate-authority.ts';
 
-const root = join(import.meta.dirname, '..', '..');
+/** kube-apiserver can take over a minute to start while other tests share the cores. */
+const READY_DEADLINE_MS = 180_000;
 const oursOf = {
   'kube-apiserver': 'apiserver',
   'kube-controller-manager': 'controller-manager',
@@ -25,11 +26,11 @@ const parts = Object.keys(oursOf) as readonly Part[];
 export class UpstreamParts implements AsyncDisposable {
   readonly folder: string;
   readonly port: number;
-  readonly #etcd: RealEtcd;
+  readonly #etcd: Store;
   readonly #children: ChildProcess[] = [];
   readonly #agent = new Agent({ connect: { rejectUnauthorized: false } });
 
-  private constructor(folder: string, etcd: RealEtcd, port: number) {
+  private constructor(folder: string, etcd: Store, port: number) {
     this.folder = folder;
     this.#etcd = etcd;
     this.port = port;
@@ -38,11 +39,10 @@ export class UpstreamParts implements AsyncDisposable {
     });
   }
 
-  /** etcd, certificates and a kubeconfig; no component yet. */
-  static async prepare(ports: { readonly from: number; readonly to: number }): Promise<UpstreamParts> {
+  /** Starts etcd, and writes certificates and a kubeconfig. Starts no component. */
+  static async prepare(): Promise<UpstreamParts> {
     const folder = await mkdtemp(join(tmpdir(), 'naru-upstream-'));
-    const etcd = await startRealEtcd({ ports: { from: ports.from + 1, to: ports.to } });
-    const parts = new UpstreamParts(folder, etcd, ports.from);
+    const parts = new UpstreamParts(folder, await startStore('etcd'), await freePort());
     await parts.#writeCertificates();
     return parts;
   }
@@ -98,9 +98,7 @@ export class UpstreamParts implements AsyncDisposable {
   start(part: Part, by: 'upstream' | 'ours', flags: readonly string[]): void {
     const log = openSync(join(this.folder, `${part}.log`), 'a');
     const [command, ...first] =
-      by === 'upstream'
-        ? [upstreamProgram(part)]
-        : [process.execPath, join(root, 'packages', oursOf[part], 'src', 'main.ts')];
+      by === 'upstream' ? [upstreamProgram(part)] : [process.execPath, componentMain(oursOf[part])];
     const child = spawn(command, [...first, ...flags], { cwd: this.folder, stdio: ['ignore', log, log] });
     closeSync(log);
     this.#children.push(child);
@@ -123,7 +121,7 @@ export class UpstreamParts implements AsyncDisposable {
       '--max-requests-inflight=4000',
       '--max-mutating-requests-inflight=2000',
     ]);
-    await eventually(async () => (await this.ask('GET', '/readyz')).status === 200, { deadlineMs: 60_000 });
+    await eventually(async () => (await this.ask('GET', '/readyz')).status === 200, { deadlineMs: READY_DEADLINE_MS });
   }
 
   /** Our kubelet with pods that run nothing. */
@@ -160,7 +158,7 @@ export class UpstreamParts implements AsyncDisposable {
     return (await runProgram('kubectl', [`--kubeconfig=${this.kubeconfig}`, ...args])).stdout;
   }
 
-  /** The ends of the components' logs, for whoever looks into a failure. */
+  /** The end of each component's log. */
   async logs(): Promise<string> {
     const texts = await Promise.all(
       parts.map(async (name) => {

@@ -42,8 +42,8 @@ async function runDeployment(t: Tap, parts: UpstreamParts): Promise<void> {
 
 type Tap = Pick<typeof t, 'ok' | 'pass' | 'match' | 'equal'>;
 
-await t.test('the real controller-manager and scheduler run a Deployment on our API server', { skip }, async (t) => {
-  await using parts = await UpstreamParts.prepare({ from: 25_600, to: 25_619 });
+await t.test('upstream controllers and scheduler run a Deployment on the naru API server', { skip }, async (t) => {
+  await using parts = await UpstreamParts.prepare();
   await parts.startApiserver('ours');
   parts.start('kube-controller-manager', 'upstream', [
     `--kubeconfig=${parts.kubeconfig}`,
@@ -55,17 +55,17 @@ await t.test('the real controller-manager and scheduler run a Deployment on our 
     '--leader-elect=false',
     '--allocate-node-cidrs',
     '--cluster-cidr=10.244.0.0/16',
-    '--secure-port=25021',
+    '--secure-port=0',
   ]);
   parts.start('kube-scheduler', 'upstream', [
     `--kubeconfig=${parts.kubeconfig}`,
     '--leader-elect=false',
-    '--secure-port=25022',
+    '--secure-port=0',
   ]);
   parts.startHollowNode('hollow-1', '127.0.0.1');
   await runDeployment(t, parts);
 
-  await t.test('a front proxy speaks for users, a client does not', async (t) => {
+  await t.test('identity headers are trusted only from the front proxy', async (t) => {
     const ask = async (name: string): Promise<unknown> => {
       const [ca, cert, key] = await Promise.all(
         ['ca.crt', `${name}.crt`, `${name}.key`].map(async (file) => await readFile(join(parts.folder, file), 'utf8')),
@@ -105,8 +105,8 @@ await t.test('the real controller-manager and scheduler run a Deployment on our 
   });
 });
 
-await t.test('our controller-manager and scheduler run a Deployment on the real API server', { skip }, async (t) => {
-  await using parts = await UpstreamParts.prepare({ from: 25_030, to: 25_049 });
+await t.test('naru controllers and scheduler run a Deployment on kube-apiserver', { skip }, async (t) => {
+  await using parts = await UpstreamParts.prepare();
   await parts.startApiserver('upstream');
   parts.start('kube-controller-manager', 'ours', [
     `--kubeconfig=${parts.kubeconfig}`,

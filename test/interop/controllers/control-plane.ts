@@ -45,17 +45,16 @@ export class ControlPlane implements AsyncDisposable {
     this.parts = parts;
   }
 
-  static async start(side: Side, ports: { readonly from: number; readonly to: number }): Promise<ControlPlane> {
-    const parts = await UpstreamParts.prepare({ from: ports.from, to: ports.to - 2 });
+  static async start(side: Side): Promise<ControlPlane> {
+    const parts = await UpstreamParts.prepare();
     try {
       await parts.startApiserver('ours');
-      const serveAt = (port: number): string =>
-        side === 'ours' ? `--healthz-bind-address=127.0.0.1:${port}` : `--secure-port=${port}`;
-      const flags = [`--kubeconfig=${parts.kubeconfig}`, '--leader-elect=false'];
-      parts.start('kube-controller-manager', side, [...flags, ...managerFlags, serveAt(ports.to - 1)]);
+      const health = side === 'ours' ? '--healthz-bind-address=127.0.0.1:0' : '--secure-port=0';
+      const flags = [`--kubeconfig=${parts.kubeconfig}`, '--leader-elect=false', health];
+      parts.start('kube-controller-manager', side, [...flags, ...managerFlags]);
       // Ours knows no ResourceClaims, and has nothing to say of them.
       const gates = side === 'ours' ? [] : ['--feature-gates=DynamicResourceAllocation=false'];
-      parts.start('kube-scheduler', side, [...flags, ...gates, serveAt(ports.to)]);
+      parts.start('kube-scheduler', side, [...flags, ...gates]);
       for (const { name, address, taints } of nodes)
         parts.startHollowNode(name, address, `--register-with-taints=${taints}`);
       const plane = new ControlPlane(parts);

@@ -74,11 +74,12 @@ const objects: readonly CorpusRequest[] = [
   { name: 'wait for widgets', method: 'GET', path: widgets, until: ({ status }) => status === 200 },
 ];
 
-export function admissionSetup(origin: string, caBundle: string): readonly CorpusRequest[] {
+/** The server's memory must have `webhook.origin` and `webhook.caBundle`. */
+export function admissionSetup(): readonly CorpusRequest[] {
   const webhooks = (...list: readonly (readonly [path: string, rule: Json, matchPolicy?: string])[]): Json => ({
     webhooks: list.map(([path, rule, matchPolicy], i) => ({
       name: `hook-${i}.example.com`,
-      clientConfig: { url: origin + path, caBundle },
+      clientConfig: { url: `{{webhook.origin}}${path}`, caBundle: '{{webhook.caBundle}}' },
       rules: [rule],
       matchPolicy,
       sideEffects: 'None',

@@ -1,25 +1,24 @@
-import { spawn, type ChildProcess } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { generateKeyPairSync } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { eventually, startRealEtcd } from '@naru/testkit';
+import { apiserverFlags as flagTable, start, toOptions } from '@naru/apiserver';
+import { parseFlags } from '@naru/component';
+import { eventually, freePort, startStore, testEnvironment } from '@naru/testkit';
 import { Agent, request as send } from 'undici';
-import { Members } from '../../../packages/kv-raft/test/cluster/members.ts';
 import { CertificateAuthority } from '../../../packages/naru/src/pki/certificate-authority.ts';
+import { ensureKubernetes } from '../../../scripts/programs.ts';
 import { apiserverFlags } from '../apiserver-flags.ts';
-import { upstreamProgram } from '../upstream-programs.ts';
+import type { Side } from '../comparison.ts';
 import { decodeBody, decodeFrames, encodeBody, protobufType } from './protobuf-exchange.ts';
 import { bodyText, Memory, MUTATION_VERSION, type Answer, type CorpusRequest, type Json } from './request.ts';
 
-export type Side = 'ours' | 'upstream';
-
 /** kube-apiserver can take over a minute to start while other tests share the cores. */
 const READY_DEADLINE_MS = 180_000;
-const UNTIL_MS = 10_000;
-const WATCH_DEADLINE_MS = 30_000;
-const oursMain = join(import.meta.dirname, '..', '..', '..', 'packages', 'apiserver', 'src', 'main.ts');
+const WATCH_DEADLINE_MS = 60_000;
+const OUTPUT_CHARS_MAX = 4000;
 
 const tokens = [
   'secret,admin,admin,system:masters',
@@ -28,7 +27,7 @@ const tokens = [
   'ann,ann,ann,"auditors,developers"',
 ].join('\n');
 
-/** What 1.36 has without being asked. */
+/** Enables what Kubernetes 1.36 has by default. */
 const withMutations = [
   '--feature-gates=MutatingAdmissionPolicy=true',
   '--runtime-config=admissionregistration.k8s.io/v1beta1=true',
@@ -37,26 +36,18 @@ const withMutations = [
 const upstreamDefaults = ['--feature-gates=ContainerStopSignals=false'];
 const mutationVersions: Readonly<Record<Side, string>> = { ours: 'v1', upstream: 'v1beta1' };
 
-interface Ports {
-  readonly from: number;
-  readonly to: number;
+function flagsOf(side: Side, place: { port: number; etcdServers: string; folder: string }): string[] {
+  return [
+    ...apiserverFlags({ ...place, authorizationMode: 'RBAC' }),
+    '--allow-privileged',
+    // Without it, kube-apiserver does not start in a network namespace that has no default route.
+    '--advertise-address=192.0.2.1',
+    ...(side === 'upstream' ? withMutations : upstreamDefaults),
+  ];
 }
 
-interface Store extends AsyncDisposable {
-  readonly url: string;
-}
-
-async function startStore(side: Side, ports: Ports): Promise<Store> {
-  if (side === 'ours') {
-    const members = await Members.startWith({ size: 1, ports, flags: ['--log-level=error'] });
-    return {
-      url: members.urls[0] ?? '',
-      [Symbol.asyncDispose]: async () => await members[Symbol.asyncDispose](),
-    };
-  }
-  const etcd = await startRealEtcd({ ports });
-  return { url: etcd.clientUrl, [Symbol.asyncDispose]: async () => await etcd[Symbol.asyncDispose]() };
-}
+/** The configuration that kube-apiserver's recorded answers depend on. */
+export const upstreamSetup = { tokens, flags: flagsOf('upstream', { port: 0, etcdServers: '', folder: '' }) };
 
 async function writeFiles(folder: string): Promise<void> {
   const authority = await CertificateAuthority.create('corpus');
@@ -76,78 +67,80 @@ async function writeFiles(folder: string): Promise<void> {
   for (const [name, content] of Object.entries(files)) await writeFile(join(folder, name), content);
 }
 
-/** One API server on a store of one member, with the same flags on both sides, and what its requests have kept. */
-export class ApiserverUnderTest implements AsyncDisposable {
-  readonly #mutationVersion: string;
-  readonly #folder: string;
-  readonly #store: Store;
-  readonly #child: ChildProcess;
-  readonly #url: string;
-  readonly #agent = new Agent({ allowH2: false, connect: { rejectUnauthorized: false }, bodyTimeout: 0 });
-  readonly #memory = new Memory();
-  #output = '';
+/** Starts kube-apiserver, and waits until `isReady`. */
+async function startUpstream(flags: readonly string[], isReady: () => Promise<boolean>): Promise<AsyncDisposable> {
+  await using stack = new AsyncDisposableStack();
+  const program = join((await ensureKubernetes()) ?? '', 'kube-apiserver');
+  const child = spawn(program, flags, { stdio: ['ignore', 'ignore', 'pipe'] });
+  let output = '';
+  child.stderr.on('data', (chunk: Buffer) => (output = (output + chunk.toString()).slice(-OUTPUT_CHARS_MAX)));
+  const closed = once(child, 'close');
+  const kill = (): boolean => child.kill('SIGKILL');
+  process.once('exit', kill);
+  stack.defer(async () => {
+    process.off('exit', kill);
+    kill();
+    await closed;
+  });
+  const hasExited = (): boolean => child.exitCode !== null;
+  await eventually(async () => hasExited() || (await isReady()), { deadlineMs: READY_DEADLINE_MS });
+  if (hasExited()) throw new Error(`kube-apiserver exited: ${output}`);
+  return stack.move();
+}
 
-  private constructor(parts: { side: Side; folder: string; store: Store; child: ChildProcess; port: number }) {
-    this.#mutationVersion = mutationVersions[parts.side];
-    this.#folder = parts.folder;
-    this.#store = parts.store;
-    this.#child = parts.child;
-    this.#url = `https://127.0.0.1:${parts.port}`;
-    const note = (chunk: Buffer): void => {
-      this.#output = (this.#output + chunk.toString()).slice(-4000);
-    };
-    parts.child.stdout?.on('data', note);
-    parts.child.stderr?.on('data', note);
+/** naru's API server in this process on the in-memory store, or kube-apiserver on etcd, with the same flags. */
+export class ApiserverUnderTest implements AsyncDisposable {
+  /** Contains `ca.crt`. It is deleted on disposal. */
+  readonly folder: string;
+  readonly storeUrl: string;
+  /** The values of the `{{…}}` placeholders in requests. */
+  readonly memory = new Memory();
+  readonly #mutationVersion: string;
+  readonly #agent = new Agent({ allowH2: false, connect: { rejectUnauthorized: false }, bodyTimeout: 0 });
+  #port = 0;
+  #resources: AsyncDisposable | undefined;
+
+  private constructor(side: Side, { folder, storeUrl }: { folder: string; storeUrl: string }) {
+    this.folder = folder;
+    this.#mutationVersion = mutationVersions[side];
+    this.storeUrl = storeUrl;
   }
 
-  static async start(side: Side, ports: Ports, moreFlags: readonly string[] = []): Promise<ApiserverUnderTest> {
+  static async start(side: Side, moreFlags: readonly string[] = []): Promise<ApiserverUnderTest> {
+    await using stack = new AsyncDisposableStack();
     const folder = await mkdtemp(join(tmpdir(), 'naru-differential-'));
+    stack.defer(async () => await rm(folder, { recursive: true, force: true }));
     await writeFiles(folder);
-    const store = await startStore(side, { from: ports.from + 1, to: ports.to });
-    const [program, ...first] = side === 'ours' ? [process.execPath, oursMain] : [upstreamProgram('kube-apiserver')];
-    const flags = [
-      ...apiserverFlags({ port: ports.from, etcdServers: store.url, authorizationMode: 'RBAC' }),
-      '--allow-privileged',
-      // Without it, kube-apiserver does not start in a network namespace that has no default route.
-      '--advertise-address=192.0.2.1',
-      ...(side === 'upstream' ? withMutations : upstreamDefaults),
+    const { clientUrl } = stack.use(await startStore(side === 'ours' ? 'in-memory' : 'etcd'));
+    const server = new ApiserverUnderTest(side, { folder, storeUrl: clientUrl });
+    const flagsWith = (port: number): string[] => [
+      ...flagsOf(side, { port, etcdServers: clientUrl, folder }),
       ...moreFlags,
     ];
-    const child = spawn(program, [...first, ...flags], { cwd: folder, stdio: ['ignore', 'pipe', 'pipe'] });
-    process.once('exit', () => child.kill('SIGKILL'));
-    const server = new ApiserverUnderTest({ side, folder, store, child, port: ports.from });
-    try {
-      await server.#ready();
-      return server;
-    } catch (error) {
-      await server[Symbol.asyncDispose]();
-      throw new Error(`${side}: ${server.#output}`, { cause: error });
+    if (side === 'ours') {
+      const options = await toOptions(parseFlags(flagTable, flagsWith(0)));
+      server.#port = stack.use(await start(options, testEnvironment())).port;
+    } else {
+      server.#port = await freePort();
+      const isReady = async (): Promise<boolean> =>
+        (await server.#once({ name: '', method: 'GET', path: '/readyz' })).status === 200;
+      stack.use(await startUpstream(flagsWith(server.#port), isReady));
     }
+    server.#resources = stack.move();
+    return server;
   }
 
-  async #ready(): Promise<void> {
-    const ended = once(this.#child, 'exit').then(() => {
-      throw new Error('the process ended');
-    });
-    const ready = eventually(
-      async () => (await this.#once({ name: '', method: 'GET', path: '/readyz' })).status === 200,
-      { deadlineMs: READY_DEADLINE_MS },
-    );
-    await Promise.race([ready, ended]);
-    ended.catch(() => undefined);
+  get url(): string {
+    return `https://127.0.0.1:${this.#port}`;
   }
 
   async ask(request: CorpusRequest): Promise<Answer> {
     const answer = await (
       request.until === undefined ? this.#once(request) : this.#until(request, request.until)
     ).catch(closedConnection);
-    if (request.keep !== undefined) this.#memory.keep(request.keep, answer.body);
+    if (request.keep !== undefined) this.memory.keep(request.keep, answer.body);
     const { part = [] } = request;
     return { ...answer, body: part.reduce((body, field) => (body as Json | undefined)?.[field], answer.body) };
-  }
-
-  get storeUrl(): string {
-    return this.#store.url;
   }
 
   async #until(request: CorpusRequest, done: (answer: Answer) => boolean): Promise<Answer> {
@@ -156,8 +149,8 @@ export class ApiserverUnderTest implements AsyncDisposable {
       answer = await this.#once(request);
       return done(answer);
     };
-    // What never comes is a difference like any other.
-    await eventually(isDone, { deadlineMs: UNTIL_MS }).catch((error: unknown) => {
+    // If the condition is never met, the last answer shows up as a difference.
+    await eventually(isDone).catch((error: unknown) => {
       if (answer === undefined) throw error;
     });
     return answer ?? (await this.#once(request));
@@ -165,12 +158,12 @@ export class ApiserverUnderTest implements AsyncDisposable {
 
   async #once(request: CorpusRequest): Promise<Answer> {
     const { token = 'secret', type = 'application/json' } = request;
-    const body = bodyText(request, this.#memory)?.replaceAll(MUTATION_VERSION, this.#mutationVersion);
+    const body = bodyText(request, this.memory)?.replaceAll(MUTATION_VERSION, this.#mutationVersion);
     const watch = request.events === undefined ? {} : { signal: AbortSignal.timeout(WATCH_DEADLINE_MS) };
-    const path = this.#memory.fill(request.path).replaceAll(MUTATION_VERSION, this.#mutationVersion);
+    const path = this.memory.fill(request.path).replaceAll(MUTATION_VERSION, this.#mutationVersion);
     const isProtobuf = request.encoding === 'protobuf';
     const encoded = isProtobuf && body !== undefined && type === 'application/json' ? encodeBody(body) : undefined;
-    const answer = await send(this.#url + path, {
+    const answer = await send(this.url + path, {
       method: request.method,
       dispatcher: this.#agent,
       headers: {
@@ -206,17 +199,11 @@ export class ApiserverUnderTest implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#agent.destroy();
-    if (this.#child.exitCode === null && this.#child.signalCode === null) {
-      const exited = once(this.#child, 'exit');
-      this.#child.kill('SIGKILL');
-      await exited;
-    }
-    await this.#store[Symbol.asyncDispose]();
-    await rm(this.#folder, { recursive: true, force: true });
+    await this.#resources?.[Symbol.asyncDispose]();
   }
 }
 
-/** What a server that panics answers. @throws what is nothing else */
+/** A server that panics closes the connection. @throws any other error */
 function closedConnection(error: unknown): Answer {
   if ((error as { code?: string }).code !== 'UND_ERR_SOCKET') throw error;
   return { status: 0, headers: {}, body: 'the connection was closed' };

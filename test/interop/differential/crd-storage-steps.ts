@@ -1,5 +1,5 @@
 /** Custom resource topics that need a conversion webhook or direct access to the store. */
-import type { ConversionHook, Gadget, Respond } from '../../../packages/apiserver/test/conversion-hook.ts';
+import type { Gadget, Respond } from '../../../packages/apiserver/test/conversion-hook.ts';
 import {
   AS_TABLE,
   contains,
@@ -41,7 +41,7 @@ const faults: Readonly<Record<string, (object: Gadget) => unknown>> = {
   'embedded-junk': (each) => Object.assign(each, { pod: { apiVersion: 'v1', kind: 'Pod', metadata: { x: 1 } } }),
 };
 
-const convert: Respond = ({ objects, desiredAPIVersion }) => {
+export const convert: Respond = ({ objects, desiredAPIVersion }) => {
   const names = objects.map(({ metadata }) => metadata['name']);
   if (names.includes('refused')) return { result: { status: 'Failure', message: 'cannot convert' } };
   const convertedObjects = objects.map((each) => {
@@ -54,8 +54,7 @@ const convert: Respond = ({ objects, desiredAPIVersion }) => {
   return { result: { status: 'Success' }, convertedObjects: names.includes('dropped') ? [] : convertedObjects };
 };
 
-function conversion(hook: ConversionHook): Step[] {
-  hook.respond = convert;
+function conversion(): Step[] {
   const crd = new CrdFixture('Paint');
   const names = Object.keys(fieldOf);
   const versions = (storage: string): Json[] =>
@@ -72,7 +71,7 @@ function conversion(hook: ConversionHook): Step[] {
       const selectableFields = [{ jsonPath: `.spec.${field}` }];
       return version(schema, { name, storage: name === storage, selectableFields, subresources: { status: {} } });
     });
-  const clientConfig = { url: hook.url, caBundle: hook.cert.toString('base64') };
+  const clientConfig = { url: '{{webhook.url}}', caBundle: '{{webhook.caBundle}}' };
   const webhook = { clientConfig, conversionReviewVersions: ['v1'] };
   const stored = (name: string, when: string): StoreStep => ({ name: `stored ${name} ${when}`, key: keyOf(crd, name) });
   const lists = (when: string): Step[] =>
@@ -208,11 +207,10 @@ function legacyDefinition(kind: string, openAPIV3Schema: Json | undefined): Step
   ];
 }
 
-export function storageSteps(hook: ConversionHook): Step[] {
-  return [
-    ...legacyDefinition('Schemaless', undefined),
-    ...legacyDefinition('Untyped', { properties: { a: { properties: { b: string } } } }),
-    ...malformedObjects(),
-    ...conversion(hook),
-  ];
-}
+/** The server's memory must have `webhook.url` and `webhook.caBundle`, of a webhook that responds with `convert`. */
+export const storageSteps: readonly Step[] = [
+  ...legacyDefinition('Schemaless', undefined),
+  ...legacyDefinition('Untyped', { properties: { a: { properties: { b: string } } } }),
+  ...malformedObjects(),
+  ...conversion(),
+];

@@ -15,7 +15,7 @@ export interface KnownDifference {
   /** Match each server's value, as JSON. */
   readonly ours?: RegExp;
   readonly upstream?: RegExp;
-  /** The difference depends on timing or map order, so the rule may match nothing. */
+  /** The difference depends on timing or map order, so the rule may match nothing. The corpus does not record such places. */
   readonly sometimes?: true;
 }
 

@@ -61,12 +61,6 @@ const behaviour: readonly KnownDifference[] = [
     upstream: /(406: Not Acceptable|415: Unsupported Media Type)/u,
   },
   {
-    reason: 'The message quotes a revision, and the two stores are at different revisions.',
-    why: 'choice',
-    at: /^message$/u,
-    ours: /(match the ResourceVersion in record \(|ResourceVersion in object meta: |Too large resource version: \d+, current: )\d+/u,
-  },
-  {
     reason:
       'Upstream gives a new claim another resourceVersion when it is applied again, although its content stays the same. naru writes nothing.',
     why: 'choice',
@@ -81,7 +75,6 @@ const behaviour: readonly KnownDifference[] = [
     at: /^(outcome|message|headers\.warning)$/u,
     request: /^versions: HorizontalPodAutoscaler v[12] as autoscaling\/v2beta1$/u,
   },
-  { reason: 'Each server reports its own address.', why: 'choice', at: /serverAddress$/u },
   {
     reason: 'Each server reports its own version and build.',
     why: 'choice',

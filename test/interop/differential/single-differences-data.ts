@@ -9,8 +9,6 @@ export const singleDifferences: ReadonlySet<string> = new Set([
   'endpoints: create with an address that is no address @ message',
   // Both refuse the media type. Only naru adds the deprecation warning for Endpoints.
   'endpoints: patch that is JSON only @ headers.warning',
-  // Upstream quotes the absent list of versions as null, naru as [].
-  'custom: create a definition without versions @ message',
   // Upstream prints the labels sorted by key, naru in insertion order.
   'jobs.batch: create with a selector of its own @ message',
   // Both return 404 for the missing Node. Upstream's message calls it a pod.
@@ -54,4 +52,10 @@ export const singleDifferences: ReadonlySet<string> = new Set([
   'parts: resize a container that is not there @ message',
   // Upstream names the JSON Patch operation that failed. naru gives a generic message.
   'mutations: a ConfigMap by failing @ message',
+]);
+
+/** Further differences that occur only in protobuf. */
+export const protobufDifferences: ReadonlySet<string> = new Set([
+  // Upstream quotes the absent list of versions as null, naru as [].
+  'custom: create a definition without versions @ message',
 ]);

@@ -1,32 +1,37 @@
 /** Compares the outcomes of probes. Two refusals are equal, whatever their messages. */
 import { compareAnswers } from '../differential/compare.ts';
-import type { Answer, CorpusRequest } from '../differential/request.ts';
 import { deviations, versionDifferences } from './version-differences-data.ts';
+import type { Outcome } from './walk.ts';
 
 const TEXT_LENGTH_MAX = 200;
 
 const show = (value: unknown): string =>
-  (JSON.stringify(value) ?? 'absent').replaceAll(/a{64,}/gu, 'a…').slice(0, TEXT_LENGTH_MAX);
+  (JSON.stringify(value) ?? 'as sent').replaceAll(/a{64,}/gu, 'a…').slice(0, TEXT_LENGTH_MAX);
 
-function differences(ours: Answer, upstream: Answer): string[] {
-  if (ours.status === 500 && upstream.status !== 500) return [`naru fails: ${show(ours.body)}`];
-  if (ours.status === 200 && upstream.status !== 200) return [`only upstream refuses: ${show(upstream.body)}`];
-  if (ours.status !== 200) return upstream.status === 200 ? [`only naru refuses: ${show(ours.body)}`] : [];
-  return compareAnswers('', { ours, upstream }).map(
+const isListed = (line: string): boolean =>
+  [...versionDifferences, ...deviations].some(({ finding }) => finding.test(line));
+
+function differences([ourStatus, ours]: Outcome, [upstreamStatus, upstream]: Outcome): string[] {
+  if (ourStatus === 500 && upstreamStatus !== 500) return [`naru fails: ${show(ours)}`];
+  if (ourStatus === 200 && upstreamStatus !== 200)
+    return [`only upstream refuses: ${show(upstream ?? upstreamStatus)}`];
+  if (ourStatus !== 200) return upstreamStatus === 200 ? [`only naru refuses: ${show(ours)}`] : [];
+  const answer = (body: unknown) => ({ status: 200, headers: {}, body: body ?? {} });
+  return compareAnswers('', { ours: answer(ours), upstream: answer(upstream) }).map(
     (each) => `stored ${each.at.slice('body.'.length)}: naru ${show(each.ours)}, upstream ${show(each.upstream)}`,
   );
 }
 
+/** Drops the message of one of upstream's refusals, unless a listed finding needs it. Messages would fill most of the recording. */
+export function withoutMessage(probe: string, outcome: Outcome): Outcome {
+  const [status] = outcome;
+  const isListedAs = (each: Outcome): boolean => findingsOf(probe, [200], each).length === 0;
+  return status === 200 || (isListedAs(outcome) && !isListedAs([status])) ? outcome : [status];
+}
+
 /** One line for each difference that is not listed: `PROBE => DIFFERENCE`. */
-export function findingsOf(
-  probes: readonly CorpusRequest[],
-  outcomes: { readonly ours: readonly Answer[]; readonly upstream: readonly Answer[] },
-): string[] {
-  return probes
-    .flatMap(({ name }, i) => {
-      const [ours, upstream] = [outcomes.ours[i], outcomes.upstream[i]];
-      if (ours === undefined || upstream === undefined) return [`${name} => no response`];
-      return differences(ours, upstream).map((each) => `${name} => ${each}`);
-    })
-    .filter((line) => ![...versionDifferences, ...deviations].some(({ finding }) => finding.test(line)));
+export function findingsOf(probe: string, ours: Outcome, upstream: Outcome): string[] {
+  return differences(ours, upstream)
+    .map((each) => `${probe} => ${each}`)
+    .filter((line) => !isListed(line));
 }

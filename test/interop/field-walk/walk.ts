@@ -9,12 +9,21 @@ import type { Subject } from './subjects.ts';
 const CONCURRENCY = 8;
 const mergePatch = 'application/merge-patch+json';
 
+/** A dry run, and the object that it asks the server to store. */
+export interface ProbeRequest extends CorpusRequest {
+  readonly field: string;
+  readonly object: Json;
+}
+
 export interface Plan {
   /** Each of these must succeed. */
   readonly setUp: readonly CorpusRequest[];
-  readonly probes: readonly CorpusRequest[];
+  readonly probes: readonly ProbeRequest[];
   readonly tearDown: readonly CorpusRequest[];
 }
+
+/** The status code of a refusal and its message, or 200 and the `changesBetween` the sent and the resulting object. */
+export type Outcome = readonly [status: number, detail?: unknown];
 
 const isObject = (value: unknown): value is Json =>
   typeof value === 'object' && value !== null && !Array.isArray(value);
@@ -26,6 +35,18 @@ function patchBetween(from: unknown, to: unknown): unknown {
   return Object.fromEntries(changed.map((key) => [key, patchBetween(from[key], to[key])]));
 }
 
+/** The parts of `to` that differ from `from`, or undefined if there are none. Lists of equal length are keyed by index. */
+function changesBetween(from: unknown, to: unknown): unknown {
+  if ((from ?? null) === (to ?? null)) return undefined;
+  const areLists = Array.isArray(from) && Array.isArray(to) && from.length === to.length;
+  if (!areLists && !(isObject(from) && isObject(to))) return to ?? 'REMOVED';
+  const [before, after] = [from as Json, to as Json];
+  const changes = Object.keys({ ...before, ...after })
+    .map((key) => [key, changesBetween(before[key], after[key])] as const)
+    .filter(([, change]) => change !== undefined);
+  return changes.length === 0 ? undefined : Object.fromEntries(changes);
+}
+
 function describe({ path, value }: Probe): string {
   const text = value === undefined ? 'absent' : JSON.stringify(value);
   return `${path} = ${text.replaceAll(/a{64,}/gu, (run) => `a×${run.length}`)}`;
@@ -35,7 +56,7 @@ function describe({ path, value }: Probe): string {
 const testsEncoding = ({ isOrdinary, value }: Probe): boolean => isOrdinary || value === '';
 
 /** A patch stays JSON, and only its response is protobuf. */
-function inProtobuf(request: CorpusRequest): CorpusRequest {
+function inProtobuf(request: ProbeRequest): ProbeRequest {
   return { ...request, name: request.name.replace(': ', ' in protobuf: '), encoding: 'protobuf' };
 }
 
@@ -51,16 +72,22 @@ export function planOf({ title, resource, object, status, isWanted }: Subject): 
     body,
     ...(method === 'PATCH' ? { type: mergePatch } : {}),
   });
-  const patch = (what: string, path: string, from: Json, probe: Probe): CorpusRequest =>
-    request(`${what} ${describe(probe)}`, 'PATCH', `${path}?dryRun=All`, patchBetween(from, probe.object));
+  const patch = (what: string, path: string, from: Json, probe: Probe): ProbeRequest => ({
+    ...request(`${what} ${describe(probe)}`, 'PATCH', `${path}?dryRun=All`, patchBetween(from, probe.object)),
+    field: probe.path,
+    object: probe.object,
+  });
 
   const hasStatus = resource.subresources.some((each) => each.name === 'status');
   const ofObject = probesOf(resource.model, object, (path) => path !== 'status' && isWanted(path));
   const withStatus = { status };
   const ofStatus = probesOf(resource.model, withStatus, (path) => path.startsWith('status') && isWanted(path));
-  const create = (each: Probe): CorpusRequest =>
-    request(`create ${describe(each)}`, 'POST', `${list}?dryRun=All`, each.object);
-  const updateStatus = (each: Probe): CorpusRequest => patch('update', `${item}/status`, withStatus, each);
+  const create = (each: Probe): ProbeRequest => ({
+    ...request(`create ${describe(each)}`, 'POST', `${list}?dryRun=All`, each.object),
+    field: each.path,
+    object: each.object,
+  });
+  const updateStatus = (each: Probe): ProbeRequest => patch('update', `${item}/status`, withStatus, each);
   const creates = [...ofObject.map(create), ...ofObject.filter(testsEncoding).map(create).map(inProtobuf)];
   if (!resource.stored) return { setUp: [], probes: creates, tearDown: [] };
   return {
@@ -103,20 +130,23 @@ function withoutBackgroundWrites({ kind, status }: Json): unknown {
 }
 
 /** Reduces a response to what is compared: whether the request was accepted, and the resulting object. */
-function outcomeOf({ status, body }: Answer): Answer {
-  if (status >= 300 || !isObject(body)) return { status, headers: {}, body: (body as Json | null)?.['message'] };
+function outcomeOf(probe: ProbeRequest, { status, body }: Answer): Outcome {
+  if (status >= 300 || !isObject(body)) return [status, (body as Json | null)?.['message']];
   const { managedFields: _fields, resourceVersion: _version, ...metadata } = (body['metadata'] ?? {}) as Json;
   const object = { ...body, metadata, status: withoutBackgroundWrites(body) };
-  return new Masks().mask({ status: 200, headers: {}, body: object });
+  return [200, changesBetween(probe.object, new Masks().mask({ status, headers: {}, body: object }).body)];
 }
 
 /** The outcome of each probe. @throws Error if the server refuses the subject itself. */
-export async function runPlan(server: ApiserverUnderTest, { setUp, probes, tearDown }: Plan): Promise<Answer[]> {
-  const outcomes: Answer[] = [];
+export async function runPlan(
+  server: ApiserverUnderTest,
+  { setUp, probes, tearDown }: Plan,
+): Promise<Map<ProbeRequest, Outcome>> {
+  const outcomes = new Map<ProbeRequest, Outcome>();
   const send = async (method: CorpusRequest['method']): Promise<void> => {
-    const queue = probes.entries().filter(([, each]) => each.method === method);
+    const queue = probes.values().filter((each) => each.method === method);
     const work = async (): Promise<void> => {
-      for (const [i, each] of queue) outcomes[i] = outcomeOf(await server.ask(each));
+      for (const each of queue) outcomes.set(each, outcomeOf(each, await server.ask(each)));
     };
     await Promise.all(Array.from({ length: CONCURRENCY }, work));
   };

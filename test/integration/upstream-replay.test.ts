@@ -1,0 +1,45 @@
+// The small comparisons with upstream's recorded answers. They share a file to load the API server once.
+import t from 'tap';
+import { replay } from '../interop/comparison.ts';
+import { admissionComparison } from '../interop/differential/admission-comparison.ts';
+import { celTypesComparison } from '../interop/differential/cel-types-comparison.ts';
+import { crdStorageComparison } from '../interop/differential/crd-storage-comparison.ts';
+import { ingressComparison } from '../interop/ingress/ingress-comparison.ts';
+import { formatRecording, parseRecording } from '../interop/recording.ts';
+
+await t.test('webhooks and policies see the requests recorded from kube-apiserver 1.34', async (t) => {
+  await replay(t, admissionComparison);
+});
+
+await t.test('custom resources are converted and stored as recorded from kube-apiserver 1.34', async (t) => {
+  await replay(t, crdStorageComparison);
+});
+
+await t.test('CRD rules are type-checked as recorded from kube-apiserver 1.34', async (t) => {
+  await replay(t, celTypesComparison);
+});
+
+await t.test(
+  'the ingress forwards as recorded from nginx and HAProxy, except for the listed differences',
+  async (t) => {
+    await replay(t, ingressComparison);
+  },
+);
+
+await t.test('a recording returns its answers only for the requests that were recorded', async (t) => {
+  const [a, b] = [
+    { name: 'a', path: '/a' },
+    { name: 'b', path: '/b' },
+  ];
+  const repeated = { text: '#a text that is long enough to be shared', empty: null };
+  const answers = [{ repeated, id: '#1' }, [repeated, '##']];
+  const text = formatRecording([a, b], answers);
+  t.equal(text.split(repeated.text).length, 2, 'a repeated value is stored once');
+  t.equal(formatRecording([a, b], [{ id: '#1', repeated }, answers[1]]), text, 'the order of keys has no effect');
+  t.strictSame(parseRecording(text, [a, b], 'REMEDY'), answers);
+  const changed = { ...b, path: '/c' };
+  t.throws(() => parseRecording(text, [a, changed], 'REMEDY'), /changed since it was recorded: b\nREMEDY$/u);
+  t.throws(() => parseRecording(text, [a, b, { name: 'c' }], 'REMEDY'), /not recorded: c\nREMEDY$/u);
+  t.throws(() => parseRecording(text, [a], 'REMEDY'), /no longer sent: b\nREMEDY$/u);
+  t.throws(() => formatRecording([a, a], answers), /names must be unique/u);
+});
