@@ -7,8 +7,6 @@ import { join } from 'node:path';
 import { componentMain, eventually } from '@naru/testkit';
 import t from 'tap';
 
-t.setTimeout(120_000);
-
 const scratch = mkdtempSync(join(tmpdir(), 'naru-lock-'));
 const children: ChildProcess[] = [];
 t.teardown(async () => {

@@ -7,17 +7,14 @@ import { join } from 'node:path';
 import t from 'tap';
 import { Agent, request } from 'undici';
 import { EtcdClient } from '@naru/etcd-client';
-import { eventually } from '@naru/testkit';
+import { eventually, freePort, startStore } from '@naru/testkit';
 import { parseEncryptionConfig } from '../../packages/apiserver/src/storage/encryption/encryption-config.ts';
-import { ApiFixture, startStore, type Body } from '../../packages/apiserver/test/api-fixture.ts';
+import { ApiFixture, type Body } from '../../packages/apiserver/test/api-fixture.ts';
 import { NAMESPACE, workloadSamples, type KindSample } from './differential/kind-samples.ts';
 import { newerSamples } from './differential/newer-samples.ts';
 import { policySamples } from './differential/policy-samples.ts';
 import { upstreamProgram, withoutUpstream } from './upstream-programs.ts';
 
-t.setTimeout(300_000);
-
-const PORT = 24_745;
 const merge = 'application/merge-patch+json';
 const keys = [{ name: 'key', secret: Buffer.alloc(32, 1).toString('base64') }];
 const encryptionConfig = JSON.stringify({
@@ -77,13 +74,14 @@ const nameOf = ({ apiVersion }: KindSample): string => `one-${apiVersion.replace
 /** Runs kube-apiserver until it has stored the samples. @returns its lists by path, and the samples that it accepted */
 async function fill(storeUrl: string): Promise<{ lists: Map<string, Body>; stored: KindSample[] }> {
   const directory = t.testdir();
+  const port = await freePort();
   const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
   await writeFile(join(directory, 'sa.key'), privateKey.export({ type: 'pkcs1', format: 'pem' }));
   await writeFile(join(directory, 'tokens.csv'), 'admin,admin,admin,system:masters\n');
   await writeFile(join(directory, 'encryption.json'), encryptionConfig);
   const flags = [
     `--etcd-servers=${storeUrl}`,
-    `--secure-port=${PORT}`,
+    `--secure-port=${port}`,
     '--bind-address=127.0.0.1',
     '--cert-dir=certs',
     '--service-account-issuer=test',
@@ -102,7 +100,7 @@ async function fill(storeUrl: string): Promise<{ lists: Map<string, Body>; store
   const call = async (method: string, path: string, body?: unknown): Promise<{ ok: boolean; text: string }> => {
     const headers = { authorization: 'Bearer admin', 'content-type': method === 'PATCH' ? merge : 'application/json' };
     const options = { method, headers, dispatcher, body: body === undefined ? null : JSON.stringify(body) };
-    const answer = await request(`https://127.0.0.1:${PORT}${path}`, options);
+    const answer = await request(`https://127.0.0.1:${port}${path}`, options);
     return { ok: answer.statusCode < 300, text: await answer.body.text() };
   };
   try {
@@ -145,7 +143,7 @@ function withoutUnset(value: unknown): unknown {
 }
 
 await t.test('a store that kube-apiserver has filled', { skip: withoutUpstream }, async (t) => {
-  await using store = await startStore();
+  await using store = await startStore('kv-raft');
   const { lists, stored } = await fill(store.clientUrl);
   t.equal(stored.length, samples.length, 'kube-apiserver accepts all samples');
   await using etcd = new EtcdClient({ endpoints: [store.clientUrl] });

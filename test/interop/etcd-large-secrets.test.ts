@@ -3,9 +3,8 @@ import t from 'tap';
 import { secrets } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { EtcdClient } from '@naru/etcd-client';
-import { ApiFixture, startStore } from '../../packages/apiserver/test/api-fixture.ts';
-
-t.setTimeout(20 * 60_000);
+import { startStore } from '@naru/testkit';
+import { ApiFixture } from '../../packages/apiserver/test/api-fixture.ts';
 
 /** 547 MB of JSON; V8's longest string has 537 million characters. */
 const COUNT = 410;

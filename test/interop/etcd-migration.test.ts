@@ -8,15 +8,10 @@ import { Agent, request } from 'undici';
 import { eventually, ProcessCluster, RealEtcdCluster, runProgram } from '@naru/testkit';
 import { findCluster } from '../../packages/naru/src/find-cluster.ts';
 
-t.setTimeout(600_000);
-
-const root = join(import.meta.dirname, '..', '..');
-const PORT_BASE = 29_300;
-const ETCD_FIRST_PORT = 29_160;
 const CONFIG_MAPS = '/api/v1/namespaces/default/configmaps';
 const WRITES_MAX = 20_000;
 
-await using cluster = await ProcessCluster.start({ root, portBase: PORT_BASE, flags: ['--apiservers=1', '--nodes=1'] });
+await using cluster = await ProcessCluster.start({ flags: ['--apiservers=1', '--nodes=1'] });
 const inDataDir = (...parts: readonly string[]): string => join(cluster.dataDir, ...parts);
 const pem = await readFile(inDataDir('admin.pem'));
 const admin = new Agent({ connect: { ca: await readFile(inDataDir('pki', 'ca.crt')), cert: pem, key: pem } });
@@ -113,7 +108,7 @@ async function checkMoved(test: Test, etcdctl: Etcdctl): Promise<void> {
 
 await cluster.naru('down');
 await cluster.naru('backup', '--format', 'etcd', inDataDir('for-etcd.db'));
-await using etcd = await RealEtcdCluster.restore(inDataDir('for-etcd.db'), ETCD_FIRST_PORT);
+await using etcd = await RealEtcdCluster.restore(inDataDir('for-etcd.db'));
 const onEtcd: Etcdctl = async (...args) => await etcd.etcdctl(...args);
 
 await t.test('the cluster moves to etcd', async (t) => {
@@ -135,7 +130,7 @@ await t.test('the cluster moves to etcd', async (t) => {
 });
 
 await t.test("writes go on when etcd's leader is killed, and `naru watch` names it", async (t) => {
-  const main = join(root, 'packages', 'naru', 'src', 'main.ts');
+  const main = join(import.meta.dirname, '..', '..', 'packages', 'naru', 'src', 'main.ts');
   const watcher = spawn(process.execPath, [main, 'watch', '--output=json', `--data-dir=${cluster.dataDir}`]);
   t.teardown(() => void watcher.kill('SIGKILL'));
   let seen = '';

@@ -5,30 +5,32 @@ import type { RoundReport, ScenarioOptions } from './naru-up/scenario.ts';
 
 // A share of `npm run robustness -- cluster`: a whole `naru up` with five members under the faults that operators live through.
 
-t.setTimeout(600_000);
-
 const noIsolation = whyNoIsolation();
-await t.test('a cluster under misfortune', { skip: noIsolation ?? false }, async (t) => {
-  const folder = join(import.meta.dirname, '..', '..', '.cache', 'robustness', 'test');
-  const faults = [
-    'restartMember',
-    'restartApiserver',
-    'killMinority',
-    'killControllerManager',
-    'fullDisk',
-    'hangApiserver',
-    'loseNode',
-  ];
-  const options: ScenarioOptions = { seed: 1, members: 5, nodes: 3, faults, roundSeconds: 0, logs: folder };
-  const reports: RoundReport[] = [];
-  const code = await runIsolated('rounds.ts', [JSON.stringify(options)], (line) => {
-    reports.push(JSON.parse(line) as RoundReport);
-  });
-  t.equal(code, 0);
-  const [report] = reports;
-  t.same(report?.problems, []);
-  t.same(report?.faults, faults);
-  t.ok((report?.answers ?? 0) > 500, `${report?.answers} writes were answered`);
-  t.ok((report?.events ?? 0) > 2000, `${report?.events} events were told`);
-  t.comment(JSON.stringify(report));
-});
+await t.test(
+  'a cluster keeps its guarantees under process, disk and node faults',
+  { skip: noIsolation ?? false },
+  async (t) => {
+    const folder = join(import.meta.dirname, '..', '..', '.cache', 'robustness', 'test');
+    const faults = [
+      'restartMember',
+      'restartApiserver',
+      'killMinority',
+      'killControllerManager',
+      'fullDisk',
+      'hangApiserver',
+      'loseNode',
+    ];
+    const options: ScenarioOptions = { seed: 1, members: 5, nodes: 3, faults, roundSeconds: 0, logs: folder };
+    const reports: RoundReport[] = [];
+    const code = await runIsolated('rounds.ts', [JSON.stringify(options)], (line) => {
+      reports.push(JSON.parse(line) as RoundReport);
+    });
+    t.equal(code, 0);
+    const [report] = reports;
+    t.same(report?.problems, []);
+    t.same(report?.faults, faults);
+    t.ok((report?.answers ?? 0) > 500, `${report?.answers} writes were answered`);
+    t.ok((report?.events ?? 0) > 2000, `${report?.events} events were delivered`);
+    t.comment(JSON.stringify(report));
+  },
+);

@@ -2,9 +2,9 @@ import { statSync } from 'node:fs';
 import { open, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { eventually, type SeededRandom } from '@naru/testkit';
+import { eventually, type SeededRandom, type StoreMember } from '@naru/testkit';
 import { recordAt } from '../../packages/kv-raft/src/wal/record.ts';
-import { ask, type Cluster, type Member } from './cluster.ts';
+import type { Cluster } from './cluster.ts';
 import type { Direction } from './network.ts';
 import type { Traffic } from './traffic.ts';
 import type { Watchers } from './watchers.ts';
@@ -23,49 +23,42 @@ export interface NemesisContext {
 /** Does harm, and for a while lets it work. What it does not heal itself, `Cluster.heal` does. */
 export type Fault = (context: NemesisContext) => Promise<void>;
 
-const EXIT_DEADLINE_MS = 60_000;
 /** Kept when compacting, so that late watchers find something. */
 const HISTORY_KEPT = 60;
 
-async function leaderOrAny({ cluster, random }: NemesisContext): Promise<Member> {
+async function leaderOrAny({ cluster, random }: NemesisContext): Promise<StoreMember> {
   return (await cluster.leaderNow()) ?? random.pick(cluster.members);
 }
 
-async function followerOf(context: NemesisContext): Promise<Member> {
+async function followerOf(context: NemesisContext): Promise<StoreMember> {
   const leader = await leaderOrAny(context);
   return context.random.pick(context.cluster.members.filter((each) => each !== leader));
 }
 
-async function kill(context: NemesisContext, members: readonly Member[]): Promise<void> {
+async function kill(context: NemesisContext, members: readonly StoreMember[]): Promise<void> {
   const { cluster } = context;
   await Promise.all(members.map(async (each) => await cluster.stopMember(each, 'SIGKILL')));
   await delay(context.durationMs());
   for (const member of members) cluster.startMember(member);
 }
 
-async function pause(context: NemesisContext, members: readonly Member[]): Promise<void> {
+async function pause(context: NemesisContext, members: readonly StoreMember[]): Promise<void> {
   for (const member of members) context.cluster.pause(member);
   await delay(context.durationMs());
   for (const member of members) context.cluster.resume(member);
 }
 
-/** Ends by itself, says why, and is started again. */
-async function awaitEnd(context: Pick<NemesisContext, 'cluster'>, member: Member, reason: RegExp): Promise<void> {
+/** Waits until a member has exited, and checks that it logged the reason. */
+async function awaitEnd(context: Pick<NemesisContext, 'cluster'>, member: StoreMember, reason: RegExp): Promise<void> {
   const { cluster } = context;
-  await eventually(
-    async () => {
-      await delay(50);
-      return member.child === undefined;
-    },
-    { deadlineMs: EXIT_DEADLINE_MS },
-  );
+  await eventually(() => member.child === undefined);
   if (!reason.test(member.output))
     cluster.problems.push(`${member.name} did not say ${reason}: ${member.output.slice(-1500)}`);
 }
 
-async function failDisk(context: NemesisContext, member: Member): Promise<void> {
+async function failDisk(context: NemesisContext, member: StoreMember): Promise<void> {
   const { cluster } = context;
-  member.mayEnd = true;
+  cluster.expectExit(member);
   cluster.setDisk(member, { syncDelayMs: 0, errorCode: 'EIO' });
   await awaitEnd(context, member, /EIO/u);
   await delay(context.durationMs());
@@ -74,7 +67,7 @@ async function failDisk(context: NemesisContext, member: Member): Promise<void> 
 
 /** Stops all members in order, and starts them again in a random one. */
 async function restartAll({ cluster, random, durationMs }: NemesisContext): Promise<void> {
-  await Promise.all(cluster.members.map(async (each) => await cluster.stopMember(each, 'SIGTERM')));
+  await cluster.stopAll('SIGTERM');
   for (const stopped = [...cluster.members]; stopped.length > 0;) {
     for (const member of stopped.splice(random.integer(0, stopped.length - 1), 1)) cluster.startMember(member);
     await delay(durationMs() / cluster.members.length);
@@ -82,10 +75,9 @@ async function restartAll({ cluster, random, durationMs }: NemesisContext): Prom
 }
 
 /** Starts a member whose files were damaged or deleted. It is expected to end. */
-function startDamaged(cluster: Cluster, member: Member): void {
-  member.output = '';
+function startDamaged(cluster: Cluster, member: StoreMember): void {
   cluster.startMember(member);
-  member.mayEnd = true;
+  cluster.expectExit(member);
 }
 
 /** Flips a bit in the middle of a member's log. It must refuse to start, and is replaced. */
@@ -94,9 +86,9 @@ async function corruptLog(context: NemesisContext): Promise<void> {
   await cluster.leader();
   const member = random.pick(cluster.members);
   // A linearizable read: the member has caught up, so its log has many records.
-  await eventually(async () => await revisionAt(member));
+  await eventually(async () => await revisionAt(cluster, member));
   await cluster.stopMember(member, 'SIGKILL');
-  const directory = join(member.dataDir, 'data', 'member', 'wal');
+  const directory = join(member.dataDir, 'member', 'wal');
   const segment = join(directory, (await readdir(directory)).toSorted()[0] ?? '');
   const bytes = await readFile(segment);
   const record = recordAt(bytes, 0);
@@ -109,8 +101,8 @@ async function corruptLog(context: NemesisContext): Promise<void> {
   await cluster.replace(member);
 }
 
-async function revisionAt(member: Member): Promise<number> {
-  const answer = await ask(member, '/v3/kv/range', { key: 'AA==' });
+async function revisionAt(cluster: Cluster, member: StoreMember): Promise<number> {
+  const answer = await cluster.post(member, '/v3/kv/range', { key: 'AA==' });
   return Number((answer as { header: { revision: string } }).header.revision);
 }
 
@@ -124,25 +116,27 @@ export async function wipeMember(context: Pick<NemesisContext, 'cluster' | 'rand
   const lagging = random.pick(cluster.members);
   const wiped = random.pick(cluster.members.filter((each) => each !== lagging));
   await eventually(async () => {
-    const { members } = (await ask(lagging, '/v3/cluster/member/list', {})) as { members: { name?: string }[] };
+    const { members } = (await cluster.post(lagging, '/v3/cluster/member/list', {})) as {
+      members: { name?: string }[];
+    };
     return members.some(({ name }) => name === wiped.name);
   });
   await cluster.stopMember(lagging, 'SIGKILL');
-  const missed = await eventually(async () => await revisionAt(wiped));
+  const missed = await eventually(async () => await revisionAt(cluster, wiped));
   await eventually(() => traffic.revision > missed);
-  await Promise.all(cluster.members.map(async (each) => await cluster.stopMember(each, 'SIGKILL')));
+  await cluster.stopAll('SIGKILL');
   const acknowledged = traffic.revision;
-  await rm(join(wiped.dataDir, 'data'), { recursive: true });
+  await rm(join(wiped.dataDir, 'member'), { recursive: true });
   startDamaged(cluster, wiped);
   await eventually(() => /waiting for peers|"purpose":"client"/u.test(wiped.output));
   cluster.startMember(lagging);
   if (wiped.output.includes('"purpose":"client"')) {
-    const revision = await eventually(async () => await revisionAt(lagging));
+    const revision = await eventually(async () => await revisionAt(cluster, lagging));
     throw new Error(
       `split: ${wiped.name} and ${lagging.name} serve revision ${revision}, after ${acknowledged} was acknowledged`,
     );
   }
-  await eventually(async () => await ask(lagging, '/v3/maintenance/status', {}));
+  await eventually(async () => await cluster.status(lagging));
   for (const member of cluster.members) if (member !== wiped && member !== lagging) cluster.startMember(member);
   // The flags of a member that joined may be outdated by later replacements.
   await awaitEnd(context, wiped, /has already been bootstrapped|error validating peerURLs|cannot fetch cluster info/u);
@@ -165,9 +159,9 @@ export async function fillDisk(folder: string): Promise<void> {
   }
 }
 
-async function diskFull(context: NemesisContext, member: Member): Promise<void> {
+async function diskFull(context: NemesisContext, member: StoreMember): Promise<void> {
   const { cluster } = context;
-  member.mayEnd = true;
+  cluster.expectExit(member);
   await fillDisk(member.dataDir);
   if (statSync(join(member.dataDir, 'ballast')).size === 0) throw new Error('nothing was filled');
   await awaitEnd(context, member, /ENOSPC/u);
@@ -176,14 +170,12 @@ async function diskFull(context: NemesisContext, member: Member): Promise<void> 
 }
 
 /** Cuts `members` off from the others. */
-async function cut(context: NemesisContext, members: readonly Member[], direction: Direction): Promise<void> {
+async function cut(context: NemesisContext, members: readonly StoreMember[], direction: Direction): Promise<void> {
   const { cluster } = context;
   const others = cluster.members.filter((each) => !members.includes(each));
-  for (const { host } of members)
-    if (host !== undefined)
-      cluster.network?.setFault(host, {
-        cut: others.flatMap((each) => (each.host === undefined ? [] : [{ address: each.host.address, direction }])),
-      });
+  const peers = others.flatMap((each) => cluster.hostOf(each) ?? []).map(({ address }) => ({ address, direction }));
+  for (const host of members.flatMap((each) => cluster.hostOf(each) ?? []))
+    cluster.network?.setFault(host, { cut: peers });
   await delay(context.durationMs());
   cluster.network?.heal();
 }
@@ -204,7 +196,9 @@ async function compact(context: NemesisContext): Promise<void> {
   if (revision <= context.compactRevision) return;
   // Before the answer, which may be lost.
   context.compactRevision = revision;
-  await ask(random.pick(cluster.members), '/v3/kv/compaction', { revision: `${revision}` }).catch(() => undefined);
+  await cluster
+    .post(random.pick(cluster.members), '/v3/kv/compaction', { revision: `${revision}` })
+    .catch(() => undefined);
 }
 
 async function moveLeader(context: NemesisContext): Promise<void> {
@@ -212,9 +206,8 @@ async function moveLeader(context: NemesisContext): Promise<void> {
   const leader = await cluster.leaderNow();
   const target = random.pick(cluster.members.filter((each) => each !== leader));
   if (leader === undefined) return;
-  const status = await ask(target, '/v3/maintenance/status', {}).catch(() => undefined);
-  const id = (status as { header: { member_id: string } } | undefined)?.header.member_id;
-  await ask(leader, '/v3/maintenance/transfer-leadership', { targetID: id }).catch(() => undefined);
+  const id = (await cluster.status(target).catch(() => undefined))?.header.member_id;
+  await cluster.post(leader, '/v3/maintenance/transfer-leadership', { targetID: id }).catch(() => undefined);
 }
 
 /** Faults that need nothing but processes. */
@@ -262,7 +255,7 @@ export const processFaults: Readonly<Record<string, Fault>> = {
   compact,
   defragment: async (context) => {
     const { cluster, random } = context;
-    await ask(random.pick(cluster.members), '/v3/maintenance/defragment', {}).catch(() => undefined);
+    await cluster.post(random.pick(cluster.members), '/v3/maintenance/defragment', {}).catch(() => undefined);
   },
   lateWatcher: async ({ watchers, traffic, random, compactRevision }) => {
     watchers.add(Math.max(compactRevision, traffic.revision - random.integer(0, 200), 1));
@@ -288,8 +281,9 @@ export const networkFaults: Readonly<Record<string, Fault>> = {
   // Each hears all but one.
   ring: async (context) => {
     const { cluster } = context;
-    for (const [i, { host }] of cluster.members.entries()) {
-      const next = cluster.members[(i + 1) % cluster.members.length]?.host;
+    const hosts = cluster.members.map((each) => cluster.hostOf(each));
+    for (const [i, host] of hosts.entries()) {
+      const next = hosts[(i + 1) % hosts.length];
       if (host !== undefined && next !== undefined && i !== 0)
         cluster.network?.setFault(host, { cut: [{ address: next.address, direction: 'both' }] });
     }

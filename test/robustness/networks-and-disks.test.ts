@@ -4,11 +4,9 @@ import { whyNoNamespaces } from './network.ts';
 import { whyNoMounts } from './scenario.ts';
 import { survive } from './survive.ts';
 
-t.setTimeout(600_000);
-
 const noNamespaces = whyNoNamespaces();
 await t.test(
-  'networks that part, deafen, lose and crawl',
+  'the guarantees hold under partitions, packet loss and slow links',
   { skip: noNamespaces === undefined ? false : noNamespaces },
   async (t) => {
     await survive(t, {
@@ -30,6 +28,10 @@ await t.test(
 );
 
 const noMounts = whyNoMounts();
-await t.test('disks that are full', { skip: noMounts === undefined ? false : noMounts }, async (t) => {
-  await survive(t, { diskBytes: 128 << 20, faults: ['diskFullLeader', 'compact', 'diskFullFollower'] });
-});
+await t.test(
+  'the guarantees hold when disks fill up',
+  { skip: noMounts === undefined ? false : noMounts },
+  async (t) => {
+    await survive(t, { diskBytes: 128 << 20, faults: ['diskFullLeader', 'compact', 'diskFullFollower'] });
+  },
+);

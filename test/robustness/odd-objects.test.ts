@@ -1,4 +1,6 @@
-// Whatever objects the API accepts, the control plane lives, serves a healthy neighbour and comes to rest. SEEDS=FIRST-LAST runs other seeds.
+// Whatever objects the API accepts, the control plane keeps running, serves a healthy application and becomes idle.
+// Runs two fixed seeds and a random one; SEEDS=FIRST-LAST runs others.
+import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
@@ -10,7 +12,11 @@ import { nodeSample, runningStatus } from './odd-objects/application-data.ts';
 import { startControlPlane } from './odd-objects/control-plane.ts';
 import { objectOf, OddApplication } from './odd-objects/odd-application.ts';
 
-const [first = 1, last = first] = (process.env['SEEDS'] ?? '1-2').split('-').map(Number);
+const [first, last = first] = process.env['SEEDS']?.split('-').map(Number) ?? [];
+const allSeeds =
+  first === undefined || last === undefined
+    ? [1, 2, randomInt(3, 2 ** 31)]
+    : Array.from({ length: last - first + 1 }, (_, i) => first + i);
 /** Applications that exist at the same time. */
 const BATCH = 8;
 /** At rest, a window has no more requests and CPU time than this. A busy machine only lowers both. */
@@ -18,7 +24,6 @@ const WINDOW_MS = 1000;
 const REQUESTS_MAX = 25;
 const CPU_MS_MAX = 100;
 
-t.setTimeout(300_000 * (last - first + 1));
 const stack = new AsyncDisposableStack();
 t.teardown(async () => await stack.disposeAsync());
 const { client, processes } = stack.use(await startControlPlane());
@@ -109,8 +114,8 @@ async function expectRest(): Promise<void> {
     throw new Error(`not at rest: ${JSON.stringify({ busy: busy.map(({ name }) => name), made })}`);
 }
 
-for (let start = first; start <= last && t.passing(); start += BATCH) {
-  const seeds = Array.from({ length: Math.min(BATCH, last - start + 1) }, (_, i) => start + i);
+for (let start = 0; start < allSeeds.length && t.passing(); start += BATCH) {
+  const seeds = allSeeds.slice(start, start + BATCH);
   await t.test(`the control plane is not disturbed by the objects of seeds ${seeds.join(', ')}`, async (t) => {
     const applications = seeds.map((seed) => new OddApplication(client, { seed, kubeletPort }));
     const all = async (step: 'create' | 'update' | 'delete'): Promise<unknown> =>

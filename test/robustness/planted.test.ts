@@ -9,8 +9,6 @@ import { Undo } from './undo.ts';
 // Bugs that are planted in the members on purpose: were one not found, the robustness tests would prove nothing. Others:
 // `npm run robustness -- --plant NAME`.
 
-t.setTimeout(600_000);
-
 interface Hunt {
   readonly finds: RegExp;
   readonly faults: readonly string[];
@@ -40,7 +38,7 @@ for (const [plant, { finds, faults, budget }] of Object.entries(hunts))
 // Without the rest of a scenario, which would wait in vain for the split cluster to recover.
 await t.test('bootstrap-again-after-a-wipe splits the cluster', async (t) => {
   const plant = 'bootstrap-again-after-a-wipe';
-  await using cluster = await Cluster.start({ size: 3, namespaces: false, plant }, new Undo());
+  await using cluster = await Cluster.launch({ size: 3, namespaces: false, plant }, new Undo());
   const load = { clients: 2, grpcClients: 0, readers: 0, keys: 5, pauseMs: 25 };
   const traffic = new Traffic({ seed: 1, urls: () => cluster.urls, ...load });
   try {

@@ -16,7 +16,7 @@ import {
   type KvOperation,
   type KvOutput,
 } from '@naru/testkit';
-import { ask, Cluster } from './cluster.ts';
+import { Cluster } from './cluster.ts';
 import { diskFaults, networkFaults, processFaults, type Fault, type NemesisContext } from './nemesis.ts';
 import { Traffic } from './traffic.ts';
 import { Undo } from './undo.ts';
@@ -83,7 +83,7 @@ export async function runScenario(options: ScenarioOptions): Promise<ScenarioRep
   const started = performance.now();
   const undo = new Undo();
   try {
-    await using cluster = await Cluster.start(
+    await using cluster = await Cluster.launch(
       {
         size: options.size ?? 3,
         namespaces: options.namespaces ?? false,
@@ -151,7 +151,7 @@ class Scenario {
       });
       await watchers.stop();
     }
-    await this.#compareHashes();
+    await this.#cluster.converged().catch((error: unknown) => this.#problems.push(String(error)));
     return this.#check(traffic, watchers, context, lastRevision);
   }
 
@@ -200,7 +200,7 @@ class Scenario {
     return await eventually(
       async () => {
         const read = async (): Promise<number> => {
-          const answer = await ask(this.#cluster.members[0] ?? fail(), '/v3/kv/range', { key: 'AA==' });
+          const answer = await this.#cluster.post(this.#cluster.members[0] ?? fail(), '/v3/kv/range', { key: 'AA==' });
           return Number((answer as { header: { revision: string } }).header.revision);
         };
         const revision = await read();
@@ -211,26 +211,6 @@ class Scenario {
       },
       { deadlineMs: PROGRESS_DEADLINE_MS },
     );
-  }
-
-  async #compareHashes(): Promise<void> {
-    const { members } = this.#cluster;
-    await eventually(
-      async () => {
-        await delay(100);
-        const answers = await Promise.all(
-          members.map(async (each) => {
-            const { header, hash } = (await ask(each, '/v3/maintenance/hash', {})) as {
-              readonly header: { readonly revision: string };
-              readonly hash: number;
-            };
-            return `${header.revision}/${hash}`;
-          }),
-        );
-        if (new Set(answers).size > 1) throw new Error(`members differ: ${answers.join()}`);
-      },
-      { deadlineMs: 30_000 },
-    ).catch((error: unknown) => this.#problems.push(String(error)));
   }
 
   #check(traffic: Traffic, watchers: Watchers, context: NemesisContext, lastRevision: number): ScenarioReport {

@@ -6,7 +6,7 @@ export async function survive(t: Test, options: Omit<ScenarioOptions, 'seed'>): 
   const report = await runScenario({ seed: 1, faultMs: [600, 1600], ...options });
   t.same(report.problems, [], report.problems.join('\n'));
   t.ok(report.operations > 30 * options.faults.length, `${report.operations} operations`);
-  t.ok(report.events > report.revisions, `${report.events} events told of ${report.revisions} revisions`);
+  t.ok(report.events > report.revisions, `${report.events} events delivered for ${report.revisions} revisions`);
   t.same(report.faults, options.faults);
   t.comment(JSON.stringify(report));
 }

@@ -12,9 +12,7 @@ import type { ClusterStatus } from '../../../packages/naru/src/supervisor/superv
 import type { Undo } from '../undo.ts';
 import type { Isolation } from './isolation.ts';
 
-const ROOT = join(import.meta.dirname, '..', '..', '..');
-const NARU = join(ROOT, 'packages', 'naru', 'src', 'main.ts');
-const PORT_BASE = 24_000;
+const NARU = join(import.meta.dirname, '..', '..', '..', 'packages', 'naru', 'src', 'main.ts');
 const RUNNING_DEADLINE_MS = 90_000;
 /** Of a member's file system. */
 const DISK_BYTES = 512 << 20;
@@ -70,8 +68,6 @@ export class ClusterProcesses implements AsyncDisposable {
   ): Promise<ClusterProcesses> {
     const { members, nodes, isolation } = options;
     const cluster = await ProcessCluster.start({
-      root: ROOT,
-      portBase: PORT_BASE,
       flags: [
         `--kv=${members}`,
         '--apiservers=2',

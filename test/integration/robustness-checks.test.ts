@@ -1,11 +1,11 @@
 // The checks of `npm run robustness -- cluster`, on histories with known faults.
 import t from 'tap';
-import { checkHolders, checkNodes } from './naru-up/leadership.ts';
-import { growing } from './naru-up/memory-trend.ts';
-import { checkTellings, type Telling, type ToldEvent } from './naru-up/told-events.ts';
-import { checkWorkloads, type Workloads } from './naru-up/workload-check.ts';
+import { checkHolders, checkNodes } from '../robustness/naru-up/leadership.ts';
+import { growing } from '../robustness/naru-up/memory-trend.ts';
+import { checkTellings, type Telling, type ToldEvent } from '../robustness/naru-up/told-events.ts';
+import { checkWorkloads, type Workloads } from '../robustness/naru-up/workload-check.ts';
 
-await t.test('the checks find what they are for', async (t) => {
+await t.test('the watch check finds missing and repeated events', async (t) => {
   const events: ToldEvent[] = [
     { revision: 11, type: 'ADDED', key: 'a/x' },
     { revision: 12, type: 'MODIFIED', key: 'a/x' },
@@ -22,7 +22,9 @@ await t.test('the checks find what they are for', async (t) => {
     /told MODIFIED .* after revision 12/u,
   ]);
   t.match(checkTellings([whole], [{ key: 'a/y', revision: 13 }]), [/nobody was told of a\/y at 13/u]);
+});
 
+await t.test('the leadership and node checks find changes that no fault explains', async (t) => {
   const holders = [
     { process: 'scheduler', value: 'a', at: 1 },
     { process: 'scheduler', value: 'b', at: 9 },
@@ -36,12 +38,16 @@ await t.test('the checks find what they are for', async (t) => {
   ];
   t.same(checkNodes(ready, [{ process: 'kubelet-1', at: 5 }]), []);
   t.equal(checkNodes(ready, []).length, 1);
+});
 
+await t.test('the memory check finds steady growth', async (t) => {
   const sizes = (...each: readonly number[]): ReadonlyMap<string, number>[] =>
     each.map((mib) => new Map([['x 1', mib]]));
   t.same(growing(sizes(50, 70, 90, 100, 130, 110, 105, 128, 120)), []);
   t.equal(growing(sizes(50, 70, 90, 100, 110, 130, 150, 170, 190)).length, 1);
+});
 
+await t.test('the workload check finds orphaned pods and duplicate addresses', async (t) => {
   const metadata = { name: 'p', uid: 'p', labels: {} };
   const pod = { apiVersion: 'v1', kind: 'Pod', metadata, status: { phase: 'Running', podIP: '127.0.0.9' } };
   const nothing = { deployments: [], replicaSets: [], jobs: [], pods: [], services: [], endpointSlices: [] };
