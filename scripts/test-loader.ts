@@ -1,6 +1,7 @@
 // `node scripts/test-loader.ts FILE…` runs test files one after another in one process, so that tap and the sources under test load
 // once. Each file becomes a subtest, which it receives when it imports `tap`.
 import { registerHooks } from 'node:module';
+import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import root, { type Test } from 'tap';
 
@@ -23,5 +24,7 @@ for (const file of process.argv.slice(2))
   await root.test(file, async (t) => {
     fileCount++;
     slots[Symbol.for(SLOT)] = t;
+    // By default the name includes every argument of the process, which is too long for a file name.
+    t.testdirName = resolve('.tap', 'fixtures', file.replaceAll('/', '-'));
     await import(pathToFileURL(file).href);
   });

@@ -40,7 +40,7 @@ const sources = {
   teardown: `
     globalThis.events = [];
     t.teardown(() => globalThis.events.push('teardown'));
-    await t.test('sets up', async (t) => t.ok(true));`,
+    await t.test('has a directory', async (t) => t.match(t.testdir(), /teardown.mjs-has-a-directory$/));`,
   'after-teardown': `await t.test('runs in the same process', async (t) => t.strictSame(globalThis.events, ['teardown']));`,
   throws: `throw new Error('thrown on import');`,
 };
