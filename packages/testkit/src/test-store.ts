@@ -1,16 +1,17 @@
 import { once } from 'node:events';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
-import type { Duplex } from 'node:stream';
+import { systemClock, type Clock, type Connect } from '@naru/component';
+import { InProcessNetwork } from '@naru/embedded/in-process-network';
 import { StoreCluster } from './store-cluster.ts';
 import { testEnvironment } from './test-environment.ts';
 
 export type StoreKind = 'in-memory' | 'kv-raft' | 'etcd';
 
-/** A single-member store with an empty data directory. Disposal stops it and deletes the directory. */
+/** A single-member store that starts empty. Disposal stops it and deletes its data. */
 export interface Store extends AsyncDisposable {
   readonly clientUrl: string;
-  /** Serves an in-process connection. Only the in-memory store has it. */
-  readonly accept?: (stream: Duplex) => void;
+  /** Opens an in-process connection. Only the in-memory store has it. */
+  readonly connect?: Connect;
 }
 
 interface NamedStore extends Store {
@@ -18,9 +19,11 @@ interface NamedStore extends Store {
   readonly name: string;
 }
 
-async function startInProcess(): Promise<NamedStore> {
+/** Starts the in-memory store in this process. `clock` drives its leases. */
+export async function startInMemoryStore(clock: Clock = systemClock): Promise<NamedStore> {
   const { startInMemory } = await import('@naru/kv-raft');
-  const server = await startInMemory(testEnvironment());
+  const server = await startInMemory(testEnvironment({ clock }));
+  const network = new InProcessNetwork();
   const sockets = new Set<Socket>();
   const listener = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => {
     sockets.add(socket.once('close', () => sockets.delete(socket)));
@@ -30,8 +33,9 @@ async function startInProcess(): Promise<NamedStore> {
   return {
     name: 'default',
     clientUrl: `http://127.0.0.1:${(listener.address() as AddressInfo).port}`,
-    accept: (stream) => server.accept(stream),
+    connect: network.connectTo(server),
     [Symbol.asyncDispose]: async () => {
+      network[Symbol.dispose]();
       listener.close();
       for (const socket of sockets) socket.destroy();
       await server[Symbol.asyncDispose]();
@@ -53,5 +57,5 @@ async function startProcess(kind: 'kv-raft' | 'etcd'): Promise<NamedStore> {
 export async function startStore(
   kind: StoreKind = process.env['NARU_TEST_STORE'] === 'etcd' ? 'etcd' : 'in-memory',
 ): Promise<NamedStore> {
-  return kind === 'in-memory' ? await startInProcess() : await startProcess(kind);
+  return kind === 'in-memory' ? await startInMemoryStore() : await startProcess(kind);
 }
