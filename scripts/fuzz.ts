@@ -1,6 +1,6 @@
-// `npm run fuzz -- [--apiserver|--objects] --count N --seed N`: malformed input, until something breaks. Without a target, to a
-// member of the store in this process; --apiserver: malformed HTTP requests to an API server in a process of its own;
-// --objects: N random objects of every built-in kind through every kind of write.
+// `npm run fuzz -- [--apiserver|--objects] --count N --seed N` sends malformed input until something fails. The default target is a
+// store member in this process. --apiserver sends malformed HTTP requests to an API server process; --objects sends N random objects
+// of every built-in kind through every kind of write.
 import { parseArgs } from 'node:util';
 
 const { values } = parseArgs({

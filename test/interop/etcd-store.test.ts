@@ -9,12 +9,11 @@ const files = [
     'object-store',
     'api',
     'server',
-    'limits',
     'encryption',
     'stale-cache',
     'unreadable-objects',
     'large-objects',
-    'request-limit',
+    'system/request-limit',
   ].map((name) => `apiserver/test/${name}`),
 ];
 const env = { ...process.env, NARU_TEST_STORE: 'etcd' };

@@ -348,7 +348,7 @@ const objects: readonly (readonly [string, KubeObject])[] = [
   ]),
 ];
 
-void t.test('who may do what', (t) => {
+await t.test('who may do what', (t) => {
   const authorizer = createAuthorizer();
   const tell = (key: string, object: KubeObject): void => {
     const dot = key.indexOf('.');

@@ -28,7 +28,7 @@ import { createAuthorizer } from '../src/authorization/cluster-authorizer.ts';
 import { admit, alice, clock, cluster, newPod, plugins, type AdmissionRequest } from './admission-fixture.ts';
 import { asStored, MemoryObjects, refusalOf } from './object-fixture.ts';
 
-void t.test('nothing is created in a namespace that is missing or being deleted', async (t) => {
+await t.test('nothing is created in a namespace that is missing or being deleted', async (t) => {
   const configMap = (namespace: string) => ({
     apiVersion: 'v1',
     kind: 'ConfigMap',
@@ -60,7 +60,7 @@ void t.test('nothing is created in a namespace that is missing or being deleted'
   });
 });
 
-void t.test('a pod gets its account, token volume, tolerations and priority', async (t) => {
+await t.test('a pod gets its account, token volume, tolerations and priority', async (t) => {
   const pod = await admit(plugins(), cluster(), { resource: pods, object: newPod() });
   const spec = pod['spec'] as Record<string, unknown>;
   const name = 'kube-api-access-';
@@ -99,7 +99,7 @@ void t.test('a pod gets its account, token volume, tolerations and priority', as
   t.equal(JSON.stringify(spec), before, 'an update adds nothing twice');
 });
 
-void t.test('a pod may say no to the token, and tolerate on its own terms', async (t) => {
+await t.test('a pod may say no to the token, and tolerate on its own terms', async (t) => {
   const tolerations = [{ operator: 'Exists' }];
   const pod = await admit(plugins(), cluster(), {
     resource: pods,
@@ -115,7 +115,7 @@ void t.test('a pod may say no to the token, and tolerate on its own terms', asyn
   t.equal((off['spec'] as Record<string, unknown>)['volumes'], undefined);
 });
 
-void t.test('pods that ask for what is not there are refused', async (t) => {
+await t.test('pods that ask for what is not there are refused', async (t) => {
   const store = cluster().set(priorityClasses, { metadata: { name: 'high' }, value: 100 });
   for (const [spec, message] of [
     [
@@ -133,7 +133,7 @@ void t.test('pods that ask for what is not there are refused', async (t) => {
   t.equal((pod['spec'] as { priority: number }).priority, 100);
 });
 
-void t.test('the default account of a new namespace is waited for', async (t) => {
+await t.test('the default account of a new namespace is waited for', async (t) => {
   const store = new MemoryObjects().set(namespaces, { metadata: { name: 'ns' } });
   const waiting = admit(plugins(), store, { resource: pods, object: newPod() });
   await clock.advance(100);
@@ -149,7 +149,7 @@ void t.test('the default account of a new namespace is waited for', async (t) =>
   await refused;
 });
 
-void t.test('a new node is tainted, and a kubelet keeps to its own', async (t) => {
+await t.test('a new node is tainted, and a kubelet keeps to its own', async (t) => {
   const node = (name: string, labels: Record<string, string> = {}) => ({
     apiVersion: 'v1',
     kind: 'Node',
@@ -204,7 +204,7 @@ void t.test('a new node is tainted, and a kubelet keeps to its own', async (t) =
   });
 });
 
-void t.test('limit ranges give defaults and bounds', async (t) => {
+await t.test('limit ranges give defaults and bounds', async (t) => {
   const limits = [
     {
       type: 'Container',
@@ -240,7 +240,7 @@ void t.test('limit ranges give defaults and bounds', async (t) => {
   await t.rejects(admit(plugins(), store, resize), /maximum cpu usage per Container is 1, but limit is 3/u);
 });
 
-void t.test('nobody grants what they do not have', async (t) => {
+await t.test('nobody grants what they do not have', async (t) => {
   const authorizer = createAuthorizer();
   const tell = (resource: string, object: KubeObject): void =>
     authorizer.observe({
@@ -281,7 +281,7 @@ void t.test('nobody grants what they do not have', async (t) => {
   });
 });
 
-void t.test('plugins are turned on and off by name', async (t) => {
+await t.test('plugins are turned on and off by name', async (t) => {
   const names = (options: Parameters<typeof plugins>[0]): string[] => plugins(options).map(({ name }) => name);
   t.ok(names({}).includes('Priority'));
   t.notOk(names({ disable: ['Priority', 'PodSecurity'] }).includes('Priority'));
@@ -291,7 +291,7 @@ void t.test('plugins are turned on and off by name', async (t) => {
   });
 });
 
-void t.test('a namespace keeps to its ResourceQuotas', async (t) => {
+await t.test('a namespace keeps to its ResourceQuotas', async (t) => {
   const store = cluster().set(resourceQuotas, {
     metadata: { name: 'q', namespace: 'ns' },
     spec: { hard: { pods: '2', 'requests.cpu': '1', 'count/configmaps': '5' } },
@@ -327,7 +327,7 @@ void t.test('a namespace keeps to its ResourceQuotas', async (t) => {
   });
 });
 
-void t.test('a namespace takes the pods that its PodSecurity labels allow', async (t) => {
+await t.test('a namespace takes the pods that its PodSecurity labels allow', async (t) => {
   const level = (name: string, mode = 'enforce') =>
     new MemoryObjects()
       .set(namespaces, { metadata: { name: 'ns', labels: { [`pod-security.kubernetes.io/${mode}`]: name } } })
@@ -374,7 +374,7 @@ void t.test('a namespace takes the pods that its PodSecurity labels allow', asyn
   });
 });
 
-void t.test('PodSecurity: versions, and what a configuration says where namespaces say nothing', async (t) => {
+await t.test('PodSecurity: versions, and what a configuration says where namespaces say nothing', async (t) => {
   const prefix = 'pod-security.kubernetes.io';
   const inNamespace = (labels: Record<string, string> = {}) =>
     new MemoryObjects()
@@ -449,7 +449,7 @@ plugins: [{name: EventRateLimit, path: x}]`,
   });
 });
 
-void t.test('defaults of classes: storage, ingress and runtime', async (t) => {
+await t.test('defaults of classes: storage, ingress and runtime', async (t) => {
   const isDefault = (annotation: string) => ({ annotations: { [annotation]: 'true' } });
   const store = cluster()
     .set(storageClasses, {
@@ -506,7 +506,7 @@ void t.test('defaults of classes: storage, ingress and runtime', async (t) => {
   });
 });
 
-void t.test('signing requests: who may approve and sign, and for whom nobody may', async (t) => {
+await t.test('signing requests: who may approve and sign, and for whom nobody may', async (t) => {
   const authorizer = createAuthorizer({ modes: ['RBAC'] });
   const list = plugins({ authorizer });
   const signerName = 'kubernetes.io/kube-apiserver-client';
@@ -541,7 +541,7 @@ void t.test('signing requests: who may approve and sign, and for whom nobody may
   t.match(await refusalOf(admit(list, cluster(), nonsense)), { message: /failed to parse CSR: PEM block type/u });
 });
 
-void t.test('PodSecurity: hosts of probes and hooks since 1.34, user namespaces since 1.35', async (t) => {
+await t.test('PodSecurity: hosts of probes and hooks since 1.34, user namespaces since 1.35', async (t) => {
   const admitAt = async (level: string, version: string, spec: object): Promise<string> => {
     const labels = {
       'pod-security.kubernetes.io/enforce': level,

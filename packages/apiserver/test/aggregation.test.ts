@@ -204,16 +204,13 @@ interface Condition {
 
 /** The condition `Available`, when it has this reason. */
 async function available(name: string, reason: string): Promise<Condition> {
-  return await eventually(
-    async () => {
-      const { body, text } = await api.request('GET', `${registration}/${name}`);
-      const { conditions = [] } = (body.status ?? {}) as { conditions?: Condition[] };
-      const found = conditions.find((each) => each.type === 'Available');
-      if (found?.reason !== reason) throw new Error(text);
-      return found;
-    },
-    { deadlineMs: 60_000 },
-  );
+  return await eventually(async () => {
+    const { body, text } = await api.request('GET', `${registration}/${name}`);
+    const { conditions = [] } = (body.status ?? {}) as { conditions?: Condition[] };
+    const found = conditions.find((each) => each.type === 'Available');
+    if (found?.reason !== reason) throw new Error(text);
+    return found;
+  });
 }
 
 const apiService = (spec: object = {}): object => ({
@@ -249,7 +246,7 @@ const aggregated = {
 };
 const merge = { type: 'application/merge-patch+json' };
 
-await t.test('what this server serves itself has APIServices', async (t) => {
+await t.test('built-in groups and CRDs get local APIServices', async (t) => {
   const local = await available('v1.apps', 'Local');
   t.match(local, { status: 'True', message: 'Local APIServices are always available' });
   await available('v2.autoscaling', 'Local');
@@ -284,7 +281,7 @@ await t.test('what this server serves itself has APIServices', async (t) => {
   });
 });
 
-await t.test('APIServices are validated in upstream words', async (t) => {
+await t.test("APIService validation uses upstream's messages", async (t) => {
   const refused = async (body: object): Promise<string> => {
     const answered = await api.request('POST', registration, { body });
     t.equal(answered.status, 422, answered.text);
@@ -305,7 +302,7 @@ await t.test('APIServices are validated in upstream words', async (t) => {
   t.match(await refused(apiService({ service: undefined })), 'local APIServices may not have a caBundle');
 });
 
-await t.test('an APIService tells why it is not available', async (t) => {
+await t.test('the Available condition gives the reason for an outage', async (t) => {
   await ok(201, 'POST', registration, { body: apiService() });
   t.match(await available(`v1.${group}`, 'ServiceNotFound'), {
     status: 'False',
@@ -353,20 +350,17 @@ await t.test(
     await using _other = await ApiFixture.start(store, { aggregator: { certificate, endpointRouting: true } });
     const versions = new Set<string | undefined>();
     // Each check makes five requests, and a failed one is repeated with backoff.
-    await eventually(
-      async () => {
-        versions.add((await api.request('GET', `${registration}/v1.${group}`)).body.metadata?.resourceVersion);
-        return refused() >= 40;
-      },
-      { deadlineMs: 60_000 },
-    );
+    await eventually(async () => {
+      versions.add((await api.request('GET', `${registration}/v1.${group}`)).body.metadata?.resourceVersion);
+      return refused() >= 40;
+    });
     await available(`v1.${group}`, 'Passed');
     t.ok(versions.size <= 3, `the APIService had ${versions.size} versions`);
     await ok(200, 'GET', animals);
   },
 );
 
-await t.test('requests are passed on in the name of who asks', async (t) => {
+await t.test("requests are proxied with the caller's identity", async (t) => {
   seen.length = 0;
   const made = await ok(201, 'POST', `${animals}?dryRun=&x=y%20z`, {
     body: { apiVersion: `${group}/v1`, kind: 'Animal', metadata: { name: 'lion' }, spec: { eats: 'meat' } },
@@ -407,7 +401,7 @@ await t.test('requests are passed on in the name of who asks', async (t) => {
   t.strictSame(asJoe, [], 'authorization is this server’s affair');
 });
 
-await t.test('watches and upgrades are streams', async (t) => {
+await t.test('watches and upgrades are proxied as streams', async (t) => {
   const watch = api.watch(`${animals}?watch=1`);
   const first = watch.next();
   await eventually(async () => {
@@ -436,7 +430,7 @@ await t.test('watches and upgrades are streams', async (t) => {
   socket.destroy();
 });
 
-await t.test('discovery and OpenAPI are of both', async (t) => {
+await t.test('discovery and OpenAPI include the extension API', async (t) => {
   const list = await ok(200, 'GET', '/apis');
   const names = (list.body['groups'] as { name: string }[]).map(({ name }) => name);
   t.equal(names.at(-1), group);
@@ -481,7 +475,7 @@ await t.test('discovery and OpenAPI are of both', async (t) => {
   t.ok(v2.definitions['com.example.zoo.v1.Animal']);
 });
 
-await t.test('kubectl knows no difference', async (t) => {
+await t.test('kubectl works with an extension API', async (t) => {
   const proxy = await startProxy(api.url);
   const home = await mkdtemp(join(tmpdir(), 'naru-kubectl-'));
   t.teardown(async () => {
@@ -501,7 +495,7 @@ await t.test('kubectl knows no difference', async (t) => {
   t.match(await run('get', 'apiservices', 'v1.'), /v1\. +Local +True/u);
 });
 
-await t.test('whose certificate is not the one of the caBundle is not believed', async (t) => {
+await t.test('a certificate that the caBundle did not sign is rejected', async (t) => {
   const path = `${registration}/v1.${group}`;
   await ok(200, 'PATCH', path, {
     body: { spec: { caBundle: Buffer.from(proxyClient.cert).toString('base64') } },
@@ -530,7 +524,7 @@ await t.test('whose certificate is not the one of the caBundle is not believed',
   });
 });
 
-await t.test('extension servers find out by whom callers are vouched for', async (t) => {
+await t.test("the front proxy's CA and headers are published to extension API servers", async (t) => {
   const { body } = await ok(200, 'GET', '/api/v1/namespaces/kube-system/configmaps/extension-apiserver-authentication');
   t.match(body.data, {
     'requestheader-client-ca-file': proxyClient.cert,

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { parseApiVersion } from '@naru/api';
 import { hasOwnStrategy } from '../src/registry/strategies/strategies.ts';
-import { ApiFixture, startStore } from './api-fixture.ts';
+import { ApiFixture, startVirtualStore } from './api-fixture.ts';
 
 interface DiscoveredResource {
   readonly name: string;
@@ -23,7 +23,7 @@ const head = [
   '| --- | --- | --- | --- | --- | --- | --- |',
 ];
 
-await using store = await startStore();
+await using store = await startVirtualStore();
 await using api = await ApiFixture.start(store);
 
 async function servedRows(): Promise<string[]> {
@@ -50,7 +50,7 @@ async function servedRows(): Promise<string[]> {
   return rows.toSorted();
 }
 
-await t.test('the table lists what discovery lists, no more and no less', async (t) => {
+await t.test('the coverage table matches discovery', async (t) => {
   const rows = [...head, ...(await servedRows())];
   const text = await readFile(file, 'utf8');
   const [from, to] = [text.indexOf(begin) + begin.length, text.indexOf(end)];

@@ -1,6 +1,5 @@
-/** The API as its clients see it, on kv-raft; test/interop/etcd-store.test.ts runs the same on etcd. */
+/** The API as its clients see it, on the in-memory store; test/interop/etcd-store.test.ts runs the same on etcd. */
 import t, { type Test } from 'tap';
-import { eventually } from '@naru/testkit';
 import { ApiFixture, startStore, type Answer, type Body, type Event } from './api-fixture.ts';
 
 const configMaps = '/api/v1/namespaces/default/configmaps';
@@ -362,14 +361,9 @@ async function namespaces(t: Test, api: ApiFixture): Promise<void> {
   await api.request('POST', '/api/v1/namespaces/gone/configmaps', { body: configMap('x') });
   const deleted = await api.request('DELETE', '/api/v1/namespaces/gone');
   t.match(deleted.body, { status: { phase: 'Terminating' }, metadata: { deletionTimestamp: String } });
-  const late = await eventually(
-    async () => {
-      const answer = await api.request('POST', '/api/v1/namespaces/gone/configmaps', { body: configMap('y') });
-      if (answer.status !== 403) throw new Error(`still ${answer.status}`);
-      return answer;
-    },
-    { deadlineMs: 60_000 },
-  );
+  await api.server.caughtUp();
+  const late = await api.request('POST', '/api/v1/namespaces/gone/configmaps', { body: configMap('y') });
+  t.equal(late.status, 403);
   t.match(late.body.message, /because it is being terminated/u);
   const finalized = await api.request('PUT', '/api/v1/namespaces/gone/finalize', {
     body: { kind: 'Namespace', apiVersion: 'v1', metadata: { name: 'gone' }, spec: { finalizers: [] } },

@@ -4,11 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
 import { silentLogger } from '@naru/component';
-import { eventually, VirtualClock } from '@naru/testkit';
+import { settle, VirtualClock } from '@naru/testkit';
 import { AuditLog } from '../src/audit/audit-log.ts';
 import { parseAuditPolicy } from '../src/audit/audit-policy.ts';
 import { requestInfoOf } from '../src/request/request-info.ts';
-import { ApiFixture, startStore } from './api-fixture.ts';
+import { ApiFixture, startVirtualStore } from './api-fixture.ts';
 
 const policyText = `
 kind: Policy
@@ -24,7 +24,7 @@ rules:
 const folder = await mkdtemp(join(tmpdir(), 'naru-audit-'));
 t.teardown(async () => await rm(folder, { recursive: true, force: true }));
 
-void t.test('the first rule that matches decides', (t) => {
+await t.test('the first rule that matches decides', (t) => {
   const policy = parseAuditPolicy(policyText);
   const levelOf = (method: string, path: string, name = 'alice'): string =>
     policy.decide(requestInfoOf(method, path, new URLSearchParams()), { name, groups: [] }).level;
@@ -41,7 +41,7 @@ void t.test('the first rule that matches decides', (t) => {
   t.end();
 });
 
-void t.test('the file is rotated, and only its own backups are counted and removed', async (t) => {
+await t.test('the file is rotated, and only its own backups are counted and removed', async (t) => {
   const clock = new VirtualClock();
   const path = join(folder, 'rotated.log');
   const options = { path, maxAgeDays: 0, maxBackups: 2, maxSizeMegabytes: 1, clock, logger: silentLogger() };
@@ -64,9 +64,9 @@ void t.test('the file is rotated, and only its own backups are counted and remov
   t.match(await readFile(path, 'utf8'), /^\{"i":4,/u);
 });
 
-void t.test('requests are logged as the policy says; secrets never', async (t) => {
+await t.test("requests are logged at the policy's level, without Secret data", async (t) => {
   const path = join(folder, 'audit.log');
-  await using store = await startStore();
+  await using store = await startVirtualStore();
   const log = { path, maxAgeDays: 0, maxBackups: 0, maxSizeMegabytes: 0 };
   await using api = await ApiFixture.start(store, { audit: { policy: parseAuditPolicy(policyText), log } });
   const object = (kind: string) => ({ apiVersion: 'v1', kind, metadata: { name: 'x' } });
@@ -81,14 +81,9 @@ void t.test('requests are logged as the policy says; secrets never', async (t) =
   t.equal(made.headers.get('audit-id'), 'my-id');
   await api.request('GET', '/apis/apps/v1/namespaces/default/deployments', { token: 'joe' });
   await api.request('GET', '/apis/apps/v1/namespaces/default/deployments/none');
-  const events = await eventually(
-    async () => {
-      const lines = (await readFile(path, 'utf8')).trim().split('\n');
-      if (lines.length < 3) throw new Error(`${lines.length} events`);
-      return lines.map((line) => JSON.parse(line) as Record<string, unknown>);
-    },
-    { deadlineMs: 60_000 },
-  );
+  await settle();
+  const lines = (await readFile(path, 'utf8')).trim().split('\n');
+  const events = lines.map((line) => JSON.parse(line) as Record<string, unknown>);
   t.match(events[0], {
     kind: 'Event',
     apiVersion: 'audit.k8s.io/v1',

@@ -52,7 +52,7 @@ function fixture() {
 const requestWith = (url: string, authorization?: string): IncomingMessage =>
   ({ url, headers: authorization === undefined ? {} : { authorization }, socket: {} }) as unknown as IncomingMessage;
 
-void t.test('JWTs are verified by the algorithm of the key', async (t) => {
+await t.test('JWTs are verified by the algorithm of the key', async (t) => {
   for (const { privateKey, publicKey } of [rsa, ec]) {
     const token = await issueJwt({ iss: 'x' }, privateKey);
     t.ok(await isJwtSignedBy(token, [publicKey]));
@@ -67,7 +67,7 @@ void t.test('JWTs are verified by the algorithm of the key', async (t) => {
   t.equal(decodeJwt('a.b'), undefined);
 });
 
-void t.test('a ServiceAccount token names its account and pod, and ends with either', async (t) => {
+await t.test('a ServiceAccount token names its account and pod, and ends with either', async (t) => {
   const { clock, store, tokens, requestToken } = fixture();
   const { token, expirationTimestamp } = await requestToken({
     expirationSeconds: 600,
@@ -99,7 +99,7 @@ void t.test('a ServiceAccount token names its account and pod, and ends with eit
   t.equal(await tokens.authenticate(plain, []), undefined, 'the account is gone');
 });
 
-void t.test('tokens of the automatic volume live longer than they say', async (t) => {
+await t.test('tokens of the automatic volume live longer than they say', async (t) => {
   const { requestToken } = fixture();
   const boundObjectRef = { apiVersion: 'v1', kind: 'Pod', name: 'p', uid: 'pod-uid' };
   const { token, expirationTimestamp } = await requestToken({ expirationSeconds: 3607, boundObjectRef });
@@ -108,7 +108,7 @@ void t.test('tokens of the automatic volume live longer than they say', async (t
   t.equal(Number(claims?.['exp']) - Number(claims?.['iat']), 365 * 24 * 3600);
 });
 
-void t.test('bad token requests are refused as upstream', async (t) => {
+await t.test('bad token requests are refused as upstream', async (t) => {
   const { requestToken } = fixture();
   const pod = { apiVersion: 'v1', kind: 'Pod', name: 'p' };
   for (const [spec, message] of [
@@ -129,7 +129,7 @@ void t.test('bad token requests are refused as upstream', async (t) => {
     await t.rejects(requestToken(spec), { message });
 });
 
-void t.test('callers are known by token, or are 401', async (t) => {
+await t.test('callers are known by token, or are 401', async (t) => {
   const { tokens, requestToken } = fixture();
   const authenticator = createAuthenticator({
     clock: new VirtualClock(),
@@ -169,14 +169,14 @@ void t.test('callers are known by token, or are 401', async (t) => {
   t.throws(() => parseTokenFile('a,b'), { message: /line 1/u });
 });
 
-void t.test('a certificate’s subject is the user', async (t) => {
+await t.test('a certificate’s subject is the user', async (t) => {
   t.same(userOfSubject({ commonName: 'a', organizations: ['x', 'y'] }), { name: 'a', groups: ['x', 'y'] });
   t.equal(userOfSubject({ commonName: '', organizations: ['x'] }), undefined);
   t.equal(userOfSubject({ commonName: 'a', organizations: [], uids: ['1'] })?.uid, '1');
   t.equal(userOfSubject({ commonName: 'a', organizations: [], uids: ['1', '2'] }), undefined);
 });
 
-void t.test('reviews answer who one is and what one may do', async (t) => {
+await t.test('reviews answer who one is and what one may do', async (t) => {
   const { tokens, requestToken } = fixture();
   const authenticator = createAuthenticator({
     clock: new VirtualClock(),
@@ -235,7 +235,7 @@ void t.test('reviews answer who one is and what one may do', async (t) => {
   });
 });
 
-void t.test('a token of a Secret is good as long as the Secret holds it', async (t) => {
+await t.test('a token of a Secret is good as long as the Secret holds it', async (t) => {
   const { store, tokens } = fixture();
   const claims = {
     iss: 'kubernetes/serviceaccount',

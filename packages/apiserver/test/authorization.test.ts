@@ -56,7 +56,7 @@ function request(who: UserInfo, text: string): AuthorizationAttributes {
   };
 }
 
-void t.test('bootstrap roles give each component what it needs and no more', async (t) => {
+await t.test('bootstrap roles give each component what it needs and no more', async (t) => {
   const authorizer = bootstrapped();
   const scheduler = user('system:kube-scheduler');
   const manager = user('system:kube-controller-manager');
@@ -101,7 +101,7 @@ void t.test('bootstrap roles give each component what it needs and no more', asy
     t.equal(authorizer.authorize(request(who, text)).decision === 'allow', allowed, `${who.name}: ${text}`);
 });
 
-void t.test('bindings take effect in their namespace, and end with their deletion', async (t) => {
+await t.test('bindings take effect in their namespace, and end with their deletion', async (t) => {
   const authorizer = bootstrapped();
   const bob = user('bob', 'devs');
   const account = user('system:serviceaccount:ci:robot');
@@ -140,7 +140,7 @@ void t.test('bindings take effect in their namespace, and end with their deletio
   t.equal(authorizer.authorize(request(bob, 'get pods team/x')).reason, '');
 });
 
-void t.test('rules match names, subresources, groups and paths as upstream’s', async (t) => {
+await t.test('rules match names, subresources, groups and paths as upstream’s', async (t) => {
   const authorizer = createAuthorizer({ modes: ['RBAC'] });
   const bob = user('bob');
   const rules = [
@@ -174,7 +174,7 @@ void t.test('rules match names, subresources, groups and paths as upstream’s',
     t.equal(authorizer.authorize(request(bob, text)).decision === 'allow', allowed, text);
 });
 
-void t.test('a node reads what its pods refer to, and its own objects', async (t) => {
+await t.test('a node reads what its pods refer to, and its own objects', async (t) => {
   const authorizer = bootstrapped();
   const n1 = user('system:node:n1', 'system:nodes');
   const pod = {
@@ -228,7 +228,7 @@ void t.test('a node reads what its pods refer to, and its own objects', async (t
   t.equal(authorizer.authorize(request(n1, 'get secrets ns/env')).decision, 'no-opinion', 'the pod is gone');
 });
 
-void t.test('403 says who cannot do what, and where', async (t) => {
+await t.test('403 says who cannot do what, and where', async (t) => {
   const bob = user('bob');
   for (const [text, reason, message] of [
     [
@@ -253,7 +253,7 @@ void t.test('403 says who cannot do what, and where', async (t) => {
   }
 });
 
-void t.test('uncovered rules are what one would gain', async (t) => {
+await t.test('uncovered rules are what one would gain', async (t) => {
   const owner = [
     { verbs: ['get', 'list'], apiGroups: [''], resources: ['pods'] },
     { verbs: ['*'], nonResourceURLs: ['/healthz*'] },
@@ -271,7 +271,7 @@ void t.test('uncovered rules are what one would gain', async (t) => {
   t.equal(uncoveredRules([{ verbs: ['*'], apiGroups: ['*'], resources: ['*'] }], missing).length, 0);
 });
 
-void t.test('default roles and bindings get back what they lack', async (t) => {
+await t.test('default roles and bindings get back what they lack', async (t) => {
   const find = (kind: string, name: string): KubeObject => {
     const found = bootstrapObjects().find((each) => each.kind === kind && each.metadata.name === name);
     if (found === undefined) throw new Error(`no ${kind} ${name}`);
@@ -308,7 +308,7 @@ void t.test('default roles and bindings get back what they lack', async (t) => {
   t.match(reconcile(admin, { aggregationRule: undefined }), { type: 'update' });
 });
 
-void t.test('bootstrap objects are of known kinds, each once', async (t) => {
+await t.test('bootstrap objects are of known kinds, each once', async (t) => {
   const seen = new Set<string>();
   for (const { apiVersion, kind, metadata } of bootstrapObjects()) {
     const resource = findResourceByKind({ ...parseApiVersion(apiVersion), kind });

@@ -1,12 +1,10 @@
 /** What makes no sense is refused with upstream's code, reason and message; nothing hangs, nothing dies. */
 import { once } from 'node:events';
-import { connect } from 'node:net';
-import { join } from 'node:path';
 import t from 'tap';
-import { runProgram } from '@naru/testkit';
-import { ApiFixture, startStore, type RequestOptions } from './api-fixture.ts';
+import { componentMain, runProgram, settle } from '@naru/testkit';
+import { ApiFixture, startVirtualStore, type RequestOptions } from './api-fixture.ts';
 
-await using store = await startStore();
+await using store = await startVirtualStore();
 await using api = await ApiFixture.start(store);
 
 const configMaps = '/api/v1/namespaces/default/configmaps';
@@ -453,9 +451,11 @@ function bomb(): string {
   return lines.join('\n');
 }
 
-await t.test('every refusal is a Status', async (t) => {
+await t.test('every rejection is a Status', async (t) => {
   for (const { what, method = 'GET', path, code, reason, message, field, ...options } of cases) {
-    const answer = await api.request(method, path, options);
+    const pending = api.request(method, path, options);
+    if (code === 504) await store.clock.advance(3000);
+    const answer = await pending;
     t.equal(answer.status, code, `${what}: ${answer.text.slice(0, 300)}`);
     t.match(
       answer.body,
@@ -491,7 +491,7 @@ await t.test('unknown fields become warnings unless they are ignored', async (t)
   t.equal(ignored.headers.get('warning'), null);
 });
 
-await t.test('paths outside the API get the plain 404, and YAML clients get YAML refusals', async (t) => {
+await t.test('paths outside the API get a plain 404, and YAML clients get YAML errors', async (t) => {
   for (const path of ['/nonsense', '/apis/nonsense', '/apis/nonsense/v1']) {
     const plain = await api.request('GET', path);
     t.equal(plain.status, 404, path);
@@ -504,24 +504,23 @@ await t.test('paths outside the API get the plain 404, and YAML clients get YAML
   t.match(yaml.text, /^kind: Status$/mu);
 });
 
-await t.test('bytes that are no HTTP, and bodies that never end, do not disturb the server', async (t) => {
-  const { port } = new URL(api.url);
-  const garbage = connect(Number(port), '127.0.0.1');
+await t.test('the server survives non-HTTP bytes and truncated bodies', async (t) => {
+  const garbage = api.connect();
   garbage.on('error', () => undefined);
   garbage.write('\x16\x03\x01 not http\r\n\r\n');
   garbage.resume();
   await once(garbage, 'close');
-  const half = connect(Number(port), '127.0.0.1');
+  const half = api.connect();
   half.write(
     `POST ${configMaps} HTTP/1.1\r\nhost: x\r\nauthorization: Bearer admin\r\ncontent-type: application/json\r\ncontent-length: 100\r\n\r\n{`,
   );
-  await once(half, 'connect');
+  await settle();
   half.destroy();
   t.equal((await api.request('GET', '/readyz')).text, 'ok');
 });
 
 await t.test('a bad flag ends the process with status 2 and the flag’s name', async (t) => {
-  const main = join(import.meta.dirname, '..', 'src', 'main.ts');
+  const main = componentMain('apiserver');
   const flags: readonly (readonly [readonly string[], RegExp])[] = [
     [['--nonsense'], /unknown flag: --nonsense/u],
     [[], /required flag: --etcd-servers/u],

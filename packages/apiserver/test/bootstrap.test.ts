@@ -1,14 +1,13 @@
 import t from 'tap';
 import { BATCH_PATH, prefixRangeEnd } from '@naru/etcd';
-import { EtcdClient } from '@naru/etcd-client';
 import { StoreRecorder } from '@naru/testkit';
 import { bootstrapObjects } from '../src/registry/bootstrap-objects.ts';
-import { ApiFixture, startStore } from './api-fixture.ts';
+import { ApiFixture, etcdClientOf, startStore } from './api-fixture.ts';
 
 const rbac = '/apis/rbac.authorization.k8s.io/v1';
 
-void t.test('the next server to start mends default roles and bindings that somebody overwrote', async (t) => {
-  await using store = await startStore('kv-raft');
+await t.test('a starting server reconciles modified default roles and bindings', async (t) => {
+  await using store = await startStore();
   const role = `${rbac}/clusterroles/system:kube-scheduler`;
   const binding = `${rbac}/clusterrolebindings/system:kube-scheduler`;
   const before: Record<string, unknown> = {};
@@ -29,15 +28,15 @@ void t.test('the next server to start mends default roles and bindings that some
   t.match((await api.request('GET', binding)).body, { roleRef: { name: 'system:kube-scheduler' } });
 });
 
-void t.test('a new store is bootstrapped in five requests', async (t) => {
-  await using store = await startStore('kv-raft');
+await t.test('a new store is bootstrapped in five requests', async (t) => {
+  await using store = await startStore('in-memory');
   await using recorder = await StoreRecorder.start(store);
   await using _api = await ApiFixture.start(recorder);
   const writes = recorder.paths.filter((path) => path === BATCH_PATH || path === '/v3/kv/txn');
   t.equal(writes.length, 5, 'namespaces, other objects, priority levels, FlowSchemas and their status');
 });
 
-void t.test('servers that start together create each object once, at a revision of its own', async (t) => {
+await t.test('servers that start together create each object once, at a revision of its own', async (t) => {
   await using store = await startStore();
   await using servers = new AsyncDisposableStack();
   const apis = await Promise.all([1, 2, 3].map(async () => servers.use(await ApiFixture.start(store))));
@@ -48,7 +47,7 @@ void t.test('servers that start together create each object once, at a revision 
     const { items = [] } = (await api.request('GET', `${rbac}/clusterroles?resourceVersion=0`)).body;
     t.same(new Set(items.map(({ metadata }) => metadata.name)), new Set(names));
   }
-  await using client = new EtcdClient({ endpoints: [store.clientUrl] });
+  await using client = etcdClientOf(store);
   const key = Buffer.from('/registry/clusterroles/');
   const { kvs } = await client.range({ key, rangeEnd: prefixRangeEnd(key), keysOnly: true });
   t.ok(kvs.every(({ version }) => version === 1));

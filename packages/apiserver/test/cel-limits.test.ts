@@ -1,16 +1,18 @@
-/** Expressions that cost too much, over HTTP: refused when they are defined, or when they run. */
-import t from 'tap';
+/** CEL cost limits through the API: the estimate when an expression is defined, and the actual cost when it runs. */
+import { mock } from 'node:test';
+import t, { type Test } from 'tap';
 import type { UnstructuredObject } from '@naru/api';
 import { formatFieldError } from '@naru/api';
-import { eventually } from '@naru/testkit';
+import { CostBudget, MATCH_CONDITIONS_COST_MAX, PER_CALL_COST_MAX, REQUEST_COST_MAX } from '@naru/cel';
+import { settle } from '@naru/testkit';
 import { customResourceDefinitionStrategy } from '../src/registry/strategies/apiextensions/custom-resource-definition.ts';
-import { ApiFixture, startStore, type Answer } from './api-fixture.ts';
+import { ApiFixture, startVirtualStore, type Answer } from './api-fixture.ts';
 
 const definitions = '/apis/apiextensions.k8s.io/v1/customresourcedefinitions';
 const registration = '/apis/admissionregistration.k8s.io/v1';
 const configMaps = '/api/v1/namespaces/default/configmaps';
 
-await using store = await startStore();
+await using store = await startVirtualStore();
 await using api = await ApiFixture.start(store);
 
 const eachPair = 'self.all(a, self.all(b, a != b || a == b))';
@@ -39,7 +41,7 @@ const advice =
   '(try simplifying the rule, or adding maxItems, maxProperties, and maxLength where arrays, maps, and strings are declared)';
 const place = 'spec.validation.openAPIV3Schema';
 
-await t.test('definitions whose rules may cost too much are refused', async (t) => {
+await t.test('a CRD whose estimated rule cost exceeds the budget is rejected', async (t) => {
   const unbounded = await api.request('POST', definitions, { body: definition('as', rule(eachPair)) });
   t.equal(unbounded.status, 422);
   for (const message of [
@@ -62,7 +64,7 @@ await t.test('definitions whose rules may cost too much are refused', async (t) 
   t.match(worded.body.message, /messageExpression: Forbidden: estimated messageExpression cost exceeds budget/u);
 });
 
-await t.test('what was accepted before is not asked again, unless its schema changes', (t) => {
+await t.test('the cost of a stored CRD is estimated again only when its schema changes', (t) => {
   const { validate, validateUpdate } = customResourceDefinitionStrategy;
   const stored = definition('cs', rule(eachPair));
   const problems = (now: UnstructuredObject): string[] =>
@@ -76,18 +78,23 @@ await t.test('what was accepted before is not asked again, unless its schema cha
   t.end();
 });
 
-/** Answers one request while it sends others, and says how long the slowest of these took. */
-async function withOthers(request: Promise<Answer>): Promise<{ readonly answer: Answer; readonly othersMs: number }> {
-  const startMs = performance.now();
-  const others = Array.from({ length: 5 }, async () => {
-    const { status } = await api.request('GET', '/api/v1/namespaces/default');
-    t.equal(status, 200);
-    return performance.now() - startMs;
-  });
-  return { answer: await request, othersMs: Math.max(...(await Promise.all(others))) };
+/** The cost of the most expensive single call in the expressions below, by which an evaluation may pass its limit. */
+const OVERSHOOT_MAX = 10_100;
+
+/**
+ * Sends a create, and returns the total cost of the expressions that it evaluated. Evaluation is synchronous, so the cost is what
+ * bounds the time for which other requests wait.
+ */
+async function createMetered(path: string, body: object): Promise<{ readonly answer: Answer; readonly cost: number }> {
+  await settle();
+  const spend = mock.method(CostBudget.prototype, 'spend');
+  const answer = await api.request('POST', path, { body }).finally(() => spend.mock.restore());
+  return { answer, cost: spend.mock.calls.reduce((sum, { arguments: [cost] }) => sum + cost, 0) };
 }
 
-await t.test('a rule ends at its limit, and others are answered meanwhile', async (t) => {
+const stopsAt = (cost: number, limit: number): boolean => cost >= limit && cost <= limit + OVERSHOOT_MAX;
+
+await t.test('a rule stops at the cost limit', async (t) => {
   const made = await api.request('POST', definitions, {
     body: definition('ds', { maxItems: 1000, ...rule(eachPair, 'self.size() < 0') }),
   });
@@ -95,48 +102,38 @@ await t.test('a rule ends at its limit, and others are answered meanwhile', asyn
   const object = { apiVersion: 'example.com/v1', kind: 'Kds', metadata: { name: 'd' } };
   const path = '/apis/example.com/v1/namespaces/default/ds';
   const list = (length: number): number[] => Array.from({ length }, (_, i) => i);
-  const short = await eventually(
-    async () => {
-      const answer = await api.request('POST', path, { body: { ...object, list: list(10) } });
-      if (answer.status === 404) throw new Error(answer.text);
-      return answer;
-    },
-    { deadlineMs: 60_000 },
-  );
+  await settle();
+  const short = await api.request('POST', path, { body: { ...object, list: list(10) } });
   t.match(
     short.body.message,
     /list: Invalid value: "array": failed rule: self\.size\(\) < 0$/u,
     'the first rule holds',
   );
-  const { answer, othersMs } = await withOthers(api.request('POST', path, { body: { ...object, list: list(1000) } }));
+  const { answer, cost } = await createMetered(path, { ...object, list: list(1000) });
   t.equal(answer.status, 422);
   t.match(
     answer.body.message,
     /list: Invalid value: "array": 'operation cancelled: actual cost limit exceeded': no further validation rules will be run due to call cost exceeds limit for rule: failed rule: self\.all\(a/u,
   );
   t.notMatch(answer.body.message, 'self.size() < 0', 'no further rules are run');
-  t.ok(othersMs < 10_000, `others waited ${othersMs} ms`);
+  t.ok(stopsAt(cost, PER_CALL_COST_MAX), `cost ${cost}`);
 });
 
 await t.test('all rules of an object share a budget', async (t) => {
-  // Each of them costs 900,000 or so, a little less than it may.
-  const dear = Array.from({ length: 12 }, (_, i) => `self.all(a, self.all(b, a != b || a == b)) && ${i} >= 0`);
-  const made = await api.request('POST', definitions, { body: definition('es', { maxItems: 400, ...rule(...dear) }) });
+  // Each rule costs about 900,000, just below the limit of one evaluation.
+  const costly = Array.from({ length: 12 }, (_, i) => `sets.equivalent(self, self) && ${i} >= 0`);
+  const made = await api.request('POST', definitions, {
+    body: definition('es', { maxItems: 670, ...rule(...costly) }),
+  });
   t.equal(made.status, 201, made.text);
   const body = {
     apiVersion: 'example.com/v1',
     kind: 'Kes',
     metadata: { name: 'e' },
-    list: Array.from({ length: 400 }, (_, i) => i),
+    list: Array.from({ length: 670 }, (_, i) => i),
   };
-  const answer = await eventually(
-    async () => {
-      const given = await api.request('POST', '/apis/example.com/v1/namespaces/default/es', { body });
-      if (given.status === 404) throw new Error(given.text);
-      return given;
-    },
-    { deadlineMs: 60_000 },
-  );
+  const { answer, cost } = await createMetered('/apis/example.com/v1/namespaces/default/es', body);
+  t.ok(cost >= REQUEST_COST_MAX && cost < REQUEST_COST_MAX + PER_CALL_COST_MAX, `cost ${cost}`);
   t.equal(answer.status, 422);
   t.match(
     answer.body.message,
@@ -144,13 +141,19 @@ await t.test('all rules of an object share a budget', async (t) => {
   );
 });
 
-const dear = 'object.data.all(a, object.data.all(b, object.data.all(c, true)))';
-const data = Object.fromEntries(Array.from({ length: 150 }, (_, i) => [`k${i}`, '']));
+/** Each of its 150 iterations costs about 10,000. */
+const costly = 'object.data.all(k, object.data[k].contains(object.data[k]))';
+const data = Object.fromEntries(Array.from({ length: 150 }, (_, i) => [`k${i}`, 'x'.repeat(1000)]));
 const configMap = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'c' }, data };
 const rules = [{ apiGroups: [''], apiVersions: ['v1'], operations: ['CREATE'], resources: ['configmaps'] }];
 
-/** What becomes of a large ConfigMap under a policy. */
-async function underPolicy(kind: 'Validating' | 'Mutating', spec: object): Promise<Answer> {
+/** Creates the ConfigMap under a policy, and asserts that evaluation stops at `costMax`. */
+async function underPolicy(
+  t: Test,
+  kind: 'Validating' | 'Mutating',
+  spec: object,
+  costMax = PER_CALL_COST_MAX,
+): Promise<Answer> {
   const [policies, bindings] = [
     `${kind.toLowerCase()}admissionpolicies`,
     `${kind.toLowerCase()}admissionpolicybindings`,
@@ -167,54 +170,57 @@ async function underPolicy(kind: 'Validating' | 'Mutating', spec: object): Promi
       spec: { policyName: 'p', ...(kind === 'Validating' ? { validationActions: ['Deny'] } : {}) },
     },
   });
-  // A consistent read: the server knows of the policy then.
-  await api.request('GET', `${registration}/${bindings}`);
-  const { answer, othersMs } = await withOthers(api.request('POST', `${configMaps}?dryRun=All`, { body: configMap }));
-  t.ok(othersMs < 20_000, `others waited ${othersMs} ms`);
+  const { answer, cost } = await createMetered(`${configMaps}?dryRun=All`, configMap);
+  t.ok(stopsAt(cost, costMax), `cost ${cost}`);
   await api.request('DELETE', `${registration}/${policies}/p`);
   await api.request('DELETE', `${registration}/${bindings}/p`);
   return answer;
 }
 
-await t.test('policies: validations, variables, match conditions and mutations', async (t) => {
-  const limit = 'operation cancelled: actual cost limit exceeded';
-  const budget = 'validation failed due to running out of cost budget, no further validation rules will be run';
-  const denied = async (spec: object, message: string): Promise<void> => {
-    const refused = await underPolicy('Validating', spec);
-    t.equal(refused.status, 422, refused.text);
-    t.ok(refused.body.message?.endsWith(message), refused.text);
-    const ignored = await underPolicy('Validating', { ...spec, failurePolicy: 'Ignore' });
-    t.equal(ignored.status, 201, ignored.text);
-  };
-  await denied(
-    { validations: [{ expression: dear }] },
-    `denied request: expression '${dear}' resulted in error: ${limit}`,
-  );
-  await denied(
-    { variables: [{ name: 'v', expression: dear }], validations: [{ expression: 'variables.v' }] },
-    `denied request: expression 'variables.v' resulted in error: ${limit}`,
-  );
-  await denied(
-    { validations: Array.from({ length: 11 }, (_, i) => ({ expression: `${dear} || ${i} == 0` })) },
-    `denied request: ${budget}`,
-  );
-  await denied(
-    {
-      matchConditions: Array.from({ length: 3 }, (_, i) => ({ name: `c${i}`, expression: dear })),
-      validations: [{ expression: 'true' }],
-    },
-    `denied request: ${budget}`,
-  );
-  const mutations = [{ patchType: 'JSONPatch', jsonPatch: { expression: `${dear} ? [] : []` } }];
-  const mutated = await underPolicy('Mutating', { mutations, reinvocationPolicy: 'Never' });
-  t.match(mutated.body.message, limit);
-  t.equal(
-    (await underPolicy('Mutating', { mutations, reinvocationPolicy: 'Never', failurePolicy: 'Ignore' })).status,
-    201,
-  );
-});
+await t.test(
+  'validations, variables, match conditions and mutations of policies stop at their cost limits',
+  async (t) => {
+    const limit = 'operation cancelled: actual cost limit exceeded';
+    const budget = 'validation failed due to running out of cost budget, no further validation rules will be run';
+    const denied = async (spec: object, message: string, costMax?: number): Promise<void> => {
+      const refused = await underPolicy(t, 'Validating', spec, costMax);
+      t.equal(refused.status, 422, refused.text);
+      t.ok(refused.body.message?.endsWith(message), refused.text);
+      const ignored = await underPolicy(t, 'Validating', { ...spec, failurePolicy: 'Ignore' }, costMax);
+      t.equal(ignored.status, 201, ignored.text);
+    };
+    await denied(
+      { validations: [{ expression: costly }] },
+      `denied request: expression '${costly}' resulted in error: ${limit}`,
+    );
+    await denied(
+      { variables: [{ name: 'v', expression: costly }], validations: [{ expression: 'variables.v' }] },
+      `denied request: expression 'variables.v' resulted in error: ${limit}`,
+    );
+    await denied(
+      { validations: Array.from({ length: 11 }, (_, i) => ({ expression: `${costly} || ${i} == 0` })) },
+      `denied request: ${budget}`,
+      REQUEST_COST_MAX,
+    );
+    await denied(
+      {
+        matchConditions: Array.from({ length: 3 }, (_, i) => ({ name: `c${i}`, expression: costly })),
+        validations: [{ expression: 'true' }],
+      },
+      `denied request: ${budget}`,
+      MATCH_CONDITIONS_COST_MAX,
+    );
+    const mutations = [{ patchType: 'JSONPatch', jsonPatch: { expression: `${costly} ? [] : []` } }];
+    const mutated = await underPolicy(t, 'Mutating', { mutations, reinvocationPolicy: 'Never' });
+    t.match(mutated.body.message, limit);
+    t.equal(
+      (await underPolicy(t, 'Mutating', { mutations, reinvocationPolicy: 'Never', failurePolicy: 'Ignore' })).status,
+      201,
+    );
+  },
+);
 
-await t.test('match conditions of webhooks', async (t) => {
+await t.test('match conditions of webhooks stop at the cost limit', async (t) => {
   const configure = async (failurePolicy: string): Promise<Answer> => {
     const path = `${registration}/validatingwebhookconfigurations`;
     const webhook = {
@@ -224,7 +230,7 @@ await t.test('match conditions of webhooks', async (t) => {
       sideEffects: 'None',
       admissionReviewVersions: ['v1'],
       failurePolicy,
-      matchConditions: [{ name: 'dear', expression: dear }],
+      matchConditions: [{ name: 'costly', expression: costly }],
     };
     const made = await api.request('POST', path, {
       body: {
@@ -235,13 +241,13 @@ await t.test('match conditions of webhooks', async (t) => {
       },
     });
     t.equal(made.status, 201, made.text);
-    await api.request('GET', path);
-    const answer = await api.request('POST', `${configMaps}?dryRun=All`, { body: configMap });
+    const { answer, cost } = await createMetered(`${configMaps}?dryRun=All`, configMap);
+    t.ok(stopsAt(cost, PER_CALL_COST_MAX), `cost ${cost}`);
     await api.request('DELETE', `${path}/w`);
     return answer;
   };
   const refused = await configure('Fail');
   t.equal(refused.status, 403);
   t.match(refused.body.message, 'actual cost limit exceeded');
-  t.equal((await configure('Ignore')).status, 201, 'the webhook, which is not there, is not asked');
+  t.equal((await configure('Ignore')).status, 201, 'the unreachable webhook is not called');
 });

@@ -8,8 +8,8 @@ import t from 'tap';
 import { handleClientError } from '../src/server/client-errors.ts';
 import { ApiFixture, startStore } from './api-fixture.ts';
 
-await t.test('what is no request is told so; a connection whose request does not come ends silently', async (t) => {
-  const server = createServer({ headersTimeout: 100, requestTimeout: 100, connectionsCheckingInterval: 50 });
+await t.test('a malformed request gets 400, and a connection that times out is closed silently', async (t) => {
+  const server = createServer({ connectionsCheckingInterval: 50 });
   const logged: unknown[] = [];
   const logger = { warn: (fields: unknown) => void logged.push(fields) };
   server.on('clientError', (error, socket) => handleClientError(error, socket as Socket, logger));
@@ -20,10 +20,12 @@ await t.test('what is no request is told so; a connection whose request does not
     let received = '';
     socket.on('data', (chunk) => (received += chunk.toString()));
     if (sent !== '') socket.write(sent);
-    await once(socket, 'close');
+    // The server may close before it has read the request, which resets the connection.
+    await new Promise((resolve) => socket.on('error', () => undefined).on('close', resolve));
     return received;
   };
   t.match(await exchange('no request\r\n\r\n'), /^HTTP\/1\.1 400 /u);
+  server.headersTimeout = server.requestTimeout = 1;
   t.equal(await exchange(''), '');
   t.equal(await exchange('GET / HTTP/1.1\r\n'), '');
   t.same(logged, [

@@ -1,6 +1,6 @@
 /** Server-side apply across versions that a webhook converts: what is owned is owned in the version in which it was set. */
 import t from 'tap';
-import { eventually } from '@naru/testkit';
+import { settle } from '@naru/testkit';
 import { ApiFixture, startStore, type Answer } from './api-fixture.ts';
 import { convertAll, ConversionHook } from './conversion-hook.ts';
 
@@ -50,7 +50,7 @@ async function apply(manager: string, version: string, name: string, spec?: obje
     type: 'application/apply-patch+yaml',
   });
 }
-await eventually(async () => (await apply('probe', 'v2', 'probe', {}, 'dryRun=All')).status === 201);
+await settle();
 
 /** `one v1`: the fields of the spec that it owns. */
 function owners(answer: Answer): Record<string, string[]> {
@@ -67,7 +67,7 @@ const conflict = (text: string): object => ({
   body: { message: `Apply failed with 1 conflict: ${text}` },
 });
 
-await t.test('what another version calls otherwise is in the way of its owner', async (t) => {
+await t.test("a field conflicts with its owner under another version's name", async (t) => {
   await apply('one', 'v1', 'a', { hostPort: 'h:1' });
   t.match(await apply('two', 'v2', 'a', { port: '2' }), conflict('conflict with "one": .spec.hostPort'));
   t.match(await apply('two', 'v2', 'a', { host: 'h', color: 'red' }), {
@@ -87,7 +87,7 @@ await t.test('what another version calls otherwise is in the way of its owner', 
   t.strictSame(owners(forced), { 'three v1': ['f:hostPort'] });
 });
 
-await t.test('updates in one version take from owners in another', async (t) => {
+await t.test('an update in one version takes ownership from managers in another', async (t) => {
   await apply('one', 'v1', 'b', { hostPort: 'h:1', color: 'red' });
   await apply('two', 'v2', 'b', { host: 'h', port: '1' });
   const updated = await api.request('PATCH', `${path('v2', 'b')}?fieldManager=three`, {
@@ -102,7 +102,7 @@ await t.test('updates in one version take from owners in another', async (t) => 
   );
 });
 
-await t.test('what is applied no longer stays where another version has an owner for it', async (t) => {
+await t.test('a field dropped from an apply stays if a manager in another version owns it', async (t) => {
   await apply('one', 'v1', 'c', { hostPort: 'h:1', color: 'red' });
   await apply('two', 'v2', 'c', { host: 'h', port: '1' });
   const less = await apply('one', 'v1', 'c');
@@ -113,7 +113,7 @@ await t.test('what is applied no longer stays where another version has an owner
   t.strictSame(none.body['spec'], {}, 'what nobody owns goes');
 });
 
-await t.test('who moves to another version takes what it owned along', async (t) => {
+await t.test('a manager that changes version keeps its fields', async (t) => {
   await apply('one', 'v1', 'd', { hostPort: 'h:1', color: 'red' });
   const moved = await apply('one', 'v2', 'd', { host: 'h', port: '1' });
   t.strictSame(moved.body['spec'], { host: 'h', port: '1' });
@@ -140,7 +140,7 @@ await t.test('no object is converted without what its version needs', async (t) 
   t.strictSame(moved.body['spec'], { host: 'h', port: '1' });
 });
 
-await t.test('who owns what is forgotten where it cannot be converted', async (t) => {
+await t.test('managed fields that cannot be converted are dropped', async (t) => {
   await apply('one', 'v1', 'e', { color: 'red' });
   await apply('two', 'v2', 'e', { host: 'h' });
   hook.respond = () => ({ result: { status: 'Failed', message: 'not today' } });

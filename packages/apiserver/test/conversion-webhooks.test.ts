@@ -1,6 +1,6 @@
 /** CustomResourceDefinitions with several versions and a webhook that converts between them. */
 import t from 'tap';
-import { eventually } from '@naru/testkit';
+import { eventually, settle } from '@naru/testkit';
 import { ApiFixture, startStore, type Answer, type Body, type Event } from './api-fixture.ts';
 import { convert, convertAll, ConversionHook, type Gadget, type Respond } from './conversion-hook.ts';
 
@@ -93,7 +93,7 @@ async function change(spec: object): Promise<void> {
   });
 }
 
-await t.test('definitions say how their versions are converted', async (t) => {
+await t.test('the conversion settings of a CRD are validated and defaulted', async (t) => {
   const refused = async (changed: object): Promise<string> => {
     const body = { ...definition, spec: { ...definition.spec, conversion: changed } };
     const answer = await api.request('POST', definitions, { body });
@@ -138,9 +138,8 @@ await t.test('objects are written and read in any version, and stored in one', a
     },
   });
   await ok(201, 'POST', definitions, { body: definition });
-  await eventually(async () => {
-    if ((await api.request('GET', path('v2'))).status !== 200) throw new Error('not served yet');
-  });
+  await settle();
+  await ok(200, 'GET', path('v2'));
   asked.length = 0;
   const made = await ok(201, 'POST', path('v1'), { body: gadget('v1', 'a', { hostPort: 'one:1' }) });
   t.equal(asked.length, 0, 'what is stored as it is served is not converted');
@@ -182,7 +181,7 @@ await t.test('objects are written and read in any version, and stored in one', a
   t.match((await ok(200, 'DELETE', path('v2', 'b'))).body, { status: 'Success' });
 });
 
-await t.test('lists, tables, selectors and pages are of the version that is asked for', async (t) => {
+await t.test('lists, tables, selectors and pages use the requested version', async (t) => {
   for (const i of [1, 2, 3, 4])
     await ok(201, 'POST', path('v1'), {
       body: gadget('v1', `l${i}`, { hostPort: `${i % 2 === 0 ? 'even' : 'odd'}:${i}` }),
@@ -211,7 +210,7 @@ await t.test('lists, tables, selectors and pages are of the version that is aske
   t.match(metadata.body.items, [{ kind: 'PartialObjectMetadata', metadata: { name: 'a' } }]);
 });
 
-await t.test('watches are, too', async (t) => {
+await t.test('watches use the requested version', async (t) => {
   const seen: string[] = [];
   const note = ({ type, object }: Event): void => {
     seen.push(
@@ -241,7 +240,7 @@ await t.test('watches are, too', async (t) => {
   ]);
 });
 
-await t.test('admission that is about one version sees requests to the others in it', async (t) => {
+await t.test('admission for one version sees other versions converted to it', async (t) => {
   const registration = '/apis/admissionregistration.k8s.io/v1';
   const webhook = (at: string, changes: object = {}): object => ({
     name: 'a.example.com',
@@ -281,7 +280,7 @@ await t.test('admission that is about one version sees requests to the others in
   await ok(200, 'DELETE', path('v2', 'seen'));
 });
 
-await t.test('what a webhook answers is checked in upstream words', async (t) => {
+await t.test("invalid webhook responses fail with upstream's messages", async (t) => {
   let n = 0;
   const failure = async (answer: Respond): Promise<string> => {
     const name = `bad${n++}`;
@@ -355,7 +354,7 @@ await t.test('what a webhook answers is checked in upstream words', async (t) =>
   t.equal((await api.request('GET', path('v1', 'no'))).status, 404);
 });
 
-await t.test('the storage version may change, and then be the only one', async (t) => {
+await t.test('the storage version can change, and become the only served version', async (t) => {
   await change({
     versions: [
       { ...v1, storage: false },
@@ -366,13 +365,10 @@ await t.test('the storage version may change, and then be the only one', async (
     ((await ok(200, 'GET', `${definitions}/gadgets.example.com`)).body.status as { storedVersions: unknown })
       .storedVersions;
   t.strictSame(await stored(), ['v1', 'v2']);
-  await eventually(async () => {
-    asked.length = 0;
-    const made = await api.request('POST', path('v2'), {
-      body: gadget('v2', `new${Math.random()}`, { host: 'n', port: '1' }),
-    });
-    if (made.status !== 201 || asked.length > 0) throw new Error('v2 is not stored yet');
-  });
+  await settle();
+  asked.length = 0;
+  await ok(201, 'POST', path('v2'), { body: gadget('v2', 'new', { host: 'n', port: '1' }) });
+  t.equal(asked.length, 0, 'v2 is the storage version');
   t.match((await ok(200, 'GET', path('v2', 'l1'))).body.spec, { host: 'odd', port: '1' });
   t.match((await ok(200, 'GET', path('v1', 'l1'))).body.spec, { hostPort: 'odd:1' });
   asked.length = 0;
@@ -387,9 +383,8 @@ await t.test('the storage version may change, and then be the only one', async (
       { ...v2, storage: true },
     ],
   });
-  await eventually(async () => {
-    if ((await api.request('GET', path('v1', 'l2'))).status !== 404) throw new Error('v1 is still served');
-  });
+  await settle();
+  await ok(404, 'GET', path('v1', 'l2'));
   t.match(
     (await ok(200, 'GET', path('v2', 'l2'))).body.spec,
     { host: 'even' },
@@ -401,10 +396,11 @@ await t.test('the storage version may change, and then be the only one', async (
       { ...v2, storage: false, deprecated: true },
     ],
   });
-  await eventually(async () => {
-    const answer = await api.request('GET', path('v2', 'l2'));
-    if (answer.headers.get('warning') !== '299 - "example.com/v2 Gadget is deprecated"') throw new Error(answer.text);
-  });
+  await settle();
+  t.equal(
+    (await api.request('GET', path('v2', 'l2'))).headers.get('warning'),
+    '299 - "example.com/v2 Gadget is deprecated"',
+  );
   await ok(200, 'DELETE', `${definitions}/gadgets.example.com`);
   await eventually(async () => {
     if ((await api.request('GET', `${definitions}/gadgets.example.com`)).status !== 404) throw new Error('still there');

@@ -1,23 +1,21 @@
 /** PUT and server-side apply follow one rule when the object does not exist. */
-import { eventually } from '@naru/testkit';
+import { settle } from '@naru/testkit';
 import t from 'tap';
-import { ApiFixture, startStore, type Answer } from './api-fixture.ts';
+import { ApiFixture, startVirtualStore, type Answer } from './api-fixture.ts';
 
 const leases = '/apis/coordination.k8s.io/v1/namespaces/default/leases';
 const rbac = '/apis/rbac.authorization.k8s.io/v1/namespaces/default';
 
 await t.test('create-on-update', async (t) => {
-  await using store = await startStore();
+  await using store = await startVirtualStore();
   await using api = await ApiFixture.start(store);
   const rules = [{ apiGroups: ['coordination.k8s.io'], resources: ['leases'], verbs: ['list', 'update', 'patch'] }];
   await api.request('POST', `${rbac}/roles`, { body: { metadata: { name: 'updater' }, rules } });
   const roleRef = { apiGroup: 'rbac.authorization.k8s.io', kind: 'Role', name: 'updater' };
   const subjects = [{ kind: 'User', name: 'joe', apiGroup: 'rbac.authorization.k8s.io' }];
   await api.request('POST', `${rbac}/rolebindings`, { body: { metadata: { name: 'updater' }, roleRef, subjects } });
-  await eventually(async () => {
-    const { status, text } = await api.request('GET', leases, { token: 'joe' });
-    if (status !== 200) throw new Error(text);
-  });
+  await settle();
+  t.equal((await api.request('GET', leases, { token: 'joe' })).status, 200);
 
   for (const [name, method, type, uidMessage] of [
     ['put', 'PUT', 'application/json', /UID in precondition: gone, UID in object meta: $/u],

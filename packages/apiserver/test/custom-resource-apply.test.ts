@@ -1,7 +1,7 @@
 /** Server-side apply of custom resources, whose schema says what is owned as a whole and what by its parts; in several versions. */
 import t, { type Test } from 'tap';
-import { eventually } from '@naru/testkit';
-import { ApiFixture, startStore, type Answer } from './api-fixture.ts';
+import { settle } from '@naru/testkit';
+import { ApiFixture, startVirtualStore, type Answer } from './api-fixture.ts';
 
 const applyType = 'application/apply-patch+yaml';
 const crews = '/apis/e.io/v1/namespaces/default/crews';
@@ -63,7 +63,7 @@ const ownedBy = (answer: Answer, manager: string): unknown =>
   entriesOf(answer).find((each) => each.manager === manager)?.fieldsV1['f:spec'];
 
 await t.test('custom resources', async (t) => {
-  await using store = await startStore();
+  await using store = await startVirtualStore();
   await using api = await ApiFixture.start(store);
   const apply = async (path: string, body: unknown, query = 'fieldManager=m'): Promise<Answer> =>
     await api.request('PATCH', `${path}?${query}`, { body, type: applyType });
@@ -250,13 +250,11 @@ await t.test('custom resources', async (t) => {
     },
     'schemas change from parts to a whole and back': async (t) => {
       await api.request('POST', definitions, { body: definitionOf('fleets', 'Fleet', { v1: specOf({}) }) });
-      let changes = 0;
       /** Makes the schema another, and waits until it is the one that counts. */
       const change = async (properties: object): Promise<void> => {
-        const marker = `change${++changes}`;
-        const body = definitionOf('fleets', 'Fleet', { v1: specOf({ ...properties, [marker]: string }) });
+        const body = definitionOf('fleets', 'Fleet', { v1: specOf(properties) });
         await api.request('PATCH', `${definitions}/fleets.e.io`, { body, type: 'application/merge-patch+json' });
-        await eventually(async () => (await applyFleet('probe', 'p', { [marker]: 'x' }, 'dryRun=All')).status < 300);
+        await settle();
       };
       const applyFleet = async (name: string, manager: string, spec: object, more = ''): Promise<Answer> =>
         await apply(
@@ -335,7 +333,8 @@ await t.test('custom resources', async (t) => {
           { apiVersion: 'e.io/v1', kind: 'Port', metadata: { name }, spec: { list: elements } },
           `fieldManager=one&${more}`,
         );
-      await eventually(async () => (await applyPort('probe', [], 'dryRun=All')).status < 300);
+      await settle();
+
       await applyPort('defaulted', [
         { name: 'a', value: 1 },
         { name: 'b', value: 1 },
@@ -345,11 +344,8 @@ await t.test('custom resources', async (t) => {
         body: definitionOf('ports', 'Port', { v1: specOf(list(['name', 'id'], { ...integer, default: 1 })) }),
         type: 'application/merge-patch+json',
       });
-      const two = [
-        { name: 'a', id: 1 },
-        { name: 'a', id: 2 },
-      ];
-      await eventually(async () => (await applyPort('probe', two, 'dryRun=All')).status < 300);
+      await settle();
+
       const owned = (answer: Answer): string[] =>
         Object.keys((ownedBy(answer, 'one') as { 'f:list': object })['f:list']).toSorted();
       const defaulted = await applyPort('defaulted', [

@@ -1,16 +1,15 @@
 /** The schema of a custom resource over its life: writes, reads after a schema change, and data stored under laxer rules. */
 import t from 'tap';
-import { EtcdClient } from '@naru/etcd-client';
-import { eventually } from '@naru/testkit';
-import { ApiFixture, startStore, type Answer } from './api-fixture.ts';
+import { settle } from '@naru/testkit';
+import { ApiFixture, etcdClientOf, startVirtualStore, type Answer } from './api-fixture.ts';
 
 const definitions = '/apis/apiextensions.k8s.io/v1/customresourcedefinitions';
 const string = { type: 'string' };
 const preserve = { 'x-kubernetes-preserve-unknown-fields': true };
 const embedded = { type: 'object', 'x-kubernetes-embedded-resource': true, ...preserve };
 
-await using store = await startStore();
-await using etcd = new EtcdClient({ endpoints: [store.clientUrl] });
+await using store = await startVirtualStore();
+await using etcd = etcdClientOf(store);
 await using api = await ApiFixture.start(store);
 
 const versionsOf = (properties: object, more: object = {}): object[] => [
@@ -57,12 +56,9 @@ async function define(plural: string, versions: object[], spec: object = {}): Pr
   if (answer.status !== 201) throw new Error(answer.text);
 }
 
-async function until(path: string, test: (answer: Answer) => boolean): Promise<Answer> {
-  return await eventually(async () => {
-    const answer = await api.request('GET', path);
-    if (!test(answer)) throw new Error(answer.text);
-    return answer;
-  });
+async function getSettled(path: string): Promise<Answer> {
+  await settle();
+  return await api.request('GET', path);
 }
 
 await t.test('preserved lists keep their items, and applying null to a plain field is refused', async (t) => {
@@ -78,21 +74,20 @@ await t.test('preserved lists keep their items, and applying null to a plain fie
   t.match(await apply('crates', { a: null }), { status: 422, text: /must be of type string/u });
 });
 
-await t.test('reads follow the current schema, and the generation does not notice', async (t) => {
+await t.test('reads apply the current schema without changing the generation', async (t) => {
   const one = `${pathOf('shelves')}/one`;
   const revise = async (versions: object[]): Promise<Answer> =>
     await merge(`${definitions}/shelves.example.com`, { spec: { versions } });
   await define('shelves', versionsOf({ old: string }));
   await apply('shelves', { old: 'kept in the store' });
-  await until(one, ({ text }) => text.includes('kept in the store'));
+  t.match((await getSettled(one)).text, 'kept in the store');
   await revise(versionsOf({ size: string }));
-  await until(one, ({ text }) => !text.includes('kept in the store'));
+  t.notMatch((await getSettled(one)).text, 'kept in the store');
   t.notMatch((await api.request('GET', pathOf('shelves'))).text, 'kept in the store');
   await revise(versionsOf({ size: { ...string, default: 'M' } }, { selectableFields: [{ jsonPath: '.size' }] }));
-  await until(`${pathOf('shelves')}?fieldSelector=size%3DM`, ({ text }) => text.includes('"name":"one"'));
+  t.match((await getSettled(`${pathOf('shelves')}?fieldSelector=size%3DM`)).text, '"name":"one"');
   t.match((await merge(one, { metadata: { labels: { a: 'b' } } })).body, { size: 'M', metadata: { generation: 1 } });
-  await until(`${definitions}/shelves.example.com`, ({ text }) => !/"observedGeneration":[12]/u.test(text));
-  t.match((await api.request('GET', `${definitions}/shelves.example.com`)).body.status, { observedGeneration: 3 });
+  t.match((await getSettled(`${definitions}/shelves.example.com`)).body.status, { observedGeneration: 3 });
 });
 
 await t.test(
@@ -115,7 +110,7 @@ await t.test(
     t.equal((await api.request('DELETE', one)).status, 200);
     t.equal((await merge(one, { spec: { replicas: -2 } })).status, 422);
     t.equal((await merge(one, { metadata: { finalizers: [] } })).status, 200);
-    await until(one, ({ status }) => status === 404);
+    t.equal((await getSettled(one)).status, 404);
   },
 );
 
@@ -126,7 +121,7 @@ await t.test('a rule with a type error is refused, but a CRD that was stored wit
     text: "compilation failed: found no matching overload for '_!=_' applied to '(double, int)'",
   });
   await plantDefinition('ratios', versionsOf({ ratio }));
-  await until(pathOf('ratios'), ({ status }) => status === 200);
+  t.equal((await getSettled(pathOf('ratios'))).status, 200);
   t.match(await apply('ratios', { ratio: 0 }), { status: 422, text: 'failed rule' });
   t.equal((await apply('ratios', { ratio: 0.5 })).status, 201);
   const versions = versionsOf({ ratio, a: string });
@@ -143,11 +138,11 @@ await t.test('a CRD that was stored with a schema that is now invalid is served,
     const refused = await api.request('POST', definitions, { body: definitionOf(plural, versionsOf(properties)) });
     t.equal(refused.status, plural === 'described' ? 422 : 400, refused.text);
     await plantDefinition(plural, versionsOf(properties));
-    await until(self, ({ text }) => text.includes('NonStructuralSchema'));
+    t.match((await getSettled(self)).text, 'NonStructuralSchema');
     t.equal((await apply(plural, {})).status, 201);
     t.equal((await merge(self, { spec: { names: { categories: ['all'] } } })).status, 200);
     await api.request('DELETE', self);
-    await until(self, ({ status }) => status === 404);
+    t.equal((await getSettled(self)).status, 404);
   }
 });
 
@@ -163,10 +158,10 @@ await t.test('a CRD is not established until its caBundle is valid', async (t) =
   const setBundle = async (caBundle: string | null): Promise<Answer> =>
     await merge(self, { spec: { conversion: { webhook: { clientConfig: { caBundle } } } } });
   await define('bundles', versionsOf({}), { conversion: { strategy: 'Webhook', webhook } });
-  await until(self, ({ text }) => text.includes('InvalidCABundle'));
+  t.match((await getSettled(self)).text, 'InvalidCABundle');
   t.equal((await api.request('GET', pathOf('bundles'))).status, 404);
   await setBundle(null);
-  await until(pathOf('bundles'), ({ status }) => status === 200);
+  t.equal((await getSettled(pathOf('bundles'))).status, 200);
   t.equal((await setBundle('Cg==')).status, 422);
 });
 
@@ -174,19 +169,19 @@ await t.test('apply cannot create an object while its CRD is terminating', async
   const self = `${definitions}/embers.example.com`;
   await define('embers', versionsOf({}));
   await merge(self, { metadata: { finalizers: ['example.com/hold'] } });
-  await until(pathOf('embers'), ({ status }) => status === 200);
+  t.equal((await getSettled(pathOf('embers'))).status, 200);
   await api.request('DELETE', self);
-  await until(self, ({ text }) => text.includes('InstanceDeletionCompleted'));
+  t.match((await getSettled(self)).text, 'InstanceDeletionCompleted');
   t.equal((await apply('embers', {})).status, 403);
 });
 
 await t.test('a CRD whose names are all taken can be deleted', async (t) => {
   const self = `${definitions}/copies.example.com`;
   await define('originals', versionsOf({}));
-  await until(pathOf('originals'), ({ status }) => status === 200);
+  t.equal((await getSettled(pathOf('originals'))).status, 200);
   const names = { plural: 'copies', singular: 'a-originals', kind: 'originals', listKind: 'originalsList' };
   await define('copies', versionsOf({}), { names });
-  await until(self, ({ text }) => text.includes('ListKindConflict'));
+  t.match((await getSettled(self)).text, 'ListKindConflict');
   t.equal((await api.request('DELETE', self)).status, 200);
-  await until(self, ({ status }) => status === 404);
+  t.equal((await getSettled(self)).status, 404);
 });

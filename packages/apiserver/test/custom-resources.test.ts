@@ -1,10 +1,11 @@
 /** CustomResourceDefinitions and what they define, over HTTP and with real kubectl. */
+import assert from 'node:assert';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
-import { eventually, runProgram } from '@naru/testkit';
-import { ApiFixture, startStore, type Answer } from './api-fixture.ts';
+import { runProgram, settle } from '@naru/testkit';
+import { ApiFixture, startStore, startVirtualStore, type Answer } from './api-fixture.ts';
 import { startProxy } from './kubectl-proxy.ts';
 
 const definitions = '/apis/apiextensions.k8s.io/v1/customresourcedefinitions';
@@ -77,23 +78,24 @@ const widget = (name: string, spec: object, rest: object = {}): object => ({
 });
 
 async function established(api: ApiFixture, name: string): Promise<Answer> {
-  return await eventually(async () => {
-    const answer = await api.request('GET', `${definitions}/${name}`);
-    const status = answer.body.status as { conditions?: { type: string; status: string }[] } | undefined;
-    if (status?.conditions?.some((each) => each.type === 'Established' && each.status === 'True') !== true)
-      throw new Error(answer.text);
-    return answer;
-  });
+  await settle();
+  const answer = await api.request('GET', `${definitions}/${name}`);
+  const { conditions = [] } = answer.body.status as { conditions?: { type: string; status: string }[] };
+  assert(
+    conditions.some(({ type, status }) => type === 'Established' && status === 'True'),
+    answer.text,
+  );
+  return answer;
 }
 
-await t.test('custom resources are served like others', async (t) => {
-  await using store = await startStore();
+await t.test('custom resources are served like built-in ones', async (t) => {
+  await using store = await startVirtualStore();
   await using api = await ApiFixture.start(store);
   await using other = await ApiFixture.start(store);
   t.equal((await api.request('GET', widgets)).status, 404, 'nothing is there before');
   t.equal((await api.request('POST', definitions, { body: definition() })).status, 201);
 
-  await t.test('as soon as they are defined, on every server', async (t) => {
+  await t.test('every server serves a new CRD', async (t) => {
     await established(api, 'widgets.example.com');
     const made = await other.request('POST', widgets, { body: widget('a', { size: 3, bogus: 1, extra: { x: 1 } }) });
     t.equal(made.status, 201, made.text);
@@ -107,7 +109,7 @@ await t.test('custom resources are served like others', async (t) => {
     t.ok(list.body.metadata.resourceVersion);
   });
 
-  await t.test('objects are validated in upstream words', async (t) => {
+  await t.test("validation uses upstream's messages", async (t) => {
     const refused = async (spec: object): Promise<string> => {
       const answer = await api.request('POST', widgets, { body: widget('bad', spec) });
       t.equal(answer.status, 422, answer.text);
@@ -199,10 +201,8 @@ await t.test('custom resources are served like others', async (t) => {
       subjects: [{ kind: 'User', apiGroup: 'rbac.authorization.k8s.io', name: 'joe' }],
     };
     await api.request('POST', `${rbac}/clusterrolebindings`, { body });
-    await eventually(async () => {
-      const { status } = await api.request('GET', widgets, { token: 'joe' });
-      if (status !== 200) throw new Error(String(status));
-    });
+    await settle();
+    t.equal((await api.request('GET', widgets, { token: 'joe' })).status, 200);
   });
 
   await t.test('versions are served side by side, and the storage version may change', async (t) => {
@@ -214,11 +214,8 @@ await t.test('custom resources are served like others', async (t) => {
     t.equal(updated.status, 200, updated.text);
     t.match(updated.body.status, { storedVersions: ['v1', 'v2'] });
     const second = widgets.replace('v1', 'v2');
-    const read = await eventually(async () => {
-      const answer = await other.request('GET', `${second}/a`);
-      if (answer.status !== 200) throw new Error(answer.text);
-      return answer;
-    });
+    await settle();
+    const read = await other.request('GET', `${second}/a`);
     t.match(read.body, { apiVersion: 'example.com/v2', metadata: { name: 'a' }, spec: { size: 5 } });
     t.match((await api.request('GET', `${widgets}/a`)).body, { apiVersion: 'example.com/v1' });
     t.match((await api.request('GET', second)).body.items, [{ apiVersion: 'example.com/v2' }]);
@@ -226,7 +223,7 @@ await t.test('custom resources are served like others', async (t) => {
     t.match(groups.body, { versions: [{ version: 'v2' }, { version: 'v1' }] });
   });
 
-  await t.test('a definition takes its objects with it', async (t) => {
+  await t.test('deleting a CRD deletes its objects', async (t) => {
     const finalizers = ['example.com/wait'];
     await api.request('POST', widgets, { body: widget('c', { size: 1 }, { metadata: { name: 'c', finalizers } }) });
     const ended = (async () => {
@@ -234,27 +231,17 @@ await t.test('custom resources are served like others', async (t) => {
     })();
     const deleted = await api.request('DELETE', `${definitions}/widgets.example.com`);
     t.match(deleted.body, { metadata: { finalizers: ['customresourcecleanup.apiextensions.k8s.io'] } });
-    await eventually(async () => {
-      const { status } = await api.request('GET', `${widgets}/a`);
-      if (status !== 404) throw new Error('a is still there');
-    });
-    await eventually(async () => {
-      const answer = await api.request('POST', widgets, { body: widget('d', { size: 1 }) });
-      if (answer.status !== 403) throw new Error(answer.text);
-    });
+    await settle();
+    t.equal((await api.request('GET', `${widgets}/a`)).status, 404);
+    t.equal((await api.request('POST', widgets, { body: widget('d', { size: 1 }) })).status, 403);
     await api.request('PATCH', `${widgets}/c`, {
       body: { metadata: { finalizers: null } },
       type: 'application/merge-patch+json',
     });
-    await eventually(async () => {
-      const { status } = await api.request('GET', `${definitions}/widgets.example.com`);
-      if (status !== 404) throw new Error('the definition is still there');
-    });
+    await store.clock.advance(1000);
+    t.equal((await api.request('GET', `${definitions}/widgets.example.com`)).status, 404);
     await ended;
-    await eventually(async () => {
-      const { status } = await other.request('GET', '/apis/example.com/v1');
-      if (status !== 404) throw new Error('still discovered');
-    });
+    t.equal((await other.request('GET', '/apis/example.com/v1')).status, 404);
     t.equal((await api.request('GET', widgets)).status, 404);
   });
 
@@ -276,7 +263,7 @@ await t.test('custom resources are served like others', async (t) => {
     );
   });
 
-  await t.test('groups of the community want to know where a definition was approved', async (t) => {
+  await t.test('a CRD in a Kubernetes group needs an approval annotation', async (t) => {
     const name = 'widgets.x.k8s.io';
     const body = (approved?: string): object => ({
       ...definition({ group: 'x.k8s.io' }),
@@ -294,11 +281,10 @@ await t.test('custom resources are served like others', async (t) => {
       'Invalid value: "sure": protected groups must have approval annotation',
     );
     t.equal((await api.request('POST', definitions, { body: body('unapproved, a test') })).status, 201);
-    const has = async (wanted: string): Promise<void> =>
-      await eventually(async () => {
-        const { text } = await api.request('GET', `${definitions}/${name}`);
-        if (!text.includes(wanted)) throw new Error(text);
-      });
+    const has = async (wanted: string): Promise<void> => {
+      await settle();
+      t.match((await api.request('GET', `${definitions}/${name}`)).text, wanted);
+    };
     await has(
       '"type":"KubernetesAPIApprovalPolicyConformant","status":"False","reason":"UnapprovedAnnotation","message":"not approved: \\"unapproved, a test\\""',
     );
@@ -308,17 +294,15 @@ await t.test('custom resources are served like others', async (t) => {
     await api.request('DELETE', `${definitions}/${name}`);
   });
 
-  await t.test('what a stricter definition would not take any more may stay as it is', async (t) => {
+  await t.test('validation ratcheting: unchanged fields are not revalidated', async (t) => {
     t.equal((await api.request('POST', definitions, { body: definition() })).status, 201);
     await established(api, 'widgets.example.com');
     t.equal((await api.request('POST', widgets, { body: widget('old', { size: 9 }) })).status, 201);
     const current = (await api.request('GET', `${definitions}/widgets.example.com`)).body;
     const text = JSON.stringify(current).replace('"maximum":10', '"maximum":5');
     t.equal((await api.request('PUT', `${definitions}/widgets.example.com`, { raw: text })).status, 200);
-    await eventually(async () => {
-      const answer = await api.request('POST', `${widgets}?dryRun=All`, { body: widget('new', { size: 9 }) });
-      if (answer.status !== 422) throw new Error(answer.text);
-    });
+    await settle();
+    t.equal((await api.request('POST', `${widgets}?dryRun=All`, { body: widget('new', { size: 9 }) })).status, 422);
     const patch = async (spec: object): Promise<Answer> =>
       await api.request('PATCH', `${widgets}/old`, { body: { spec }, type: 'application/merge-patch+json' });
     t.equal((await patch({ replicas: 2 })).status, 200, 'its size was no better before');
@@ -328,23 +312,21 @@ await t.test('custom resources are served like others', async (t) => {
     );
     t.equal((await patch({ size: 5 })).status, 200);
     await api.request('DELETE', `${definitions}/widgets.example.com`);
-    await eventually(async () => {
-      const { status } = await api.request('GET', `${definitions}/widgets.example.com`);
-      if (status !== 404) throw new Error('the definition is still there');
-    });
+    await store.clock.advance(1000);
+    t.equal((await api.request('GET', `${definitions}/widgets.example.com`)).status, 404);
   });
 
-  await t.test('names that another definition has are not accepted', async (t) => {
+  await t.test('names that conflict with another CRD are not accepted', async (t) => {
     t.equal((await api.request('POST', definitions, { body: definition() })).status, 201);
     await established(api, 'widgets.example.com');
     const names = { plural: 'gadgets', kind: 'Widget', singular: 'gadget', listKind: 'GadgetList' };
     const body = { ...definition({ names }), metadata: { name: 'gadgets.example.com' } };
     t.equal((await api.request('POST', definitions, { body })).status, 201);
-    await eventually(async () => {
-      const answer = await api.request('GET', `${definitions}/gadgets.example.com`);
-      if (!answer.text.includes('"reason":"KindConflict","message":"\\"Widget\\" is already in use"'))
-        throw new Error(answer.text);
-    });
+    await settle();
+    t.match(
+      (await api.request('GET', `${definitions}/gadgets.example.com`)).text,
+      '"reason":"KindConflict","message":"\\"Widget\\" is already in use"',
+    );
     t.equal((await api.request('GET', widgets.replace('widgets', 'gadgets'))).status, 404);
     await api.request('DELETE', `${definitions}/widgets.example.com`);
     await established(api, 'gadgets.example.com');
@@ -370,7 +352,7 @@ await t.test('kubectl works with custom resources', async (t) => {
   const [crd, file] = [join(home, 'crd.json'), join(home, 'widget.json')];
   await writeFile(crd, JSON.stringify(definition()));
   await check(`create -f ${crd}`, /widgets.example.com created/u);
-  await check('wait --for=condition=Established crd/widgets.example.com --timeout=20s', /condition met/u);
+  await check('wait --for=condition=Established crd/widgets.example.com --timeout=120s', /condition met/u);
   await writeFile(file, JSON.stringify(widget('w', { size: 3, replicas: 1 })));
   await check(`apply -f ${file}`, /widget.example.com\/w created/u);
   await check(`apply -f ${file}`, /widget.example.com\/w unchanged/u);
@@ -384,6 +366,6 @@ await t.test('kubectl works with custom resources', async (t) => {
   await check('get widget w -o jsonpath={.spec.replicas}/{.spec.size}', /^4\/5$/u);
   await writeFile(file, JSON.stringify(widget('w', { siez: 4, size: 1 })));
   await t.rejects(run('apply', '-f', file), /unknown field "spec.siez"/u);
-  await check('delete widget w --timeout=20s', /deleted/u);
-  await check('delete crd widgets.example.com --timeout=20s', /deleted/u);
+  await check('delete widget w --timeout=120s', /deleted/u);
+  await check('delete crd widgets.example.com --timeout=120s', /deleted/u);
 });

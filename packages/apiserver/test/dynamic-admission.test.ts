@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import t from 'tap';
-import { eventually, selfSignedCertificate } from '@naru/testkit';
+import { selfSignedCertificate, settle } from '@naru/testkit';
 import { ApiFixture, startStore, type Answer } from './api-fixture.ts';
 
 interface Review {
@@ -94,7 +94,7 @@ async function removeAll(...resources: readonly string[]): Promise<void> {
   answers.clear();
 }
 
-await t.test('validating webhooks: what they are asked, and what their answers mean', async (t) => {
+await t.test('validating webhooks get an AdmissionReview, and their response decides', async (t) => {
   answers.set('/check', ({ request }) =>
     request.object?.data?.['bad'] === undefined
       ? { allowed: true, warnings: ['take care'] }
@@ -244,7 +244,7 @@ await t.test('webhooks behind a Service are reached at its endpoints, by the nam
   await removeAll('validatingwebhookconfigurations', 'mutatingwebhookconfigurations');
 });
 
-await t.test('mutating webhooks patch, and are asked again when others patched after them', async (t) => {
+await t.test('mutating webhooks patch objects, and are reinvoked after later patches', async (t) => {
   const add = (path: string, value: string) => () => ({
     allowed: true,
     patchType: 'JSONPatch',
@@ -361,59 +361,50 @@ await t.test('mutating policies', async (t) => {
     }),
   );
   await create(`${registration}/mutatingadmissionpolicybindings`, binding('Mutating', 'label'));
-  const made = await eventually(
-    async () => {
-      const answer = await api.request('POST', `${configMaps}?dryRun=All`, {
-        body: configMap('labelled-by', { x: 'y' }),
-      });
-      if (answer.body.metadata['labels'] === undefined) throw new Error(answer.text);
-      return answer.body;
-    },
-    { deadlineMs: 60_000 },
-  );
+  await api.server.caughtUp();
+  const { body: made } = await api.request('POST', `${configMaps}?dryRun=All`, {
+    body: configMap('labelled-by', { x: 'y' }),
+  });
   t.match(made, { metadata: { labels: { by: 'policy', own: 'labelled-by', 'a.b/c': '2' } }, data: { x: 'y' } });
   await removeAll('mutatingadmissionpolicies', 'mutatingadmissionpolicybindings');
 });
 
-await t.test(
-  'mutating policies are applied again when others changed the object after them, if they want to',
-  async (t) => {
-    const data = (key: string, value: string): object => ({
-      patchType: 'JSONPatch',
-      jsonPatch: { expression: `[JSONPatch{op: "add", path: "/data/${key}", value: ${value}}]` },
-    });
-    const [policies, bindings] = ['mutatingadmissionpolicies', 'mutatingadmissionpolicybindings'];
-    const add = async (name: string, reinvocationPolicy: string, mutation: object): Promise<void> => {
-      await create(
-        `${registration}/${policies}`,
-        policy('Mutating', name, { reinvocationPolicy, mutations: [mutation] }),
-      );
-      await create(`${registration}/${bindings}`, binding('Mutating', name));
-    };
-    // What each saw: how many entries there were.
-    await add('a', 'IfNeeded', data('a', 'string(size(object.data))'));
-    await add('b', 'Never', data('b', 'string(size(object.data))'));
-    await add('c', 'IfNeeded', data('c', 'string(size(object.data))'));
-    await api.request('GET', `${registration}/${bindings}`);
-    const alone = await api.request('POST', `${configMaps}?dryRun=All`, { body: configMap('own', { own: 'x' }) });
-    t.same(alone.body.data, { own: 'x', a: '4', b: '2', c: '4' }, 'c is applied again as a was, which was as b was');
-    answers.set('/late', () => ({
-      allowed: true,
-      patchType: 'JSONPatch',
-      patch: base64([{ op: 'add', path: '/data/late', value: 'yes' }]),
-    }));
-    await configure('Mutating', [webhook('late')]);
-    const late = await api.request('POST', `${configMaps}?dryRun=All`, { body: configMap('own', { own: 'x' }) });
-    t.same(late.body.data, { own: 'x', a: '5', b: '2', c: '5', late: 'yes' }, 'webhooks come after policies');
-    t.equal(calls.length, 1);
-    const settled = { own: 'x', a: '5', b: '5', c: '5', late: 'yes' };
-    const same = await api.request('POST', `${configMaps}?dryRun=All`, { body: configMap('own', settled) });
-    t.same(same.body.data, settled);
-    await removeAll(policies, bindings, 'mutatingwebhookconfigurations');
-  },
-);
+await t.test('mutating policies are reinvoked according to their reinvocationPolicy', async (t) => {
+  const data = (key: string, value: string): object => ({
+    patchType: 'JSONPatch',
+    jsonPatch: { expression: `[JSONPatch{op: "add", path: "/data/${key}", value: ${value}}]` },
+  });
+  const [policies, bindings] = ['mutatingadmissionpolicies', 'mutatingadmissionpolicybindings'];
+  const add = async (name: string, reinvocationPolicy: string, mutation: object): Promise<void> => {
+    await create(
+      `${registration}/${policies}`,
+      policy('Mutating', name, { reinvocationPolicy, mutations: [mutation] }),
+    );
+    await create(`${registration}/${bindings}`, binding('Mutating', name));
+  };
+  // What each saw: how many entries there were.
+  await add('a', 'IfNeeded', data('a', 'string(size(object.data))'));
+  await add('b', 'Never', data('b', 'string(size(object.data))'));
+  await add('c', 'IfNeeded', data('c', 'string(size(object.data))'));
+  await api.request('GET', `${registration}/${bindings}`);
+  const alone = await api.request('POST', `${configMaps}?dryRun=All`, { body: configMap('own', { own: 'x' }) });
+  t.same(alone.body.data, { own: 'x', a: '4', b: '2', c: '4' }, 'c is applied again as a was, which was as b was');
+  answers.set('/late', () => ({
+    allowed: true,
+    patchType: 'JSONPatch',
+    patch: base64([{ op: 'add', path: '/data/late', value: 'yes' }]),
+  }));
+  await configure('Mutating', [webhook('late')]);
+  const late = await api.request('POST', `${configMaps}?dryRun=All`, { body: configMap('own', { own: 'x' }) });
+  t.same(late.body.data, { own: 'x', a: '5', b: '2', c: '5', late: 'yes' }, 'webhooks come after policies');
+  t.equal(calls.length, 1);
+  const settled = { own: 'x', a: '5', b: '5', c: '5', late: 'yes' };
+  const same = await api.request('POST', `${configMaps}?dryRun=All`, { body: configMap('own', settled) });
+  t.same(same.body.data, settled);
+  await removeAll(policies, bindings, 'mutatingwebhookconfigurations');
+});
 
-await t.test('what validating policies do wrong with the types of their objects stands in their status', async (t) => {
+await t.test('type errors of a validating policy are reported in its status', async (t) => {
   const policies = `${registration}/validatingadmissionpolicies`;
   const about = (group: string, resource: string): object => ({
     matchConstraints: {
@@ -422,16 +413,12 @@ await t.test('what validating policies do wrong with the types of their objects 
   });
   const checked = async (name: string, spec: object): Promise<unknown> => {
     await create(policies, policy('Validating', name, spec));
-    return await eventually(
-      async () => {
-        const { body } = await api.request('GET', `${policies}/${name}`);
-        const status = (body as unknown as { status?: { observedGeneration?: number; typeChecking?: unknown } }).status;
-        if (status?.typeChecking === undefined) throw new Error(JSON.stringify(body));
-        t.equal(status.observedGeneration, 1);
-        return status.typeChecking;
-      },
-      { deadlineMs: 60_000 },
-    );
+    await settle();
+    const { status } = (await api.request('GET', `${policies}/${name}`)).body as {
+      status?: { observedGeneration?: number; typeChecking?: unknown };
+    };
+    t.equal(status?.observedGeneration, 1);
+    return status?.typeChecking;
   };
   t.same(
     await checked('right', {

@@ -1,8 +1,7 @@
 /** Values encrypted in the store. */
 import t from 'tap';
-import { EtcdClient } from '@naru/etcd-client';
 import { parseEncryptionConfig } from '../src/storage/encryption/encryption-config.ts';
-import { ApiFixture, startStore } from './api-fixture.ts';
+import { ApiFixture, etcdClientOf, startStore } from './api-fixture.ts';
 
 const key = (byte: number): string => Buffer.alloc(32, byte).toString('base64');
 const config = (providers: readonly string[], resources = '[secrets]'): string =>
@@ -11,7 +10,7 @@ const provider = (name: string, keyName: string, byte: number): string =>
   `${name}: {keys: [{name: ${keyName}, secret: ${key(byte)}}]}`;
 const at = '/registry/secrets/default/s';
 
-void t.test('every provider opens what it sealed, and nothing that was changed', (t) => {
+await t.test('every provider decrypts its own ciphertext, and rejects a modified one', (t) => {
   const value = Buffer.from('{"data":"x"}');
   for (const name of ['aescbc', 'aesgcm', 'secretbox']) {
     const encryption = parseEncryptionConfig(config([provider(name, 'key1', 1), 'identity: {}']), '/registry');
@@ -50,7 +49,7 @@ void t.test('every provider opens what it sealed, and nothing that was changed',
   t.end();
 });
 
-void t.test('a wrong configuration is told of', (t) => {
+await t.test('an invalid configuration is rejected', (t) => {
   t.throws(() => parseEncryptionConfig('kind: Other', '/registry'), { message: /--encryption-provider-config/u });
   t.throws(() => parseEncryptionConfig(config(['aescbc: {keys: [{name: k, secret: YWJj}]}']), '/registry'), {
     message: /resources\[0\]\.providers\[0\]\.aescbc\.keys\[0\]\.secret: secret is not of the expected length/u,
@@ -59,37 +58,34 @@ void t.test('a wrong configuration is told of', (t) => {
   t.end();
 });
 
-void t.test(
-  'Secrets are encrypted in the store, and after a rotation anew by a write that changes nothing',
-  async (t) => {
-    await using store = await startStore();
-    await using client = new EtcdClient({ endpoints: [store.clientUrl] });
-    const stored = async (): Promise<string> => {
-      const { kvs } = await client.range({ key: Buffer.from(at) });
-      return kvs[0]?.value.toString('latin1') ?? '';
-    };
-    const secret = { apiVersion: 'v1', kind: 'Secret', metadata: { name: 's' }, data: { password: 'aHVudGVyMg==' } };
-    const path = '/api/v1/namespaces/default/secrets';
-    const first = parseEncryptionConfig(config([provider('aescbc', 'key1', 1), 'identity: {}']), '/registry');
-    {
-      await using api = await ApiFixture.start(store, { encryption: first });
-      const created = await api.request('POST', path, { body: secret });
-      t.equal(created.status, 201, created.text);
-      t.match(await stored(), /^k8s:enc:aescbc:v1:key1:/u);
-      const read = await api.request('GET', `${path}/s`);
-      t.match(read.body.data, { password: 'aHVudGVyMg==' }, 'seen by the watch');
-    }
-    const second = parseEncryptionConfig(
-      config([provider('aesgcm', 'key2', 2), provider('aescbc', 'key1', 1)]),
-      '/registry',
-    );
-    await using api = await ApiFixture.start(store, { encryption: second });
+await t.test('Secrets are encrypted at rest, and a no-op write re-encrypts them after a key rotation', async (t) => {
+  await using store = await startStore();
+  await using client = etcdClientOf(store);
+  const stored = async (): Promise<string> => {
+    const { kvs } = await client.range({ key: Buffer.from(at) });
+    return kvs[0]?.value.toString('latin1') ?? '';
+  };
+  const secret = { apiVersion: 'v1', kind: 'Secret', metadata: { name: 's' }, data: { password: 'aHVudGVyMg==' } };
+  const path = '/api/v1/namespaces/default/secrets';
+  const first = parseEncryptionConfig(config([provider('aescbc', 'key1', 1), 'identity: {}']), '/registry');
+  {
+    await using api = await ApiFixture.start(store, { encryption: first });
+    const created = await api.request('POST', path, { body: secret });
+    t.equal(created.status, 201, created.text);
+    t.match(await stored(), /^k8s:enc:aescbc:v1:key1:/u);
     const read = await api.request('GET', `${path}/s`);
-    t.match(read.body.data, { password: 'aHVudGVyMg==' }, 'read from the store at the start');
-    const replaced = await api.request('PUT', `${path}/s`, { body: read.body });
-    t.equal(replaced.status, 200, replaced.text);
-    t.match(await stored(), /^k8s:enc:aesgcm:v1:key2:/u);
-    const deleted = await api.request('DELETE', `${path}/s`);
-    t.equal(deleted.status, 200, deleted.text);
-  },
-);
+    t.match(read.body.data, { password: 'aHVudGVyMg==' }, 'seen by the watch');
+  }
+  const second = parseEncryptionConfig(
+    config([provider('aesgcm', 'key2', 2), provider('aescbc', 'key1', 1)]),
+    '/registry',
+  );
+  await using api = await ApiFixture.start(store, { encryption: second });
+  const read = await api.request('GET', `${path}/s`);
+  t.match(read.body.data, { password: 'aHVudGVyMg==' }, 'read from the store at the start');
+  const replaced = await api.request('PUT', `${path}/s`, { body: read.body });
+  t.equal(replaced.status, 200, replaced.text);
+  t.match(await stored(), /^k8s:enc:aesgcm:v1:key2:/u);
+  const deleted = await api.request('DELETE', `${path}/s`);
+  t.equal(deleted.status, 200, deleted.text);
+});

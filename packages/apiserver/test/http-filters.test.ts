@@ -1,8 +1,7 @@
 /** What a request passes before it is handled: who sends it, for whom, whether they may, and what is logged of that. */
 import { once } from 'node:events';
-import { connect, type AddressInfo } from 'node:net';
-import { silentLogger } from '@naru/component';
-import { eventually, testEnvironment, VirtualClock } from '@naru/testkit';
+import { acceptStream, silentLogger } from '@naru/component';
+import { InProcessNetwork, settle, testEnvironment, VirtualClock } from '@naru/testkit';
 import t from 'tap';
 import { parseAuditPolicy } from '../src/audit/audit-policy.ts';
 import { Auditor } from '../src/audit/auditor.ts';
@@ -12,6 +11,7 @@ import type { Authorizer } from '../src/authorization/authorizer.ts';
 import type { ApiRequest } from '../src/server/api-request.ts';
 import { createHttpServer } from '../src/server/http-server.ts';
 import { ServerMetrics } from '../src/server/metrics.ts';
+import { ApiClient, type Answer } from './api-fixture.ts';
 
 const clock = new VirtualClock();
 const tokens = new Map<string, UserInfo>([
@@ -68,26 +68,24 @@ const app = createHttpServer({
     return { type: 'value', code: 200, value: { kind: 'Status', user, bytes } };
   },
 });
-await app.listen({ host: '127.0.0.1', port: 0 });
-t.teardown(async () => await app.close());
-const { port } = app.server.address() as AddressInfo;
+using network = new InProcessNetwork();
 
-interface Reply {
-  readonly status: number;
-  readonly value: { readonly user?: UserInfo; readonly bytes?: number; readonly message?: string };
+async function clientOf(server: typeof app): Promise<ApiClient> {
+  await server.ready();
+  return new ApiClient(network.connectTo({ accept: (stream) => acceptStream(server.server, stream) }));
 }
 
-async function send(path: string, headers: [string, string][] = [], init: RequestInit = {}): Promise<Reply> {
+const client = await clientOf(app);
+
+async function post(path: string, raw: string): Promise<Answer> {
   events = [];
-  const all: [string, string][] = [['authorization', 'Bearer admin'], ...headers];
-  const answer = await fetch(`http://127.0.0.1:${port}${path}`, { ...init, headers: all });
-  return { status: answer.status, value: (await answer.json()) as Reply['value'] };
+  return await client.request('POST', path, { raw });
 }
 
 /** Sends text as it is, so that headers may come twice, and resolves with the answer. */
 async function sendRaw(lines: readonly string[], encoding: BufferEncoding = 'utf8'): Promise<string> {
   events = [];
-  const socket = connect(port, '127.0.0.1').setEncoding('utf8');
+  const socket = client.connect().setEncoding('utf8');
   socket.write(`${lines.join('\r\n')}\r\nconnection: close\r\n\r\n`, encoding);
   let answer = '';
   for await (const chunk of socket as AsyncIterable<string>) answer += chunk;
@@ -102,7 +100,7 @@ const asAdmin = (path: string, ...headers: string[]): string[] => [
   ...headers,
 ];
 
-void t.test('one is taken for whom one names, commas and accents included', async (t) => {
+await t.test('impersonation headers keep commas and non-ASCII characters', async (t) => {
   const answer = await sendRaw(
     asAdmin(
       secrets,
@@ -136,13 +134,11 @@ void t.test('one is taken for whom one names, commas and accents included', asyn
   t.match(await sendRaw(asAdmin(secrets, 'impersonate-group: devs')), /^HTTP\/1\.1 500/u);
 });
 
-void t.test('the audit log has failed logins and refused impersonations, by who sends them', async (t) => {
-  const closed = async (stage: string): Promise<AuditEvent> =>
-    await eventually(() => {
-      const found = events.find((each) => each.stage === stage);
-      if (found === undefined) throw new Error(`no event of ${stage}`);
-      return found;
-    });
+await t.test('authentication failures and impersonation are audited under the real user', async (t) => {
+  const closed = async (stage: string): Promise<AuditEvent | undefined> => {
+    await settle();
+    return events.find((each) => each.stage === stage);
+  };
   t.match(await sendRaw([`GET ${secrets} HTTP/1.1`, 'host: x', 'authorization: Bearer wrong']), /^HTTP\/1\.1 401/u);
   t.match(await closed('ResponseStarted'), {
     user: {},
@@ -164,7 +160,7 @@ void t.test('the audit log has failed logins and refused impersonations, by who 
   t.match(await closed('ResponseStarted'), { responseStatus: { code: 400, message: /invalid timeout/u } });
 });
 
-void t.test('an impersonation that is refused is logged', async (t) => {
+await t.test('a forbidden impersonation is audited', async (t) => {
   const strict = createHttpServer({
     tls: undefined,
     authenticator: createAuthenticator({ clock, tokens }),
@@ -181,35 +177,31 @@ void t.test('an impersonation that is refused is logged', async (t) => {
     handlePath: () => Promise.resolve(false),
     handleApi: () => Promise.reject(new Error('not reached')),
   });
-  t.teardown(async () => await strict.close());
   events = [];
-  const headers = { authorization: 'Bearer admin', 'impersonate-user': 'root' };
-  const base = await strict.listen({ host: '127.0.0.1', port: 0 });
-  t.equal((await fetch(base + secrets, { headers })).status, 403);
-  await eventually(() => {
-    if (events.length < 2) throw new Error('not yet');
-  });
+  const headers = { 'impersonate-user': 'root' };
+  t.equal((await (await clientOf(strict)).request('GET', secrets, { headers })).status, 403);
+  await settle();
+
   t.match(events, [
     { stage: 'RequestReceived', user: { username: 'admin' } },
     { stage: 'ResponseComplete', user: { username: 'admin' }, responseStatus: { code: 403 } },
   ]);
 });
 
-void t.test('what passes through to others is of any size, and not in the log', async (t) => {
+await t.test('proxied bodies have no size limit and are not audited', async (t) => {
   const body = JSON.stringify({ password: 'hunter2', filler: 'x'.repeat(5 * 1024 * 1024) });
   const proxied = '/api/v1/namespaces/x/services/web/proxy/login';
-  t.match(await send(proxied, [], { method: 'POST', body }), { status: 200, value: { bytes: body.length } });
-  await eventually(() => {
-    if (events.every(({ stage }) => stage !== 'ResponseComplete')) throw new Error('not yet');
-  });
+  t.match(await post(proxied, body), { status: 200, body: { bytes: body.length } });
+  await settle();
+  t.match(events.at(-1), { stage: 'ResponseComplete' });
   t.notMatch(JSON.stringify(events), /hunter2/u);
   t.match(events[0], { objectRef: { resource: 'services', name: 'web', subresource: 'proxy' } });
-  t.equal((await send('/api/v1/namespaces/x/secrets', [], { method: 'POST', body })).status, 413);
-  t.equal((await send('/api/v1/namespaces/x/secrets', [], { method: 'POST', body: '{"a":"hunter2"}' })).status, 200);
+  t.equal((await post('/api/v1/namespaces/x/secrets', body)).status, 413);
+  t.equal((await post('/api/v1/namespaces/x/secrets', '{"a":"hunter2"}')).status, 200);
   t.match(JSON.stringify(events), /"requestObject":\{"a":"hunter2"\}/u);
 });
 
-void t.test('a browser’s WebSocket brings its token as a subprotocol', async (t) => {
+await t.test('a WebSocket can carry its bearer token as a subprotocol', async (t) => {
   const exec = '/api/v1/namespaces/x/pods/p/exec?command=id';
   const offer = async (...protocols: string[]): Promise<string> => {
     handled = undefined;
@@ -236,13 +228,12 @@ void t.test('a browser’s WebSocket brings its token as a subprotocol', async (
     t.match(await offer(...protocols), /^HTTP\/1\.1 401/u, protocols.join(', '));
 });
 
-void t.test('a body that does not arrive ends with the request’s time', async (t) => {
-  const socket = connect(port, '127.0.0.1').setEncoding('utf8');
+await t.test('an incomplete body ends at the request timeout', async (t) => {
+  const socket = client.connect().setEncoding('utf8');
   const head = [`POST ${secrets} HTTP/1.1`, 'host: x', 'authorization: Bearer admin', 'content-length: 100'];
   socket.write(`${head.join('\r\n')}\r\n\r\n{`);
-  await eventually(() => {
-    if (clock.pending === 0) throw new Error('not yet begun');
-  });
+  await settle();
+
   const [answered, closed] = [once(socket, 'data'), once(socket, 'close')];
   await clock.advance(60_000);
   t.match(String(await answered), /^HTTP\/1\.1 504/u);

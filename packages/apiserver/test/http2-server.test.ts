@@ -2,9 +2,10 @@
 import { EventEmitter, once } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { connect, constants, type ClientHttp2Session } from 'node:http2';
-import { connect as connectTcp, createServer, type AddressInfo, type Socket } from 'node:net';
+import type { Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
 import { text } from 'node:stream/consumers';
-import { VirtualClock } from '@naru/testkit';
+import { InProcessNetwork, VirtualClock } from '@naru/testkit';
 import t, { type Test } from 'tap';
 import type { Http2Response } from '../src/server/http2/http2-response.ts';
 import { Http2Server } from '../src/server/http2/http2-server.ts';
@@ -12,8 +13,8 @@ import { answerOf, closeOf } from './http2-client.ts';
 
 interface Connection {
   readonly clock: VirtualClock;
-  readonly client: Socket;
-  readonly accepted: Socket;
+  readonly client: Duplex;
+  readonly accepted: Duplex;
   readonly startSession: () => ClientHttp2Session;
   /** The next request for a path other than /ok. The test answers it. */
   readonly nextRequest: () => Promise<[IncomingMessage, ServerResponse]>;
@@ -30,15 +31,14 @@ async function newConnection(test: Test): Promise<Connection> {
       else events.emit('request', request, response);
     },
   });
-  const listener = createServer((socket) => server.accept(socket)).listen(0, '127.0.0.1');
-  await once(listener, 'listening');
-  const client = connectTcp((listener.address() as AddressInfo).port, '127.0.0.1').on('error', () => {});
-  const [accepted] = (await once(listener, 'connection')) as [Socket];
-  test.teardown(() => {
-    listener.close();
-    server.closeAllConnections();
-    client.destroy();
-  });
+  const network = new InProcessNetwork();
+  const accepting = Promise.withResolvers<Duplex>();
+  const client = network
+    .connectTo({ accept: accepting.resolve })()
+    .on('error', () => {});
+  const accepted = await accepting.promise;
+  server.accept(accepted as Socket);
+  test.teardown(() => network[Symbol.dispose]());
   const options = { createConnection: () => client, maxSendHeaderBlockLength: 2 ** 24 };
   return {
     clock,

@@ -17,8 +17,6 @@ import t, { type Test } from 'tap';
 import { ApiFixture, startStore } from './api-fixture.ts';
 import { answerOf, closeOf, type Http2Answer } from './http2-client.ts';
 
-t.setTimeout(180_000);
-
 const MAPS = '/api/v1/namespaces/default/configmaps';
 const authority = await TestAuthority.create('ca');
 const ca = authority.cert;

@@ -12,7 +12,7 @@ import { parseAuditPolicy } from '../src/audit/audit-policy.ts';
 import { parseTokenFile } from '../src/authentication/token-file-authenticator.ts';
 import { requestInfoOf, splitUrl } from '../src/request/request-info.ts';
 import { parseEncryptionConfig } from '../src/storage/encryption/encryption-config.ts';
-import { ApiFixture, startStore, type Answer } from './api-fixture.ts';
+import { ApiFixture, startVirtualStore, type Answer } from './api-fixture.ts';
 
 const configMap = (name: string, value: string): string =>
   `apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: ${name}\ndata:\n  a: ${value}\n`;
@@ -20,7 +20,7 @@ const pod = (name: string, spec: string): string =>
   `apiVersion: v1\nkind: Pod\nmetadata: {name: ${name}}\nspec:\n  ${spec}\n  containers: [{name: c, image: busybox}]\n`;
 
 await t.test('request bodies', async (t) => {
-  await using store = await startStore();
+  await using store = await startVirtualStore();
   await using api = await ApiFixture.start(store);
   const send = async (
     resource: string,

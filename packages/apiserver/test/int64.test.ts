@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { text as textOf } from 'node:stream/consumers';
 import t from 'tap';
 import { patchTypes } from '@naru/api';
-import { eventually, TestAuthority } from '@naru/testkit';
+import { settle, TestAuthority } from '@naru/testkit';
 import { ApiFixture, startStore, type RequestOptions } from './api-fixture.ts';
 
 const [MAX, MIN, ODD] = ['9223372036854775807', '-9223372036854775808', '9007199254740993'];
@@ -60,14 +60,16 @@ spec:
   names: {plural: counters, kind: Counter}
   versions:${version('v1')}${version('v2')}`),
 );
-await eventually(async () => await send(200, 'GET', counters), { deadlineMs: 60_000 });
+await settle();
 
 await t.test('a custom resource is read back exactly in every form', async (t) => {
   const fields = `"count":${MAX},"free":["한",${MIN},{"a":${ODD}}]`;
   t.match(await send(201, 'POST', counters, counter('read', fields)), fields);
   for (const path of [`${counters}/read`, counters, `${countersIn('v2')}/read`, countersIn('v2')])
     t.match(await send(200, 'GET', path), fields, path);
-  t.match(await send(200, 'GET', `${counters}?watch=1&timeoutSeconds=1`), fields, 'watch');
+  const watch = await api.stream('GET', `${counters}?watch=1`);
+  t.match(String(await once(watch, 'data')), fields, 'watch');
+  watch.destroy();
   t.match(await send(200, 'GET', `${counters}?fieldSelector=count%3D${MAX}`), fields, 'field selector');
   t.match(await send(200, 'GET', `${counters}/read?pretty=true`), `"count": ${MAX}`);
   t.match(await send(200, 'GET', `${counters}/read`), `"odd":${ODD}`, 'default');
@@ -122,8 +124,7 @@ await t.test('schemas and CEL rules see the exact value', async (t) => {
 await t.test('a built-in kind keeps it through protobuf, a strategic merge patch and deletion', async (t) => {
   const field = `"terminationGracePeriodSeconds":${MAX}`;
   t.match(await send(201, 'POST', pods, { raw: pod('a', MAX) }), field);
-  const response = await fetch(`${api.url}${pods}/a`, { headers: { authorization: 'Bearer admin', accept: protobuf } });
-  const raw = Buffer.from(await response.arrayBuffer());
+  const { bytes: raw } = await api.request('GET', `${pods}/a`, { headers: { accept: protobuf } });
   t.ok(raw.includes(Buffer.from('ffffffffffffffff7f', 'hex')), 'the varint');
   t.match(await send(200, 'PUT', `${pods}/a`, { type: protobuf, raw }), field);
   const toleration = `{"spec":{"tolerations":[{"operator":"Exists","effect":"NoExecute","tolerationSeconds":${MIN}}]}}`;
@@ -178,12 +179,9 @@ await t.test('mutating webhooks and policies read and write it', async (t) => {
   await send(201, 'POST', `${group}/mutatingadmissionpolicybindings`, {
     body: { metadata, spec: { policyName: 'counters' } },
   });
-  await eventually(
-    async () => {
-      const text = await send(201, 'POST', `${counters}?dryRun=All`, counter('m', '"count":9223372036854775806'));
-      return text.includes(`"count":${MAX}`) && text.includes(`"free":${MIN}`);
-    },
-    { deadlineMs: 30_000 },
-  );
+  await settle();
+  const text = await send(201, 'POST', `${counters}?dryRun=All`, counter('m', '"count":9223372036854775806'));
+  t.match(text, `"count":${MAX}`);
+  t.match(text, `"free":${MIN}`);
   t.match(review, `"count":${MAX}`);
 });

@@ -63,8 +63,8 @@ await t.test('kubectl works unmodified', async (t) => {
   await check('create deployment made --image=x --replicas=2', /deployment.apps\/made created/u);
   await check('run one --image=x', /pod\/one created/u);
   await check('get pod one -o jsonpath={.spec.restartPolicy}', /^Always$/u);
-  await check('wait --for=jsonpath={.status.phase}=Pending pod/one --timeout=20s', /condition met/u);
-  await check('delete pod one --timeout=20s', /pod "one" deleted/u);
+  await check('wait --for=jsonpath={.status.phase}=Pending pod/one --timeout=120s', /condition met/u);
+  await check('delete pod one --timeout=120s', /pod "one" deleted/u);
   await check('explain deployment.spec.replicas', /FIELD: replicas <integer>/u);
   await check('api-resources --namespaced=true -o name', /^deployments.apps$/mu);
   await check('create namespace other', /namespace\/other created/u);

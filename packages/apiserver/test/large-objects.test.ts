@@ -4,7 +4,6 @@ import { PassThrough } from 'node:stream';
 import t from 'tap';
 import { secrets, type UnstructuredObject } from '@naru/api';
 import { EtcdError } from '@naru/etcd';
-import { EtcdClient } from '@naru/etcd-client';
 import { CacheWatcher } from '../src/cache/cache-watcher.ts';
 import { newCachedObject, type CachedObject } from '../src/cache/cached-object.ts';
 import { WatchCache } from '../src/cache/watch-cache.ts';
@@ -13,7 +12,7 @@ import { protobufListBody } from '../src/server/negotiation/protobuf-response.ts
 import { encodeObject } from '../src/storage/object-codec.ts';
 import { ObjectStore } from '../src/storage/object-store.ts';
 import { PAGE_KEYS_FIRST, PAGE_KEYS_MAX, scanRange, type RangeReader } from '../src/storage/range-scan.ts';
-import { startStore } from './api-fixture.ts';
+import { etcdClientOf, startStore } from './api-fixture.ts';
 import { asStored } from './object-fixture.ts';
 
 const MIB = 1024 * 1024;
@@ -29,7 +28,7 @@ function cached(name: string, bytes: number): CachedObject {
 
 await t.test('a scan retries a page that is too large, and sees every key once at one revision', async (t) => {
   await using running = await startStore();
-  await using client = new EtcdClient({ endpoints: [running.clientUrl] });
+  await using client = etcdClientOf(running);
   const keys = Array.from({ length: 100 }, (_, i) => `/scan/${String(i).padStart(3, '0')}`);
   for (const [i, key] of keys.entries())
     await client.put({ key: Buffer.from(key), value: Buffer.alloc(i < 60 ? 1 : 9000) });

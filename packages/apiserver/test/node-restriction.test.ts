@@ -34,7 +34,7 @@ async function messageOf(request: AdmissionRequest, objects = store()): Promise<
   return (await refusalOf(admit(plugins(), objects, { ...request, user: n1 }))).message ?? '';
 }
 
-void t.test('a mirror pod belongs to its node and refers to nothing', async (t) => {
+await t.test('a mirror pod belongs to its node and refers to nothing', async (t) => {
   await admit(plugins(), store(), { resource: pods, object: mirror(), user: n1 });
   const harmless = [
     { name: 'a', emptyDir: {} },
@@ -90,7 +90,7 @@ void t.test('a mirror pod belongs to its node and refers to nothing', async (t) 
   t.match(await refusalOf(admit(plugins(), store(), bySomebody)), { message: /mirror pod may not reference secrets/u });
 });
 
-void t.test('a kubelet writes objects of its own name only', async (t) => {
+await t.test('a kubelet writes objects of its own name only', async (t) => {
   const named = (name: string, more: object = {}, namespace?: string) => ({ metadata: { name, namespace }, ...more });
   const spec = { nodeName: 'n2' };
   for (const [resource, object, why] of [
@@ -121,7 +121,7 @@ void t.test('a kubelet writes objects of its own name only', async (t) => {
   );
 });
 
-void t.test('a kubelet says of a claim how large it has become, and nothing else', async (t) => {
+await t.test('a kubelet says of a claim how large it has become, and nothing else', async (t) => {
   const claim = (status: object, labels: object = {}) => ({
     metadata: { name: 'c', namespace: 'ns', labels },
     spec: { volumeName: 'v' },
@@ -134,7 +134,7 @@ void t.test('a kubelet says of a claim how large it has become, and nothing else
     t.match(await messageOf({ ...update, oldObject, object }), /not allowed to update fields other than/u);
 });
 
-void t.test('a kubelet gets tokens for its pods, and for whom they speak to', async (t) => {
+await t.test('a kubelet gets tokens for its pods, and for whom they speak to', async (t) => {
   const volumes = [
     { name: 'a', projected: { sources: [{ serviceAccountToken: { path: 't', audience: 'vault' } }] } },
     { name: 'b', projected: { sources: [{ serviceAccountToken: { path: 't' } }] } },
@@ -196,7 +196,7 @@ void t.test('a kubelet gets tokens for its pods, and for whom they speak to', as
     t.match((await refusalOf(asked)).message, why);
 });
 
-void t.test('a kubelet asks for certificates of its own name', async (t) => {
+await t.test('a kubelet asks for certificates of its own name', async (t) => {
   const ask = async (names: readonly string[], signerName: string): Promise<unknown> => {
     const request = await signingRequestFor([{ O: ['system:nodes'] }, ...names.map((name) => ({ CN: [name] }))]);
     const object = { metadata: { name: 'csr' }, spec: { signerName, request, usages: [] } };
@@ -210,7 +210,7 @@ void t.test('a kubelet asks for certificates of its own name', async (t) => {
   await ask(['anything'], 'example.com/other');
 });
 
-void t.test('a kubelet that is authorized to delete a CertificateSigningRequest may do so', async (t) => {
+await t.test('a kubelet that is authorized to delete a CertificateSigningRequest may do so', async (t) => {
   const oldObject = { metadata: { name: 'csr' }, spec: { signerName: 'kubernetes.io/kubelet-serving' } };
   await t.resolves(
     admit(plugins(), store(), { resource: certificateSigningRequests, operation: 'DELETE', oldObject, user: n1 }),

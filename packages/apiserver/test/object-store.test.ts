@@ -5,12 +5,12 @@ import { connect, createServer, type AddressInfo } from 'node:net';
 import t, { type Test } from 'tap';
 import { BATCH_PATH } from '@naru/etcd';
 import { EtcdClient } from '@naru/etcd-client';
-import { startStore, StoreRecorder } from '@naru/testkit';
+import { freePort, startStore, StoreRecorder } from '@naru/testkit';
 import { ObjectStore } from '../src/storage/object-store.ts';
 import { toStatusError } from '../src/storage/storage-errors.ts';
 
-const storeProcess = await startStore();
-t.teardown(async () => await storeProcess[Symbol.asyncDispose]());
+const backend = await startStore();
+t.teardown(async () => await backend[Symbol.asyncDispose]());
 
 /** What becomes of a connection: all is well, its request is never delivered, its answer is not, or its request comes late. */
 type Fate = 'served' | 'requestLost' | 'answerLost' | 'requestLate';
@@ -20,7 +20,7 @@ const lateRequests: (() => Promise<void>)[] = [];
 
 /** A store behind a network that does to each new connection what is next in `fates`, and serves the rest. */
 async function storeBehind(test: Test, fates: Fate[], onAnswerLost?: () => Promise<unknown>): Promise<ObjectStore> {
-  const { hostname, port } = new URL(storeProcess.clientUrl);
+  const { hostname, port } = new URL(backend.clientUrl);
   const proxy = createServer((inner) => {
     const fate = fates.shift() ?? 'served';
     inner.on('error', () => undefined);
@@ -79,8 +79,8 @@ for (const fate of ['requestLost', 'answerLost'] as const) {
 await t.test(
   'the creates of a batch whose response is lost are applied once, and report their revisions',
   async (t) => {
-    await using kvRaft = await startStore('kv-raft');
-    await using recorder = await StoreRecorder.start(kvRaft);
+    await using batching = await startStore('in-memory');
+    await using recorder = await StoreRecorder.start(batching);
     await using client = new EtcdClient({ endpoints: [recorder.clientUrl] });
     using store = new ObjectStore(client, systemClock);
     await store.currentRevision();
@@ -94,7 +94,7 @@ await t.test(
   },
 );
 
-await t.test('a write that another one may have followed is not taken for done, nor done again', async (t) => {
+await t.test('a write whose lost response was followed by another write has an unknown outcome', async (t) => {
   const key = '/registry/overtaken';
   const created = await direct.create(key, Buffer.from('first'));
   const store = await storeBehind(t, ['answerLost'], async () => {
@@ -111,14 +111,14 @@ async function remove(key: string): Promise<void> {
   await direct.delete(key, (await direct.get(key))?.modRevision ?? 0);
 }
 
-await t.test('a create whose answer is lost does not bring back what another has deleted', async (t) => {
+await t.test('a create whose response is lost does not restore a deleted key', async (t) => {
   const key = '/registry/deleted-meanwhile';
   const store = await storeBehind(t, ['answerLost'], async () => await remove(key));
   t.match(await store.create(key, Buffer.from('ours')), { succeeded: true });
   t.equal(await direct.get(key), undefined);
 });
 
-await t.test('creates that arrive late do not bring back what was deleted since', async (t) => {
+await t.test('delayed creates do not restore deleted keys', async (t) => {
   const keys = ['/registry/late-1', '/registry/late-2', '/registry/late-3'];
   const store = await storeBehind(t, ['requestLate', 'requestLate', 'requestLate']);
   for (const result of await Promise.all(keys.map(async (key) => await store.create(key, Buffer.from('ours')))))
@@ -131,7 +131,7 @@ await t.test('creates that arrive late do not bring back what was deleted since'
   t.match(await direct.create('/registry/later', Buffer.from('y')), { succeeded: false });
 });
 
-await t.test('a write whose answers are all lost rejects', async (t) => {
+await t.test('a write fails when all its attempts are lost', async (t) => {
   const store = await storeBehind(
     t,
     Array.from({ length: 50 }, () => 'requestLost' as const),
@@ -140,12 +140,9 @@ await t.test('a write whose answers are all lost rejects', async (t) => {
   t.equal(await direct.get('/registry/never'), undefined);
 });
 
-await t.test('where most members are down, that is what is said', async (t) => {
-  const closed = createServer().listen(0, '127.0.0.1');
-  await once(closed, 'listening');
-  const gone = `http://127.0.0.1:${(closed.address() as AddressInfo).port}`;
-  await new Promise((done) => closed.close(done));
-  // A member that is left without the others: it takes requests, and gives them up.
+await t.test('the error reports a lost quorum', async (t) => {
+  const gone = `http://127.0.0.1:${await freePort()}`;
+  // A member without a quorum accepts requests, and they time out.
   const alone = createHttpServer((request, response) => {
     const isStatus = request.url === '/v3/maintenance/status';
     response.statusCode = isStatus ? 200 : 503;

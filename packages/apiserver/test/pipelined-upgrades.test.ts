@@ -1,14 +1,13 @@
-import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import t from 'tap';
-import { ApiFixture, startStore } from './api-fixture.ts';
+import { ApiFixture, startVirtualStore } from './api-fixture.ts';
 
 await t.test('an exec that follows a list on the same connection is answered after it', async (t) => {
-  await using store = await startStore();
+  await using store = await startVirtualStore();
   await using api = await ApiFixture.start(store);
   const pods = '/api/v1/namespaces/default/pods';
   const headers = 'host: api\r\nauthorization: Bearer admin\r\n';
-  const socket = connect(api.server.port, '127.0.0.1');
+  const socket = api.connect();
   // In one write, so that the upgrade is parsed while the list still owns the socket.
   socket.write(
     `GET ${pods} HTTP/1.1\r\n${headers}\r\n` +

@@ -1,11 +1,10 @@
 /** Pod validation through the API: rules across fields, status updates, features of 1.36, and pods that were stored earlier. */
 import { setPodSpecDefaults, type Pod } from '@naru/api';
-import { EtcdClient } from '@naru/etcd-client';
 import t from 'tap';
-import { ApiFixture, startStore, type Answer } from './api-fixture.ts';
+import { ApiFixture, etcdClientOf, startVirtualStore, type Answer } from './api-fixture.ts';
 import { podCases, podUpdateCases } from './strategies/pod-cases-data.ts';
 
-await using store = await startStore();
+await using store = await startVirtualStore();
 await using api = await ApiFixture.start(store);
 
 const pods = '/api/v1/namespaces/default/pods';
@@ -138,7 +137,7 @@ await t.test('a stored pod that breaks newer rules can be read, updated and dele
     spec: { ...spec, resources: { limits: { memory: '1Gi' }, requests: { memory: '1Gi' } } },
     status: { phase: 'Running', podIP: 'any text', qosClass: 'Burstable' },
   };
-  await using etcd = new EtcdClient({ endpoints: [store.clientUrl] });
+  await using etcd = etcdClientOf(store);
   await etcd.put({ key: Buffer.from('/registry/pods/default/old'), value: Buffer.from(JSON.stringify(pod)) });
   t.equal(podOf(await api.request('GET', `${pods}/old`)).status?.podIP, 'any text');
   t.equal(errorOf(await patch('old/status', { status: { phase: 'Failed' } })), undefined);

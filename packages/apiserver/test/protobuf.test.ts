@@ -14,7 +14,7 @@ import {
 import { messageNameOf, ProtobufMessages } from '../src/protobuf/messages.ts';
 import { protobufCodec } from '../src/protobuf/protobuf-codec.ts';
 import { protobufEncoder } from '../src/server/negotiation/protobuf-response.ts';
-import { ApiFixture, startStore } from './api-fixture.ts';
+import { ApiFixture, startVirtualStore } from './api-fixture.ts';
 import { decodeEvent } from './protobuf-events.ts';
 import { SchemaArbitrary } from './schema-arbitrary.ts';
 
@@ -99,7 +99,7 @@ await t.test('every built-in kind is the same after JSON, protobuf, JSON', (t) =
   t.end();
 });
 
-await t.test('zeros that were meant come through, those that were not set do not', (t) => {
+await t.test('explicit zero values survive, and unset fields stay unset', (t) => {
   const deployment = {
     kind: 'Deployment',
     apiVersion: 'apps/v1',
@@ -135,20 +135,14 @@ interface Answer {
 }
 
 await t.test('a server speaks protobuf', async (t) => {
-  await using store = await startStore();
+  await using store = await startVirtualStore();
   await using api = await ApiFixture.start(store);
 
   const ask = async (method: string, path: string, body?: object, accept = protobufType): Promise<Answer> => {
-    const answer = await fetch(api.url + path, {
-      method,
-      headers: {
-        authorization: 'Bearer admin',
-        accept,
-        ...(body === undefined ? {} : { 'content-type': protobufType }),
-      },
-      ...(body === undefined ? {} : { body: protobufCodec.encode(body as Record<string, unknown>) }),
-    });
-    const bytes = Buffer.from(await answer.arrayBuffer());
+    const content =
+      body === undefined ? {} : { type: protobufType, raw: protobufCodec.encode(body as Record<string, unknown>) };
+    const answer = await api.request(method, path, { ...content, headers: { accept } });
+    const { bytes } = answer;
     const type = answer.headers.get('content-type') ?? '';
     const decoded = type === protobufType ? protobufCodec.decode(bytes) : JSON.parse(bytes.toString());
     return { status: answer.status, type, body: decoded as Record<string, unknown> };
@@ -211,15 +205,13 @@ await t.test('a server speaks protobuf', async (t) => {
 
   await t.test('a watch: length-delimited frames of objects, bookmarks and errors', async (t) => {
     const frames = async (query: string, count: number): Promise<[string, Record<string, unknown>][]> => {
-      const abort = new AbortController();
-      const answer = await fetch(`${api.url}${configMaps}?watch=true&${query}`, {
-        headers: { authorization: 'Bearer admin', accept: protobufType },
-        signal: abort.signal,
+      const answer = await api.stream('GET', `${configMaps}?watch=true&${query}`, {
+        headers: { accept: protobufType },
       });
-      t.equal(answer.headers.get('content-type'), `${protobufType};stream=watch`);
+      t.equal(answer.headers['content-type'], `${protobufType};stream=watch`);
       const found: [string, Record<string, unknown>][] = [];
       let rest = Buffer.alloc(0);
-      for await (const chunk of answer.body ?? []) {
+      for await (const chunk of answer) {
         rest = Buffer.concat([rest, chunk as Uint8Array]);
         while (rest.length >= 4 && rest.length >= 4 + rest.readUInt32BE(0)) {
           found.push(readEvent(rest.subarray(4, 4 + rest.readUInt32BE(0))));
@@ -227,7 +219,6 @@ await t.test('a server speaks protobuf', async (t) => {
         }
         if (found.length >= count) break;
       }
-      abort.abort();
       return found;
     };
     const query = 'sendInitialEvents=true&resourceVersionMatch=NotOlderThan&allowWatchBookmarks=true';

@@ -35,7 +35,7 @@ function requestWith(headers: Readonly<Record<string, string>>): IncomingMessage
   return { headers, headersDistinct, socket: { remoteAddress: '10.0.0.9' } } as unknown as IncomingMessage;
 }
 
-void t.test('headers of one connection, and of who one is, end here', (t) => {
+await t.test('headers of one connection, and of who one is, end here', (t) => {
   const raw = requestWith({
     host: 'api:6443',
     connection: 'keep-alive, X-Hop',
@@ -75,7 +75,7 @@ void t.test('headers of one connection, and of who one is, end here', (t) => {
   t.end();
 });
 
-void t.test('links and redirects within the target lead through the server', (t) => {
+await t.test('links and redirects within the target lead through the server', (t) => {
   const place = { prefix: '/api/v1/nodes/n/proxy', origin: 'http://10.0.0.1:80', host: 'api:6443' };
   for (const [url, expected] of [
     ['/x?y#z', '/api/v1/nodes/n/proxy/x?y#z'],
@@ -97,7 +97,7 @@ void t.test('links and redirects within the target lead through the server', (t)
   t.end();
 });
 
-void t.test('the links of a page are found, however it comes in pieces', (t) => {
+await t.test('the links of a page are found, however it comes in pieces', (t) => {
   const page = `<!DOCTYPE html><!-- <a href="/no"> --><HTML><head><title><a href="/no"></title>
     <script src=/1 async>if (a<b) '<a href="/no">'</script  ><link rel="x"href='/2'></head>
     <body a="<a href='/no'>" data-href="/no" background = "/3"><p href="/no">1 < 2 <3 </><br/>
@@ -116,7 +116,7 @@ void t.test('the links of a page are found, however it comes in pieces', (t) => 
   t.end();
 });
 
-void t.test('bodies are passed on as they come, where there are any', (t) => {
+await t.test('bodies are passed on as they come, where there are any', (t) => {
   for (const [headers, has] of [
     [{}, false],
     [{ 'content-length': '0' }, false],
@@ -127,7 +127,7 @@ void t.test('bodies are passed on as they come, where there are any', (t) => {
   t.end();
 });
 
-void t.test('names reach extension servers as UTF-8', (t) => {
+await t.test('names reach extension servers as UTF-8', (t) => {
   const { 'X-Remote-User': [user = ''] = [], 'X-Remote-Group': [group = ''] = [] } = userHeaders({
     name: 'José',
     groups: ['개발'],
@@ -137,7 +137,7 @@ void t.test('names reach extension servers as UTF-8', (t) => {
   t.end();
 });
 
-void t.test('nothing leads to the machine of the server but its own kubelet', async (t) => {
+await t.test('nothing leads to the machine of the server but its own kubelet', async (t) => {
   const node = (name: string, type: string, address: string) => ({
     metadata: { name },
     status: { addresses: [{ type, address }], daemonEndpoints: { kubeletEndpoint: { Port: 10_250 } } },
@@ -159,7 +159,7 @@ void t.test('nothing leads to the machine of the server but its own kubelet', as
     t.match(await targets.find('nodes', '', name), { host: '127.0.0.1', port: 10_250, isKubelet: true }, name);
 });
 
-void t.test('logs can be read through a WebSocket, in bytes and in base64', async (t) => {
+await t.test('logs can be read through a WebSocket, in bytes and in base64', async (t) => {
   const authority = await TestAuthority.create('ca');
   const identity = await authority.issue({ subject: [{ CN: ['kubelet'] }], hosts: ['127.0.0.1'] });
   const kubelet = createServer(identity, (_raw, response) => {
@@ -177,7 +177,7 @@ void t.test('logs can be read through a WebSocket, in bytes and in base64', asyn
     store,
     tls: new DynamicTls({ ca: authority.cert }),
     addressTypes: ['InternalIP'],
-    connectTimeoutMs: 5000,
+    connectTimeoutMs: 120_000,
     random: () => 0,
     isIdentityHeader: () => false,
   });

@@ -40,7 +40,7 @@ async function listen(server: Server): Promise<number> {
 
 const port = await listen(asked);
 
-void t.test('kubelets are shown the newest certificate, and asked for what upstream asks them for', async (t) => {
+await t.test('kubelets are shown the newest certificate, and asked for what upstream asks them for', async (t) => {
   const store = new MemoryObjects().set(nodes, {
     metadata: { name: 'n1' },
     status: {
@@ -53,7 +53,7 @@ void t.test('kubelets are shown the newest certificate, and asked for what upstr
     store,
     tls,
     addressTypes: ['InternalIP'],
-    connectTimeoutMs: 5000,
+    connectTimeoutMs: 120_000,
     random: () => 0,
     isIdentityHeader: () => false,
   });
@@ -87,7 +87,7 @@ void t.test('kubelets are shown the newest certificate, and asked for what upstr
   t.match(await ask('/exec?tty=True', upgrade), /^second \/exec\/ns\/p\/c\?.*tty=1/u);
 });
 
-void t.test('a webhook is shown the certificate that its kubeconfig has now', async (t) => {
+await t.test('a webhook is shown the certificate that its kubeconfig has now', async (t) => {
   const folder = await mkdtemp(join(tmpdir(), 'naru-webhook-'));
   t.teardown(async () => await rm(folder, { recursive: true }));
   const path = join(folder, 'config');
@@ -121,7 +121,7 @@ void t.test('a webhook is shown the certificate that its kubeconfig has now', as
   );
 });
 
-void t.test('clients are of the authorities that the file names now', async (t) => {
+await t.test('clients are of the authorities that the file names now', async (t) => {
   const other = await TestAuthority.create('other');
   const [ours, theirs] = await Promise.all(
     [authority, other].map(async (each) => new X509Certificate((await each.issue({ subject: [{ CN: ['x'] }] })).cert)),

@@ -1,11 +1,11 @@
 // Options, patches, YAML bodies and continue tokens are read as kube-apiserver reads them.
 import t from 'tap';
 import { patchTypes } from '@naru/api';
-import { ApiFixture, startStore } from './api-fixture.ts';
+import { ApiFixture, etcdClientOf, startVirtualStore } from './api-fixture.ts';
 
 const maps = '/api/v1/namespaces/default/configmaps';
 
-await using store = await startStore();
+await using store = await startVirtualStore();
 await using api = await ApiFixture.start(store);
 
 const create = async (name: string): Promise<unknown> =>
@@ -84,11 +84,8 @@ await t.test('an expired continue token is answered with a token for the remaini
   for (const name of ['a', 'c', 'd']) await add(name);
   const first = await api.request('GET', `${path}?limit=1`);
   const revision = await add('e');
-  const compaction = await fetch(`${store.clientUrl}/v3/kv/compaction`, {
-    method: 'POST',
-    body: JSON.stringify({ revision }),
-  });
-  t.equal(compaction.status, 200);
+  await using etcd = etcdClientOf(store);
+  await etcd.compact({ revision: Number(revision) });
   // Another server has no snapshot of the first page's revision.
   await using other = await ApiFixture.start(store);
   const after = async ({ body }: typeof first): Promise<typeof first> =>

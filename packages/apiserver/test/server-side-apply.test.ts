@@ -1,7 +1,7 @@
 /** Server-side apply and managedFields over HTTP. */
 import t, { type Test } from 'tap';
-import { eventually } from '@naru/testkit';
-import { ApiFixture, startStore, type Answer } from './api-fixture.ts';
+import { settle } from '@naru/testkit';
+import { ApiFixture, startVirtualStore, type Answer } from './api-fixture.ts';
 
 const configMaps = '/api/v1/namespaces/default/configmaps';
 const deployments = '/apis/apps/v1/namespaces/default/deployments';
@@ -33,7 +33,7 @@ const deployment = (name: string, spec: object = {}): object => ({
 });
 
 await t.test('server-side apply', async (t) => {
-  await using store = await startStore();
+  await using store = await startVirtualStore();
   await using api = await ApiFixture.start(store);
   const apply = async (path: string, body: unknown, query = 'fieldManager=m', token = 'admin'): Promise<Answer> =>
     await api.request('PATCH', `${path}?${query}`, { body, type: applyType, token });
@@ -254,12 +254,8 @@ await t.test('server-side apply', async (t) => {
       const roleRef = { apiGroup: 'rbac.authorization.k8s.io', kind: 'Role', name: 'patcher' };
       const subjects = [{ kind: 'User', name: 'joe', apiGroup: 'rbac.authorization.k8s.io' }];
       await api.request('POST', `${rbac}/rolebindings`, { body: { metadata: { name: 'patcher' }, roleRef, subjects } });
-      // Until the role is known, he may not even patch.
-      const refusal = await eventually(async () => {
-        const joe = await apply(`${configMaps}/r`, body, 'fieldManager=m', 'joe');
-        if (joe.body.message?.includes('cannot patch') === true) throw new Error(joe.body.message);
-        return joe;
-      });
+      await settle();
+      const refusal = await apply(`${configMaps}/r`, body, 'fieldManager=m', 'joe');
       const message = /cannot create resource "configmaps"/u;
       t.match(refusal, { status: 403, body: { message } }, 'patch is not create');
     },

@@ -1,15 +1,11 @@
 /** The server around the API: start and stop, several of them, other versions, others' names, logs of kubelets. */
 import { createPublicKey, generateKeyPairSync, verify, type JsonWebKey } from 'node:crypto';
-import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
-import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import t from 'tap';
 import { DynamicTls } from '@naru/component';
-import { EtcdClient } from '@naru/etcd-client';
-import { eventually } from '@naru/testkit';
-import { ApiFixture, startStore, type Answer, type Body } from './api-fixture.ts';
+import { eventually, freePort } from '@naru/testkit';
+import { ApiFixture, etcdClientOf, startStore, type Answer, type Body } from './api-fixture.ts';
 
 async function succeeded(request: Promise<Answer>): Promise<Answer> {
   const answer = await request;
@@ -17,7 +13,7 @@ async function succeeded(request: Promise<Answer>): Promise<Answer> {
   return answer;
 }
 
-await t.test('several servers start on an empty store at the same time, and leave it as one would', async (t) => {
+await t.test('several servers can bootstrap an empty store at the same time', async (t) => {
   await using store = await startStore();
   const servers = await Promise.all([1, 2, 3].map(async () => ApiFixture.start(store)));
   const [first] = servers;
@@ -29,12 +25,10 @@ await t.test('several servers start on an empty store at the same time, and leav
   );
   const service = await eventually(
     async () => await succeeded(first.request('GET', '/api/v1/namespaces/default/services/kubernetes')),
-    { deadlineMs: 60_000 },
   );
   t.match(service.body, { spec: { clusterIP: '10.0.0.1', ports: [{ name: 'https', port: 443 }] } });
   const endpoints = await eventually(
     async () => await succeeded(first.request('GET', '/api/v1/namespaces/default/endpoints/kubernetes')),
-    { deadlineMs: 60_000 },
   );
   t.match(endpoints.body['subsets'], [{ addresses: [{ ip: '127.0.0.1' }], ports: [{ name: 'https' }] }]);
   const version = await first.request('GET', '/version', { token: '' });
@@ -51,27 +45,17 @@ await t.test('several servers start on an empty store at the same time, and leav
   t.equal((await first.request('GET', '/metrics', { token: '' })).status, 401);
 
   const watch = first.watch('/api/v1/namespaces?watch=true&resourceVersion=0');
-  const seen: string[] = [];
-  const ended = (async () => {
-    for await (const event of watch) seen.push(event.type);
-  })();
-  await eventually(
-    () => {
-      if (seen.length !== 4) throw new Error(`${seen.length} events`);
-    },
-    { deadlineMs: 60_000 },
-  );
+  for (let i = 0; i < 4; i++) t.match((await watch.next()).value, { type: 'ADDED' });
   for (const server of servers) await server[Symbol.asyncDispose]();
-  await ended;
-  t.pass('watches end cleanly when a server stops');
-  await t.rejects(first.request('GET', '/version'));
+  t.ok((await watch.next()).done, 'watches end cleanly when a server stops');
+  await t.rejects(fetch(`${first.url}/version`));
 });
 
 await t.test('one server', async (t) => {
   await using store = await startStore();
   await using api = await ApiFixture.start(store);
 
-  await t.test('discovery and OpenAPI say what there is', async (t) => {
+  await t.test('discovery and OpenAPI describe the resources', async (t) => {
     t.match((await api.request('GET', '/api')).body, { kind: 'APIVersions', versions: ['v1'] });
     t.match((await api.request('GET', '/apis')).body, { kind: 'APIGroupList' });
     const core = await api.request('GET', '/api/v1');
@@ -115,7 +99,7 @@ await t.test('one server', async (t) => {
     t.equal((await api.request('GET', '/openapi/v2', { headers: { accept: 'text/html' } })).status, 406);
   });
 
-  await t.test('what is computed has no table', async (t) => {
+  await t.test('a review has no table form', async (t) => {
     const path = '/apis/authorization.k8s.io/v1/selfsubjectaccessreviews';
     const table = 'application/json;as=Table;v=v1;g=meta.k8s.io';
     const body = { spec: { nonResourceAttributes: { path: '/', verb: 'get' } } };
@@ -124,7 +108,7 @@ await t.test('one server', async (t) => {
     t.match(review, { status: 201, body: { kind: 'SelfSubjectAccessReview', status: { allowed: true } } });
   });
 
-  await t.test('the state of the control plane can be read', async (t) => {
+  await t.test("ComponentStatuses report the control plane's health", async (t) => {
     const list = await api.request('GET', '/api/v1/componentstatuses');
     t.match(list.body, {
       kind: 'ComponentStatusList',
@@ -185,7 +169,7 @@ await t.test('one server', async (t) => {
       metadata: { labels: { a: 'b' } },
       involvedObject: { name: 'p' },
     });
-    await using etcd = new EtcdClient({ endpoints: [store.clientUrl] });
+    await using etcd = etcdClientOf(store);
     const { leases } = await etcd.leaseLeases();
     t.match(String(leases.length), /^[2-9]$/u, 'events end with a lease, beside the one of the server itself');
 
@@ -200,7 +184,7 @@ await t.test('one server', async (t) => {
     t.match(v2.body.spec, { metrics: [{ resource: { name: 'cpu', target: { averageUtilization: 50 } } }] });
   });
 
-  await t.test('a request can be made in another’s name by those who may', async (t) => {
+  await t.test('impersonation needs the impersonate verb', async (t) => {
     const headers = { 'impersonate-user': 'joe' };
     const path = '/api/v1/namespaces/default/secrets';
     t.match(await api.request('GET', path, { headers }), { status: 403, body: { message: /User "joe" cannot list/u } });
@@ -223,7 +207,7 @@ await t.test('one server', async (t) => {
     t.match((await api.request('GET', '/api/v1/namespaces/default/pods/b')).body, { spec: { nodeName: 'n9' } });
   });
 
-  await t.test('large lists are compressed for those who ask', async (t) => {
+  await t.test('large lists are compressed on request', async (t) => {
     const path = '/api/v1/namespaces/default/configmaps';
     const data = { text: 'x'.repeat(100_000) };
     for (const name of ['big1', 'big2']) await api.request('POST', path, { body: { metadata: { name }, data } });
@@ -235,7 +219,7 @@ await t.test('one server', async (t) => {
     t.equal(compressed.text, plain.text);
   });
 
-  await t.test('logs of a pod without a node are empty, and of a node that does not answer an error', async (t) => {
+  await t.test('logs are empty for an unscheduled pod, and fail for an unreachable node', async (t) => {
     const pods = '/api/v1/namespaces/default/pods';
     const spec = { containers: [{ name: 'c', image: 'i' }] };
     await api.request('POST', pods, { body: { metadata: { name: 'idle' }, spec } });
@@ -244,10 +228,7 @@ await t.test('one server', async (t) => {
       status: 400,
       body: { message: 'container x is not valid for pod idle' },
     });
-    const closed = createServer().listen(0, '127.0.0.1');
-    await once(closed, 'listening');
-    const { port } = closed.address() as AddressInfo;
-    closed.close();
+    const port = await freePort();
     await api.request('POST', '/api/v1/nodes', { body: { metadata: { name: 'n1' } } });
     await api.request('PATCH', '/api/v1/nodes/n1/status', {
       type: 'application/merge-patch+json',
@@ -266,7 +247,7 @@ await t.test('one server', async (t) => {
   });
 });
 
-await t.test('servers that extend the API are told how callers are known', async (t) => {
+await t.test('request header settings are published to extension API servers', async (t) => {
   await using store = await startStore();
   const requestHeader = {
     allowedNames: ['front-proxy'],
@@ -294,7 +275,7 @@ await t.test('servers that extend the API are told how callers are known', async
   await eventually(async () => (await api.request('GET', path)).body.data?.['requestheader-client-ca-file'] === bundle);
 });
 
-await t.test('tokens of ServiceAccounts can be checked by others', async (t) => {
+await t.test('ServiceAccount tokens can be verified with the published keys', async (t) => {
   await using store = await startStore();
   const { privateKey, publicKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
   const issuer = 'https://issuer.example';

@@ -68,7 +68,7 @@ const specOf = (object: UnstructuredObject) =>
   object['spec'] as { type?: string; clusterIP?: string; clusterIPs?: string[]; ports: { nodePort?: number }[] };
 const stored = { dryRun: false };
 
-void t.test('services get addresses and ports that nobody else has, and give them back', async (t) => {
+await t.test('services get addresses and ports that nobody else has, and give them back', async (t) => {
   const store = new MemoryStore();
   const servers = [serverOn(store, 1), serverOn(store, 2)];
   const objects = Array.from({ length: 20 }, (_, i) => service(`s${i}`, { type: 'NodePort' }));
@@ -85,7 +85,7 @@ void t.test('services get addresses and ports that nobody else has, and give the
   t.same(store.allocated, []);
 });
 
-void t.test('the address of an allocation is an IPAddress object', async (t) => {
+await t.test('the address of an allocation is an IPAddress object', async (t) => {
   const store = new MemoryStore();
   const { hooks, kubernetesServiceAddress } = serverOn(store);
   t.equal(kubernetesServiceAddress, '127.101.0.1');
@@ -99,7 +99,7 @@ void t.test('the address of an allocation is an IPAddress object', async (t) => 
   });
 });
 
-void t.test('chosen addresses and ports are honoured, or refused with upstream’s errors', async (t) => {
+await t.test('chosen addresses and ports are honoured, or refused with upstream’s errors', async (t) => {
   const store = new MemoryStore();
   const { hooks } = serverOn(store);
   const taken = service('a', { type: 'NodePort', clusterIP: '127.101.0.9', clusterIPs: ['127.101.0.9'] });
@@ -130,7 +130,7 @@ void t.test('chosen addresses and ports are honoured, or refused with upstream�
   }
 });
 
-void t.test('headless and external services need no address; a dry run keeps nothing', async (t) => {
+await t.test('headless and external services need no address; a dry run keeps nothing', async (t) => {
   const store = new MemoryStore();
   const { hooks } = serverOn(store);
   await hooks.beforeCreate(service('h', { clusterIP: 'None', clusterIPs: ['None'] }), stored);
@@ -141,7 +141,7 @@ void t.test('headless and external services need no address; a dry run keeps not
   t.same(store.allocated, []);
 });
 
-void t.test('a failed write gives back; an update takes and gives', async (t) => {
+await t.test('a failed write gives back; an update takes and gives', async (t) => {
   const store = new MemoryStore();
   const { hooks } = serverOn(store);
   await (await hooks.beforeCreate(service('x', { type: 'NodePort' }), stored)).rollback();
@@ -161,7 +161,7 @@ void t.test('a failed write gives back; an update takes and gives', async (t) =>
   t.same(store.allocated, []);
 });
 
-void t.test('a full range says so', async (t) => {
+await t.test('a full range says so', async (t) => {
   const store = new MemoryStore();
   const { hooks } = serverOn(store, 1, '127.101.0.0/29');
   const given = [];
@@ -185,7 +185,7 @@ void t.test('a full range says so', async (t) => {
   );
 });
 
-void t.test('repair releases what two passes find unused, and takes what is used and free', async (t) => {
+await t.test('repair releases what two passes find unused, and takes what is used and free', async (t) => {
   const store = new MemoryStore();
   const { hooks, repair } = serverOn(store);
   await hooks.beforeCreate(service('lost', { type: 'NodePort' }), stored);
@@ -205,12 +205,12 @@ void t.test('repair releases what two passes find unused, and takes what is used
   t.same(store.allocated, wanted);
 });
 
-void t.test('bad ranges are refused with the flag’s name', async (t) => {
+await t.test('bad ranges are refused with the flag’s name', async (t) => {
   for (const range of ['x', '127.0.0.0/33', '127.0.0.1/32'])
     t.throws(() => serverOn(new MemoryStore(), 1, range), { message: /^service-cluster-ip-range: /u });
 });
 
-void t.test('ServiceCIDR objects extend the range, as long as they are there', async (t) => {
+await t.test('ServiceCIDR objects extend the range, as long as they are there', async (t) => {
   const store = new MemoryStore();
   let cidrs = ['127.101.0.0/30', 'fd00::/64'];
   const { hooks } = serverOn(store, 1, '127.101.0.0/30', () => cidrs);
@@ -242,7 +242,7 @@ const preferring = (store: MemoryStore, preferredNodePortRange: string) =>
     logger: silentLogger(),
   });
 
-void t.test(
+await t.test(
   'node ports come from the preferred range until it is full; explicit ports may be outside it',
   async (t) => {
     const { hooks } = preferring(new MemoryStore(), '30080-30083');
@@ -265,7 +265,7 @@ void t.test(
   },
 );
 
-void t.test('a preferred range that is malformed or outside the valid range is a usage error', (t) => {
+await t.test('a preferred range that is malformed or outside the valid range is a usage error', (t) => {
   for (const range of ['29999-30010', '32760-32768', '30089-30080', 'many'])
     t.throws(() => preferring(new MemoryStore(), range), {
       name: 'UsageError',
@@ -275,7 +275,7 @@ void t.test('a preferred range that is malformed or outside the valid range is a
   t.end();
 });
 
-void t.test(
+await t.test(
   'a health check node port is exclusive, survives updates, and is released with the policy Local',
   async (t) => {
     const store = new MemoryStore();

@@ -2,35 +2,34 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
-import { EtcdClient } from '@naru/etcd-client';
-import { eventually } from '@naru/testkit';
-import { ApiFixture, startStore } from './api-fixture.ts';
+import { ApiFixture, etcdClientOf, startStore, startVirtualStore } from './api-fixture.ts';
 import { StoreProxy } from './store-proxy.ts';
 
+const RECONCILE_INTERVAL_MS = 10_000;
+
 await t.test('the kubernetes Service lists each address that has a live server', async (t) => {
-  await using store = await startStore();
-  await using etcd = new EtcdClient({ endpoints: [store.clientUrl] });
+  await using store = await startVirtualStore();
+  await using etcd = etcdClientOf(store);
   const { id: lease } = await etcd.leaseGrant({ ttl: 3600 });
   const value = Buffer.from('{"address":"192.0.2.9","port":6443}');
   await etcd.put({ key: Buffer.from('/registry/masterleases/192.0.2.9/dying'), value, lease });
   await using first = await ApiFixture.start(store, { advertiseAddress: '192.0.2.1' });
-  const untilListed = async (...addresses: readonly string[]): Promise<void> => {
+  const expectListed = async (...addresses: readonly string[]): Promise<void> => {
     const read = async (group: string, resource: string): Promise<string | undefined> => {
       const { text } = await first.request('GET', `${group}/namespaces/default/${resource}/kubernetes`);
       return text.match(/192\.0\.2\.\d+/gu)?.join();
     };
-    await eventually(async () => (await read('/api/v1', 'endpoints')) === addresses.join());
-    await t.resolves(
-      eventually(async () => (await read('/apis/discovery.k8s.io/v1', 'endpointslices')) === addresses.join()),
-    );
+    await store.clock.advance(RECONCILE_INTERVAL_MS);
+    t.equal(await read('/api/v1', 'endpoints'), addresses.join());
+    t.equal(await read('/apis/discovery.k8s.io/v1', 'endpointslices'), addresses.join());
   };
   await using _second = await ApiFixture.start(store, { advertiseAddress: '192.0.2.2' });
   {
     await using _sharing = await ApiFixture.start(store, { advertiseAddress: '192.0.2.1' });
-    await untilListed('192.0.2.1', '192.0.2.2', '192.0.2.9');
+    await expectListed('192.0.2.1', '192.0.2.2', '192.0.2.9');
     await etcd.leaseRevoke(lease);
   }
-  await untilListed('192.0.2.1', '192.0.2.2');
+  await expectListed('192.0.2.1', '192.0.2.2');
 });
 
 await t.test('--etcd-servers-file replaces --etcd-servers, and a watch survives a change of it', async (t) => {
@@ -39,7 +38,11 @@ await t.test('--etcd-servers-file replaces --etcd-servers, and a watch survives 
   await using after = await new StoreProxy(store).listen();
   const etcdServersFile = join(t.testdir(), 'store-servers');
   await writeFile(etcdServersFile, `${before.clientUrl}\n`);
-  await using api = await ApiFixture.start(store, { etcdServers: ['http://127.0.0.1:0'], etcdServersFile });
+  await using api = await ApiFixture.start(store, {
+    etcdServers: ['http://127.0.0.1:0'],
+    etcdConnect: undefined,
+    etcdServersFile,
+  });
   const path = '/api/v1/namespaces/kube-public/configmaps';
   const { body } = await api.request('GET', path);
   const events = api.watch(`${path}?watch=true&resourceVersion=${body.metadata.resourceVersion}`);

@@ -1,19 +1,16 @@
 /** Requests while the watch cache does not follow the store: it lags, or the store was restored. */
 import { systemClock } from '@naru/component';
 import t from 'tap';
-import { EtcdClient } from '@naru/etcd-client';
-import { eventually } from '@naru/testkit';
+import { eventually, settle, testEnvironment } from '@naru/testkit';
 import { scanRange } from '../src/storage/range-scan.ts';
 import { ObjectStore } from '../src/storage/object-store.ts';
-import { ApiFixture, startStore, type Answer } from './api-fixture.ts';
+import { ApiFixture, etcdClientOf, startStore, startVirtualStore, type Answer } from './api-fixture.ts';
 import { StoreProxy } from './store-proxy.ts';
-
-t.setTimeout(120_000);
 
 const configMaps = '/api/v1/namespaces/default/configmaps';
 
-await t.test('a change back to what the cache still has is written', async (t) => {
-  await using store = await startStore('kv-raft');
+await t.test('a change back to the stale cached value is written', async (t) => {
+  await using store = await startStore();
   await using lagging = await new StoreProxy(store).listen();
   await using api = await ApiFixture.start(lagging);
   const set = async (value: string, query = ''): Promise<Answer> =>
@@ -37,21 +34,23 @@ await t.test('a change back to what the cache still has is written', async (t) =
 });
 
 await t.test('a server whose cache has stalled is alive but not ready', async (t) => {
-  await using store = await startStore();
+  await using store = await startVirtualStore();
+  const { clock } = store;
   await using lagging = await new StoreProxy(store).listen();
-  await using api = await ApiFixture.start(lagging);
-  await api.request('GET', configMaps);
+  await using api = await ApiFixture.start(lagging, {}, testEnvironment({ clock }));
+  await settle();
   lagging.hold();
   await api.request('POST', configMaps, { body: { metadata: { name: 'a' } } });
-  t.match(await api.request('GET', '/readyz'), { status: 500, text: /\[\+\]etcd ok[\s\S]*\[-\]watch-cache failed/u });
+  const [stalled] = await Promise.all([api.request('GET', '/readyz'), clock.advance(3000)]);
+  t.match(stalled, { status: 500, text: /\[\+\]etcd ok[\s\S]*\[-\]watch-cache failed/u });
   t.equal((await api.request('GET', '/livez')).text, 'ok');
   lagging.release();
   t.equal((await api.request('GET', '/readyz')).text, 'ok');
   lagging.redirect(store);
-  await eventually(
-    async () => (await api.request('POST', configMaps, { body: { metadata: { generateName: 'b' } } })).status === 201,
-  );
-  t.equal((await api.request('GET', '/readyz')).text, 'ok', 'a watch that merely reconnects is no stall');
+  await settle();
+  t.equal((await api.request('POST', configMaps, { body: { metadata: { name: 'b' } } })).status, 201);
+  const [reconnected] = await Promise.all([api.request('GET', '/readyz'), clock.advance(3000)]);
+  t.equal(reconnected.text, 'ok', 'a watch that reconnects is not a stall');
 });
 
 for (const hasPassed of [false, true])
@@ -60,8 +59,8 @@ for (const hasPassed of [false, true])
     await using restored = await startStore();
     await using proxy = await new StoreProxy(original).listen();
     await using api = await ApiFixture.start(proxy, { reconcilesEndpoints: false });
-    await using from = new EtcdClient({ endpoints: [original.clientUrl] });
-    await using to = new EtcdClient({ endpoints: [restored.clientUrl] });
+    await using from = etcdClientOf(original);
+    await using to = etcdClientOf(restored);
     for await (const { items } of scanRange(new ObjectStore(from, systemClock), '/registry/namespaces/'))
       for (const { key, value } of items) await to.put({ key: Buffer.from(key), value: value as Buffer });
     const undone = await api.request('POST', configMaps, { body: { metadata: { name: 'undone' } } });

@@ -5,19 +5,17 @@ import { TestAuthority, testEnvironment, VirtualClock } from '@naru/testkit';
 import t from 'tap';
 import { Agent, request } from 'undici';
 import { ApiServer, apiserverFlags, readConfig, start, toOptions } from '../src/index.ts';
-import { startStore, type Body } from './api-fixture.ts';
+import { ApiFixture, startStore, startVirtualStore, type Body } from './api-fixture.ts';
 
 const flagsFor = (storeUrl: string): Parameters<typeof toOptions>[0] =>
   parseFlags(apiserverFlags, [`--etcd-servers=${storeUrl}`, '--secure-port=0', '--bind-address=127.0.0.1']);
 
-await t.test('start takes credentials as text, uses the environment, and leaves no timer behind', async (t) => {
+await t.test('start accepts certificates, keys and tokens as text', async (t) => {
   await using store = await startStore();
   const authority = await TestAuthority.create('ca');
   const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
   const defaults = await toOptions(flagsFor(store.clientUrl));
-  const clock = new VirtualClock();
-  let uids = 0;
-  const server = await start(
+  await using server = await start(
     {
       ...defaults,
       tls: {
@@ -31,9 +29,10 @@ await t.test('start takes credentials as text, uses the environment, and leaves 
         signingKey: privateKey.export({ type: 'pkcs8', format: 'pem' }).toString(),
       },
     },
-    testEnvironment({ clock, uuid: () => `uid-${++uids}` }),
+    testEnvironment(),
   );
   const dispatcher = new Agent({ connect: { ca: authority.cert } });
+  t.teardown(async () => await dispatcher.close());
   const post = async (path: string, body: object): Promise<Body> => {
     const response = await request(`https://127.0.0.1:${server.port}/api/v1/namespaces/default/${path}`, {
       method: 'POST',
@@ -43,38 +42,48 @@ await t.test('start takes credentials as text, uses the environment, and leaves 
     });
     return (await response.body.json()) as Body;
   };
-  try {
-    t.match(await post('serviceaccounts', { metadata: { name: 'a' } }), {
-      metadata: { uid: /^uid-\d+$/u, creationTimestamp: '2026-01-01T00:00:00Z' },
+  t.match(await post('serviceaccounts', { metadata: { name: 'a' } }), { kind: 'ServiceAccount' });
+  t.match(await post('serviceaccounts/a/token', { spec: {} }), { status: { token: /^ey/u } });
+});
+
+await t.test("a server uses the environment's clock and UIDs, and leaves no timer behind", async (t) => {
+  await using store = await startVirtualStore();
+  const clock = new VirtualClock();
+  let uids = 0;
+  {
+    await using api = await ApiFixture.start(store, {}, testEnvironment({ clock, uuid: () => `uid-${++uids}` }));
+    const created = await api.request('POST', '/api/v1/namespaces/default/serviceaccounts', {
+      body: { metadata: { name: 'a' } },
     });
-    t.match(await post('serviceaccounts/a/token', { spec: {} }), { status: { token: /^ey/u } });
+    t.match(created.body.metadata, { uid: /^uid-\d+$/u, creationTimestamp: '2026-01-01T00:00:00Z' });
     t.ok(clock.pending > 0);
-  } finally {
-    await dispatcher.close();
-    await server[Symbol.asyncDispose]();
   }
   t.equal(clock.pending, 0);
 });
 
 await t.test('a start that is aborted while the store is down leaves no timer behind', async (t) => {
-  const store = await startStore();
+  const store = await startVirtualStore();
   await store[Symbol.asyncDispose]();
   const clock = new VirtualClock();
   const abort = new AbortController();
-  const options = await toOptions(flagsFor(store.clientUrl));
-  const rejected = t.rejects(start(options, testEnvironment({ clock, signal: abort.signal })), { message: 'stop' });
+  const starting = ApiFixture.start(store, {}, testEnvironment({ clock, signal: abort.signal }));
+  const rejected = t.rejects(starting, { message: 'stop' });
   await clock.advance(1000);
   abort.abort(new Error('stop'));
-  const ticker = setInterval(() => void clock.advance(500), 20);
+  await clock.advance(10_000);
   await rejected;
-  clearInterval(ticker);
   t.equal(clock.pending, 0);
 });
 
 await t.test('the deprecated ApiServer and readConfig still start a server', async (t) => {
   await using store = await startStore();
   const config = await readConfig(flagsFor(store.clientUrl));
-  await using server = new ApiServer({ config, logger: silentLogger(), clock: systemClock, random: Math.random });
+  await using server = new ApiServer({
+    config,
+    logger: silentLogger(),
+    clock: systemClock,
+    random: testEnvironment().random,
+  });
   await server.start();
   t.equal(await (await fetch(`http://127.0.0.1:${server.port}/readyz`)).text(), 'ok');
 });

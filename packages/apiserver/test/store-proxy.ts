@@ -1,17 +1,20 @@
 import { once } from 'node:events';
-import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
-import type { Store } from './api-fixture.ts';
+import { connect, createServer, type AddressInfo } from 'node:net';
+import type { Duplex } from 'node:stream';
+import { InProcessNetwork, type Store } from '@naru/testkit';
 
-/** A store behind a proxy that can hold back what its watches tell, or switch to another store. */
+/** A proxy for a store that can hold back watch events, or switch to another store. */
 export class StoreProxy implements Store {
-  readonly #watches = new Set<Socket>();
-  readonly #clients = new Set<Socket>();
+  readonly #watches = new Set<Duplex>();
+  readonly #clients = new Set<Duplex>();
   readonly #server = createServer((client) => this.#join(client));
-  #target: URL;
+  readonly #network = new InProcessNetwork();
+  readonly connect = this.#network.connectTo({ accept: (client) => this.#join(client) });
+  #target: Store;
   #isHeld = false;
 
   constructor(target: Store) {
-    this.#target = new URL(target.clientUrl);
+    this.#target = target;
   }
 
   get clientUrl(): string {
@@ -34,15 +37,16 @@ export class StoreProxy implements Store {
     for (const each of this.#watches) each.resume();
   }
 
-  /** Cuts all connections; new ones go to `target`. */
+  /** Closes all connections; new ones go to `target`. */
   redirect(target: Store): void {
-    this.#target = new URL(target.clientUrl);
+    this.#target = target;
     for (const each of this.#clients) each.destroy();
   }
 
-  #join(client: Socket): void {
+  #join(client: Duplex): void {
     this.#clients.add(client);
-    const upstream = connect(Number(this.#target.port), this.#target.hostname);
+    const { port, hostname } = new URL(this.#target.clientUrl);
+    const upstream = this.#target.connect?.() ?? connect(Number(port), hostname);
     client.on('data', (bytes: Buffer) => {
       if (bytes.includes('POST /v3/watch')) this.#watches.add(upstream);
       upstream.write(bytes);
@@ -59,6 +63,7 @@ export class StoreProxy implements Store {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
+    this.#network[Symbol.dispose]();
     this.#server.close();
     await once(this.#server, 'close');
   }

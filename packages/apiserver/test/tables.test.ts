@@ -29,7 +29,7 @@ function cells(key: string, fields: Fields): unknown[] {
   return row;
 }
 
-void t.test('durations are shown as upstream does', async (t) => {
+await t.test('durations are shown as upstream does', async (t) => {
   const minute = 60_000;
   const hour = 60 * minute;
   const day = 24 * hour;
@@ -64,7 +64,7 @@ const status = (name: string, state: Fields, extra: Fields = {}): Fields => ({
   ...extra,
 });
 
-void t.test('the status of a pod is upstream’s', async (t) => {
+await t.test('the status of a pod is upstream’s', async (t) => {
   const one = { spec: { containers: [{ name: 'a' }] } };
   const cases: readonly (readonly [string, Fields, readonly unknown[]])[] = [
     ['pending', { ...one, status: { phase: 'Pending' } }, ['0/1', 'Pending', '0']],
@@ -201,7 +201,7 @@ void t.test('the status of a pod is upstream’s', async (t) => {
   t.same(wide.slice(4), ['60m', '127.2.0.5', 'n', '<none>', '1/1']);
 });
 
-void t.test('the cells of other kinds', async (t) => {
+await t.test('the cells of other kinds', async (t) => {
   const template = {
     spec: {
       containers: [

@@ -8,7 +8,7 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ExpiringCache, issueJwt, keyIdOf, parseFlags, silentLogger, UsageError } from '@naru/component';
-import { eventually, selfSignedCertificate, VirtualClock } from '@naru/testkit';
+import { selfSignedCertificate, VirtualClock } from '@naru/testkit';
 import t from 'tap';
 import { OidcAuthenticator } from '../src/authentication/oidc-authenticator.ts';
 import { readTokenConfig, tokenFlags, type TokenConfig } from '../src/authentication/token-flags.ts';
@@ -84,7 +84,7 @@ async function whoAmI(fixture: ApiFixture, token: string): Promise<Answer> {
 
 const userOf = (answer: Answer): unknown => (answer.body.status as { userInfo?: unknown } | undefined)?.userInfo;
 
-void t.test('tokens of several kinds log in', async (t) => {
+await t.test('bootstrap, OIDC and webhook tokens authenticate', async (t) => {
   await using store = await startStore();
   const { privateKey, publicKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
   issuerKeys.push(publicKey);
@@ -103,7 +103,7 @@ void t.test('tokens of several kinds log in', async (t) => {
     ),
   });
 
-  await t.test('bootstrap tokens, as long as their Secret lets them', async (t) => {
+  await t.test('a bootstrap token is valid only while its Secret allows it', async (t) => {
     const path = '/api/v1/namespaces/kube-system/secrets';
     const token = 'abcdef.0123456789abcdef';
     const secret = {
@@ -121,8 +121,8 @@ void t.test('tokens of several kinds log in', async (t) => {
     t.equal((await fixture.request('POST', path, { body: secret })).status, 201);
     // Secrets are read from the server's cache, which follows the store.
     const becomes = async (status: number, why: string): Promise<void> => {
-      await eventually(async () => (await whoAmI(fixture, token)).status === status);
-      t.pass(why);
+      await fixture.server.caughtUp();
+      t.equal((await whoAmI(fixture, token)).status, status, why);
     };
     await becomes(201, 'made');
     t.same(userOf(await whoAmI(fixture, token)), {
@@ -178,7 +178,7 @@ void t.test('tokens of several kinds log in', async (t) => {
     );
   });
 
-  await t.test('tokens that a webhook knows, asked for once', async (t) => {
+  await t.test('webhook token reviews are cached', async (t) => {
     answer = ({ spec }) =>
       spec['token'] === 'opaque'
         ? { authenticated: true, user: { username: 'hook', uid: '7', groups: ['g'], extra: { k: ['v'] } } }
@@ -204,7 +204,7 @@ void t.test('tokens of several kinds log in', async (t) => {
   });
 });
 
-void t.test('an issuer’s new keys are found, but nobody makes the server ask all the time', async (t) => {
+await t.test("an issuer's keys are refetched for an unknown key, at a limited rate", async (t) => {
   const clock = new VirtualClock();
   const { oidc } = await configOf(
     `--oidc-issuer-url=${issuer}`,
@@ -245,7 +245,7 @@ void t.test('an issuer’s new keys are found, but nobody makes the server ask a
   t.equal(await authenticator.authenticateToken(await issueJwt({ ...claims, iss: 'x' }, second.privateKey)), undefined);
 });
 
-void t.test('a webhook says who may do what, after those that have an opinion', async (t) => {
+await t.test('an authorization webhook allows, denies or defers to RBAC', async (t) => {
   await using store = await startStore();
   const flags = parseFlags(authorizationWebhookFlags, [
     `--authorization-webhook-config-file=${webhookFile}`,
@@ -297,9 +297,8 @@ void t.test('a webhook says who may do what, after those that have an opinion', 
     subjects: [{ kind: 'User', apiGroup: 'rbac.authorization.k8s.io', name: 'jim' }],
   };
   t.equal((await fixture.request('POST', `${rbac}/clusterrolebindings`, { body: binding })).status, 201);
-  await eventually(async () => {
-    if ((await get(settings, 'jim')).status !== 404) throw new Error('RBAC does not allow it yet');
-  });
+  await fixture.server.caughtUp();
+  t.equal((await get(settings, 'jim')).status, 404, 'RBAC allows it');
   t.match((await get('/api/v1/namespaces/default/secrets/x', 'jim')).body, {
     code: 403,
     message: /nobody reads secrets/u,
@@ -314,7 +313,7 @@ void t.test('a webhook says who may do what, after those that have an opinion', 
   t.equal((await fixture.request('GET', '/api/v1/nodes/x', asJoe)).status, 404);
 });
 
-void t.test('flags of tokens and webhooks are checked', async (t) => {
+await t.test('flags of tokens and webhooks are checked', async (t) => {
   t.same(none, { bootstrap: false, oidc: undefined, webhook: undefined });
   await t.rejects(configOf('--oidc-issuer-url=https://x'), /must be specified together/u);
   await t.rejects(configOf('--oidc-issuer-url=http://x', '--oidc-client-id=y'), /URL scheme must be https/u);
@@ -328,7 +327,7 @@ void t.test('flags of tokens and webhooks are checked', async (t) => {
   await t.rejects(readAuthorizationWebhook(flags, ['Webhook']), /config file not passed/u);
 });
 
-void t.test('answers that are good for a while are asked for once', async (t) => {
+await t.test('ExpiringCache loads a value once until it expires', async (t) => {
   const clock = new VirtualClock();
   const cache = new ExpiringCache<number>(clock, 2);
   let calls = 0;

@@ -3,12 +3,9 @@ import t from 'tap';
 import { configMaps } from '@naru/api';
 import { RestClient, SharedInformer } from '@naru/client';
 import { silentLogger, systemClock } from '@naru/component';
-import { EtcdClient } from '@naru/etcd-client';
 import { eventually } from '@naru/testkit';
 import { parseEncryptionConfig } from '../src/storage/encryption/encryption-config.ts';
-import { ApiFixture, startStore, type Answer } from './api-fixture.ts';
-
-t.setTimeout(120_000);
+import { ApiFixture, etcdClientOf, startStore, type Answer } from './api-fixture.ts';
 
 const inDefault = '/api/v1/namespaces/default';
 const unsafe = { ignoreStoreReadErrorWithClusterBreakingPotential: true };
@@ -22,7 +19,7 @@ const encryption = (byte: number): ReturnType<typeof parseEncryptionConfig> => {
 };
 
 await using store = await startStore();
-await using etcd = new EtcdClient({ endpoints: [store.clientUrl] });
+await using etcd = etcdClientOf(store);
 const plant = async (key: string, value: string): Promise<unknown> =>
   await etcd.put({ key: Buffer.from(`/registry/${key}`), value: Buffer.from(value, 'latin1') });
 await using api = await ApiFixture.start(store, { encryption: encryption(1) });
@@ -98,8 +95,8 @@ await t.test('the unsafe option needs its own verb, and is for one unreadable ob
   t.equal((await api.request('DELETE', `${inDefault}/configmaps/bad?${Object.keys(unsafe).join()}=true`)).status, 200);
 });
 
-await t.test('watchers never take an unreadable object for a deleted one', async (t) => {
-  await using client = new RestClient({ server: api.url, bearerToken: 'admin' });
+await t.test('a watch does not report an unreadable object as deleted', async (t) => {
+  await using client = new RestClient({ server: api.url, connect: api.connect, bearerToken: 'admin' });
   await using informer = new SharedInformer(configMaps, {}, { client, clock: systemClock, logger: silentLogger() });
   informer.start(new AbortController().signal);
   await api.request('POST', `${inDefault}/configmaps`, { body: { metadata: { name: 'hurt' } } });
@@ -127,7 +124,7 @@ await t.test('watchers never take an unreadable object for a deleted one', async
   t.ok(informer.get('default', 'hurt'));
 
   await etcd.deleteRange({ key: Buffer.from('/registry/configmaps/default/hurt') });
-  await eventually(() => informer.get('default', 'hurt') === undefined, { deadlineMs: 30_000 });
+  await eventually(() => informer.get('default', 'hurt') === undefined);
   t.same(informer.get('default', 'good')?.data, { a: 'b' }, 'the informer has listed again');
   t.match(await resume(), { type: 'ERROR', object: { code: 410 } });
 });

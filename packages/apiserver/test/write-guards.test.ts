@@ -1,10 +1,9 @@
 /** Guards that depend on other objects or on the request. The field walk in test/interop covers the rules of single fields. */
-import { eventually } from '@naru/testkit';
-import { EtcdClient } from '@naru/etcd-client';
+import { settle } from '@naru/testkit';
 import t from 'tap';
-import { ApiFixture, startStore, type Answer } from './api-fixture.ts';
+import { ApiFixture, etcdClientOf, startVirtualStore, type Answer } from './api-fixture.ts';
 
-await using store = await startStore();
+await using store = await startVirtualStore();
 await using api = await ApiFixture.start(store, { serviceClusterIpRange: '127.13.0.0/16', allowedLoopbackCidrs: [] });
 
 const core = (namespace = 'default'): string => `/api/v1/namespaces/${namespace}`;
@@ -31,11 +30,10 @@ async function must(request: Promise<Answer>): Promise<Answer['body']> {
   return body;
 }
 
-/** Repeats a request until the server's caches have caught up with the writes before it. */
-async function until(request: () => Promise<Answer>, wanted: RegExp): Promise<string> {
-  let last = '';
-  await eventually(async () => wanted.test((last = await outcome(request()))));
-  return last;
+/** The outcome of a request once the server's caches have caught up with the earlier writes. */
+async function settledOutcome(request: () => Promise<Answer>): Promise<string> {
+  await settle();
+  return await outcome(request());
 }
 
 await t.test('a budget with an empty selector protects pods without labels', async (t) => {
@@ -48,7 +46,7 @@ await t.test('a budget with an empty selector protects pods without labels', asy
       apiVersion: 'policy/v1',
       kind: 'Eviction',
     });
-  t.match(await until(evict, /^429/u), /disruption budget/u);
+  t.match(await settledOutcome(evict), /^429.*disruption budget/u);
 });
 
 await t.test('Services send traffic only to loopback addresses of the cluster', async (t) => {
@@ -83,16 +81,19 @@ await t.test('Services send traffic only to loopback addresses of the cluster', 
   };
   await must(post('/api/v1/nodes', 'n', node));
   const subsets = [{ addresses: [{ ip: '127.99.0.7' }, { ip: '127.98.0.1' }] }];
-  t.equal(await until(async () => await post(`${core()}/endpoints`, 'of-node', { subsets }), /^ok/u), 'ok');
+  t.equal(await settledOutcome(async () => await post(`${core()}/endpoints`, 'of-node', { subsets })), 'ok');
   await must(api.request('DELETE', '/api/v1/nodes/n'));
-  await until(async () => await post(`${core()}/endpoints?dryRun=All`, 'other', { subsets }), /^422/u);
+  t.match(
+    await settledOutcome(async () => await post(`${core()}/endpoints?dryRun=All`, 'other', { subsets })),
+    /^422/u,
+  );
   const label = { metadata: { labels: { a: 'b' } } };
   t.equal(await outcome(patch(`${core()}/endpoints/of-node`, label)), 'ok', 'stored addresses stay valid');
   t.match((await api.request('GET', `${core()}/endpoints/kubernetes`)).text, '127.0.0.1');
 });
 
 await t.test('an object that is stored with values that are now invalid can be updated and deleted', async (t) => {
-  await using etcd = new EtcdClient({ endpoints: [store.clientUrl] });
+  await using etcd = etcdClientOf(store);
   const metadata = { name: 'old', namespace: 'default', uid: 'u', creationTimestamp: '2020-01-01T00:00:00Z' };
   const spec = {
     manualSelector: true,
@@ -114,7 +115,7 @@ await t.test('an object that is stored with values that are now invalid can be u
 });
 
 await t.test('a new default of an immutable field does not block updates of a stored object', async (t) => {
-  await using etcd = new EtcdClient({ endpoints: [store.clientUrl] });
+  await using etcd = etcdClientOf(store);
   const volumes = '/api/v1/persistentvolumes';
   const spec = { accessModes: ['ReadWriteOnce'], capacity: { storage: '1Gi' }, rbd: { monitors: ['m'], image: 'i' } };
   const created = await must(post(`${volumes}?dryRun=All`, 'old', { spec }));
@@ -219,10 +220,10 @@ await t.test('a namespace that is over its quota can lower its usage', async (t)
     await must(patch(`${core('over')}/resourcequotas/q/status`, { status: { hard, used } }));
   const another = async (): Promise<Answer> => await post(`${services}?dryRun=All`, 'another', { spec });
   await setUsed(null);
-  await until(another, /status unknown/u);
+  t.match(await settledOutcome(another), /status unknown/u);
   t.equal(await outcome(patch(`${services}/s`, { metadata: { labels: { a: 'b' } } })), 'ok', 'while usage is unknown');
   await setUsed({ 'services.nodeports': '3' });
-  await until(another, /exceeded quota/u);
+  t.match(await settledOutcome(another), /exceeded quota/u);
   t.equal(await outcome(patch(`${services}/s`, { spec: { type: 'ClusterIP' } })), 'ok');
 });
 
@@ -233,7 +234,7 @@ await t.test('a newer LimitRange does not block the deletion of a claim', async 
   await must(post(claims, 'c', { spec }));
   const limits = [{ type: 'PersistentVolumeClaim', max: { storage: '1Gi' } }];
   await must(post(`${core('limited')}/limitranges`, 'l', { spec: { limits } }));
-  await until(async () => await post(`${claims}?dryRun=All`, 'other', { spec }), /^403/u);
+  t.match(await settledOutcome(async () => await post(`${claims}?dryRun=All`, 'other', { spec })), /^403/u);
   await must(api.request('DELETE', `${claims}/c`));
   t.equal(await outcome(patch(`${claims}/c`, { metadata: { finalizers: null } })), 'ok');
   t.equal((await api.request('GET', `${claims}/c`)).status, 404);
@@ -255,10 +256,10 @@ await t.test('only an approver of the signer can approve a certificate request',
   await must(post(`${rbac}/clusterrolebindings`, 'joe', binding));
   const approved = { status: { conditions: [{ type: 'Approved', status: 'True' }] } };
   const approve = async (): Promise<Answer> => await patch(`${requests}/r/approval`, approved, 'joe');
-  t.match(await until(approve, /^ok|signerName/u), 'user not permitted to approve');
+  t.match(await settledOutcome(approve), 'user not permitted to approve');
   t.match(await outcome(patch(`${requests}/r/status`, approved, 'joe')), 'may not add a condition of type "Approved"');
   await must(patch(`${rbac}/clusterroles/joe`, { rules: [...rules, rule('approve', 'signers')] }));
-  t.equal(await until(approve, /^ok/u), 'ok');
+  t.equal(await settledOutcome(approve), 'ok');
   t.match(await outcome(patch(`${requests}/r/approval`, { status: { conditions: null } })), 'may not remove');
 });
 
@@ -269,7 +270,7 @@ await t.test('a static token is not valid for the audience of another service', 
   t.same(await review({ token: 'joe', audiences: ['vault'] }), { user: {}, error: 'invalid bearer token' });
 });
 
-await t.test('what only naru accepts or keeps causes a warning', async (t) => {
+await t.test('input that upstream would reject or drop causes a warning', async (t) => {
   const warningOf = async (request: Promise<Answer>): Promise<string> => (await request).headers.get('warning') ?? '';
   const labels = { a: 'b' };
   const lifecycle = { stopSignal: 'SIGUSR1' };

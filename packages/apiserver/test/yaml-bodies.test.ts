@@ -6,13 +6,13 @@ import { join } from 'node:path';
 import t from 'tap';
 import { patchTypes } from '@naru/api';
 import { decodeYaml } from '@naru/component/configuration';
-import { eventually, VirtualClock } from '@naru/testkit';
+import { settle, VirtualClock } from '@naru/testkit';
 import { parseAuditPolicy } from '../src/audit/audit-policy.ts';
 import type { ListResult } from '../src/server/handlers/cache-reads.ts';
 import { writeYamlList } from '../src/server/handlers/list-response.ts';
 import { INLINE_YAML_BYTES_MAX, readRequestBody } from '../src/server/negotiation/request-body.ts';
 import { WORKER_IDLE_MS, YamlWorkerPool } from '../src/server/negotiation/yaml-worker-pool.ts';
-import { ApiFixture, startStore } from './api-fixture.ts';
+import { ApiFixture, startVirtualStore } from './api-fixture.ts';
 
 const padding = `# ${'x'.repeat(INLINE_YAML_BYTES_MAX)}\n`;
 const signal = new AbortController().signal;
@@ -81,8 +81,8 @@ await t.test('a YAML list lets the event loop turn between items, and ends when 
   t.equal(encoded, 2);
 });
 
-await t.test('through the API', async (t) => {
-  await using store = await startStore('kv-raft');
+await t.test('YAML bodies and lists work through the API', async (t) => {
+  await using store = await startVirtualStore();
   const log = { path: join(t.testdir(), 'audit.log'), maxAgeDays: 0, maxBackups: 0, maxSizeMegabytes: 0 };
   const policy = parseAuditPolicy(
     '{apiVersion: audit.k8s.io/v1, kind: Policy, rules: [{level: Request, users: [admin], verbs: [create]}]}',
@@ -111,13 +111,9 @@ await t.test('through the API', async (t) => {
     body: { message: /error converting YAML to JSON: yaml: line 5: unknown anchor/u },
   });
   t.match(await api.request('POST', path, { type, body: { metadata: { name: 'c' } } }), { status: 201 });
-  const event = await eventually(
-    async () =>
-      JSON.parse(
-        (await readFile(log.path, 'utf8')).split('\n').find((line) => line.includes('requestObject')) ?? '',
-      ) as unknown,
-    { deadlineMs: 60_000 },
-  );
+  await settle();
+  const lines = (await readFile(log.path, 'utf8')).split('\n');
+  const event: unknown = JSON.parse(lines.find((line) => line.includes('requestObject')) ?? '');
   t.match(event, { requestObject: { data: { k: 'no' } } }, 'the audit log has the object of a YAML body');
 
   for (const query of ['', '?limit=2', '?labelSelector=none'])

@@ -2,7 +2,7 @@ import { PassThrough } from 'node:stream';
 import { setImmediate as turn } from 'node:timers/promises';
 import t from 'tap';
 import { isGone } from '@naru/api';
-import { eventually } from '@naru/testkit';
+import { settle } from '@naru/testkit';
 import { CacheWatcher } from '../../src/cache/cache-watcher.ts';
 import { WatchCache, type WatchCacheOptions } from '../../src/cache/watch-cache.ts';
 import type { CachedObject } from '../../src/cache/cached-object.ts';
@@ -300,7 +300,7 @@ await t.test('events that come while the initial objects are written follow them
   })();
   await started;
   // What the client has not read when its watch ends is dropped.
-  await eventually(() => lines.length === 501);
+  await settle();
   watcher.end();
   await read;
   t.equal(lines.length, 501);
@@ -333,7 +333,7 @@ await t.test('a client that does not read is dropped with a 410, and the others 
   t.equal(last.object.code, 410);
 });
 
-await t.test('bookmarks tell how far a quiet watch is; those who did not ask get none', async (t) => {
+await t.test('bookmarks advance an idle watch, only if it requested them', async (t) => {
   const cache = newCache();
   cache.replace([], 1);
   const asks = new Client(cache, 1, { bookmarks: true });

@@ -1,10 +1,11 @@
-import { once } from 'node:events';
-import { request as httpRequest, type ClientRequest, type IncomingMessage } from 'node:http';
-import { eventually } from '@naru/testkit';
+import type { ClientRequest, IncomingMessage } from 'node:http';
+import { settle } from '@naru/testkit';
 import t from 'tap';
-import { ApiFixture, startStore, type Answer } from '../api-fixture.ts';
+import { ApiFixture, startVirtualStore, type Answer } from '../api-fixture.ts';
 
 const api = '/apis/flowcontrol.apiserver.k8s.io/v1';
+/** Longer than the delay with which the server batches changes to its configuration. */
+const RECONCILE_DELAY_MS = 1000;
 const tokens = [
   'admin,admin,admin,"system:masters"',
   'joe,joe,joe,"slow"',
@@ -36,14 +37,9 @@ async function limitSlow(fixture: ApiFixture, limitResponse: object): Promise<vo
 /** A request that stays in its seat, as its body does not come; `finish` sends it. */
 function hold(fixture: ApiFixture, token: string): { readonly request: ClientRequest; finish(): Promise<number> } {
   const body = '{"metadata":{"generateName":"x"}}';
-  const request = httpRequest(`${fixture.url}/api/v1/namespaces/default/configmaps`, {
-    method: 'POST',
-    agent: false,
-    headers: {
-      authorization: `Bearer ${token}`,
-      'content-type': 'application/json',
-      'content-length': body.length,
-    },
+  const request = fixture.open('POST', '/api/v1/namespaces/default/configmaps', {
+    token,
+    headers: { 'content-type': 'application/json', 'content-length': String(body.length) },
   });
   const status = new Promise<number>((resolve, reject) => {
     request.once('response', (answer) => {
@@ -64,23 +60,17 @@ function hold(fixture: ApiFixture, token: string): { readonly request: ClientReq
 }
 
 async function metric(fixture: ApiFixture, line: RegExp): Promise<number> {
+  await settle();
   const { text } = await fixture.request('GET', '/metrics');
   const found = text.split('\n').find((each) => line.test(each));
   return found === undefined ? 0 : Number(found.split(' ').at(-1));
 }
 
-async function becomes(fixture: ApiFixture, line: RegExp, wanted: number): Promise<void> {
-  await eventually(async () => {
-    const value = await metric(fixture, line);
-    if (value !== wanted) throw new Error(`${line.source} is ${value}, not ${wanted}`);
-  });
-}
-
 const executing = /^apiserver_flowcontrol_current_executing_requests\{.*flow_schema="slow"/u;
 const waiting = /^apiserver_flowcontrol_current_inqueue_requests\{.*flow_schema="slow"/u;
 
-void t.test('priority and fairness', async (t) => {
-  await using store = await startStore();
+await t.test('priority and fairness', async (t) => {
+  await using store = await startVirtualStore();
   await using fixture = await ApiFixture.start(store, {
     tokens,
     authorizationModes: ['AlwaysAllow'],
@@ -88,7 +78,7 @@ void t.test('priority and fairness', async (t) => {
     maxMutatingRequestsInflight: 100,
   });
 
-  await t.test('the objects that every cluster has are there, and stay', async (t) => {
+  await t.test('the default FlowSchemas and priority levels are created and reconciled', async (t) => {
     const schemas = await fixture.request('GET', `${api}/flowschemas`);
     const names = schemas.body.items?.map(({ metadata }) => metadata.name);
     t.same(names?.toSorted(), [
@@ -131,11 +121,9 @@ void t.test('priority and fairness', async (t) => {
       code: 422,
       message: /spec of 'exempt' must equal the fixed value/u,
     });
-    await eventually(async () => {
-      const probes = await fixture.request('GET', `${api}/flowschemas/probes`);
-      const catchAll = await fixture.request('GET', `${api}/flowschemas/catch-all`);
-      if (probes.body.spec?.['matchingPrecedence'] !== 2 || catchAll.status !== 200) throw new Error('not yet');
-    });
+    await store.clock.advance(RECONCILE_DELAY_MS);
+    t.match((await fixture.request('GET', `${api}/flowschemas/probes`)).body.spec, { matchingPrecedence: 2 });
+    t.equal((await fixture.request('GET', `${api}/flowschemas/catch-all`)).status, 200);
     t.match((await fixture.request('GET', `${api}/${system}`)).body, {
       metadata: { annotations: { 'apf.kubernetes.io/autoupdate-spec': 'false' } },
       spec: { limited: { nominalConcurrencyShares: 31 } },
@@ -144,7 +132,7 @@ void t.test('priority and fairness', async (t) => {
     t.equal((await patch(system, restored)).status, 200);
   });
 
-  await t.test('answers say by their headers where a request belongs', async (t) => {
+  await t.test('response headers name the FlowSchema and priority level', async (t) => {
     const uidOf = async (path: string): Promise<unknown> =>
       (await fixture.request('GET', `${api}/${path}`)).body.metadata['uid'];
     const byAnn = await fixture.request('GET', '/api/v1/pods', { token: 'ann' });
@@ -157,13 +145,13 @@ void t.test('priority and fairness', async (t) => {
     t.equal(byAdmin.headers.get('x-kubernetes-pf-flowschema-uid'), await uidOf('flowschemas/exempt'));
   });
 
-  await t.test('a level without seats queues, and refuses when its queue is full', async (t) => {
+  await t.test('a level without free seats queues requests, and rejects them when its queue is full', async (t) => {
     await limitSlow(fixture, { type: 'Queue', queuing: { queues: 1, handSize: 1, queueLengthLimit: 1 } });
     t.equal(await metric(fixture, /^apiserver_flowcontrol_nominal_limit_seats\{.*"slow"/u), 5);
     const held = Array.from({ length: 5 }, () => hold(fixture, 'joe'));
-    await becomes(fixture, executing, 5);
+    t.equal(await metric(fixture, executing), 5);
     const waits = fixture.request('GET', '/api/v1/namespaces/default/configmaps/none', { token: 'jim' });
-    await becomes(fixture, waiting, 1);
+    t.equal(await metric(fixture, waiting), 1);
     const refused = await fixture.request('GET', '/api/v1/namespaces/default', { token: 'jim' });
     t.equal(refused.status, 429);
     t.equal(refused.headers.get('retry-after'), '1');
@@ -176,56 +164,52 @@ void t.test('priority and fairness', async (t) => {
     t.equal((await waits).status, 404, 'who waited was served');
     // Clients that go give back their seats.
     for (const { request } of others) request.destroy();
-    await becomes(fixture, executing, 0);
+    t.equal(await metric(fixture, executing), 0);
     t.equal(await metric(fixture, /rejected_requests_total\{.*"slow".*queue-full/u), 1);
     t.ok((await metric(fixture, /request_wait_duration_seconds_count\{.*"slow".*execute="true"/u)) >= 6);
   });
 
-  await t.test('who leaves the queue leaves no trace in it', async (t) => {
+  await t.test('a canceled request leaves the queue', async (t) => {
     const held = Array.from({ length: 5 }, () => hold(fixture, 'joe'));
-    await becomes(fixture, executing, 5);
+    t.equal(await metric(fixture, executing), 5);
     const gone = hold(fixture, 'jim');
-    await becomes(fixture, waiting, 1);
+    t.equal(await metric(fixture, waiting), 1);
     gone.request.on('error', () => undefined);
     gone.request.destroy();
-    await becomes(fixture, waiting, 0);
+    t.equal(await metric(fixture, waiting), 0);
     t.equal(await metric(fixture, /rejected_requests_total\{.*"slow".*cancelled/u), 1);
     t.same(await Promise.all(held.map(async (each) => await each.finish())), [201, 201, 201, 201, 201]);
   });
 
-  await t.test('watches take seats only until they have begun', async (t) => {
-    const watches: ClientRequest[] = [];
+  await t.test('a watch releases its seat once it has started', async (t) => {
+    const watches: IncomingMessage[] = [];
     for (let i = 0; i < 12; i++) {
-      const headers = { authorization: 'Bearer joe' };
-      const watch = httpRequest(`${fixture.url}/api/v1/configmaps?watch=1`, { agent: false, headers }).end();
-      const [answer] = (await once(watch, 'response')) as [IncomingMessage];
-      t.equal(answer.statusCode, 200);
-      answer.on('error', () => undefined);
+      const watch = await fixture.stream('GET', '/api/v1/configmaps?watch=1', { token: 'joe' });
+      t.equal(watch.statusCode, 200);
       watches.push(watch);
     }
     t.equal((await fixture.request('GET', '/api/v1/namespaces/default', { token: 'joe' })).status, 200);
     for (const watch of watches) watch.destroy();
   });
 
-  await t.test('a level that rejects does so at once; one that is gone leaves its schemas dangling', async (t) => {
+  await t.test('a Reject level does not queue, and deleting it leaves its FlowSchemas dangling', async (t) => {
     const path = `${api}/prioritylevelconfigurations/slow`;
     const body = [{ op: 'replace', path: '/spec/limited/limitResponse', value: { type: 'Reject' } }];
     const patched = await fixture.request('PATCH', path, { body, type: 'application/json-patch+json' });
     t.equal(patched.status, 200);
     const held = Array.from({ length: 5 }, () => hold(fixture, 'joe'));
-    await becomes(fixture, executing, 5);
+    t.equal(await metric(fixture, executing), 5);
     t.equal((await fixture.request('GET', '/api/v1/namespaces/default', { token: 'jim' })).status, 429);
     t.equal((await fixture.request('DELETE', path)).status, 200);
     t.equal((await fixture.request('GET', '/api/v1/namespaces/default', { token: 'jim' })).status, 200);
     t.same(await Promise.all(held.map(async (each) => await each.finish())), [201, 201, 201, 201, 201]);
-    await eventually(async () => {
-      const { status } = (await fixture.request('GET', `${api}/flowschemas/slow`)).body;
-      const [condition] = (status as { conditions: { type: string; status: string; reason: string }[] }).conditions;
-      if (condition?.type !== 'Dangling' || condition.status !== 'True') throw new Error('not yet dangling');
+    await store.clock.advance(RECONCILE_DELAY_MS);
+    t.match((await fixture.request('GET', `${api}/flowschemas/slow`)).body.status, {
+      conditions: [{ type: 'Dangling', status: 'True' }],
     });
   });
 
-  await t.test('specs are checked and defaulted as upstream does it', async (t) => {
+  await t.test('specs are validated and defaulted as upstream', async (t) => {
     const create = async (resource: string, name: string, spec: object): Promise<Answer> =>
       await fixture.request('POST', `${api}/${resource}?dryRun=All`, { body: { metadata: { name }, spec } });
     const limited = (queuing: object): object => ({
@@ -260,8 +244,8 @@ void t.test('priority and fairness', async (t) => {
   });
 });
 
-void t.test('without priority and fairness, reads and writes are counted for themselves', async (t) => {
-  await using store = await startStore();
+await t.test('without priority and fairness, reads and writes have separate in-flight limits', async (t) => {
+  await using store = await startVirtualStore();
   await using fixture = await ApiFixture.start(store, {
     tokens,
     authorizationModes: ['AlwaysAllow'],
@@ -271,7 +255,7 @@ void t.test('without priority and fairness, reads and writes are counted for the
   });
   const held = hold(fixture, 'joe');
   const inflight = /^apiserver_current_inflight_requests\{request_kind="mutating"\}/u;
-  await becomes(fixture, inflight, 1);
+  t.equal(await metric(fixture, inflight), 1);
   const refused = await fixture.request('DELETE', '/api/v1/namespaces/default/configmaps/x', { token: 'jim' });
   t.equal(refused.status, 429);
   t.equal(refused.headers.get('x-kubernetes-pf-flowschema-uid'), null);

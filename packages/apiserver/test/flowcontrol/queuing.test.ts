@@ -23,7 +23,7 @@ import { requestInfoOf } from '../../src/request/request-info.ts';
 const levels = [...mandatoryPriorityLevels, ...suggestedPriorityLevels];
 const classifier = new FlowClassifier([...suggestedFlowSchemas, ...mandatoryFlowSchemas]);
 
-void t.test('requests of a cluster find the FlowSchemas that upstream gives them', async (t) => {
+await t.test('requests of a cluster find the FlowSchemas that upstream gives them', async (t) => {
   const none = new URLSearchParams();
   const schemaOf = (user: string, groups: readonly string[], method: string, path: string): string | undefined =>
     classifier.classify({ name: user, groups }, requestInfoOf(method, path, none))?.schema.metadata.name;
@@ -60,7 +60,7 @@ void t.test('requests of a cluster find the FlowSchemas that upstream gives them
   t.equal(schemaOf('joe', ['system:masters'], 'GET', '/api/v1/pods'), 'exempt', 'with other groups, another user');
 });
 
-void t.test('FlowSchemas match by precedence, then by name, subject and rule', async (t) => {
+await t.test('FlowSchemas match by precedence, then by name, subject and rule', async (t) => {
   const schema = (name: string, matchingPrecedence: number, rules: object): FlowSchema => ({
     apiVersion: 'flowcontrol.apiserver.k8s.io/v1',
     kind: 'FlowSchema',
@@ -93,7 +93,7 @@ void t.test('FlowSchemas match by precedence, then by name, subject and rule', a
   t.equal(match('/metrics'), 'b');
 });
 
-void t.test('seats are shared nominally by upstream figures', async (t) => {
+await t.test('seats are shared nominally by upstream figures', async (t) => {
   const limits = nominalLimits(levels, 600);
   const figures = Object.fromEntries([...limits].map(([name, { nominal, min }]) => [name, [nominal, min]]));
   t.same(figures, {
@@ -111,7 +111,7 @@ void t.test('seats are shared nominally by upstream figures', async (t) => {
   t.equal(seatsMaxOf(1, 6), 1);
 });
 
-void t.test('levels in need borrow what others lend, and give it back', async (t) => {
+await t.test('levels in need borrow what others lend, and give it back', async (t) => {
   const limits = nominalLimits(levels, 600);
   const names = [...limits.keys()].filter((name) => name !== 'exempt');
   const given = (demand: Readonly<Record<string, number>>): Record<string, number> => {
@@ -144,7 +144,7 @@ void t.test('levels in need borrow what others lend, and give it back', async (t
   );
 });
 
-void t.test('a flow is dealt a hand of different queues, evenly', async (t) => {
+await t.test('a flow is dealt a hand of different queues, evenly', async (t) => {
   fc.assert(
     fc.property(
       fc.bigInt({ min: 0n, max: 2n ** 64n - 1n }),
@@ -166,7 +166,7 @@ void t.test('a flow is dealt a hand of different queues, evenly', async (t) => {
   t.equal(requiredEntropyBits(128, 6), 42);
 });
 
-void t.test('lists take seats by what they have to show', async (t) => {
+await t.test('lists take seats by what they have to show', async (t) => {
   const seats = (path: string, count: number | undefined, seatsMax = 10): number => {
     const [at = '', query = ''] = path.split('?');
     const params = new URLSearchParams(query);
@@ -184,7 +184,7 @@ void t.test('lists take seats by what they have to show', async (t) => {
   t.equal(seats('/api/v1/pods?watch=1&sendInitialEvents=true', 1000), 10);
 });
 
-void t.test('a level queues, refuses and forgets', async (t) => {
+await t.test('a level queues, refuses and forgets', async (t) => {
   const set = new QueueSet(2, { queueLengthLimit: 1 }, 0);
   const [a, b, c, d] = [newTicket(1, [0]), newTicket(1, [0]), newTicket(1, [0]), newTicket(1, [0])];
   t.same(
@@ -247,7 +247,7 @@ function serve(
   return served;
 }
 
-void t.test('flows that want more than there is get the same of it', async (t) => {
+await t.test('flows that want more than there is get the same of it', async (t) => {
   const one = { seats: 1, serviceMs: 10, backlog: 20 };
   const [greedy = 0, modest = 0] = serve(
     4,
@@ -264,7 +264,7 @@ void t.test('flows that want more than there is get the same of it', async (t) =
   t.ok(Math.abs(wide * 2 - narrow) < 0.2 * narrow, `seats count: ${wide} and ${narrow}`);
 });
 
-void t.test('whatever comes and goes, seats are never overdrawn, nor left free while somebody fits', async () => {
+await t.test('whatever comes and goes, seats are never overdrawn, nor left free while somebody fits', async () => {
   const step = fc.record({
     kind: fc.constantFrom(
       'arrive' as const,

@@ -50,7 +50,10 @@ export async function fuzzHttp(options: { readonly count: number; readonly seed:
   const started = performance.now();
   await using store = await startStore('kv-raft');
   await using server = await FuzzedProcess.start(store);
-  await prepare(server);
+  for (const [path, body] of targetObjects()) {
+    const answer = await ask(server.url, 'POST', path, body);
+    if (answer.status !== 201) throw new Error(await answer.text());
+  }
   const stop = new AbortController();
   const client = new OrdinaryClient(server.url);
   const working = client.run(stop.signal);
@@ -78,13 +81,10 @@ export async function fuzzHttp(options: { readonly count: number; readonly seed:
     const after = await server.residentBytes();
     stop.abort();
     const { served, slowestMs } = await working;
-    await eventually(
-      async () => {
-        const now = await server.openFiles();
-        if (now > files + FILES_MORE_MAX) throw new Error(`${now} open files, ${files} before`);
-      },
-      { deadlineMs: 60_000 },
-    );
+    await eventually(async () => {
+      const now = await server.openFiles();
+      if (now > files + FILES_MORE_MAX) throw new Error(`${now} open files, ${files} before`);
+    });
     const seconds = (performance.now() - started) / 1000;
     return { sent, answers, seconds, served, slowestMs, grownBytes: after - before };
   } finally {
@@ -102,12 +102,12 @@ async function ask(url: string, method: string, path: string, body?: object): Pr
   });
 }
 
-/** What the requests are about. */
-async function prepare({ url }: FuzzedProcess): Promise<void> {
+/** The objects that the requests refer to, with their collections. */
+export function targetObjects(): readonly (readonly [string, object])[] {
   const namespace = '/api/v1/namespaces/fuzz';
   const labels = { a: 'b' };
   const spec = { containers: [{ name: 'c', image: 'i' }] };
-  const objects: readonly (readonly [string, object])[] = [
+  return [
     ['/api/v1/namespaces', { metadata: { name: 'fuzz' } }],
     [`${namespace}/configmaps`, { metadata: { name: 'c' }, data: { a: 'b' } }],
     [`${namespace}/pods`, { metadata: { name: 'p' }, spec }],
@@ -121,13 +121,9 @@ async function prepare({ url }: FuzzedProcess): Promise<void> {
       },
     ],
   ];
-  for (const [path, body] of objects) {
-    const answer = await ask(url, 'POST', path, body);
-    if (answer.status !== 201) throw new Error(await answer.text());
-  }
 }
 
-/** Someone who creates, reads and deletes, and must not notice anything. */
+/** A client that creates, reads and deletes during the fuzzing, and must see no failure. */
 class OrdinaryClient {
   readonly #url: string;
 
@@ -156,19 +152,24 @@ class OrdinaryClient {
   }
 }
 
-/** Sends one; the status codes that came back. @throws Error for what must not be. */
+const describe = ({ name, parts }: MalformedRequest, seed: number): string =>
+  `${name}, seed of the request ${seed}: ${JSON.stringify(parts.map((each) => each.toString().slice(0, 1500)))}`;
+
+/** Sends a request and returns its status codes. @throws Error if the server exits or logs an unexpected failure */
 async function sendOne(server: FuzzedProcess, request: MalformedRequest, seed: number): Promise<readonly number[]> {
   const text = await exchange(server.port, request);
-  const where = (): string =>
-    `${request.name}, seed of the request ${seed}: ${JSON.stringify(request.parts.map((each) => each.toString().slice(0, 1500)))}`;
-  if (server.ended) throw new Error(`the server ended: ${where()}`);
-  const [unexpected] = server.unexpected;
-  if (unexpected !== undefined) throw new Error(`${unexpected}\n${where()}`);
+  const failure = server.ended ? 'the server exited' : server.unexpected[0];
+  if (failure !== undefined) throw new Error(`${failure}\n${describe(request, seed)}`);
+  return checkedStatusCodes(text, request, seed);
+}
+
+/** The status codes in `text`, or 0 if there is none. @throws Error for an unexpected 5xx, or a whole request without a response */
+export function checkedStatusCodes(text: string, request: MalformedRequest, seed: number): readonly number[] {
   const codes = [...text.matchAll(/(?:^|\n)HTTP\/1\.1 (\d{3}) /gu)].map((match) => Number(match[1]));
-  if (codes.length === 0 && request.isWhole) throw new Error(`no answer: ${where()}`);
+  if (codes.length === 0 && request.isWhole) throw new Error(`no answer: ${describe(request, seed)}`);
   for (const code of codes)
     if (code >= 500 && !expectedFailures.some(([each, message]) => each === code && message.test(text)))
-      throw new Error(`${text}\n${where()}`);
+      throw new Error(`${text}\n${describe(request, seed)}`);
   return codes.length === 0 ? [0] : codes;
 }
 

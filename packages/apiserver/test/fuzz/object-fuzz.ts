@@ -258,9 +258,7 @@ class ObjectTrial {
       await this.#send('PATCH', this.#path, { type: patchTypes.merge, body: { metadata: { finalizers: null } } });
     // Definitions go after their objects.
     if (this.#resource.kind === 'CustomResourceDefinition')
-      await eventually(async () => expect('it is gone', (await this.#send('GET', this.#path)).status, 404), {
-        deadlineMs: 60_000,
-      });
+      await eventually(async () => expect('it is gone', (await this.#send('GET', this.#path)).status, 404));
   }
 
   async #send(method: string, path: string, options: { type?: string; body?: unknown } = {}): Promise<Answer> {

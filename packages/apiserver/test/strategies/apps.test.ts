@@ -11,7 +11,7 @@ import {
   checkUpdates,
 } from './strategy-fixture.ts';
 
-void t.test('defaults are upstream’s', (t) => {
+await t.test('defaults are upstream’s', (t) => {
   checkDefaults(t, [
     [
       'Deployment',
@@ -48,7 +48,7 @@ void t.test('defaults are upstream’s', (t) => {
   t.end();
 });
 
-void t.test('bad objects are refused with upstream’s errors', (t) => {
+await t.test('bad objects are refused with upstream’s errors', (t) => {
   checkErrors(t, [
     [
       'Deployment',
@@ -117,7 +117,7 @@ void t.test('bad objects are refused with upstream’s errors', (t) => {
   t.end();
 });
 
-void t.test('updates change what upstream lets them change', (t) => {
+await t.test('updates change what upstream lets them change', (t) => {
   checkUpdates(t, [
     ['Deployment', workload(), (object) => (spec(object)['replicas'] = 5), []],
     [
@@ -141,7 +141,7 @@ void t.test('updates change what upstream lets them change', (t) => {
   t.end();
 });
 
-void t.test('containers of a StatefulSet mount its claims', async (t) => {
+await t.test('containers of a StatefulSet mount its claims', async (t) => {
   const claim = (name: string): Json => ({
     metadata: { name },
     spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } },

@@ -1,7 +1,7 @@
 import t from 'tap';
 import { spec, container, checkDefaults, checkErrors, checkUpdates } from './strategy-fixture.ts';
 
-void t.test('defaults are upstream’s', (t) => {
+await t.test('defaults are upstream’s', (t) => {
   checkDefaults(t, [
     [
       'Job',
@@ -13,7 +13,7 @@ void t.test('defaults are upstream’s', (t) => {
   t.end();
 });
 
-void t.test('bad objects are refused with upstream’s errors', (t) => {
+await t.test('bad objects are refused with upstream’s errors', (t) => {
   checkErrors(t, [
     [
       'Job',
@@ -47,7 +47,7 @@ void t.test('bad objects are refused with upstream’s errors', (t) => {
   t.end();
 });
 
-void t.test('updates change what upstream lets them change', (t) => {
+await t.test('updates change what upstream lets them change', (t) => {
   checkUpdates(t, [
     [
       'Job',

@@ -89,7 +89,7 @@ const volumeUpdates: readonly UpdateCase[] = [
   ],
 ];
 
-void t.test('defaults are upstream’s', (t) => {
+await t.test('defaults are upstream’s', (t) => {
   checkDefaults(t, [
     [
       'Service',
@@ -136,7 +136,7 @@ void t.test('defaults are upstream’s', (t) => {
   t.end();
 });
 
-void t.test('bad objects are refused with upstream’s errors', (t) => {
+await t.test('bad objects are refused with upstream’s errors', (t) => {
   checkErrors(t, [
     ['Service', { spec: {} }, ['spec.ports: Required value']],
     [
@@ -236,7 +236,7 @@ void t.test('bad objects are refused with upstream’s errors', (t) => {
   t.end();
 });
 
-void t.test('updates change what upstream lets them change', (t) => {
+await t.test('updates change what upstream lets them change', (t) => {
   checkUpdates(t, [
     [
       'Service',
@@ -281,7 +281,7 @@ void t.test('updates change what upstream lets them change', (t) => {
   t.end();
 });
 
-void t.test('quotas and limits name resources, amounts and scopes that fit each other', async (t) => {
+await t.test('quotas and limits name resources, amounts and scopes that fit each other', async (t) => {
   const quota = (spec: Json): string[] => create('ResourceQuota', { spec }).errors;
   t.same(quota({ hard: { nonsense: '1' } }), [
     'spec.hard[nonsense]: Invalid value: "nonsense": must be a standard resource type or fully qualified',
@@ -333,7 +333,7 @@ void t.test('quotas and limits name resources, amounts and scopes that fit each 
   ]);
 });
 
-void t.test('a claim that is bound may ask for more, and for less only of what it did not get', async (t) => {
+await t.test('a claim that is bound may ask for more, and for less only of what it did not get', async (t) => {
   const strategy = strategyOf('PersistentVolumeClaim');
   const status = { phase: 'Bound', capacity: { storage: '1Gi' } };
   const ask = (storage: string): string[] => {
@@ -347,7 +347,7 @@ void t.test('a claim that is bound may ask for more, and for less only of what i
   t.same(ask('1Gi'), ['spec.resources.requests.storage: Forbidden: field can not be less than status.capacity']);
 });
 
-void t.test('a volume tells since when it is in its phase', async (t) => {
+await t.test('a volume tells since when it is in its phase', async (t) => {
   const strategy = strategyOf('PersistentVolume');
   const { object: old } = create('PersistentVolume', volumeSpec({ hostPath: { path: '/a' } }));
   const write = (status: Json): unknown => {
@@ -360,24 +360,27 @@ void t.test('a volume tells since when it is in its phase', async (t) => {
   t.same(write({ phase: 'Bound', lastPhaseTransitionTime: 'x' }), { phase: 'Bound', lastPhaseTransitionTime: 'x' });
 });
 
-void t.test('an update of a service keeps what was allocated and drops what its new type has no use for', async (t) => {
-  const strategy = strategyOf('Service');
-  const { object: old } = create('Service', service({ type: 'NodePort', clusterIP: '127.101.0.5' }));
-  (spec(old)['ports'] as Json[])[0] = { port: 80, protocol: 'TCP', targetPort: 80, nodePort: 30_080 };
-  const bare = objectOf('Service', service({ type: 'NodePort' }));
-  strategy.applyDefaults?.(bare);
-  strategy.prepareForUpdate?.(bare, old, context);
-  t.equal(spec(bare)['clusterIP'], '127.101.0.5');
-  t.equal((spec(bare)['ports'] as Json[])[0]?.['nodePort'], 30_080);
-  const internal = structuredClone(old);
-  spec(internal)['type'] = 'ClusterIP';
-  strategy.applyDefaults?.(internal);
-  strategy.prepareForUpdate?.(internal, old, context);
-  t.equal((spec(internal)['ports'] as Json[])[0]?.['nodePort'], undefined);
-  t.same(strategy.validateUpdate?.(internal, old), []);
-});
+await t.test(
+  'an update of a service keeps what was allocated and drops what its new type has no use for',
+  async (t) => {
+    const strategy = strategyOf('Service');
+    const { object: old } = create('Service', service({ type: 'NodePort', clusterIP: '127.101.0.5' }));
+    (spec(old)['ports'] as Json[])[0] = { port: 80, protocol: 'TCP', targetPort: 80, nodePort: 30_080 };
+    const bare = objectOf('Service', service({ type: 'NodePort' }));
+    strategy.applyDefaults?.(bare);
+    strategy.prepareForUpdate?.(bare, old, context);
+    t.equal(spec(bare)['clusterIP'], '127.101.0.5');
+    t.equal((spec(bare)['ports'] as Json[])[0]?.['nodePort'], 30_080);
+    const internal = structuredClone(old);
+    spec(internal)['type'] = 'ClusterIP';
+    strategy.applyDefaults?.(internal);
+    strategy.prepareForUpdate?.(internal, old, context);
+    t.equal((spec(internal)['ports'] as Json[])[0]?.['nodePort'], undefined);
+    t.same(strategy.validateUpdate?.(internal, old), []);
+  },
+);
 
-void t.test('only a load balancer has addresses in its status', async (t) => {
+await t.test('only a load balancer has addresses in its status', async (t) => {
   const check = (type: string, ingress: readonly Json[]): string[] => {
     const { object } = create('Service', service({ type }));
     const old = structuredClone(object);
@@ -393,7 +396,7 @@ void t.test('only a load balancer has addresses in its status', async (t) => {
   ]);
 });
 
-void t.test('a Service without address and selector is of both families, as its endpoints may be', async (t) => {
+await t.test('a Service without address and selector is of both families, as its endpoints may be', async (t) => {
   const familiesOf = (fields: Json): unknown[] => {
     const { ipFamilies, ipFamilyPolicy } = spec(create('Service', service({ clusterIP: 'None', ...fields })).object);
     return [ipFamilyPolicy, ipFamilies];

@@ -21,7 +21,7 @@ const cidrMessage = 'must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::
 
 const csr = Buffer.from('-----BEGIN CERTIFICATE REQUEST-----').toString('base64');
 
-void t.test('defaults are upstream’s', (t) => {
+await t.test('defaults are upstream’s', (t) => {
   checkDefaults(t, [
     [
       'NetworkPolicy',
@@ -57,7 +57,7 @@ void t.test('defaults are upstream’s', (t) => {
   t.end();
 });
 
-void t.test('bad objects are refused with upstream’s errors', (t) => {
+await t.test('bad objects are refused with upstream’s errors', (t) => {
   checkErrors(t, [
     [
       'CertificateSigningRequest',
@@ -98,7 +98,7 @@ void t.test('bad objects are refused with upstream’s errors', (t) => {
   t.end();
 });
 
-void t.test('updates change what upstream lets them change', (t) => {
+await t.test('updates change what upstream lets them change', (t) => {
   checkUpdates(t, [
     [
       'ClusterRoleBinding',
@@ -112,13 +112,13 @@ void t.test('updates change what upstream lets them change', (t) => {
   t.end();
 });
 
-void t.test('a schema of an int or a string may say that it is a string', async (t) => {
+await t.test('a schema of an int or a string may say that it is a string', async (t) => {
   const size = { type: 'string', 'x-kubernetes-int-or-string': true } as const;
   t.same(structuralErrors({ type: 'object', properties: { size } }, 'schema'), []);
   t.same(validateValue({ size: 5 }, { type: 'object', properties: { size } }), []);
 });
 
-void t.test('volumes, services, networks and webhooks are refused with upstream’s errors', async (t) => {
+await t.test('volumes, services, networks and webhooks are refused with upstream’s errors', async (t) => {
   const volume = (source: Json): string[] =>
     create('PersistentVolume', { spec: { accessModes: ['ReadWriteOnce'], capacity: { storage: '1Gi' }, ...source } })
       .errors;
@@ -205,7 +205,7 @@ void t.test('volumes, services, networks and webhooks are refused with upstream�
   ]);
 });
 
-void t.test('names that are parts of a path, mirrors without a node', async (t) => {
+await t.test('names that are parts of a path, mirrors without a node', async (t) => {
   const csr = builtInResources.find(({ resource }) => resource === 'certificatesigningrequests');
   if (csr === undefined) throw new Error('no such resource');
   t.strictSame(nameProblems('Bad_Name', nameRuleOf(csr)), []);
@@ -222,7 +222,7 @@ void t.test('names that are parts of a path, mirrors without a node', async (t) 
   t.same(create('Pod', { metadata, ...pod({ nodeName: 'n' }) }).errors, []);
 });
 
-void t.test('an object that lacks everything is refused or stored, never an error of ours', async (t) => {
+await t.test('an object that lacks everything is refused or stored, never an error of ours', async (t) => {
   const shapes: readonly Json[] = [
     {},
     { spec: {} },
@@ -251,7 +251,7 @@ void t.test('an object that lacks everything is refused or stored, never an erro
   }
 });
 
-void t.test('webhooks: the path of a Service', (t) => {
+await t.test('webhooks: the path of a Service', (t) => {
   const errorsOf = (path: string): readonly string[] =>
     clientConfigErrors('clientConfig', { service: { name: 's', namespace: 'ns', path } }).map(({ detail }) => detail);
   for (const path of ['', '/', '/a', '/a/', '/v1.2/mutate-pods']) t.same(errorsOf(path), [], path);
@@ -261,7 +261,7 @@ void t.test('webhooks: the path of a Service', (t) => {
   t.end();
 });
 
-void t.test('devices are asked for by name, in whole numbers, once', async (t) => {
+await t.test('devices are asked for by name, in whole numbers, once', async (t) => {
   const claim = (...requests: readonly Json[]): Json => ({ spec: { devices: { requests } } });
   const gpu = { deviceClassName: 'gpu.example.com' };
   const { object, errors } = create('ResourceClaim', claim({ name: 'a', exactly: gpu }));
@@ -288,7 +288,7 @@ void t.test('devices are asked for by name, in whole numbers, once', async (t) =
   ]);
 });
 
-void t.test('an autoscaler says what it looks at, and how fast it is', async (t) => {
+await t.test('an autoscaler says what it looks at, and how fast it is', async (t) => {
   const scaler = (fields: Json): Json => ({
     spec: { maxReplicas: 2, scaleTargetRef: { apiVersion: 'apps/v1', kind: 'Deployment', name: 'w' }, ...fields },
   });
@@ -331,7 +331,7 @@ void t.test('an autoscaler says what it looks at, and how fast it is', async (t)
   ]);
 });
 
-void t.test('conditions of certificate requests tell since when they are so', (t) => {
+await t.test('conditions of certificate requests tell since when they are so', (t) => {
   const requestWith = (...conditions: object[]): UnstructuredObject => ({
     apiVersion: 'certificates.k8s.io/v1',
     kind: 'CertificateSigningRequest',

@@ -14,7 +14,7 @@ import {
   checkUpdates,
 } from './strategy-fixture.ts';
 
-void t.test('bad objects are refused with upstream’s errors', (t) => {
+await t.test('bad objects are refused with upstream’s errors', (t) => {
   checkErrors(t, [
     ['Pod', {}, ['spec.containers: Required value']],
     ['Pod', { spec: { containers: [] } }, ['spec.containers: Required value']],
@@ -180,7 +180,7 @@ void t.test('bad objects are refused with upstream’s errors', (t) => {
   t.end();
 });
 
-void t.test('updates change what upstream lets them change', (t) => {
+await t.test('updates change what upstream lets them change', (t) => {
   checkUpdates(t, [
     ['Pod', pod(), (object) => (((spec(object)['containers'] as Json[])[0] ?? {})['image'] = 'nginx:2'), []],
     ['Pod', pod(), (object) => (spec(object)['tolerations'] = [{ key: 'a', operator: 'Exists' }]), []],
@@ -214,7 +214,7 @@ void t.test('updates change what upstream lets them change', (t) => {
   t.end();
 });
 
-void t.test('defaults of a pod are upstream’s', async (t) => {
+await t.test('defaults of a pod are upstream’s', async (t) => {
   const { object, errors } = create('Pod', {
     spec: {
       containers: [
@@ -284,7 +284,7 @@ void t.test('defaults of a pod are upstream’s', async (t) => {
   t.same(again, object, 'defaulting is idempotent');
 });
 
-void t.test('pull policy follows the tag, QoS the resources', async (t) => {
+await t.test('pull policy follows the tag, QoS the resources', async (t) => {
   for (const [image, policy] of [
     ['nginx', 'Always'],
     ['nginx:latest', 'Always'],
@@ -309,7 +309,7 @@ void t.test('pull policy follows the tag, QoS the resources', async (t) => {
   }
 });
 
-void t.test('what is hardly meant is warned of, in pods and their templates', async (t) => {
+await t.test('what is hardly meant is warned of, in pods and their templates', async (t) => {
   const warningsOf = (kind: string, fields: Json): readonly string[] =>
     strategyOf(kind).warnings?.(objectOf(kind, fields)) ?? [];
   const env = [
@@ -353,7 +353,7 @@ void t.test('what is hardly meant is warned of, in pods and their templates', as
   );
 });
 
-void t.test('who writes a field that nothing acts on is told', async (t) => {
+await t.test('who writes a field that nothing acts on is told', async (t) => {
   const warningsOf = (kind: string, fields: Json): readonly string[] =>
     strategyOf(kind).warnings?.(objectOf(kind, fields)) ?? [];
   const podSpec = { securityContext: { seLinuxChangePolicy: 'Recursive' }, containers: [container()] };
@@ -369,7 +369,7 @@ void t.test('who writes a field that nothing acts on is told', async (t) => {
   t.same(warningsOf('Pod', { spec: { hostUsers: false, containers: [container()] } }), []);
 });
 
-void t.test('a pod’s deletion waits for its kubelet only', async (t) => {
+await t.test('a pod’s deletion waits for its kubelet only', async (t) => {
   const grace = strategyOf('Pod').gracePeriodSeconds;
   const on = (nodeName: string, phase: string): UnstructuredObject =>
     objectOf('Pod', { spec: { nodeName, terminationGracePeriodSeconds: 7 }, status: { phase } });
@@ -382,7 +382,7 @@ void t.test('a pod’s deletion waits for its kubelet only', async (t) => {
   t.equal(fields?.['status.phase']?.(on('n', 'Running')), 'Running');
 });
 
-void t.test('what is not there is Go’s zero value', async (t) => {
+await t.test('what is not there is Go’s zero value', async (t) => {
   const preferred = { weight: 1, podAffinityTerm: {} };
   const preference = { matchExpressions: [{ key: 'a' }], matchFields: [{ operator: 'In', values: ['a'] }] };
   const affinity = {

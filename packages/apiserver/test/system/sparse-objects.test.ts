@@ -10,7 +10,7 @@ import {
 } from '@naru/api';
 import t from 'tap';
 import { registrationFor } from '../../src/registry/resource-stack.ts';
-import { hasMinimalObject, minimalObject } from './minimal-objects.ts';
+import { hasMinimalObject, minimalObject } from '../fuzz/minimal-objects.ts';
 
 /** Objects in objects: enough for the volumes of a pod of a job of a cron job. */
 const DEPTH_MAX = 10;
@@ -71,7 +71,7 @@ function layOver(base: unknown, over: unknown): unknown {
   return { ...cloneJson(base), ...Object.fromEntries(laid) };
 }
 
-void t.test('an object that lacks all but one field is refused or stored, never an error of ours', async (t) => {
+await t.test('an object with a single field is accepted or rejected without an exception', async (t) => {
   for (const resource of builtInResources) {
     if (!hasMinimalObject(resource)) continue;
     const { strategy } = registrationFor(resource);

@@ -1,9 +1,7 @@
 // Objects that kube-apiserver fits into etcd's default request limit of 1.5 MiB, although their JSON is larger.
 import t from 'tap';
 import { equalJson, patchTypes } from '@naru/api';
-import { ApiFixture, startStore, type Answer } from './api-fixture.ts';
-
-t.setTimeout(120_000);
+import { ApiFixture, startStore, type Answer } from '../api-fixture.ts';
 
 const configMaps = '/api/v1/namespaces/default/configmaps';
 const keys = (count: number, value: string): Record<string, string> =>
