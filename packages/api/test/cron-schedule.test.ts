@@ -14,7 +14,7 @@ function times(text: string, from: string, count: number, timeZone = 'UTC'): str
   return found;
 }
 
-void t.test('fields, steps, names and macros', (t) => {
+await t.test('fields, steps, names and macros', (t) => {
   const from = '2026-01-01T12:00:00Z';
   for (const [text, ...expected] of [
     ['*/15 * * * *', '2026-01-01T12:15', '2026-01-01T12:30'],
@@ -44,7 +44,7 @@ void t.test('fields, steps, names and macros', (t) => {
   t.end();
 });
 
-void t.test('where the clocks change', (t) => {
+await t.test('where the clocks change', (t) => {
   const zone = 'America/New_York';
   t.same(
     times('30 2 * * *', '2026-03-07T08:00:00Z', 1, zone),
@@ -68,7 +68,7 @@ void t.test('where the clocks change', (t) => {
   t.end();
 });
 
-void t.test('the next time is the first that matches, in any zone', (t) => {
+await t.test('the next time is the first that matches, in any zone', (t) => {
   const schedules = ['7 * * * *', '30 */5 * * *', '0 3 * * 0', '45 23 28-31 * *', '20 1,2 1 3,10,11 *'];
   const zones = ['UTC', 'Europe/Berlin', 'America/St_Johns', 'Australia/Lord_Howe', 'Asia/Kathmandu'];
   const anyMs = fc.integer({ min: Date.UTC(2026, 0, 1), max: Date.UTC(2027, 0, 1) });
@@ -85,7 +85,7 @@ void t.test('the next time is the first that matches, in any zone', (t) => {
   t.end();
 });
 
-void t.test('what cannot be read', (t) => {
+await t.test('what cannot be read', (t) => {
   for (const [text, message] of [
     ['', 'empty spec string'],
     ['* * * *', 'expected exactly 5 fields, found 4: [* * * *]'],

@@ -8,7 +8,13 @@ const canonical = (text: string): string | undefined => {
   return ip === undefined ? undefined : formatIp(ip);
 };
 
-void t.test('addresses are read as written and said canonically', async (t) => {
+/** The platform writes addresses that begin with 96 zero bits with a dotted end, which RFC 5952 leaves open. */
+const isSame = (address: string, text: string): boolean => {
+  const theirs = new SocketAddress({ address, family: 'ipv6' }).address;
+  return theirs.includes('.') || theirs === text;
+};
+
+await t.test('addresses are read as written and said canonically', async (t) => {
   const table: readonly (readonly [string, string | undefined])[] = [
     ['10.9.8.7', '10.9.8.7'],
     ['010.9.8.7', undefined],
@@ -32,7 +38,7 @@ void t.test('addresses are read as written and said canonically', async (t) => {
   for (const [text, wanted] of table) t.equal(canonical(text), wanted, text);
 });
 
-void t.test('what we read and say is what the platform does', async (t) => {
+await t.test('what we read and say is what the platform does', async (t) => {
   const group = fc.oneof(
     fc.constant('0'),
     fc.integer({ min: 0, max: 0xffff }).map((n) => n.toString(16)),
@@ -56,13 +62,7 @@ void t.test('what we read and say is what the platform does', async (t) => {
   t.pass();
 });
 
-/** The platform writes addresses that begin with 96 zero bits with a dotted end, which RFC 5952 leaves open. */
-const isSame = (address: string, text: string): boolean => {
-  const theirs = new SocketAddress({ address, family: 'ipv6' }).address;
-  return theirs.includes('.') || theirs === text;
-};
-
-void t.test('ranges', async (t) => {
+await t.test('ranges', async (t) => {
   for (const bad of ['10.0.0.0/24/garbage', '10.0.0.0/33', '10.0.0.0/', '10.0.0.0', '10.0.0.0/08', '/8', '::/129'])
     t.equal(parseCidr(bad), undefined, bad);
   const range = (text: string) => {

@@ -24,7 +24,7 @@ const container = (requests: Record<string, string>, more: Record<string, unknow
 const specOf = (spec: Record<string, unknown>): PodSpec => spec as unknown as PodSpec;
 const object = (fields: Record<string, unknown>): KubeObject => ({ metadata: {}, ...fields }) as unknown as KubeObject;
 
-void t.test('a pod needs the most that is needed at a time', (t) => {
+await t.test('a pod needs the most that is needed at a time', (t) => {
   const spec = specOf({
     containers: [container({ cpu: '100m', memory: '1Gi' }), container({ cpu: '200m' })],
     initContainers: [
@@ -50,7 +50,7 @@ void t.test('a pod needs the most that is needed at a time', (t) => {
   t.end();
 });
 
-void t.test('what pods, Services, claims and other objects use of a quota', (t) => {
+await t.test('what pods, Services, claims and other objects use of a quota', (t) => {
   const pods = quotaEvaluator({ group: '', resource: 'pods' });
   const pod = object({
     spec: {
@@ -112,7 +112,7 @@ void t.test('what pods, Services, claims and other objects use of a quota', (t) 
   t.end();
 });
 
-void t.test('a quota counts the pods that all its scopes match', (t) => {
+await t.test('a quota counts the pods that all its scopes match', (t) => {
   const evaluator = quotaEvaluator({ group: '', resource: 'pods' });
   const quota = (spec: Record<string, unknown>): ResourceQuota => object({ spec: { hard: { pods: '5' }, ...spec } });
   const plain = object({ spec: { containers: [{ name: 'c' }] } });

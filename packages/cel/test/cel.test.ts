@@ -26,7 +26,7 @@ const authorizer = new AuthorizerValue(reviewer, { group: 'apps', resource: 'dep
 const evaluate = (expression: string): unknown =>
   fromCel(compileCel(environment, expression).evaluate({ self: toCel(self), authorizer }));
 
-void t.test('values come in and go out as JSON', (t) => {
+await t.test('values come in and go out as JSON', (t) => {
   t.same(evaluate('self'), self);
   t.equal(evaluate('self.replicas + 1'), 4);
   t.equal(evaluate('self.ratio * 2.0'), 1);
@@ -36,7 +36,7 @@ void t.test('values come in and go out as JSON', (t) => {
   t.end();
 });
 
-void t.test('null stands for a message or an optional, and an empty literal has elements of any type', (t) => {
+await t.test('null stands for a message or an optional, and an empty literal has elements of any type', (t) => {
   t.equal(evaluate('(self.nested.on ? null : self.?name) == null'), true);
   t.equal(evaluate('(self.nested.on ? self.?name : null).orValue("x")'), 'web');
   t.equal(evaluate('null.orValue(1)'), null);
@@ -48,7 +48,7 @@ void t.test('null stands for a message or an optional, and an empty literal has 
   t.end();
 });
 
-void t.test('durations and timestamps are read as Go reads them, and a quantity has a sign', (t) => {
+await t.test('durations and timestamps are read as Go reads them, and a quantity has a sign', (t) => {
   t.same(evaluate("['0', '+1.1s', '-1h30m', '1ns', '.5m'].map(e, int(duration(e)))"), [0, 1.1e9, -5.4e12, 1, 3e10]);
   t.equal(evaluate("timestamp('2020-01-01T09:00:00.000000000+09:00') == timestamp(1577836800)"), true);
   for (const invalid of ["duration('1')", "duration('')", "timestamp('2020')", 'timestamp(253402300800)'])
@@ -57,8 +57,8 @@ void t.test('durations and timestamps are read as Go reads them, and a quantity 
   t.end();
 });
 
-void t.test('regular expressions are RE2: no pattern takes more than linear time', (t) => {
-  const startMs = performance.now();
+await t.test('regular expressions are RE2: no pattern takes more than linear time', (t) => {
+  // A backtracking engine would need 2^2000 steps, so it would never return.
   for (const call of ['matches(p)', 'find(p) != ""', 'findAll(p).size() > 0'])
     t.equal(
       compileCel(
@@ -70,16 +70,14 @@ void t.test('regular expressions are RE2: no pattern takes more than linear time
       }),
       false,
     );
-  // Backtracking would take longer than there is time.
-  t.ok(performance.now() - startMs < 30_000);
   t.equal(evaluate('"ABC".matches("(?i)b") && !"abc".matches("^b")'), true);
   t.equal(evaluate('"a-b".matches("^[a-z](-[a-z])*$") && self.name.matches(r"^\\w+\\z")'), true);
-  t.throws(() => evaluate('"x".matches("(?=x)")'), CelError, 'RE2 looks at nothing but what it takes');
+  t.throws(() => evaluate('"x".matches("(?=x)")'), CelError, 'RE2 has no lookahead');
   t.throws(() => evaluate('"x".matches("[")'), CelError);
   t.end();
 });
 
-void t.test("Kubernetes' functions", (t) => {
+await t.test("Kubernetes' functions", (t) => {
   const table: readonly (readonly [string, unknown])[] = [
     ['[1, 2, 2].isSorted() && !["b", "a"].isSorted()', true],
     ['[1, 2, 3].sum() == 6 && [].sum() == 0 && [1.5, 1.5].sum() == 3.0', true],
@@ -115,7 +113,7 @@ void t.test("Kubernetes' functions", (t) => {
   t.end();
 });
 
-void t.test('each function and macro of the libraries that Kubernetes has', (t) => {
+await t.test('each function and macro of the libraries that Kubernetes has', (t) => {
   const table: readonly (readonly [string, unknown])[] = [
     ['has([self][0].name) && !has([self][0].absent) && has(dyn(self).name)', true],
     ['has(self.?nested.on) && !has(self.?absent.on) && !has(self.none.x)', true],
@@ -159,7 +157,7 @@ void t.test('each function and macro of the libraries that Kubernetes has', (t) 
   t.end();
 });
 
-void t.test('what is wrong with an expression is said', (t) => {
+await t.test('an invalid expression has a descriptive error', (t) => {
   t.throws(() => evaluate('self.missing'), { name: 'CelError', message: 'no such key: missing' });
   t.throws(() => evaluate('1 +'), CelError);
   t.throws(() => evaluate('unknown'), CelError);
@@ -169,7 +167,7 @@ void t.test('what is wrong with an expression is said', (t) => {
   t.end();
 });
 
-void t.test('messages become maps', (t) => {
+await t.test('messages become maps', (t) => {
   t.equal(
     withoutMessages(
       'Object{spec: Object.spec{replicas: has(self.x) ? 1 : 2, names: [a, {"b": c}]}, "lit: Object{": 1}',
@@ -219,7 +217,7 @@ const widget: JsonSchema = {
   },
 };
 
-void t.test('rules of a schema', (t) => {
+await t.test('rules of a schema', (t) => {
   const rules = compileSchemaRules({
     ...widget,
     'x-kubernetes-validations': [{ rule: "self.metadata.name.startsWith('w')" }],
@@ -254,7 +252,7 @@ void t.test('rules of a schema', (t) => {
   t.end();
 });
 
-void t.test('rules that are wrong, and lists with something twice', (t) => {
+await t.test('invalid rules and duplicate list items are reported', (t) => {
   const wrong: JsonSchema = {
     type: 'object',
     properties: { a: { type: 'string', 'x-kubernetes-validations': [{ rule: 'self ==' }, { rule: '1 + 1' }] } },

@@ -37,7 +37,7 @@ function costOf(expression: string, variables: Variables = {}): number {
 
 const long = 'a'.repeat(500);
 
-void t.test('what an evaluation has cost', (t) => {
+await t.test('the runtime cost of an evaluation matches upstream', (t) => {
   const table: readonly (readonly [expression: string, cost: number, variables?: Variables])[] = [
     ['"Hello World!"', 0],
     ['input', 1, { input: [1, 2] }],
@@ -103,7 +103,7 @@ const authorizer = new AuthorizerValue(reviewer);
 const check =
   "authorizer.group('apps').resource('deployments').subresource('status').namespace('test').name('backend')";
 
-void t.test("Kubernetes' functions: what they have cost, and are estimated to cost", (t) => {
+await t.test("runtime and estimated costs of Kubernetes' functions match upstream", (t) => {
   const table: readonly (readonly [expression: string, cost: number, estimate: number])[] = [
     ['[1, 2, 3, 4, 5].sum()', 15, 15],
     ['[1.0, 2.0, 3.0, 4.0, 5.0].max()', 15, 15],
@@ -153,7 +153,7 @@ void t.test("Kubernetes' functions: what they have cost, and are estimated to co
   t.end();
 });
 
-void t.test('the most that an expression can cost, by the sizes of its variables', (t) => {
+await t.test('the worst-case estimate follows the sizes of the variables', (t) => {
   const list = (max: number, items?: SizedType): SizedType => ({ kind: 'list', size: { min: 0, max }, items });
   const map = (max: number, items?: SizedType): SizedType => ({ kind: 'map', size: { min: 0, max }, items });
   const text = (max: number): SizedType => textOf({ min: 0, max });
@@ -190,7 +190,7 @@ const withRequired: JsonSchema = {
   properties: { required: string(), optional: string() },
 };
 
-void t.test('estimates by schemas, with limits and without', (t) => {
+await t.test('estimates by schemas, with limits and without', (t) => {
   type Row = readonly [string, (max?: number) => JsonSchema, unlimited: number, max: number, limited: number];
   const table: readonly Row[] = [
     ['self.all(x, true)', array(of('number')), 4_718_591, 10, 32],
@@ -243,7 +243,7 @@ void t.test('estimates by schemas, with limits and without', (t) => {
   t.end();
 });
 
-void t.test('a list that may be left out keeps its sizes', (t) => {
+await t.test('an optional list keeps its size bounds', (t) => {
   const schema: JsonSchema = {
     type: 'object',
     properties: { a: { type: 'array', maxItems: 10, items: { type: 'string', maxLength: 64 } } },
@@ -257,53 +257,53 @@ void t.test('a list that may be left out keeps its sizes', (t) => {
   t.end();
 });
 
-void t.test('an evaluation ends at its limit, wherever it is', (t) => {
+await t.test('every kind of loop and call stops at the cost limit', (t) => {
   const numbers = Array.from({ length: 2000 }, (_, i) => i);
   const text = 'a'.repeat(100_000);
-  const expressions = [
-    'n.all(a, n.all(b, n.all(c, true)))',
-    '!n.exists(a, n.exists(b, n.exists(c, false))) || true',
-    'n.map(a, n.map(b, n.map(c, c))).size() > 0',
-    'n.all(z, n.filter(a, n.filter(b, false).size() > 0).size() == 0)',
-    'n.exists_one(a, n.exists_one(b, n.exists_one(c, false)))',
-    'n.all(z, n.all(a, size(m) > 0))',
-    'n.all(a, size(s) > 0)',
-    'n.all(a, m == m)',
-    'n.all(z, n.all(a, n + n != []))',
-    'n.all(a, s.contains(s))',
-    "n.all(a, s.matches('(x{100}){10}y'))",
-    "n.all(a, s.replace('', s) != '')",
-    'n.all(a, sets.equivalent(n, n))',
-    "n.all(z, n.all(a, '%s'.format([s]) != ''))",
-    'n.all(i, a, n.transformList(j, b, n.transformMap(k, c, c).size()).size() > 0)',
-    'n.all(a, n.distinct() != [])',
-    'n.all(a, n.all(b, n.sortBy(c, c) != []))',
+  // A call is charged before it runs, so the cost passes the limit by about the price of the call that was not made.
+  const table: readonly (readonly [expression: string, overshootMax: number])[] = [
+    ['n.all(a, n.all(b, n.all(c, true)))', 10],
+    ['!n.exists(a, n.exists(b, n.exists(c, false))) || true', 10],
+    ['n.map(a, n.map(b, n.map(c, c))).size() > 0', 10],
+    ['n.all(z, n.filter(a, n.filter(b, false).size() > 0).size() == 0)', 10],
+    ['n.exists_one(a, n.exists_one(b, n.exists_one(c, false)))', 10],
+    ['n.all(z, n.all(a, size(m) > 0))', 200],
+    ['n.all(a, size(s) > 0)', 100],
+    ['n.all(a, m == m)', 1200],
+    ['n.all(z, n.all(a, n + n != []))', 500],
+    ['n.all(a, s.contains(s))', 100_000_000],
+    ["n.all(a, s.matches('(x{100}){10}y'))", 300_000],
+    ["n.all(a, s.replace('', s) != '')", 160_000_000],
+    ['n.all(a, sets.equivalent(n, n))', 8_000_000],
+    ["n.all(z, n.all(a, '%s'.format([s]) != ''))", 1000],
+    ['n.all(i, a, n.transformList(j, b, n.transformMap(k, c, c).size()).size() > 0)', 10],
+    ['n.all(a, n.distinct() != [])', 8_000_000],
+    ['n.all(a, n.all(b, n.sortBy(c, c) != []))', 4000],
     // A list of 2^30 numbers, made of few.
-    `cel.bind(l0, n, ${Array.from({ length: 20 }, (_, i) => `cel.bind(l${i + 1}, [l${i}, l${i}], `).join('')}l20 == l20${')'.repeat(21)}`,
+    [
+      `cel.bind(l0, n, ${Array.from({ length: 20 }, (_, i) => `cel.bind(l${i + 1}, [l${i}, l${i}], `).join('')}l20 == l20${')'.repeat(21)}`,
+      25_000_000,
+    ],
   ];
   const variables = { n: numbers, s: text, m: Object.fromEntries(numbers.map((i) => [`k${i}`, { v: [i] }])) };
-  for (const expression of expressions) {
+  for (const [expression, overshootMax] of table) {
     const program = compile(expression, variables);
     const values = Object.fromEntries(Object.entries(variables).map(([name, each]) => [name, toCel(each)]));
-    const before = process.cpuUsage();
     t.throws(() => program.evaluate(values), CelLimitError, expression);
-    // Not by the clock: others may have the processors.
-    const tookMs = process.cpuUsage(before).user / 1000;
-    t.ok(tookMs < 20_000, `${expression} took ${tookMs} ms`);
-    t.comment(Math.round(tookMs), expression.slice(0, 60));
+    t.ok(program.cost - PER_CALL_COST_MAX <= overshootMax, `it stopped at a cost of ${program.cost}`);
   }
   t.equal(compile('n.size() == 2000', variables).evaluate({ n: toCel(numbers) }), true);
   t.end();
 });
 
-void t.test('a small expression whose JSON would be large has none', (t) => {
+await t.test('a value whose JSON would be too large is rejected', (t) => {
   const doubled = Array.from({ length: 30 }, (_, i) => `cel.bind(l${i + 1}, [l${i}, l${i}], `).join('');
   const value = compile(`cel.bind(l0, [1], ${doubled}l30${')'.repeat(31)}`).evaluate({});
   t.throws(() => fromCel(value), { message: 'the value is too large' });
   t.end();
 });
 
-void t.test('evaluations share a budget', (t) => {
+await t.test('evaluations share a budget', (t) => {
   const program = compile('n.all(x, true)', { n: [] });
   const n = toCel(Array.from({ length: 100 }, () => 0));
   const budget = new CostBudget(700);

@@ -17,7 +17,7 @@ async function readBoth(
   };
 }
 
-void t.test(
+await t.test(
   'of several common names the last is the subject’s, in a certificate and in a request for one',
   async (t) => {
     const subject = [{ CN: ['system:node:a'] }, { O: ['x'] }, { CN: ['system:node:b'] }, { O: ['y'] }];
@@ -28,7 +28,7 @@ void t.test(
   },
 );
 
-void t.test('who signs and who believes a certificate read the same, whatever the encoding', async (t) => {
+await t.test('who signs and who believes a certificate read the same, whatever the encoding', async (t) => {
   const text = fc.string({ unit: 'binary', minLength: 1, maxLength: 30 });
   const ascii = fc.stringMatching(/^[a-z:]{1,30}$/u);
   const value = fc.oneof(
@@ -51,7 +51,7 @@ void t.test('who signs and who believes a certificate read the same, whatever th
   await fc.assert(property, { seed: 10, numRuns: 60 });
 });
 
-void t.test('what is no request is refused', async (t) => {
+await t.test('what is no request is refused', async (t) => {
   const { cert } = await authority.issue({ subject: [{ CN: ['x'] }] });
   await t.rejects(parseCertificateRequest(''), /PEM block type must be CERTIFICATE REQUEST/u);
   await t.rejects(parseCertificateRequest(btoa(cert)), /PEM block type must be CERTIFICATE REQUEST/u);
@@ -59,7 +59,7 @@ void t.test('what is no request is refused', async (t) => {
   await t.rejects(parseCertificateRequest(btoa(pem)));
 });
 
-void t.test("a certificate's subject may carry the user's UID", async (t) => {
+await t.test("a certificate's subject may carry the user's UID", async (t) => {
   const { certified } = await readBoth([{ CN: ['a'] }, { '1.3.6.1.4.1.57683.2': ['uid-1'] }]);
   t.same(certified, { commonName: 'a', organizations: [], uids: ['uid-1'] });
 });

@@ -10,8 +10,9 @@ import {
   encodeYaml,
   parseCsv,
 } from '../src/configuration/index.ts';
+import { yamlLibrary } from '../src/configuration/yaml-library.ts';
 
-await t.test('YAML is what upstream reads there', (t) => {
+await t.test('YAML is decoded as upstream decodes it', (t) => {
   const table: readonly (readonly [string, unknown])[] = [
     ['mode: 0400', { mode: 256 }],
     [
@@ -52,7 +53,7 @@ await t.test('YAML is what upstream reads there', (t) => {
   t.end();
 });
 
-await t.test('what cannot be read is refused with the line, and keys that are set twice are told', (t) => {
+await t.test('syntax errors name the line, and duplicate keys are reported', (t) => {
   const table: readonly (readonly [string, RegExp])[] = [
     ['a: b\nb: *c', /^yaml: line 2: unknown anchor 'c' referenced$/u],
     ['a: &a [*a]', /contains itself/u],
@@ -85,7 +86,32 @@ await t.test('text is read in the encodings that editors and shells write', (t) 
   t.end();
 });
 
-await t.test('time and memory follow the input: what is past a limit is refused at once', (t) => {
+/** Counts the lexemes that are parsed and the nodes that are visited during `run`. */
+function countYamlSteps(run: () => void): number {
+  const library = yamlLibrary();
+  const { Parser, isAlias } = library;
+  let steps = 0;
+  Object.assign(library, {
+    Parser: class extends Parser {
+      override next(source: string): ReturnType<InstanceType<typeof Parser>['next']> {
+        steps++;
+        return super.next(source);
+      }
+    },
+    isAlias(node: unknown) {
+      steps++;
+      return isAlias(node);
+    },
+  });
+  try {
+    run();
+  } finally {
+    Object.assign(library, { Parser, isAlias });
+  }
+  return steps;
+}
+
+await t.test('YAML that exceeds a limit is rejected after a bounded number of steps', (t) => {
   const bomb = Array.from(
     { length: 12 },
     (_, i) =>
@@ -95,24 +121,23 @@ await t.test('time and memory follow the input: what is past a limit is refused 
   );
   const text = `a: &a "${'x'.repeat(100_000)}"\nb: [${Array(50).fill('*a').join()}]`;
   const chain = Array.from({ length: 1001 }, (_, i) => `a${i}: &a${i} [${i === 0 ? '' : `*a${i - 1}`}]`).join('\n');
-  const table: readonly (readonly [string, string, RegExp])[] = [
-    ['aliases of aliases', bomb.join('\n'), /document contains excessive aliasing/u],
-    ['aliases of long texts', text, /document contains excessive aliasing/u],
-    ['lists in lists', '['.repeat(3_000_000), /exceeded max depth of 1000/u],
+  const table: readonly (readonly [string, string, RegExp, stepsMax: number])[] = [
+    ['aliases of aliases', bomb.join('\n'), /document contains excessive aliasing/u, 5000],
+    ['aliases of long texts', text, /document contains excessive aliasing/u, 300],
+    ['lists in lists', '['.repeat(3_000_000), /exceeded max depth of 1000/u, 1100],
     [
       'objects in objects',
       Array.from({ length: 1100 }, (_, i) => `${' '.repeat(i)}a:`).join('\n'),
       /exceeded max depth of 1000/u,
+      5100,
     ],
-    ['an error in each byte', `[${','.repeat(100_000)}]`, /Unexpected ,/u],
-    ['closing brackets', ']'.repeat(3_000_000), /^yaml: line 1: /u],
-    ['depth that aliases make', chain, /exceeded max depth of 1000|excessive aliasing/u],
+    ['an error in each byte', `[${','.repeat(100_000)}]`, /Unexpected ,/u, 101_000],
+    ['closing brackets', ']'.repeat(3_000_000), /^yaml: line 1: /u, 10],
+    ['depth that aliases make', chain, /exceeded max depth of 1000|excessive aliasing/u, 110_000],
   ];
-  for (const [what, input, message] of table) {
-    const before = process.cpuUsage();
-    t.throws(() => decodeYaml(input), { message }, what);
-    const { user } = process.cpuUsage(before);
-    t.ok(user < 1_000_000, `${what}: ${user} µs`);
+  for (const [what, input, message, stepsMax] of table) {
+    const steps = countYamlSteps(() => t.throws(() => decodeYaml(input), { message }, what));
+    t.ok(steps > 0 && steps <= stepsMax, `${what}: ${steps} steps`);
   }
   const deep = `${'['.repeat(1000)}${']'.repeat(1000)}`;
   t.ok(Array.isArray(decodeYaml(deep).value), 'as deep as may be');

@@ -6,7 +6,7 @@ import { connect, createServer, type TLSSocket } from 'node:tls';
 import type { AddressInfo } from 'node:net';
 import t from 'tap';
 import { DynamicTls, RenewedConnections, renewServer, silentLogger } from '@naru/component';
-import { eventually, selfSignedCertificate, VirtualClock } from '@naru/testkit';
+import { selfSignedCertificate, VirtualClock } from '@naru/testkit';
 
 const folder = await mkdtemp(join(tmpdir(), 'naru-tls-'));
 t.teardown(async () => await rm(folder, { recursive: true }));
@@ -16,7 +16,7 @@ const [one, two] = [
   await selfSignedCertificate('two', ['localhost']),
 ];
 
-await t.test('what is renewed in files is taken up, by a server without a restart', async (t) => {
+await t.test('a server reloads a renewed certificate from its files', async (t) => {
   const files = { cert: join(folder, 'now.crt'), key: join(folder, 'now.key') };
   await Promise.all([writeFile(files.cert, one.cert), writeFile(files.key, one.key)]);
   const tls = await DynamicTls.ofFiles(files);
@@ -40,10 +40,8 @@ await t.test('what is renewed in files is taken up, by a server without a restar
   await clock.advance(60_000);
   t.equal(tls.current.cert, one.cert, 'a key without its certificate changes nothing');
   await writeFile(files.cert, two.cert);
-  await eventually(async () => {
-    await clock.advance(5000);
-    return tls.current.cert === two.cert;
-  });
+  await clock.advance(60_000);
+  t.equal(tls.current.cert, two.cert);
   const fresh = await open();
   t.equal(nameOf(fresh), 'two');
   const echoed = new Promise((resolve) => old.once('data', (data) => resolve(data.toString())));
@@ -68,7 +66,7 @@ await t.test('a bundle that holds no certificate is refused', async (t) => {
   t.notOk(tls.use({ ca: one.cert + two.cert }), 'the same is nothing new');
 });
 
-await t.test('connections are made anew once for each renewal, and the old ones end with their requests', async (t) => {
+await t.test('each renewal opens new connections once, and the old ones drain', async (t) => {
   const calls: string[] = [];
   const tls = new DynamicTls({ ca: one.cert });
   const connections = new RenewedConnections(tls, ({ ca }) => {

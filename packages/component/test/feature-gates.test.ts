@@ -1,7 +1,7 @@
 import t from 'tap';
 import { parseFeatureGates, UsageError, warnOfIgnoredGates, type Logger } from '../src/index.ts';
 
-void t.test('the last setting of a gate wins, and a malformed one is refused', async (t) => {
+await t.test('the last setting of a gate wins, and a malformed one is refused', async (t) => {
   t.same(
     [...parseFeatureGates(['A=true', ' B = False', 'A=0'])],
     [
@@ -12,7 +12,7 @@ void t.test('the last setting of a gate wins, and a malformed one is refused', a
   for (const setting of ['A', 'A=yes', '=true']) t.throws(() => parseFeatureGates([setting]), UsageError, setting);
 });
 
-void t.test('gates that the component does not honor are logged', async (t) => {
+await t.test('gates that the component does not honor are logged', async (t) => {
   const warnings: unknown[] = [];
   const logger = { warn: (fields: unknown) => warnings.push(fields) } as unknown as Logger;
   warnOfIgnoredGates(['A=true'], logger, ['A']);

@@ -1,10 +1,8 @@
 import { spawn, type ChildProcess } from 'node:child_process';
-import { once } from 'node:events';
 import { closeSync, openSync } from 'node:fs';
-import { createServer, type AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import t from 'tap';
-import { eventually } from '@naru/testkit';
+import { eventually, freePort } from '@naru/testkit';
 
 const sleeper = join(import.meta.dirname, 'fixtures', 'sleeper.ts');
 
@@ -68,11 +66,8 @@ await t.test('a component that fails ends the process with 1 and says why once',
   t.equal(run.output.split('process failed').length - 1, 1);
 });
 
-await t.test('a process whose log cannot be written serves on, and ends when it is told to', async (t) => {
-  const probe = createServer().listen(0, '127.0.0.1');
-  await once(probe, 'listening');
-  const { port } = probe.address() as AddressInfo;
-  await new Promise((resolve) => probe.close(resolve));
+await t.test('a process whose log cannot be written keeps serving, and exits on SIGTERM', async (t) => {
+  const port = await freePort();
   const full = openSync('/dev/full', 'w');
   const run = watch(spawn(process.execPath, [sleeper, `--port=${port}`], { stdio: ['ignore', full, 'pipe'] }));
   closeSync(full);

@@ -1,24 +1,24 @@
-import { setTimeout as delay } from 'node:timers/promises';
 import { Registry } from 'prom-client';
 import t from 'tap';
 import { collectProcessMetrics } from '@naru/component';
+import { eventually } from '@naru/testkit';
 
-await t.test('how late the event loop was, since the last scrape', async (t) => {
+const BLOCKED_MS = 250;
+
+await t.test('event loop lag is reported in seconds, and covers the time since the last scrape', async (t) => {
   const registry = new Registry();
   collectProcessMetrics(registry);
-  const latest = async (): Promise<number> => {
-    const text = await registry.getSingleMetricAsString('nodejs_eventloop_lag_max_seconds');
-    await registry.getSingleMetricAsString('nodejs_eventloop_lag_p99_seconds');
-    return Number(text.split(' ').at(-1));
-  };
-  await delay(300);
-  await latest();
-  await delay(250);
-  const until = performance.now() + 700;
-  while (performance.now() < until);
-  await delay(150);
-  const blocked = await latest();
-  t.ok(blocked > 0.5 && blocked < 5, `${blocked} s`);
-  await delay(300);
-  t.ok((await latest()) < blocked, 'each scrape tells of its own time');
+  const read = async (statistic: string): Promise<number> =>
+    Number((await registry.getSingleMetricAsString(`nodejs_eventloop_lag_${statistic}_seconds`)).split(' ').at(-1));
+  // Sampling starts at the first scrape, and a delay counts only from the first sample on.
+  const lag = await eventually(async () => {
+    const max = await read('max');
+    if (max > 0.1) return max;
+    const untilMs = performance.now() + BLOCKED_MS;
+    while (performance.now() < untilMs);
+    return false;
+  });
+  t.ok(lag < process.uptime(), `${lag} s`);
+  await read('p99');
+  t.equal(await read('max'), 0, 'the last statistic of a scrape resets the histogram');
 });

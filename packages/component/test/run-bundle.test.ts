@@ -7,24 +7,26 @@ import t from 'tap';
 const run = promisify(execFile);
 const source = join(import.meta.dirname, '..', 'src', 'process', 'run-bundle.ts');
 
-await t.test('what V8 compiled is kept for the next run of the same bundle, and of no other', async (t) => {
+await t.test('the code cache is saved for the next run, and used only for the same bundle', async (t) => {
   const folder = t.testdir({ internal: {}, cache: {} });
   const program = async (text: string, digest: string, workMs: number): Promise<string> => {
     const body = `const say = () => console.log('${text}', typeof require, importMeta.filename.endsWith('say.mjs'));`;
-    const end = `setTimeout(say, ${String(workMs).padStart(4, '0')});`;
-    writeFileSync(join(folder, 'internal', 'say.cjs'), `(function (require, importMeta) { ${body} ${end} })`);
-    const launcher = `import { runBundle } from '${source}';\nrunBundle('say', '${digest}', import.meta);`;
+    writeFileSync(join(folder, 'internal', 'say.cjs'), `(function (require, importMeta) { ${body} say(); })`);
+    const launcher = `import { runBundle } from '${source}';
+      performance.now = () => 0;
+      runBundle('say', '${digest}', import.meta);
+      performance.now = () => ${workMs};`;
     writeFileSync(join(folder, 'say.mjs'), launcher);
     const env = { ...process.env, NODE_COMPILE_CACHE: join(folder, 'cache') };
     return (await run(process.execPath, [join(folder, 'say.mjs')], { env })).stdout.trim();
   };
   const kept = (): readonly string[] => readdirSync(join(folder, 'cache')).filter((each) => each.endsWith('.code'));
   t.equal(await program('one', 'a'.repeat(16), 0), 'one function true');
-  t.same(kept(), [], 'not of who ends at once');
+  t.same(kept(), [], 'a process that exits at once saves no cache');
   t.equal(await program('one', 'a'.repeat(16), 1100), 'one function true');
   t.match(kept(), [/^say-v/u]);
   t.equal(await program('one', 'a'.repeat(16), 0), 'one function true');
-  t.equal(await program('two', 'b'.repeat(16), 0), 'two function true', 'of the same length');
+  t.equal(await program('two', 'b'.repeat(16), 0), 'two function true', 'another bundle of the same length');
 });
 
 await t.test("the networking modules come from Node's embedded code cache", async (t) => {

@@ -2,7 +2,7 @@ import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
 import { readServerList, ServerList, silentLogger } from '@naru/component';
-import { eventually, VirtualClock } from '@naru/testkit';
+import { VirtualClock } from '@naru/testkit';
 
 const path = join(t.testdir(), 'servers');
 
@@ -25,18 +25,15 @@ await t.test('it follows the file, and keeps the previous list while the file is
   const logger = Object.assign(silentLogger().child({}), { warn: () => warnings++ });
   const changes: unknown[] = [];
   const list = await ServerList.follow(path, { clock, logger, signal: stop.signal }, (each) => changes.push(each));
-  const until = async (isDone: () => boolean): Promise<void> => {
-    await eventually(async () => {
-      await clock.advance(2000);
-      return isDone();
-    });
-  };
   await writeFile(path, 'https://a:1\n');
-  await until(() => list.current !== undefined);
+  await clock.advance(2000);
+  t.ok(list.current !== undefined);
   await writeFile(path, 'nonsense');
-  await until(() => warnings > 0);
+  await clock.advance(2000);
+  t.ok(warnings > 0);
   t.same(list.current, ['https://a:1']);
   await rm(path);
-  await until(() => list.current === undefined);
+  await clock.advance(2000);
+  t.ok(list.current === undefined);
   t.same(changes, [['https://a:1'], undefined]);
 });

@@ -15,7 +15,7 @@ const folder = await mkdtemp(join(tmpdir(), 'naru-tls-'));
 t.teardown(async () => await rm(folder, { recursive: true, force: true }));
 const authority = await TestAuthority.create('ca');
 
-void t.test('a client certificate is good until its end, however long its connection lives', async (t) => {
+await t.test('a client certificate is good until its end, however long its connection lives', async (t) => {
   const clock = new VirtualClock();
   const certificates = new ClientCertificates(clock);
   const subject = [{ O: ['devs'] }, { CN: ['jane'] }];
@@ -52,7 +52,7 @@ void t.test('a client certificate is good until its end, however long its connec
   t.notHas(await askerOf(stranger)(), { commonName: 'jane' }, 'of another authority');
 });
 
-void t.test('a token file is read again after a minute, and its last token kept while it cannot be', async (t) => {
+await t.test('a token file is read again after a minute, and its last token kept while it cannot be', async (t) => {
   const clock = new VirtualClock();
   const path = join(folder, 'token');
   const file = new TokenFile(path, clock);
@@ -68,7 +68,7 @@ void t.test('a token file is read again after a minute, and its last token kept 
   t.equal(await file.read(), 'two');
 });
 
-void t.test('servers are believed by the authorities of the machine', async (t) => {
+await t.test('servers are believed by the authorities of the machine', async (t) => {
   const { cert, key } = await authority.issue({ subject: [{ CN: ['x'] }], hosts: ['127.0.0.1'] });
   const server = createServer({ cert, key }, (_request, response) => response.end('ok')).listen(0, '127.0.0.1');
   await once(server, 'listening');

@@ -4,7 +4,7 @@ import { createServer as createSecureServer } from 'node:https';
 import { connect, type AddressInfo, type Socket } from 'node:net';
 import { Readable } from 'node:stream';
 import { connect as connectTls } from 'node:tls';
-import { eventually, selfSignedCertificate, VirtualClock } from '@naru/testkit';
+import { selfSignedCertificate, VirtualClock } from '@naru/testkit';
 import t, { type Test } from 'tap';
 import { onUpgrade, UPGRADE_WAIT_MS, upgradeResponse } from '../src/http/upgrades.ts';
 
@@ -23,6 +23,8 @@ interface Connection {
   /** Sockets that were upgraded. */
   readonly upgraded: Socket[];
   readonly received: () => string;
+  /** Resolves when the received text ends with `suffix`. */
+  readonly receive: (suffix: string) => Promise<void>;
   /** Resolves when the server has parsed the upgrade. */
   readonly parsed: Promise<unknown>;
 }
@@ -56,45 +58,53 @@ async function open(t: Test, scheme: string): Promise<Connection> {
   const target = { host: '127.0.0.1', port: (server.address() as AddressInfo).port };
   const client = scheme === 'https' ? connectTls({ ...target, ca: certificate.cert }) : connect(target);
   let received = '';
-  client.setEncoding('latin1').on('data', (text: string) => (received += text));
+  // Searching `received` after each chunk would copy it each time.
+  let tail = '';
+  client.setEncoding('latin1').on('data', (text: string) => {
+    received += text;
+    tail = (tail + text).slice(-100);
+  });
   t.teardown(async () => {
     client.destroy();
     await once(server.close(), 'close');
   });
-  return { client, clock, held, upgraded, received: () => received, parsed: once(server, 'upgrade') };
+  const receive = async (suffix: string): Promise<void> => {
+    while (!tail.endsWith(suffix)) await once(client, 'data');
+  };
+  return { client, clock, held, upgraded, received: () => received, receive, parsed: once(server, 'upgrade') };
 }
 
 for (const scheme of ['http', 'https']) {
   await t.test(`${scheme}: an upgrade waits for the response before it, and loses no byte`, async (t) => {
-    const { client, clock, held, upgraded, received, parsed } = await open(t, scheme);
+    const { client, clock, held, upgraded, receive, parsed } = await open(t, scheme);
     client.write(`${get('/held')}${upgrade('/')}one `);
     await parsed;
     client.write('two ');
     t.equal(upgraded.length, 0);
     held[0]?.end('body');
-    await eventually(() => received().endsWith(`body${switched}one two `));
+    await receive(`body${switched}one two `);
     t.notOk(upgraded[0]?.timeout, 'the keep-alive timeout does not apply to the stream');
     await clock.advance(UPGRADE_WAIT_MS);
     client.write('three');
-    await eventually(() => received().endsWith('one two three'));
+    await receive('one two three');
   });
 
   await t.test(`${scheme}: a response that waits for the socket to drain is written whole`, async (t) => {
-    const { client, received } = await open(t, scheme);
+    const { client, received, receive } = await open(t, scheme);
     client.write(get('/large') + upgrade('/'));
-    await eventually(() => received().endsWith(switched));
+    await receive(switched);
     t.ok(received().length > 8 * megabyte.length);
     t.ok(received().endsWith(`last\r\n0\r\n\r\n${switched}`));
   });
 
   await t.test(`${scheme}: a connection that was paused by queued responses is read again`, async (t) => {
-    const { client, held, received, parsed } = await open(t, scheme);
+    const { client, held, received, receive, parsed } = await open(t, scheme);
     client.write(get('/held') + get('/') + get('/') + upgrade('/'));
     await parsed;
     held[0]?.end();
-    await eventually(() => received().endsWith(switched));
+    await receive(switched);
     client.write('echo');
-    await eventually(() => received().endsWith(`${switched}echo`));
+    await receive(`${switched}echo`);
     t.same(received().match(/HTTP\/1.1 \d+/gu), [...Array.from({ length: 3 }, () => 'HTTP/1.1 200'), 'HTTP/1.1 101']);
   });
 

@@ -3,12 +3,12 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, w
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
-import { isMountPoint, mountsBelow, unmountBelow, unmountTree } from '../src/mounts.ts';
-import { removeFolder, removeTree } from '../src/remove-tree.ts';
+import { isMountPoint, mountsBelow, unmountBelow, unmountTree } from '../../src/mounts.ts';
+import { removeFolder, removeTree } from '../../src/remove-tree.ts';
 
 const skip = process.getuid?.() !== 0 && 'only root can mount';
 
-void t.test('what is mounted in a folder stays when the folder is deleted', { skip }, (t) => {
+await t.test('deleting a directory keeps the contents of its mounts', { skip }, (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'mounts-'));
   const [kept, made, link] = ['kept', 'made', 'link'].map((name) => join(folder, name)) as [string, string, string];
   t.teardown(() => {
