@@ -1,5 +1,6 @@
 import { spawn, type ChildProcess } from 'node:child_process';
-import { mkdir, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { eventually, type ProcessCluster } from '@naru/testkit';
@@ -64,10 +65,10 @@ export class ScaledApp implements AsyncDisposable {
   readonly #observations: Observation[] = [];
   #watch: ChildProcess | undefined;
 
-  private constructor(cluster: ProcessCluster, name: string) {
+  private constructor(cluster: ProcessCluster, name: string, folder: string) {
     this.#cluster = cluster;
     this.name = name;
-    this.#folder = join(cluster.dataDir, `load-${name}`);
+    this.#folder = folder;
   }
 
   /** `request`: of each pod's worker, in thousandths of a core; `spec`: of the autoscaler, without its target. */
@@ -76,7 +77,7 @@ export class ScaledApp implements AsyncDisposable {
     name: string,
     options: { readonly request: number; readonly load: number; readonly spec: object },
   ): Promise<ScaledApp> {
-    const app = new ScaledApp(cluster, name);
+    const app = new ScaledApp(cluster, name, await mkdtemp(join(tmpdir(), 'naru-load-')));
     await mkdir(join(app.#folder, 'pods'), { recursive: true });
     await app.setLoad(options.load);
     const labels = { app: name };
@@ -188,6 +189,7 @@ export class ScaledApp implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
+    await rm(this.#folder, { recursive: true });
     const watch = this.#watch;
     if (watch === undefined || watch.exitCode !== null) return;
     await new Promise((resolve) => {
