@@ -213,7 +213,11 @@ async function startController(side: Side, server: ApiserverUnderTest): Promise<
   if (side === 'ours') {
     const argv = [`--kubeconfig=${path}`, '--healthz-bind-address=127.0.0.1:0', ...flags];
     const { values, given } = parseProgramFlags(program, argv);
-    return await program.start(values, testEnvironment(), given);
+    await using stack = new AsyncDisposableStack();
+    // The kubeconfig's files are polled until this signal aborts.
+    const { signal } = stack.adopt(new AbortController(), (each) => each.abort());
+    stack.use(await program.start(values, testEnvironment({ signal }), given));
+    return stack.move();
   }
   const command = join((await ensureKubernetes()) ?? '', 'kube-controller-manager');
   const upstream = startProgram([command, `--kubeconfig=${path}`, ...upstreamFlags]);
