@@ -7,15 +7,13 @@ import { parseQuantity, type CoreEvent, type Node, type PersistentVolumeClaim, t
 import { mountsAt } from '@naru/node';
 import { eventually } from '@naru/testkit';
 import { shellFunctions, type KubeletCase, type Outcome, type StatusDetail, type Step } from './kubelet-case.ts';
-import type { KubeletCluster } from './kubelet-cluster.ts';
+import { nodeNames, type KubeletCluster } from './kubelet-cluster.ts';
 
 /** For one step. All pods of both nodes start at once. */
 const deadline = { deadlineMs: Number(process.env['STEP_MS'] ?? 180_000) };
 /** How long the waiting cases share one list of pods and events. */
 const SNAPSHOT_MS = 700;
 const PAGE_KIB = 4;
-/** On a busy machine a first mount fails because the node authorizer, or the kubelet's watch of an object, is not ready. */
-const TRANSIENT = /no relationship found between node|failed to sync \w+ cache/u;
 
 interface Snapshot {
   readonly pods: readonly Pod[];
@@ -222,7 +220,7 @@ export class CaseRunner {
     // The kernel rounds the size of a tmpfs up to whole pages.
     const pages = Math.ceil(parseQuantity(status?.allocatable?.['memory'] ?? '0').value() / 1024 / PAGE_KIB);
     const allocatableKiB = pages * PAGE_KIB;
-    return normaliseIds(text)
+    return normaliseIds(this.#node === nodeNames.upstream ? asWithWatches(text) : text)
       .replaceAll(host, '$HOST')
       .replaceAll(basename(host), 'CASE')
       .replaceAll(this.#cluster.rootOf(this.#node), '$ROOT')
@@ -237,6 +235,9 @@ const linesOf = (text: string): readonly string[] => text.split('\n').filter((li
 
 /** Replaces the ids of containers, sandboxes and execs. */
 const normaliseIds = (text: string): string => text.replaceAll(/(?<![\da-f]|sha256:)[\da-f]{64}(?![\da-f])/gu, 'ID');
+
+/** Upstream's kubelet gets ConfigMaps and Secrets here, and quotes the API server. With its default watches, it uses the singular. */
+const asWithWatches = (text: string): string => text.replaceAll(/\b(configmap|secret)s( "[^"]+" not found)/gu, '$1$2');
 
 const hasEnded = ({ status }: Pod): boolean => status?.phase === 'Succeeded' || status?.phase === 'Failed';
 
@@ -261,8 +262,7 @@ function hasReached(
 function failedMountsOf(pod: Pod, events: readonly CoreEvent[]): readonly string[] {
   const messages = events
     .filter(({ involvedObject, reason }) => involvedObject?.uid === pod.metadata.uid && reason === 'FailedMount')
-    .map(({ message = '' }) => message)
-    .filter((message) => !TRANSIENT.test(message));
+    .map(({ message = '' }) => message);
   return [...new Set(messages)].toSorted();
 }
 

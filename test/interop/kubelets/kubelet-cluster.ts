@@ -9,13 +9,12 @@ import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import type { Node } from '@naru/api';
 import { removeTree, unmountTree } from '@naru/node';
-import { eventually } from '@naru/testkit';
+import { eventually, reservePortBase } from '@naru/testkit';
 import { writeBusyboxImage } from '../../containers/busybox-image.ts';
 import { Machines } from '../../containers/machines.ts';
 import { upstreamProgram } from '../upstream-programs.ts';
 
 const run = promisify(execFile);
-const PORT_BASE = 25_510;
 const CONTROL = 'control';
 /** Kubernetes' kubelet links each container's log here, whatever its configuration says. */
 const LOG_LINKS = '/var/log/containers';
@@ -38,10 +37,12 @@ const containerdSocketOf = (node: string): string => `/run/naru-${node}/containe
 export class KubeletCluster implements AsyncDisposable {
   readonly #directory: string;
   readonly #machines: Machines;
+  readonly #portBase: number;
   readonly #stack: AsyncDisposableStack;
   readonly #upstreamLog: string[] = [];
 
-  private constructor(directory: string, machines: Machines, stack: AsyncDisposableStack) {
+  private constructor(directory: string, machines: Machines, portBase: number, stack: AsyncDisposableStack) {
+    this.#portBase = portBase;
     this.#directory = directory;
     this.#machines = machines;
     this.#stack = stack;
@@ -50,6 +51,7 @@ export class KubeletCluster implements AsyncDisposable {
   /** Creates the machines. `start` then starts the cluster on them. */
   static async create(): Promise<KubeletCluster> {
     await using stack = new AsyncDisposableStack();
+    const { portBase } = stack.use(await reservePortBase());
     const directory = await mkdtemp(join(tmpdir(), 'naru-kubelet-'));
     stack.defer(async () => {
       await removeLogLinks(directory);
@@ -57,14 +59,14 @@ export class KubeletCluster implements AsyncDisposable {
       await removeTree(directory);
     });
     const machines = stack.use(await Machines.start(directory, [CONTROL, ...names]));
-    return new KubeletCluster(directory, machines, stack.move());
+    return new KubeletCluster(directory, machines, portBase, stack.move());
   }
 
   /** Resolves when both nodes are ready and have the image. */
   async start(busybox: string): Promise<void> {
     const machines = this.#machines;
     await this.#shareHostDirectory();
-    const flags = ['--kv=1', '--apiservers=1', '--nodes=0', '--runtime=containerd', `--port-base=${PORT_BASE}`];
+    const flags = ['--kv=1', '--apiservers=1', '--nodes=0', '--runtime=containerd', `--port-base=${this.#portBase}`];
     await machines.naru(
       CONTROL,
       'up',
@@ -136,27 +138,14 @@ export class KubeletCluster implements AsyncDisposable {
   }
 
   /** A request of the administrator; a PATCH is a merge patch. @throws Error unless it succeeds */
-  async send(
-    method: string,
-    path: string,
-    body?: { readonly metadata?: Node['metadata']; readonly spec?: object },
-  ): Promise<string> {
-    let { status, answer } = await this.#request(method, path, body);
-    // kubectl's proxy does not retry a write whose connection is closed under it. All objects have fixed names, so a retry is safe.
-    if (status >= 500 && answer.trim() === 'EOF') {
-      ({ status, answer } = await this.#request(method, path, body));
-      if (status === 409 && method === 'POST') return await this.send('GET', `${path}/${body?.metadata?.name}`);
-    }
-    if (status >= 300) throw new Error(`${method} ${path}: ${answer}`);
-    return answer;
-  }
-
-  async #request(method: string, path: string, body?: object): Promise<{ status: number; answer: string }> {
+  async send(method: string, path: string, body?: object): Promise<string> {
     const headers = { 'content-type': method === 'PATCH' ? 'application/merge-patch+json' : 'application/json' };
     const sent = request({ socketPath: this.#socket, method, path, headers });
     sent.end(body === undefined ? undefined : JSON.stringify(body));
     const [response] = (await once(sent, 'response')) as [IncomingMessage];
-    return { status: response.statusCode ?? 500, answer: await text(response) };
+    const answer = await text(response);
+    if ((response.statusCode ?? 500) >= 300) throw new Error(`${method} ${path}: ${answer}`);
+    return answer;
   }
 
   async get<T>(path: string): Promise<T> {
@@ -220,6 +209,8 @@ export class KubeletCluster implements AsyncDisposable {
       clusterDomain: 'cluster.local',
       podLogsDir: join(this.#directory, 'logs'),
       volumePluginDir: join(root, 'volume-plugins'),
+      // With the default, a mount fails if the watch of its object takes more than a second to sync.
+      configMapAndSecretChangeDetectionStrategy: 'Get',
       // A pod that synced just before the kubelet saw its ConfigMap change would wait a minute.
       syncFrequency: '15s',
       volumeStatsAggPeriod: '5s',
