@@ -8,7 +8,7 @@ import { knownDifferences } from './controllers/known-differences.ts';
 import { observeAll, type Observed } from './controllers/observed.ts';
 import { newPhases } from './controllers/scenario.ts';
 import { compareAnswers, type Difference } from './differential/compare.ts';
-import { explains, placeOf } from './differential/known-difference.ts';
+import { explains } from './differential/known-difference.ts';
 import { withoutUpstream as skip } from './upstream-programs.ts';
 
 const PHASE_DEADLINE_MS = Number(process.env['PHASE_MS'] ?? 40_000);
@@ -69,27 +69,20 @@ async function allDifferences(log: (line: string) => void): Promise<readonly Dif
   return all;
 }
 
-/** Differences that nothing explains, as JSON by their place, and reasons of rules that explain nothing. */
-function judge(differences: readonly Difference[]): ReadonlyMap<string, string> {
-  const unknown = differences
-    .filter((each) => !isKnown(each))
-    .map((each) => [placeOf(each), JSON.stringify(each)] as const);
+/** The unlisted differences, and the listed ones that did not occur. */
+function problemsOf(differences: readonly Difference[]): readonly string[] {
+  const unlisted = differences.filter((each) => !isKnown(each)).map((each) => JSON.stringify(each));
   const unused = knownDifferences
     .filter((rule) => rule.sometimes !== true && !differences.some((difference) => explains(rule, difference)))
-    .map(({ reason }) => [reason, `a rule that explains nothing: ${reason}`] as const);
-  return new Map([...unknown, ...unused]);
+    .map(({ reason }) => `a listed difference did not occur: ${reason}`);
+  return [...unlisted, ...unused];
 }
 
 await t.test('controllers and scheduler produce the same objects and events as upstream', { skip }, async (t) => {
   const log = (line: string): void => t.comment(line);
   const differences = await allDifferences(log);
-  // All of them, for whoever changes the rules.
   const file = process.env['DIFFERENCES'];
   if (file !== undefined) await writeFile(file, differences.map((each) => `${JSON.stringify(each)}\n`).join(''));
-  const first = judge(differences);
-  for (const each of first.values()) log(each);
-  // Who comes first, and what is written in one step, may be otherwise the next time: only what is so twice counts.
-  const second = first.size === 0 ? first : judge(await allDifferences(log));
-  const problems = [...first].filter(([place]) => second.has(place)).map(([, text]) => text);
+  const problems = problemsOf(differences);
   t.same(problems.slice(0, SHOWN_MAX), [], `${problems.length} problems`);
 });

@@ -68,12 +68,12 @@ export class ControlPlane implements AsyncDisposable {
 
   /** @throws Error with the server's answer when it refuses */
   async change({ method, path, body }: Change): Promise<void> {
-    for (;;) {
-      const { status, text } = await this.parts.ask(method, path, body);
-      if (status < 300) return;
-      // Pods wait for the controller that makes it.
-      if (!text.includes('error looking up service account')) throw new Error(`${method} ${path}: ${text}`);
-    }
+    const { status, text } = await eventually(async () => {
+      const answer = await this.parts.ask(method, path, body);
+      // A pod is refused until the controller has created its namespace's ServiceAccount.
+      return !answer.text.includes('error looking up service account') && answer;
+    });
+    if (status >= 300) throw new Error(`${method} ${path}: ${text}`);
   }
 
   /** Resolves when the controllers and the nodes are at work. */
