@@ -3,6 +3,7 @@ import { execFile } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { componentMain } from '@naru/testkit';
 import { components } from '../packages/naru/src/supervisor/bundle.ts';
 
 const root = join(import.meta.dirname, '..');
@@ -10,13 +11,8 @@ const root = join(import.meta.dirname, '..');
 export const flagsDocPath = join(root, 'docs', 'flags.md');
 export const cliDocPath = join(root, 'docs', 'cli.md');
 
-/** A component's main file. */
-export function mainOf(component: string): string {
-  return join(root, 'packages', component, 'src', 'main.ts');
-}
-
 async function helpOf(program: string, ...command: readonly string[]): Promise<string> {
-  return (await promisify(execFile)(process.execPath, [mainOf(program), ...command, '--help'])).stdout.trimEnd();
+  return (await promisify(execFile)(process.execPath, [componentMain(program), ...command, '--help'])).stdout.trimEnd();
 }
 
 const section = (heading: string, help: string): string => `## ${heading}\n\n\`\`\`text\n${help}\n\`\`\`\n`;

@@ -9,10 +9,9 @@ import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { endpointSlices, services } from '@naru/api';
 import { RestClient } from '@naru/client';
-import { eventually, FakeApiServer } from '@naru/testkit';
+import { componentMain, eventually, FakeApiServer } from '@naru/testkit';
 import t from 'tap';
 import { newService, newSlice } from '../../packages/kube-proxy/test/fixtures.ts';
-import { mainOf } from '../../scripts/flags-doc.ts';
 import { ensureKernelProxy } from '../../scripts/programs.ts';
 import { enterPrivateNetwork } from './private-namespaces.ts';
 
@@ -51,7 +50,7 @@ for (const { mode, programs, rules } of cases)
     }
     const options = { env: { PATH: bin } };
     const flags = [`--master=${server}`, '--node-ip=10.244.1.2', '--cluster-cidr=10.244.0.0/16'];
-    const args = [mainOf('kube-proxy'), ...flags, '--proxy-mode=auto', '--network-policies=enforce'];
+    const args = [componentMain('kube-proxy'), ...flags, '--proxy-mode=auto', '--network-policies=enforce'];
     const proxy = spawn(process.execPath, args, options);
     const closed = once(proxy, 'close');
     let log = '';
@@ -67,7 +66,7 @@ for (const { mode, programs, rules } of cases)
     t.equal(log.includes('network policies are not enforced'), mode !== 'nftables');
     if (rules !== undefined) t.match(run(rules), '10.96.0.7');
     t.notMatch(run('iptables-save; iptables-legacy-save; nft list ruleset'), /probe/iu, 'the probes leave no rules');
-    execFileSync(process.execPath, [mainOf('kube-proxy'), '--cleanup'], options);
+    execFileSync(process.execPath, [componentMain('kube-proxy'), '--cleanup'], options);
     t.notMatch(
       run('iptables-save; iptables-legacy-save; nft list ruleset'),
       '10.96.0.7',
