@@ -11,10 +11,8 @@ export interface RealEtcd extends AsyncDisposable {
   readonly process: ChildProcess;
 }
 
-/** Starts etcd and waits until it leads. `ports` is ignored: the port allocator chooses them. */
-export async function startRealEtcd(
-  options: { readonly ports?: unknown; readonly args?: readonly string[] } = {},
-): Promise<RealEtcd> {
+/** Starts etcd and waits until it leads. */
+export async function startRealEtcd(options: { readonly args?: readonly string[] } = {}): Promise<RealEtcd> {
   const cluster = await StoreCluster.start({ kind: 'etcd', size: 1, flags: options.args ?? [] });
   const { name, clientUrl, child } = cluster.member('a');
   assert(child !== undefined, 'the member is started');
