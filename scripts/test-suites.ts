@@ -1,8 +1,10 @@
 // Finds the test files. A file's directory decides its suite, and whether it shares a process with others.
 import { globSync, statSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { basename, join, resolve } from 'node:path';
 
 const root = join(import.meta.dirname, '..');
+
+const CLUSTER_WEIGHT = 100_000;
 
 export const suites = ['default', 'system', 'long'] as const;
 export type Suite = (typeof suites)[number];
@@ -36,16 +38,18 @@ export interface TestFile {
  * its `isolated/`, `system/` and `long/` directories. @throws Error for a directory in `test/` that has no suite
  */
 export function testFileAt(path: string): TestFile {
-  const [top, area = '', , directory] = path.split('/');
-  if (top === 'test') {
+  const [, area] = /^test\/([^/]+)/u.exec(path) ?? [];
+  if (area !== undefined) {
     const suite = suiteOfArea[area];
     if (suite === undefined)
       throw new Error(`${path} belongs to no suite: move it, or add test/${area} to scripts/test-suites.ts`);
     return { path, suite, area, processKey: path };
   }
-  if (top !== 'packages') return { path, suite: 'default', area: 'scripts', processKey: path };
-  if (directory === 'system' || directory === 'long') return { path, suite: directory, area, processKey: path };
-  return { path, suite: 'default', area, processKey: directory === 'isolated' ? path : `packages/${area}` };
+  // A file outside the repository's test directories runs alone.
+  const [, owner = path, directory] = /^(packages\/[^/]+|scripts)\/test\/([^/]+)/u.exec(path) ?? [];
+  const suite = directory === 'system' || directory === 'long' ? directory : 'default';
+  const processKey = suite === 'default' && directory !== 'isolated' ? owner : path;
+  return { path, suite, area: basename(owner), processKey };
 }
 
 export function allTestFiles(): readonly TestFile[] {
@@ -60,10 +64,14 @@ export function allTestFiles(): readonly TestFile[] {
 export function stagesOf(files: readonly TestFile[]): readonly (readonly (readonly TestFile[])[])[] {
   const stageKey = ({ path, suite, area }: TestFile): string =>
     suite !== 'default' && path.startsWith('test/') ? area : suite;
-  const bytesOf = (group: readonly TestFile[]): number =>
-    group.reduce((sum, { path }) => sum + statSync(resolve(root, path)).size, 0);
-  // Long processes should start first. Unlike recorded times, size gives the same order on every machine.
+  // Long processes should start first. Unlike recorded times, size gives the same order on every machine. A file in `test/` starts
+  // a cluster, so it counts as a medium package.
+  const weightOf = (group: readonly TestFile[]): number =>
+    group.reduce(
+      (sum, { path }) => sum + statSync(resolve(root, path)).size + (path.startsWith('test/') ? CLUSTER_WEIGHT : 0),
+      0,
+    );
   return [...Map.groupBy(files, stageKey).values()].map((stage) =>
-    [...Map.groupBy(stage, ({ processKey }) => processKey).values()].toSorted((a, b) => bytesOf(b) - bytesOf(a)),
+    [...Map.groupBy(stage, ({ processKey }) => processKey).values()].toSorted((a, b) => weightOf(b) - weightOf(a)),
   );
 }

@@ -1,5 +1,6 @@
 // Refusals that commands decide before they start a process or send a request.
-import { readdir } from 'node:fs/promises';
+import { mkdtemp, readdir, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { reservePortBase } from '@naru/testkit';
@@ -27,7 +28,9 @@ function refusalsIn(t: Test, cwd: string, error: object = {}) {
 }
 
 await t.test('up refuses invalid flags and unmet requirements before it creates a file', async (t) => {
-  const cwd = t.testdir();
+  // Without root, the path must be short enough for the sockets below it.
+  const cwd = await mkdtemp(join(tmpdir(), 'naru-'));
+  t.teardown(async () => await rm(cwd, { recursive: true }));
   const refused = refusalsIn(t, cwd);
   await refused(
     upCommand,

@@ -6,10 +6,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
 import { runProgram } from '@naru/testkit';
-import { machineLimits } from '../machine-limits.ts';
-import { readTap } from '../tap-report.ts';
-import { endHung, runTogether, type FileOutput } from '../test-process.ts';
-import { stagesOf, testFileAt } from '../test-suites.ts';
+import { machineLimits } from '../../machine-limits.ts';
+import { readTap } from '../../tap-report.ts';
+import { endHung, runTogether, type FileOutput } from '../../test-process.ts';
+import { stagesOf, testFileAt } from '../../test-suites.ts';
 
 const folder = await mkdtemp(join(tmpdir(), 'naru-runner-'));
 t.teardown(async () => await rm(folder, { recursive: true }));
@@ -30,7 +30,7 @@ const sources = {
   crashes: `await t.test('first', async (t) => t.ok(true)); process.kill(process.pid, 'SIGKILL');`,
   silent: '',
   waits: `
-    const { eventually } = await import('${import.meta.resolve('../../packages/testkit/src/eventually.ts')}');
+    const { eventually } = await import('${import.meta.resolve('../../../packages/testkit/src/eventually.ts')}');
     const { spawn } = await import('node:child_process');
     let tries = 0;
     await t.test('the stuck test', async () => {
@@ -54,7 +54,7 @@ async function run(
   names: readonly Name[],
   { CI, flags = [] }: { readonly CI: string; readonly flags?: readonly string[] },
 ): Promise<{ readonly code: number; readonly lines: readonly string[] }> {
-  const args = [join(import.meta.dirname, '..', 'test.ts'), ...flags, ...names.map(pathOf)];
+  const args = [join(import.meta.dirname, '..', '..', 'test.ts'), ...flags, ...names.map(pathOf)];
   const { code, stdout } = await runProgram(process.execPath, args, {
     env: { ...process.env, CI },
     allowFailure: true,
@@ -150,6 +150,8 @@ await t.test('the directory decides the suite and the process', async (t) => {
     ['packages/api/test/isolated/a.test.ts', 'default'],
     ['packages/api/test/system/a.test.ts', 'system'],
     ['packages/api/test/long/a.test.ts', 'long'],
+    ['scripts/test/a.test.ts', 'default', 'scripts'],
+    ['scripts/test/system/a.test.ts', 'system'],
     ['test/integration/a.test.ts', 'default'],
     ['test/e2e/a.test.ts', 'system'],
     ['test/interop/a.test.ts', 'long'],

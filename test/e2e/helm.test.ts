@@ -1,7 +1,7 @@
 // Helm with the chart that `helm create` generates. `helm test` needs real pods, and is in test/e2e/clients.test.ts.
 import t from 'tap';
 import { startCluster } from '@naru/naru';
-import { clientPrograms } from './client-programs.ts';
+import { clientPrograms } from '../integration/client-programs.ts';
 
 await t.test('helm installs, upgrades, rolls back and uninstalls a chart', async (t) => {
   await using cluster = await startCluster();

@@ -1,8 +1,8 @@
 // The manifests of examples/apps on hollow nodes. test/e2e/kubectl.test.ts applies them with kubectl.
 import t from 'tap';
 import { startCluster } from '@naru/naru';
-import { appsFolder, checkAppsReady } from '../e2e/example-apps.ts';
-import { clientPrograms } from './client-programs.ts';
+import { appsFolder, checkAppsReady } from './example-apps.ts';
+import { clientPrograms } from '../integration/client-programs.ts';
 
 const DAY_MS = 86_400_000;
 
