@@ -2,9 +2,9 @@ import t from 'tap';
 import type { Ingress } from '@naru/api';
 import { silentLogger } from '@naru/component';
 import { VirtualClock } from '@naru/testkit';
-import { StatusWriter } from '../src/status-writer.ts';
+import { FIELD_MANAGER, StatusWriter, withOwnStatusFields } from '../src/status-writer.ts';
 
-await t.test('a status is written when its Ingress has come to rest, or has not for long', async (t) => {
+await t.test('status is written after a quiet period, or after the maximum delay', async (t) => {
   const clock = new VirtualClock();
   let ingress: Ingress = { apiVersion: 'networking.k8s.io/v1', kind: 'Ingress', metadata: { uid: 'a' } };
   let changed = (): void => undefined;
@@ -46,4 +46,18 @@ await t.test('a status is written when its Ingress has come to rest, or has not 
   t.equal(binds, 1, 'a change does not retry ports 80 and 443');
   await clock.advance(120_000);
   t.equal(binds, 2, 'they are retried until they are bound');
+});
+
+await t.test("the cache keeps only the managedFields entry of this controller's address", async (t) => {
+  const fieldsV1 = { 'f:status': { 'f:loadBalancer': { 'f:ingress': {} } } };
+  const own = { manager: FIELD_MANAGER, fieldsV1 };
+  const others = [
+    { manager: 'other-controller', fieldsV1 },
+    { manager: FIELD_MANAGER, fieldsV1: { 'f:metadata': {} } },
+  ];
+  const kept = (managedFields: typeof others): unknown =>
+    withOwnStatusFields<Ingress>({ apiVersion: 'networking.k8s.io/v1', kind: 'Ingress', metadata: { managedFields } })
+      .metadata.managedFields;
+  t.strictSame(kept([...others, own]), [own]);
+  t.equal(kept(others), undefined);
 });
