@@ -18,7 +18,7 @@ await t.test('a store endpoint is rechecked while unavailable, and refused if it
     error: () => logged.push('error'),
   });
   const endpoints = [`http://127.0.0.1:${(store.address() as AddressInfo).port}`];
-  const config = { etcdPrefix: '/registry' };
+  const config = { etcdPrefix: '/registry', etcdTls: undefined };
   const options = { config, client: { endpoints }, clock: new FastForwardClock(), logger };
   await t.rejects(checkStoreEndpoints(options, new AbortController().signal), {
     name: 'UsageError',
