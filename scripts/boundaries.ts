@@ -99,6 +99,7 @@ const entries: ReadonlySet<string> = new Set([
   '@naru/api/rules',
   '@naru/component/code-cache',
   '@naru/component/configuration',
+  '@naru/component/http2',
   '@naru/component/self-signed-certificate',
   '@naru/component/stream-dispatcher',
   '@naru/embedded/activity',

@@ -15,6 +15,7 @@ export * from './ip.ts';
 export * from './json-path.ts';
 export { cloneJson, formatGoValue, goTypeName, isJsonObject, jsonTypeOf, type JsonObject } from './json.ts';
 export * from './label-selector.ts';
+export * from './addons.ts';
 export * from './load-balancer-pool.ts';
 export { applyConfiguration, newTypedPatchError } from './managed-fields/apply.ts';
 export { parseGoDurationMs } from './go-duration.ts';

@@ -12,6 +12,7 @@ import {
   type Component,
   type Environment,
 } from '@naru/component';
+import type { Http2Server } from '@naru/component/http2';
 import { EtcdClient } from '@naru/etcd-client';
 import type { FastifyInstance } from 'fastify';
 import { Aggregator } from './aggregation/aggregator.ts';
@@ -54,7 +55,7 @@ import type { ApiRequest, ApiResponse } from './server/api-request.ts';
 import { ApiDocuments } from './server/api-documents.ts';
 import type { HealthCheck, HealthEndpoint } from './server/health.ts';
 import { createHttpServer, isWrite } from './server/http-server.ts';
-import { Http2Server } from './server/http2/http2-server.ts';
+import { createHttp2Server } from './server/http2-server.ts';
 import { Listeners } from './server/listeners.ts';
 import { KubeletProxy } from './server/proxy/kubelet-proxy.ts';
 import { ServerMetrics } from './server/metrics.ts';
@@ -239,9 +240,9 @@ export class KubeApiserver implements Component {
       }),
       untilServed: async (group, resource) => await this.#custom.untilServed(group, resource),
     });
-    this.#http2 = new Http2Server({
+    this.#http2 = createHttp2Server({
       streamsMax: config.http2MaxStreamsPerConnection ?? 0,
-      clock,
+      clock: realTime(clock),
       handle: (request, response) => this.#http.routing(request, response),
     });
     this.#http = this.#createHttp(identity, authorizer);
@@ -270,7 +271,7 @@ export class KubeApiserver implements Component {
       issuerDiscovery,
     });
     return createHttpServer({
-      tls: config.tls && { ...config.tls, requestHeaderCa: config.requestHeader?.clientCa },
+      tls: config.tls && { ...config.tls, requestHeaderCa: config.requestHeader?.clientCa, policy: config.tlsPolicy },
       http2: config.disableHttp2Serving === true ? undefined : this.#http2,
       authenticator,
       authorizer,

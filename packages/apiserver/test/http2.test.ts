@@ -87,16 +87,19 @@ await t.test('client certificates and repeated impersonation headers identify th
   t.has(JSON.parse(answer.text), { status: { userInfo: { username: 'bob', groups } } });
 });
 
-await t.test('an unauthenticated client gets its response and loses the connection', async (t) => {
-  for (const [headers, status] of [
-    [{}, 200],
-    [{ authorization: 'Bearer wrong' }, 401],
-  ] as const) {
-    const session = await open(t, api, {});
-    const [answer] = await Promise.all([get(session, '/livez', headers), once(session, 'goaway')]);
-    t.equal(answer.status, status);
-  }
-});
+await t.test(
+  'an unauthenticated client gets the responses to its concurrent requests, and loses the connection',
+  async (t) => {
+    for (const [headers, status] of [
+      [{}, 200],
+      [{ authorization: 'Bearer wrong' }, 401],
+    ] as const) {
+      const session = await open(t, api, {});
+      const statuses = Array.from({ length: 3 }, async () => (await get(session, '/livez', headers)).status);
+      t.same((await Promise.all([...statuses, closeOf(session)])).slice(0, 3), [status, status, status]);
+    }
+  },
+);
 
 await t.test('a body needs no length or type, and warnings are UTF-8', async (t) => {
   const body = { metadata: { name: 'bare' }, 나루: 1 };
@@ -117,6 +120,7 @@ await t.test('an oversized or stalled upload fails alone, and its stream is clos
     t.equal(answer.status, status);
   }
   t.equal((await get(session, '/livez', { ':method': 'HEAD' })).status, 200);
+  t.equal((await post(session, '/livez', {}, { ':method': 'BREW' })).status, 400);
 });
 
 await t.test('a canceled watch is released', async (t) => {

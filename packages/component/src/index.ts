@@ -2,6 +2,7 @@ export { kubeconfigTls, readKubeconfig, type KubeconfigContext } from './configu
 export { readServerList, ServerList } from './configuration/server-list.ts';
 export { syncDirectory, writeAllDurably, writeDurably, writeDurablySync } from './durable-file.ts';
 export { acceptStream, type Connect } from './http/connect.ts';
+export { formatHead, isFieldValue, isToken, listMembers, trimSpace, type FieldList } from './http/fields.ts';
 export { hopByHopHeaders } from './http/hop-by-hop-headers.ts';
 export { http, https, keepParsingWhilePaused, refusePlainHttp, withoutSchemas } from './http/http.ts';
 export { isPortInUse, listen } from './http/listen.ts';
@@ -14,12 +15,12 @@ export { checkpointMetrics } from './metrics/registry.ts';
 export { RestClientMetrics } from './metrics/rest-client-metrics.ts';
 export { WorkQueueMetrics } from './metrics/work-queue-metrics.ts';
 export type { Registry } from 'prom-client';
-export { CertificateAuthority } from './pki/certificate-authority.ts';
+export { CertificateAuthority, certificatesOf } from './pki/certificate-authority.ts';
 export { alternativeNames, CertificateSigner, newCertificateRequest, selfSign } from './pki/certificate-issuing.ts';
 export type { AlternativeName, CertificateProfile, KeyPairPem, SubjectFields } from './pki/certificate-issuing.ts';
 export type { CertificateRequest, RequestedCertificate } from './pki/certificate-request.ts';
 export { readSubject, type CertificateSubject } from './pki/certificate-subject.ts';
-export { ClientCertificates, type ClientCertificate } from './pki/client-certificates.ts';
+export { ClientCertificates, credentialIdOf, type ClientCertificate } from './pki/client-certificates.ts';
 export { DynamicTls, renewServer, RenewedConnections } from './pki/dynamic-tls.ts';
 export {
   decodeJwt,
@@ -33,12 +34,14 @@ export {
 } from './pki/jwt.ts';
 export { parseCertificateRequest } from './pki/parse-certificate-request.ts';
 export { readTlsFiles, trustedAuthorities, type TlsFiles, type TlsMaterial } from './pki/tls.ts';
+export { defaultTlsPolicy, tlsPolicyFlags, tlsPolicyOf, type TlsPolicy } from './pki/tls-policy.ts';
 export { TokenFile } from './pki/token-file.ts';
 export { collectGarbage, collectStartupGarbage } from './process/collect-garbage.ts';
 export { systemEnvironment, type Environment } from './process/environment.ts';
 export { featureGateFlags, parseFeatureGates, warnOfIgnoredGates } from './process/feature-gates.ts';
 export { invalidArgument, parseBindAddress } from './process/flag-values.ts';
 export {
+  changedFlags,
   flagValues,
   formatDefault,
   givenFlags,

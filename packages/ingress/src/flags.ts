@@ -1,6 +1,7 @@
 import { formatIp, parseCidr, parseIp, type Cidr } from '@naru/api';
 import { apiAccessFromFlags, kubeconfigFlags } from '@naru/client';
 import { invalidArgument, parseBindAddress, type Environment, type FlagTable, type FlagValues } from '@naru/component';
+import { CONNECTIONS_MAX } from './proxy/limits.ts';
 import type { IngressOptions } from './server.ts';
 
 export const flags = {
@@ -68,6 +69,13 @@ export const flags = {
     type: 'list',
     description: 'Loopback or link-local CIDRs to which ExternalName backends may resolve. By default, none.',
   },
+  'max-connections': {
+    type: 'integer',
+    default: CONNECTIONS_MAX,
+    min: 0,
+    description:
+      'Maximum number of client connections, on all ports together; further ones are closed. 0 means no limit.',
+  },
   'access-log': { type: 'boolean', default: true, description: 'Log each request.' },
   'reuse-port': {
     type: 'boolean',
@@ -116,6 +124,7 @@ export async function toOptions(values: FlagValues<typeof flags>, environment: E
     ingressClass: values['ingress-class'] === '' ? undefined : values['ingress-class'],
     timeoutMs: values['proxy-timeout'],
     externalNames: values['enable-external-name-services'] ? { allowedCidrs } : undefined,
+    maxConnections: values['max-connections'],
     accessLog: values['access-log'],
     api: await apiAccessFromFlags(values, environment),
   };

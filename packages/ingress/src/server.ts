@@ -39,8 +39,10 @@ import {
 } from './plan/published-addresses.ts';
 import { IngressMetrics } from './metrics.ts';
 import { MANAGED_BY as GATEWAY_MANAGED_BY, type GatewayPort } from './plan/gateway/gateway-service.ts';
+import { ConnectionLimit } from './proxy/connection-limit.ts';
 import { EndpointPools } from './proxy/endpoint-pools.ts';
 import { IngressProxy, type Routing } from './proxy/ingress-proxy.ts';
+import { CONNECTIONS_MAX } from './proxy/limits.ts';
 import { openListener, type Listener } from './proxy/listener.ts';
 import { FIELD_MANAGER, StatusWriter, withOwnStatusFields } from './status-writer.ts';
 
@@ -67,6 +69,8 @@ export interface IngressOptions {
   /** Enables backends that are ExternalName Services. */
   readonly externalNames?: ExternalNameOptions | undefined;
   readonly accessLog: boolean;
+  /** The limit of client connections, on all listeners together; 0 means none. Default: CONNECTIONS_MAX. */
+  readonly maxConnections?: number;
   /** Shares the ports with the process that this one replaces, and with its own successor. Default false. */
   readonly reusePort?: boolean;
   /** Address of the health and metrics endpoints; undefined disables them. */
@@ -136,6 +140,7 @@ export async function start(options: IngressOptions, environment: Environment): 
   const localAddressFor = (host: string): string | undefined =>
     sourceAddressFor(host, podNetworkAddress, options.podCidrs ?? []);
   const pools = cleanup.use(new EndpointPools({ clock, timeoutMs, localAddressFor }));
+  const connectionLimit = new ConnectionLimit(options.maxConnections ?? CONNECTIONS_MAX, logger);
   const metrics = new IngressMetrics(registry);
   const certificateFor = (name: string): SecureContext | undefined => certificates.of(routing.secretFor(name));
   /** The standard ports of the process that this one replaces. */
@@ -153,6 +158,7 @@ export async function start(options: IngressOptions, environment: Environment): 
           proxy,
           certificateFor: scheme === 'https' ? certificateFor : undefined,
           reusePort,
+          connectionLimit,
           clock,
           logger,
         });
@@ -199,6 +205,7 @@ export async function start(options: IngressOptions, environment: Environment): 
         proxy: new IngressProxy({ routing: own, pools, metrics, random, logger, accessLog, publicPort: port.port }),
         certificateFor: port.isEncrypted ? (name) => gateways.certificateFor(gateway, port, name) : undefined,
         purpose: `gateway ${gateway} ${port.name}`,
+        connectionLimit,
         clock,
         logger,
       });

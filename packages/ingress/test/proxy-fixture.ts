@@ -9,6 +9,7 @@ import { IngressMetrics } from '../src/metrics.ts';
 import type { BackendProtocol, Endpoints } from '../src/plan/endpoints.ts';
 import { normalizeHost, normalizePath } from '../src/plan/normal-url.ts';
 import type { Route } from '../src/plan/route-table.ts';
+import { ConnectionLimit } from '../src/proxy/connection-limit.ts';
 import { EndpointPools, type EndpointPoolsOptions } from '../src/proxy/endpoint-pools.ts';
 import { IngressProxy, type Routing } from '../src/proxy/ingress-proxy.ts';
 import { openListener } from '../src/proxy/listener.ts';
@@ -26,6 +27,7 @@ export interface TestRoute extends Pick<Route, 'filters' | 'transport'> {
 interface TestProxyOptions extends Partial<EndpointPoolsOptions> {
   readonly clock?: Clock;
   readonly idleTimeoutMs?: number;
+  readonly maxConnections?: number;
 }
 
 export class TestProxy implements AsyncDisposable {
@@ -41,7 +43,7 @@ export class TestProxy implements AsyncDisposable {
   readonly #cleanup = new AsyncDisposableStack();
   #pools: EndpointPools | undefined;
 
-  static async start({ idleTimeoutMs, ...options }: TestProxyOptions = {}): Promise<TestProxy> {
+  static async start({ idleTimeoutMs, maxConnections = 0, ...options }: TestProxyOptions = {}): Promise<TestProxy> {
     const self = new TestProxy();
     const { clock = systemClock } = options;
     const logger = pino({}, { write: (line) => self.logs.push(JSON.parse(line) as Record<string, unknown>) });
@@ -59,7 +61,15 @@ export class TestProxy implements AsyncDisposable {
     const metrics = new IngressMetrics(new Registry());
     const proxy = new IngressProxy({ routing, pools, metrics, random: () => 0, logger, accessLog: true });
     const address = { host: '127.0.0.1', port: 0 };
-    const listener = { address, proxy, clock, logger, ...(idleTimeoutMs === undefined ? {} : { idleTimeoutMs }) };
+    const connectionLimit = new ConnectionLimit(maxConnections, logger);
+    const listener = {
+      address,
+      proxy,
+      clock,
+      logger,
+      connectionLimit,
+      ...(idleTimeoutMs === undefined ? {} : { idleTimeoutMs }),
+    };
     self.port = self.#listeners.use(await openListener(listener)).port;
     self.tlsPort = self.#listeners.use(await openListener({ ...listener, certificateFor: () => undefined })).port;
     return self;

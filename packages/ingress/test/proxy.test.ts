@@ -8,7 +8,7 @@ import { text } from 'node:stream/consumers';
 import type { TLSSocket } from 'node:tls';
 import * as grpc from '@grpc/grpc-js';
 import { newSelfSignedCertificate } from '@naru/component/self-signed-certificate';
-import { eventually } from '@naru/testkit';
+import { eventually, RawHttp2Client } from '@naru/testkit';
 import t from 'tap';
 import { accept, cannedBackend, http2Request, Peer, TestProxy, toBytes } from './proxy-fixture.ts';
 
@@ -47,8 +47,38 @@ await t.test('repeated headers and trailers reach an HTTP/2 client', async (t) =
   const twice = `${'x-content-type-options: nosniff|'.repeat(2)}set-cookie: a=1|set-cookie: b=2|`;
   const { status, headers } = await overHttp2(`${ok}${twice}content-length: 2||ok`);
   t.equal(status, 200);
-  t.match(headers.join(' '), 'x-content-type-options nosniff set-cookie a=1 set-cookie b=2 server naru');
-  t.match(await overHttp2(`${chunked}0|etag: a|etag: b||`), { body: 'ok', trailers: { etag: 'a, b' }, code: 0 });
+  t.match(headers.join(' '), 'nosniff x-content-type-options nosniff set-cookie a=1 set-cookie b=2 server naru');
+  t.match(await overHttp2(`${chunked}0|etag: a|etag: b||`), { body: 'ok', trailers: { etag: 'a' }, code: 0 });
+});
+
+await t.test('forwarding headers that a client sends are replaced or dropped', async (t) => {
+  const forged =
+    `x-forwarded-scheme x-forwarded-ssl x-forwarded-prefix x-forwarded-user x_forwarded_ssl x-scheme x-url-scheme
+    front-end-https x-original-url x-client-ip true-client-ip forwarded`.split(/\s+/u);
+  const response = await proxy.http1(echo, 'GET /app', `${forged.map((name) => `${name}: forged|`).join('')}|`);
+  t.notMatch(response, 'forged');
+  t.match(echoed(response), { headers: { 'x-forwarded-scheme': ['http'], 'x-scheme': ['http'] } });
+});
+
+await t.test('an HTTP/2 field reaches the backend as over HTTP/1.1, or the request is reset', async (t) => {
+  using client = new RawHttp2Client(proxy.open('').socket);
+  const head = Object.entries({ ':method': 'GET', ':scheme': 'http', ':authority': echo, ':path': '/app' });
+  const { body } = await client.request([...head, ['x-user', ' alice '], ['x-large', 'a'.repeat(8000)]]).ended;
+  t.match(echoed(body), { headers: { 'x-user': [/^alice$/u] } });
+  t.equal((await client.request([...head, ['x-user', 'alice\u0001']]).ended).failure, 'reset 1');
+  t.same((await client.request([...head, ['x-large', 'a'.repeat(70_000)]]).ended).statuses, [431]);
+});
+
+await t.test('the connection limit spans all listeners', async (t) => {
+  await using limited = await TestProxy.start({ maxConnections: 2 });
+  const request = 'GET / HTTP/1.1|host: a||';
+  const first = limited.open(request);
+  await first.until(/ 404 /u);
+  t.equal((await http2Request(limited.session(), {})).status, 404);
+  t.equal(await limited.open(request).closed, '');
+  t.match(limited.logs.at(-1), { msg: /--max-connections/u });
+  first.socket.destroy();
+  t.ok(await eventually(async () => (await limited.http1('a')).includes(' 404 ')));
 });
 
 await t.test('bytes beyond ASCII in reason phrases and headers pass unchanged', async (t) => {
@@ -90,7 +120,7 @@ await t.test('unusual responses are forwarded, and ambiguous ones get 502', asyn
   }
   const tidied = await proxy.http1(await canned(`${ok}x-a : 1|\t2|connection: x-b|x-b: 1|content-length: 0||`));
   t.match(tidied, `${ok}x-a: 1 2|server: naru|content-length: 0|`);
-  t.match(await overHttp2('HTTP/1.1 799 Odd|content-length: 0||'), { status: 502 });
+  t.match(await overHttp2('HTTP/1.1 799 Odd|content-length: 0||'), { status: 799 });
   const head = await overHttp2(`${ok}content-length: 7||`, 'HEAD');
   t.match(head.headers.join(' '), /^:status 200 .*content-length 7/u);
 });

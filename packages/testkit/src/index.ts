@@ -48,3 +48,4 @@ export {
   type WatchResponseRecord,
 } from './linearizability/watch-guarantees.ts';
 export { unprivileged } from './unprivileged.ts';
+export { RawHttp2Client, type RawHttp2Response } from './raw-http2-client.ts';

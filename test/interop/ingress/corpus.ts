@@ -157,7 +157,6 @@ export const differences: readonly (readonly [cases: RegExp, rivals: readonly Ri
   [/^request: gzip transfer coding$/u, ['haproxy'], 'An unknown transfer coding gets 501 (RFC 9112, 6.1).'],
   [/^request: h2c offer$/u, both, 'Requests inside an h2c tunnel would bypass routing.'],
   [/^request: h2c offer with a body$/u, ['nginx'], 'Requests inside an h2c tunnel would bypass routing.'],
-  [/^response: repeated single-valued header \(/u, both, 'node:http2 sends this header only once.'],
   [/^response: unrequested 100 \(/u, ['nginx'], 'nginx takes it for the final response.'],
   [/^response: trailers/u, ['nginx'], 'nginx discards trailers.'],
   [/^response: no last chunk \(/u, ['haproxy'], 'A truncated response must not look complete.'],

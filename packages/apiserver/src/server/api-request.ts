@@ -11,7 +11,7 @@ import { mediaTypeOf, type RequestBody } from './negotiation/request-body.ts';
 import type { RequestInfo } from '../request/request-info.ts';
 import type { ReadView } from './negotiation/version-view.ts';
 import { writeOptionsOf } from './request-options.ts';
-import { addWarning } from './warning-header.ts';
+import type { Warnings } from './warnings.ts';
 
 /** An authenticated and authorized request to the API. */
 export interface ApiRequest {
@@ -28,9 +28,8 @@ export interface ApiRequest {
   /** Frees the request's seats in priority and fairness before its response ends. */
   readonly releaseSeats: () => void;
   /** The request's entry in the audit log. */
-  readonly audit?: Pick<AuditEntry, 'annotate'> | undefined;
-  /** Warnings already added to the response, for deduplication. */
-  readonly warnings: Set<string>;
+  readonly audit?: AuditEntry | undefined;
+  readonly warnings: Warnings;
 }
 
 export type ApiResponse =
@@ -71,15 +70,8 @@ export function requestContextOf(request: ApiRequest): RequestContext {
       applies,
     },
     ...(audit === undefined ? {} : { annotate: (key: string, value: string) => audit.annotate(key, value) }),
-    warn: (message) => warn(request, message),
+    warn: (message) => request.warnings.add(message),
   };
-}
-
-/** Adds a Warning header, once per message. It is sent even if the request fails. */
-export function warn({ response, warnings }: ApiRequest, message: string): void {
-  if (warnings.has(message) || response.headersSent) return;
-  warnings.add(message);
-  addWarning(response, message);
 }
 
 function userAgentPrefix(userAgent: string): string {

@@ -5,6 +5,7 @@ import {
   newBadRequest,
   newInternalError,
   parseJson,
+  type Status,
   type StatusError,
   type UnstructuredObject,
 } from '@naru/api';
@@ -18,6 +19,7 @@ import { metaApiVersionOf, newNotAcceptable, type MediaType } from './negotiatio
 import { protobufType } from './negotiation/object-body.ts';
 import { viewBytes } from './negotiation/version-view.ts';
 import { parseCached, partialMetadata, tableOfOne, tableOptionsOf } from './negotiation/table.ts';
+import { auditResponse } from '../audit/auditor.ts';
 
 /** User agents that get indented JSON by default, as upstream. */
 const prettyAgents = /^(curl|Wget|Mozilla\/5\.0)/u;
@@ -43,6 +45,7 @@ export function writeApiResponse(request: ApiRequest, answer: ApiResponse): void
       );
     const { apiVersion = '', kind = '' } = answer.value as { apiVersion?: string; kind?: string };
     const chosen = mediaTypeFor({ ...(answer.mediaType ?? mediaType), as: 'object' }, apiVersion, kind);
+    auditResponse(response, kind === 'Status' ? (answer.value as Status) : () => answer.value);
     writeBody(response, answer.code, encode(answer.value, chosen, pretty), chosen);
     return;
   }
@@ -51,6 +54,7 @@ export function writeApiResponse(request: ApiRequest, answer: ApiResponse): void
   const isStoredTable = mediaType.as === 'table' && view?.served.schema === undefined;
   const bytes = view === undefined || isStoredTable ? answer.bytes : viewBytes(view, answer.bytes);
   if (mediaType.as === 'object' && mediaType.encoding === 'json' && !pretty) {
+    auditResponse(response, () => parseCached(bytes));
     writeBody(response, code, bytes, mediaType);
     return;
   }
@@ -59,6 +63,7 @@ export function writeApiResponse(request: ApiRequest, answer: ApiResponse): void
   if (mediaType.as === 'table')
     return writeTable(request, { code, object, table: registry.registration.table }, mediaType);
   const value = mediaType.as === 'metadata' ? partialMetadata(object, metaApiVersionOf(mediaType)) : object;
+  auditResponse(response, () => value);
   writeBody(response, code, encode(value, mediaType, pretty), mediaType);
 }
 
@@ -72,6 +77,7 @@ function writeTable(
   mediaType: MediaType,
 ): void {
   const text = tableOfOne(object, table, tableOptionsOf(mediaType, request.query), request.nowMs);
+  auditResponse(request.response, () => parseJson(text));
   writeBody(request.response, code, mediaType.encoding === 'yaml' ? encodeYaml(parseJson(text)) : text, mediaType);
 }
 
@@ -142,5 +148,6 @@ export function writeError(
   if (retryAfter !== undefined) response.setHeader('retry-after', String(retryAfter));
   for (const name of ['content-encoding', 'content-length', 'vary']) response.removeHeader(name);
   const { encoding = 'json' } = options;
+  auditResponse(response, status);
   writeBody(response, failure.code, encode(status, { encoding, as: 'object' }, false), { encoding });
 }

@@ -5,8 +5,9 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { SecureContextOptions } from 'node:tls';
 import { fastify, type FastifyError, type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
-import { isForbidden, newBadRequest, newStatusError, newUnauthorized } from '@naru/api';
+import { isForbidden, newBadRequest, newInternalError, newStatusError, newUnauthorized } from '@naru/api';
 import {
+  defaultTlsPolicy,
   keepParsingWhilePaused,
   refusePlainHttp,
   renewServer,
@@ -16,9 +17,11 @@ import {
   type Clock,
   type DynamicTls,
   type Logger,
+  type TlsPolicy,
   type Work,
 } from '@naru/component';
-import { attemptedAuthentication, type AuditedRequest, type AuditEntry, type Auditor } from '../audit/auditor.ts';
+import { Http2Response, type Http2Server } from '@naru/component/http2';
+import type { AuditedRequest, AuditEntry, Auditor } from '../audit/auditor.ts';
 import type { Authenticator, UserInfo } from '../authentication/authenticator.ts';
 import { decide, type AuthorizationAttributes, type Authorizer, type Verdict } from '../authorization/authorizer.ts';
 import { newForbiddenRequest } from '../authorization/forbidden.ts';
@@ -27,16 +30,15 @@ import { writeApiResponse, writeError } from './api-responder.ts';
 import { impersonatedUser } from './filters/impersonation.ts';
 import { handleClientError } from './client-errors.ts';
 import { HEADER_BYTES_MAX, HEADERS_TIMEOUT_MS, KEEP_ALIVE_TIMEOUT_MS } from './connection-limits.ts';
-import { Http2Response } from './http2/http2-response.ts';
-import type { Http2Server } from './http2/http2-server.ts';
 import { isTooDeep } from './negotiation/json-depth.ts';
 import { streamSubresources } from './proxy/kubelet-proxy.ts';
 import type { ServerMetrics } from './metrics.ts';
 import { Negotiator, type MediaType } from './negotiation/negotiation.ts';
-import { jsonBytesOf, readRequestBody } from './negotiation/request-body.ts';
+import { readRequestBody } from './negotiation/request-body.ts';
 import { YamlWorkerPool } from './negotiation/yaml-worker-pool.ts';
 import { acceptUpgrades, isStreamUpgrade, isUpgrade } from './proxy/upgrade-tunnels.ts';
 import { beginDeadline } from './filters/request-deadline.ts';
+import { Warnings } from './warnings.ts';
 import { requestInfoOf, splitUrl, type RequestInfo } from '../request/request-info.ts';
 import { TooManyRequests, writeTooManyRequests, type RequestLimiter } from '../flowcontrol/request-limiter.ts';
 
@@ -52,6 +54,7 @@ export interface TlsOptions {
   readonly clientCa?: DynamicTls | undefined;
   /** The CA bundle for front proxy client certificates. */
   readonly requestHeaderCa?: DynamicTls | undefined;
+  readonly policy?: TlsPolicy | undefined;
 }
 
 interface HttpServerOptions {
@@ -186,6 +189,8 @@ export function createHttpServer(options: HttpServerOptions): FastifyInstance {
   app.server.requestTimeout = 0;
   // Node would silently drop headers beyond the count limit. Their total size is still limited.
   app.server.maxHeadersCount = 0;
+  // Node would send 100 Continue before the request is authorized.
+  app.server.on('checkContinue', (raw, response) => app.routing(raw, response));
   app.removeAllContentTypeParsers();
   app.addContentTypeParser('*', { parseAs: 'buffer' }, (_request, body, done) => done(null, body));
   app.addHook('onRequest', async (request, reply) => await filters.pass(request, reply));
@@ -210,7 +215,7 @@ function clientCasOf({ clientCa, requestHeaderCa }: TlsOptions): DynamicTls[] {
 function secureContext(tls: TlsOptions): SecureContextOptions {
   const { cert, key } = tls.certificate.current;
   const ca = new Set(clientCasOf(tls).map(({ current }) => current.ca ?? ''));
-  return { cert, key, minVersion: 'TLSv1.2', ...(ca.size === 0 ? {} : { ca: [...ca] }) };
+  return { cert, key, ...(tls.policy ?? defaultTlsPolicy), ...(ca.size === 0 ? {} : { ca: [...ca] }) };
 }
 
 function clientCertificates(tls: TlsOptions): object {
@@ -324,6 +329,8 @@ class RequestFilters {
       const creating = { ...attributes, verb: 'create' };
       this.#enforce(await decide(authorizer, creating), creating, audit);
     }
+    if (raw.headers.expect !== undefined && raw.httpVersion !== '1.0' && !response.headersSent)
+      response.writeContinue();
     this.#passed.set(raw, { info, query, user, release, audit });
     // Handle proxied requests before fastify buffers the body, which may have any size.
     if (info.subresource === 'proxy' || delegate?.serves(info.path) === true) await this.handle(request, reply);
@@ -334,7 +341,7 @@ class RequestFilters {
     try {
       beginDeadline(request.response, { path: request.info.path, query }, this.#options);
     } catch (error) {
-      this.#options.auditor?.logRejected(request, (error as Error).message);
+      this.#options.auditor?.logRejected(request);
       throw error;
     }
   }
@@ -349,7 +356,7 @@ class RequestFilters {
       return caller;
     } catch (error) {
       endHttp2Connection(request);
-      auditor?.logRejected(request, attemptedAuthentication(request.raw));
+      auditor?.logRejected(request);
       throw error;
     }
   }
@@ -359,7 +366,11 @@ class RequestFilters {
     this.#enforce(await decide(this.#options.authorizer, attributes), attributes);
   }
 
-  #enforce({ decision, reason }: Verdict, attributes: AuthorizationAttributes, audit?: AuditEntry): void {
+  #enforce({ decision, reason, error }: Verdict, attributes: AuthorizationAttributes, audit?: AuditEntry): void {
+    if (decision !== 'allow' && error !== undefined) {
+      audit?.annotate('authorization.k8s.io/reason', 'internal error');
+      throw newInternalError(error);
+    }
     audit?.annotate('authorization.k8s.io/decision', decision === 'allow' ? 'allow' : 'forbid');
     audit?.annotate('authorization.k8s.io/reason', reason);
     if (decision !== 'allow') throw newForbiddenRequest(attributes, reason);
@@ -391,7 +402,6 @@ class RequestFilters {
           isObjectRequest && request.body instanceof Buffer
             ? await readRequestBody(request.body, raw.headers['content-type'], { pool: this.#yamlPool, response })
             : undefined;
-        if (isObjectRequest) audit?.recordBodies(body === undefined ? undefined : jsonBytesOf(body));
         const authorize = async (verb: string): Promise<void> => await this.#authorize({ user, ...info, verb });
         const nowMs = clock.now();
         const api = {
@@ -406,7 +416,7 @@ class RequestFilters {
           authorize,
           releaseSeats: release,
           audit,
-          warnings: new Set<string>(),
+          warnings: new Warnings(response),
         };
         writeApiResponse(api, await handleApi(api));
         // A watch holds its seat only until it is established.

@@ -6,7 +6,8 @@ const CHAIN_LENGTH_MAX = 10;
 
 const pemBlock = /-----BEGIN CERTIFICATE-----[\s\S]+?-----END CERTIFICATE-----/gu;
 
-function certificatesOf(pem: string): X509Certificate[] {
+/** @throws Error if the bundle has no certificate, or an invalid one. */
+export function certificatesOf(pem: string): X509Certificate[] {
   const certificates = [...pem.matchAll(pemBlock)].map(([block]) => new X509Certificate(block));
   if (certificates.length === 0) throw new Error('no certificate found');
   return certificates;

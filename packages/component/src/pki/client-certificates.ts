@@ -11,6 +11,12 @@ export interface ClientCertificate extends CertificateSubject {
   readonly certificate: X509Certificate;
 }
 
+/** The extra attribute of a user that identifies the certificate, so that an authorizer can deny a single one. */
+export function credentialIdOf({ certificate }: ClientCertificate): Readonly<Record<string, readonly string[]>> {
+  const digest = certificate.fingerprint256.replaceAll(':', '').toLowerCase();
+  return { 'authentication.kubernetes.io/credential-id': [`X509SHA256=${digest}`] };
+}
+
 /**
  * Caches the client certificate of each connection. TLS verifies it only during the handshake, and a connection can outlive it,
  * so expiry is checked again on every request.

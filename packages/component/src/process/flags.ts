@@ -149,6 +149,12 @@ function parseValue(
   }
 }
 
+/** The flags of `table` whose values differ from their defaults. */
+export function changedFlags<T extends FlagTable>(table: T, values: FlagValues<T>): string[] {
+  const all: Readonly<Record<string, unknown>> = values;
+  return Object.keys(table).filter((name) => JSON.stringify(all[name]) !== JSON.stringify(table[name]?.default));
+}
+
 /** The text of `--help`. */
 export function helpText(
   name: string,

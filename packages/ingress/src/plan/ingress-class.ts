@@ -1,9 +1,9 @@
 /** Decides by IngressClass which Ingresses this controller serves. */
-import { isDns1123Subdomain, wellKnownAnnotations, type Ingress, type IngressClass } from '@naru/api';
+import { addonNames, isDns1123Subdomain, wellKnownAnnotations, type Ingress, type IngressClass } from '@naru/api';
 import { quote, type Warning } from './warning.ts';
 
 /** The `spec.controller` of the IngressClasses that this controller implements. */
-const controllerName = 'naru.dev/ingress';
+const controllerName = addonNames.ingress.controller;
 
 export const classNameOf = ({ metadata, spec }: Ingress): string | undefined =>
   spec?.ingressClassName ?? metadata.annotations?.[wellKnownAnnotations.ingressClass];

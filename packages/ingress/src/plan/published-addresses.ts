@@ -1,5 +1,13 @@
 /** The addresses and ports that the proxy publishes in the status of Ingresses and in its own Service. */
-import { cidrContains, parseIp, type Cidr, type EndpointSlice, type Ingress, type Service } from '@naru/api';
+import {
+  addonNames,
+  cidrContains,
+  parseIp,
+  type Cidr,
+  type EndpointSlice,
+  type Ingress,
+  type Service,
+} from '@naru/api';
 
 export const schemes = ['http', 'https'] as const;
 export type Scheme = (typeof schemes)[number];
@@ -42,7 +50,7 @@ export function sourceAddressFor(
 }
 
 /** The namespace and name of the proxy's Service, and of the Lease that lists its instances. */
-export const ingressService = { namespace: 'kube-system', name: 'naru-ingress' } as const;
+export const ingressService = { namespace: 'kube-system', name: addonNames.ingress.service } as const;
 
 const labels = { 'app.kubernetes.io/name': ingressService.name } as const;
 
@@ -58,7 +66,7 @@ export function newIngressService(): Service {
 
 /** The labels of the proxy's EndpointSlices, by which NetworkPolicies select it. */
 export const ingressSliceLabels = { ...labels, 'naru.dev/network-policy-peer': 'true' } as const;
-export const INGRESS_MANAGED_BY = 'ingress.naru.dev';
+export const INGRESS_MANAGED_BY = addonNames.ingress.managedBy;
 
 export const slicePortsOf = (ports: Ports): NonNullable<EndpointSlice['ports']> =>
   entriesOf(ports).map((each) => ({ ...each, protocol: 'TCP' }));

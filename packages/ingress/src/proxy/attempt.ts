@@ -1,8 +1,8 @@
 /** Forwards one request to one endpoint, with backpressure and timeouts in both directions. */
 import type { ServerResponse } from 'node:http';
-import type { Http2ServerResponse } from 'node:http2';
 import { isIP, type Socket } from 'node:net';
-import type { Cancel, Clock } from '@naru/component';
+import { formatHead, type Cancel, type Clock, type FieldList } from '@naru/component';
+import { Http2Response } from '@naru/component/http2';
 import type { RouteFilters } from '../plan/filters.ts';
 import { normalizeHost } from '../plan/normal-url.ts';
 import type { Transport } from '../plan/transport.ts';
@@ -15,8 +15,7 @@ import {
   type ResponseHandler,
   type ResponseHead,
 } from './backend.ts';
-import { formatHead, type FieldList } from './fields.ts';
-import { endToEndFields, forwardedResponseHeaders, toHttp2Fields, toRecord, type FieldRecord } from './headers.ts';
+import { endToEndFields, forwardedResponseHeaders, toRecord } from './headers.ts';
 import { CLIENT_STALL_TIMEOUT_MS, CONNECT_TIMEOUT_MS, EARLY_HINTS_MAX, TUNNEL_IDLE_TIMEOUT_MS } from './limits.ts';
 import { ProxyError, type ClientResponse } from './proxy-error.ts';
 import { isGrpc, type ClientRequest } from './request-target.ts';
@@ -73,7 +72,6 @@ export class Attempt implements ResponseHandler {
   #hasHead = false;
   /** Whether the response head is waiting to be sent together with the first part of the body. */
   #isHeadBuffered = false;
-  #discardsBody = false;
   #earlyHints = 0;
 
   constructor(options: AttemptOptions) {
@@ -119,17 +117,14 @@ export class Attempt implements ResponseHandler {
     const headers = forwardedResponseHeaders(head.headers, response, filters);
     // Content-Length must come last: after it, node:http re-encodes the bytes of a Content-Disposition header.
     if (contentLength !== undefined && status !== 204) headers['content-length'] = String(contentLength);
-    if ('stream' in response) this.#respondHttp2(response, head, toHttp2Fields(headers));
-    else {
-      response.writeHead(status, reason, headers);
-      this.#isHeadBuffered = true;
-    }
+    response.writeHead(status, reason, headers);
+    this.#isHeadBuffered = true;
     this.#hasHead = true;
     this.#progress();
   }
 
   onData(chunk: Buffer): void {
-    if (this.#isDone || this.#discardsBody) return;
+    if (this.#isDone) return;
     const response = this.#options.response as ServerResponse;
     this.#isHeadBuffered = false;
     if (!response.write(chunk) && !this.#isClientBlocked) {
@@ -153,10 +148,7 @@ export class Attempt implements ResponseHandler {
     if (this.#isDone) return;
     const { response } = this.#options;
     this.#stream = undefined;
-    if (trailers.length > 0) {
-      const fields = endToEndFields(trailers);
-      response.addTrailers('stream' in response ? toHttp2Fields(fields) : fields);
-    }
+    if (trailers.length > 0) response.addTrailers(endToEndFields(trailers));
     response.end();
     this.#settle();
   }
@@ -228,8 +220,6 @@ export class Attempt implements ResponseHandler {
   #endUpload(): void {
     const { request } = this.#options;
     if (!this.#isUploading) return;
-    // The body of an HTTP/2 request also ends when the client resets the stream.
-    if ('stream' in request && request.aborted) return this.cancel();
     this.#isUploading = false;
     this.#isBackendBlocked = false;
     request.resume();
@@ -240,17 +230,8 @@ export class Attempt implements ResponseHandler {
   /** Only HTTP/2 clients get Early Hints, because many HTTP/1.1 clients take them for the final response. */
   #onInformational({ status, headers }: ResponseHead): void {
     const { response } = this.#options;
-    if (status === 103 && 'stream' in response && this.#earlyHints++ < EARLY_HINTS_MAX)
-      response.stream.additionalHeaders({ ...toHttp2Fields(endToEndFields(headers)), ':status': status });
-  }
-
-  #respondHttp2(response: Http2ServerResponse, { status, isLast }: ResponseHead, headers: FieldRecord): void {
-    response.statusCode = status;
-    // node:http2 sends no body with this status.
-    if (status === 205) delete headers['content-length'];
-    // A gRPC error is one HEADERS frame that ends the stream, which `writeHead` cannot send.
-    response.stream.respond({ ...headers, ':status': status }, { endStream: isLast, waitForTrailers: !isLast });
-    this.#discardsBody = response.stream.writableEnded;
+    if (status === 103 && response instanceof Http2Response && this.#earlyHints++ < EARLY_HINTS_MAX)
+      response.writeInformational(status, endToEndFields(headers));
   }
 
   #isTooLarge(bytes: number): boolean {

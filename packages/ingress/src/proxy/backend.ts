@@ -1,6 +1,6 @@
 /** The interface between the proxy and its HTTP/1.1 and HTTP/2 connections to backends. */
 import type { Socket } from 'node:net';
-import type { FieldList } from './fields.ts';
+import type { FieldList } from '@naru/component';
 
 export interface BackendRequest {
   readonly method: string;
@@ -22,8 +22,6 @@ export interface ResponseHead {
   /** Headers with lowercase names, without Content-Length. */
   readonly headers: FieldList;
   readonly contentLength: number | undefined;
-  /** Whether the head is the whole response. */
-  readonly isLast: boolean;
 }
 
 /** Receives one response. The last call is `onEnd`, `onUpgrade` or `onError`, unless the stream is aborted. */

@@ -1,5 +1,6 @@
 /** One client request and its response, across the attempts to forward it. */
 import type { ServerResponse } from 'node:http';
+import { Http2Response } from '@naru/component/http2';
 import type { BackendProtocol } from '../plan/endpoints.ts';
 import type { RouteFilters } from '../plan/filters.ts';
 import type { Transport } from '../plan/transport.ts';
@@ -85,12 +86,12 @@ export class Exchange {
 
   /** Sends an error response. If the response has begun, aborts it so that the client sees it as incomplete. */
   fail({ status, message }: ProxyError): void {
-    const { request, response } = this.#options;
+    const { response } = this.#options;
     if (this.#isClosed) return;
     if (response.headersSent) return this.#abortAfterFlush();
     // After these errors, the start of the next request is unknown or far away.
     const isFatal = status === 400 || status === 408 || status === 501 || status === 505;
-    if (isFatal && !('stream' in request)) (response as ServerResponse).shouldKeepAlive = false;
+    if (isFatal && !(response instanceof Http2Response)) response.shouldKeepAlive = false;
     sendReply(response, { status, message });
     if (status === 408) this.#timer.restart(TIMED_OUT_CLOSE_MS);
   }
@@ -101,7 +102,7 @@ export class Exchange {
     this.#isClosed = true;
     this.#timer.stop();
     this.#attempt?.cancel();
-    if ('stream' in request || request.complete || request.socket.destroyed) return;
+    if (request.httpVersionMajor === 2 || request.complete || request.socket.destroyed) return;
     const { socket } = request;
     const cancel = pools.clock.after(LINGER_TIMEOUT_MS, () => socket.destroy());
     request.once('close', cancel).resume();
@@ -111,8 +112,7 @@ export class Exchange {
     const { request, response } = this.#options;
     this.#isAborted = true;
     this.#attempt?.cancel();
-    // Without an error, the stream would be reset with NO_ERROR, which clients take for the end of the response.
-    if ('stream' in response) response.destroy(new Error('response aborted'));
+    if (response instanceof Http2Response) response.destroy();
     // An HTTP/1.0 body may end with the connection, so only a TCP reset tells that it is incomplete.
     else if (request.httpVersion === '1.0' && !('encrypted' in request.socket)) request.socket.resetAndDestroy();
     else request.socket.destroy();
@@ -120,18 +120,13 @@ export class Exchange {
 
   #abortAfterFlush(): void {
     const { response } = this.#options;
-    const { writableEnded } = 'stream' in response ? response.stream : response;
-    if (writableEnded || this.#options.request.method === 'HEAD') return this.abort();
+    if (response.writableEnded || this.#options.request.method === 'HEAD') return this.abort();
     this.#isAborted = true;
     (response as ServerResponse).write(noBytes, () => this.abort());
   }
 
   #onStall(): void {
-    const { request } = this.#options;
-    if (this.#attempt?.timeOut() === true) return;
-    // The whole response is out, so tell the client to stop sending (RFC 9113, 8.1).
-    if ('stream' in request && request.stream.state.localClose === 1) request.stream.close();
-    else this.abort();
+    if (this.#attempt?.timeOut() !== true) this.abort();
   }
 
   /** Upgrades exist only in HTTP/1.1, and gRPC only in HTTP/2. */

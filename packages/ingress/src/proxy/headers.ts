@@ -1,9 +1,8 @@
 /** Decides which request and response headers the proxy forwards. */
-import { hopByHopHeaders } from '@naru/component';
+import { hopByHopHeaders, listMembers, type FieldList } from '@naru/component';
 import { modifyRequestHeaders, modifyResponseHeaders, rewriteUrl, type RouteFilters } from '../plan/filters.ts';
 import { encodePath } from '../plan/normal-url.ts';
 import type { BackendRequest } from './backend.ts';
-import { listMembers, type FieldList } from './fields.ts';
 import { checkField, SERVER_NAME, type ClientResponse } from './proxy-error.ts';
 import { bodyBytesOf, clientAddress, hostOf, type ClientRequest } from './request-target.ts';
 
@@ -13,16 +12,20 @@ export type FieldRecord = Record<string, string | string[]>;
 /** Fields that frame a message or manage its connection. Only the proxy sets them. */
 const transportFields: ReadonlySet<string> = new Set([...hopByHopHeaders, 'content-length']);
 
-const forwardingHeaders = ['x-forwarded-for', 'x-forwarded-host', 'x-forwarded-port', 'x-forwarded-proto', 'x-real-ip'];
-/** Client headers that are dropped. CGI programs would take `proxy` for the variable HTTP_PROXY. */
-const dropped: ReadonlySet<string> = new Set([
-  ...transportFields,
-  ...forwardingHeaders,
-  'host',
-  'expect',
-  'forwarded',
-  'proxy',
-]);
+/** Besides `X-Forwarded-*`, the headers from which frameworks take the client's address, scheme or original URL. */
+const forwardingHeaders =
+  `forwarded forwarded-for x-forwarded x-original-forwarded-for x-real-ip x-client-ip x-cluster-client-ip
+  client-ip true-client-ip x-scheme x-url-scheme front-end-https x-original-host x-original-uri x-original-url x-rewrite-url`.split(
+    /\s+/u,
+  );
+/** CGI programs would take `proxy` for the variable HTTP_PROXY. */
+const dropped: ReadonlySet<string> = new Set([...transportFields, ...forwardingHeaders, 'host', 'expect', 'proxy']);
+
+/** Whether a client's header is dropped. CGI and WSGI do not distinguish underscores from hyphens. */
+function isDropped(lowercaseName: string): boolean {
+  const name = lowercaseName.includes('_') ? lowercaseName.replaceAll('_', '-') : lowercaseName;
+  return dropped.has(name) || name.startsWith('x-forwarded-');
+}
 
 /** The fields that node:http2 refuses to send more than once. */
 const singleValued: ReadonlySet<string> = new Set(
@@ -48,7 +51,8 @@ export function forwardedRequest(request: ClientRequest, options: ForwardingOpti
   let headers = endToEndHeaders(request);
   const client = clientAddress(request);
   headers.push('x-forwarded-for', client, 'x-real-ip', client, 'x-forwarded-host', host);
-  headers.push('x-forwarded-proto', 'encrypted' in socket ? 'https' : 'http');
+  const scheme = 'encrypted' in socket ? 'https' : 'http';
+  headers.push('x-forwarded-proto', scheme, 'x-forwarded-scheme', scheme, 'x-scheme', scheme);
   headers.push('x-forwarded-port', String(publicPort ?? socket.localPort ?? ''));
   if (filters !== undefined) {
     url = checkedUrl(rewriteUrl(url, filters.urlRewrite?.path, filters.prefix));
@@ -75,11 +79,9 @@ function endToEndHeaders({ rawHeaders, headers }: ClientRequest): string[] {
   for (let i = 0; i < rawHeaders.length; i += 2) {
     const name = rawHeaders[i] ?? '';
     const lower = name.toLowerCase();
-    if (lower.startsWith(':') || dropped.has(lower) || named?.has(lower) === true) continue;
-    // CGI and WSGI do not distinguish underscores from hyphens.
-    if (lower.includes('_') && dropped.has(lower.replaceAll('_', '-'))) continue;
+    if (isDropped(lower) || named?.has(lower) === true) continue;
     if (lower !== 'cookie') kept.push(name, rawHeaders[i + 1] ?? '');
-    // HTTP/2 clients send a field per cookie, which must be joined (RFC 9113, 8.2.3). Node has done that in `headers`.
+    // HTTP/2 clients send a field per cookie, which must be joined (RFC 9113, 8.2.3). They are joined in `headers`.
     else if (!hasCookie) kept.push(name, headers.cookie ?? '');
     hasCookie ||= lower === 'cookie';
   }

@@ -1,6 +1,6 @@
 /** HTTP/1.1 connections to an endpoint. Each carries one request at a time, and is reused only after a flawless exchange. */
 import type { Socket } from 'node:net';
-import type { Clock } from '@naru/component';
+import { formatHead, type Clock } from '@naru/component';
 import {
   NoResponseError,
   type BackendConnection,
@@ -11,7 +11,6 @@ import {
   type ResponseHandler,
 } from './backend.ts';
 import type { Dialer } from './dialer.ts';
-import { formatHead } from './fields.ts';
 import { BACKEND_IDLE_TIMEOUT_MS, IDLE_CONNECTIONS_MAX } from './limits.ts';
 import { ResponseParser } from './response-parser.ts';
 

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { connect, constants, type ClientHttp2Session, type ClientHttp2Stream } from 'node:http2';
 import type { Socket } from 'node:net';
-import type { Clock } from '@naru/component';
+import type { Clock, FieldList } from '@naru/component';
 import {
   NoResponseError,
   type BackendConnection,
@@ -13,7 +13,6 @@ import {
   type ResponseHandler,
 } from './backend.ts';
 import type { Dialer } from './dialer.ts';
-import type { FieldList } from './fields.ts';
 import { toHttp2Fields, toRecord } from './headers.ts';
 import { BACKEND_IDLE_TIMEOUT_MS, http2SessionLimits, RESPONSE_HEAD_BYTES_MAX, STREAMS_MAX } from './limits.ts';
 
@@ -220,7 +219,8 @@ class Http2Request implements BackendStream {
     const isLast = (flags & constants.NGHTTP2_FLAG_END_STREAM) !== 0;
     this.#hasResponded = true;
     this.#deliver((handler) => {
-      handler.onHead({ status, reason: undefined, headers, contentLength, isLast });
+      handler.onHead({ status, reason: undefined, headers, contentLength });
+      // A gRPC error is one HEADERS frame that ends the stream, and must reach the client as one.
       if (!isLast) handler.onFlush();
     });
     if (status < 200) return;

@@ -18,9 +18,17 @@ export const CONNECT_TIMEOUT_MS = 5000;
 /** Idle timeout of backend connections without a Keep-Alive header. It is shorter than that of most servers. */
 export const BACKEND_IDLE_TIMEOUT_MS = 4000;
 
+/** The default of `--max-connections`, as for an ingress-nginx worker. */
+export const CONNECTIONS_MAX = 16_384;
 /** Concurrent streams per HTTP/2 connection. */
 export const STREAMS_MAX = 128;
-/** Options of HTTP/2 sessions. Node's defaults are too low for STREAMS_MAX busy streams, and for one header field per cookie. */
+/** The limits of a client's HTTP/2 connection. */
+export const http2ClientLimits = {
+  streamsMax: STREAMS_MAX,
+  streamWindowBytes: 64 * 1024,
+  headerBytesMax: 64 * 1024,
+} as const;
+/** Options of HTTP/2 sessions to backends. Node's defaults are too low for STREAMS_MAX busy streams, and for one header field per cookie. */
 export const http2SessionLimits = { maxSessionMemory: 64, maxHeaderListPairs: 1024 } as const;
 /** Pipelined requests that may wait on one HTTP/1.1 connection. One more closes it. */
 export const PIPELINED_MAX = 1000;

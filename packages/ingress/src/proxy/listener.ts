@@ -1,11 +1,5 @@
 /** The HTTP and HTTPS listeners of the proxy. */
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
-import {
-  createServer as createHttp2Server,
-  type Http2ServerRequest,
-  type Http2ServerResponse,
-  type ServerHttp2Session,
-} from 'node:http2';
 import { Server as NetServer, type Socket } from 'node:net';
 import { setImmediate } from 'node:timers/promises';
 import { createSecureContext, type SecureContext, type TlsOptions } from 'node:tls';
@@ -21,21 +15,19 @@ import {
   type HostPort,
   type Logger,
 } from '@naru/component';
+import { Http2Server } from '@naru/component/http2';
 import { newSelfSignedCertificate } from '@naru/component/self-signed-certificate';
+import type { ConnectionLimit } from './connection-limit.ts';
 import type { IngressProxy } from './ingress-proxy.ts';
 import {
   CLIENT_IDLE_TIMEOUT_MS,
   DRAIN_TIMEOUT_MS,
   HEAD_TIMEOUT_MS,
-  http2SessionLimits,
+  http2ClientLimits,
   PIPELINED_MAX,
-  STREAMS_MAX,
 } from './limits.ts';
-import { StallTimer } from './stall-timer.ts';
 import { upgradeOffer } from './upgrade.ts';
 
-/** How long an HTTP/2 client may take to receive GOAWAY before its socket is destroyed. */
-const GOAWAY_TIMEOUT_MS = 5000;
 /** How long a listener that hands over waits for requests on its open connections. */
 const HANDOVER_MS = 1000;
 
@@ -51,6 +43,7 @@ export interface ListenerOptions {
   /** Replaces the timeouts for request headers and for idle connections. */
   readonly idleTimeoutMs?: number;
   readonly reusePort?: boolean;
+  readonly connectionLimit?: ConnectionLimit;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -74,12 +67,21 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
   const { purpose = certificateFor === undefined ? 'http' : 'https' } = options;
   const tls = certificateFor === undefined ? undefined : await tlsOptions(certificateFor, options);
   const http1 = new Http1Connections(tls, options);
-  const http2 = new Http2Connections(options);
+  const http2 = new Http2Server({
+    ...http2ClientLimits,
+    prefaceTimeoutMs: options.idleTimeoutMs ?? HEAD_TIMEOUT_MS,
+    idleTimeoutMs: options.idleTimeoutMs ?? CLIENT_IDLE_TIMEOUT_MS,
+    // Routes must match the value that an HTTP/1.1 backend sees.
+    trimsValues: true,
+    clock,
+    handle: options.proxy.request,
+  });
   const { server } = http1;
   const shared = sharePort(server, (socket) => http2.accept(socket));
   const sockets = new Set<Socket>();
   server.on('connection', (socket: Socket) => track(sockets, socket));
   const port = await listen(server, address, { purpose, logger, reusePort });
+  options.connectionLimit?.add(server);
   server.on('error', (error) => logger.error({ err: error, purpose }, 'failed to accept a connection'));
   const closed = new Promise((done) => server.once('close', done));
   return {
@@ -90,7 +92,7 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
       // The HTTP server's own method would also close idle connections.
       NetServer.prototype.close.call(server);
       http1.endKeepAlive();
-      http2.drain();
+      http2.close();
       const over = new AbortController();
       await Promise.race([closed, clock.sleep(HANDOVER_MS, { signal: over.signal })]).finally(() => over.abort());
     },
@@ -98,7 +100,7 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
       server.close();
       shared[Symbol.dispose]();
       http1.drain();
-      http2.drain();
+      http2.close();
       const cancel = clock.after(DRAIN_TIMEOUT_MS, () => {
         for (const socket of sockets) socket.destroy();
       });
@@ -205,51 +207,4 @@ class Http1Connections {
       process.nextTick(this.#proxy.request, request, response);
     });
   };
-}
-
-class Http2Connections {
-  readonly #server = createHttp2Server({ ...http2SessionLimits, settings: { maxConcurrentStreams: STREAMS_MAX } });
-  readonly #sessions = new Set<ServerHttp2Session>();
-  readonly #options: ListenerOptions;
-
-  constructor(options: ListenerOptions) {
-    this.#options = options;
-    const onRequest = (request: Http2ServerRequest, response: Http2ServerResponse): void =>
-      options.proxy.request(request, response);
-    this.#server.on('request', onRequest).on('checkContinue', onRequest);
-  }
-
-  accept(socket: Socket): void {
-    socket.allowHalfOpen = false;
-    this.#server.once('session', (session: ServerHttp2Session) => this.#closeWhenIdle(session, socket));
-    this.#server.emit('connection', socket);
-  }
-
-  drain(): void {
-    for (const session of this.#sessions) session.close();
-  }
-
-  /** Only open streams keep a connection alive; frames such as PING do not. */
-  #closeWhenIdle(session: ServerHttp2Session, socket: Socket): void {
-    const { clock, idleTimeoutMs = CLIENT_IDLE_TIMEOUT_MS } = this.#options;
-    const timer = new StallTimer(clock, () => {
-      if (session.destroyed) socket.destroy();
-      else session.destroy();
-      timer.restart(GOAWAY_TIMEOUT_MS);
-    });
-    let streams = 0;
-    timer.restart(idleTimeoutMs);
-    session.on('stream', (stream) => {
-      streams++;
-      timer.restart(0);
-      stream.once('close', () => {
-        if (--streams === 0) timer.restart(idleTimeoutMs);
-      });
-    });
-    this.#sessions.add(session);
-    socket.once('close', () => {
-      timer.stop();
-      this.#sessions.delete(session);
-    });
-  }
 }

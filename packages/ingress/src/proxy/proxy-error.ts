@@ -1,9 +1,9 @@
 /** The responses that the proxy makes itself. */
 import type { OutgoingHttpHeaders, ServerResponse } from 'node:http';
-import type { Http2ServerResponse } from 'node:http2';
-import { isFieldValue, isToken } from './fields.ts';
+import { isFieldValue, isToken } from '@naru/component';
+import type { Http2Response } from '@naru/component/http2';
 
-export type ClientResponse = ServerResponse | Http2ServerResponse;
+export type ClientResponse = ServerResponse | Http2Response;
 
 /** The Server header of responses that have none. */
 export const SERVER_NAME = 'naru';

@@ -1,10 +1,10 @@
 /** Checks a client's request line and framing, and determines what it asks for. */
 import type { IncomingMessage } from 'node:http';
-import type { Http2ServerRequest } from 'node:http2';
+import { Http2Request } from '@naru/component/http2';
 import { forwardedPath } from '../plan/normal-url.ts';
 import { ProxyError } from './proxy-error.ts';
 
-export type ClientRequest = IncomingMessage | Http2ServerRequest;
+export type ClientRequest = IncomingMessage | Http2Request;
 
 /** A host with an optional port (RFC 3986, 3.2.2). */
 const authority = /^(?:[\w\-.~%!$&'()*+,;=]*|\[[\da-fA-F:.]+\])(?::\d*)?$/u;
@@ -22,7 +22,7 @@ export interface RequestTarget {
 }
 
 export function hostOf({ headers }: ClientRequest): string {
-  return (headers[':authority'] as string | undefined) ?? headers.host ?? '';
+  return headers.host ?? '';
 }
 
 export function clientAddress({ socket }: ClientRequest): string {
@@ -51,8 +51,7 @@ export function resolveTarget(request: ClientRequest): RequestTarget {
 export function bodyBytesOf(request: ClientRequest): number | undefined {
   const { 'content-length': length, 'transfer-encoding': coding } = request.headers;
   if (length !== undefined) return Number(length);
-  const isStreamed = 'stream' in request ? !request.stream.endAfterHeaders : coding !== undefined;
-  return isStreamed ? undefined : 0;
+  return coding === undefined ? 0 : undefined;
 }
 
 export function isGrpc({ headers }: ClientRequest): boolean {
@@ -72,10 +71,10 @@ function toOriginForm(request: ClientRequest): string {
   return url;
 }
 
-/** Node's parsers reject the other kinds of ambiguous framing. */
+/** The parsers reject the other kinds of ambiguous framing. */
 function checkFraming(request: ClientRequest): void {
   const { headers, httpVersion } = request;
-  const isSupported = 'stream' in request || httpVersion === '1.1' || httpVersion === '1.0';
+  const isSupported = request instanceof Http2Request || httpVersion === '1.1' || httpVersion === '1.0';
   if (!isSupported) throw new ProxyError(505, 'unsupported HTTP version');
   if (!Number.isSafeInteger(Number(headers['content-length'] ?? 0)))
     throw new ProxyError(400, 'invalid Content-Length');

@@ -7,8 +7,8 @@
  *     chunked  = *( 1*HEXDIG [ ";" extensions ] EOL bytes EOL ) "0" EOL *( field EOL ) EOL
  *     EOL      = [ CR ] LF
  */
+import { isFieldValue, isToken, listMembers, trimSpace, type FieldList } from '@naru/component';
 import type { ResponseHandler, ResponseHead } from './backend.ts';
-import { isFieldValue, isToken, listMembers, trimSpace, type FieldList } from './fields.ts';
 import { RESPONSE_HEAD_BYTES_MAX } from './limits.ts';
 
 const LINE_FEED = 0x0a;
@@ -137,7 +137,7 @@ export class ResponseParser {
     const status = Number(this.#statusLine.slice(9, 12));
     const { headers, contentLength, isChunked } = this.#takeHeaders();
     const isLast = this.#method === 'HEAD' || status === 204 || status === 304 || contentLength === 0;
-    const head = { status, reason: this.#statusLine.slice(13), headers, contentLength, isLast };
+    const head = { status, reason: this.#statusLine.slice(13), headers, contentLength };
     if (status === 101) {
       this.upgrade = head;
       this.#enter('done');

@@ -1,8 +1,7 @@
 /** HTTP/1.1 upgrades, such as WebSocket (RFC 9110, 7.8). */
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
-import type { Clock } from '@naru/component';
-import { listMembers, trimSpace } from './fields.ts';
+import { listMembers, trimSpace, type Clock } from '@naru/component';
 import { LINGER_TIMEOUT_MS } from './limits.ts';
 import { bodyBytesOf } from './request-target.ts';
 import { StallTimer } from './stall-timer.ts';

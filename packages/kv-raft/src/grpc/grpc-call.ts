@@ -1,9 +1,8 @@
 import type { Cancel, Clock, Logger } from '@naru/component';
+import { encodeHeaders, type Http2Stream, type StreamListener } from '@naru/component/http2';
 import { EtcdError, grpcCodes, isEtcdError } from '@naru/etcd';
 import type { Credentials } from '../server/auth-guard.ts';
 import { FrameReader, messageHead } from './frame-reader.ts';
-import { encodeHeaders } from './http2/hpack-encoder.ts';
-import type { Http2Stream, StreamListener } from './http2/http2-stream.ts';
 
 const unitMs: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1000, m: 1, u: 1e-3, n: 1e-6 };
 

@@ -1,12 +1,10 @@
 import type { Socket } from 'node:net';
 import type { Clock, Logger } from '@naru/component';
+import { encodeHeaders, Http2Connection, type Http2Stream } from '@naru/component/http2';
 import { EtcdError } from '@naru/etcd';
 import type { CredentialsOf } from '../server/auth-guard.ts';
 import type { LeaderMonitor } from '../server/leader-monitor.ts';
 import { GrpcCall } from './grpc-call.ts';
-import { encodeHeaders } from './http2/hpack-encoder.ts';
-import { Http2Connection } from './http2/http2-connection.ts';
-import type { Http2Stream } from './http2/http2-stream.ts';
 import { Messages } from './messages.ts';
 import { createMethods, type GrpcServices, type Method } from './methods.ts';
 
@@ -14,6 +12,7 @@ import { createMethods, type GrpcServices, type Method } from './methods.ts';
 const MESSAGE_OVERHEAD_BYTES = 512 * 1024;
 /** Maximum concurrent calls per connection, including canceled calls whose handlers are still running. */
 const STREAMS_MAX = 10_000;
+const limits = { streamWindowBytes: 1 << 20, connectionWindowBytes: 16 << 20, headerBytesMax: 64 << 10 };
 const DRAIN_TIMEOUT_MS = 1500;
 
 const unsupportedMediaType = encodeHeaders([[':status', '415']]);
@@ -47,6 +46,7 @@ export class GrpcServer implements AsyncDisposable {
     }
     let running = 0;
     const connection = new Http2Connection(socket, {
+      ...limits,
       streamsMax: STREAMS_MAX,
       onStream: (stream) => {
         if (running >= STREAMS_MAX) {
@@ -81,7 +81,8 @@ export class GrpcServer implements AsyncDisposable {
 
   /** Routes a stream to its gRPC method and sends the final status. Never rejects. */
   async #serve(stream: Http2Stream, socket: Socket): Promise<void> {
-    const { headers } = stream;
+    const headers = Object.create(null) as Record<string, string>;
+    for (const [name, value] of stream.fields) headers[name] = name in headers ? `${headers[name]}, ${value}` : value;
     const path = headers[':path'] ?? '';
     const { requestBytesMax, clock, logger } = this.#options;
     if (headers[':method'] !== 'POST' || headers['content-type']?.startsWith('application/grpc') !== true) {

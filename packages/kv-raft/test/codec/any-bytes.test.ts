@@ -1,129 +1,18 @@
-// Decoders of what comes from disks and networks: any bytes are read, or refused by the decoder's own error.
-import type { Socket } from 'node:net';
-import { Duplex } from 'node:stream';
-import { setImmediate as turn } from 'node:timers/promises';
 import t from 'tap';
 import fc from 'fast-check';
 import { DecodeError } from '../../src/codec/bytes.ts';
-import { frame, FrameSplitter, frameTypes, PREFACE, settingsFrame } from '../../src/grpc/http2/frames.ts';
-import { HpackDecoder, HpackError } from '../../src/grpc/http2/hpack-decoder.ts';
-import { encodeHeaders } from '../../src/grpc/http2/hpack-encoder.ts';
-import { Http2Connection } from '../../src/grpc/http2/http2-connection.ts';
 import { readItems } from '../../src/wal/record.ts';
 
-const run = { seed: 1, numRuns: 3000 } as const;
-const bytes = fc.uint8Array({ maxLength: 64 }).map((each) => Buffer.from(each));
-
-await t.test('headers and records of the log', (t) => {
-  const decoders: readonly (readonly [string, (bytes: Buffer) => unknown, (error: unknown) => boolean])[] = [
-    ['HPACK', (block) => new HpackDecoder(4096).decode(block), (error) => error instanceof HpackError],
-    ['WAL', readItems, (error) => error instanceof DecodeError],
-  ];
-  for (const [what, decode, isExpected] of decoders) {
-    const found = fc.check(
-      fc.property(bytes, (each) => {
-        try {
-          decode(each);
-          return true;
-        } catch (error) {
-          return isExpected(error);
-        }
-      }),
-      run,
-    );
-    t.notOk(found.failed, `${what}: ${found.counterexample?.[0].toString('hex')}`);
-  }
+await t.test('any bytes are WAL items or a DecodeError', (t) => {
+  const decodes = (bytes: Uint8Array): boolean => {
+    try {
+      readItems(Buffer.from(bytes));
+      return true;
+    } catch (error) {
+      return error instanceof DecodeError;
+    }
+  };
+  const found = fc.check(fc.property(fc.uint8Array({ maxLength: 64 }), decodes), { seed: 1, numRuns: 3000 });
+  t.notOk(found.failed, Buffer.from(found.counterexample?.[0] ?? []).toString('hex'));
   t.end();
-});
-
-await t.test('headers are read as they were written', (t) => {
-  const name = fc.stringMatching(/^[a-z][a-z0-9-]{0,20}$/u);
-  const value = fc.stringMatching(/^[ -~]{0,300}$/u);
-  fc.assert(
-    fc.property(fc.array(fc.tuple(name, value), { maxLength: 8 }), (headers) => {
-      const read = new HpackDecoder(1 << 20).decode(encodeHeaders(headers));
-      t.strictSame(
-        read.map(([key, text]) => [key, text]),
-        headers,
-      );
-    }),
-    { ...run, numRuns: 200 },
-  );
-  t.end();
-});
-
-/** Of every type, and some that there are not; many on the same few streams. */
-const frames = fc.array(
-  fc.tuple(fc.nat({ max: 11 }), fc.constantFrom(0, 1, 4, 5, 8, 0x25, 0x2d, 255), fc.nat({ max: 7 }), bytes),
-  { maxLength: 12 },
-);
-
-await t.test('frames come out as they went in, wherever they are cut', (t) => {
-  fc.assert(
-    fc.property(frames, fc.array(fc.integer({ min: 1, max: 40 }), { minLength: 1 }), (sent, cuts) => {
-      const whole = Buffer.concat(sent.map((each) => frame(...each)));
-      const cutter = new FrameSplitter();
-      const received: (readonly [number, number, number, Buffer])[] = [];
-      for (let at = 0, i = 0; at < whole.length; i++) {
-        const end = at + (cuts[i % cuts.length] ?? 1);
-        cutter.push(whole.subarray(at, end), (...each) => received.push(each));
-        at = end;
-      }
-      t.strictSame(received, sent);
-    }),
-    { ...run, numRuns: 200 },
-  );
-  t.end();
-});
-
-/** A connection whose other side is `receive`, and what it sends. */
-function openConnection(): Disposable & { receive(chunk: Buffer): void; readonly types: number[]; closed: number } {
-  const cutter = new FrameSplitter();
-  const types: number[] = [];
-  const socket = new Duplex({
-    read: () => undefined,
-    write(chunk: Buffer, _encoding, done) {
-      cutter.push(chunk, (type) => types.push(type));
-      done();
-    },
-  });
-  Object.assign(socket, { setNoDelay: () => socket, destroySoon: () => socket.destroy() });
-  const opened = { receive: (chunk: Buffer): void => void socket.emit('data', chunk), types, closed: 0 };
-  const connection = new Http2Connection(socket as unknown as Socket, {
-    streamsMax: 3,
-    onStream: (stream) => {
-      stream.listener = {
-        data: (chunk) => stream.consumed(chunk.length),
-        ended: () => stream.end(encodeHeaders([['grpc-status', '0']])),
-        sent: () => undefined,
-        closed: () => undefined,
-      };
-    },
-    onClosed: () => opened.closed++,
-  });
-  return Object.assign(opened, { [Symbol.dispose]: () => connection.destroy() });
-}
-
-await t.test('any frames are answered, or end the connection with the reason', async (t) => {
-  const request = encodeHeaders([
-    [':method', 'POST'],
-    [':path', '/x'],
-  ]);
-  let [served, refused] = [0, 0];
-  await fc.assert(
-    fc.asyncProperty(frames, async (sent) => {
-      using connection = openConnection();
-      const known = sent.map(([type, flag, stream, payload]) =>
-        frame(type, flag, stream, type === frameTypes.HEADERS && payload.length % 2 === 0 ? request : payload),
-      );
-      connection.receive(Buffer.concat([PREFACE, settingsFrame([]), ...known]));
-      await turn();
-      const isRefused = connection.types.includes(frameTypes.GOAWAY);
-      if (isRefused) refused++;
-      else served++;
-      return connection.closed === (isRefused ? 1 : 0);
-    }),
-    { ...run, numRuns: 1000 },
-  );
-  t.ok(served > 100 && refused > 100, `${served} served, ${refused} refused`);
 });

@@ -145,6 +145,18 @@ function* joined(
   }
 }
 
+/** Parses a JSON list body. Returns undefined if it is larger than `bytesMax`. */
+export function parseListBody({ head, items, tail }: ListBody, bytesMax: number): unknown {
+  const chunks = [head];
+  let bytes = 0;
+  for (const item of items) {
+    bytes += item.length;
+    if (bytes > bytesMax) return undefined;
+    chunks.push(item);
+  }
+  return parseJson(Buffer.concat([...chunks, tail]).toString());
+}
+
 /** Writes a list body with backpressure. Large bodies are gzipped if the client accepts that. */
 export async function writeList(
   response: ServerResponse,

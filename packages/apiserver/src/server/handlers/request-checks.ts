@@ -1,5 +1,6 @@
 /** Errors and checks that the resource and subresource handlers share. */
 import { newStatusError, type Resource, type UnstructuredObject } from '@naru/api';
+import { type BodyKind } from '../../registry/object-decoder.ts';
 
 /** The 404 for a path that matches no resource. */
 export function noSuchResource(): Error {
@@ -34,4 +35,12 @@ export function checkName(object: UnstructuredObject, name: string): Unstructure
       `the name of the object (${given}) does not match the name on the URL (${name})`,
     );
   return object;
+}
+
+/** The kind of object that is sent to a resource, or to one of its subresources. */
+export function bodyKindOf(resource: Resource, subresource: string): BodyKind {
+  const definition = resource.subresources.find(({ name }) => name === subresource);
+  if (definition?.kind === undefined || definition.kind === resource.kind) return resource;
+  const { group = resource.group, version = resource.version, kind } = definition;
+  return { group, version, kind, model: kind === 'TokenRequest' ? 'AuthenticationV1TokenRequest' : `V1${kind}` };
 }

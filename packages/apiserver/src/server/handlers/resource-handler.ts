@@ -28,7 +28,7 @@ import {
   refuseUnsafeDelete,
   UNSAFE_DELETE_VERB,
 } from '../../registry/unsafe-deletion.ts';
-import { requestContextOf, requiredBody, warn, type ApiRequest, type ApiResponse } from '../api-request.ts';
+import { requestContextOf, requiredBody, type ApiRequest, type ApiResponse } from '../api-request.ts';
 import { mediaTypeFor } from '../api-responder.ts';
 import { deleteOptionsOf } from '../request-options.ts';
 import type { CacheReads, ListResult } from './cache-reads.ts';
@@ -37,6 +37,7 @@ import { isTableOnly, metaApiVersionOf, newNotAcceptable } from '../negotiation/
 import {
   metadataListBody,
   objectListBody,
+  parseListBody,
   tableListBody,
   viewListBody,
   writeList,
@@ -54,9 +55,14 @@ import { metadataEncoder, tableEncoder, tableOptionsOf } from '../negotiation/ta
 import { viewEncoder, viewError } from '../negotiation/version-view.ts';
 import type { ServerMetrics } from '../metrics.ts';
 import { serveWatch } from './watch-response.ts';
+import { auditResponse } from '../../audit/auditor.ts';
+import { auditRequestBody } from './audited-body.ts';
 
 /** Concurrent deletions per deletecollection request. */
 const DELETE_COLLECTION_WORKERS = 8;
+
+/** A larger list is left out of its audit event. */
+const AUDITED_LIST_BYTES_MAX = 8 * 1024 * 1024;
 
 /** Attempts of a create-on-update while other requests create and delete the object. */
 const UPDATE_OR_CREATE_TRIES_MAX = 5;
@@ -94,7 +100,11 @@ export class ResourceHandler {
     if (served === undefined) throw noSuchResource();
     const { resource, deprecation } = served;
     const isServed = info.subresource === '' || resource.subresources.some(({ name }) => name === info.subresource);
-    if (isServed && deprecation !== undefined) warn(request, deprecation);
+    if (isServed && deprecation !== undefined) {
+      request.warnings.add(deprecation);
+      if (resource.schema === undefined) request.audit?.annotate('k8s.io/deprecated', 'true');
+    }
+    if (isServed) auditRequestBody(request, served);
     if (info.subresource !== '') return await this.#options.subresources.handle(request, served);
     if (resource.namespaced && info.namespace === '' && info.verb !== 'list' && info.verb !== 'watch')
       throw info.name === '' ? verbNotAllowed() : noSuchResource();
@@ -196,11 +206,6 @@ export class ResourceHandler {
     const view = served.view ?? readView;
     const mediaType = mediaTypeFor(request.mediaType, apiVersionOf(resource), resource.kind);
     const gzip = (raw.headers['accept-encoding'] ?? '').includes('gzip');
-    if (mediaType.encoding === 'protobuf') {
-      const body = await protobufListBody({ ...mediaType, resource, view }, result);
-      await writeList(response, body, { gzip, contentType: protobufType });
-      return;
-    }
     const bodyOf = (list: ListResult): ListBody => {
       if (mediaType.as === 'table')
         return tableListBody(registry.registration.table, list, {
@@ -211,7 +216,11 @@ export class ResourceHandler {
       if (mediaType.as === 'metadata') return metadataListBody(list, metaApiVersionOf(mediaType));
       return view === undefined ? objectListBody(resource, list) : viewListBody(view, list);
     };
-    if (mediaType.encoding === 'yaml') await writeYamlList(response, result, bodyOf);
+    auditResponse(response, () => parseListBody(bodyOf(result), AUDITED_LIST_BYTES_MAX));
+    if (mediaType.encoding === 'protobuf') {
+      const body = await protobufListBody({ ...mediaType, resource, view }, result);
+      await writeList(response, body, { gzip, contentType: protobufType });
+    } else if (mediaType.encoding === 'yaml') await writeYamlList(response, result, bodyOf);
     else await writeList(response, bodyOf(result), { gzip, contentType: 'application/json' });
   }
 
@@ -409,7 +418,7 @@ async function updateOrCreate(
 function warnOfOrphans(request: ApiRequest, { strategy }: GenericRegistry, options: DeleteOptions): void {
   const { orphanWarning } = strategy;
   if (orphanWarning !== undefined && options.propagationPolicy === undefined && options.orphanDependents === undefined)
-    warn(request, orphanWarning);
+    request.warnings.add(orphanWarning);
 }
 
 function deletedStatus(resource: Resource, { name = '', uid }: ObjectMeta): Status {

@@ -29,7 +29,7 @@ import type { CacheReads } from './cache-reads.ts';
 import type { KubeletProxy, StreamSubresource } from '../proxy/kubelet-proxy.ts';
 import { parseResourceVersion } from './list-options.ts';
 import { isApply, newApplyPatch, newPatch } from './patch.ts';
-import { checkName, inScope, noSuchResource, verbNotAllowed } from './request-checks.ts';
+import { bodyKindOf, checkName, inScope, noSuchResource, verbNotAllowed } from './request-checks.ts';
 import { updateScale } from './scale-update.ts';
 import { builtInScale } from './scale.ts';
 import { readObject, type ServedResource, type StoredResource } from './served-resource.ts';
@@ -116,20 +116,14 @@ export class SubresourceHandler {
   async #createVirtual(request: ApiRequest, served: ServedResource, registry: GenericRegistry): Promise<ApiResponse> {
     const { info } = request;
     const virtual = served.virtualSubresources.get(info.subresource);
-    const definition = served.resource.subresources.find((each) => each.name === info.subresource);
-    if (virtual === undefined || definition === undefined) throw noSuchResource();
+    if (virtual === undefined) throw noSuchResource();
     const context = requestContextOf(request);
-    const kind = {
-      group: definition.group ?? served.resource.group,
-      version: definition.version ?? served.resource.version,
-      kind: definition.kind ?? served.resource.kind,
-    };
-    const model = modelOf(kind.kind);
-    const object = decodeObjectBody(requiredBody(request), { ...kind, model }, context);
+    const kind = bodyKindOf(served.resource, info.subresource);
+    const object = decodeObjectBody(requiredBody(request), kind, context);
     await this.#reads.waitFor(undefined);
     const parent = registry.cache.parsed(registry.get(context.namespace, info.name));
     virtual.applyDefaults(object);
-    const versions = builtInVersions({ ...served.resource, ...kind, model });
+    const versions = builtInVersions({ ...served.resource, ...kind });
     const fieldManager = context.fieldManager && { ...context.fieldManager, apiVersion: apiVersionOf(kind) };
     await trackFields(
       object,
@@ -206,7 +200,7 @@ export class SubresourceHandler {
   }
 
   async #bind(request: ApiRequest, registry: GenericRegistry): Promise<ApiResponse> {
-    const kind = { group: '', version: 'v1', kind: 'Binding', model: 'V1Binding' };
+    const kind = bodyKindOf(registry.resource, 'binding');
     const context = requestContextOf(request);
     const binding = decodeObjectBody(requiredBody(request), kind, context);
     await bindPod(registry, request.info.name, binding, context);
@@ -225,7 +219,7 @@ export class SubresourceHandler {
   async #evict(request: ApiRequest, registry: GenericRegistry): Promise<ApiResponse> {
     const { info } = request;
     const context = requestContextOf(request);
-    const kind = { group: 'policy', version: 'v1', kind: 'Eviction', model: 'V1Eviction' };
+    const kind = bodyKindOf(registry.resource, 'eviction');
     const { value, strictErrors } = parseBody(requiredBody(request), kind.kind);
     // Older clients send policy/v1beta1 Evictions, which have the same fields as policy/v1.
     if (value['apiVersion'] === 'policy/v1beta1') value['apiVersion'] = 'policy/v1';
@@ -289,10 +283,4 @@ function streamOptionsOf(query: URLSearchParams): Record<string, unknown> {
   if (query.has('command')) options['command'] = query.getAll('command');
   if (query.has('ports')) options['ports'] = query.getAll('ports').map(Number);
   return options;
-}
-
-/** Returns the @kubernetes/client-node model name of a kind that only subresources accept. */
-function modelOf(kind: string): string {
-  if (kind === 'TokenRequest') return 'AuthenticationV1TokenRequest';
-  return `V1${kind}`;
 }

@@ -49,12 +49,6 @@ export async function readRequestBody(
   return { ...body, yaml: await pool.convert(bytes, { signal: closed.signal }) };
 }
 
-/** The body as JSON, for the audit log; undefined for YAML that cannot be read. */
-export function jsonBytesOf({ bytes, yaml }: RequestBody): Buffer | undefined {
-  if (yaml === undefined) return bytes;
-  return 'json' in yaml ? Buffer.from(yaml.json) : undefined;
-}
-
 function jsonObjectIn(bytes: Buffer): string | undefined {
   if (bytes[0] !== OPEN_BRACE) return undefined;
   const text = bytes.toString();

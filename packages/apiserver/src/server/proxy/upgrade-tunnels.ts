@@ -92,7 +92,8 @@ export class UpgradeTunnels {
       if (answer.code < 400) throw newInternalError(`invalid upgrade response: status code ${answer.code}`);
       return answer;
     }
-    response.statusCode = 101;
+    // This sends nothing, but tells the audit log and the metrics that the response has started.
+    response.writeHead(101);
     const lines = [`HTTP/1.1 101 ${answer.message.statusMessage ?? 'Switching Protocols'}`];
     const { rawHeaders } = answer.message;
     for (let i = 0; i < rawHeaders.length; i += 2) lines.push(`${rawHeaders[i]}: ${rawHeaders[i + 1]}`);
@@ -114,7 +115,7 @@ export class UpgradeTunnels {
         `requested protocol(s) are not supported: [${offered.join(' ')}]; supports [${readerProtocols.join(' ')}]`,
       );
     const socket = this.#take(raw, response);
-    response.statusCode = 101;
+    response.writeHead(101);
     const webSocket = await new Promise<WebSocket>((resolve) => {
       socket.once('close', () => source.destroy());
       this.#readers.handleUpgrade(raw, socket, Buffer.alloc(0), resolve);

@@ -1,5 +1,6 @@
 /** The LoadBalancer Service that gives a Gateway its address. */
 import {
+  addonNames,
   controllerOf,
   isControlledBy,
   isDns1035Label,
@@ -12,7 +13,7 @@ import type { PlannedGateway } from './listeners.ts';
 import { GATEWAY_GROUP, gateways, type Gateway } from './objects.ts';
 
 /** The managed-by label value that keeps the cluster's EndpointSlice controllers away from these slices. */
-export const MANAGED_BY = 'gateway.naru.dev';
+export const MANAGED_BY = addonNames.gateway.managedBy;
 const GATEWAY_NAME_LABEL = `${GATEWAY_GROUP}/gateway-name`;
 /** Lists the keys that were copied from `spec.infrastructure`, so that they can be removed again. */
 const COPIED_KEYS_ANNOTATION = 'naru.dev/infrastructure-keys';
@@ -40,9 +41,10 @@ export function portsOf({ listeners }: PlannedGateway): readonly GatewayPort[] {
 /** `NAME-naru`, and a name derived from the Gateway's UID in case that one is invalid or belongs to another Service. */
 export function serviceNamesOf(gateway: Stored<Gateway>): readonly string[] {
   const { name } = gateway.metadata;
-  const suffix = `-naru-${uidSuffix(gateway)}`;
+  const { serviceSuffix } = addonNames.gateway;
+  const suffix = `${serviceSuffix}-${uidSuffix(gateway)}`;
   const stem = name.replaceAll('.', '-').replace(/^(?=\d)/u, 'gateway-');
-  const names = [`${name}-naru`, stem.slice(0, LABEL_LENGTH_MAX - suffix.length) + suffix];
+  const names = [name + serviceSuffix, stem.slice(0, LABEL_LENGTH_MAX - suffix.length) + suffix];
   return names.filter((each) => isDns1035Label(each).length === 0);
 }
 

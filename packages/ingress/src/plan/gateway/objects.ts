@@ -1,11 +1,18 @@
 /** The subset of the Gateway API types that this proxy reads and writes. Users install the CRDs themselves. */
-import { defineResource, statusSubresource, type ConditionLike, type KubeObject, type LabelSelector } from '@naru/api';
+import {
+  addonNames,
+  defineResource,
+  statusSubresource,
+  type ConditionLike,
+  type KubeObject,
+  type LabelSelector,
+} from '@naru/api';
 import type { HeaderFilter, Redirect, UrlRewrite } from '../filters.ts';
 
 export const GATEWAY_GROUP = 'gateway.networking.k8s.io';
 
 /** The `spec.controllerName` of the GatewayClasses that this controller implements. */
-export const gatewayController = 'naru.dev/gateway';
+export const gatewayController: string = addonNames.gateway.controller;
 
 /** A reference to an object, possibly in another namespace. */
 export interface ObjectReference {

@@ -4,7 +4,7 @@
  *   frame = length:u24 type:u8 flags:u8 stream:u32 payload                 all big-endian
  */
 export const FRAME_HEAD_BYTES = 9;
-/** Maximum frame payload: the default and smallest permitted value of SETTINGS_MAX_FRAME_SIZE. */
+/** Maximum payload of the frames that are sent: the default and smallest permitted value of SETTINGS_MAX_FRAME_SIZE. */
 export const FRAME_BYTES_MAX = 16_384;
 export const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
 
@@ -24,6 +24,7 @@ export const frameTypes = {
 export const flags = { ACK: 0x1, END_STREAM: 0x1, END_HEADERS: 0x4, PADDED: 0x8, PRIORITY: 0x20 } as const;
 
 export const settings = {
+  HEADER_TABLE_SIZE: 1,
   MAX_CONCURRENT_STREAMS: 3,
   INITIAL_WINDOW_SIZE: 4,
   MAX_FRAME_SIZE: 5,
@@ -101,22 +102,37 @@ export function settingsFrame(values: readonly (readonly [setting: number, value
 
 /** Splits a client's byte stream into HTTP/2 frames. */
 export class FrameSplitter {
-  #rest: Buffer | undefined;
+  readonly #payloadBytesMax: number;
+  /** An incomplete frame. It is concatenated only once it has `#neededBytes`, so that small chunks cost linear time. */
+  #parts: Buffer[] = [];
+  #bytes = 0;
+  #neededBytes = 0;
+
+  constructor(payloadBytesMax = FRAME_BYTES_MAX) {
+    this.#payloadBytesMax = payloadBytesMax;
+  }
 
   /** Calls `visit` for each frame that `chunk` completes. @throws Http2Error for an oversized frame; any error from `visit` */
   push(chunk: Buffer, visit: (type: number, flag: number, stream: number, payload: Buffer) => void): void {
-    const data = this.#rest === undefined ? chunk : Buffer.concat([this.#rest, chunk]);
-    this.#rest = undefined;
+    this.#parts.push(chunk);
+    this.#bytes += chunk.length;
+    if (this.#bytes < this.#neededBytes) return;
+    const data = this.#parts.length === 1 ? chunk : Buffer.concat(this.#parts);
     let at = 0;
+    this.#neededBytes = 0;
     while (data.length - at >= FRAME_HEAD_BYTES) {
       const length = data.readUIntBE(at, 3);
-      if (length > FRAME_BYTES_MAX) throw new Http2Error('FRAME_SIZE_ERROR', 'frame is too large');
+      if (length > this.#payloadBytesMax) throw new Http2Error('FRAME_SIZE_ERROR', 'frame is too large');
       const end = at + FRAME_HEAD_BYTES + length;
-      if (end > data.length) break;
+      if (end > data.length) {
+        this.#neededBytes = end - at;
+        break;
+      }
       const stream = data.readUInt32BE(at + 5) & 0x7fff_ffff;
       visit(data[at + 3] ?? 0, data[at + 4] ?? 0, stream, data.subarray(at + FRAME_HEAD_BYTES, end));
       at = end;
     }
-    if (at < data.length) this.#rest = data.subarray(at);
+    this.#bytes = data.length - at;
+    this.#parts = this.#bytes === 0 ? [] : [data.subarray(at)];
   }
 }

@@ -1,4 +1,5 @@
 import { FRAME_BYTES_MAX, type ErrorCode } from './frames.ts';
+import type { Header } from './hpack-decoder.ts';
 
 /** Callbacks for a stream's events. They must not throw. */
 export interface StreamListener {
@@ -18,6 +19,8 @@ export interface StreamConnection {
   readonly sendable: number;
   sendData(stream: number, parts: readonly Uint8Array[], length: number): void;
   sendHeaders(stream: number, block: Buffer, endStream: boolean): void;
+  /** Ends a response that has no trailers. */
+  sendEnd(stream: number): void;
   sendReset(stream: number, code: ErrorCode): void;
   sendWindowUpdate(stream: number, bytes: number): void;
   /** Releases consumed bytes to the connection's receive window. */
@@ -30,7 +33,10 @@ export interface StreamConnection {
 /** One request and its response (RFC 9113, section 5). */
 export class Http2Stream {
   readonly id: number;
-  readonly headers: Readonly<Record<string, string>>;
+  /** The request's fields as they were sent, including the pseudo-header fields. They have not been validated. */
+  readonly fields: readonly Header[];
+  /** False if the request ended with its headers. */
+  readonly hasBody: boolean;
   readonly #connection: StreamConnection;
   readonly #receiveWindowBytes: number;
   #listener: StreamListener | undefined;
@@ -38,6 +44,7 @@ export class Http2Stream {
   #sendWindow: number;
   readonly #queue: Uint8Array[] = [];
   #queuedBytes = 0;
+  #isEnding = false;
   #trailers: Buffer | undefined;
   /** Received bytes that have not been consumed yet. */
   #unconsumed = 0;
@@ -51,14 +58,16 @@ export class Http2Stream {
     connection: StreamConnection,
     options: {
       readonly id: number;
-      readonly headers: Readonly<Record<string, string>>;
+      readonly fields: readonly Header[];
+      readonly hasBody: boolean;
       readonly sendWindowBytes: number;
       readonly receiveWindowBytes: number;
     },
   ) {
     this.#connection = connection;
     this.id = options.id;
-    this.headers = options.headers;
+    this.fields = options.fields;
+    this.hasBody = options.hasBody;
     this.#sendWindow = options.sendWindowBytes;
     this.#receiveWindowBytes = options.receiveWindowBytes;
   }
@@ -75,6 +84,11 @@ export class Http2Stream {
     return this.#remoteEnded;
   }
 
+  /** Whether the whole response has been sent. */
+  get localEnded(): boolean {
+    return this.#localEnded;
+  }
+
   /** Response bytes that are queued behind flow control. */
   get queuedBytes(): number {
     return this.#queuedBytes;
@@ -89,9 +103,10 @@ export class Http2Stream {
 
   /** Sends or queues response data. The caller must not modify the buffers afterward. */
   write(parts: readonly Uint8Array[]): void {
-    if (this.#closed || this.#localEnded || this.#trailers !== undefined) return;
+    if (this.#closed || this.#localEnded || this.#isEnding) return;
     let length = 0;
     for (const part of parts) length += part.length;
+    if (length === 0) return;
     if (
       this.#queuedBytes === 0 &&
       length <= FRAME_BYTES_MAX &&
@@ -107,9 +122,10 @@ export class Http2Stream {
     this.pump();
   }
 
-  /** Ends the response with trailers, which are sent after all queued data. */
-  end(trailers: Buffer): void {
-    if (this.#closed || this.#localEnded || this.#trailers !== undefined) return;
+  /** Ends the response after all queued data. */
+  end(trailers?: Buffer): void {
+    if (this.#closed || this.#localEnded || this.#isEnding) return;
+    this.#isEnding = true;
     this.#trailers = trailers;
     this.pump();
   }
@@ -145,8 +161,9 @@ export class Http2Stream {
       this.#sendWindow -= length;
       this.#connection.sendData(this.id, this.#take(length), length);
     }
-    if (this.#trailers !== undefined) {
-      this.#connection.sendHeaders(this.id, this.#trailers, true);
+    if (this.#isEnding) {
+      if (this.#trailers === undefined) this.#connection.sendEnd(this.id);
+      else this.#connection.sendHeaders(this.id, this.#trailers, true);
       this.#endLocal();
     } else if (hadQueue) this.#listener?.sent();
   }
@@ -195,16 +212,15 @@ export class Http2Stream {
   }
 
   receiveEnd(): void {
-    if (this.#remoteEnded) return;
+    if (this.#remoteEnded || this.#closed) return;
     this.#remoteEnded = true;
     this.#listener?.ended();
-    if (this.#localEnded) this.close();
   }
 
   #endLocal(): void {
     this.#localEnded = true;
     // The response is complete, so tell the client to stop sending its request (RFC 9113, 8.1).
-    if (!this.#remoteEnded) this.#connection.sendReset(this.id, 'NO_ERROR');
+    if (this.hasBody && !this.#remoteEnded) this.#connection.sendReset(this.id, 'NO_ERROR');
     this.close();
   }
 

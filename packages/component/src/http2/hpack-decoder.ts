@@ -14,8 +14,9 @@ const TABLE_BYTES_MAX = 4096;
 const ENTRY_OVERHEAD_BYTES = 32;
 const INTEGER_MAX = 2 ** 28;
 const END_OF_STRING = 256;
+const SYMBOL_BITS_MIN = 5;
 
-type Header = readonly [name: string, value: string];
+export type Header = readonly [name: string, value: string];
 
 /** An invalid HPACK block. It is fatal to the connection, because the two dynamic tables are then out of sync. */
 export class HpackError extends Error {
@@ -65,20 +66,20 @@ export class HpackDecoder {
     this.#listBytesMax = listBytesMax;
   }
 
-  /** Decodes a header block into its fields, in order. @throws HpackError */
-  decode(block: Buffer): readonly Header[] {
+  /** Decodes a header block into its fields, in order. Returns undefined if they exceed the limit. @throws HpackError */
+  decode(block: Buffer): readonly Header[] | undefined {
     this.#block = block;
     this.#at = 0;
     const headers: Header[] = [];
     let bytes = 0;
     while (this.#at < block.length) {
-      const header = this.#representation(headers.length > 0);
+      const header = this.#representation(bytes > 0);
       if (header === undefined) continue;
       bytes += sizeOf(header);
-      if (bytes > this.#listBytesMax) throw new HpackError('header list is too large');
-      headers.push(header);
+      // The rest of an oversized list is still decoded, to keep the dynamic table in sync.
+      if (bytes <= this.#listBytesMax) headers.push(header);
     }
-    return headers;
+    return bytes <= this.#listBytesMax ? headers : undefined;
   }
 
   #representation(afterHeader: boolean): Header | undefined {
@@ -150,7 +151,8 @@ export class HpackDecoder {
 
   #decodeHuffman(octets: Buffer): string {
     const tree = this.#tree;
-    let text = '';
+    const text = Buffer.allocUnsafe(Math.ceil((octets.length * 8) / SYMBOL_BITS_MIN));
+    let length = 0;
     let node = 0;
     /** Bits read since the last symbol. `ones` tracks whether they are all 1, as valid padding must be. */
     let rest = 0;
@@ -166,13 +168,13 @@ export class HpackDecoder {
           continue;
         }
         if (next === LEAF + END_OF_STRING) throw new HpackError('EOS symbol in a Huffman-encoded string');
-        text += String.fromCharCode(next - LEAF);
+        text[length++] = next - LEAF;
         node = 0;
         rest = 0;
         ones = true;
       }
     if (rest > 7 || !ones) throw new HpackError('invalid Huffman padding');
-    return text;
+    return text.toString('latin1', 0, length);
   }
 }
 

@@ -16,26 +16,40 @@ import {
   type ErrorCode,
 } from './frames.ts';
 import { HpackDecoder, HpackError } from './hpack-decoder.ts';
+import { encodeHeaders } from './hpack-encoder.ts';
 import { Http2Stream, type StreamConnection } from './http2-stream.ts';
 
 const WINDOW_DEFAULT_BYTES = 65_535;
 const WINDOW_MAX_BYTES = 0x7fff_ffff;
-/** The receive window of each stream. */
-const STREAM_WINDOW_BYTES = 1 << 20;
-/** The receive window of a connection, which bounds the memory for one client's unread requests. */
-const CONNECTION_WINDOW_BYTES = 16 << 20;
+const STREAM_ID_MAX = 0x7fff_ffff;
 /** Streams stop sending DATA while the socket's write buffer exceeds this size. */
 const SOCKET_BACKLOG_BYTES_MAX = 1 << 20;
 /** The connection is closed above this write buffer size, as when a client sends PING or SETTINGS but never reads the acks. */
 const SOCKET_BACKLOG_BYTES_LIMIT = 8 << 20;
-/** Maximum size of one request's headers, both encoded and decoded. */
-const HEADER_BYTES_MAX = 64 << 10;
+/** A SETTINGS frame may have this many entries, as in Go. Each can change the window of every stream. */
+const SETTINGS_MAX = 100;
 /** Pending output up to this size is concatenated into a single socket write. */
 const COALESCE_BYTES_MAX = 256 << 10;
 
-interface Http2ConnectionOptions {
+const headersTooLarge = encodeHeaders([[':status', '431']]);
+/** The HPACK instruction that sets the size of the dynamic table to 0. */
+const noDynamicTable = Buffer.from([0x20]);
+
+/** The limits that a connection advertises in its SETTINGS, and enforces. */
+export interface Http2Limits {
   /** Maximum number of concurrent streams. */
   readonly streamsMax: number;
+  /** The receive window of each stream. At least 65,535, which clients assume until they have the SETTINGS. */
+  readonly streamWindowBytes: number;
+  /** Bounds the memory for one client's unread requests. Default: the sum of the streams' windows, so that none delays another. */
+  readonly connectionWindowBytes?: number;
+  /** Maximum payload of a received frame. Default: 16,384. */
+  readonly frameBytesMax?: number;
+  /** Maximum size of a request's header list (RFC 9113, 6.5.2). A larger one gets 431. */
+  readonly headerBytesMax: number;
+}
+
+interface Http2ConnectionOptions extends Http2Limits {
   /** Called when a request's headers have arrived. Must not throw. */
   readonly onStream: (stream: Http2Stream) => void;
   /** Called when the connection closes, with the protocol error that caused it, if any. */
@@ -50,19 +64,24 @@ interface HeaderBlock {
 }
 
 /**
- * The subset of an HTTP/2 server (RFC 9113) that gRPC needs: no push, priorities or upgrade. It replaces node:http2, whose
- * overhead on a small call exceeds the rest of a put, and which rejects the `:authority` values that etcdctl 3.4 sends.
+ * The server side of an HTTP/2 connection (RFC 9113), without push, priorities or upgrade. docs/decisions/0004 says why it replaces
+ * node:http2.
  */
 export class Http2Connection implements StreamConnection {
   readonly #socket: Socket;
   readonly #options: Http2ConnectionOptions;
-  readonly #splitter = new FrameSplitter();
-  readonly #hpack = new HpackDecoder(HEADER_BYTES_MAX);
+  readonly #splitter: FrameSplitter;
+  readonly #hpack: HpackDecoder;
+  readonly #receiveWindowBytes: number;
   readonly #streams = new Map<number, Http2Stream>();
   /** Streams whose queued data is blocked by flow control or socket backpressure. */
   readonly #blocked = new Set<Http2Stream>();
   #preface: Buffer | undefined = Buffer.alloc(0);
   #isFirstFrame = true;
+  /** Whether the next header block must acknowledge a change of SETTINGS_HEADER_TABLE_SIZE (RFC 7541, 4.2). */
+  #owesTableSize = false;
+  #pings = 0;
+  readonly #pingCallbacks = new Map<number, () => void>();
   #lastStream = 0;
   #block: HeaderBlock | undefined;
   #sendWindow = WINDOW_DEFAULT_BYTES;
@@ -80,21 +99,45 @@ export class Http2Connection implements StreamConnection {
   constructor(socket: Socket, options: Http2ConnectionOptions) {
     this.#socket = socket;
     this.#options = options;
+    const { streamsMax, streamWindowBytes, headerBytesMax, frameBytesMax = FRAME_BYTES_MAX } = options;
+    this.#splitter = new FrameSplitter(frameBytesMax);
+    this.#hpack = new HpackDecoder(headerBytesMax);
+    this.#receiveWindowBytes = Math.min(
+      options.connectionWindowBytes ?? streamsMax * streamWindowBytes,
+      WINDOW_MAX_BYTES,
+    );
     socket.setNoDelay(true);
     this.#write(
       settingsFrame([
-        [settings.MAX_CONCURRENT_STREAMS, options.streamsMax],
-        [settings.INITIAL_WINDOW_SIZE, STREAM_WINDOW_BYTES],
-        [settings.MAX_HEADER_LIST_SIZE, HEADER_BYTES_MAX],
+        [settings.MAX_CONCURRENT_STREAMS, streamsMax],
+        [settings.INITIAL_WINDOW_SIZE, streamWindowBytes],
+        [settings.MAX_FRAME_SIZE, frameBytesMax],
+        [settings.MAX_HEADER_LIST_SIZE, headerBytesMax],
       ]),
     );
-    this.#write(numbersFrame(frameTypes.WINDOW_UPDATE, 0, CONNECTION_WINDOW_BYTES - WINDOW_DEFAULT_BYTES));
+    this.#write(numbersFrame(frameTypes.WINDOW_UPDATE, 0, this.#receiveWindowBytes - WINDOW_DEFAULT_BYTES));
     socket.on('data', (chunk: Buffer) => this.#receive(chunk));
     socket.on('drain', () => this.#pumpBlocked());
     // Socket errors need no handling, because a `close` event follows.
     socket.on('error', () => undefined);
-    socket.on('end', () => socket.end());
+    socket.on('end', () => socket.destroy());
     socket.once('close', () => this.#end(undefined));
+  }
+
+  /** Whether the client's preface and SETTINGS have arrived. */
+  get hasPreface(): boolean {
+    return !this.#isFirstFrame;
+  }
+
+  /** Sends a PING, and calls `onAck` when the client has answered it. */
+  ping(onAck: () => void): void {
+    this.#pingCallbacks.set(++this.#pings, onAck);
+    this.#write(numbersFrame(frameTypes.PING, 0, 0, this.#pings));
+  }
+
+  /** Tells the client to open no more streams, but still serves those that are on their way (RFC 9113, 6.8). Call `close` next. */
+  announceClose(): void {
+    if (!this.#closing) this.#write(numbersFrame(frameTypes.GOAWAY, 0, STREAM_ID_MAX, errorCodes.NO_ERROR));
   }
 
   /** Sends GOAWAY, refuses new streams, and closes the socket when the open streams have finished. */
@@ -103,6 +146,11 @@ export class Http2Connection implements StreamConnection {
     this.#closing = true;
     this.#write(numbersFrame(frameTypes.GOAWAY, 0, this.#lastStream, errorCodes.NO_ERROR));
     this.#endIfIdle();
+  }
+
+  /** Sends GOAWAY with an error code, and closes all streams. */
+  fail(error: Http2Error): void {
+    this.#end(error);
   }
 
   destroy(): void {
@@ -121,9 +169,20 @@ export class Http2Connection implements StreamConnection {
     for (const part of parts) this.#write(part);
   }
 
-  sendHeaders(stream: number, block: Buffer, endStream: boolean): void {
-    const flag = flags.END_HEADERS | (endStream ? flags.END_STREAM : 0);
-    this.#write(frame(frameTypes.HEADERS, flag, stream, block));
+  sendHeaders(stream: number, fields: Buffer, endStream: boolean): void {
+    const block = this.#owesTableSize ? Buffer.concat([noDynamicTable, fields]) : fields;
+    this.#owesTableSize = false;
+    for (let at = 0; at === 0 || at < block.length; at += FRAME_BYTES_MAX) {
+      const end = at + FRAME_BYTES_MAX;
+      const flag = (end >= block.length ? flags.END_HEADERS : 0) | (endStream && at === 0 ? flags.END_STREAM : 0);
+      this.#write(
+        frame(at === 0 ? frameTypes.HEADERS : frameTypes.CONTINUATION, flag, stream, block.subarray(at, end)),
+      );
+    }
+  }
+
+  sendEnd(stream: number): void {
+    this.#write(frame(frameTypes.DATA, flags.END_STREAM, stream, Buffer.alloc(0)));
   }
 
   sendReset(stream: number, code: ErrorCode): void {
@@ -137,7 +196,7 @@ export class Http2Connection implements StreamConnection {
   consumed(bytes: number): void {
     this.#received -= bytes;
     this.#uncredited += bytes;
-    if (this.#uncredited < CONNECTION_WINDOW_BYTES / 4 || this.#closed) return;
+    if (this.#uncredited < this.#receiveWindowBytes / 4 || this.#closed) return;
     this.#write(numbersFrame(frameTypes.WINDOW_UPDATE, 0, this.#uncredited));
     this.#uncredited = 0;
   }
@@ -189,11 +248,12 @@ export class Http2Connection implements StreamConnection {
     }
   }
 
+  /** A stream that blocks again moves to the end, so that a fast one cannot starve the others. */
   #pumpBlocked(): void {
-    if (this.#blocked.size === 0) return;
-    const streams = [...this.#blocked];
-    this.#blocked.clear();
-    for (const stream of streams) if (!stream.isClosed) stream.pump();
+    for (const stream of Array.from(this.#blocked)) {
+      if (this.sendable <= 0) return;
+      if (this.#blocked.delete(stream)) stream.pump();
+    }
   }
 
   #receive(chunk: Buffer): void {
@@ -264,6 +324,7 @@ export class Http2Connection implements StreamConnection {
         checkSize(payload.length === 8);
         if (stream !== 0) throw new Http2Error('PROTOCOL_ERROR', 'PING must use stream 0');
         if ((flag & flags.ACK) === 0) this.#write(frame(frameTypes.PING, flags.ACK, 0, payload));
+        else this.#pingAck(payload.readUInt32BE(4));
         return;
       case frameTypes.WINDOW_UPDATE:
         this.#windowFrame(stream, payload);
@@ -273,6 +334,12 @@ export class Http2Connection implements StreamConnection {
       default:
       // PRIORITY and unknown frames are ignored (RFC 9113, 4.1). So is GOAWAY, because the client then closes the connection.
     }
+  }
+
+  #pingAck(id: number): void {
+    const onAck = this.#pingCallbacks.get(id);
+    this.#pingCallbacks.delete(id);
+    onAck?.();
   }
 
   /** Checks that a frame has a valid size and refers to an open or closed stream, not an idle one. */
@@ -285,12 +352,13 @@ export class Http2Connection implements StreamConnection {
     this.#checkStream(id, true);
     const data = (flag & flags.PADDED) === 0 ? payload : unpad(payload);
     this.#received += payload.length;
-    if (this.#received + this.#uncredited > CONNECTION_WINDOW_BYTES)
+    if (this.#received + this.#uncredited > this.#receiveWindowBytes)
       throw new Http2Error('FLOW_CONTROL_ERROR', 'flow-control window exceeded');
     const stream = this.#streams.get(id);
     if (stream === undefined || stream.remoteEnded) {
       // The stream may have been reset while this frame was in flight. Its data still counts toward connection flow control.
       this.consumed(payload.length);
+      stream?.reset('STREAM_CLOSED');
       return;
     }
     if (payload.length > data.length) stream.receivePadding(payload.length - data.length);
@@ -317,9 +385,10 @@ export class Http2Connection implements StreamConnection {
     const block = this.#block;
     if (block === undefined) throw new Http2Error('PROTOCOL_ERROR', 'unexpected CONTINUATION frame');
     block.parts.push(payload);
-    // Count the frame header too, so that a flood of empty CONTINUATION frames hits the limit.
+    // Count the frame header too, so that a flood of empty CONTINUATION frames hits the limit. Like Go's, it leaves room for a 431.
     block.bytes += payload.length + FRAME_HEAD_BYTES;
-    if (block.bytes > HEADER_BYTES_MAX) throw new Http2Error('ENHANCE_YOUR_CALM', 'headers are too large');
+    if (block.bytes > 2 * this.#options.headerBytesMax)
+      throw new Http2Error('ENHANCE_YOUR_CALM', 'headers are too large');
     if ((flag & flags.END_HEADERS) === 0) return;
     this.#block = undefined;
     this.#headers(block);
@@ -328,30 +397,24 @@ export class Http2Connection implements StreamConnection {
   #headers(block: HeaderBlock): void {
     const { parts, endStream, stream: id } = block;
     // Decode the block even if the stream is refused, to keep the dynamic table in sync with the client's.
-    const list = this.#hpack.decode(parts.length === 1 ? (parts[0] as Buffer) : Buffer.concat(parts));
+    const fields = this.#hpack.decode(parts.length === 1 ? (parts[0] as Buffer) : Buffer.concat(parts));
     if (id <= this.#lastStream) {
-      // These are request trailers, which a gRPC server does not use.
-      if (endStream) this.#streams.get(id)?.receiveEnd();
+      // These are request trailers, which no server uses.
+      const stream = this.#streams.get(id);
+      if (endStream && stream?.remoteEnded === false) stream.receiveEnd();
+      else stream?.reset('PROTOCOL_ERROR');
       return;
     }
     this.#lastStream = id;
-    const headers: Record<string, string> = Object.create(null) as Record<string, string>;
-    for (const [name, value] of list) {
-      const before = headers[name];
-      headers[name] = before === undefined ? value : `${before}, ${value}`;
-    }
     if (this.#closing || this.#streams.size >= this.#options.streamsMax) {
       this.sendReset(id, 'REFUSED_STREAM');
       return;
     }
-    if (headers[':method'] === undefined || headers[':path'] === undefined) {
-      this.sendReset(id, 'PROTOCOL_ERROR');
-      return;
-    }
-    const windows = { sendWindowBytes: this.#peerStreamWindow, receiveWindowBytes: STREAM_WINDOW_BYTES };
-    const stream = new Http2Stream(this, { id, headers, ...windows });
+    const windows = { sendWindowBytes: this.#peerStreamWindow, receiveWindowBytes: this.#options.streamWindowBytes };
+    const stream = new Http2Stream(this, { id, fields: fields ?? [], hasBody: !endStream, ...windows });
     this.#streams.set(id, stream);
-    this.#options.onStream(stream);
+    if (fields === undefined) stream.sendHeaders(headersTooLarge, { endStream: true });
+    else this.#options.onStream(stream);
     if (endStream) stream.receiveEnd();
   }
 
@@ -362,9 +425,14 @@ export class Http2Connection implements StreamConnection {
       return;
     }
     checkSize(payload.length % 6 === 0);
+    if (payload.length > 6 * SETTINGS_MAX) throw new Http2Error('PROTOCOL_ERROR', 'too many settings');
+    let changesTableSize = false;
     for (let at = 0; at < payload.length; at += 6) {
       const value = payload.readUInt32BE(at + 2);
       switch (payload.readUInt16BE(at)) {
+        case settings.HEADER_TABLE_SIZE:
+          changesTableSize = true;
+          break;
         case settings.INITIAL_WINDOW_SIZE:
           if (value > WINDOW_MAX_BYTES) throw new Http2Error('FLOW_CONTROL_ERROR', 'window is too large');
           this.#changeWindows(value - this.#peerStreamWindow);
@@ -375,10 +443,11 @@ export class Http2Connection implements StreamConnection {
             throw new Http2Error('PROTOCOL_ERROR', 'invalid SETTINGS_MAX_FRAME_SIZE');
           break;
         default:
-        // The other settings are irrelevant, because the server uses neither the HPACK dynamic table nor push.
+        // The other settings are irrelevant, because the server neither pushes nor opens streams.
       }
     }
     this.#write(frame(frameTypes.SETTINGS, flags.ACK, 0, Buffer.alloc(0)));
+    this.#owesTableSize ||= changesTableSize;
   }
 
   #changeWindows(bytes: number): void {

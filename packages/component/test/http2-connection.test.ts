@@ -2,11 +2,11 @@ import { createServer, connect as connectTcp, type AddressInfo, type Socket } fr
 import { connect, constants } from 'node:http2';
 import t from 'tap';
 import { eventually, SeededRandom } from '@naru/testkit';
-import { HpackDecoder, HpackError } from '../../src/grpc/http2/hpack-decoder.ts';
-import { encodeHeaders } from '../../src/grpc/http2/hpack-encoder.ts';
-import { errorCodes, frame, FrameSplitter, frameTypes, PREFACE, settingsFrame } from '../../src/grpc/http2/frames.ts';
-import { Http2Connection } from '../../src/grpc/http2/http2-connection.ts';
-import type { Http2Stream } from '../../src/grpc/http2/http2-stream.ts';
+import { HpackDecoder, HpackError } from '../src/http2/hpack-decoder.ts';
+import { encodeHeaders } from '../src/http2/hpack-encoder.ts';
+import { errorCodes, frame, FrameSplitter, frameTypes, PREFACE, settingsFrame } from '../src/http2/frames.ts';
+import { Http2Connection } from '../src/http2/http2-connection.ts';
+import type { Http2Stream } from '../src/http2/http2-stream.ts';
 
 const HEADER_BYTES_MAX = 64 << 10;
 const okBlock = encodeHeaders([
@@ -15,14 +15,14 @@ const okBlock = encodeHeaders([
 ]);
 const trailersBlock = encodeHeaders([['grpc-status', '0']]);
 
-/** What the server's side has seen of one stream. */
+/** The server side of one stream. */
 class Echo {
   readonly stream: Http2Stream;
   bytes = 0;
   isClosed = false;
   isDrained = false;
 
-  /** Sends back what comes; `reads: false` takes nothing in. */
+  /** Echoes the request body, unless `reads` is false. */
   constructor(stream: Http2Stream, options: { readonly reads: boolean }) {
     this.stream = stream;
     stream.sendHeaders(okBlock, { endStream: false });
@@ -41,11 +41,14 @@ class Echo {
 }
 
 const echoes: Echo[] = [];
+const lastField = (name: string): string | undefined => new Map(echoes.at(-1)?.stream.fields).get(name);
 const connections = new Set<Http2Connection>();
 let reads = true;
 const server = createServer({ allowHalfOpen: true }, (socket) => {
   const connection = new Http2Connection(socket, {
     streamsMax: 5,
+    streamWindowBytes: 1 << 20,
+    headerBytesMax: HEADER_BYTES_MAX,
     onStream: (stream) => echoes.push(new Echo(stream, { reads })),
     onClosed: () => connections.delete(connection),
   });
@@ -58,7 +61,7 @@ t.teardown(() => {
   server.close();
 });
 
-/** A client that sends frames as they are told. */
+/** A client that sends raw frames. */
 class RawClient {
   readonly socket: Socket;
   readonly frames: {
@@ -99,12 +102,12 @@ const requestBlock = encodeHeaders([
   [':authority', 'http://127.0.0.1:1/'],
 ]);
 
-await t.test('HPACK is read as RFC 7541 has it in its appendix C, with one table for all blocks', async (t) => {
+await t.test('HPACK decodes the examples of RFC 7541, appendix C, with a shared dynamic table', async (t) => {
   const decoder = new HpackDecoder(HEADER_BYTES_MAX);
-  const decode = (hex: string): string =>
+  const decode = (hex: string): string | undefined =>
     decoder
       .decode(Buffer.from(hex, 'hex'))
-      .map(([name, value]) => `${name}=${value}`)
+      ?.map(([name, value]) => `${name}=${value}`)
       .join(' ');
   const first = ':method=GET :scheme=http :path=/ :authority=www.example.com';
   t.equal(decode('828684418cf1e3c2e5f23a6ba0ab90f4ff'), first);
@@ -116,7 +119,7 @@ await t.test('HPACK is read as RFC 7541 has it in its appendix C, with one table
   t.throws(() => decode('be'), HpackError);
 });
 
-await t.test('HPACK that is none is an error, whatever it is', async (t) => {
+await t.test('invalid HPACK throws only HpackError', async (t) => {
   const wrong = {
     'index 0': '80',
     'no entry': 'ff20',
@@ -126,7 +129,7 @@ await t.test('HPACK that is none is an error, whatever it is', async (t) => {
   };
   for (const [name, hex] of Object.entries(wrong))
     t.throws(() => new HpackDecoder(HEADER_BYTES_MAX).decode(Buffer.from(hex, 'hex')), HpackError, name);
-  t.throws(() => new HpackDecoder(100).decode(encodeHeaders([['a', 'x'.repeat(100)]])), HpackError, 'a long list');
+  t.equal(new HpackDecoder(100).decode(encodeHeaders([['a', 'x'.repeat(100)]])), undefined, 'a long list');
   const random = new SeededRandom(1);
   for (let i = 0; i < 20_000; i++) {
     const noise = Buffer.from(Array.from({ length: random.integer(0, 40) }, () => random.integer(0, 255)));
@@ -138,24 +141,24 @@ await t.test('HPACK that is none is an error, whatever it is', async (t) => {
   }
 });
 
-await t.test('every octet of a header comes through as nghttp2 codes it', async (t) => {
+await t.test('every octet that nghttp2 Huffman-encodes is decoded', async (t) => {
   reads = true;
   const client = connect(`http://127.0.0.1:${port}`);
   const wrong: number[] = [];
   for (let octet = 0x20; octet <= 0xff; octet++) {
     if (octet === 0x7f) continue;
-    // Between letters with short codes, so that the whole is coded and not sent as it is.
+    // Letters with short codes make the encoder choose Huffman coding.
     const value = `${'a'.repeat(40)}${String.fromCharCode(octet)}${'e'.repeat(40)}`;
     const stream = client.request({ ':method': 'POST', ':path': '/', 'x-octet': value }, { endStream: true });
     stream.resume();
     await new Promise((resolve) => stream.once('close', resolve));
-    if (echoes.at(-1)?.stream.headers['x-octet'] !== value) wrong.push(octet);
+    if (lastField('x-octet') !== value) wrong.push(octet);
   }
   t.same(wrong, []);
   client.destroy();
 });
 
-await t.test('bodies come through whole, larger than every window', async (t) => {
+await t.test('a body larger than the flow-control windows is echoed intact', async (t) => {
   reads = true;
   const client = connect(`http://127.0.0.1:${port}`);
   const body = Buffer.alloc(3 << 20, 'abcdefg');
@@ -172,7 +175,7 @@ await t.test('bodies come through whole, larger than every window', async (t) =>
   client.destroy();
 });
 
-await t.test('a client may send no more than is taken in, and may make its own windows smaller', async (t) => {
+await t.test('flow control applies in both directions', async (t) => {
   reads = false;
   const client = new RawClient();
   client.send(frameTypes.HEADERS, 4, 1, requestBlock);
@@ -182,9 +185,9 @@ await t.test('a client may send no more than is taken in, and may make its own w
   const reset = client.frames.find(({ type }) => type === frameTypes.RST_STREAM);
   t.equal(reset?.payload.readUInt32BE(0), errorCodes.FLOW_CONTROL_ERROR);
   t.equal(echoes.at(-1)?.bytes, 64 * chunk.length);
-  t.equal(echoes.at(-1)?.stream.headers[':authority'], 'http://127.0.0.1:1/');
+  t.equal(lastField(':authority'), 'http://127.0.0.1:1/');
   reads = true;
-  // A window of nothing: what is sent waits until there is one.
+  // With a window of 0, the response waits.
   client.socket.write(settingsFrame([[4, 0]]));
   client.send(frameTypes.HEADERS, 4, 3, requestBlock);
   client.send(frameTypes.DATA, 0, 3, Buffer.from('hello'));
@@ -203,26 +206,23 @@ await t.test('a client may send no more than is taken in, and may make its own w
   client.socket.destroy();
 });
 
-await t.test(
-  'more streams than announced are refused, and a connection that is closed ends when its streams have',
-  async (t) => {
-    reads = true;
-    const client = new RawClient();
-    for (let i = 0; i < 6; i++) client.send(frameTypes.HEADERS, 4, 2 * i + 1, requestBlock);
-    await eventually(() => client.frames.some(({ type }) => type === frameTypes.RST_STREAM));
-    const refused = client.frames.find(({ type }) => type === frameTypes.RST_STREAM);
-    t.equal(refused?.stream, 11);
-    t.equal(refused?.payload.readUInt32BE(0), errorCodes.REFUSED_STREAM);
-    for (const connection of connections) connection.close();
-    client.send(frameTypes.HEADERS, 4, 13, requestBlock);
-    await eventually(() => client.frames.some(({ type, stream }) => type === frameTypes.RST_STREAM && stream === 13));
-    t.notOk(client.ended);
-    for (let i = 0; i < 5; i++) client.send(frameTypes.DATA, 1, 2 * i + 1, Buffer.alloc(0));
-    t.equal(await client.goaway(), errorCodes.NO_ERROR);
-  },
-);
+await t.test('streams beyond the limit are refused, and a closing connection waits for its open streams', async (t) => {
+  reads = true;
+  const client = new RawClient();
+  for (let i = 0; i < 6; i++) client.send(frameTypes.HEADERS, 4, 2 * i + 1, requestBlock);
+  await eventually(() => client.frames.some(({ type }) => type === frameTypes.RST_STREAM));
+  const refused = client.frames.find(({ type }) => type === frameTypes.RST_STREAM);
+  t.equal(refused?.stream, 11);
+  t.equal(refused?.payload.readUInt32BE(0), errorCodes.REFUSED_STREAM);
+  for (const connection of connections) connection.close();
+  client.send(frameTypes.HEADERS, 4, 13, requestBlock);
+  await eventually(() => client.frames.some(({ type, stream }) => type === frameTypes.RST_STREAM && stream === 13));
+  t.notOk(client.ended);
+  for (let i = 0; i < 5; i++) client.send(frameTypes.DATA, 1, 2 * i + 1, Buffer.alloc(0));
+  t.equal(await client.goaway(), errorCodes.NO_ERROR);
+});
 
-await t.test('a client that breaks the protocol is told how, and its streams end', async (t) => {
+await t.test('a protocol violation gets GOAWAY with its error code, and closes the streams', async (t) => {
   const { DATA, HEADERS, CONTINUATION, SETTINGS, PING, WINDOW_UPDATE, PUSH_PROMISE, RST_STREAM } = frameTypes;
   const none = Buffer.alloc(0);
   const cases: readonly [string, keyof typeof errorCodes, (client: RawClient) => void][] = [
@@ -239,6 +239,7 @@ await t.test('a client that breaks the protocol is told how, and its streams end
       (client) => client.send(WINDOW_UPDATE, 0, 0, Buffer.from('7fffffff', 'hex')),
     ],
     ['a short ping', 'FRAME_SIZE_ERROR', (client) => client.send(PING, 0, 0, none)],
+    ['too many settings', 'PROTOCOL_ERROR', (client) => client.send(SETTINGS, 0, 0, Buffer.alloc(606))],
     ['odd settings', 'FRAME_SIZE_ERROR', (client) => client.send(SETTINGS, 0, 0, Buffer.alloc(5))],
     ['a frame too long', 'FRAME_SIZE_ERROR', (client) => client.send(DATA, 0, 1, Buffer.alloc(16_385))],
     ['headers that are no HPACK', 'COMPRESSION_ERROR', (client) => client.send(HEADERS, 4, 1, Buffer.from([0x80]))],
@@ -247,7 +248,7 @@ await t.test('a client that breaks the protocol is told how, and its streams end
       'ENHANCE_YOUR_CALM',
       (client) => {
         client.send(HEADERS, 0, 1, none);
-        for (let i = 0; i < 10_000; i++) client.send(CONTINUATION, 0, 1, none);
+        for (let i = 0; i < 20_000; i++) client.send(CONTINUATION, 0, 1, none);
       },
     ],
     [
@@ -265,14 +266,13 @@ await t.test('a client that breaks the protocol is told how, and its streams end
     const before = echoes.length;
     await eventually(() => echoes.length > before);
     const echo = echoes.at(-1);
-    // Streams count up: what comes below the open one is about streams that are over.
     act(client);
     t.equal(await client.goaway(), errorCodes[code], name);
     t.ok(echo?.isClosed, name);
   }
 });
 
-await t.test('a ping is answered, and what HTTP/2 does not know is passed over', async (t) => {
+await t.test('a ping is answered, and unknown frames are ignored', async (t) => {
   const client = new RawClient();
   client.send(0xfa, 0, 1, Buffer.from('new'));
   client.send(frameTypes.PRIORITY, 0, 1, Buffer.alloc(5));

@@ -1,0 +1,9 @@
+/** The names by which naru's own add-ons mark their objects. The API server lets each add-on write only its own. */
+
+export const addonNames = {
+  dns: { service: 'kube-dns', managedBy: 'cluster-dns.naru.dev' },
+  ingress: { service: 'naru-ingress', managedBy: 'ingress.naru.dev', controller: 'naru.dev/ingress' },
+  /** A Gateway's Service is named `NAME-naru`, or `NAME-naru-UID` with the end of the Gateway's UID. */
+  gateway: { serviceSuffix: '-naru', managedBy: 'gateway.naru.dev', controller: 'naru.dev/gateway' },
+  metrics: { service: 'metrics-server', apiService: 'v1beta1.metrics.k8s.io' },
+} as const;
