@@ -1,5 +1,5 @@
 /** The options of the API server. `toOptions` in flags.ts builds them from flags. */
-import { DynamicTls, type Connect, type HostPort, type TlsMaterial } from '@naru/component';
+import { DynamicTls, type Connect, type HostPort, type TlsMaterial, type TlsPolicy } from '@naru/component';
 import type { AdmissionConfig } from './admission/admission-config.ts';
 import type { AuditLogOptions } from './audit/audit-log.ts';
 import type { AuditPolicy } from './audit/audit-policy.ts';
@@ -35,6 +35,7 @@ export interface ApiserverConfig<Tls = DynamicTls> {
   readonly advertiseAddress: string;
   /** The serving certificate and the CAs of client certificates; undefined serves plain HTTP. */
   readonly tls: { readonly certificate: Tls; readonly clientCa?: Tls | undefined } | undefined;
+  readonly tlsPolicy?: TlsPolicy | undefined;
   /** Static bearer tokens, as CSV lines: `token,user,uid,"group1,group2"`. */
   readonly tokens: string | undefined;
   /** Whether anonymous requests are allowed, or the paths that allow them. Default: health, version and cluster-info. */
@@ -60,6 +61,8 @@ export interface ApiserverConfig<Tls = DynamicTls> {
   readonly enableAdmissionPlugins: readonly string[];
   readonly disableAdmissionPlugins: readonly string[];
   readonly admissionConfig: AdmissionConfig | undefined;
+  /** Whether containers may be privileged. Default: true. */
+  readonly allowsPrivileged?: boolean;
   readonly serviceClusterIpRange: string;
   /** Loopback ranges that endpoints may use. If empty, they derive from `serviceClusterIpRange`. */
   readonly allowedLoopbackCidrs?: readonly string[];
@@ -71,6 +74,10 @@ export interface ApiserverConfig<Tls = DynamicTls> {
     readonly signingKey: string | undefined;
     readonly keys: readonly string[];
     readonly jwksUri: string | undefined;
+    /** Whether a legacy token needs its Secret. Default: true. */
+    readonly looksUp?: boolean;
+    /** Whether the tokens that are injected into pods are valid for a year. Default: true. */
+    readonly extendsExpiration?: boolean;
   };
   readonly kubelet: {
     readonly tls: Tls;

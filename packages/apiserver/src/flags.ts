@@ -2,9 +2,13 @@
 import { readFile } from 'node:fs/promises';
 import { networkInterfaces } from 'node:os';
 import {
+  certificatesOf,
+  changedFlags,
   DynamicTls,
   parseBindAddress,
   parseFeatureGates,
+  tlsPolicyFlags,
+  tlsPolicyOf,
   UsageError,
   warnOfIgnoredGates,
   type FlagTable,
@@ -14,6 +18,7 @@ import {
 } from '@naru/component';
 import { loadConfigurationFile } from '@naru/component/configuration';
 import { ADMISSION_CONFIG, readAdmissionConfig } from './admission/admission-config.ts';
+import { ensureLogFile } from './audit/audit-log.ts';
 import { parseAuditPolicy } from './audit/audit-policy.ts';
 import {
   AUTHENTICATION_CONFIG,
@@ -35,6 +40,11 @@ import { parseCidr } from '@naru/api';
 const noEffect = 'Accepted for compatibility; has no effect.';
 
 export const apiserverFlags = {
+  'check-config': {
+    type: 'boolean',
+    default: false,
+    description: 'Read and validate the files that the flags name, and then exit.',
+  },
   'etcd-servers': {
     type: 'list',
     required: true,
@@ -111,6 +121,7 @@ export const apiserverFlags = {
     description: 'Serving certificate. Without it or --cert-dir, the server serves plain HTTP.',
   },
   'tls-private-key-file': { type: 'string', description: 'Private key for --tls-cert-file.' },
+  ...tlsPolicyFlags,
   'cert-dir': {
     type: 'string',
     description:
@@ -143,7 +154,7 @@ export const apiserverFlags = {
   'admission-control-config-file': {
     type: 'string',
     default: '',
-    description: 'AdmissionConfiguration file with PodSecurity defaults and exemptions.',
+    description: 'AdmissionConfiguration file with the settings of PodSecurity and EventRateLimit.',
   },
   'service-cluster-ip-range': {
     type: 'string',
@@ -176,6 +187,16 @@ export const apiserverFlags = {
     type: 'list',
     default: [],
     description: 'Public or private keys that verify ServiceAccount tokens.',
+  },
+  'service-account-lookup': {
+    type: 'boolean',
+    default: true,
+    description: 'Accept a legacy ServiceAccount token only while its Secret and its ServiceAccount exist.',
+  },
+  'service-account-extend-token-expiration': {
+    type: 'boolean',
+    default: true,
+    description: 'Make the tokens that are injected into pods valid for a year, for clients that never reload them.',
   },
   'api-audiences': {
     type: 'list',
@@ -247,14 +268,13 @@ export const apiserverFlags = {
   },
   'allow-privileged': {
     type: 'boolean',
-    default: false,
-    description:
-      'Accepted for compatibility; has no effect. Privileged containers are allowed unless PodSecurity rejects them.',
+    default: true,
+    description: 'Allow privileged containers.',
   },
   'anonymous-auth': {
     type: 'boolean',
     description:
-      'Treat requests without credentials as system:anonymous (default: only for health checks, /version and kube-public/cluster-info).',
+      'Treat requests without credentials as system:anonymous (default: only for health checks, /version and kube-public/cluster-info). With the authorizer AlwaysAllow, true means the default.',
   },
   'requestheader-client-ca-file': {
     type: 'string',
@@ -317,11 +337,19 @@ const honoredGates = ['ContainerStopSignals', 'PodTopologyLabelsAdmission'];
 
 export type ApiserverFlags = FlagValues<typeof apiserverFlags>;
 
-/** Logs the settings of `--feature-gates` and `--runtime-config` that have no effect. @throws UsageError for a malformed gate. */
+function allowsEverything(flags: ApiserverFlags): boolean {
+  return flags[AUTHORIZATION_CONFIG] === '' && flags['authorization-mode'].includes('AlwaysAllow');
+}
+
+/** Logs the settings that have no effect. @throws UsageError for a malformed gate. */
 export function warnOfIgnoredSettings(flags: ApiserverFlags, logger: Logger): void {
   warnOfIgnoredGates(flags['feature-gates'], logger, honoredGates);
   const settings = ignoredRuntimeConfig(flags['runtime-config']);
   if (settings.length > 0) logger.warn({ settings }, 'these --runtime-config settings have no effect');
+  if ((flags['audit-log-path'] === '') !== ((flags['audit-policy-file'] ?? '') === ''))
+    logger.warn('nothing is audited without both --audit-policy-file and --audit-log-path');
+  if (flags['anonymous-auth'] === true && allowsEverything(flags))
+    logger.warn('ignoring --anonymous-auth, because the authorizer AlwaysAllow would give anyone full access');
 }
 
 /** Validates the flags and reads the files that they name. @throws UsageError with the flag's name. */
@@ -364,8 +392,11 @@ export async function toOptions(flags: ApiserverFlags): Promise<ApiserverConfig>
     metricsAddress: parseBindAddress(flags, 'metrics-bind-address'),
     advertiseAddress: advertiseAddressOf(flags),
     tls: await readServerTls(flags),
+    tlsPolicy: tlsPolicyOf(flags),
     tokens: await readConfiguration(flags, 'token-auth-file', (text) => text),
-    anonymous: authenticationConfig?.anonymous ?? flags['anonymous-auth'],
+    anonymous:
+      authenticationConfig?.anonymous ??
+      (allowsEverything(flags) && flags['anonymous-auth'] === true ? undefined : flags['anonymous-auth']),
     authenticationConfig,
     requestHeader,
     otherTokens: await readTokenConfig(flags),
@@ -379,6 +410,7 @@ export async function toOptions(flags: ApiserverFlags): Promise<ApiserverConfig>
     ],
     enabledGates: defaultEnabledGates.filter((name) => gates.get(name) !== false),
     admissionConfig: admissionFile === '' ? undefined : await readAdmissionConfig(admissionFile),
+    allowsPrivileged: flags['allow-privileged'],
     serviceClusterIpRange: flags['service-cluster-ip-range'],
     allowedLoopbackCidrs: allowedLoopbackCidrsOf(flags),
     serviceNodePortRange: flags['service-node-port-range'],
@@ -389,6 +421,8 @@ export async function toOptions(flags: ApiserverFlags): Promise<ApiserverConfig>
       signingKey,
       keys,
       jwksUri: flags['service-account-jwks-uri'],
+      looksUp: flags['service-account-lookup'],
+      extendsExpiration: flags['service-account-extend-token-expiration'],
     },
     kubelet: {
       tls: kubeletTls ?? new DynamicTls({}),
@@ -415,7 +449,12 @@ export async function toOptions(flags: ApiserverFlags): Promise<ApiserverConfig>
 /** Loads TLS files, or returns undefined if no path is given. @throws UsageError with the flag's name. */
 async function readTls(flag: string, files: TlsFiles): Promise<DynamicTls | undefined> {
   if (Object.values(files).every((path) => path === undefined || path === '')) return undefined;
-  return await readFiles(flag, async () => DynamicTls.ofFiles(files));
+  return await readFiles(flag, async () => {
+    const tls = await DynamicTls.ofFiles(files);
+    // With an empty bundle, the host's CAs would be trusted instead.
+    if (tls.current.ca !== undefined) certificatesOf(tls.current.ca);
+    return tls;
+  });
 }
 
 /** Reads a certificate and its key, which must be given together. @throws UsageError with the flag's name. */
@@ -443,8 +482,6 @@ function priorityAndFairnessOf(flags: ApiserverFlags): boolean {
 async function readAuthenticationConfig(flags: ApiserverFlags): Promise<AuthenticationConfig | undefined> {
   const path = flags[AUTHENTICATION_CONFIG];
   if (path === '') return undefined;
-  if (flags['oidc-issuer-url'] !== '' || flags['oidc-client-id'] !== '')
-    throw new UsageError('authentication-config file and oidc-* flags are mutually exclusive');
   const config = await loadConfigurationFile(AUTHENTICATION_CONFIG, path, (text) => ({
     path,
     text,
@@ -462,7 +499,7 @@ async function readAuthorizationConfig(flags: ApiserverFlags): Promise<Authoriza
   if (path === '') return undefined;
   // An explicit --authorization-mode that equals the default is indistinguishable from an unset flag.
   const isOwn = flags['authorization-mode'].join() !== apiserverFlags['authorization-mode'].default.join();
-  if (isOwn || flags['authorization-webhook-config-file'] !== '')
+  if (isOwn || changedFlags(authorizationWebhookFlags, flags).length > 0)
     throw new UsageError(
       '--authorization-config can not be specified when --authorization-mode or --authorization-webhook-* flags are defined',
     );
@@ -480,6 +517,7 @@ async function readAudit(flags: ApiserverFlags): Promise<ApiserverConfig['audit'
     path === '' ? undefined : parseAuditPolicy(text),
   );
   if (policy === undefined) return undefined;
+  await readFiles('audit-log-path', async () => await ensureLogFile(path));
   const log = {
     path,
     maxAgeDays: flags['audit-log-maxage'],
@@ -491,7 +529,15 @@ async function readAudit(flags: ApiserverFlags): Promise<ApiserverConfig['audit'
 
 async function readServerTls(flags: ApiserverFlags): Promise<ApiserverConfig['tls']> {
   const certificate = (await readKeyPair(flags, 'tls-cert-file', 'tls-private-key-file')) ?? (await readCertDir(flags));
-  if (certificate === undefined) return undefined;
+  if (certificate === undefined) {
+    const [name] = [
+      ...changedFlags(tlsPolicyFlags, flags),
+      ...((flags['client-ca-file'] ?? '') === '' ? [] : ['client-ca-file']),
+    ];
+    if (name !== undefined)
+      throw new UsageError(`--${name} needs --tls-cert-file or --cert-dir; without them, the server serves plain HTTP`);
+    return undefined;
+  }
   const clientCa = await readTls('client-ca-file', { ca: flags['client-ca-file'] });
   return { certificate, clientCa };
 }

@@ -8,6 +8,8 @@ export const program: MainOptions<typeof apiserverFlags> = {
   flags: apiserverFlags,
   async start(values, environment) {
     warnOfIgnoredSettings(values, environment.logger);
-    return await start(await toOptions(values), environment);
+    const options = await toOptions(values);
+    if (values['check-config']) return { ended: Promise.resolve(), [Symbol.asyncDispose]: async () => {} };
+    return await start(options, environment);
   },
 };

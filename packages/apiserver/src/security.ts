@@ -57,6 +57,7 @@ export function createAccessControl(
     enable: config.enableAdmissionPlugins,
     disable: config.disableAdmissionPlugins,
     config: config.admissionConfig,
+    allowsPrivileged: config.allowsPrivileged,
     allowedLoopbackCidrs: loopbackCidrsOf(config),
     mountServiceAccountTokens: config.serviceAccounts.signingKey !== undefined,
     webhooks,
@@ -105,7 +106,7 @@ export function createIdentity(
   store: StoredObjects,
 ): Identity {
   const { config, clock } = options;
-  const { issuers, audiences, signingKey, keys } = config.serviceAccounts;
+  const { issuers, audiences, signingKey, keys, looksUp, extendsExpiration } = config.serviceAccounts;
   const signing =
     signingKey === undefined ? undefined : readKey(signingKey, createPrivateKey, 'service-account-signing-key-file');
   const publicKeys = keys.map((key) => readKey(key, createPublicKey, 'service-account-key-file'));
@@ -115,6 +116,7 @@ export function createIdentity(
     ...(audiences.length === 0 ? {} : { audiences }),
     ...(signing === undefined ? {} : { signingKey: signing }),
     publicKeys,
+    looksUp,
     store,
     clock,
     uuid: options.uuid,
@@ -140,7 +142,7 @@ export function createIdentity(
       if (file !== undefined) await followFile(file, { ...options, apply }, signal);
     },
     virtualResources: createReviewResources({ authenticator, authorizer }),
-    virtualSubresources: tokens.canSign ? [createTokenRequest({ tokens, store })] : [],
+    virtualSubresources: tokens.canSign ? [createTokenRequest({ tokens, store, extendsExpiration })] : [],
     issuerDiscovery:
       issuer === undefined
         ? undefined

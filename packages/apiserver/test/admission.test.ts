@@ -422,7 +422,7 @@ plugins: [{name: PodSecurity, configuration: {apiVersion: pod-security.admission
   kind: PodSecurityConfiguration, defaults: {enforce: strict}}}]`,
     'other.yaml': `apiVersion: apiserver.config.k8s.io/v1
 kind: AdmissionConfiguration
-plugins: [{name: EventRateLimit, path: x}]`,
+plugins: [{name: ImagePolicyWebhook, path: x}]`,
   });
   const config = await readAdmissionConfig(`${folder}/config.yaml`);
   const bob: UserInfo = { name: 'bob', groups: ['system:authenticated'] };
@@ -445,7 +445,7 @@ plugins: [{name: EventRateLimit, path: x}]`,
     message: /plugins\[0\]\.configuration\.defaults\.enforce: Unsupported value: "strict"/u,
   });
   await t.rejects(readAdmissionConfig(`${folder}/other.yaml`), {
-    message: /plugins\[0\]\.name: configuration of EventRateLimit is not supported/u,
+    message: /plugins\[0\]\.name: configuration of ImagePolicyWebhook is not supported/u,
   });
 });
 

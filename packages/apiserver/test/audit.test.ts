@@ -33,8 +33,9 @@ await t.test('the first rule that matches decides', (t) => {
   t.equal(levelOf('GET', '/metrics'), 'None', 'no rule matches');
   t.equal(levelOf('POST', '/api/v1/namespaces/default/secrets'), 'Metadata');
   t.equal(levelOf('GET', '/api/v1/namespaces/x/pods/p/log'), 'Metadata');
-  t.equal(levelOf('POST', '/api/v1/namespaces/default/pods'), 'RequestResponse');
-  t.equal(levelOf('POST', '/api/v1/namespaces/x/pods'), 'None');
+  t.equal(levelOf('POST', '/api/v1/namespaces/default/pods'), 'Metadata', 'pods/* includes pods');
+  t.equal(levelOf('POST', '/api/v1/namespaces/default/services'), 'RequestResponse');
+  t.equal(levelOf('POST', '/api/v1/namespaces/x/services'), 'None');
   t.equal(levelOf('GET', '/apis/apps/v1/deployments'), 'Request');
   for (const wrong of ['kind: Other', 'kind: Policy\napiVersion: audit.k8s.io/v1\nrules: [{level: Loud}]'])
     t.throws(() => parseAuditPolicy(wrong), { message: /^--audit-policy-file: / });

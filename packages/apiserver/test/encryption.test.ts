@@ -58,6 +58,35 @@ await t.test('an invalid configuration is rejected', (t) => {
   t.end();
 });
 
+await t.test('a masked rule is an error that says how to repair the file', (t) => {
+  const rule = (resources: string, ...providers: string[]): string =>
+    config(providers, resources).split('resources:\n')[1] ?? '';
+  const [everything, own] = [provider('aesgcm', 'all', 1), provider('aescbc', 'own', 2)];
+  const masking = config([everything], "['*.*']");
+  t.throws(() => parseEncryptionConfig(masking + rule('[secrets]', own), '/registry'), {
+    message:
+      /masked by earlier rule "\*\.\*"\. Move it to a rule before resources\[0\], and append the providers of resources\[0\]/u,
+  });
+  const value = Buffer.from('{}');
+  const repaired = parseEncryptionConfig(config([own, everything]) + rule("['*.*']", everything), '/registry');
+  t.same(repaired.open(at, parseEncryptionConfig(masking, '/registry').seal(at, value)), value);
+  t.end();
+});
+
+await t.test('objects that earlier releases left unencrypted despite a rule stay readable, and no others', (t) => {
+  const encryption = parseEncryptionConfig(
+    config([provider('aescbc', 'k', 1)], '[secrets., events, configmaps]'),
+    '/registry',
+  );
+  const value = Buffer.from('{}');
+  for (const path of [at, '/registry/events/default/e']) {
+    t.same(encryption.open(path, value), value);
+    t.ok(encryption.isStale(path, value));
+  }
+  t.throws(() => encryption.open('/registry/configmaps/default/c', value), { message: /no matching prefix/u });
+  t.end();
+});
+
 await t.test('Secrets are encrypted at rest, and a no-op write re-encrypts them after a key rotation', async (t) => {
   await using store = await startStore();
   await using client = etcdClientOf(store);

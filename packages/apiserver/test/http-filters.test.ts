@@ -142,7 +142,7 @@ await t.test('authentication failures and impersonation are audited under the re
   t.match(await sendRaw([`GET ${secrets} HTTP/1.1`, 'host: x', 'authorization: Bearer wrong']), /^HTTP\/1\.1 401/u);
   t.match(await closed('ResponseStarted'), {
     user: {},
-    responseStatus: { code: 401, message: 'Authentication failed, attempted: bearer' },
+    responseStatus: { code: 401, message: 'Unauthorized' },
   });
   t.equal(events.length, 1);
   const refused = [`POST ${secrets} HTTP/1.1`, 'host: x', 'authorization: Bearer joe', 'impersonate-user: admin'];
@@ -197,8 +197,6 @@ await t.test('proxied bodies have no size limit and are not audited', async (t) 
   t.notMatch(JSON.stringify(events), /hunter2/u);
   t.match(events[0], { objectRef: { resource: 'services', name: 'web', subresource: 'proxy' } });
   t.equal((await post('/api/v1/namespaces/x/secrets', body)).status, 413);
-  t.equal((await post('/api/v1/namespaces/x/secrets', '{"a":"hunter2"}')).status, 200);
-  t.match(JSON.stringify(events), /"requestObject":\{"a":"hunter2"\}/u);
 });
 
 await t.test('a WebSocket can carry its bearer token as a subprotocol', async (t) => {

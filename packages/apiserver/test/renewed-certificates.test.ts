@@ -110,11 +110,11 @@ await t.test('a webhook is shown the certificate that its kubeconfig has now', a
   await write('old');
   const clock = new VirtualClock();
   await using webhook = new ReviewWebhook(await readReviewWebhookConfig('flag', path), clock);
-  await webhook.review({});
+  await webhook.review({}, 'V1TokenReviewStatus');
   await write('new');
-  await webhook.review({});
+  await webhook.review({}, 'V1TokenReviewStatus');
   await clock.advance(300_000);
-  await webhook.review({});
+  await webhook.review({}, 'V1TokenReviewStatus');
   t.same(
     seen.filter((each) => each.endsWith('/review')),
     ['old /review', 'old /review', 'new /review'],

@@ -1,7 +1,7 @@
 /** CEL type declarations for Kubernetes kinds. They are used only for type checking, never for evaluation. */
 import type { Environment } from '@marcbachmann/cel-js';
 import { additionalOf, schemaOf, type FieldType, type JsonSchema } from '@naru/api';
-import { escapedName } from './schema-values.ts';
+import { celNamesOf } from './schema-values.ts';
 
 /** The schema of a kind: the name of a built-in model, or the OpenAPI schema of a custom resource. */
 export type KindSchema = { readonly model: string } | { readonly schema: JsonSchema };
@@ -37,10 +37,8 @@ export class DeclaredTypes {
     if (this.#known.has(model)) return model;
     this.#known.add(model);
     const fields: Record<string, string> = {};
-    for (const [field, type] of Object.entries(schema.fields)) {
-      const escaped = escapedName(field);
-      if (escaped !== undefined) fields[escaped] = this.#ofField(type);
-    }
+    for (const [field, type] of Object.entries(schema.fields))
+      for (const name of celNamesOf(field)) fields[name] = this.#ofField(type);
     return this.ofFields(model, fields);
   }
 
@@ -94,8 +92,9 @@ export class DeclaredTypes {
   #fieldsOf({ properties = {} }: JsonSchema, name: string): Record<string, string> {
     const fields: Record<string, string> = {};
     for (const [property, each] of Object.entries(properties)) {
-      const escaped = escapedName(property);
-      if (escaped !== undefined) fields[escaped] = this.#ofSchema(each, `${name}.${escaped}`);
+      const names = celNamesOf(property);
+      const type = names.length === 0 ? '' : this.#ofSchema(each, `${name}.${names[0]}`);
+      for (const own of names) fields[own] = type;
     }
     return fields;
   }

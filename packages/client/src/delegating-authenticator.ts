@@ -3,7 +3,13 @@ import type { IncomingMessage } from 'node:http';
 import { unescape } from 'node:querystring';
 import { TLSSocket } from 'node:tls';
 import { apiVersionOf, tokenReviews, type TokenReview } from '@naru/api';
-import { ClientCertificates, ExpiringCache, type CertificateAuthority, type Clock } from '@naru/component';
+import {
+  ClientCertificates,
+  credentialIdOf,
+  ExpiringCache,
+  type CertificateAuthority,
+  type Clock,
+} from '@naru/component';
 import type { Client } from './client.ts';
 
 /** The user behind a request to a component's own server. */
@@ -95,7 +101,7 @@ export class DelegatingAuthenticator {
     const proxied = isProxy ? byHeaders(request, frontProxy) : undefined;
     if (proxied !== undefined) return proxied;
     return commonName !== '' && authority?.signed(certificate) === true
-      ? { name: commonName, groups: organizations }
+      ? { name: commonName, groups: organizations, extra: credentialIdOf(presented) }
       : undefined;
   }
 }

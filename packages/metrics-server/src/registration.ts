@@ -1,10 +1,18 @@
-import { apiServices, equalJson, isAlreadyExists, services, type APIService, type Service } from '@naru/api';
+import {
+  addonNames,
+  apiServices,
+  equalJson,
+  isAlreadyExists,
+  services,
+  type APIService,
+  type Service,
+} from '@naru/api';
 import { Controller, type Client, type Informer, type InformerFactory } from '@naru/client';
 import type { Clock, HostPort, Logger, Registry } from '@naru/component';
 import { withCertificate } from './plan/ca-bundle.ts';
 import { apiVersion } from './plan/usage.ts';
 
-export const serviceName = { namespace: 'kube-system', name: 'metrics-server' } as const;
+export const serviceName = { namespace: 'kube-system', name: addonNames.metrics.service } as const;
 const [group = '', version = ''] = apiVersion.split('/');
 const apiServiceName = `${version}.${group}`;
 

@@ -66,6 +66,8 @@ export async function start(options: MetricsServerOptions, environment: Environm
   // Accept only API servers, which have already authorized the request. Until their CA is known, every client is rejected.
   const context = (ca: string | undefined): SecureContextOptions => ({ ...own, ca: ca ?? own.cert });
   const server = https.createServer({ ...context(undefined), requestCert: true, rejectUnauthorized: true }, handle);
+  // Node would silently drop the groups beyond its limit on the number of headers.
+  server.maxHeadersCount = 0;
   const follow = ({ data }: { readonly data?: Readonly<Record<string, string>> }): void => {
     try {
       createSecureContext(context(data?.[CA_KEY]));

@@ -49,7 +49,10 @@ function flagsOf(side: Side, place: { port: number; etcdServers: string; folder:
 /** The configuration that kube-apiserver's recorded answers depend on. */
 export const upstreamSetup = { tokens, flags: flagsOf('upstream', { port: 0, etcdServers: '', folder: '' }) };
 
-async function writeFiles(folder: string): Promise<void> {
+/** Generated once, because an RSA key takes a while. */
+let files: Promise<Readonly<Record<string, string>>> | undefined;
+
+async function newFiles(): Promise<Readonly<Record<string, string>>> {
   const authority = await CertificateAuthority.create('corpus');
   const { cert, key } = await authority.issue({
     commonName: 'kube-apiserver',
@@ -57,14 +60,20 @@ async function writeFiles(folder: string): Promise<void> {
     usages: ['server'],
   });
   const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
-  const files = {
+  const client = await authority.issue({ commonName: 'carol', usages: ['client'] });
+  return {
+    'client.crt': client.cert,
+    'client.key': client.key,
     'ca.crt': authority.pem.cert,
     'apiserver.crt': cert,
     'apiserver.key': key,
     'sa.key': privateKey.export({ type: 'pkcs1', format: 'pem' }).toString(),
     'tokens.csv': `${tokens}\n`,
   };
-  for (const [name, content] of Object.entries(files)) await writeFile(join(folder, name), content);
+}
+
+export class ApiserverExitError extends Error {
+  override readonly name = 'ApiserverExitError';
 }
 
 /** Starts kube-apiserver, and waits until `isReady`. */
@@ -84,13 +93,13 @@ async function startUpstream(flags: readonly string[], isReady: () => Promise<bo
   });
   const hasExited = (): boolean => child.exitCode !== null;
   await eventually(async () => hasExited() || (await isReady()), { deadlineMs: READY_DEADLINE_MS });
-  if (hasExited()) throw new Error(`kube-apiserver exited: ${output}`);
+  if (hasExited()) throw new ApiserverExitError(`kube-apiserver exited: ${output}`);
   return stack.move();
 }
 
 /** naru's API server in this process on the in-memory store, or kube-apiserver on etcd, with the same flags. */
 export class ApiserverUnderTest implements AsyncDisposable {
-  /** Contains `ca.crt`. It is deleted on disposal. */
+  /** Contains `ca.crt`, `sa.key`, and the `client.crt` and `client.key` of a user. It is deleted on disposal. */
   readonly folder: string;
   readonly storeUrl: string;
   /** The values of the `{{…}}` placeholders in requests. */
@@ -110,11 +119,15 @@ export class ApiserverUnderTest implements AsyncDisposable {
     await using stack = new AsyncDisposableStack();
     const folder = await mkdtemp(join(tmpdir(), 'naru-differential-'));
     stack.defer(async () => await rm(folder, { recursive: true, force: true }));
-    await writeFiles(folder);
+    for (const [name, content] of Object.entries(await (files ??= newFiles())))
+      await writeFile(join(folder, name), content);
     const { clientUrl } = stack.use(await startStore(side === 'ours' ? 'in-memory' : 'etcd'));
     const server = new ApiserverUnderTest(side, { folder, storeUrl: clientUrl });
+    const hasOwnAuthorizers = moreFlags.some((flag) => /^--authorization-(?:mode|config)=/u.test(flag));
     const flagsWith = (port: number): string[] => [
-      ...flagsOf(side, { port, etcdServers: clientUrl, folder }),
+      ...flagsOf(side, { port, etcdServers: clientUrl, folder }).filter(
+        (flag) => !hasOwnAuthorizers || !flag.startsWith('--authorization-mode='),
+      ),
       ...moreFlags,
     ];
     if (side === 'ours') {

@@ -1,6 +1,6 @@
 import { jsonSchema } from '@naru/component/configuration';
 
-const { anything, array, named, nonEmptyString, object } = jsonSchema;
+const { anything, array, enumOf, integer, named, nonEmptyString, object } = jsonSchema;
 
 export const admissionConfigSchema = named(
   'admission-configuration',
@@ -15,4 +15,27 @@ export const admissionConfigSchema = named(
 export const pluginPathSchema = named(
   'admission-plugin-path',
   object({ path: nonEmptyString }, { required: ['path'] }),
+);
+
+const positive = integer({ minimum: 1 });
+const eventLimit = object(
+  {
+    type: enumOf(['Server', 'Namespace', 'User', 'SourceAndObject']),
+    qps: positive,
+    burst: positive,
+    cacheSize: integer({ minimum: 0 }),
+  },
+  { required: ['type', 'qps', 'burst'] },
+);
+
+export const eventRateLimitSchema = named(
+  'event-rate-limit-configuration',
+  object(
+    {
+      kind: enumOf(['Configuration']),
+      apiVersion: enumOf(['eventratelimit.admission.k8s.io/v1alpha1']),
+      limits: array(eventLimit, { minItems: 1 }),
+    },
+    { required: ['kind', 'apiVersion', 'limits'] },
+  ),
 );

@@ -1,7 +1,14 @@
 /** Reads `--admission-control-config-file`: an AdmissionConfiguration whose plugin settings are inline or in separate files. */
 import { dirname, resolve } from 'node:path';
-import { fieldError, loadConfigurationFile, parseConfiguration, validate } from '@naru/component/configuration';
-import { admissionConfigSchema, pluginPathSchema } from './admission-config-schema.ts';
+import {
+  fieldError,
+  loadConfigurationFile,
+  parseConfiguration,
+  validate,
+  type NamedSchema,
+} from '@naru/component/configuration';
+import { admissionConfigSchema, eventRateLimitSchema, pluginPathSchema } from './admission-config-schema.ts';
+import type { EventLimit } from './event-rate-limit.ts';
 import { podSecurityConfigSchema } from './pod-security/pod-security-config-schema.ts';
 import { podSecurityConfigOf, type PodSecurityConfig } from './pod-security/pod-security-config.ts';
 
@@ -9,7 +16,8 @@ export const ADMISSION_CONFIG = 'admission-control-config-file';
 const source = `--${ADMISSION_CONFIG}`;
 
 export interface AdmissionConfig {
-  readonly podSecurity?: PodSecurityConfig;
+  readonly podSecurity?: PodSecurityConfig | undefined;
+  readonly eventLimits?: readonly EventLimit[] | undefined;
 }
 
 /** @throws UsageError that names the invalid field, or a plugin whose configuration is not supported. */
@@ -28,20 +36,25 @@ async function parseAdmissionConfig(text: string, configDir: string): Promise<Ad
     kind: 'AdmissionConfiguration',
     apiVersions: ['apiserver.config.k8s.io/v1', 'apiserver.config.k8s.io/v1alpha1'],
   });
-  for (const [i, { name }] of plugins.entries()) {
-    if (name !== 'PodSecurity')
+  const names = plugins.map(({ name }) => name);
+  for (const [i, name] of names.entries()) {
+    if (name !== 'PodSecurity' && name !== 'EventRateLimit')
       throw fieldError(source, `plugins[${i}].name`, `configuration of ${name} is not supported`);
-    if (i > 0) throw fieldError(source, `plugins[${i}].name`, `Duplicate value: ${JSON.stringify(name)}`);
+    if (names.indexOf(name) < i)
+      throw fieldError(source, `plugins[${i}].name`, `Duplicate value: ${JSON.stringify(name)}`);
   }
-  const [plugin] = plugins;
-  if (plugin === undefined) return {};
-  if (plugin.configuration !== undefined) {
-    const origin = { source, at: 'plugins[0].configuration' };
-    return { podSecurity: podSecurityConfigOf(validate(podSecurityConfigSchema, plugin.configuration, origin)) };
-  }
-  const { path } = validate(pluginPathSchema, { path: plugin.path }, { source, at: 'plugins[0]' });
-  const file = await loadConfigurationFile(ADMISSION_CONFIG, resolve(configDir, path), (own) =>
-    parseConfiguration(own, podSecurityConfigSchema, { flag: ADMISSION_CONFIG }),
-  );
-  return { podSecurity: podSecurityConfigOf(file) };
+  const read = async <T>(name: string, schema: NamedSchema<T>): Promise<T | undefined> => {
+    const i = names.indexOf(name);
+    const [plugin, at] = [plugins[i], `plugins[${i}]`];
+    if (plugin === undefined) return undefined;
+    if (plugin.configuration !== undefined)
+      return validate(schema, plugin.configuration, { source, at: `${at}.configuration` });
+    const { path } = validate(pluginPathSchema, { path: plugin.path }, { source, at });
+    return await loadConfigurationFile(ADMISSION_CONFIG, resolve(configDir, path), (own) =>
+      parseConfiguration(own, schema, { flag: ADMISSION_CONFIG }),
+    );
+  };
+  const podSecurity = await read('PodSecurity', podSecurityConfigSchema);
+  const eventLimits = (await read('EventRateLimit', eventRateLimitSchema))?.limits;
+  return { ...(podSecurity && { podSecurity: podSecurityConfigOf(podSecurity) }), ...(eventLimits && { eventLimits }) };
 }

@@ -26,6 +26,12 @@ import { validatingWebhooks } from './webhooks/validating-webhooks.ts';
 import type { WebhookClient } from '../webhook/webhook-client.ts';
 import { deviceAdminAccess } from './device-admin-access.ts';
 import { loopbackAddresses } from './loopback-addresses.ts';
+import { addonRestriction } from './addon-restriction.ts';
+import { alwaysPullImages } from './always-pull-images.ts';
+import { denyPrivileged } from './deny-privileged.ts';
+import { denyServiceExternalIps } from './deny-service-external-ips.ts';
+import { eventRateLimit } from './event-rate-limit.ts';
+import { ownerReferencesPermission } from './owner-references-permission.ts';
 
 interface AdmissionOptions {
   /** `--enable-admission-plugins`: plugins to enable in addition to the defaults. */
@@ -40,6 +46,8 @@ interface AdmissionOptions {
   readonly authorizer?: ObservingAuthorizer;
   /** `--allowed-loopback-cidrs`, with its default resolved. */
   readonly allowedLoopbackCidrs?: readonly string[];
+  /** `--allow-privileged`. Default true. */
+  readonly allowsPrivileged?: boolean | undefined;
   readonly webhooks: WebhookClient;
   readonly clock: Clock;
   readonly random: () => number;
@@ -54,16 +62,12 @@ interface Entry<Plugin = AdmissionPlugin> {
 const unimplementedPlugins: ReadonlySet<string> = new Set([
   'AlwaysAdmit',
   'AlwaysDeny',
-  'AlwaysPullImages',
   'ClusterTrustBundleAttest',
-  'DenyServiceExternalIPs',
-  'EventRateLimit',
   'ExtendedResourceToleration',
   'ImagePolicyWebhook',
   'LimitPodHardAntiAffinityTopology',
   'NamespaceAutoProvision',
   'NamespaceExists',
-  'OwnerReferencesPermissionEnforcement',
   'PodNodeSelector',
   'PodTolerationRestriction',
 ]);
@@ -99,17 +103,21 @@ function inTreePlugins(options: AdmissionOptions): readonly Entry[] {
     { plugin: serviceAccountPlugin({ mountTokens: mountServiceAccountTokens, clock, random }), isDefault: true },
     { plugin: nodeRestriction(authorizer), isDefault: true },
     { plugin: taintNodesByCondition, isDefault: true },
+    { plugin: alwaysPullImages, isDefault: false },
     { plugin: podSecurity(options.config?.podSecurity), isDefault: true },
     { plugin: priority, isDefault: true },
     { plugin: defaultTolerationSeconds, isDefault: true },
+    { plugin: eventRateLimit(options.config?.eventLimits ?? [], clock), isDefault: false },
     { plugin: defaultStorageClass, isDefault: true },
     { plugin: storageObjectInUseProtection, isDefault: true },
+    { plugin: ownerReferencesPermission(authorizer), isDefault: false },
     { plugin: persistentVolumeClaimResize, isDefault: true },
     { plugin: runtimeClass, isDefault: true },
     { plugin: certificateApproval(authorizer), isDefault: true },
     { plugin: certificateSigning(authorizer), isDefault: true },
     { plugin: certificateSubjectRestriction, isDefault: true },
     { plugin: defaultIngressClass, isDefault: true },
+    { plugin: denyServiceExternalIps, isDefault: false },
     { plugin: podTopologyLabels, isDefault: true },
   ];
 }
@@ -135,6 +143,10 @@ export function createAdmissionPlugins(options: AdmissionOptions): readonly Admi
         `${JSON.stringify(name)} in enable-admission-plugins and disable-admission-plugins overlapped`,
       );
   }
+  if (enable.includes('EventRateLimit') && options.config?.eventLimits === undefined)
+    throw new UsageError(
+      'enable-admission-plugins: EventRateLimit needs its limits in --admission-control-config-file',
+    );
   const on = <Plugin extends { readonly name: string }>(entries: readonly Entry<Plugin>[]): readonly Plugin[] =>
     entries
       .filter(({ plugin, isDefault }) => (isDefault || enable.includes(plugin.name)) && !disable.includes(plugin.name))
@@ -142,6 +154,8 @@ export function createAdmissionPlugins(options: AdmissionOptions): readonly Admi
   const checks = [
     loopbackAddresses(options.allowedLoopbackCidrs ?? []),
     deviceAdminAccess,
+    addonRestriction,
+    ...(options.allowsPrivileged === false ? [denyPrivileged] : []),
     ...(options.authorizer === undefined ? [] : [rbacEscalation(options.authorizer)]),
   ];
   return [...checks, ...on(inTree), withReinvocation(on(inTree), on(mutations)), ...on(validations)];

@@ -18,6 +18,8 @@ const pathOf = ({ resource, group }: Resource): readonly string[] | undefined =>
 
 export const hasPodTemplate = (resource: Resource): boolean => pathOf(resource) !== undefined;
 
+export const podSpecPathOf = (resource: Resource): string => [...(pathOf(resource) ?? []), 'spec'].join('.');
+
 /** A workload's pod template. A pod is its own template. */
 export function podTemplateOf(resource: Resource, object: UnstructuredObject | undefined): PodTemplate | undefined {
   let at: unknown = object;

@@ -1,6 +1,6 @@
 /** Writes audit events, one per line, to a rotated file or to stdout. */
 import { createWriteStream, type WriteStream } from 'node:fs';
-import { readdir, rename, stat, unlink } from 'node:fs/promises';
+import { appendFile, mkdir, readdir, rename, stat, unlink } from 'node:fs/promises';
 import { basename, dirname, extname, join } from 'node:path';
 import type { Clock, Logger } from '@naru/component';
 
@@ -22,6 +22,13 @@ const MEGABYTE = 1024 * 1024;
 const DEFAULT_MEGABYTES = 100;
 /** Size limit of the write buffer. Further events are dropped, and their count is logged. */
 const PENDING_BYTES_MAX = 64 * MEGABYTE;
+
+/** Creates the log file and its directory if they are missing. @throws Error if the file cannot be written */
+export async function ensureLogFile(path: string): Promise<void> {
+  if (path === '-') return;
+  await mkdir(dirname(path), { recursive: true, mode: 0o700 });
+  await appendFile(path, '', { mode: 0o600 });
+}
 
 export class AuditLog implements AsyncDisposable {
   readonly #options: AuditLogOptions;
@@ -73,10 +80,8 @@ export class AuditLog implements AsyncDisposable {
   async #append(line: string): Promise<void> {
     const { path } = this.#options;
     if (this.#stream === undefined) {
-      this.#size = await stat(path).then(
-        ({ size }) => size,
-        () => 0,
-      );
+      await ensureLogFile(path);
+      this.#size = (await stat(path)).size;
       this.#open(path);
     }
     const bytes = Buffer.byteLength(line);

@@ -1,4 +1,5 @@
 /** Parses and evaluates the audit Policy (audit.k8s.io/v1) of `--audit-policy-file`. */
+import { isDns1123Subdomain } from '@naru/api';
 import { fieldError, parseConfiguration, type ValueOf } from '@naru/component/configuration';
 import type { UserInfo } from '../authentication/authenticator.ts';
 import type { RequestInfo } from '../request/request-info.ts';
@@ -68,7 +69,9 @@ function matchesResource({ namespaces = [], resources = [] }: PolicyRule, info: 
       (each) =>
         each === '*' ||
         each === full ||
-        (subresource !== '' && (each === `${resource}/*` || each === `*/${subresource}`)),
+        // As upstream, and unlike in RBAC, this matches the resource itself too.
+        each === `${resource}/*` ||
+        (subresource !== '' && each === `*/${subresource}`),
     );
   });
 }
@@ -85,12 +88,25 @@ export function parseAuditPolicy(text: string): AuditPolicy {
   });
   const { rules = [] } = policy;
   if (rules.length === 0) throw fieldError(`--${FLAG}`, 'rules', 'loaded illegal policy with 0 rules');
-  for (const [i, { nonResourceURLs = [], resources = [], namespaces = [] }] of rules.entries())
-    if (nonResourceURLs.length > 0 && (resources.length > 0 || namespaces.length > 0))
-      throw fieldError(
-        `--${FLAG}`,
-        `rules[${i}]`,
-        'rules cannot apply to both regular resources and non-resource URLs',
-      );
+  for (const [i, rule] of rules.entries()) {
+    const error = ruleError(rule);
+    if (error !== undefined) throw fieldError(`--${FLAG}`, `rules[${i}]`, error);
+  }
   return new AuditPolicy(policy);
+}
+
+/** Upstream's checks. Such a rule would match other requests than it seems to. */
+function ruleError({ nonResourceURLs = [], resources = [], namespaces = [] }: PolicyRule): string | undefined {
+  if (nonResourceURLs.length > 0 && (resources.length > 0 || namespaces.length > 0))
+    return 'rules cannot apply to both regular resources and non-resource URLs';
+  for (const url of nonResourceURLs.filter((each) => each !== '*')) {
+    if (!url.startsWith('/')) return "non-resource URL rules must begin with a '/' character";
+    if (url.slice(0, -1).includes('*')) return "non-resource URL wildcards '*' must be the final character of the rule";
+  }
+  for (const { group = '', resources: names = [], resourceNames = [] } of resources) {
+    if (group !== '' && isDns1123Subdomain(group).length > 0)
+      return `group ${JSON.stringify(group)} must be the name of an API group, without a version or wildcard`;
+    if (resourceNames.length > 0 && names.length === 0) return 'using resourceNames requires at least one resource';
+  }
+  return undefined;
 }

@@ -1,16 +1,16 @@
 /** Builds the audit events (audit.k8s.io/v1) of requests. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { isIP } from 'node:net';
-import { TLSSocket } from 'node:tls';
-import { formatMicroTime, parseJson } from '@naru/api';
+import { formatMicroTime, isJsonObject, type ObjectMeta, type Status } from '@naru/api';
 import type { Clock, Environment } from '@naru/component';
 import type { UserInfo } from '../authentication/authenticator.ts';
 import type { RequestInfo } from '../request/request-info.ts';
 import type { AuditLog } from './audit-log.ts';
 import type { AuditDecision, AuditPolicy, AuditStage } from './audit-policy.ts';
 
-/** Larger request and response bodies are omitted from audit events. */
-const BODY_BYTES_MAX = 3 * 1024 * 1024;
+const USER_AGENT_LENGTH_MAX = 1024;
+/** The event of a response that carries its object to the auditor. */
+const responseObjectEvent = Symbol('response object');
 
 export interface AuditedRequest {
   readonly info: RequestInfo;
@@ -23,16 +23,27 @@ export interface AuditedRequest {
 export interface AuditEntry {
   annotate(key: string, value: string): void;
   setImpersonatedUser(user: UserInfo): void;
-  /**
-   * Records the JSON request body and the response body, as far as the audit level allows. Call it only for this server's own API
-   * objects: proxied bodies can hold arbitrary data.
-   */
-  recordBodies(body: Buffer | undefined): void;
+  /** Completes `objectRef` from the request's object. */
+  setObjectMeta(metadata: ObjectMeta): void;
+  /** `object` is called only if the audit level includes the request. */
+  setRequestObject(object: () => unknown): void;
 }
 
-interface Bodies {
+/**
+ * Passes the API object of a response to the request's audit entry. `object` is called only if the audit level includes the
+ * response; it returns undefined if the object is too large to log. Proxied bodies are never logged.
+ */
+export function auditResponse(response: ServerResponse, object: Status | (() => unknown)): void {
+  response.emit(responseObjectEvent, object);
+}
+
+/** The fields of an event that become known while the request is served. */
+interface Details {
+  impersonatedUser?: object;
+  objectRef?: object;
   requestObject?: unknown;
   responseObject?: unknown;
+  annotations?: Record<string, string>;
 }
 
 export class Auditor {
@@ -56,47 +67,40 @@ export class Auditor {
     const { info, response, longRunning } = request;
     const decision = this.#policy.decide(info, user);
     if (decision.level === 'None') return undefined;
-    const annotations: Record<string, string> = {};
-    const bodies: Bodies = {};
-    let impersonated: UserInfo | undefined;
+    const { level, omitManagedFields } = decision;
+    const details: Details = {};
+    let status: Status | undefined;
     const write = this.#writer(request, decision, user);
-    const log = (stage: AuditStage, more: object = {}): void =>
-      write(stage, {
-        ...(impersonated === undefined ? {} : { impersonatedUser: userOf(impersonated) }),
-        ...more,
-        ...(Object.keys(annotations).length === 0 ? {} : { annotations }),
-      });
-    log('RequestReceived');
-    if (longRunning)
-      onceStarted(response, () => log('ResponseStarted', { ...bodies, responseStatus: statusOf(response, undefined) }));
-    response.once('close', () => {
-      const clean = cleaned(bodies, decision);
-      log('ResponseComplete', { ...clean, responseStatus: statusOf(response, bodies.responseObject) });
+    const shown = (object: unknown): unknown => (omitManagedFields ? withoutManagedFields(object) : object);
+    const annotate = (key: string, value: string): void => void ((details.annotations ??= {})[key] = value);
+    response.on(responseObjectEvent, (object: Parameters<typeof auditResponse>[1]) => {
+      if (typeof object !== 'function') status = object;
+      if (level !== 'RequestResponse') return;
+      details.responseObject = shown(typeof object === 'function' ? object() : object);
+      if (details.responseObject === undefined) annotate('audit.k8s.io/truncated', 'true');
     });
+    const log = (stage: AuditStage): void => write(stage, { ...details, responseStatus: statusOf(response, status) });
+    write('RequestReceived', {});
+    if (longRunning) onceStarted(response, () => log('ResponseStarted'));
+    response.once('close', () => log('ResponseComplete'));
     return {
-      annotate: (key, value) => {
-        annotations[key] = value;
-      },
-      setImpersonatedUser: (other) => {
-        impersonated = other;
-      },
-      recordBodies: (body) => {
-        if (decision.level === 'Metadata') return;
-        if (body !== undefined && body.length <= BODY_BYTES_MAX) bodies.requestObject = parsed(body);
-        if (decision.level === 'RequestResponse')
-          captureResponse(response, (object) => (bodies.responseObject = object));
+      annotate,
+      setImpersonatedUser: (other) => void (details.impersonatedUser = userOf(other)),
+      setObjectMeta: (metadata) => void (details.objectRef = referenceOf(info, metadata)),
+      setRequestObject: (object) => {
+        if (level !== 'Metadata') details.requestObject = info.verb === 'patch' ? object() : shown(object());
       },
     };
   }
 
   /** Logs a request that was rejected before or by authentication, as a single ResponseStarted event. */
-  logRejected(request: AuditedRequest, message: string): void {
+  logRejected(request: AuditedRequest): void {
     const { info, response } = request;
     const decision = this.#policy.decide(info, unknownUser);
     if (decision.level === 'None') return;
     const write = this.#writer(request, decision, unknownUser);
-    onceStarted(response, () =>
-      write('ResponseStarted', { responseStatus: { ...statusOf(response, undefined), message } }),
+    response.once(responseObjectEvent, (status: Status) =>
+      write('ResponseStarted', { responseStatus: { ...statusOf(response, status), code: status.code } }),
     );
   }
 
@@ -108,6 +112,11 @@ export class Auditor {
     const given = raw.headers['audit-id'];
     const auditID = typeof given === 'string' && given !== '' ? given : this.#uuid();
     if (!response.headersSent) response.setHeader('audit-id', auditID);
+    const { 'user-agent': agent = '' } = raw.headers;
+    const userAgent =
+      agent.length > USER_AGENT_LENGTH_MAX ? `${agent.slice(0, USER_AGENT_LENGTH_MAX)}...TRUNCATED` : agent;
+    // The address is unknown once the connection has closed.
+    const sourceIPs = sourcesOf(raw);
     const received = formatMicroTime(this.#clock.now());
     return (stage, more) => {
       if (omitStages.has(stage)) return;
@@ -120,9 +129,9 @@ export class Auditor {
         requestURI: raw.url ?? '',
         verb: info.verb,
         user: userOf(user),
-        sourceIPs: sourcesOf(raw),
-        ...(raw.headers['user-agent'] === undefined ? {} : { userAgent: raw.headers['user-agent'] }),
-        ...(info.isResourceRequest ? { objectRef: referenceOf(info) } : {}),
+        sourceIPs,
+        ...(userAgent === '' ? {} : { userAgent }),
+        ...(info.isResourceRequest ? { objectRef: referenceOf(info, {}) } : {}),
         requestReceivedTimestamp: received,
         stageTimestamp: formatMicroTime(this.#clock.now()),
         ...more,
@@ -134,81 +143,60 @@ export class Auditor {
 /** The user in audit events of unauthenticated requests. */
 const unknownUser: UserInfo = { name: '', groups: [] };
 
-/** The source IPs of a request: X-Forwarded-For, X-Real-IP, then the peer address. */
+/** The source IPs of a request: X-Forwarded-For, X-Real-IP, and last the peer's address, which alone a client cannot forge. */
 function sourcesOf({ headers, socket }: IncomingMessage): string[] {
-  const forwarded = [headers['x-forwarded-for'] ?? []].flat().flatMap((each) => each.split(','));
-  const real = [headers['x-real-ip'] ?? []].flat();
-  const sources = [...forwarded, ...real, socket.remoteAddress ?? ''].map((each) => each.trim());
-  return [...new Set(sources.filter((each) => isIP(each) !== 0))];
+  const addressesIn = (value: unknown): string[] =>
+    (typeof value === 'string' ? value : '')
+      .split(',')
+      .map((each) => each.trim().replace(/^::ffff:(?=.*\.)/u, ''))
+      .filter((each) => isIP(each) !== 0);
+  const sources = addressesIn(headers['x-forwarded-for']);
+  sources.push(...addressesIn(headers['x-real-ip']).filter((each) => !sources.includes(each)));
+  return [...sources, ...addressesIn(socket.remoteAddress).filter((each) => each !== sources.at(-1))];
 }
 
-/** The audit message for a failed authentication. It lists the kinds of credentials that the request carried. */
-export function attemptedAuthentication({ headers, socket }: IncomingMessage): string {
-  const attempted = [
-    ...(/^basic /iu.test(headers.authorization ?? '') ? ['basic'] : []),
-    ...(/^bearer /iu.test(headers.authorization ?? '') ? ['bearer'] : []),
-    ...(socket instanceof TLSSocket && socket.getPeerX509Certificate() !== undefined ? ['x509'] : []),
-  ];
-  return attempted.length === 0
-    ? 'Authentication failed, no credentials provided'
-    : `Authentication failed, attempted: ${attempted.join(', ')}`;
+/** Drops the empty fields, as Go's `omitempty` does. */
+function present(fields: Readonly<Record<string, unknown>>): object {
+  const isEmpty = (value: unknown): boolean =>
+    value === undefined || value === '' || (Array.isArray(value) && value.length === 0);
+  return Object.fromEntries(Object.entries(fields).filter(([, value]) => !isEmpty(value)));
 }
 
 function userOf({ name, uid, groups, extra }: UserInfo): object {
-  return {
-    username: name,
-    ...(uid === undefined || uid === '' ? {} : { uid }),
-    ...(groups.length === 0 ? {} : { groups }),
-    ...(extra === undefined ? {} : { extra }),
-  };
+  return present({ username: name, uid, groups, extra });
 }
 
-function referenceOf({ group, version, resource, namespace, name, subresource }: RequestInfo): object {
-  return {
+function referenceOf(info: RequestInfo, { namespace, name, uid, resourceVersion }: ObjectMeta): object {
+  const { group: apiGroup, version: apiVersion, resource, subresource } = info;
+  return present({
     resource,
-    ...(namespace === '' ? {} : { namespace }),
-    ...(name === '' ? {} : { name }),
-    ...(group === '' ? {} : { apiGroup: group }),
-    apiVersion: version,
-    ...(subresource === '' ? {} : { subresource }),
-  };
+    namespace: info.namespace || namespace,
+    name: info.name || name,
+    uid,
+    apiGroup,
+    apiVersion,
+    resourceVersion,
+    subresource,
+  });
 }
 
-function statusOf({ statusCode }: ServerResponse, body: unknown): object {
-  const { kind, status, message, reason } = (body ?? {}) as Record<string, unknown>;
-  return { metadata: {}, ...(kind === 'Status' ? { status, message, reason } : {}), code: statusCode };
+function statusOf({ statusCode }: ServerResponse, body: Status | undefined): object {
+  const { status, message, reason, details } = body ?? {};
+  return { metadata: {}, ...present({ status, message, reason, details }), code: statusCode };
 }
 
-function parsed(body: Buffer): unknown {
-  try {
-    return parseJson(body.toString());
-  } catch {
-    // Omit the invalid body from the event. The handler rejects the request.
-    return undefined;
-  }
-}
-
-function cleaned<T extends object>(bodies: T, { omitManagedFields }: AuditDecision): T {
-  if (!omitManagedFields) return bodies;
-  return parseJson(JSON.stringify(bodies, (key, value: unknown) => (key === 'managedFields' ? undefined : value))) as T;
-}
-
-/** Captures an uncompressed JSON response body that is written by a single `end` call. Streamed responses are not captured. */
-function captureResponse(response: ServerResponse, keep: (body: unknown) => void): void {
-  const end = response.end.bind(response) as (...args: unknown[]) => ServerResponse;
-  response.end = ((...args: unknown[]) => {
-    const [chunk] = args;
-    const isJson = String(response.getHeader('content-type') ?? '').startsWith('application/json');
-    const isPlain = response.getHeader('content-encoding') === undefined;
-    if (
-      isJson &&
-      isPlain &&
-      (typeof chunk === 'string' || chunk instanceof Uint8Array) &&
-      chunk.length <= BODY_BYTES_MAX
-    )
-      keep(parsed(Buffer.from(chunk as Uint8Array)));
-    return end(...args);
-  }) as typeof response.end;
+/** Removes managedFields from an object, the items of a list or the rows of a Table, without modifying them. */
+function withoutManagedFields(value: unknown): unknown {
+  if (!isJsonObject(value)) return value;
+  const copy: Record<string, unknown> = { ...value };
+  const { metadata, items, rows, kind } = value;
+  if (isJsonObject(metadata)) copy['metadata'] = { ...metadata, managedFields: undefined };
+  if (Array.isArray(items)) copy['items'] = items.map(withoutManagedFields);
+  if (kind === 'Table' && Array.isArray(rows))
+    copy['rows'] = rows.map((row) =>
+      isJsonObject(row) ? { ...row, object: withoutManagedFields(row['object']) } : row,
+    );
+  return copy;
 }
 
 function onceStarted(response: ServerResponse, onStart: () => void): void {

@@ -1,6 +1,6 @@
 import { jsonSchema } from '@naru/component/configuration';
 
-const { anything, array, boolean, enumOf, named, nonEmptyString, object, string, strings } = jsonSchema;
+const { anything, array, boolean, enumOf, named, nonEmptyString, object, string } = jsonSchema;
 
 /** Upstream's limit on JWT authenticators. */
 const ISSUERS_MAX = 64;
@@ -10,7 +10,7 @@ const issuer = object(
     url: nonEmptyString,
     discoveryURL: nonEmptyString,
     certificateAuthority: string,
-    audiences: strings,
+    audiences: array(nonEmptyString, { uniqueItems: true }),
     audienceMatchPolicy: enumOf(['MatchAny']),
     egressSelectorType: anything,
   },

@@ -1,6 +1,7 @@
 /** Parses the AuthenticationConfiguration of `--authentication-config`. Its JWT issuers are reloaded when the file changes. */
 import { celEnvironment, CelError, type CelProgram, compileCel } from '@naru/cel';
 import { fieldError, parseConfiguration, type ConfigurationFile, type ValueOf } from '@naru/component/configuration';
+import { certificatesOf } from '@naru/component';
 import {
   authenticationConfigSchema,
   type authenticator,
@@ -9,6 +10,7 @@ import {
 } from './authentication-config-schema.ts';
 import { claimMapping, type ClaimMappings, type ClaimRule, type ClaimSource } from './claim-mapping.ts';
 import { oidcAlgorithms, type OidcOptions } from './oidc-authenticator.ts';
+import { compileCondition } from '../webhook/typed-expression.ts';
 
 export const AUTHENTICATION_CONFIG = 'authentication-config';
 
@@ -73,10 +75,16 @@ function readAuthenticator(given: Authenticator, at: string, ownIssuers: readonl
     userRules: userValidationRules.map((rule, i) => readRule(rule, `${at}.userValidationRules[${i}]`, 'user')),
   };
   requireVerifiedEmail(`${at}.claimMappings`, options);
+  for (const [field, rules] of Object.entries({ claimValidationRules, userValidationRules })) {
+    const keys = rules.map((rule: ValueOf<typeof claimRule>) => JSON.stringify(rule.claim ?? rule.expression));
+    const i = keys.findIndex((key, index) => keys.indexOf(key) < index);
+    if (i !== -1) throw invalid(`${at}.${field}[${i}]`, `Duplicate value: ${keys[i]}`);
+  }
   return {
     ...readIssuer(issuer, `${at}.issuer`, ownIssuers),
     signingAlgs: oidcAlgorithms,
     mapClaims: claimMapping(options),
+    groupsClaim: claimMappings.groups?.claim,
   };
 }
 
@@ -96,6 +104,11 @@ function readIssuer(
     throw invalid(`${at}.audiences`, 'Required value: at least one jwt.issuer.audiences is required');
   if (audiences.length > 1 && issuer.audienceMatchPolicy === undefined)
     throw invalid(`${at}.audienceMatchPolicy`, 'Required value');
+  try {
+    if (ca !== undefined && ca !== '') certificatesOf(ca);
+  } catch (error) {
+    throw invalid(`${at}.certificateAuthority`, `Invalid value: ${(error as Error).message}`);
+  }
   const egressSelectorType = issuer.egressSelectorType === '' ? undefined : (issuer.egressSelectorType ?? undefined);
   return { issuerUrl, discoveryUrl, audiences, ca: ca === '' ? undefined : ca, egressSelectorType };
 }
@@ -103,7 +116,7 @@ function readIssuer(
 function checkHttpsUrl(url: string, at: string): void {
   const parsed = URL.canParse(url) ? new URL(url) : undefined;
   if (parsed?.protocol !== 'https:') throw invalidValue(at, url, 'URL scheme must be https');
-  if (parsed.username !== '' || parsed.search !== '' || parsed.hash !== '')
+  if (parsed.username + parsed.password !== '' || parsed.search !== '' || parsed.hash !== '')
     throw invalidValue(at, url, 'URL must not contain a username, a query or a fragment');
 }
 
@@ -155,11 +168,14 @@ function readRule(rule: ValueOf<typeof claimRule>, at: string, variable: 'claims
     return { claim, requiredValue };
   }
   if (expression === undefined) throw invalid(`${at}.expression`, 'Required value');
+  if (requiredValue !== '')
+    throw invalid(`${at}.requiredValue`, 'Invalid value: may not be specified when expression is set');
   return { program: compile(expression, `${at}.expression`, variable, 'bool'), message: message ?? '' };
 }
 
 function compile(expression: string, at: string, variable: string, type?: string): CelProgram {
   try {
+    if (variable === 'user') return compileCondition(expression, variable, 'V1UserInfo');
     return compileCel(celEnvironment([variable]), expression, type);
   } catch (error) {
     if (!(error instanceof CelError)) throw error;
@@ -173,7 +189,7 @@ function requireVerifiedEmail(
   { mappings, claimRules }: { readonly mappings: ClaimMappings; readonly claimRules: readonly ClaimRule[] },
 ): void {
   const { username, extra } = mappings;
-  if (!('program' in username) || !/\bclaims\.email\b/u.test(username.program.expression)) return;
+  if (!('program' in username) || !/\bclaims\s*\.\??email\b/u.test(username.program.expression)) return;
   const rules = claimRules.flatMap((rule) => ('program' in rule ? [rule.program] : []));
   const programs = [username.program, ...extra.map(({ program }) => program), ...rules];
   if (programs.some(({ expression }) => /\bclaims\.\??email_verified\b/u.test(expression))) return;

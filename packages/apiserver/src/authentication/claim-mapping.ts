@@ -43,8 +43,10 @@ export function claimMapping({ mappings, claimRules, userRules }: ClaimMappingOp
     const uid = mappings.uid === undefined ? '' : stringOf(mappings.uid, claims, variables);
     const groups = mappings.groups === undefined ? [] : stringsOf(mappings.groups, claims, variables);
     const extra: Record<string, readonly string[]> = {};
+    const { jti } = claims;
+    if (typeof jti === 'string' && jti !== '') extra['authentication.kubernetes.io/credential-id'] = [`JTI=${jti}`];
     for (const { key, program } of mappings.extra) {
-      const values = stringList(valueOf(program, variables), key);
+      const values = stringList(valueOf(program, variables), key).filter((each) => each !== '');
       if (values.length > 0) extra[key] = values;
     }
     const user = {
@@ -103,7 +105,8 @@ function stringOf(source: ClaimSource, claims: Claims, variables: Variables): st
 }
 
 function stringsOf(source: ClaimSource, claims: Claims, variables: Variables): readonly string[] {
-  if ('program' in source) return stringList(valueOf(source.program, variables), 'groups');
+  if ('program' in source)
+    return stringList(valueOf(source.program, variables), 'groups').filter((each) => each !== '');
   return stringList(claims[source.claim], source.claim).map((each) => source.prefix + each);
 }
 

@@ -120,8 +120,10 @@ class UnionAuthenticator implements ClusterAuthenticator {
   }
 }
 
+/** Adds the group system:authenticated, unless the authenticator has said that the user is anonymous. */
 function authenticated(user: UserInfo): UserInfo {
-  return user.groups.includes('system:authenticated')
-    ? user
-    : { ...user, groups: [...user.groups, 'system:authenticated'] };
+  const { name, groups } = user;
+  const isDecided =
+    name === anonymous.name || groups.includes('system:authenticated') || groups.includes('system:unauthenticated');
+  return isDecided ? user : { ...user, groups: [...groups, 'system:authenticated'] };
 }

@@ -1,17 +1,11 @@
-/** Authenticates OIDC ID tokens. Signing keys come from the issuer's discovery document (OpenID Connect Discovery 1.0). */
-import { createHash, createPublicKey, type JsonWebKey, type KeyObject } from 'node:crypto';
-import {
-  decodeJwt,
-  ExpiringCache,
-  isJwtSignedBy,
-  trustedAuthorities,
-  type Claims,
-  type Clock,
-  type Logger,
-} from '@naru/component';
-import { Agent, request } from 'undici';
+/** Authenticates OIDC ID tokens. */
+import { createHash } from 'node:crypto';
+import { isJsonObject } from '@naru/api';
+import { decodeJwt, ExpiringCache, trustedAuthorities, type Claims, type Clock, type Logger } from '@naru/component';
+import { Agent } from 'undici';
 import type { UserInfo } from './authenticator.ts';
 import { ClaimError, type MapClaims } from './claim-mapping.ts';
+import { fetchText, OidcIssuer } from './oidc-issuer.ts';
 
 export interface OidcOptions {
   readonly issuerUrl: string;
@@ -20,6 +14,8 @@ export interface OidcOptions {
   /** A token's `aud` claim must contain one of these audiences. */
   readonly audiences: readonly string[];
   readonly mapClaims: MapClaims;
+  /** The claim with the groups, which a token may have as a distributed claim. */
+  readonly groupsClaim?: string | undefined;
   readonly signingAlgs: readonly string[];
   /** CA bundle in PEM that verifies the issuer. Default: the system's trusted CAs. */
   readonly ca: string | undefined;
@@ -43,16 +39,10 @@ export const oidcAlgorithms: readonly string[] = [
 /** How long a successful authentication is cached, as upstream. */
 const CACHE_TTL_MS = 10_000;
 const TOKENS_MAX = 4096;
-/** Minimum interval between JWKS fetches, which tokens signed by unknown keys trigger. */
-const REFRESH_INTERVAL_MS = 10_000;
-const TIMEOUT_MS = 30_000;
-const RESPONSE_BYTES_MAX = 1024 * 1024;
-
-interface IssuerKey {
-  readonly kid: string | undefined;
-  readonly alg: string | undefined;
-  readonly key: KeyObject;
-}
+/** How far `nbf` may be ahead of this server's clock, as upstream. */
+const CLOCK_SKEW_SECONDS = 60;
+/** The number of issuers of distributed claims whose keys are kept. */
+const CLAIM_ISSUERS_MAX = 16;
 
 export class OidcAuthenticator {
   readonly #options: OidcOptions;
@@ -60,9 +50,8 @@ export class OidcAuthenticator {
   readonly #logger: Logger;
   readonly #agent: Agent;
   readonly #cache: ExpiringCache<UserInfo | undefined>;
-  #keys: readonly IssuerKey[] = [];
-  #refreshing: Promise<void> | undefined;
-  #refreshedMs = -Infinity;
+  readonly #issuer: OidcIssuer;
+  readonly #claimIssuers = new Map<string, OidcIssuer>();
 
   constructor(options: OidcOptions, { clock, logger }: { readonly clock: Clock; readonly logger: Logger }) {
     this.#options = options;
@@ -70,105 +59,70 @@ export class OidcAuthenticator {
     this.#logger = logger;
     this.#agent = new Agent({ connect: trustedAuthorities(options.ca) });
     this.#cache = new ExpiringCache(clock, TOKENS_MAX);
+    this.#issuer = new OidcIssuer(options.issuerUrl, this.#agent, options.discoveryUrl);
   }
 
   /** Returns the token's user, or undefined if the token is invalid or from another issuer. */
   async authenticateToken(token: string): Promise<UserInfo | undefined> {
-    const decoded = decodeJwt(token);
-    if (decoded?.claims['iss'] !== this.#options.issuerUrl) return undefined;
+    const claims = decodeJwt(token)?.claims;
+    if (claims?.['iss'] !== this.#options.issuerUrl) return undefined;
     const key = createHash('sha256').update(token).digest('base64');
     const nowMs = this.#clock.now();
+    const userOf = async (): Promise<UserInfo | undefined> =>
+      (await this.#isValid(token, this.#issuer)) ? this.#options.mapClaims(await this.#withGroups(claims)) : undefined;
     try {
-      return await this.#cache.get(
-        key,
-        async () => ((await this.#isSigned(token, decoded.header)) ? this.#userOf(decoded.claims) : undefined),
-        (user) => (user === undefined ? 0 : Math.min(CACHE_TTL_MS, Number(decoded.claims['exp']) * 1000 - nowMs)),
+      return await this.#cache.get(key, userOf, (user) =>
+        user === undefined ? 0 : Math.min(CACHE_TTL_MS, Number(claims['exp']) * 1000 - nowMs),
       );
     } catch (error) {
-      this.#logger.warn({ err: error }, 'failed to fetch the signing keys of the OIDC issuer');
+      if (error instanceof ClaimError)
+        this.#logger.info({ why: error.message }, 'rejected an OIDC token because of its claims');
+      else this.#logger.warn({ err: error }, 'failed to fetch the signing keys or claims of the OIDC issuer');
       return undefined;
     }
   }
 
-  async #isSigned(token: string, { alg, kid }: Claims): Promise<boolean> {
-    if (typeof alg !== 'string' || !oidcAlgorithms.includes(alg) || !this.#options.signingAlgs.includes(alg))
-      return false;
-    const candidates = (): KeyObject[] =>
-      this.#keys
-        .filter((each) => kid === undefined || each.kid === undefined || each.kid === kid)
-        .filter((each) => each.alg === undefined || each.alg === alg)
-        .map((each) => each.key);
-    const known = this.#keys;
-    if (await isJwtSignedBy(token, candidates(), alg)) return true;
-    // The issuer may have rotated its keys, and another request may have fetched them during the verification.
-    const hasNewKeys = this.#keys !== known || (await this.#refresh());
-    return hasNewKeys && (await isJwtSignedBy(token, candidates(), alg));
-  }
-
-  /** Fetches the issuer's keys. Returns false if the last fetch was too recent. */
-  async #refresh(): Promise<boolean> {
-    if (this.#refreshing === undefined) {
-      if (this.#clock.monotonic() - this.#refreshedMs < REFRESH_INTERVAL_MS) return false;
-      this.#refreshing = this.#fetchKeys().finally(() => {
-        this.#refreshedMs = this.#clock.monotonic();
-        this.#refreshing = undefined;
-      });
-    }
-    await this.#refreshing;
-    return true;
-  }
-
-  async #fetchKeys(): Promise<void> {
-    const { issuerUrl, discoveryUrl } = this.#options;
-    const wellKnown = `${issuerUrl.replace(/\/$/u, '')}/.well-known/openid-configuration`;
-    const { issuer, jwks_uri: uri } = (await this.#get(discoveryUrl ?? wellKnown)) as {
-      issuer?: string;
-      jwks_uri?: string;
-    };
-    if (issuer !== issuerUrl)
-      throw new Error(`oidc: issuer did not match the issuer returned by provider, expected "${issuerUrl}"`);
-    const { keys = [] } = (await this.#get(uri ?? '')) as { keys?: readonly JsonWebKey[] };
-    this.#keys = keys.flatMap((jwk) => {
-      const { kid, alg, use } = jwk as { kid?: string; alg?: string; use?: string };
-      if (use !== undefined && use !== 'sig') return [];
-      try {
-        return [{ kid, alg, key: createPublicKey({ key: jwk, format: 'jwk' }) }];
-      } catch {
-        // Skip key types that Node cannot import. No supported algorithm uses them.
-        return [];
-      }
-    });
-  }
-
-  async #get(url: string): Promise<unknown> {
-    const { statusCode, body } = await request(url, {
-      dispatcher: this.#agent,
-      signal: AbortSignal.timeout(TIMEOUT_MS),
-    });
-    const chunks: Buffer[] = [];
-    let bytes = 0;
-    for await (const chunk of body as AsyncIterable<Buffer>) {
-      bytes += chunk.length;
-      if (bytes > RESPONSE_BYTES_MAX) throw new Error(`the response from ${url} is too large`);
-      chunks.push(chunk);
-    }
-    if (statusCode !== 200) throw new Error(`${url} returned status ${statusCode}`);
-    return JSON.parse(Buffer.concat(chunks).toString());
-  }
-
-  #userOf(claims: Claims): UserInfo | undefined {
-    const { audiences, mapClaims } = this.#options;
+  /** Checks a token's audience, validity period and signature. */
+  async #isValid(token: string, issuer: OidcIssuer): Promise<boolean> {
+    const { audiences, signingAlgs } = this.#options;
+    const { header: { alg, kid } = {}, claims: { aud, exp, nbf } = {} } = decodeJwt(token) ?? {};
+    if (typeof alg !== 'string' || !oidcAlgorithms.includes(alg) || !signingAlgs.includes(alg)) return false;
+    if (![aud].flat().some((each) => typeof each === 'string' && audiences.includes(each))) return false;
     const now = this.#clock.now() / 1000;
-    const { aud, exp, nbf } = claims;
-    if (![aud].flat().some((each) => typeof each === 'string' && audiences.includes(each))) return undefined;
-    if (typeof exp !== 'number' || now >= exp || (typeof nbf === 'number' && now < nbf)) return undefined;
-    try {
-      return mapClaims(claims);
-    } catch (error) {
-      if (!(error instanceof ClaimError)) throw error;
-      this.#logger.info({ why: error.message }, 'rejected an OIDC token because of its claims');
-      return undefined;
-    }
+    // Upstream also takes times that are numbers in strings.
+    const isCurrent = now < Number(exp) && Number(nbf ?? 0) <= now + CLOCK_SKEW_SECONDS;
+    return isCurrent && (await issuer.hasSigned(token, { alg, kid }));
+  }
+
+  /**
+   * Resolves the groups if they are a distributed claim (OpenID Connect Core 1.0, 5.6.2). A user is not admitted without them,
+   * because a group can also be a reason to deny. @throws ClaimError; Error if the claim cannot be fetched
+   */
+  async #withGroups(claims: Claims): Promise<Claims> {
+    const { groupsClaim: name } = this.#options;
+    const { _claim_names: names, _claim_sources: sources } = claims;
+    if (name === undefined || claims[name] !== undefined || names === undefined) return claims;
+    if (!isJsonObject(names) || !isJsonObject(sources)) throw new ClaimError('oidc: malformed distributed claims');
+    const sourceName = names[name];
+    if (sourceName === undefined) return claims;
+    const source = typeof sourceName === 'string' ? sources[sourceName] : undefined;
+    if (!isJsonObject(source)) throw new ClaimError(`oidc: the source of the claim ${name} is missing`);
+    const { endpoint = '', access_token: accessToken } = source as { endpoint?: string; access_token?: string };
+    // Like upstream, this ignores an aggregated claim, which has no endpoint.
+    if (endpoint === '') return claims;
+    const token = (await fetchText(endpoint, this.#agent, accessToken)).trim();
+    const { iss, [name]: groups } = decodeJwt(token)?.claims ?? {};
+    if (typeof iss !== 'string' || groups === undefined || !(await this.#isValid(token, this.#claimIssuer(iss))))
+      throw new ClaimError(`oidc: ${endpoint} returned no valid token with the claim ${name}`);
+    return { ...claims, [name]: groups };
+  }
+
+  #claimIssuer(url: string): OidcIssuer {
+    if (url === this.#options.issuerUrl) return this.#issuer;
+    const issuer = this.#claimIssuers.get(url) ?? new OidcIssuer(url, this.#agent);
+    if (this.#claimIssuers.size >= CLAIM_ISSUERS_MAX) this.#claimIssuers.clear();
+    this.#claimIssuers.set(url, issuer);
+    return issuer;
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -13,6 +13,8 @@ interface ServiceAccountTokenOptions {
   readonly signingKey?: KeyObject;
   /** Verification keys (`--service-account-key-file`). The signing key's public key is always added. */
   readonly publicKeys?: readonly KeyObject[];
+  /** `--service-account-lookup`: whether a legacy token needs its Secret and ServiceAccount to exist. Default: true. */
+  readonly looksUp?: boolean | undefined;
   readonly store: StoredObjects;
   readonly clock: Clock;
   readonly uuid: () => string;
@@ -81,7 +83,9 @@ export class ServiceAccountTokens {
   }
 
   /** Signs a token. `expirationSeconds` counts from now. */
-  async issue(subject: TokenSubject): Promise<{ readonly token: string; readonly issuedAtSeconds: number }> {
+  async issue(
+    subject: TokenSubject,
+  ): Promise<{ readonly token: string; readonly id: string; readonly issuedAtSeconds: number }> {
     const { signingKey, clock } = this.#options;
     if (signingKey === undefined) throw new Error('no signing key');
     const { name, uid } = subject.serviceAccount.metadata;
@@ -106,7 +110,7 @@ export class ServiceAccountTokens {
       nbf: now,
       sub: `system:serviceaccount:${namespace}:${name}`,
     };
-    return { token: await issueJwt(claims, signingKey), issuedAtSeconds: now };
+    return { token: await issueJwt(claims, signingKey), id: claims.jti, issuedAtSeconds: now };
   }
 
   /** Returns the token's user, or undefined if the token is invalid. Empty `audiences` means the API server's own. */
@@ -144,10 +148,11 @@ export class ServiceAccountTokens {
     const of = (name: string): string => (claims[`kubernetes.io/serviceaccount/${name}`] as string | undefined) ?? '';
     const namespace = of('namespace');
     const serviceaccount = { name: of('service-account.name'), uid: of('service-account.uid') };
+    if (claims['sub'] !== `system:serviceaccount:${namespace}:${serviceaccount.name}`) return undefined;
+    if (this.#options.looksUp === false) return userOf({ namespace, serviceaccount }, undefined);
     const secret = await this.#options.store.getConsistent(secrets, namespace, of('secret.name'));
     if (secret === undefined || secret.metadata.deletionTimestamp !== undefined) return undefined;
     if (Buffer.from(secret.data?.['token'] ?? '', 'base64').toString() !== token) return undefined;
-    if (claims['sub'] !== `system:serviceaccount:${namespace}:${serviceaccount.name}`) return undefined;
     if (!(await this.#boundObjectsExist({ namespace, serviceaccount }))) return undefined;
     return userOf({ namespace, serviceaccount }, undefined);
   }

@@ -1,6 +1,6 @@
 /** Flags for bootstrap tokens, OpenID Connect and the token authentication webhook. */
 import { readFile } from 'node:fs/promises';
-import { UsageError, type FlagTable, type FlagValues } from '@naru/component';
+import { certificatesOf, changedFlags, UsageError, type FlagTable, type FlagValues } from '@naru/component';
 import { readReviewWebhookConfig } from '../webhook/review-webhook.ts';
 import { claimMapping } from './claim-mapping.ts';
 import { oidcAlgorithms, type OidcOptions } from './oidc-authenticator.ts';
@@ -93,9 +93,11 @@ export async function readTokenConfig(flags: Values): Promise<TokenConfig> {
 async function readOidc(flags: Values): Promise<OidcOptions | undefined> {
   const issuerUrl = flags['oidc-issuer-url'];
   const clientId = flags['oidc-client-id'];
-  if ((issuerUrl === '') !== (clientId === ''))
+  if (changedFlags(tokenFlags, flags).every((name) => !name.startsWith('oidc-'))) return undefined;
+  if (flags['authentication-config'] !== '')
+    throw new UsageError('authentication-config file and oidc-* flags are mutually exclusive');
+  if (issuerUrl === '' || clientId === '')
     throw new UsageError('oidc-issuer-url and oidc-client-id must be specified together when any oidc flags are set');
-  if (issuerUrl === '') return undefined;
   if (!URL.canParse(issuerUrl) || new URL(issuerUrl).protocol !== 'https:')
     throw new UsageError(`--oidc-issuer-url: ${JSON.stringify(issuerUrl)}: URL scheme must be https`);
   const signingAlgs = flags['oidc-signing-algs'];
@@ -111,13 +113,6 @@ async function readOidc(flags: Values): Promise<OidcOptions | undefined> {
   const prefix = given === '-' || (given === '' && claim === 'email') ? '' : given === '' ? `${issuerUrl}#` : given;
   const groupsClaim = flags['oidc-groups-claim'];
   const groups = groupsClaim === '' ? undefined : { claim: groupsClaim, prefix: flags['oidc-groups-prefix'] };
-  const caFile = flags['oidc-ca-file'];
-  const ca =
-    caFile === ''
-      ? undefined
-      : await readFile(caFile, 'utf8').catch((error: Error) => {
-          throw new UsageError(`--oidc-ca-file: ${error.message}`);
-        });
   return {
     issuerUrl,
     audiences: [clientId],
@@ -126,7 +121,20 @@ async function readOidc(flags: Values): Promise<OidcOptions | undefined> {
       claimRules,
       userRules: [],
     }),
+    groupsClaim: groups?.claim,
     signingAlgs,
-    ca,
+    ca: await readCa(flags['oidc-ca-file']),
   };
+}
+
+/** An empty file is an error, because the host's CAs would be trusted instead. */
+async function readCa(path: string): Promise<string | undefined> {
+  if (path === '') return undefined;
+  try {
+    const ca = await readFile(path, 'utf8');
+    certificatesOf(ca);
+    return ca;
+  } catch (error) {
+    throw new UsageError(`--oidc-ca-file: ${(error as Error).message}`);
+  }
 }

@@ -65,7 +65,7 @@ export class WebhookTokenAuthenticator {
       metadata: { creationTimestamp: null },
       spec: { token, ...(audiences.length === 0 ? {} : { audiences }) },
     };
-    const { status = {} } = (await this.#webhook.review(review)) as { status?: TokenReviewStatus };
+    const status = (await this.#webhook.review(review, 'V1TokenReviewStatus')) as TokenReviewStatus;
     if (status.authenticated !== true) return undefined;
     const { username = '', uid, groups = [], extra } = status.user ?? {};
     return {

@@ -1,5 +1,11 @@
 import type { IncomingMessage } from 'node:http';
-import type { CertificateAuthority, CertificateSubject, ClientCertificate, ClientCertificates } from '@naru/component';
+import {
+  credentialIdOf,
+  type CertificateAuthority,
+  type CertificateSubject,
+  type ClientCertificate,
+  type ClientCertificates,
+} from '@naru/component';
 import type { Authenticator, UserInfo } from './authenticator.ts';
 
 /**
@@ -26,7 +32,8 @@ export class X509Authenticator implements Authenticator {
     if (client === undefined || !this.#authority.signed(client.certificate)) return Promise.resolve(undefined);
     let known = this.#users.get(client);
     if (known === undefined) {
-      known = { user: userOfSubject(client) };
+      const user = userOfSubject(client);
+      known = { user: user && { ...user, extra: credentialIdOf(client) } };
       this.#users.set(client, known);
     }
     return Promise.resolve(known.user);

@@ -1,8 +1,9 @@
 /** Parses the AuthorizationConfiguration of `--authorization-config`, which is reloaded when the file changes. */
-import { celEnvironment, CelError, compileCel } from '@naru/cel';
+import { CelError } from '@naru/cel';
 import { parseDuration } from '@naru/component';
 import { fieldError, parseConfiguration, type ConfigurationFile, type ValueOf } from '@naru/component/configuration';
 import { readReviewWebhookConfig } from '../webhook/review-webhook.ts';
+import { compileCondition } from '../webhook/typed-expression.ts';
 import { authorizationConfigSchema, type webhook as webhookSchema } from './authorization-config-schema.ts';
 import type { LocalMode } from './cluster-authorizer.ts';
 import type { WebhookAuthorizerOptions } from './webhook-authorizer.ts';
@@ -55,7 +56,7 @@ async function readWebhook(webhook: ValueOf<typeof webhookSchema>, at: string): 
   if (timeoutMs <= 0 || timeoutMs > TIMEOUT_MAX_MS)
     throw invalid(`${at}.timeout`, `Invalid value: must be > 0s and <= ${TIMEOUT_MAX_MS / 1000}s`);
   const ttl = (name: 'authorizedTTL' | 'unauthorizedTTL', fallbackMs: number): number => {
-    const ms = parseDuration(webhook[name] ?? '') ?? fallbackMs;
+    const ms = (parseDuration(webhook[name] ?? '') ?? 0) || fallbackMs;
     if (ms <= 0) throw invalid(`${at}.${name}`, 'Invalid value: must be > 0s');
     return ms;
   };
@@ -68,16 +69,16 @@ async function readWebhook(webhook: ValueOf<typeof webhookSchema>, at: string): 
     authorizedTtlMs: cacheAuthorizedRequests ? authorizedTtlMs : 0,
     unauthorizedTtlMs: cacheUnauthorizedRequests ? unauthorizedTtlMs : 0,
     conditions: matchConditions.map(({ expression }, i) =>
-      compileCondition(expression, `${at}.matchConditions[${i}].expression`),
+      readCondition(expression, `${at}.matchConditions[${i}].expression`),
     ),
     webhook: await readReviewWebhookConfig(AUTHORIZATION_CONFIG, webhook.connectionInfo.kubeConfigFile),
   };
 }
 
-function compileCondition(expression: string, at: string): NonNullable<WebhookAuthorizerOptions['conditions']>[number] {
+function readCondition(expression: string, at: string): NonNullable<WebhookAuthorizerOptions['conditions']>[number] {
   try {
     // These conditions have no name, so error messages quote the expression, as upstream.
-    return { name: expression, program: compileCel(celEnvironment(['request']), expression, 'bool') };
+    return { name: expression, program: compileCondition(expression, 'request', 'V1SubjectAccessReviewSpec') };
   } catch (error) {
     if (!(error instanceof CelError)) throw error;
     throw invalid(at, `Invalid value: ${JSON.stringify(expression)}: ${error.message}`);

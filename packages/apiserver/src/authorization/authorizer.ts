@@ -21,11 +21,15 @@ export type Decision = 'allow' | 'deny' | 'no-opinion';
 export interface Verdict {
   readonly decision: Decision;
   readonly reason: string;
+  /** Set if a webhook could not decide. Unless another authorizer allows the request, it then fails with 500. */
+  readonly error?: string;
 }
 
 export interface Authorizer {
   /** Decides from memory, synchronously, so that authorization does not wait. */
   authorize(attributes: AuthorizationAttributes): Verdict;
+  /** Whether `authorize` and `decide` can differ. */
+  readonly callsWebhooks?: boolean;
   /** Like `authorize`, but also calls webhooks. Absent on authorizers that only decide locally. */
   decide?(attributes: AuthorizationAttributes): Verdict | Promise<Verdict>;
 }

@@ -218,6 +218,7 @@ const clusterRoles: Readonly<Record<string, RoleDefinition>> = {
     ],
   },
   // The next roles are naru's own. Upstream's DNS, ingress and metrics-server add-ons ship their roles in their manifests.
+  // admission/addon-restriction.ts limits their writes to their own objects.
   'system:aggregated-metrics-reader': {
     rules: [rule(read, 'metrics.k8s.io', 'pods nodes')],
     labels: Object.fromEntries(['admin', 'edit', 'view'].map((each) => [aggregateLabel(each), 'true'])),
@@ -247,6 +248,9 @@ const clusterRoles: Readonly<Record<string, RoleDefinition>> = {
         'gateway.networking.k8s.io',
         'gatewayclasses/status gateways/status grpcroutes/status httproutes/status',
       ),
+      // For `blockOwnerDeletion`, if OwnerReferencesPermissionEnforcement is enabled.
+      rule('update', 'gateway.networking.k8s.io', 'gateways/finalizers'),
+      rule('update', 'core', 'services/finalizers'),
       // The ingress has a Service with EndpointSlices, and so does each Gateway, in its own namespace.
       rule('create update delete', 'core', 'services'),
       rule('create update delete', 'discovery.k8s.io', 'endpointslices'),

@@ -1,7 +1,7 @@
 import type { GroupResource } from '@naru/api';
 import type { ObjectChange, ObjectObserver } from '../cache/object-observer.ts';
 import { ReloadableChain } from '../authentication/reloadable-chain.ts';
-import type { AuthorizationAttributes, Authorizer, Verdict } from './authorizer.ts';
+import { decide, type AuthorizationAttributes, type Authorizer, type Verdict } from './authorizer.ts';
 import { NodeAuthorizer } from './node-authorizer.ts';
 import { RbacAuthorizer } from './rbac-authorizer.ts';
 
@@ -32,7 +32,7 @@ class ClusterAuthorizer implements ObservingAuthorizer {
   readonly resources: readonly GroupResource[];
   readonly #node = new NodeAuthorizer();
   readonly #chain = new ReloadableChain<Authorizer>();
-  #hasWebhooks = false;
+  callsWebhooks = false;
 
   constructor(modes: readonly (LocalMode | Authorizer)[]) {
     this.resources = [...this.rbac.resources, ...this.#node.resources];
@@ -47,7 +47,7 @@ class ClusterAuthorizer implements ObservingAuthorizer {
       AlwaysDeny: { authorize: () => ({ decision: 'no-opinion', reason: 'Everything is forbidden.' }) },
     };
     this.#chain.replace(modes.map((mode) => (typeof mode === 'string' ? byMode[mode] : mode)));
-    this.#hasWebhooks = this.#chain.members.some((each) => each.decide !== undefined);
+    this.callsWebhooks = this.#chain.members.some((each) => each.decide !== undefined);
   }
 
   observe(change: ObjectChange): void {
@@ -67,18 +67,20 @@ class ClusterAuthorizer implements ObservingAuthorizer {
   }
 
   decide(attributes: AuthorizationAttributes): Verdict | Promise<Verdict> {
-    if (!this.#hasWebhooks) return this.authorize(attributes);
+    if (!this.callsWebhooks) return this.authorize(attributes);
     return this.#chain.run(async (authorizers) => await this.#decideWithWebhooks(authorizers, attributes));
   }
 
   async #decideWithWebhooks(authorizers: readonly Authorizer[], attributes: AuthorizationAttributes): Promise<Verdict> {
     if (attributes.user.groups.includes('system:masters')) return { decision: 'allow', reason: '' };
     const reasons: string[] = [];
+    let error: string | undefined;
     for (const authorizer of authorizers) {
-      const result = await (authorizer.decide?.(attributes) ?? authorizer.authorize(attributes));
+      const result = await decide(authorizer, attributes);
       if (result.decision !== 'no-opinion') return result;
       if (result.reason !== '') reasons.push(result.reason);
+      error ??= result.error;
     }
-    return { decision: 'no-opinion', reason: reasons.join('\n') };
+    return { decision: 'no-opinion', reason: reasons.join('\n'), ...(error === undefined ? {} : { error }) };
   }
 }

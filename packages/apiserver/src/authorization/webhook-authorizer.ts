@@ -70,8 +70,8 @@ export class WebhookAuthorizer implements Authorizer {
       if (error instanceof CelError)
         this.#logger.warn({ err: error }, 'failed to evaluate a match condition of the authorization webhook');
       else this.#logger.warn({ err: error }, 'failed to call the authorization webhook');
-      if (this.#options.failurePolicy !== 'Deny') return noOpinion;
-      return { decision: 'deny', reason: (error as Error).message };
+      const decision = this.#options.failurePolicy === 'Deny' ? 'deny' : 'no-opinion';
+      return { decision, reason: '', error: (error as Error).message };
     }
   }
 
@@ -82,9 +82,10 @@ export class WebhookAuthorizer implements Authorizer {
       metadata: { creationTimestamp: null },
       spec,
     };
-    const { status = {} } = (await this.#webhook.review(review)) as { status?: ReviewStatus };
+    const status: ReviewStatus = await this.#webhook.review(review, 'V1SubjectAccessReviewStatus');
     const { allowed = false, denied = false, reason = '' } = status;
-    if (allowed && denied) throw new Error('webhook subject access review returned both allow and deny response');
+    if (allowed && denied)
+      return { decision: 'deny', reason, error: 'webhook subject access review returned both allow and deny response' };
     return { decision: denied ? 'deny' : allowed ? 'allow' : 'no-opinion', reason };
   }
 

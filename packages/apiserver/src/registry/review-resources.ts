@@ -258,8 +258,8 @@ async function statusOf(
   user: UserInfo,
 ): Promise<Record<string, unknown>> {
   const attributes = attributesOf(spec, user);
-  const evaluationError = ignoredSelectors(spec, attributes).join('; ');
-  const { decision, reason } = await decide(authorizer, attributes);
+  const { decision, reason, error } = await decide(authorizer, attributes);
+  const evaluationError = [...(error === undefined ? [] : [error]), ...ignoredSelectors(spec, attributes)].join('; ');
   return {
     allowed: decision === 'allow',
     ...(decision === 'deny' ? { denied: true } : {}),

@@ -24,6 +24,8 @@ import type { VirtualSubresource } from './virtual-resource.ts';
 interface TokenRequestOptions {
   readonly tokens: ServiceAccountTokens;
   readonly store: StoredObjects;
+  /** `--service-account-extend-token-expiration`. Default: true. */
+  readonly extendsExpiration?: boolean | undefined;
 }
 
 interface TokenRequestSpec {
@@ -54,7 +56,8 @@ export function createTokenRequest(options: TokenRequestOptions): VirtualSubreso
         ...(object['spec'] as TokenRequestSpec | undefined),
       };
     },
-    async create(account, object, { dryRun, nowMs }) {
+    async create(account, object, context) {
+      const { dryRun, nowMs } = context;
       const { tokens } = options;
       const spec = { ...((object['spec'] ?? {}) as TokenRequestSpec) };
       spec.expirationSeconds ??= DEFAULT_EXPIRATION_SECONDS;
@@ -69,8 +72,11 @@ export function createTokenRequest(options: TokenRequestOptions): VirtualSubreso
       const answer = { ...object, metadata: { ...object.metadata, ...filled }, spec };
       if (dryRun) return answer;
       const isExtended =
-        isOwnAudience && bound?.kind === 'Pod' && spec.expirationSeconds === WARN_ONLY_EXPIRATION_SECONDS;
-      const { token, issuedAtSeconds } = await tokens.issue({
+        options.extendsExpiration !== false &&
+        isOwnAudience &&
+        bound?.kind === 'Pod' &&
+        spec.expirationSeconds === WARN_ONLY_EXPIRATION_SECONDS;
+      const { token, id, issuedAtSeconds } = await tokens.issue({
         serviceAccount: account,
         ...(bound === undefined ? {} : { bound }),
         ...(node === undefined ? {} : { node }),
@@ -78,6 +84,7 @@ export function createTokenRequest(options: TokenRequestOptions): VirtualSubreso
         expirationSeconds: isExtended ? EXTENDED_EXPIRATION_SECONDS : spec.expirationSeconds,
         ...(isExtended ? { warnAfterSeconds: spec.expirationSeconds } : {}),
       });
+      context.annotate?.('authentication.kubernetes.io/issued-credential-id', `JTI=${id}`);
       const expirationTimestamp = formatTime((issuedAtSeconds + spec.expirationSeconds) * 1000);
       return { ...answer, status: { token, expirationTimestamp } };
     },

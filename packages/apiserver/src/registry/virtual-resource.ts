@@ -8,6 +8,8 @@ export interface VirtualRequest {
   readonly dryRun: boolean;
   readonly nowMs: number;
   readonly signal?: AbortSignal;
+  /** Adds an annotation to the audit event. */
+  annotate?(key: string, value: string): void;
 }
 
 /** A resource that is computed and never stored. */

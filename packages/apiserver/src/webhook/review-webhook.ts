@@ -14,6 +14,7 @@ import {
   type TlsMaterial,
 } from '@naru/component';
 import { Agent, request } from 'undici';
+import { validateSchema } from '@naru/api';
 
 export interface ReviewWebhookConfig {
   readonly server: string;
@@ -45,10 +46,14 @@ export async function readReviewWebhookConfig(flag: string, path: string): Promi
     // Read the token file now, so that a wrong path is reported as a configuration error.
     if (tokenFile !== undefined) await readFile(resolve(dirname(path), tokenFile));
     const read = async (): Promise<TlsMaterial> => await kubeconfigTls(path, await readKubeconfig(path));
+    const tls = new DynamicTls(await read(), read);
+    const insecure = cluster['insecure-skip-tls-verify'] === true;
+    if (insecure && tls.current.ca !== undefined)
+      throw new Error('specifying a root certificates file with the insecure flag is not allowed');
     return {
       server,
-      tls: new DynamicTls(await read(), read),
-      insecure: cluster['insecure-skip-tls-verify'] === true,
+      tls,
+      insecure,
       serverName: cluster['tls-server-name'],
       token,
       tokenFile: tokenFile === undefined ? undefined : resolve(dirname(path), tokenFile),
@@ -92,8 +97,18 @@ export class ReviewWebhook {
     await this.#tls.refresh().catch(() => undefined);
   }
 
-  /** Sends a review and returns the webhook's response. @throws Error on a permanent failure, or after TRIES_MAX attempts. */
-  async review(review: object): Promise<Readonly<Record<string, unknown>>> {
+  /**
+   * Sends a review and returns the status of the response, decoded as `statusModel`, so that `"allowed": "false"` is an error.
+   * @throws Error on a permanent failure, or after TRIES_MAX attempts.
+   */
+  async review(review: object, statusModel: string): Promise<object> {
+    const status = (await this.#postWithRetries(review))['status'] ?? {};
+    const { error } = validateSchema(statusModel, status);
+    if (error !== undefined) throw new Error(error);
+    return status;
+  }
+
+  async #postWithRetries(review: object): Promise<Readonly<Record<string, unknown>>> {
     for (let tries = 1; ; tries++) {
       try {
         return await this.#post(review);

@@ -3,6 +3,7 @@
  * legacy IP-based pod names.
  */
 import {
+  addonNames,
   clusterIPsOf,
   formatIp,
   ipBits,
@@ -63,7 +64,7 @@ type LookupResult =
 const SCHEMA_VERSION = '1.1.0';
 const SRV_WEIGHT = 100;
 /** The Service through which pods reach this DNS server. */
-export const dnsService = { namespace: 'kube-system', name: 'kube-dns' } as const;
+export const dnsService = { namespace: 'kube-system', name: addonNames.dns.service } as const;
 
 const empty = { kind: 'found', answers: [] } as const satisfies LookupResult;
 const nxDomain = { kind: 'nxDomain' } as const satisfies LookupResult;

@@ -1,8 +1,8 @@
 /** The kube-dns Service, and the content of the EndpointSlice that points it at one server. */
-import type { Service } from '@naru/api';
+import { addonNames, type Service } from '@naru/api';
 import { dnsService } from './cluster-names.ts';
 
-export const MANAGED_BY = 'cluster-dns.naru.dev';
+export const MANAGED_BY = addonNames.dns.managedBy;
 export const dnsLabels = { 'k8s-app': 'kube-dns' } as const;
 const DNS_PORT = 53;
 

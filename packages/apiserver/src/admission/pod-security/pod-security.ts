@@ -32,14 +32,14 @@ export function podSecurity(config = defaultPodSecurityConfig): AdmissionPlugin 
       (isResource(resource, '', 'pods')
         ? subresource === '' || subresource === 'ephemeralcontainers'
         : subresource === '' && (isResource(resource, '', 'namespaces') || hasPodTemplate(resource))),
-    validate(attributes, store) {
+    async validate(attributes, store) {
       const { resource, namespace } = attributes;
       if (isResource(resource, '', 'namespaces')) {
         checkNamespace(attributes, store, config);
         return;
       }
-      const found = store.get(namespaces, '', namespace);
-      if (found === undefined) return;
+      // A namespace that was just created may not be cached yet.
+      const found = store.get(namespaces, '', namespace) ?? (await store.getConsistent(namespaces, '', namespace));
       const isPod = isResource(resource, '', 'pods');
       const spec = podTemplateOf(resource, attributes.object)?.spec;
       const exemption = exemptionOf(attributes, spec, config);
@@ -47,7 +47,7 @@ export function podSecurity(config = defaultPodSecurityConfig): AdmissionPlugin 
         attributes.annotate?.(`${PREFIX}exempt`, exemption);
         return;
       }
-      const policyOf = policiesOf(found.metadata.labels, config);
+      const policyOf = policiesOf(found?.metadata.labels, config);
       if (isPod) checkPod(attributes, policyOf);
       else checkTemplate(attributes, policyOf);
     },
@@ -65,11 +65,26 @@ function exemptionOf(
   return exemptions.runtimeClasses.includes(spec?.runtimeClassName ?? '') ? 'runtimeClass' : undefined;
 }
 
+/** An invalid label, set while this plugin was disabled, enforces the strictest policy. */
 function policiesOf(labels: Labels | undefined, { defaults }: PodSecurityConfig): PolicyOf {
-  return (mode) => ({
-    level: levels.find((each) => each === labels?.[`${PREFIX}${mode}`]) ?? defaults[mode].level,
-    version: labels?.[`${PREFIX}${mode}-version`] ?? defaults[mode].version,
-  });
+  const labelOf = (name: string): string | undefined => labels?.[PREFIX + name];
+  const own = (mode: Mode): Policy => {
+    const [level = defaults[mode].level, version = defaults[mode].version] = [
+      labelOf(mode),
+      labelOf(`${mode}-version`),
+    ];
+    return {
+      level: levels.find((each) => each === level) ?? (mode === 'enforce' ? 'restricted' : 'privileged'),
+      version: policyVersion.test(version) ? version : 'latest',
+    };
+  };
+  return (mode) => {
+    const [policy, enforce] = [own(mode), own('enforce')];
+    // Without its own label, `warn` follows a stricter `enforce` label, so that workloads warn of pods that will be rejected.
+    const follows = mode === 'warn' && labelOf('warn') === undefined && labelOf('enforce') === enforce.level;
+    if (!follows || levels.indexOf(enforce.level) <= levels.indexOf(policy.level)) return policy;
+    return labelOf('warn-version') === undefined ? enforce : { ...policy, level: enforce.level };
+  };
 }
 
 /** The pod's policy violations as one message, or undefined if there are none. */
@@ -102,10 +117,12 @@ function checkPod(attributes: AdmissionAttributes, policyOf: PolicyOf): void {
   if (pod?.spec === undefined || (old !== undefined && !isSignificant(pod, old))) return;
   const { annotations } = pod.metadata;
   const enforce = policyOf('enforce');
+  attributes.annotate?.(`${PREFIX}enforce-policy`, `${enforce.level}:${enforce.version}`);
   const problem = violations(enforce, pod.spec, annotations);
+  // A rejected pod is audited, but its warning would only repeat the error.
+  warnAndAudit(problem === undefined ? attributes : { ...attributes, warn: () => {} }, policyOf, pod.spec, annotations);
   if (problem !== undefined)
     throw refuse(attributes, `violates PodSecurity "${enforce.level}:${enforce.version}": ${problem}`);
-  warnAndAudit(attributes, policyOf, pod.spec, annotations);
 }
 
 function checkTemplate(attributes: AdmissionAttributes, policyOf: PolicyOf): void {

@@ -8,6 +8,7 @@ import { inVersion } from '../webhooks/versioned-attributes.ts';
 import { requestVariables } from '../webhooks/webhook-call.ts';
 import { paramsOf } from './params.ts';
 import type { CompiledBinding, CompiledPolicy, PolicySpec, Program } from './policy-source.ts';
+import { ignoringCelErrors, withWebhookDecisions } from '../../authorization/expression-authorizer.ts';
 
 export interface PolicyOptions {
   readonly authorizer: Authorizer | undefined;
@@ -61,9 +62,16 @@ export async function* applications<Spec extends PolicySpec>(
     }
     try {
       for (const param of params) {
-        const base = requestVariables(versioned, { authorizer, store });
-        const budget = new CostBudget(REQUEST_COST_MAX);
-        const variables = withVariables(policy, { ...base, params: toCel(param) }, budget);
+        const prepare = (using: Authorizer | undefined): Pick<Application, 'variables' | 'budget'> => {
+          const base = requestVariables(versioned, { authorizer: using, store });
+          const budget = new CostBudget(REQUEST_COST_MAX);
+          return { budget, variables: withVariables(policy, { ...base, params: toCel(param) }, budget) };
+        };
+        const { variables, budget } = prepare(
+          policy.expressionsToRehearse === undefined
+            ? authorizer
+            : await withWebhookDecisions(authorizer, (using) => rehearse(policy, prepare(using))),
+        );
         if (!conditionsHold(policy.conditions, () => variables)) continue;
         const { namespace: paramNamespace = '', name = '' } = param?.metadata ?? {};
         yield { binding, key: `${binding.name} ${paramNamespace}/${name}`, versioned, variables, budget };
@@ -73,6 +81,18 @@ export async function* applications<Spec extends PolicySpec>(
       yield { binding, failure: error };
     }
   }
+}
+
+/** Evaluates all of a policy's expressions, only to learn which authorization checks they make. */
+function rehearse<Spec extends PolicySpec>(
+  policy: CompiledPolicy<Spec>,
+  scope: Pick<Application, 'variables' | 'budget'>,
+): void {
+  ignoringCelErrors(() => {
+    if (!conditionsHold(policy.conditions, () => scope.variables)) return;
+    for (const each of policy.expressionsToRehearse ?? [])
+      ignoringCelErrors(() => evaluate(policy.program(each), scope));
+  });
 }
 
 /** Adds the policy's `variables`, which are evaluated lazily and memoized. */

@@ -45,6 +45,8 @@ export interface CompiledPolicy<Spec extends PolicySpec> {
   readonly conditions: readonly CompiledCondition[];
   readonly variables: ReadonlyMap<string, Program>;
   readonly bindings: readonly CompiledBinding[];
+  /** The expressions other than match conditions and variables, if any expression uses `authorizer`. */
+  readonly expressionsToRehearse: readonly string[] | undefined;
   /** Compiles an expression, caching the result by its source text. */
   program(expression: string): Program;
 }
@@ -129,9 +131,20 @@ export class PolicySource<Spec extends PolicySpec> {
       conditions: compileConditions(spec.matchConditions),
       variables: new Map((spec.variables ?? []).map((each) => [each.name, program(each.expression)])),
       bindings: bindings.map((each) => ({ ...each, criteria: bindingCriteria(each.spec.matchResources) })),
+      expressionsToRehearse: expressionsIn(spec).some((each) => each.includes('authorizer'))
+        ? expressionsIn({ ...spec, matchConditions: [], variables: [] })
+        : undefined,
       program,
     };
   }
+}
+
+/** The values of all fields named `expression`, `messageExpression` or `valueExpression`. */
+function expressionsIn(value: unknown): string[] {
+  if (typeof value !== 'object' || value === null) return [];
+  return Object.entries(value).flatMap(([name, each]: [string, unknown]) =>
+    typeof each === 'string' && /expression$/iu.test(name) ? [each] : expressionsIn(each),
+  );
 }
 
 function tryCompile(compile: () => CelProgram): Program {

@@ -10,7 +10,11 @@ import {
 } from '@naru/api';
 import { CelError, toCel } from '@naru/cel';
 import type { Authorizer } from '../../authorization/authorizer.ts';
-import { expressionAuthorizer } from '../../authorization/expression-authorizer.ts';
+import {
+  expressionAuthorizer,
+  ignoringCelErrors,
+  withWebhookDecisions,
+} from '../../authorization/expression-authorizer.ts';
 import type { StoredObjects } from '../../cache/stored-objects.ts';
 import type { AdmissionAttributes } from '../../registry/admission.ts';
 import { admissionRequestOf } from './admission-request.ts';
@@ -99,9 +103,11 @@ export async function webhookAttributes(
   const matched = matchedResource({ ...webhook, rules: webhook.rules ?? [] }, attributes, store);
   if (matched === undefined) return undefined;
   const versioned = await inVersion(attributes, matched);
+  const holds = (using: Authorizer | undefined): boolean =>
+    conditionsHold(conditions, () => requestVariables(versioned, { authorizer: using, store }));
+  const decided = await withWebhookDecisions(authorizer, (using) => ignoringCelErrors(() => holds(using)));
   try {
-    const variables = (): Record<string, unknown> => requestVariables(versioned, { authorizer, store });
-    return conditionsHold(conditions, variables) ? versioned : undefined;
+    return holds(decided) ? versioned : undefined;
   } catch (error) {
     if (!(error instanceof CelError)) throw error;
     if (webhook.failurePolicy === 'Ignore') return undefined;

@@ -1,5 +1,5 @@
 /** `--encryption-provider-config`: an EncryptionConfiguration (apiserver.config.k8s.io/v1). */
-import { builtInResources, type Resource } from '@naru/api';
+import { builtInResources, equalJson, type GroupResource } from '@naru/api';
 import { fieldError, parseConfiguration, type ValueOf } from '@naru/component/configuration';
 import { resourcePrefix } from '../keys.ts';
 import { encryptionConfigSchema, type provider } from './encryption-config-schema.ts';
@@ -13,6 +13,23 @@ const makers = {
   aesgcm: { make: aesgcm, lengths: aesLengths },
   secretbox: { make: secretbox, lengths: [32] },
 } as const;
+
+/** Both kinds of Event are stored as those of the core group. */
+const EVENTS_GROUP = 'events.k8s.io';
+
+/** Splits `RESOURCE.GROUP`. The core group is empty, with or without the dot. */
+function parsePattern(pattern: string): GroupResource {
+  const [resource = '', ...rest] = pattern.split('.');
+  return { resource, group: rest.join('.') };
+}
+
+/** Whether the pattern `outer` matches everything that `inner` does. */
+function covers(outer: GroupResource, inner: GroupResource): boolean {
+  return (
+    (outer.resource === '*' || outer.resource === inner.resource) &&
+    (outer.group === '*' || outer.group === inner.group)
+  );
+}
 
 /** The providers for a set of resources. The first encrypts, and all are tried for decryption. */
 interface Rule {
@@ -31,7 +48,8 @@ export class Encryption {
     this.#rules = rules;
     this.#etcdPrefix = etcdPrefix;
     for (const resource of builtInResources)
-      if (resource.stored) this.#byPrefix.set(resourcePrefix(resource, etcdPrefix), this.#transformersOf(resource));
+      if (resource.stored && resource.group !== EVENTS_GROUP)
+        this.#byPrefix.set(resourcePrefix(resource, etcdPrefix), this.#transformersOf(resource));
   }
 
   /** Encrypts a value with its resource's first provider. Resources without a rule stay unencrypted. */
@@ -82,11 +100,23 @@ export class Encryption {
     return transformers;
   }
 
-  #transformersOf({ group, resource }: Pick<Resource, 'group' | 'resource'>): readonly ValueTransformer[] | undefined {
-    const name = group === '' ? resource : `${resource}.${group}`;
-    const isOf = (pattern: string): boolean =>
-      pattern === name || pattern === '*.*' || pattern === `*.${group}` || (group === '' && pattern === '*.');
-    return this.#rules.find(({ patterns }) => patterns.some(isOf))?.transformers;
+  /** The providers of the first pattern that matches, from all rules that have it. Validation makes it the most specific one. */
+  #transformersOf(resource: GroupResource): readonly ValueTransformer[] | undefined {
+    const patternsOf = ({ patterns }: Rule): GroupResource[] => patterns.map(parsePattern);
+    const pattern = this.#rules.flatMap(patternsOf).find((each) => covers(each, resource));
+    if (pattern === undefined) return undefined;
+    const rules = this.#rules.filter((rule) => patternsOf(rule).some((each) => equalJson(each, pattern)));
+    return [...new Set([...rules.flatMap((rule) => rule.transformers), ...this.#releasedTransformersOf(resource)])];
+  }
+
+  /**
+   * The providers with which releases up to 022c0b7a wrote a resource, whose data must stay readable. They ignored a name with a
+   * trailing dot, and applied the rules for events.k8s.io to Events.
+   */
+  #releasedTransformersOf({ group: own, resource }: GroupResource): readonly ValueTransformer[] {
+    const group = own === '' && resource === 'events' ? EVENTS_GROUP : own;
+    const names = new Set([group === '' ? resource : `${resource}.${group}`, `*.${group}`, '*.*']);
+    return this.#rules.find(({ patterns }) => patterns.some((each) => names.has(each)))?.transformers ?? [identity];
   }
 }
 
@@ -100,7 +130,8 @@ export function parseEncryptionConfig(text: string, etcdPrefix: string): Encrypt
   const rules = resources.map(({ resources: patterns, providers }, index): Rule => {
     const at = `resources[${index}]`;
     for (const [i, pattern] of patterns.entries()) {
-      const wrong = resourceError(pattern);
+      const wrong =
+        resourceError(pattern) ?? overlapError(patterns, i) ?? maskError(resources.slice(0, index), pattern);
       if (wrong !== undefined)
         throw invalid(`${at}.resources[${i}]`, `Invalid value: ${JSON.stringify(pattern)}: ${wrong}`);
     }
@@ -113,8 +144,9 @@ export function parseEncryptionConfig(text: string, etcdPrefix: string): Encrypt
 function resourceError(pattern: string): string | undefined {
   if (pattern === '*')
     return "use '*.' to encrypt all the resources from core API group or *.* to encrypt all resources";
-  const [resource = '', ...rest] = pattern.split('.');
-  const group = rest.join('.');
+  const { resource, group } = parsePattern(pattern);
+  if (group === EVENTS_GROUP) return `objects of ${EVENTS_GROUP} are stored as core Events; use "events" instead`;
+  if (group === 'extensions') return "'extensions' group has been removed and cannot be used for encryption";
   if (resource === '*')
     return pattern === pattern.toLowerCase() ? undefined : 'group name should not contain capital letters';
   if (group === '*') return 'encrypting the same resource across groups is not supported';
@@ -125,8 +157,32 @@ function resourceError(pattern: string): string | undefined {
   const [lower, singular] = [resource.toLowerCase(), resource.toLowerCase().replace(/s$/u, '')];
   const meant = ofGroup.find((each) => each.resource === lower || each.kind.toLowerCase() === singular);
   if (meant !== undefined)
-    return `unknown resource; did you mean ${JSON.stringify([meant.resource, ...rest].join('.'))}?`;
+    return `unknown resource; did you mean ${JSON.stringify(meant.resource + pattern.slice(resource.length).toLowerCase())}?`;
   return pattern === pattern.toLowerCase() ? 'unknown resource' : 'resource name should not contain capital letters';
+}
+
+/** An entry of a list must not repeat or overlap an earlier one. */
+function overlapError(patterns: readonly string[], index: number): string | undefined {
+  const own = parsePattern(patterns[index] ?? '');
+  const other = patterns
+    .slice(0, index)
+    .find((each) => covers(parsePattern(each), own) || covers(own, parsePattern(each)));
+  return other === undefined
+    ? undefined
+    : `overlaps ${JSON.stringify(other)} in the same list; remove the narrower of the two`;
+}
+
+/** A wildcard in an earlier rule would decide instead, and might leave the resource unencrypted. */
+function maskError(earlier: readonly { readonly resources: readonly string[] }[], pattern: string): string | undefined {
+  for (const [i, { resources }] of earlier.entries()) {
+    const mask = resources.find((each) => each.startsWith('*.') && covers(parsePattern(each), parsePattern(pattern)));
+    if (mask !== undefined)
+      return (
+        `resource ${JSON.stringify(pattern)} is masked by earlier rule ${JSON.stringify(mask)}. ` +
+        `Move it to a rule before resources[${i}], and append the providers of resources[${i}] to that rule, because they wrote its stored objects`
+      );
+  }
+  return undefined;
 }
 
 function transformersOf(given: ValueOf<typeof provider>, at: string): ValueTransformer[] {
