@@ -55,6 +55,21 @@ await t.test('a container that is killed for a restart is never reported as term
   t.match(node.status('p'), { phase: 'Running', containerStatuses: [{ state: { running: {} }, restartCount: 1 }] });
 });
 
+await t.test('a status whose only change is observedGeneration waits briefly for another change', async (t) => {
+  await using node = new TestNode();
+  await node.start();
+  node.create('p', {}, { generation: 1 });
+  await node.clock.advance(1000);
+  node.update('p', (pod) => ({
+    ...pod,
+    metadata: { ...pod.metadata, generation: 2 },
+  }));
+  await node.clock.advance(400);
+  t.equal(node.status('p').observedGeneration, 1);
+  await node.clock.advance(200);
+  t.equal(node.status('p').observedGeneration, 2);
+});
+
 await t.test('another image starts at once, under every policy and out of CrashLoopBackOff', async (t) => {
   await using node = new TestNode();
   await node.start();

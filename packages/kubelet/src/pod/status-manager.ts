@@ -7,6 +7,11 @@ import { statusPatch } from '../plan/pod-status.ts';
 /** The maximum number of concurrent PATCH requests. */
 const CONCURRENCY_MAX = 16;
 const backoff = { baseMs: 200, maxMs: 10_000, jitter: 0.2 };
+/**
+ * How long a status waits whose only news is `observedGeneration`. The new spec usually causes a real change soon. An immediate write
+ * would also conflict with the next update of the client that has just changed the pod.
+ */
+const GENERATION_DELAY_MS = 500;
 
 interface Entry {
   /** The pod in the API; undefined for a static pod that has no mirror pod. */
@@ -17,6 +22,7 @@ interface Entry {
   knownVersion: number;
   failures: number;
   sending: boolean;
+  generationDelay?: 'running' | 'over' | undefined;
   /** Whether the pod was deleted from the API, so that no status can be written. */
   gone: boolean;
   waiters: (() => void)[];
@@ -32,6 +38,10 @@ interface StatusManagerOptions {
 
 function newEntry(of: Pick<Entry, 'pod' | 'known' | 'knownVersion'>): Entry {
   return { ...of, desired: undefined, failures: 0, sending: false, gone: false, waiters: [] };
+}
+
+function withoutGenerations({ observedGeneration: _own, conditions = [], ...status }: PodStatus): PodStatus {
+  return { ...status, conditions: conditions.map(({ observedGeneration: _each, ...condition }) => condition) };
 }
 
 const versionOf = (pod: Stored<Pod>): number => Number(pod.metadata.resourceVersion ?? 0);
@@ -161,6 +171,27 @@ export class StatusManager {
     }
   }
 
+  #awaitsGenerationDelay(uid: string, entry: Entry): boolean {
+    const { pod, known, desired, generationDelay } = entry;
+    const isNewGeneration =
+      pod !== undefined && desired !== undefined && desired.observedGeneration !== known.observedGeneration;
+    if (
+      !isNewGeneration ||
+      generationDelay === 'over' ||
+      statusPatch(pod, withoutGenerations(known), withoutGenerations(desired)) !== undefined
+    ) {
+      entry.generationDelay = undefined;
+      return false;
+    }
+    entry.generationDelay = 'running';
+    const end = (): void => {
+      if (entry.generationDelay === 'running') entry.generationDelay = 'over';
+      this.#enqueue(uid);
+    };
+    if (generationDelay === undefined) this.#options.clock.after(GENERATION_DELAY_MS, end, { kind: 'retry' });
+    return true;
+  }
+
   async #send(uid: string, entry: Entry): Promise<void> {
     const { client, clock, random, logger, signal } = this.#options;
     const { desired, pod, known } = entry;
@@ -170,6 +201,7 @@ export class StatusManager {
       entry.failures = 0;
       return;
     }
+    if (this.#awaitsGenerationDelay(uid, entry)) return;
     const { name } = pod.metadata;
     const namespace = namespaceOf(pod);
     try {
