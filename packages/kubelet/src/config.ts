@@ -29,16 +29,12 @@ const restrictions: Readonly<Record<string, unknown>> = {
   enableServer: true,
   imagePullCredentialsVerificationPolicy: 'NeverVerifyPreloadedImages',
   registerNode: true,
-  seccompDefault: false,
 };
 
 /** Unimplemented fields, each with the value that describes what the kubelet does. That value causes no warning. */
 const fixedValues: ReadonlyMap<string, unknown> = new Map(
   Object.entries({
     ...restrictions,
-    'authentication.webhook.cacheTTL': '2m',
-    'authorization.webhook.cacheAuthorizedTTL': '5m',
-    'authorization.webhook.cacheUnauthorizedTTL': '30s',
     configMapAndSecretChangeDetectionStrategy: 'Watch',
     containerLogMaxFiles: 5,
     containerLogMaxSize: '10Mi',

@@ -3,11 +3,13 @@ import { join, resolve } from 'node:path';
 import { parseCidr, parseIp, parseQuantity, type Taint } from '@naru/api';
 import { apiServersFlag } from '@naru/client';
 import {
-  featureGateFlags,
   DynamicTls,
+  featureGateFlags,
   formatHostPort,
   parseDuration,
   parseHostPort,
+  tlsPolicyFlags,
+  tlsPolicyOf,
   UsageError,
   type FlagTable,
   type FlagValues,
@@ -21,9 +23,10 @@ import { parseThresholds, type Threshold } from './plan/eviction.ts';
 import { sysctlPatternProblem } from './plan/sysctl-allowlist.ts';
 import { hollowCapacity } from './runtime/hollow/hollow-machine.ts';
 import { runtimeNames, type RuntimeName } from './runtime/open-runtime.ts';
-import { tlsPolicyOf } from './server/tls-policy.ts';
 import type { StartOptions } from './server.ts';
 import { sharedRuntimeFlags, sharedRuntimeOptions } from './shared-runtime-flags.ts';
+import { TOKEN_TTL_MS } from './server/kubelet-authenticator.ts';
+import { ALLOWED_TTL_MS, DENIED_TTL_MS } from './server/kubelet-authorizer.ts';
 
 const DNS_PORT = 53;
 export const DEFAULT_ENDPOINT = 'unix:///run/containerd/containerd.sock';
@@ -203,15 +206,18 @@ export const flags = {
   },
   'tls-cert-file': { type: 'string', description: 'Serving certificate; default: a self-signed one.' },
   'tls-private-key-file': { type: 'string', description: 'Private key for --tls-cert-file.' },
-  'tls-min-version': {
-    type: 'string',
-    default: 'VersionTLS12',
-    values: ['VersionTLS12', 'VersionTLS13'],
-    description: 'Oldest TLS version that the kubelet API accepts.',
+  ...tlsPolicyFlags,
+  'read-only-port': {
+    type: 'integer',
+    default: 0,
+    min: 0,
+    max: 0,
+    description: 'Port of the unauthenticated read-only API. The kubelet never serves it, so only 0 is accepted.',
   },
-  'tls-cipher-suites': {
-    type: 'list',
-    description: "TLS 1.2 cipher suites of the kubelet API, by their IANA names; default: Node's.",
+  'seccomp-default': {
+    type: 'boolean',
+    default: false,
+    description: 'Use the RuntimeDefault seccomp profile for containers that set none. Needs a CRI runtime.',
   },
   'cert-dir': {
     type: 'string',
@@ -243,11 +249,26 @@ export const flags = {
     default: false,
     description: 'Authenticate bearer tokens with the TokenReview API.',
   },
+  'authentication-token-webhook-cache-ttl': {
+    type: 'duration',
+    default: TOKEN_TTL_MS,
+    description: 'How long to cache the result of a TokenReview.',
+  },
   'authorization-mode': {
     type: 'string',
     default: 'AlwaysAllow',
     values: ['AlwaysAllow', 'Webhook'],
     description: 'Authorization mode of the kubelet API; Webhook uses the SubjectAccessReview API.',
+  },
+  'authorization-webhook-cache-authorized-ttl': {
+    type: 'duration',
+    default: ALLOWED_TTL_MS,
+    description: 'How long to cache a SubjectAccessReview that allows a request.',
+  },
+  'authorization-webhook-cache-unauthorized-ttl': {
+    type: 'duration',
+    default: DENIED_TTL_MS,
+    description: 'How long to cache a SubjectAccessReview that denies a request.',
   },
   'node-status-update-frequency': {
     type: 'duration',
@@ -371,6 +392,7 @@ function runtimeOptions(values: Values) {
     throw invalid('cluster-dns', formatHostPort(elsewhere), `must use port ${DNS_PORT} with a CRI runtime`);
   const rootDir = resolve(values['root-dir']);
   const { reserved, cgroups } = cgroupOptions(values);
+  if (values['seccomp-default'] && runtime !== 'remote') throw new UsageError('--seccomp-default needs a CRI runtime');
   return {
     runtime,
     reserved,
@@ -383,6 +405,7 @@ function runtimeOptions(values: Values) {
       cgroups,
       resolvConf: values['resolv-conf'],
       seccompProfileRoot: join(rootDir, 'seccomp'),
+      seccompDefault: values['seccomp-default'],
     },
   };
 }
@@ -509,7 +532,10 @@ export async function toOptions(values: Values): Promise<StartOptions> {
     tls: rotateServerCertificates ? undefined : await readServingCertificate(values),
     clientCA: clientCAFile === '' ? undefined : await DynamicTls.ofFiles({ ca: clientCAFile }),
     authenticateByWebhook: values['authentication-token-webhook'],
-    tlsPolicy: tlsPolicyOf(values['tls-min-version'], values['tls-cipher-suites'] ?? []),
+    tlsPolicy: tlsPolicyOf(values),
+    tokenTtlMs: values['authentication-token-webhook-cache-ttl'],
+    allowedTtlMs: values['authorization-webhook-cache-authorized-ttl'],
+    deniedTtlMs: values['authorization-webhook-cache-unauthorized-ttl'],
     enablesDebugging: values['enable-debugging-handlers'],
     allowsAnonymous: values['anonymous-auth'],
     authorizeByWebhook: values['authorization-mode'] === 'Webhook',

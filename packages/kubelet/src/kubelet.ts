@@ -99,7 +99,7 @@ export interface KubeletOptions extends SharedRuntimeOptions {
   readonly certDir?: string;
   /** The serving certificate; default: a self-signed one. */
   readonly tls?: DynamicTls | undefined;
-  /** Default: TLS 1.2 or later, with Node's cipher suites. */
+  /** Default: TLS 1.2 or later, with Go's default cipher suites. */
   readonly tlsPolicy?: KubeletServerOptions['tlsPolicy'];
   /** Whether to serve logs, exec, attach and port-forward. Default: true. */
   readonly enablesDebugging?: boolean;
@@ -111,6 +111,10 @@ export interface KubeletOptions extends SharedRuntimeOptions {
   readonly allowsAnonymous?: boolean | undefined;
   /** Whether to authorize kubelet API requests with SubjectAccessReview. Default: false. */
   readonly authorizeByWebhook?: boolean;
+  /** How long the results of TokenReviews and SubjectAccessReviews are cached. */
+  readonly tokenTtlMs?: number;
+  readonly allowedTtlMs?: number;
+  readonly deniedTtlMs?: number;
   readonly statusUpdateMs: number;
   /** A static pod manifest, or a directory of them. */
   readonly staticPodPath?: string | undefined;
@@ -536,7 +540,7 @@ export class Kubelet implements AsyncDisposable, Suspendable {
       authenticator: newKubeletAuthenticator({ ...this.#options, clock: this.#clock }),
       authorizer:
         this.#options.authorizeByWebhook === true
-          ? new KubeletAuthorizer({ client: this.#options.client, nodeName, clock: this.#clock })
+          ? new KubeletAuthorizer({ ...this.#options, clock: this.#clock })
           : undefined,
       registry: this.registry,
       clock: this.#clock,

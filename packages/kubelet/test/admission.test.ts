@@ -37,6 +37,15 @@ await t.test("a sysctl must be safe or allowed, and not in one of the host's nam
   t.equal(refusal('kernel.msgmax', { hostNetwork: true }), undefined);
 });
 
+await t.test('--seccomp-default applies only to containers without a profile', async (t) => {
+  const profileOf = (pod: Pod): unknown =>
+    containerSecurityContext(pod, container, { ...options, image: { id: 'a' }, seccompDefault: true }).seccomp
+      ?.profileType;
+  t.equal(profileOf(podOf({})), 'RuntimeDefault');
+  t.equal(profileOf(podOf({ securityContext: { seccompProfile: { type: 'Unconfined' } } })), 'Unconfined');
+  t.equal(contextOf(podOf({})).seccomp?.profileType, 'Unconfined');
+});
+
 await t.test('only namespaced sysctls can be allowed', async (t) => {
   for (const pattern of ['net.*', 'net/core/*', 'kernel.msg*', 'kernel.sem', 'fs.mqueue.*'])
     t.equal(sysctlPatternProblem(pattern), undefined, pattern);

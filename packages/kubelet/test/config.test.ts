@@ -1,9 +1,8 @@
 import t from 'tap';
-import { givenFlags, UsageError } from '@naru/component';
+import { givenFlags, tlsPolicyOf, UsageError } from '@naru/component';
 import { parseConfig, withOrigins, type Configured } from '../src/config.ts';
 import { flags, toCleanupOptions } from '../src/flags.ts';
 import { chooseNodeIP } from '../src/node/default-node-ip.ts';
-import { tlsPolicyOf } from '../src/server/tls-policy.ts';
 
 function parse(fields: object, ...argv: readonly string[]): Configured {
   const file = { apiVersion: 'kubelet.config.k8s.io/v1beta1', kind: 'KubeletConfiguration', ...fields };
@@ -29,7 +28,9 @@ await t.test("an empty file has Kubernetes' defaults, which are stricter than th
 
 await t.test('fields become flag values', async (t) => {
   const { values, ignored } = parse({
-    authentication: { anonymous: { enabled: true }, webhook: { enabled: false } },
+    authentication: { anonymous: { enabled: true }, webhook: { enabled: false, cacheTTL: '5s' } },
+    authorization: { webhook: { cacheAuthorizedTTL: '6s' } },
+    seccompDefault: true,
     clusterDNS: ['10.0.0.1', '10.0.0.2'],
     evictionSoft: { 'memory.available': '1Gi' },
     evictionSoftGracePeriod: { 'memory.available': '1m' },
@@ -46,6 +47,9 @@ await t.test('fields become flag values', async (t) => {
   t.hasStrict(values, {
     'anonymous-auth': true,
     'authentication-token-webhook': false,
+    'authentication-token-webhook-cache-ttl': 5000,
+    'authorization-webhook-cache-authorized-ttl': 6000,
+    'seccomp-default': true,
     'cluster-dns': ['10.0.0.1', '10.0.0.2'],
     'eviction-soft': ['memory.available<1Gi'],
     'eviction-soft-grace-period': ['memory.available=1m'],
@@ -109,7 +113,8 @@ await t.test('unknown and unimplemented fields are reported, unless they ask for
   const { ignored } = parse({
     failSwapon: false,
     'authentication.anonymous.enabled': true,
-    authorization: { webhook: { cacheAuthorizedTTL: '300s', cacheUnauthorizedTTL: '1s' } },
+    syncFrequency: '60s',
+    fileCheckFrequency: '1s',
     cpuManagerPolicy: 'static',
     cpuCFSQuota: false,
     memorySwap: { swapBehavior: 'LimitedSwap' },
@@ -121,7 +126,7 @@ await t.test('unknown and unimplemented fields are reported, unless they ask for
   t.same(ignored, [
     'failSwapon',
     '"authentication.anonymous.enabled"',
-    'authorization.webhook.cacheUnauthorizedTTL',
+    'fileCheckFrequency',
     'cpuManagerPolicy',
     'cpuCFSQuota',
     'memorySwap.swapBehavior',
@@ -137,7 +142,7 @@ await t.test('an invalid file is refused with the name of the field', async (t) 
     [{ imageMinimumGCAge: '2 days' }, /imageMinimumGCAge: must be a duration/u],
     [{ port: 70_000 }, /at most 65535 \(in the configuration file, port sets --port\)/u],
     [{ authorization: { mode: 'RBAC' } }, /authorization\.mode sets --authorization-mode/u],
-    [{ seccompDefault: true }, /seccompDefault: only false is supported/u],
+    [{ registerNode: false }, /registerNode: only true is supported/u],
     [{ enableServer: false }, /enableServer: only true is supported/u],
   ] as const)
     t.throws(() => parse(fields), { name: 'UsageError', message });
@@ -165,10 +170,15 @@ await t.test("cipher suites are given by Go's names", async (t) => {
     'TLS_RSA_WITH_AES_256_GCM_SHA384',
     'TLS_AES_128_GCM_SHA256',
   ];
-  t.same(tlsPolicyOf('VersionTLS12', suites), {
+  t.same(tlsPolicyOf({ 'tls-min-version': 'VersionTLS12', 'tls-cipher-suites': suites }), {
     minVersion: 'TLSv1.2',
     ciphers: 'ECDHE-ECDSA-AES128-GCM-SHA256:ECDHE-RSA-CHACHA20-POLY1305:ECDHE-RSA-AES256-SHA:AES256-GCM-SHA384',
   });
-  t.same(tlsPolicyOf('VersionTLS12', ['TLS_AES_128_GCM_SHA256']), { minVersion: 'TLSv1.3' });
-  t.throws(() => tlsPolicyOf('VersionTLS12', ['AES256-SHA']), /unknown or unsupported cipher suite/u);
+  t.same(tlsPolicyOf({ 'tls-min-version': 'VersionTLS12', 'tls-cipher-suites': ['TLS_AES_128_GCM_SHA256'] }), {
+    minVersion: 'TLSv1.3',
+  });
+  t.throws(
+    () => tlsPolicyOf({ 'tls-min-version': 'VersionTLS12', 'tls-cipher-suites': ['AES256-SHA'] }),
+    /unknown or unsupported cipher suite/u,
+  );
 });

@@ -83,19 +83,23 @@ await t.test('a start that fails reports its cause, and leaves no timer', async 
 await t.test('the flags that restrict the kubelet API take effect', async (t) => {
   const restrictions = [
     '--enable-debugging-handlers=false',
+    '--authentication-token-webhook',
+    '--anonymous-auth',
     '--tls-cipher-suites=TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384',
   ];
   const options = { ...(await hollowNode(t.testdir(), ...restrictions)), nodeName: 'n2' };
   await using _ = await start(options, testEnvironment({ clock: systemClock }));
   await settle();
   const port = (await client.get(nodes, 'n2')).status?.daemonEndpoints?.kubeletEndpoint?.Port;
-  const get = async (path: string, connect: object = {}): Promise<number> => {
+  const get = async (path: string, connect: object = {}, headers: string[] = []): Promise<number> => {
     const dispatcher = new Agent({ connect: { rejectUnauthorized: false, ...connect } });
     t.teardown(async () => await dispatcher.destroy());
-    return (await request(`https://127.0.0.1:${port}${path}`, { dispatcher })).statusCode;
+    return (await request(`https://127.0.0.1:${port}${path}`, { dispatcher, headers })).statusCode;
   };
   for (const path of ['/logs/', '/containerLogs/a/b/c', '/exec/a/b/c', '/attach/a/b/c', '/portForward/a/b'])
     t.equal(await get(path), 405, path);
+  const padding = Array.from({ length: 3000 }, () => ['a', 'b']).flat();
+  t.equal(await get('/healthz', {}, [...padding, 'authorization', 'Bearer wrong']), 401, 'no header is dropped');
   t.equal(await get('/healthz', { minVersion: 'TLSv1.3' }), 200);
   t.equal(await get('/healthz', { maxVersion: 'TLSv1.2', ciphers: 'AES256' }), 200);
   await t.rejects(get('/healthz', { maxVersion: 'TLSv1.2', ciphers: 'AES128' }), /handshake failure/u);

@@ -40,6 +40,8 @@ interface PodSecurityOptions {
 export interface SecurityOptions extends PodSecurityOptions {
   /** The directory that a seccomp `localhostProfile` is relative to. */
   readonly seccompProfileRoot: string;
+  /** Whether a container without a seccomp profile gets RuntimeDefault. */
+  readonly seccompDefault?: boolean | undefined;
 }
 
 const int64 = (value: number | undefined): Int64Value | undefined => (value === undefined ? undefined : { value });
@@ -63,9 +65,9 @@ function podNamespaces(pod: Pod, { userNamespace }: PodSecurityOptions): Namespa
 
 function seccompOf(
   profile: SeccompProfile | undefined,
-  { seccompProfileRoot }: Pick<SecurityOptions, 'seccompProfileRoot'>,
+  { seccompProfileRoot, seccompDefault }: SecurityOptions,
 ): SecurityProfile {
-  if (profile === undefined) return { profileType: 'Unconfined' };
+  if (profile === undefined) return { profileType: seccompDefault === true ? 'RuntimeDefault' : 'Unconfined' };
   const { type, localhostProfile = '' } = profile;
   if (type !== 'Localhost') return { profileType: type === 'RuntimeDefault' ? 'RuntimeDefault' : 'Unconfined' };
   return { profileType: 'Localhost', localhostRef: `${seccompProfileRoot}/${localhostProfile}` };

@@ -19,6 +19,7 @@ export interface LinuxPodsOptions extends ClusterNames {
   /** Path of the node's resolv.conf; '' for none. */
   readonly resolvConf: string;
   readonly seccompProfileRoot: string;
+  readonly seccompDefault?: boolean;
 }
 
 /** Builds the Linux-specific CRI config of sandboxes and containers: namespaces, users, cgroups and DNS. */
@@ -59,8 +60,8 @@ export class LinuxPods {
     container: Container,
     { image, targetId }: { readonly image: Image; readonly targetId?: string | undefined },
   ): NonNullable<ContainerConfig['linux']> {
-    const { seccompProfileRoot } = this.#options;
-    const options = { image, targetId, seccompProfileRoot, userNamespace: this.#userNamespace(pod) };
+    const { seccompProfileRoot, seccompDefault } = this.#options;
+    const options = { image, targetId, seccompProfileRoot, seccompDefault, userNamespace: this.#userNamespace(pod) };
     return {
       resources: this.cgroups.resources(pod, container),
       securityContext: containerSecurityContext(pod, container, options),

@@ -1,14 +1,15 @@
 import { DelegatingAuthenticator, type Client } from '@naru/client';
 import { CertificateAuthority, type Clock, type DynamicTls } from '@naru/component';
 
-/** How long a TokenReview result is cached: upstream's --authentication-token-webhook-cache-ttl. */
-const TOKEN_TTL_MS = 120_000;
+/** The default of `--authentication-token-webhook-cache-ttl`. */
+export const TOKEN_TTL_MS = 120_000;
 
 interface KubeletAuthenticatorOptions {
   readonly client: Pick<Client, 'create'>;
   readonly clock: Clock;
   readonly clientCA?: DynamicTls | undefined;
   readonly authenticateByWebhook?: boolean;
+  readonly tokenTtlMs?: number;
   readonly allowsAnonymous?: boolean | undefined;
 }
 
@@ -20,7 +21,7 @@ export function newKubeletAuthenticator(options: KubeletAuthenticatorOptions): D
     clock,
     trust: () => trusted,
     client: authenticateByWebhook ? client : undefined,
-    tokenTtlMs: TOKEN_TTL_MS,
+    tokenTtlMs: options.tokenTtlMs ?? TOKEN_TTL_MS,
     allowsAnonymous: options.allowsAnonymous ?? (clientCA === undefined && !authenticateByWebhook),
   });
 }

@@ -5,11 +5,13 @@ interface KubeletAuthorizerOptions {
   readonly client: Pick<Client, 'create'>;
   readonly nodeName: string;
   readonly clock: Clock;
+  readonly allowedTtlMs?: number;
+  readonly deniedTtlMs?: number;
 }
 
-/** How long a decision is cached: upstream's --authorization-webhook-cache-*-ttl. */
-const ALLOWED_TTL_MS = 5 * 60_000;
-const DENIED_TTL_MS = 30_000;
+/** The defaults of `--authorization-webhook-cache-*-ttl`. */
+export const ALLOWED_TTL_MS = 5 * 60_000;
+export const DENIED_TTL_MS = 30_000;
 
 const verbs: Readonly<Record<string, string>> = {
   GET: 'get',
@@ -42,14 +44,10 @@ export class KubeletAuthorizer {
   readonly #nodeName: string;
   readonly #authorizer: DelegatingAuthorizer;
 
-  constructor({ client, nodeName, clock }: KubeletAuthorizerOptions) {
+  constructor(options: KubeletAuthorizerOptions) {
+    const { client, nodeName, clock, allowedTtlMs = ALLOWED_TTL_MS, deniedTtlMs = DENIED_TTL_MS } = options;
     this.#nodeName = nodeName;
-    this.#authorizer = new DelegatingAuthorizer({
-      client,
-      clock,
-      allowedTtlMs: ALLOWED_TTL_MS,
-      deniedTtlMs: DENIED_TTL_MS,
-    });
+    this.#authorizer = new DelegatingAuthorizer({ client, clock, allowedTtlMs, deniedTtlMs });
   }
 
   /** @throws Error if the SubjectAccessReview request fails; the caller's request is then rejected */

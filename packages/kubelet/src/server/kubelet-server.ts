@@ -3,6 +3,7 @@ import type { SecureContextOptions } from 'node:tls';
 import { isDns1123Subdomain, type Pod } from '@naru/api';
 import type { DelegatingAuthenticator } from '@naru/client';
 import {
+  defaultTlsPolicy,
   keepParsingWhilePaused,
   refusePlainHttp,
   renewServer,
@@ -10,6 +11,7 @@ import {
   type Clock,
   type DynamicTls,
   type Logger,
+  type TlsPolicy,
 } from '@naru/component';
 import { fastify, type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
 import type { Registry } from 'prom-client';
@@ -24,7 +26,6 @@ import type { StreamTargets } from '../streaming/stream-targets.ts';
 import type { KubeletAuthorizer } from './kubelet-authorizer.ts';
 import { parseLogQuery, type LogQuery } from './log-query.ts';
 import { serveSystemLogs } from './system-logs.ts';
-import type { TlsPolicy } from './tls-policy.ts';
 
 /** The limit on a request's URL and headers, as upstream. The URL of an exec request contains the whole command. */
 const HEADER_BYTES_MAX = 1024 * 1024;
@@ -80,7 +81,7 @@ export class KubeletServer implements AsyncDisposable {
     const { tls, clientCA, authenticator } = options;
     const context = (): SecureContextOptions => {
       const { cert, key } = tls.current;
-      return { cert, key, ca: clientCA?.current.ca, minVersion: 'TLSv1.2', ...options.tlsPolicy };
+      return { cert, key, ca: clientCA?.current.ca, ...(options.tlsPolicy ?? defaultTlsPolicy) };
     };
     this.#app = fastify({
       logger: false,
@@ -93,6 +94,8 @@ export class KubeletServer implements AsyncDisposable {
         ...(clientCA === undefined ? {} : { requestCert: true, rejectUnauthorized: false }),
       },
     });
+    // Node would silently drop headers beyond the count limit. Their total size is still limited.
+    this.#app.server.maxHeadersCount = 0;
     renewServer(this.#app.server, clientCA === undefined ? [tls] : [tls, clientCA], context);
     refusePlainHttp(this.#app.server);
     keepParsingWhilePaused(this.#app.server);
