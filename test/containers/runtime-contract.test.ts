@@ -358,7 +358,7 @@ const skip = programs === undefined || plugins === undefined ? 'containerd needs
 await t.test('containerd', { skip }, async (t) => {
   const runFolder = `/run/naru-contract-${process.pid}`;
   const place = { containerdDir: join(folder, 'containerd'), runFolder, bridge: 'cni0' };
-  const runtimes = await ContainerRuntimes.prepare([place], { plugins: plugins ?? '' });
+  const runtimes = await ContainerRuntimes.prepare([place], { plugins: plugins ?? '', print: console.log });
   const containerd = spawn('containerd', ['--config', join(place.containerdDir, 'config.toml')], { stdio: 'ignore' });
   try {
     const archive = join(folder, 'busybox.tar');

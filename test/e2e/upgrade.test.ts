@@ -1,4 +1,4 @@
-// `naru upgrade` on a cluster whose pods are processes.
+// `naru upgrade` on a hardened cluster whose pods are processes.
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
@@ -11,7 +11,16 @@ import { processStartTime } from '../../packages/naru/src/supervisor/process-tab
 import { nodePortOf } from './node-port.ts';
 import { underTraffic } from './steady-requests.ts';
 
-await using cluster = await ProcessCluster.start({ flags: ['--nodes=1'], commandTimeoutMs: 400_000 });
+const hardening = [
+  'apiserver.anonymous-auth=false',
+  'apiserver.enable-admission-plugins=DenyServiceExternalIPs,OwnerReferencesPermissionEnforcement',
+  'apiserver.tls-min-version=VersionTLS13',
+  'kubelet.read-only-port=0',
+];
+await using cluster = await ProcessCluster.start({
+  flags: ['--nodes=1', `--extra-config=${hardening.join()}`],
+  commandTimeoutMs: 400_000,
+});
 const { portBase } = cluster;
 const client = new ControlClient(cluster.dataDir);
 const pids = async (): Promise<Record<string, number | undefined>> =>
@@ -50,12 +59,26 @@ await t.test('a restart that would lose the quorum is refused before anything ch
   t.strictSame(await client.status(), before);
 });
 
+await t.test('a configuration that the new API server rejects is reported before anything stops', async (t) => {
+  const file = join(cluster.dataDir, 'encryption.json');
+  const resources = ['*.*', 'secrets'].map((name) => ({ resources: [name], providers: [{ identity: {} }] }));
+  await writeFile(
+    file,
+    JSON.stringify({ kind: 'EncryptionConfiguration', apiVersion: 'apiserver.config.k8s.io/v1', resources }),
+  );
+  const undo = await editOptions({ extraConfig: [`apiserver.encryption-provider-config=${file}`] });
+  const before = await client.status();
+  await t.rejects(cluster.naru('upgrade', '--force'), /nothing was stopped\n.*"secrets" is masked by earlier rule/u);
+  await undo();
+  t.strictSame(await client.status(), before);
+});
+
 await t.test('the upgrade stops at a process that does not start, and the old one keeps serving', async (t) => {
   const before = await pids();
-  const undo = await editOptions({ extraConfig: ['apiserver.no-such-flag=1'] });
+  const undo = await editOptions({ extraConfig: ['apiserver.bind-address=192.0.2.1'] });
   await t.rejects(
     cluster.naru('upgrade', '--force'),
-    /apiserver-1 did not become healthy \(exit status 2; the old process keeps running\).*\nNot restarted yet: apiserver-2, /u,
+    /apiserver-1 did not become healthy \(exit status 1; the old process keeps running\).*\nNot restarted yet: apiserver-2, /u,
   );
   await undo();
   const after = await pids();

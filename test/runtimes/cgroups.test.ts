@@ -62,7 +62,7 @@ function startContainerd(driver = ''): () => Promise<void> {
   };
 }
 
-stack.use(await ContainerRuntimes.prepare([place], { plugins: findCniPluginDir() ?? '' }));
+stack.use(await ContainerRuntimes.prepare([place], { plugins: findCniPluginDir() ?? '', print: console.log }));
 let stopContainerd = startContainerd(drivers[0]);
 stack.defer(async () => await stopContainerd());
 const archive = join(folder, 'busybox.tar');

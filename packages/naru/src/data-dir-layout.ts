@@ -22,7 +22,7 @@ const kubeletRoot: Layout = {
 
 const containerd: Layout = {
   root: 'tree-with-mounts',
-  'addresses|cni': 'tree',
+  'addresses|cni|cni-bin': 'tree',
   'config\\.toml|cni\\.template': 'file',
 };
 

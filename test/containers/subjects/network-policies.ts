@@ -50,6 +50,34 @@ export async function testNetworkPolicies(t: Test, cluster: ProcessCluster): Pro
     (await inPod(name, probe(host))) === 'reached';
   await eventually(async () => await reaches('free', service), patient);
 
+  await t.test("a pod cannot send with another pod's IP or MAC address", async (t) => {
+    // NET_ADMIN lets ordinary programs send the frames that NET_RAW allows.
+    const securityContext = { capabilities: { add: ['NET_ADMIN'] } };
+    await apply(cluster, pod('forger', 'free', '', { containers: [container('c', 'sleep 600', { securityContext })] }));
+    await waitFor('Running', 'forger');
+    const target = await field(cluster, 'pod/free', '.status.podIP');
+    const echoes = async (): Promise<number> =>
+      Number(
+        await inPod(
+          'free',
+          `awk '/^Icmp:/ { if (n) print $n; else for (n = 1; $n != "InEchos"; n++); }' /proc/net/snmp`,
+        ),
+      );
+    const arrives = async (setUp: string, options = ''): Promise<boolean> => {
+      const before = await echoes();
+      await inPod('forger', `${setUp} && (ping -c 1 -W 1 ${options} ${target} || true)`);
+      return (await echoes()) > before;
+    };
+    const mac = await inPod('locked', 'cat /sys/class/net/eth0/address');
+    const own = await inPod('forger', 'cat /sys/class/net/eth0/address');
+    t.ok(await arrives('true'), 'its own address');
+    t.notOk(await arrives(`ip addr add ${locked}/32 dev eth0`, `-I ${locked}`), 'another IP address');
+    await inPod('forger', `arping -c 1 -w 1 -I eth0 -s ${locked} ${target} || true`);
+    t.notMatch(await inPod('free', `grep '^${locked} ' /proc/net/arp || true`), own, 'ARP');
+    t.notOk(await arrives(`ip link set eth0 address ${mac}`), 'another MAC address');
+    await cluster.kubectl('delete', 'pod', 'forger');
+  });
+
   await t.test('a pod that denies everything is not reachable at its link-local address either', async (t) => {
     const [, address] = /inet6 (fe80[^/]+)/u.exec(await inPod('locked', 'ip -6 addr show dev eth0')) ?? [];
     const linkLocal = `[${address}%eth0]`;

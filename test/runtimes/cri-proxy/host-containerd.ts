@@ -41,7 +41,7 @@ export class HostContainerd implements AsyncDisposable {
   static async start(dir: string, namespace: string, insecure: readonly string[]): Promise<HostContainerd> {
     const place = { containerdDir: dir, runFolder: `/run/${namespace}-containerd`, bridge: 'unused' };
     const options = { plugins: findCniPluginDir() ?? '', registries: { insecure } };
-    await using _importing = await ContainerRuntimes.prepare([place], options);
+    await using _importing = await ContainerRuntimes.prepare([place], { ...options, print: console.log });
     const config = join(dir, 'config.toml');
     writeFileSync(config, readFileSync(config, 'utf8').replace(/^\s*conf_template = .*$/mu, ''));
     const containerd = new HostContainerd(dir, namespace);

@@ -55,17 +55,25 @@ export const extraConfigFlag = {
   'extra-config': {
     type: 'list',
     description:
-      'Component flags as COMPONENT.FLAG=VALUE, for example controller-manager.node-monitor-grace-period=20s.',
+      'Component flags as COMPONENT.FLAG=VALUE, for example controller-manager.node-monitor-grace-period=20s. A value may contain commas.',
   },
 } as const satisfies FlagTable;
 
-/** @throws UsageError if a value does not have the form COMPONENT.FLAG=VALUE */
-export function checkExtraConfig(values: readonly string[] = []): void {
-  for (const each of values)
+/**
+ * Rejoins the values that contain commas, such as `apiserver.tls-cipher-suites=A,B`, which the list flag has split.
+ * @throws UsageError if a setting does not have the form COMPONENT.FLAG=VALUE
+ */
+export function extraConfigOf(items: readonly string[] | undefined): string[] | undefined {
+  const settings = items
+    ?.join(',')
+    .split(/,(?=[a-z-]+\.[a-z][a-z\d-]*=)/u)
+    .filter((each) => each !== '');
+  for (const each of settings ?? [])
     if (parseExtraConfig(each) === undefined)
       throw new UsageError(
         `invalid argument ${JSON.stringify(each)} for "--extra-config" flag: must be COMPONENT.FLAG=VALUE`,
       );
+  return settings;
 }
 
 /** Splits `NAME --flag value` into the leading positional arguments and the rest. `-` counts as positional. */

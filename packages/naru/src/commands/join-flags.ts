@@ -4,7 +4,7 @@ import { hostname } from 'node:os';
 import { UsageError, type FlagTable, type FlagValues } from '@naru/component';
 import { hostRuntimeFlags } from '../host-runtime/host-runtime-flags.ts';
 import { registryFlags } from '../registries/registry-flags.ts';
-import { checkExtraConfig, dataDirFlag, extraConfigFlag } from './command.ts';
+import { dataDirFlag, extraConfigFlag, extraConfigOf } from './command.ts';
 import { adoptFlag } from './supervise.ts';
 
 export const joinFlags = {
@@ -48,10 +48,10 @@ export type JoinFlags = FlagValues<typeof joinFlags>;
 export const nodeNameOf = (values: JoinFlags): string => (values['node-name'] ?? hostname()).toLowerCase();
 
 /** The options that flags can change at each start. @throws UsageError */
-export function chosen({ 'node-ip': nodeIp, 'node-labels': labels, 'extra-config': extraConfig }: JoinFlags) {
+export function chosen({ 'node-ip': nodeIp, 'node-labels': labels, 'extra-config': settings }: JoinFlags) {
   if (nodeIp !== undefined && !isIPv4(nodeIp))
     throw new UsageError(`invalid argument ${JSON.stringify(nodeIp)} for "--node-ip" flag: must be an IPv4 address`);
-  checkExtraConfig(extraConfig);
+  const extraConfig = extraConfigOf(settings);
   return {
     ...(nodeIp === undefined ? {} : { nodeIp, findsIp: false }),
     ...(labels === undefined ? {} : { labels }),

@@ -46,7 +46,7 @@ import { containerRuntimes, describeCluster, files, type ClusterOptions, type To
 import type * as ClusterPki from '../pki/cluster-pki.ts';
 import { pkiOptions } from '../pki/pki-options.ts';
 import {
-  checkExtraConfig,
+  extraConfigOf,
   dataDirFlag,
   extraConfigFlag,
   validityFlag,
@@ -156,7 +156,7 @@ export type UpFlags = FlagValues<typeof upFlags>;
 /** @throws UsageError */
 export function parseUpFlags(argv: readonly string[]): UpFlags {
   const values = parseFlags(upFlags, argv);
-  checkExtraConfig(values['extra-config']);
+  extraConfigOf(values['extra-config']);
   if (values.listen !== undefined && !isIPv4(values.listen))
     throw new UsageError(
       `invalid argument ${JSON.stringify(values.listen)} for "--listen" flag: must be an IPv4 address`,
@@ -256,7 +256,7 @@ async function superviseHere(
     },
   };
   await using _namespaces = await prepareNamespaces(topology, logger);
-  await using _machine = await ContainerMachine.prepare(topology, context.env);
+  await using _machine = await ContainerMachine.prepare(topology, context);
   await using _hostNode = await prepareHostNode(topology, context);
   await using probe = await HealthProbe.open(topology);
   const onReady = async (status: ClusterStatus, supervisor: Supervisor): Promise<ReadyServices> =>
@@ -324,7 +324,7 @@ async function up(context: CommandContext): Promise<number> {
     backups: parseScheduleFlags(values, context.cwd),
     legacyTokens: values['legacy-tokens'],
     certificateValidityMs: values['certificate-validity-period'],
-    extraConfig: values['extra-config'],
+    extraConfig: extraConfigOf(values['extra-config']),
     launcher: launcherSettings(context.env),
   });
   const conflict = requested.compact === true ? compactConflict(requested) : undefined;

@@ -9,6 +9,7 @@ import { commandFile } from '../installation.ts';
 import { readJoinOptions } from '../joining/node-file.ts';
 import { storeMembersOf } from '../observer/cluster-access.ts';
 import { blockersOfRestart, type Voter } from '../store/restart-safety.ts';
+import { apiserverConfigError } from '../supervisor/check-config.ts';
 import { componentCommand } from '../supervisor/component-command.ts';
 import { ControlClient } from '../supervisor/control-client.ts';
 import { killSupervisor, serviceOf } from '../supervisor/earlier-supervisor.ts';
@@ -238,7 +239,12 @@ async function upgradeMachine(context: CommandContext): Promise<number> {
     members,
     members.filter((each) => !isHeldDown(each)),
   );
-  await componentCommand(context.print);
+  const command = await componentCommand(context.print);
+  const problem = topology && (await apiserverConfigError(topology, command));
+  if (problem !== undefined)
+    throw new RefusedError(
+      `cannot upgrade: the new API server rejects its configuration, so nothing was stopped\n${problem}`,
+    );
   const status = await replaceSupervisor(upgrade, before);
   const from = before === undefined ? 'an unknown version' : (before.version ?? 'an earlier release');
   context.print(`upgrading from ${from} to ${status.version}: supervisor restarted`);
@@ -253,7 +259,9 @@ async function upgradeMachine(context: CommandContext): Promise<number> {
 
 export const upgradeCommand: Command = {
   summary: "Restart this machine's processes with the installed version, and keep the pods running",
-  details: `The supervisor is replaced first. Then the store members, the API servers, the controllers and the nodes'
+  details: `The command first checks that the new API server accepts its configuration files.
+
+The supervisor is replaced next. Then the store members, the API servers, the controllers and the nodes'
 processes restart one at a time, each after the previous one is healthy. The command stops at the first
 process that does not become healthy, and can be run again.
 

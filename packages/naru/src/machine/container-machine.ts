@@ -25,7 +25,10 @@ export class ContainerMachine implements AsyncDisposable {
    * @throws UsageError that lists all unmet host requirements
    * @throws RefusedError if another cluster has the same port base
    */
-  static async prepare(topology: Topology, env: NodeJS.ProcessEnv): Promise<ContainerMachine | undefined> {
+  static async prepare(
+    topology: Topology,
+    { env, print }: { readonly env: NodeJS.ProcessEnv; readonly print: (line: string) => void },
+  ): Promise<ContainerMachine | undefined> {
     const { containers, options } = topology;
     if (containers === undefined) return undefined;
     const plugins = requireContainers(env, '--runtime containerd');
@@ -51,7 +54,7 @@ export class ContainerMachine implements AsyncDisposable {
     const namespaces = containers.nodes.map(({ namespace }) => namespace);
     resources.use(await relayLoopback(namespaces, loopbackPorts(registries), env));
     const disableCgroup = options.rootless?.cgroups === 'none';
-    resources.use(await ContainerRuntimes.prepare(nodes, { plugins, registries, disableCgroup }));
+    resources.use(await ContainerRuntimes.prepare(nodes, { plugins, registries, disableCgroup, print }));
     return new ContainerMachine(resources.move());
   }
 

@@ -15,6 +15,7 @@ import { writeCniConfig } from './cni-config.ts';
 import { containerdConfig, containerdSocket } from './containerd-config.ts';
 import { builtInImages } from './built-in-images.ts';
 import { mayLowerOomScore, missingAsRoot, findCniPluginDir } from './requirements.ts';
+import { withSourceAddressFilter } from './source-address-filter.ts';
 
 const run = promisify(execFile);
 /** The containerd namespace that CRI uses. */
@@ -93,7 +94,9 @@ export class ContainerRuntimes implements AsyncDisposable {
       plugins,
       registries = {},
       disableCgroup,
+      print,
     }: {
+      readonly print: (line: string) => void;
       readonly plugins: string;
       readonly disableCgroup?: boolean;
       readonly registries?: RegistryOptions | undefined;
@@ -104,7 +107,8 @@ export class ContainerRuntimes implements AsyncDisposable {
       await mkdir(runFolder, { recursive: true, mode: 0o711 });
       // Pods with a user namespace reach their root file systems through it, whatever the umask.
       await chmod(runFolder, 0o711);
-      const config = { containerdDir, runFolder, cniPluginDir: plugins, restrictOomScoreAdj: !mayLowerOomScore() };
+      const cniPluginDir = await withSourceAddressFilter(plugins, join(containerdDir, 'cni-bin'), print);
+      const config = { containerdDir, runFolder, cniPluginDir, restrictOomScoreAdj: !mayLowerOomScore() };
       const hostsDir = await prepareHostsDirectory(registries, config);
       const text = withDropIn(containerdConfig({ ...config, hostsDir, disableCgroup }), registries.containerdConfig);
       await writeFile(join(containerdDir, 'config.toml'), text);

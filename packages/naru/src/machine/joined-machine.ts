@@ -81,7 +81,7 @@ export class JoinedMachine implements AsyncDisposable {
       await prepareHostRuntime(hostRuntime, node, print);
       return new JoinedMachine(node, undefined, kubeProxy);
     }
-    const runtimes = await ContainerRuntimes.prepare([node], { plugins, registries: node.options.registries });
+    const runtimes = await ContainerRuntimes.prepare([node], { plugins, registries: node.options.registries, print });
     return new JoinedMachine(node, runtimes, kubeProxy);
   }
 
