@@ -64,20 +64,27 @@ export class RawHttp2Client implements Disposable {
       out.push(frame(at === 0 ? frameTypes.HEADERS : frameTypes.CONTINUATION, flag, id, part));
     }
     if (typeof body === 'string') out.push(frame(frameTypes.DATA, flags.END_STREAM, id, Buffer.from(body)));
-    if (this.#socket.writable) this.#socket.write(Buffer.concat(out));
+    if (this.#socket.writable) this.#write(Buffer.concat(out));
     else end('connection closed');
     const cancel = (): void => {
-      this.#socket.write(numbersFrame(frameTypes.RST_STREAM, id, errorCodes.CANCEL));
+      this.#write(numbersFrame(frameTypes.RST_STREAM, id, errorCodes.CANCEL));
       end('canceled');
     };
     return { started: started.promise, ended: ended.promise, cancel };
   }
 
+  /** The frames of one tick are sent together, so that the server handles them without a pause. */
+  #write(bytes: Buffer): void {
+    this.#socket.cork();
+    this.#socket.write(bytes);
+    process.nextTick(() => this.#socket.uncork());
+  }
+
   #receive(type: number, flag: number, id: number, payload: Buffer): void {
     const stream = this.#streams.get(id);
     const hasFirstFlag = (flag & flags.END_STREAM) !== 0;
-    if (type === frameTypes.SETTINGS && !hasFirstFlag) this.#socket.write(frame(type, flags.ACK, 0, Buffer.alloc(0)));
-    if (type === frameTypes.PING && !hasFirstFlag) this.#socket.write(frame(type, flags.ACK, 0, payload));
+    if (type === frameTypes.SETTINGS && !hasFirstFlag) this.#write(frame(type, flags.ACK, 0, Buffer.alloc(0)));
+    if (type === frameTypes.PING && !hasFirstFlag) this.#write(frame(type, flags.ACK, 0, payload));
     if (type === frameTypes.RST_STREAM) stream?.end(`reset ${payload.readUInt32BE(0)}`);
     if (type === frameTypes.DATA && stream !== undefined) {
       stream.response.body += payload.toString('latin1');
