@@ -2,6 +2,7 @@
 import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import t from 'tap';
 import { silentLogger } from '@naru/component';
 import { settle, VirtualClock } from '@naru/testkit';
@@ -111,4 +112,26 @@ await t.test("requests are logged at the policy's level, without Secret data", a
   });
   t.equal(events.length, 3, 'joe may list unseen');
   t.notMatch(await readFile(path, 'utf8'), /hunter2|aHVudGVyMg/u);
+});
+
+await t.test('a write is logged with its outcome, although the client disconnects first', async (t) => {
+  const path = join(folder, 'disconnected.log');
+  await using store = await startVirtualStore();
+  const log = { path, maxAgeDays: 0, maxBackups: 0, maxSizeMegabytes: 0 };
+  await using api = await ApiFixture.start(store, { audit: { policy: parseAuditPolicy(policyText), log } });
+  const secrets = '/api/v1/namespaces/default/secrets';
+  await api.request('POST', secrets, { body: { metadata: { name: 'x' } } });
+  const outcomes: unknown[] = [];
+  // The client disconnects after each number of event loop turns, so at each stage of the request.
+  for (let turns = 1; turns < 12; turns++) {
+    const request = api.open('DELETE', `${secrets}/x`, { headers: { 'audit-id': `turn-${turns}` } });
+    request.on('error', () => {}).end();
+    for (let i = 0; i < turns; i++) await nextTurn();
+    request.destroy();
+    await settle();
+    if ((await api.request('POST', secrets, { body: { metadata: { name: 'x' } } })).status !== 201) continue;
+    const line = (await readFile(path, 'utf8')).split('\n').find((each) => each.includes(`"turn-${turns}"`));
+    outcomes.push((JSON.parse(line ?? '{}') as { responseStatus?: { status?: string } }).responseStatus?.status);
+  }
+  t.same(new Set(outcomes), new Set(['Success']));
 });

@@ -23,6 +23,8 @@ export interface AuditedRequest {
 export interface AuditEntry {
   annotate(key: string, value: string): void;
   setImpersonatedUser(user: UserInfo): void;
+  /** Delays the last event until the result is disposed, so that it has the outcome even if the client disconnects first. */
+  hold(): Disposable;
   /** Completes `objectRef` from the request's object. */
   setObjectMeta(metadata: ObjectMeta): void;
   /** `object` is called only if the audit level includes the request. */
@@ -82,8 +84,16 @@ export class Auditor {
     const log = (stage: AuditStage): void => write(stage, { ...details, responseStatus: statusOf(response, status) });
     write('RequestReceived', {});
     if (longRunning) onceStarted(response, () => log('ResponseStarted'));
-    response.once('close', () => log('ResponseComplete'));
+    let holds = 0;
+    const hold = (): Disposable => {
+      holds++;
+      return { [Symbol.dispose]: () => (--holds === 0 ? log('ResponseComplete') : undefined) };
+    };
+    const open = hold();
+    if (response.closed) open[Symbol.dispose]();
+    else response.once('close', () => open[Symbol.dispose]());
     return {
+      hold,
       annotate,
       setImpersonatedUser: (other) => void (details.impersonatedUser = userOf(other)),
       setObjectMeta: (metadata) => void (details.objectRef = referenceOf(info, metadata)),
@@ -151,7 +161,11 @@ function sourcesOf({ headers, socket }: IncomingMessage): string[] {
       .map((each) => each.trim().replace(/^::ffff:(?=.*\.)/u, ''))
       .filter((each) => isIP(each) !== 0);
   const sources = addressesIn(headers['x-forwarded-for']);
-  sources.push(...addressesIn(headers['x-real-ip']).filter((each) => !sources.includes(each)));
+  sources.push(
+    ...addressesIn(headers['x-real-ip'])
+      .slice(0, 1)
+      .filter((each) => !sources.includes(each)),
+  );
   return [...sources, ...addressesIn(socket.remoteAddress).filter((each) => each !== sources.at(-1))];
 }
 

@@ -384,6 +384,9 @@ class RequestFilters {
     const { handleApi, handlePath, delegate, logger, clock } = this.#options;
     const response = reply.raw;
     void reply.hijack();
+    // The audit log already has the request's last event, so the request must have no effect.
+    if (audit !== undefined && response.closed) return;
+    using _audited = audit?.hold();
     let encoding: MediaType['encoding'] = 'json';
     try {
       if (request.body instanceof Buffer && isTooDeep(request.body)) throw newBadRequest('exceeded max depth');

@@ -1,6 +1,6 @@
 /** Errors and checks that the resource and subresource handlers share. */
 import { newStatusError, type Resource, type UnstructuredObject } from '@naru/api';
-import { type BodyKind } from '../../registry/object-decoder.ts';
+import type { BodyKind } from '../../registry/object-decoder.ts';
 
 /** The 404 for a path that matches no resource. */
 export function noSuchResource(): Error {
