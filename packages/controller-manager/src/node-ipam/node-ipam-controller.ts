@@ -1,4 +1,4 @@
-import { isNotFound, nodes, type Node, type Stored } from '@naru/api';
+import { isInvalid, isNotFound, nodes, type Node, type Stored } from '@naru/api';
 import type { EventRecorder, Informer } from '@naru/client';
 import { UsageError } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
@@ -56,7 +56,8 @@ export class NodeIpamController extends KeyedLoop {
       if (!cidrsOf(patched).includes(cidr)) this.#cidrs.release(cidr);
     } catch (error) {
       this.#cidrs.release(cidr);
-      if (!isNotFound(error)) throw error;
+      // A CIDR is immutable, so the patch is invalid if the cache has not yet shown the node's own.
+      if (!isNotFound(error) && !isInvalid(error)) throw error;
     }
   }
 }
