@@ -17,6 +17,7 @@ import {
   settingsFrame,
 } from '../src/http2/frames.ts';
 import type { Header } from '../src/http2/hpack-decoder.ts';
+import type { Http2Limits } from '../src/http2/http2-connection.ts';
 import { encodeHeaders, Http2Server, type Http2Request, type Http2Response } from '../src/http2/index.ts';
 
 const { DATA, GOAWAY, HEADERS, PING, RST_STREAM } = frameTypes;
@@ -30,7 +31,7 @@ interface Connection {
   readonly nextRequest: () => Promise<[Http2Request, Http2Response]>;
 }
 
-async function newConnection(test: Test): Promise<Connection> {
+async function newConnection(test: Test, limits: Partial<Http2Limits> = {}): Promise<Connection> {
   const clock = new VirtualClock();
   const events = new EventEmitter();
   const server = new Http2Server({
@@ -40,6 +41,7 @@ async function newConnection(test: Test): Promise<Connection> {
     prefaceTimeoutMs: 32_000,
     idleTimeoutMs: 90_000,
     pingIntervalMs: 120_000,
+    ...limits,
     clock,
     handle: (request, response) => {
       if (request.url === '/ok') response.end('ok');
@@ -208,6 +210,37 @@ await t.test('a stream with unlimited data does not starve another', async (t) =
   for (let i = 0; i < 2; i++) client.write(numbersFrame(frameTypes.WINDOW_UPDATE, 0, 100));
   await settle();
   t.ok(frames.some(([type, flag, stream]) => type === DATA && stream === 3 && flag === flags.END_STREAM));
+});
+
+await t.test('uploads that are not read do not starve one that is', async (t) => {
+  const { startSession, nextRequest } = await newConnection(t, { streamsMax: 16 });
+  const session = startSession();
+  const upload = async (): Promise<Http2Request> => {
+    const stream = session.request({ ':method': 'POST' }).on('error', () => {});
+    stream.end(Buffer.alloc(1 << 20));
+    return (await nextRequest())[0];
+  };
+  for (let i = 0; i < 15; i++) await upload();
+  await settle();
+  let received = 0;
+  (await upload()).on('data', (chunk: Buffer) => (received += chunk.length));
+  await settle();
+  t.equal(received, 1 << 20);
+});
+
+await t.test('a large response passes through the socket in parts of the backlog size', async (t) => {
+  const { client, accepted, nextRequest } = await newConnection(t, { socketBacklogBytes: 64 << 10 });
+  const frames = framesOf(client);
+  const window = numbersFrame(frameTypes.WINDOW_UPDATE, 0, 2 ** 30);
+  client.write(Buffer.concat([PREFACE, settingsFrame([[4, 2 ** 30]]), window, postFrame(1)]));
+  const [, response] = await nextRequest();
+  accepted.cork();
+  response.end(Buffer.alloc(4 << 20));
+  await settle();
+  t.ok(accepted.writableLength < 96 << 10, `${accepted.writableLength} bytes wait in the socket`);
+  accepted.uncork();
+  await settle();
+  t.ok(frames.some(([type, flag]) => type === DATA && flag === flags.END_STREAM));
 });
 
 await t.test('a connection without a preface is dropped, with its timers', async (t) => {

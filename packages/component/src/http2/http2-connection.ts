@@ -22,8 +22,7 @@ import { Http2Stream, type StreamConnection } from './http2-stream.ts';
 const WINDOW_DEFAULT_BYTES = 65_535;
 const WINDOW_MAX_BYTES = 0x7fff_ffff;
 const STREAM_ID_MAX = 0x7fff_ffff;
-/** Streams stop sending DATA while the socket's write buffer exceeds this size. */
-const SOCKET_BACKLOG_BYTES_MAX = 1 << 20;
+const SOCKET_BACKLOG_BYTES_DEFAULT = 1 << 20;
 /** The connection is closed above this write buffer size, as when a client sends PING or SETTINGS but never reads the acks. */
 const SOCKET_BACKLOG_BYTES_LIMIT = 8 << 20;
 /** A SETTINGS frame may have this many entries, as in Go. Each can change the window of every stream. */
@@ -43,6 +42,11 @@ export interface Http2Limits {
   readonly streamWindowBytes: number;
   /** Bounds the memory for one client's unread requests. Default: the sum of the streams' windows, so that none delays another. */
   readonly connectionWindowBytes?: number;
+  /**
+   * Streams stop sending DATA while the socket's write buffer exceeds this size, and resume when it is empty. At least 64 KiB, the
+   * size from which a socket emits `drain`. Default: 1 MiB.
+   */
+  readonly socketBacklogBytes?: number;
   /** Maximum payload of a received frame. Default: 16,384. */
   readonly frameBytesMax?: number;
   /** Maximum size of a request's header list (RFC 9113, 6.5.2). A larger one gets 431. */
@@ -158,7 +162,8 @@ export class Http2Connection implements StreamConnection {
   }
 
   get sendable(): number {
-    return this.#socket.writableLength + this.#outBytes > SOCKET_BACKLOG_BYTES_MAX ? 0 : this.#sendWindow;
+    const { socketBacklogBytes = SOCKET_BACKLOG_BYTES_DEFAULT } = this.#options;
+    return this.#socket.writableLength + this.#outBytes > socketBacklogBytes ? 0 : this.#sendWindow;
   }
 
   sendData(stream: number, parts: readonly Uint8Array[], length: number): void {
@@ -196,7 +201,8 @@ export class Http2Connection implements StreamConnection {
   consumed(bytes: number): void {
     this.#received -= bytes;
     this.#uncredited += bytes;
-    if (this.#uncredited < this.#receiveWindowBytes / 4 || this.#closed) return;
+    if (this.#uncredited < Math.min(this.#receiveWindowBytes, this.#options.streamWindowBytes) / 4 || this.#closed)
+      return;
     this.#write(numbersFrame(frameTypes.WINDOW_UPDATE, 0, this.#uncredited));
     this.#uncredited = 0;
   }
@@ -246,6 +252,8 @@ export class Http2Connection implements StreamConnection {
       for (const each of out) socket.write(each);
       socket.uncork();
     }
+    // A write that completes synchronously emits no `drain`.
+    if (this.#blocked.size > 0 && socket.writableLength === 0) this.#pumpBlocked();
   }
 
   /** A stream that blocks again moves to the end, so that a fast one cannot starve the others. */

@@ -26,6 +26,8 @@ export const STREAMS_MAX = 128;
 export const http2ClientLimits = {
   streamsMax: STREAMS_MAX,
   streamWindowBytes: 64 * 1024,
+  // A slow client must be able to read this much within CLIENT_STALL_TIMEOUT_MS.
+  socketBacklogBytes: 64 * 1024,
   headerBytesMax: 64 * 1024,
 } as const;
 /** Options of HTTP/2 sessions to backends. Node's defaults are too low for STREAMS_MAX busy streams, and for one header field per cookie. */
