@@ -9,7 +9,8 @@ export type FlagDefinition =
   | (FlagBase & { readonly type: 'boolean'; readonly default?: boolean })
   /** A Go duration (`300ms`, `1m30s`), or plain milliseconds as some etcd flags take. The parsed value is in milliseconds. */
   | (FlagBase & { readonly type: 'duration'; readonly default?: number; readonly min?: number })
-  | (FlagBase & { readonly type: 'list'; readonly default?: readonly string[] });
+  /** Repeatable. Each value is split at `separator`, by default at every comma. */
+  | (FlagBase & { readonly type: 'list'; readonly default?: readonly string[]; readonly separator?: RegExp });
 
 interface FlagBase {
   readonly description: string;
@@ -143,7 +144,7 @@ function parseValue(
       return value;
     }
     case 'list':
-      return texts.flatMap((each) => each.split(',')).filter((each) => each !== '');
+      return texts.flatMap((each) => each.split(flag.separator ?? ',')).filter((each) => each !== '');
     default:
       return flag satisfies never;
   }

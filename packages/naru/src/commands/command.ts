@@ -1,7 +1,7 @@
 import { resolve } from 'node:path';
 import type { Readable, Writable } from 'node:stream';
 import { parseFlags, UsageError, type FlagTable } from '@naru/component';
-import { parseExtraConfig } from '../topology.ts';
+import { configurable, parseExtraConfig } from '../topology.ts';
 
 /** The process state that is passed to a command. Only the entry point reads argv and the environment, and handles signals. */
 export interface CommandContext {
@@ -54,20 +54,15 @@ export const validityFlag = {
 export const extraConfigFlag = {
   'extra-config': {
     type: 'list',
+    // Other commas belong to the value, as in `kubelet.node-labels=a=b,example.com/c=d`.
+    separator: new RegExp(String.raw`,+(?=(?:${configurable.join('|')})\.[a-z][a-z\d-]*=|$)`, 'u'),
     description:
       'Component flags as COMPONENT.FLAG=VALUE, for example controller-manager.node-monitor-grace-period=20s. A value may contain commas.',
   },
 } as const satisfies FlagTable;
 
-/**
- * Rejoins the values that contain commas, such as `apiserver.tls-cipher-suites=A,B`, which the list flag has split.
- * @throws UsageError if a setting does not have the form COMPONENT.FLAG=VALUE
- */
-export function extraConfigOf(items: readonly string[] | undefined): string[] | undefined {
-  const settings = items
-    ?.join(',')
-    .split(/,(?=[a-z-]+\.[a-z][a-z\d-]*=)/u)
-    .filter((each) => each !== '');
+/** @throws UsageError if a setting does not have the form COMPONENT.FLAG=VALUE */
+export function extraConfigOf(settings: readonly string[] | undefined): readonly string[] | undefined {
   for (const each of settings ?? [])
     if (parseExtraConfig(each) === undefined)
       throw new UsageError(
