@@ -14,9 +14,16 @@ export interface AccessCheck {
   readonly labelSelector?: string;
 }
 
+interface Review {
+  readonly allowed: boolean;
+  readonly reason: string;
+  /** Set if an authorizer could not decide. */
+  readonly error?: string | undefined;
+}
+
 /** Makes authorization decisions for one user. */
 export interface AccessReviewer {
-  review(verb: string, check: AccessCheck): { readonly allowed: boolean; readonly reason: string };
+  review(verb: string, check: AccessCheck): Review;
   /** Returns a reviewer for the given ServiceAccount. */
   forServiceAccount(namespace: string, name: string): AccessReviewer;
 }
@@ -65,17 +72,14 @@ class ResourceCheck extends AuthorizerValue {
 }
 
 class Decision {
-  readonly allowed: boolean;
-  readonly reason: string;
-  constructor(allowed: boolean, reason: string) {
-    this.allowed = allowed;
-    this.reason = reason;
+  readonly review: Review;
+  constructor(review: Review) {
+    this.review = review;
   }
 }
 
 function decisionOf({ reviewer }: AuthorizerValue, verb: string, check: AccessCheck): Decision {
-  const { allowed, reason } = reviewer.review(verb, check);
-  return new Decision(allowed, reason);
+  return new Decision(reviewer.review(verb, check));
 }
 
 function serviceAccount({ reviewer }: AuthorizerValue, namespace: string, name: string): AuthorizerValue {
@@ -125,8 +129,8 @@ export function registerAuthorizerFunctions(environment: Environment): void {
       `${prefix}.ResourceCheck.check(string): ${prefix}.Decision`,
       (from: ResourceCheck, verb: string) => decisionOf(from, verb, from.check),
     )
-    .registerFunction(`${prefix}.Decision.allowed(): bool`, ({ allowed }: Decision) => allowed)
-    .registerFunction(`${prefix}.Decision.reason(): string`, ({ reason }: Decision) => reason)
-    .registerFunction(`${prefix}.Decision.errored(): bool`, () => false)
-    .registerFunction(`${prefix}.Decision.error(): string`, () => '');
+    .registerFunction(`${prefix}.Decision.allowed(): bool`, ({ review }: Decision) => review.allowed)
+    .registerFunction(`${prefix}.Decision.reason(): string`, ({ review }: Decision) => review.reason)
+    .registerFunction(`${prefix}.Decision.errored(): bool`, ({ review }: Decision) => review.error !== undefined)
+    .registerFunction(`${prefix}.Decision.error(): string`, ({ review }: Decision) => review.error ?? '');
 }

@@ -56,6 +56,7 @@ async function webhookCases(context: Context): Promise<Results> {
     },
     variables: [{ name: 'may', expression: `${check('configmaps')} && ${check('secrets')}` }],
     validations: [
+      { expression: `!${check('configmaps').replace('allowed', 'errored')}`, message: 'errored' },
       { expression: check('configmaps'), message: 'configmaps' },
       { expression: 'variables.may', message: 'secrets' },
     ],
@@ -64,7 +65,7 @@ async function webhookCases(context: Context): Promise<Results> {
   await ask('POST', `${policies}ybindings`, {
     body: { metadata: { name: 'p' }, spec: { policyName: 'p', validationActions: ['Deny'] } },
   });
-  for (const name of ['undecided', 'denied', 'allowed']) {
+  for (const name of ['undecided', 'denied', 'allowed', 'both']) {
     const until = name === 'undecided' ? { until: ({ status }: { status: number }) => status !== 201 } : {};
     results[`a CEL check that is ${name}`] = outcomeOf(
       await ask('POST', `${MAPS}?dryRun=All`, { token: 'joe', body: { metadata: { name } }, ...until }),

@@ -56,7 +56,7 @@ function reviewerFor(authorizer: Authorizer, user: UserInfo): AccessReviewer {
   return {
     review(verb, check) {
       const { path, group = '', resource = '', subresource = '', namespace = '', name = '' } = check;
-      const { decision, reason } = authorizer.authorize({
+      const { decision, reason, error } = authorizer.authorize({
         ...parseSelectors(new Map(Object.entries(check))),
         user,
         verb,
@@ -69,7 +69,7 @@ function reviewerFor(authorizer: Authorizer, user: UserInfo): AccessReviewer {
         namespace,
         name,
       });
-      return { allowed: decision === 'allow', reason };
+      return { allowed: decision === 'allow', reason, error };
     },
     forServiceAccount(namespace, name) {
       const account = serviceAccountUser(namespace, name);

@@ -176,11 +176,12 @@ function overlapError(patterns: readonly string[], index: number): string | unde
 function maskError(earlier: readonly { readonly resources: readonly string[] }[], pattern: string): string | undefined {
   for (const [i, { resources }] of earlier.entries()) {
     const mask = resources.find((each) => each.startsWith('*.') && covers(parsePattern(each), parsePattern(pattern)));
-    if (mask !== undefined)
-      return (
-        `resource ${JSON.stringify(pattern)} is masked by earlier rule ${JSON.stringify(mask)}. ` +
-        `Move it to a rule before resources[${i}], and append the providers of resources[${i}] to that rule, because they wrote its stored objects`
-      );
+    if (mask === undefined) continue;
+    const repair =
+      mask === pattern
+        ? `Remove it here, and append this rule's providers to those of resources[${i}]`
+        : `Move it to a rule before resources[${i}], and append the providers of resources[${i}] to that rule, because they wrote its stored objects`;
+    return `resource ${JSON.stringify(pattern)} is masked by earlier rule ${JSON.stringify(mask)}. ${repair}`;
   }
   return undefined;
 }
