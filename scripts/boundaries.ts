@@ -14,7 +14,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   component: ['node'],
   cel: ['api'],
   client: ['api', 'component'],
-  testkit: ['api', 'etcd', 'etcd-client', 'component', 'client', 'embedded', 'kv-raft', 'naru'],
+  testkit: ['api', 'etcd', 'component', 'client', 'embedded', 'kv-raft', 'naru'],
   'kv-raft': ['etcd', 'component', 'node'],
   apiserver: ['api', 'cel', 'etcd', 'etcd-client', 'component', 'node'],
   'controller-manager': ['api', 'client', 'component', 'node'],

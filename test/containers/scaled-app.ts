@@ -189,12 +189,12 @@ export class ScaledApp implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await rm(this.#folder, { recursive: true });
     const watch = this.#watch;
-    if (watch === undefined || watch.exitCode !== null) return;
-    await new Promise((resolve) => {
-      watch.once('close', resolve);
-      watch.kill();
-    });
+    if (watch?.exitCode === null)
+      await new Promise((resolve) => {
+        watch.once('close', resolve);
+        watch.kill();
+      });
+    await rm(this.#folder, { recursive: true, maxRetries: 3 });
   }
 }

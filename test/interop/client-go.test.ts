@@ -8,7 +8,7 @@ import { appsFolder, deployApps } from '../e2e/example-apps.ts';
 
 const root = join(import.meta.dirname, '..', '..');
 const zeroValues = join(root, 'test', 'compat', 'zero-values.yaml');
-const BUILD_TIMEOUT_MS = 600_000;
+const BUILD_TIMEOUT_MS = 400_000;
 /** The kinds of examples/apps that client-go has no types for. */
 const unstructuredKinds = ['CustomResourceDefinition', 'Ferry', 'HTTPRoute', 'Issuer', 'ScaledObject'];
 

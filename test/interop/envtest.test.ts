@@ -6,7 +6,7 @@ import { runProgram } from '@naru/testkit';
 import { ensureClientGo, ensureEtcd, ensureKubectl } from '../../scripts/programs.ts';
 import { upstreamProgram, withoutUpstream } from './upstream-programs.ts';
 
-const TIMEOUT_MS = 600_000;
+const TIMEOUT_MS = 400_000;
 
 const toolchain = await ensureClientGo();
 const skip = toolchain === undefined && 'Go and client-go cannot be fetched; that needs micromamba and apt';

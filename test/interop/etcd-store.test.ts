@@ -14,6 +14,7 @@ const files = [
     'unreadable-objects',
     'large-objects',
     'system/request-limit',
+    'system/store-reconnect',
   ].map((name) => `apiserver/test/${name}`),
 ];
 const env = { ...process.env, NARU_TEST_STORE: 'etcd' };

@@ -204,7 +204,7 @@ await t.test('bootstrap, OIDC and webhook tokens authenticate', async (t) => {
   });
 });
 
-await t.test("an issuer's keys are refetched for an unknown key, at a limited rate", async (t) => {
+await t.test("an issuer's keys are refetched for an unknown key", async (t) => {
   const clock = new VirtualClock();
   const { oidc } = await configOf(
     `--oidc-issuer-url=${issuer}`,

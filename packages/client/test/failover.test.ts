@@ -1,4 +1,7 @@
+import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { pods } from '@naru/api';
@@ -124,8 +127,18 @@ await t.test('--api-servers-file enables failover, with --master as the preferre
   const stop = new AbortController();
   t.teardown(() => stop.abort());
   const environment = { clock: new VirtualClock(), logger: silentLogger(), signal: stop.signal };
-  const master = 'http://127.0.0.1:0';
-  const access = await apiAccessFromFlags({ master, 'api-servers-file': join(t.testdir(), 'absent') }, environment);
-  using route = access.serverChoice?.route('call');
-  t.equal(route?.origin, master);
+  const server = createServer((_, response) => response.end('ok')).listen(0, '127.0.0.1');
+  t.teardown(() => server.close().closeAllConnections());
+  await once(server, 'listening');
+  const ready = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const down = 'http://127.0.0.1:0';
+  const file = join(t.testdir({ 'api-servers': ready }), 'api-servers');
+  const originFor = async (master: string): Promise<string | undefined> => {
+    const access = await apiAccessFromFlags({ master, 'api-servers-file': file }, environment);
+    using route = access.serverChoice?.route('call');
+    return route?.origin;
+  };
+  t.equal(await originFor(down), ready);
+  await writeFile(file, down);
+  t.equal(await originFor(ready), ready);
 });

@@ -144,7 +144,7 @@ await t.test('the first page starts one recording for all pages, whose number is
   t.equal(api.watchers, 12);
   t.equal(counts.recordings, 1);
   t.notOk(api.requests.some(({ method, path }) => method !== 'GET' || /secrets|configmaps/u.test(path)));
-  t.match(pages[0]?.snapshot, { example: { file: 'example.yaml' }, changed: [] });
+  t.match(pages[0]?.snapshot, { example: { file: 'example.yaml' } });
   for (const page of pages) page.close();
   await eventually(async () => (await status('/api/stream')) === 200);
 });

@@ -124,4 +124,9 @@ await t.test('a successor takes over the ports and the slices, and no request fa
   await traffic;
   t.same([...outcomes], [404]);
   t.same(await endpointsOf('naru-ingress'), [`${host}:${port}`]);
+
+  await using _replica = await startProxy('127.0.0.5', systemClock);
+  await eventually(async () => (await endpointsOf('own-naru')).length === 2);
+  for (const endpoint of await endpointsOf('own-naru'))
+    t.equal(await statusOf(`http://${endpoint}/`), 404, 'each replica publishes a port that answers');
 });

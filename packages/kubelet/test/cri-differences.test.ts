@@ -4,7 +4,7 @@ import { symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { silentLogger, systemClock } from '@naru/component';
+import { silentLogger, systemClock, type Clock } from '@naru/component';
 import { eventually, FastForwardClock } from '@naru/testkit';
 import t, { type Test } from 'tap';
 import { GrpcServer } from '../src/grpc/grpc-server.ts';
@@ -32,7 +32,25 @@ async function serve(handlers: Handlers): Promise<GrpcServer> {
   });
 }
 
-async function open(t: Test): Promise<OpenedRuntime> {
+/** Sleeps end only while the gate is open. */
+class GatedClock extends FastForwardClock {
+  #gate: PromiseWithResolvers<void> | undefined;
+  held = 0;
+
+  close(): Disposable {
+    const gate = Promise.withResolvers<void>();
+    this.#gate = gate;
+    return { [Symbol.dispose]: () => gate.resolve() };
+  }
+
+  override async sleep(...args: Parameters<Clock['sleep']>): Promise<void> {
+    await super.sleep(...args);
+    if (this.#gate !== undefined) this.held++;
+    await this.#gate?.promise;
+  }
+}
+
+async function open(t: Test, clock = new FastForwardClock()): Promise<OpenedRuntime> {
   const opened = openRuntime('remote', {
     rootDir: dir,
     nodeName: 'n',
@@ -40,7 +58,7 @@ async function open(t: Test): Promise<OpenedRuntime> {
     path: '',
     runtimeVersion: '',
     containerRuntimeEndpoint: `unix://${socket}`,
-    clock: new FastForwardClock(),
+    clock,
     logger: silentLogger(),
   });
   t.teardown(async () => await opened.runtime[Symbol.asyncDispose]());
@@ -168,11 +186,16 @@ await t.test('a runtime that restarts between two status checks gets the pod CID
     return {};
   };
   const first = await serve({ UpdateRuntimeConfig });
-  const opened = await open(t);
+  const clock = new GatedClock();
+  const opened = await open(t, clock);
   opened.setPodCIDR('10.0.0.0/24');
   await eventually(() => received.length === 1);
+  using gate = clock.close();
+  // The status poll and the container relist.
+  await eventually(() => clock.held === 2);
   await first[Symbol.asyncDispose]();
   await using _second = await serve({ UpdateRuntimeConfig, Version: () => ({ runtimeVersion: '2' }) });
+  gate[Symbol.dispose]();
   await eventually(() => received.length === 2);
   t.same(received[1], { networkConfig: { podCidr: '10.0.0.0/24' } });
   t.equal(opened.runtime.version.runtimeVersion, '2');

@@ -33,8 +33,11 @@ async function startProcess(
 ): Promise<ComponentProcess> {
   const child = spawn(process.execPath, [componentMain(component), ...flags], { stdio: ['ignore', 'pipe', 'inherit'] });
   const exited = once(child, 'exit').then(([code]) => code as number | null);
+  const kill = (): boolean => child.kill('SIGKILL');
+  process.once('exit', kill);
   stack.defer(async () => {
-    child.kill('SIGKILL');
+    process.off('exit', kill);
+    kill();
     await exited;
   });
   const lines: string[] = [];

@@ -27,7 +27,7 @@ export interface StoreMember {
 }
 
 export interface StoreClusterOptions {
-  /** Default: kv-raft. etcd comes from the PATH. */
+  /** Default: kv-raft. etcd comes from the PATH (Debian's etcd-server). */
   readonly kind?: 'kv-raft' | 'etcd';
   /** The number of founding members, named a, b, c and so on. Default: 3. */
   readonly size?: number;
@@ -201,18 +201,20 @@ export class StoreCluster implements AsyncDisposable {
     return child.exitCode;
   }
 
-  /** Waits until all started members agree on a leader among them. */
+  /** Waits until all started members agree on a leader among them. @throws Error as soon as one of them has exited */
   async leader(): Promise<StoreMember> {
-    return await eventually(async () => {
+    const found = await eventually(async () => {
       const started = this.members.filter(({ child }) => child !== undefined);
       for (const { name, child, output } of started)
-        if (child?.exitCode !== null) throw new Error(`member ${name} has exited: ${output.slice(-2000)}`);
+        if (child?.exitCode !== null) return new Error(`member ${name} has exited: ${output.slice(-2000)}`);
       const statuses = await Promise.all(started.map(async (each) => await this.status(each)));
       const leader = started[statuses.findIndex(({ header, leader }) => header.member_id === leader)];
       if (leader === undefined || new Set(statuses.map((each) => each.leader)).size > 1)
         throw new Error('the members do not agree on a running leader');
       return leader;
     });
+    if (found instanceof Error) throw found;
+    return found;
   }
 
   async status(member: StoreMember, timeoutMs?: number): Promise<Status> {

@@ -1,9 +1,9 @@
 // The runner behind `npm test`, on small test files that tap really runs.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import t from 'tap';
 import { runProgram } from '@naru/testkit';
 import { machineLimits } from '../../machine-limits.ts';
@@ -12,7 +12,11 @@ import { endHung, runTogether, type FileOutput } from '../../test-process.ts';
 import { stagesOf, testFileAt } from '../../test-suites.ts';
 
 const folder = await mkdtemp(join(tmpdir(), 'naru-runner-'));
-t.teardown(async () => await rm(folder, { recursive: true }));
+t.teardown(async () => {
+  await rm(folder, { recursive: true });
+  const markers = join(import.meta.dirname, '..', '..', '..', '.cache', 'passed-tests');
+  for (const name of await readdir(markers)) if (name.includes(basename(folder))) await rm(join(markers, name));
+});
 
 const sources = {
   passes: `await t.test('a # SKIP in a name', async (t) => t.ok(true, 'and a # TODO'));`,

@@ -104,6 +104,7 @@ spec: { parentRefs: [{ name: web }], rules: [{ backendRefs: [{ name: hello, port
     async (t) => {
       await allowFrom(ingressPeer);
       t.ok(await answersHello(base));
+      // That answer came from one node. The other may not have applied the policy yet.
       t.ok(await eventually(async () => await podReaches(`http://${ingressAddress}/`), patiently));
       for (const host of ['hello:8080', `${hostAddress}:${nodePort}`, `${ingressAddress}:${nodePort}`])
         t.notOk(await podReaches(`http://${host}/`), host);

@@ -59,6 +59,7 @@ for (const resource of ['services', 'endpointslices', 'nodes'])
     // The rules of other modes are looked up after the first write.
     await eventually(async () => (await node.read('calls')).includes('iptables-save'));
     t.match(await node.read('rules'), 'delete table ip kube-proxy', 'stale rules are removed even without any Service');
+    await t.resolves(eventually(async () => (await node.status('/readyz')) === 200));
   });
 
 await t.test('failing syncs fail /readyz at once, and /healthz and /livez after two sync periods', async (t) => {

@@ -86,10 +86,7 @@ class NodeClock extends VirtualClock {
     do {
       await Promise.allSettled(this.#calls);
       await super.settle();
-    } while (
-      this.#calls.size > 0 ||
-      process.getActiveResourcesInfo().some((type) => /^(?:CloseReq|ProcessWrap)/u.test(type))
-    );
+    } while (this.#calls.size > 0 || process.getActiveResourcesInfo().includes('ProcessWrap'));
   }
 }
 
