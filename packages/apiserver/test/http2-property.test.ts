@@ -113,6 +113,8 @@ await t.test('any request gets the same answer over HTTP/1.1 and HTTP/2', async 
   await fc.assert(fc.asyncProperty(request, isSame), {
     seed: Number(process.env['SEED'] ?? 1),
     numRuns: Number(process.env['RUNS'] ?? 120),
+    // The first of two authorization fields counts. Few generated requests have an invalid one there.
+    examples: [[{ target: review, fields: [['authorization', 'Bearer unknown'], admin] }]],
     includeErrorInReport: true,
   });
   t.same(
