@@ -100,6 +100,7 @@ const entries: ReadonlySet<string> = new Set([
   '@naru/component/code-cache',
   '@naru/component/configuration',
   '@naru/component/http2',
+  '@naru/component/message-of',
   '@naru/component/self-signed-certificate',
   '@naru/component/stream-dispatcher',
   '@naru/embedded/activity',

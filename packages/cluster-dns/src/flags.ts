@@ -4,6 +4,7 @@ import { formatIp, parseIp } from '@naru/api';
 import { apiAccessFromFlags, kubeconfigFlags } from '@naru/client';
 import {
   invalidArgument,
+  messageOf,
   parseBindAddress,
   parseHostPort,
   UsageError,
@@ -83,7 +84,7 @@ function readServers(file: string): readonly HostPort[] {
   try {
     text = readFileSync(file, 'utf8');
   } catch (error) {
-    throw invalidArgument('forward', file, error instanceof Error ? error.message : String(error));
+    throw invalidArgument('forward', file, messageOf(error));
   }
   return [...text.matchAll(/^nameserver[ \t]+([^\s#;]+)/gmu)].map(([, address = '']) =>
     parseServer('forward', address),

@@ -9,6 +9,7 @@ export { isPortInUse, listen } from './http/listen.ts';
 export { cachedLookup, rememberingLookup } from './http/name-lookup.ts';
 export { sharePort } from './http/shared-port.ts';
 export { onUpgrade, upgradeResponse } from './http/upgrades.ts';
+export { messageOf } from './message-of.ts';
 export { leaderStatus } from './metrics/leader-election-metrics.ts';
 export { collectProcessMetrics } from './metrics/process-metrics.ts';
 export { checkpointMetrics } from './metrics/registry.ts';

@@ -1,5 +1,6 @@
 import { parseApiVersion, type Resource, type Verb } from '@naru/api';
 import type { Client } from '@naru/client';
+import { messageOf } from '@naru/component';
 
 interface ApiResource {
   readonly name: string;
@@ -45,7 +46,7 @@ export async function discover(client: Client, options: { readonly signal: Abort
       try {
         return (await client.raw('GET', path, options)) as ApiResourceList;
       } catch (error) {
-        failures.push(`${groupVersion}: ${error instanceof Error ? error.message : String(error)}`);
+        failures.push(`${groupVersion}: ${messageOf(error)}`);
         failedGroups.add(parseApiVersion(groupVersion).group);
         return undefined;
       }

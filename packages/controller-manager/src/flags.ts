@@ -11,6 +11,7 @@ import {
   secureServingFlags,
 } from '@naru/client';
 import {
+  messageOf,
   parseFeatureGates,
   DynamicTls,
   invalidArgument,
@@ -21,7 +22,6 @@ import {
 } from '@naru/component';
 import { readSigningOptions, signingFlags } from './certificates/signing-flags.ts';
 import { selectControllers } from './controllers.ts';
-import { messageOf } from './message-of.ts';
 import type { ControllerManagerOptions } from './options.ts';
 import type { ServerOptions } from './server.ts';
 

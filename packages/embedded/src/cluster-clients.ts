@@ -1,6 +1,6 @@
 /** The components that are clients of the API server: the controller manager, the scheduler and the kubelets. */
 import type { RestClientOptions } from '@naru/client';
-import type { Component, Environment } from '@naru/component';
+import { messageOf, type Component, type Environment } from '@naru/component';
 import {
   start as startControllerManager,
   type ServerOptions as ControllerManagerOptions,
@@ -53,7 +53,7 @@ export function newClientTokens(credentials: ClusterCredentials, nodes: number):
 }
 
 export function componentFailure(component: string, cause: unknown): Error {
-  return new Error(`${component} failed: ${cause instanceof Error ? cause.message : String(cause)}`, { cause });
+  return new Error(`${component} failed: ${messageOf(cause)}`, { cause });
 }
 
 /** Starts the clients. The nodes may not have registered when it resolves. */

@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { TurnBarrier, type Connect } from '@naru/component';
+import { messageOf, TurnBarrier, type Connect } from '@naru/component';
 import * as etcd from '@naru/etcd';
 import { EtcdError, isEtcdError, type EtcdErrorCode } from '@naru/etcd';
 import type {
@@ -302,10 +302,6 @@ export class EtcdClient implements AsyncDisposable {
     if (response.hasBatchCall) this.#batcherOf(endpoint).isSupported = true;
     return response;
   }
-}
-
-function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }
 
 function unknownFateMessage(reason: string): string {

@@ -1,5 +1,6 @@
 import { Buffer } from 'node:buffer';
 import { PassThrough } from 'node:stream';
+import { messageOf } from '@naru/component';
 import type { Dispatcher } from 'undici';
 import type { Endpoint, Endpoints } from './endpoints.ts';
 import { EtcdError } from '@naru/etcd';
@@ -98,7 +99,7 @@ export class WatchStream implements AsyncIterable<WatchResponse>, Disposable {
       // After any stream failure, prefer another member for the next watch.
       if (this.#connection !== undefined) this.#endpoints.markFailed(this.#connection.endpoint);
       if (error instanceof EtcdError && error.code !== 'unknown') throw error;
-      const reason = error instanceof Error ? error.message : String(error);
+      const reason = messageOf(error);
       throw new EtcdError('unavailable', { message: `etcdclient: watch stream lost: ${reason}`, cause: error });
     } finally {
       clearInterval(keepAlive);

@@ -1,6 +1,6 @@
 import { splitKey, type Service } from '@naru/api';
 import type { EventRecorder, Informer } from '@naru/client';
-import type { Logger } from '@naru/component';
+import { messageOf, type Logger } from '@naru/component';
 
 /** Maximum number of problems in one message; the rest are counted. */
 const PROBLEMS_MAX = 5;
@@ -52,7 +52,7 @@ export class ServiceWarnings {
 
   /** Reports an error by its message. */
   fail(key: string, reason: WarningReason, error: unknown): void {
-    this.set(key, reason, [error instanceof Error ? error.message : String(error)]);
+    this.set(key, reason, [messageOf(error)]);
   }
 
   /** Forgets a deleted Service. */

@@ -1,10 +1,10 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Client } from '@naru/client';
+import { messageOf } from '@naru/component';
 import { mountsBelow, removeTree, restorePropagation, unmountTree } from '@naru/node';
 import { CsiDrivers } from './volume/csi/csi-drivers.ts';
 import { hasCsiVolumes } from './volume/csi/csi-plugin.ts';
-import { messageOf } from './errors.ts';
 import { LOCAL_VOLUMES_DIRECTORY, LocalVolumes } from './volume/local-volumes.ts';
 import { NodeStopper, type StoppingVolumes } from './node/node-stopper.ts';
 import { StopReporter } from './node/stop-reporter.ts';

@@ -55,8 +55,3 @@ export class StartError extends Error {
     this.reason = reason;
   }
 }
-
-/** The message of a thrown value, which need not be an Error. */
-export function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
-}

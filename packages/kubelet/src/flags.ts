@@ -6,6 +6,7 @@ import {
   DynamicTls,
   featureGateFlags,
   formatHostPort,
+  messageOf,
   parseDuration,
   parseHostPort,
   tlsPolicyFlags,
@@ -439,7 +440,7 @@ function evictionPolicy(values: Values): EvictionPolicy {
     try {
       return parseThresholds(values[flag] ?? [], graces);
     } catch (error) {
-      throw invalid(flag, (values[flag] ?? []).join(), error instanceof Error ? error.message : String(error));
+      throw invalid(flag, (values[flag] ?? []).join(), messageOf(error));
     }
   };
   const graces = new Map(

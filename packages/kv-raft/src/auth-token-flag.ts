@@ -1,5 +1,5 @@
 import { readFile } from 'node:fs/promises';
-import { parseDuration, UsageError } from '@naru/component';
+import { messageOf, parseDuration, UsageError } from '@naru/component';
 import { isSignMethod, SignedTokens, type SignMethod } from './server/signed-tokens.ts';
 
 /** The parsed value of --auth-token: etcd's simple tokens, or JWTs with their key files. */
@@ -59,6 +59,6 @@ export async function readJwtOptions(text: string): Promise<JwtOptions | undefin
     new SignedTokens({ ...options, nowSeconds: () => 0 });
     return options;
   } catch (error) {
-    throw new UsageError(`--auth-token ${text}: ${error instanceof Error ? error.message : String(error)}`);
+    throw new UsageError(`--auth-token ${text}: ${messageOf(error)}`);
   }
 }

@@ -1,4 +1,4 @@
-import { runMain, UsageError } from '@naru/component';
+import { messageOf, runMain, UsageError } from '@naru/component';
 import { offlineCommands, type OfflineCommand } from './offline-commands.ts';
 import { program } from './program.ts';
 
@@ -6,7 +6,7 @@ async function runOffline(name: string, command: OfflineCommand, argv: readonly 
   try {
     await command(argv, (line) => process.stdout.write(`${line}\n`));
   } catch (error) {
-    process.stderr.write(`kv-raft ${name}: ${error instanceof Error ? error.message : String(error)}\n`);
+    process.stderr.write(`kv-raft ${name}: ${messageOf(error)}\n`);
     process.exit(error instanceof UsageError ? 2 : 1);
   }
   process.exit(0);

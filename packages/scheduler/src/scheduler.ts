@@ -1,6 +1,6 @@
 import { isNotFound, namespaceOf, pods, type Binding, type Pod, type Stored } from '@naru/api';
 import type { Client, EventRecorder } from '@naru/client';
-import type { Clock, Logger } from '@naru/component';
+import { messageOf, type Clock, type Logger } from '@naru/component';
 import type { ClusterState } from './cluster-state.ts';
 import { isAssigned } from './cluster-state.ts';
 import { EXTENDER, type Extenders } from './extender/extenders.ts';
@@ -307,7 +307,7 @@ export class Scheduler implements AsyncDisposable {
       logger.info({ pod: queued.key, node: latest.spec?.nodeName }, 'pod is already bound to a node');
       return;
     }
-    const message = error instanceof Error ? error.message : String(error);
+    const message = messageOf(error);
     logger.warn({ pod: queued.key, err: error, profile: framework.profile.schedulerName }, what);
     queued.info = newPodInfo(latest);
     queue.addBackoff(queued);

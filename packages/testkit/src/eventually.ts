@@ -1,4 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
+import { messageOf } from '@naru/component';
 
 const POLL_MS = 5;
 /** An attempt that takes longer than this has probably spawned a process. */
@@ -59,7 +60,7 @@ export async function eventually<T>(
     }
     const nowMs = performance.now();
     if (nowMs - startedMs > deadlineMs) {
-      const message = failure instanceof Error ? failure.message : String(failure);
+      const message = messageOf(failure);
       throw new Error(`condition not met within ${deadlineMs} ms: ${message}`, { cause: failure });
     }
     await delay(pauseMs(nowMs - triedMs, nowMs - startedMs));

@@ -2,7 +2,8 @@
 import { once } from 'node:events';
 import { createServer, type Server, type Socket } from 'node:net';
 import type * as Grpc from '@grpc/grpc-js';
-import { GrpcStatusError, messageOf } from '../../../packages/kubelet/src/errors.ts';
+import { messageOf } from '@naru/component';
+import { GrpcStatusError } from '../../../packages/kubelet/src/errors.ts';
 import { commonOptions, grpcLibrary } from '../../../packages/kubelet/src/grpc/grpc-library.ts';
 import { methodsOf } from '../../../packages/kubelet/src/grpc/grpc-service.ts';
 import { CriClient } from '../../../packages/kubelet/src/runtime/cri/cri-client.ts';

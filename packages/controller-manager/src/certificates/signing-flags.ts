@@ -1,7 +1,7 @@
 /** Loads and validates the signers that the `--cluster-signing-*` flags configure. */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { signerNames } from '@naru/api';
-import { DynamicTls, UsageError, type FlagTable, type FlagValues } from '@naru/component';
+import { DynamicTls, messageOf, UsageError, type FlagTable, type FlagValues } from '@naru/component';
 
 export interface SigningOptions {
   /** CA certificate and key by signer name. */
@@ -98,7 +98,7 @@ async function readPair(name: string, certFile: string, keyFile: string): Promis
       throw new Error('the private key does not match the certificate');
     return tls;
   } catch (error) {
-    throw new UsageError(`--${name}-cert-file: ${error instanceof Error ? error.message : String(error)}`, {
+    throw new UsageError(`--${name}-cert-file: ${messageOf(error)}`, {
       cause: error,
     });
   }

@@ -16,9 +16,9 @@ import {
   type Stored,
 } from '@naru/api';
 import type { EventRecorder, Informer, ReconcileResult } from '@naru/client';
+import { messageOf } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
-import { messageOf } from '../message-of.ts';
 import { isNamespaceTerminating } from '../namespace/terminating.ts';
 import { controlledBy, controllerIndex } from '../ownership/claim.ts';
 import { unlessGone } from '../unless-gone.ts';

@@ -17,6 +17,7 @@ import {
   type Stored,
 } from '@naru/api';
 import type { EventRecorder, Informer, ReconcileResult } from '@naru/client';
+import { messageOf } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { isNamespaceTerminating } from '../namespace/terminating.ts';
@@ -175,8 +176,7 @@ export class DeploymentController extends KeyedLoop {
         await this.#updateStatus(deployment, { ...status, collisionCount }, signal);
         throw error;
       }
-      const text = error instanceof Error ? error.message : String(error);
-      const message = `Failed to create new replica set "${replicaSet.metadata.name}": ${text}`;
+      const message = `Failed to create new replica set "${replicaSet.metadata.name}": ${messageOf(error)}`;
       this.#recorder.event(deployment, { type: 'Warning', reason: reasons.failedCreate, message });
       if (hasProgressDeadline(deployment)) {
         const now = formatTime(clock.now());

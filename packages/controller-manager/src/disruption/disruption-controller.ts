@@ -23,9 +23,9 @@ import {
   type StatefulSet,
 } from '@naru/api';
 import type { EventRecorder, Informer, ReconcileResult } from '@naru/client';
+import { messageOf } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
-import { messageOf } from '../message-of.ts';
 import { isPodReady } from '../pod/plan/pod-state.ts';
 import { ScaleClient } from '../scale-client.ts';
 import { unlessGone } from '../unless-gone.ts';

@@ -13,6 +13,7 @@ import {
   type Stored,
 } from '@naru/api';
 import type { EventRecorder, Informer, ReconcileResult } from '@naru/client';
+import { messageOf } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { isNamespaceTerminating } from '../namespace/terminating.ts';
@@ -118,7 +119,7 @@ export class EndpointSliceController extends KeyedLoop {
       await writeSlices(this.context.client, this.#tracker, { key, plan, signal });
     } catch (error) {
       if (isNamespaceTerminating(error)) return;
-      const message = `Error updating Endpoint Slices for Service ${key}: ${error instanceof Error ? error.message : String(error)}`;
+      const message = `Error updating Endpoint Slices for Service ${key}: ${messageOf(error)}`;
       this.#recorder.event(service, { type: 'Warning', reason: 'FailedToUpdateEndpointSlices', message });
       throw error;
     }

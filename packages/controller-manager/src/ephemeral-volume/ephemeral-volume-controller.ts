@@ -11,9 +11,9 @@ import {
   type Pod,
 } from '@naru/api';
 import type { EventRecorder, Informer } from '@naru/client';
+import { messageOf } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
-import { messageOf } from '../message-of.ts';
 import { BY_CLAIM, claimIndex } from '../persistentvolume/claim-index.ts';
 
 /** Creates the PVCs of generic ephemeral volumes. The pod owns each PVC, so they are garbage collected together. */

@@ -18,9 +18,9 @@ import {
   type Stored,
 } from '@naru/api';
 import type { EventRecorder, Informer } from '@naru/client';
+import { messageOf } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
-import { messageOf } from '../message-of.ts';
 import { unlessGone } from '../unless-gone.ts';
 import {
   isLocalVolume,

@@ -11,6 +11,7 @@ import {
   type Stored,
 } from '@naru/api';
 import { listAll, type Informer, type ReconcileResult } from '@naru/client';
+import { messageOf } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { discover } from '../discovery.ts';
@@ -102,7 +103,7 @@ export class NamespaceController extends KeyedLoop {
         if (left !== undefined) remaining.push(left);
       } catch (error) {
         signal.throwIfAborted();
-        deletionFailures.push(error instanceof Error ? error.message : String(error));
+        deletionFailures.push(messageOf(error));
       }
     };
     await Promise.all(deletable.filter(isPods).map(deleteAllOf));

@@ -1,6 +1,6 @@
 import { isInvalid, isNotFound, nodes, type Node, type Stored } from '@naru/api';
 import type { EventRecorder, Informer } from '@naru/client';
-import { UsageError } from '@naru/component';
+import { messageOf, UsageError } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { CidrSet } from './plan.ts';
@@ -17,7 +17,7 @@ export class NodeIpamController extends KeyedLoop {
     try {
       this.#cidrs = new CidrSet(clusterCidr, nodeCidrMaskSize, serviceCidrs);
     } catch (error) {
-      throw new UsageError(`--cluster-cidr: ${error instanceof Error ? error.message : String(error)}`, {
+      throw new UsageError(`--cluster-cidr: ${messageOf(error)}`, {
         cause: error,
       });
     }

@@ -1,7 +1,7 @@
 import { isNotFound, pods, type KubeObject, type Pod, type Stored } from '@naru/api';
 import type { Client, EventRecorder } from '@naru/client';
+import { messageOf } from '@naru/component';
 import type { Expectations } from '../expectations.ts';
-import { messageOf } from '../message-of.ts';
 import { isNamespaceTerminating } from '../namespace/terminating.ts';
 import { slowStartBatch } from '../slow-start.ts';
 

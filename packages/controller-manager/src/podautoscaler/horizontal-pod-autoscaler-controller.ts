@@ -16,9 +16,9 @@ import {
   type Stored,
 } from '@naru/api';
 import type { EventRecorder, Informer, ReconcileResult } from '@naru/client';
+import { messageOf } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
-import { messageOf } from '../message-of.ts';
 import { ScaleClient, type Scale } from '../scale-client.ts';
 import { unlessGone } from '../unless-gone.ts';
 import { decide, recordScaleEvent, type Condition, type History } from './plan/behavior.ts';

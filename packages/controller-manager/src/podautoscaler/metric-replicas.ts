@@ -1,5 +1,5 @@
 import { newMilliQuantity, parseQuantity, type HorizontalPodAutoscaler, type Pod, type Stored } from '@naru/api';
-import { messageOf } from '../message-of.ts';
+import { messageOf } from '@naru/component';
 import { selectorAsStruct, type MetricsReader } from './metrics-reader.ts';
 import {
   replicasForAverage,

@@ -7,7 +7,7 @@ import {
   type LabelSelector,
 } from '@naru/api';
 import type { Client } from '@naru/client';
-import { messageOf } from '../message-of.ts';
+import { messageOf } from '@naru/component';
 import type { ScaleClient } from '../scale-client.ts';
 import type { PodMetric, PodMetrics } from './plan/replica.ts';
 

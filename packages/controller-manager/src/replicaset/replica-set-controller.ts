@@ -9,10 +9,10 @@ import {
   type Stored,
 } from '@naru/api';
 import type { EventRecorder, Informer, ReconcileResult } from '@naru/client';
+import { messageOf } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { Expectations } from '../expectations.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
-import { messageOf } from '../message-of.ts';
 import { controllerIndex } from '../ownership/claim.ts';
 import { OwnedPods } from '../ownership/owned-pods.ts';
 import { PodControl } from '../pod/pod-control.ts';

@@ -18,12 +18,12 @@ import {
   type Stored,
 } from '@naru/api';
 import type { EventRecorder, Informer, ReconcileResult } from '@naru/client';
+import { messageOf } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { Expectations } from '../expectations.ts';
 import { HASH_LABEL, REVISION_HASH_LABEL, type HistoryPlan } from '../history/plan.ts';
 import { RevisionHistory } from '../history/revision-history.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
-import { messageOf } from '../message-of.ts';
 import { isNamespaceTerminating } from '../namespace/terminating.ts';
 import { OwnedPods } from '../ownership/owned-pods.ts';
 import { nextAvailableMs } from '../pod/plan/pod-state.ts';

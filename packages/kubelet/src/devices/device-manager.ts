@@ -9,8 +9,7 @@ import {
   type Pod,
   type Stored,
 } from '@naru/api';
-import { writeDurablySync, type Clock, type Logger } from '@naru/component';
-import { messageOf } from '../errors.ts';
+import { messageOf, writeDurablySync, type Clock, type Logger } from '@naru/component';
 import { GrpcServer } from '../grpc/grpc-server.ts';
 import { chooseDevices, deviceCandidates, requestedDevices, type DeviceIds } from '../plan/device-allocation.ts';
 import { specOf } from '../plan/pod-spec.ts';

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { rmSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
 import type * as Grpc from '@grpc/grpc-js';
-import { messageOf } from '../errors.ts';
+import { messageOf } from '@naru/component';
 import { commonOptions, grpcLibrary } from './grpc-library.ts';
 import { methodsOf, type GrpcService } from './grpc-service.ts';
 

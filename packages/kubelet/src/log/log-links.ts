@@ -1,8 +1,8 @@
 import { existsSync, mkdirSync, readdirSync, readlinkSync, rmSync, symlinkSync } from 'node:fs';
 import { join, relative } from 'node:path';
-import type { Clock, Logger } from '@naru/component';
+import { messageOf, type Clock, type Logger } from '@naru/component';
 import { isWithin } from '@naru/node';
-import { messageOf, RuntimeError } from '../errors.ts';
+import { RuntimeError } from '../errors.ts';
 import { labels, type ContainerEvent, type ContainerStatus, type RuntimeService } from '../runtime-service.ts';
 import { FILE_NAME_LENGTH_MAX, standardLogDirectories, type LogDirectories } from './log-path.ts';
 

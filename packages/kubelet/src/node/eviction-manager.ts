@@ -1,6 +1,5 @@
 import { podQosClass, type Pod, type Stored } from '@naru/api';
-import type { Clock, Logger } from '@naru/component';
-import { messageOf } from '../errors.ts';
+import { messageOf, type Clock, type Logger } from '@naru/component';
 import {
   evictionMessage,
   isCritical,

@@ -1,7 +1,6 @@
 import { statfsSync } from 'node:fs';
-import type { Clock, Logger } from '@naru/component';
+import { messageOf, type Clock, type Logger } from '@naru/component';
 import { parseImage } from '@naru/node';
-import { messageOf } from '../errors.ts';
 import type { ImageStore, RuntimeService, StoredImage } from '../runtime-service.ts';
 
 /** Upstream's ImageGCPeriod. */

@@ -13,8 +13,7 @@ import {
   type Taint,
 } from '@naru/api';
 import type { Client, EventRecorder, Informer } from '@naru/client';
-import { backoffMs, type Clock, type Logger } from '@naru/component';
-import { messageOf } from '../errors.ts';
+import { backoffMs, messageOf, type Clock, type Logger } from '@naru/component';
 import {
   newNode,
   nodeAnnotations,

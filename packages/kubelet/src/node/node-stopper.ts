@@ -1,6 +1,5 @@
 import { isMirrorPod, mirrorAnnotation, type Pod, type Stored } from '@naru/api';
-import type { Clock } from '@naru/component';
-import { messageOf } from '../errors.ts';
+import { messageOf, type Clock } from '@naru/component';
 import { hasCriticalPriority } from '../plan/eviction.ts';
 import { gracePeriodSeconds, specOf } from '../plan/pod-spec.ts';
 import { restoredPod } from '../plan/restored-pod.ts';

@@ -1,5 +1,4 @@
-import type { Clock, Logger } from '@naru/component';
-import { messageOf } from '../errors.ts';
+import { messageOf, type Clock, type Logger } from '@naru/component';
 import { hasCriticalPriority } from '../plan/eviction.ts';
 import type { PodWorker } from '../pod/pod-worker.ts';
 

@@ -1,7 +1,6 @@
 import { nodes, pods, type Pod, type Stored } from '@naru/api';
 import { EventRecorder, type Client } from '@naru/client';
-import type { Clock, Logger } from '@naru/component';
-import { messageOf } from '../errors.ts';
+import { messageOf, type Clock, type Logger } from '@naru/component';
 import { withProbeResults } from '../plan/pod-status.ts';
 import { GracePeriod } from '../pod/grace-period.ts';
 import { StatusManager } from '../pod/status-manager.ts';

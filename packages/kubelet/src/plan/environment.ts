@@ -9,7 +9,8 @@ import {
   type Service,
   type Stored,
 } from '@naru/api';
-import { messageOf, StartError } from '../errors.ts';
+import { messageOf } from '@naru/component';
+import { StartError } from '../errors.ts';
 import { fieldValue, resourceValue, type DownwardFacts } from './downward-api.ts';
 import { readEnvFile } from './env-file.ts';
 import { expand } from './expansion.ts';

@@ -1,6 +1,6 @@
 import { isJsonObject, type Secret } from '@naru/api';
+import { messageOf } from '@naru/component';
 import { DEFAULT_REGISTRY, locateImage } from '@naru/node';
-import { messageOf } from '../errors.ts';
 import type { AuthConfig } from '../runtime-service.ts';
 
 /** A credential for a registry, and the Secret that holds it. */

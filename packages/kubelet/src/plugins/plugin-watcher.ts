@@ -1,7 +1,6 @@
 import { mkdirSync, readdirSync, statSync, watch } from 'node:fs';
 import { join } from 'node:path';
-import { backoffMs, type Clock, type Logger } from '@naru/component';
-import { messageOf } from '../errors.ts';
+import { backoffMs, messageOf, type Clock, type Logger } from '@naru/component';
 import { GrpcClient } from '../grpc/grpc-client.ts';
 
 /** A plugin's GetInfo response. */

@@ -1,8 +1,7 @@
 import type { Pod, Stored } from '@naru/api';
-import type { Environment } from '@naru/component';
+import { messageOf, type Environment } from '@naru/component';
 import type { NetworkPolicyState } from '@naru/node';
 import type { DeviceManager } from '../devices/device-manager.ts';
-import { messageOf } from '../errors.ts';
 import type { Refusal } from '../plan/admit.ts';
 import type { Probes } from '../probe/probe-manager.ts';
 import type { PodSandbox, RuntimeFeatures, RuntimeService } from '../runtime-service.ts';

@@ -1,6 +1,6 @@
 import { imageReferenceProblem, namespaceOf, type Pod, type Secret, type Stored } from '@naru/api';
-import type { Clock } from '@naru/component';
-import { messageOf, StartError } from '../errors.ts';
+import { messageOf, type Clock } from '@naru/component';
+import { StartError } from '../errors.ts';
 import { CrashLoopBackoff } from '../plan/crash-loop-backoff.ts';
 import { specOf } from '../plan/pod-spec.ts';
 import { registryCredentials, type PullCredential } from '../plan/registry-credentials.ts';

@@ -1,6 +1,5 @@
 import type { Container } from '@naru/api';
-import type { Clock } from '@naru/component';
-import { messageOf } from '../errors.ts';
+import { messageOf, type Clock } from '@naru/component';
 import { HttpProber } from '../probe/http-probe.ts';
 import { httpTarget } from '../probe/prober.ts';
 import type { RuntimeService } from '../runtime-service.ts';

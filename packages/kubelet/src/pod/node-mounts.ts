@@ -1,8 +1,7 @@
 import { mkdirSync } from 'node:fs';
 import { join, relative, resolve } from 'node:path';
-import type { Logger } from '@naru/component';
+import { messageOf, type Logger } from '@naru/component';
 import { ensurePropagation, isWithin } from '@naru/node';
-import { messageOf } from '../errors.ts';
 import type { Mount } from '../runtime-service.ts';
 import type { NodePaths } from '../volume/node-paths.ts';
 

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { cpus, totalmem } from 'node:os';
 import { parseQuantity, type Container, type Pod, type Stored } from '@naru/api';
-import type { Clock, Logger } from '@naru/component';
+import { messageOf, type Clock, type Logger } from '@naru/component';
 import {
   cgroupExists,
   cgroupsLimitSwap,
@@ -15,7 +15,6 @@ import {
   slicePath,
   type CgroupLimits,
 } from '@naru/node';
-import { messageOf } from '../errors.ts';
 import type { Observation } from '../plan/eviction.ts';
 import {
   containerResources,

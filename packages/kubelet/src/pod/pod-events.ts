@@ -1,6 +1,7 @@
 import type { Pod } from '@naru/api';
 import type { EventRecorder } from '@naru/client';
-import { messageOf, StartError } from '../errors.ts';
+import { messageOf } from '@naru/component';
+import { StartError } from '../errors.ts';
 import { isEphemeral, isInitContainer } from '../plan/pod-spec.ts';
 
 export type PodRecorder = Pick<EventRecorder, 'event'>;

@@ -1,6 +1,5 @@
 import { parseQuantity, type Pod, type Stored } from '@naru/api';
-import type { Clock } from '@naru/component';
-import { messageOf } from '../errors.ts';
+import { messageOf, type Clock } from '@naru/component';
 import type { Refusal } from '../plan/admit.ts';
 import type { ContainerToUpdate } from '../plan/compute-pod-actions.ts';
 import type { Verdict } from '../plan/pod-conditions.ts';

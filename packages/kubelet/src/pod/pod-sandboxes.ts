@@ -1,5 +1,5 @@
 import { namespaceOf, type Pod, type Stored } from '@naru/api';
-import { messageOf } from '../errors.ts';
+import { messageOf } from '@naru/component';
 import { removeLogs } from '../log/log-manager.ts';
 import { podLogDir } from '../log/log-path.ts';
 import { specOf } from '../plan/pod-spec.ts';

@@ -1,9 +1,8 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Container, Pod, Stored } from '@naru/api';
-import type { Clock, Logger } from '@naru/component';
+import { messageOf, type Clock, type Logger } from '@naru/component';
 import { removeTree } from '@naru/node';
-import { messageOf } from '../errors.ts';
 import { podLogDir } from '../log/log-path.ts';
 import type { ObjectCache } from '../object-cache.ts';
 import type { DownwardFacts } from '../plan/downward-api.ts';

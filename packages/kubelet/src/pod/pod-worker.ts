@@ -1,6 +1,6 @@
 import { allContainers, equalJson, parseTime, type Pod, type PodStatus, type Stored } from '@naru/api';
-import { backoffMs, type Cancel, type Environment, type TimerOptions } from '@naru/component';
-import { messageOf, StartError } from '../errors.ts';
+import { backoffMs, messageOf, type Cancel, type Environment, type TimerOptions } from '@naru/component';
+import { StartError } from '../errors.ts';
 import type { Refusal } from '../plan/admit.ts';
 import {
   computePodActions,

@@ -12,9 +12,8 @@ import {
   type Stored,
 } from '@naru/api';
 import type { Client, Informer } from '@naru/client';
-import type { Clock, Logger } from '@naru/component';
+import { messageOf, type Clock, type Logger } from '@naru/component';
 import { decodeYaml } from '@naru/component/configuration';
-import { messageOf } from '../errors.ts';
 import { mirrorOf, staticPod } from '../plan/static-pod.ts';
 import type { PodWorkers } from './pod-workers.ts';
 import type { StatusManager } from './status-manager.ts';

@@ -1,7 +1,6 @@
 import { isNotFound, namespaceOf, pods, type Pod, type PodStatus, type Stored } from '@naru/api';
 import type { Client } from '@naru/client';
-import { backoffMs, type Clock, type Logger } from '@naru/component';
-import { messageOf } from '../errors.ts';
+import { backoffMs, messageOf, type Clock, type Logger } from '@naru/component';
 import { statusPatch } from '../plan/pod-status.ts';
 
 /** The maximum number of concurrent PATCH requests. */

@@ -1,4 +1,5 @@
-import { GrpcStatusError, messageOf, RuntimeError } from '../errors.ts';
+import { messageOf } from '@naru/component';
+import { GrpcStatusError, RuntimeError } from '../errors.ts';
 import { GrpcClient } from '../grpc/grpc-client.ts';
 import type { ProbeAnswer } from './http-probe.ts';
 

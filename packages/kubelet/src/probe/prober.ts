@@ -1,5 +1,6 @@
 import type { Container, Pod, Probe, Stored } from '@naru/api';
-import { messageOf, RuntimeError } from '../errors.ts';
+import { messageOf } from '@naru/component';
+import { RuntimeError } from '../errors.ts';
 import type { RuntimeService } from '../runtime-service.ts';
 import { probeGrpc } from './grpc-probe.ts';
 import { HttpProber, type HttpTarget, type ProbeAnswer } from './http-probe.ts';

@@ -1,8 +1,8 @@
 import type { Duplex } from 'node:stream';
+import { messageOf } from '@naru/component';
 import type { WebSocket } from 'ws';
 import { channelCodecOf } from './channel-codec.ts';
 import { drained } from './drained.ts';
-import { messageOf } from '../errors.ts';
 import type { PortForwardTarget } from './port-forward.ts';
 
 /** The WebSocket buffer size above which reading from the pod is paused. */

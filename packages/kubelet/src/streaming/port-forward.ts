@@ -1,7 +1,7 @@
 import { addAbortListener, once } from 'node:events';
 import { connect } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { messageOf } from '../errors.ts';
+import { messageOf } from '@naru/component';
 import { SpdySession, type SpdyStream } from './spdy-session.ts';
 
 /** The WebSocket subprotocol for tunneled SPDY. */

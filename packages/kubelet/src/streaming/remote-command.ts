@@ -1,7 +1,7 @@
 import type { Writable } from 'node:stream';
 import { newInternalError, StatusError, type Status } from '@naru/api';
+import { messageOf } from '@naru/component';
 import type { WebSocket } from 'ws';
-import { messageOf } from '../errors.ts';
 import { channelCodecOf, type ChannelCodec } from './channel-codec.ts';
 import { drained } from './drained.ts';
 import type { ExecProcess, TerminalSize } from '../runtime-service.ts';

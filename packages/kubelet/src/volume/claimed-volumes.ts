@@ -13,7 +13,7 @@ import {
   type Stored,
 } from '@naru/api';
 import type { Client } from '@naru/client';
-import { messageOf } from '../errors.ts';
+import { messageOf } from '@naru/component';
 
 export interface ClaimedVolume {
   readonly claim: PersistentVolumeClaim;

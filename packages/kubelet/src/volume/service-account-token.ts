@@ -1,7 +1,6 @@
 import { namespaceOf, parseTime, serviceAccounts, type KubeObject, type Pod, type Stored } from '@naru/api';
 import type { Client } from '@naru/client';
-import type { Clock } from '@naru/component';
-import { messageOf } from '../errors.ts';
+import { messageOf, type Clock } from '@naru/component';
 import { specOf } from '../plan/pod-spec.ts';
 
 /** A token is renewed after this fraction of its lifetime, or after a day at most, as upstream. */

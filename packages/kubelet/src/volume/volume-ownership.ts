@@ -2,8 +2,8 @@
 import type { Stats } from 'node:fs';
 import { chmod, lchown, lstat, readdir, realpath } from 'node:fs/promises';
 import type { Pod } from '@naru/api';
+import { messageOf } from '@naru/component';
 import { mountsBelow } from '@naru/node';
-import { messageOf } from '../errors.ts';
 import { specOf } from '../plan/pod-spec.ts';
 import type { MountRequest } from './volume-plugin.ts';
 

@@ -1,6 +1,6 @@
 /** The interfaces between the volume reconciler and the local and CSI plugins. */
 import type { Pod, Stored } from '@naru/api';
-import { messageOf } from '../errors.ts';
+import { messageOf } from '@naru/component';
 import type { DeviceFacts, MountFacts } from '../plan/volume-operations.ts';
 
 export interface Mount extends MountFacts {

@@ -1,6 +1,5 @@
 import type { Pod, Stored, Volume } from '@naru/api';
-import { backoffMs, type Cancel, type Clock, type Logger } from '@naru/component';
-import { messageOf } from '../errors.ts';
+import { backoffMs, messageOf, type Cancel, type Clock, type Logger } from '@naru/component';
 import { planVolumeOperations, type DesiredVolumeFacts, type VolumeOperation } from '../plan/volume-operations.ts';
 import type { ActualState, Device, Mount, Mounter } from './volume-plugin.ts';
 

@@ -8,9 +8,9 @@ import {
   type Volume,
 } from '@naru/api';
 import type { Client } from '@naru/client';
+import { messageOf } from '@naru/component';
 import { ephemeralCsiVolume, persistentCsiVolume } from './csi/csi-volume.ts';
 import type { CsiPlugin } from './csi/csi-plugin.ts';
-import { messageOf } from '../errors.ts';
 import { findClaimedVolume, finishExpansion, type ClaimedVolume } from './claimed-volumes.ts';
 import type { LocalPlugin } from './local-plugin.ts';
 import { runStep, VolumeError, type ActualState, type Mounter } from './volume-plugin.ts';

@@ -1,10 +1,9 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { messageOf } from '@naru/component';
 import { nodeDisk } from '../disk/node-disk.ts';
 import { byRecency, inspectLog, loadMember, type MemberLog } from './stopped-member.ts';
 import type { StoreState } from './store-state.ts';
-
-const reasonOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
 
 interface StoppedCluster {
   readonly state: StoreState;
@@ -40,7 +39,7 @@ export async function readStoppedCluster(dataDirs: readonly string[]): Promise<S
       try {
         logs.push(await inspectLog(dataDir));
       } catch (error) {
-        warnings.push(`skipped ${dataDir}: ${reasonOf(error)}`);
+        warnings.push(`skipped ${dataDir}: ${messageOf(error)}`);
       }
     }
     if (new Set(logs.map(({ clusterId }) => clusterId)).size > 1) {
@@ -62,7 +61,7 @@ async function loadBest(logs: readonly MemberLog[], warnings: string[]): Promise
   for (const [i, log] of logs.entries()) {
     const { dataDir } = log;
     const loaded = await loadMember(log).catch((error: unknown) => {
-      warnings.push(`skipped ${dataDir}: ${reasonOf(error)}`);
+      warnings.push(`skipped ${dataDir}: ${messageOf(error)}`);
     });
     if (loaded === undefined) continue;
     const { machine, membership, lacks } = loaded;

@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { messageOf } from '@naru/component';
 import type * as Protobuf from 'protobufjs';
 import { EtcdError } from '@naru/etcd';
 
@@ -47,8 +48,7 @@ export class Messages {
     try {
       return message.toObject(message.decode(bytes), { longs: String, bytes: Buffer });
     } catch (error) {
-      const reason = error instanceof Error ? error.message : String(error);
-      const text = `grpc: error unmarshalling request: ${reason}`;
+      const text = `grpc: error unmarshalling request: ${messageOf(error)}`;
       throw new EtcdError('invalidRequest', { message: text, grpcCode: 'Internal', cause: error });
     }
   }

@@ -1,5 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import type { Logger } from '@naru/component';
+import { messageOf, type Logger } from '@naru/component';
 import type { MsgSnap } from '../raft/message.ts';
 import type { WalMetadata } from '../wal/record.ts';
 import type { HashResponse } from './cluster-client.ts';
@@ -87,7 +87,7 @@ export class PeerServer implements AsyncDisposable {
     if (revision === undefined || hashKv === undefined) return false;
     hashKv(Number(revision)).then(
       (answer) => response.writeHead(200, headers).end(JSON.stringify(answer)),
-      (error: unknown) => response.writeHead(400).end(error instanceof Error ? error.message : String(error)),
+      (error: unknown) => response.writeHead(400).end(messageOf(error)),
     );
     return true;
   }

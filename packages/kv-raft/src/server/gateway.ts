@@ -3,7 +3,14 @@ import { Readable } from 'node:stream';
 import type { SecureContextOptions } from 'node:tls';
 import { fastify, type FastifyInstance, type FastifyReply } from 'fastify';
 import * as etcd from '@naru/etcd';
-import { keepParsingWhilePaused, renewServer, withoutSchemas, type DynamicTls, type Logger } from '@naru/component';
+import {
+  keepParsingWhilePaused,
+  messageOf,
+  renewServer,
+  withoutSchemas,
+  type DynamicTls,
+  type Logger,
+} from '@naru/component';
 import { EtcdError } from '@naru/etcd';
 import type { AuthGuard, Credentials, CredentialsOf } from './auth-guard.ts';
 import { adminOnly, authMethods, encodeAuthResponse } from './auth-methods.ts';
@@ -228,7 +235,7 @@ function addMonitoring(app: FastifyInstance, options: MonitoringOptions): void {
 
 /** Converts a JSON parse error to an EtcdError. A truncated body gets the message of Go's JSON decoder. */
 function jsonError(error: unknown): EtcdError {
-  const message = error instanceof Error ? error.message : String(error);
+  const message = messageOf(error);
   const cut = /end of JSON|Unterminated/u.test(message);
   return new EtcdError('invalidRequest', { message: cut ? 'unexpected EOF' : message, cause: error });
 }

@@ -1,5 +1,5 @@
 import { Counter, Gauge } from 'prom-client';
-import type { Logger } from '@naru/component';
+import { messageOf, type Logger } from '@naru/component';
 import { EtcdError } from '@naru/etcd';
 import { executeRange } from '../mvcc/range.ts';
 import { rangeOperation } from '../mvcc/request.ts';
@@ -103,7 +103,7 @@ export class Health {
       const result = executeRange(machine.store, rangeOperation({ key: Buffer.from([0]), keysOnly: true }));
       return result.type === 'error' ? new EtcdError(result.code).message : undefined;
     } catch (error) {
-      return error instanceof Error ? error.message : String(error);
+      return messageOf(error);
     }
   }
 }

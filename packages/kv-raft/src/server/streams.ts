@@ -1,5 +1,6 @@
 import type { ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
+import { messageOf } from '@naru/component';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { EtcdError, decodeLeaseRequest, encodeLeaseKeepAliveResponse, grpcCodes, isEtcdError } from '@naru/etcd';
 import type { AuthGuard, CredentialsOf } from './auth-guard.ts';
@@ -83,9 +84,7 @@ async function receive(request: FastifyRequest, reply: FastifyReply, bytesMax: n
     if (!splitter.idle) throw new SyntaxError('unexpected EOF');
   } catch (error) {
     if (raw.destroyed) return;
-    const known = isEtcdError(error)
-      ? error
-      : new EtcdError('invalidRequest', { message: error instanceof Error ? error.message : String(error) });
+    const known = isEtcdError(error) ? error : new EtcdError('invalidRequest', { message: messageOf(error) });
     sendError(raw, known);
   }
 }

@@ -1,5 +1,5 @@
 import { resolve } from 'node:path';
-import { parseFlags, UsageError } from '@naru/component';
+import { messageOf, parseFlags, UsageError } from '@naru/component';
 import { nodeNames } from '../compose/compose-cluster.ts';
 import { listImageSockets, sendImages, SOCKET_DIR, type ImportImages } from '../compose/image-socket.ts';
 import { imageSource } from '../docker/image-source.ts';
@@ -20,8 +20,6 @@ interface Target {
   readonly name: string;
   readonly load: ImportImages;
 }
-
-const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
 
 const localTarget = ({ name, runFolder }: { readonly name: string; readonly runFolder: string }): Target => ({
   name,

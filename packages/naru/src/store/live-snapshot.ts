@@ -1,5 +1,6 @@
 /** Streams a snapshot from a running store, either kv-raft or etcd. */
 import { createHash } from 'node:crypto';
+import { messageOf } from '@naru/component';
 import { request, type Dispatcher } from 'undici';
 import { RefusedError } from '../errors.ts';
 
@@ -30,8 +31,6 @@ export type CheckSize = (bytes: number) => Promise<void>;
 interface SnapshotMessage {
   readonly result?: { readonly blob?: string; readonly remaining_bytes?: string };
 }
-
-const reasonOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
 
 async function post(
   url: string,
@@ -76,7 +75,7 @@ export async function rankMembers(
         b.revision - a.revision,
     );
   const failures = results.flatMap((each, i) =>
-    each.status === 'rejected' ? [`${members[i]?.name}: ${reasonOf(each.reason)}`] : [],
+    each.status === 'rejected' ? [`${members[i]?.name}: ${messageOf(each.reason)}`] : [],
   );
   return { live, failures };
 }
@@ -98,7 +97,7 @@ export async function openSnapshot(
       const body = await post(`${member.url}/v3/maintenance/snapshot`, {}, options);
       return { member, content: verified(member, body, checkSize) };
     } catch (error) {
-      failures.push(`${member.name}: ${reasonOf(error)}`);
+      failures.push(`${member.name}: ${messageOf(error)}`);
     }
   throw new RefusedError(['failed to get a snapshot from any store member', ...failures].join('\n'));
 }
@@ -137,6 +136,6 @@ async function* verified(
     if (!hash.digest().equals(tail)) throw new Error('checksum mismatch');
   } catch (cause) {
     if (cause instanceof RefusedError) throw cause;
-    throw new RefusedError(`the snapshot from ${name} is incomplete: ${reasonOf(cause)}`, { cause });
+    throw new RefusedError(`the snapshot from ${name} is incomplete: ${messageOf(cause)}`, { cause });
   }
 }

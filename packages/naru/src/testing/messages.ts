@@ -29,7 +29,3 @@ export type FromWorker =
   /** The worker has released the cluster, and can be terminated. */
   | { readonly type: 'stopped' }
   | Reply;
-
-export function messageOf(error: unknown): string {
-  return String((error as Partial<Error> | null | undefined)?.message ?? error);
-}

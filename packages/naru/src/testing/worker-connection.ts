@@ -1,7 +1,8 @@
 import { createRequire } from 'node:module';
 import { Worker } from 'node:worker_threads';
+import { messageOf } from '@naru/component/message-of';
 import { ClusterError } from './cluster-error.ts';
-import { messageOf, type Callback, type Failure, type FromWorker, type ToWorker } from './messages.ts';
+import type { Callback, Failure, FromWorker, ToWorker } from './messages.ts';
 import type { CallArguments, CallName, CallResult } from './worker/calls.ts';
 import type { WorkerOptions } from './worker/backend.ts';
 

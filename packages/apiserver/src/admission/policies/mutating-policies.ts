@@ -9,6 +9,7 @@ import {
   type JsonObject,
 } from '@naru/api';
 import { CelBudgetError, CelError, fromCel, toCel, withoutMessages } from '@naru/cel';
+import { messageOf } from '@naru/component';
 import type { StoredObjects } from '../../cache/stored-objects.ts';
 import { isReview, type AdmissionAttributes } from '../../registry/admission.ts';
 import { refuse } from '../refusal.ts';
@@ -84,9 +85,11 @@ class PolicyRound {
         if (isDue(application.key)) changed = (await this.#apply(application)) || changed;
       } catch (error) {
         if (this.#policy.spec.failurePolicy === 'Ignore') continue;
-        const why = error instanceof Error ? error.message : String(error);
         const { name } = application.binding;
-        throw refusal(this.#attributes, `policy '${this.#policy.name}' with binding '${name}' denied request: ${why}`);
+        throw refusal(
+          this.#attributes,
+          `policy '${this.#policy.name}' with binding '${name}' denied request: ${messageOf(error)}`,
+        );
       }
     }
     return changed;

@@ -6,6 +6,7 @@ import {
   parseJson,
   type JsonObject,
 } from '@naru/api';
+import { messageOf } from '@naru/component';
 import type { StoredObjects } from '../../cache/stored-objects.ts';
 import type { AdmissionAttributes } from '../../registry/admission.ts';
 import { snapshotOf, type DynamicMutation } from '../reinvocation.ts';
@@ -73,8 +74,7 @@ function patchObject(
     const patch = parseJson(Buffer.from(response.patch, 'base64').toString());
     patched = applyJsonPatch(object, patch);
   } catch (error) {
-    const why = error instanceof Error ? error.message : String(error);
-    throw newInternalError(why, { cause: error });
+    throw newInternalError(messageOf(error), { cause: error });
   }
   if (equalJson(patched, object)) return false;
   applyMutatedObject(attributes, patched);

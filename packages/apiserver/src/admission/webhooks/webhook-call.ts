@@ -9,6 +9,7 @@ import {
   type Status,
 } from '@naru/api';
 import { CelError, toCel } from '@naru/cel';
+import { messageOf } from '@naru/component';
 import type { Authorizer } from '../../authorization/authorizer.ts';
 import {
   expressionAuthorizer,
@@ -138,7 +139,7 @@ export async function callWebhook(
     const answer = await client.post(webhook.clientConfig, review, { store, timeoutMs });
     response = checkReview(answer, { uid, apiVersion, isV1: reviewVersion === 'v1' });
   } catch (error) {
-    const why = error instanceof Error ? error.message : String(error);
+    const why = messageOf(error);
     if (failurePolicy === 'Ignore') return undefined;
     throw newInternalError(`failed calling webhook ${JSON.stringify(name)}: failed to call webhook: ${why}`, {
       cause: error,

@@ -1,7 +1,8 @@
 /** Attaches routes to Gateway listeners. A malformed object affects only itself, even if its CRD has no schema. */
 import { keyOf, labelSelectorFrom, namespaceOf, type Labels, type Stored } from '@naru/api';
+import { messageOf } from '@naru/component';
 import { byAge } from '../by-age.ts';
-import { messageOf, no, yes, type Finding } from './finding.ts';
+import { no, yes, type Finding } from './finding.ts';
 import { commonHostname } from './hostnames.ts';
 import { planGateway, type ListenerInput, type ListenerPlan, type PlannedGateway } from './listeners.ts';
 import { GATEWAY_GROUP, gatewayController, type Gateway, type GatewayClass, type ParentReference } from './objects.ts';

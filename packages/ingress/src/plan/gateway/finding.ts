@@ -13,5 +13,3 @@ export function yes(type: string, reason: string = type, message = ''): Finding 
 export function no(type: string, reason: string, message: string): Finding {
   return { type, status: 'False', reason, message };
 }
-
-export const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));

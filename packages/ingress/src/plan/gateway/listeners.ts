@@ -1,6 +1,7 @@
 /** Decides which listeners of a Gateway are served, and where. */
 import { formatIp, isValidPortNum, parseIp, type Stored } from '@naru/api';
-import { messageOf, no, yes, type Finding } from './finding.ts';
+import { messageOf } from '@naru/component';
+import { no, yes, type Finding } from './finding.ts';
 import { GATEWAY_GROUP, type Gateway, type Listener, type RouteKind } from './objects.ts';
 import { findCertificate, type Referents } from './references.ts';
 import type { Attachment } from './route-rules.ts';

@@ -1,4 +1,5 @@
-import { messageOf, RuntimeError, StartError } from '../../errors.ts';
+import { messageOf } from '@naru/component';
+import { RuntimeError, StartError } from '../../errors.ts';
 import type {
   AuthConfig,
   Image,

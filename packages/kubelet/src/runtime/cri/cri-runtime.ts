@@ -1,8 +1,8 @@
 import { mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { Duplex } from 'node:stream';
-import type { Clock, Logger } from '@naru/component';
-import { messageOf, RuntimeError } from '../../errors.ts';
+import { messageOf, type Clock, type Logger } from '@naru/component';
+import { RuntimeError } from '../../errors.ts';
 import { presentLogPath } from '../../log/log-path.ts';
 import {
   labels,

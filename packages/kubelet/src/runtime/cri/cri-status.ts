@@ -1,5 +1,5 @@
-import type { Clock, Logger } from '@naru/component';
-import { messageOf, RuntimeError } from '../../errors.ts';
+import { messageOf, type Clock, type Logger } from '@naru/component';
+import { RuntimeError } from '../../errors.ts';
 import type { RuntimeFeatures, RuntimeHandler } from '../../runtime-service.ts';
 import type { CriClient } from './cri-client.ts';
 

@@ -1,8 +1,7 @@
 import { once } from 'node:events';
 import { statSync } from 'node:fs';
 import { connect } from 'node:net';
-import { UsageError } from '@naru/component';
-import { messageOf } from '../../errors.ts';
+import { messageOf, UsageError } from '@naru/component';
 import type { PodSandbox, RuntimeVersion } from '../../runtime-service.ts';
 import { CriClient } from './cri-client.ts';
 import { OWNER_LABEL } from './shared-runtime.ts';

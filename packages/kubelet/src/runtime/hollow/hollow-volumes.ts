@@ -1,7 +1,6 @@
 import { claimReferencesOf, type Pod, type Stored, type Volume } from '@naru/api';
 import type { Client } from '@naru/client';
-import type { Cancel, Clock } from '@naru/component';
-import { messageOf } from '../../errors.ts';
+import { messageOf, type Cancel, type Clock } from '@naru/component';
 import type { ObjectCache } from '../../object-cache.ts';
 import { specOf } from '../../plan/pod-spec.ts';
 import type { PodRecorder } from '../../pod/pod-events.ts';

@@ -16,7 +16,8 @@ import {
   type Stats,
 } from 'node:fs';
 import { basename, dirname, join, relative, resolve } from 'node:path';
-import { messageOf, RuntimeError } from '../../errors.ts';
+import { messageOf } from '@naru/component';
+import { RuntimeError } from '../../errors.ts';
 import { resolveWithin } from '../../volume/sub-path.ts';
 import type { Mount } from '../../runtime-service.ts';
 

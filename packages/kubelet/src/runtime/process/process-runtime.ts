@@ -2,9 +2,9 @@ import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { join, normalize } from 'node:path';
-import type { Clock, Logger } from '@naru/component';
+import { messageOf, type Clock, type Logger } from '@naru/component';
 import { removeTree } from '@naru/node';
-import { messageOf, RuntimeError } from '../../errors.ts';
+import { RuntimeError } from '../../errors.ts';
 import {
   labels,
   type Attachment,

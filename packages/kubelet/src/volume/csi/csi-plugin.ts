@@ -12,9 +12,8 @@ import {
   type Stored,
 } from '@naru/api';
 import type { Client } from '@naru/client';
-import type { Clock, Logger } from '@naru/component';
+import { messageOf, type Clock, type Logger } from '@naru/component';
 import { attachmentNameOf, uniqueVolumeNameOf } from '@naru/node';
-import { messageOf } from '../../errors.ts';
 import type { ServiceAccountTokens } from '../service-account-token.ts';
 import { directoriesIn } from '../volume-directories.ts';
 import { applyFsGroup, fsGroupOf } from '../volume-ownership.ts';

@@ -10,9 +10,9 @@ import {
   type Resource,
   type Stored,
 } from '@naru/api';
+import { messageOf } from '@naru/component/message-of';
 import { ClusterError } from '../cluster-error.ts';
 import type { NamespaceOptions } from '../cluster.ts';
-import { messageOf } from '../messages.ts';
 import { checkOptions, text } from '../option-rules.ts';
 import type { CallContext } from './call-context.ts';
 import { readManifests, type Manifest, type ManifestSource } from './manifests.ts';

@@ -2,7 +2,7 @@
 import { events, type CoreEvent, type Stored } from '@naru/api';
 import { withoutManagedFields, type Client } from '@naru/client';
 import { encodeYaml } from '@naru/component/configuration';
-import { messageOf } from '../messages.ts';
+import { messageOf } from '@naru/component/message-of';
 import type { Target } from './objects.ts';
 
 const EVENTS_MAX = 20;

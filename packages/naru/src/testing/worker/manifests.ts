@@ -4,8 +4,8 @@ import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { integerOf, isJsonObject, parseJson, type KubeObject } from '@naru/api';
 import { decodeText, decodeYaml } from '@naru/component/configuration';
+import { messageOf } from '@naru/component/message-of';
 import { ClusterError } from '../cluster-error.ts';
-import { messageOf } from '../messages.ts';
 
 /** A path, glob, URL or manifest text; or an object that the caller's thread has serialized. */
 export type ManifestSource = string | { readonly json: string };

@@ -1,9 +1,10 @@
 /** `waitFor` and `waitForDeletion`. Their timeouts use real time. */
 import { setImmediate, setTimeout as delay } from 'node:timers/promises';
 import { isGone, isNotFound, isStatusError, isTooManyRequests, parseGoDurationMs, type Stored } from '@naru/api';
+import { messageOf } from '@naru/component/message-of';
 import { ClusterError } from '../cluster-error.ts';
 import type { ObjectReference, WaitOptions } from '../cluster.ts';
-import { messageOf, type Callback } from '../messages.ts';
+import type { Callback } from '../messages.ts';
 import { checkOptions, text, type Rule } from '../option-rules.ts';
 import type { CallContext } from './call-context.ts';
 import { describeObject, describeTarget } from './describe-object.ts';
