@@ -64,8 +64,8 @@ export {
   type MainOptions,
 } from './process/run-main.ts';
 export { backoffMs, type BackoffOptions } from './time/backoff.ts';
-export { systemClock, type Cancel, type Clock, type TimerKind, type TimerOptions } from './time/clock.ts';
-export { clusterTime, realTime, type VirtualTime, type Work } from './time/virtual-time.ts';
+export { clusterTime, realTime, systemClock } from './time/clock.ts';
+export type { Cancel, Clock, TimerKind, TimerOptions, VirtualTime, Work } from './time/clock.ts';
 export { ExpiringCache } from './time/expiring-cache.ts';
 export { TurnBarrier } from './time/turn-barrier.ts';
 export { gitVersion, kubernetesRelease, kubernetesVersion, naruVersion } from './version.ts';

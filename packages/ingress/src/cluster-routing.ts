@@ -18,13 +18,13 @@ import type { Authentication, BasicAuthenticator } from './basic-auth/basic-auth
 import { tlsSecrets } from './certificates.ts';
 import type { ExternalNames } from './external-names.ts';
 import type { GatewayRouting } from './gateway-routing.ts';
-import { endpointsOf, type Endpoints } from './plan/endpoints.ts';
-import { isOwn } from './plan/ingress-class.ts';
-import type { RequestAttributes } from './plan/gateway/http-route-table.ts';
-import { normalizeHost } from './plan/normal-url.ts';
-import type { BasicAuth } from './plan/protection.ts';
-import { RouteTable, type Backend, type Route } from './plan/route-table.ts';
-import type { Routing } from './proxy/ingress-proxy.ts';
+import { isOwn } from './plan/ingress/ingress-class.ts';
+import { RouteTable } from './plan/ingress/route-table.ts';
+import { normalizeHost } from './plan/model/normal-url.ts';
+import type { BasicAuth } from './plan/model/protection.ts';
+import type { Backend, RequestAttributes, Route } from './plan/model/route.ts';
+import { endpointsOf, type Endpoints } from './plan/request/endpoints.ts';
+import type { Routing } from './proxy/request-filters.ts';
 
 interface ClusterRoutingOptions {
   readonly informers: InformerFactory;

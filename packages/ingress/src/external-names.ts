@@ -7,7 +7,7 @@ import {
   parseAddress,
   type Endpoints,
   type ExternalTarget,
-} from './plan/endpoints.ts';
+} from './plan/request/endpoints.ts';
 
 /** How long a result is used before it is refreshed in the background. */
 const TTL_MS = 30_000;

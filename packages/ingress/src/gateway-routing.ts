@@ -17,7 +17,7 @@ import { withoutManagedFields, type Informer, type InformerFactory } from '@naru
 import { tlsSecrets, type SecretCertificates } from './certificates.ts';
 import { planGateways, type GatewayPlan } from './plan/gateway/attachment.ts';
 import type { GatewayPort } from './plan/gateway/gateway-service.ts';
-import { HttpRouteTable, type RequestAttributes } from './plan/gateway/http-route-table.ts';
+import { HttpRouteTable } from './plan/gateway/http-route-table.ts';
 import type { Exposure } from './plan/gateway/listeners.ts';
 import {
   GATEWAY_GROUP,
@@ -30,7 +30,7 @@ import {
   type RouteKind,
 } from './plan/gateway/objects.ts';
 import { SharedPort } from './plan/gateway/shared-port.ts';
-import type { Route } from './plan/route-table.ts';
+import type { RequestAttributes, Route } from './plan/model/route.ts';
 
 /** The Gateway API is served once these have CRDs. GRPCRoute's is optional. */
 const requiredResources: readonly Resource[] = [gatewayClasses, gateways, httpRoutes, referenceGrants];

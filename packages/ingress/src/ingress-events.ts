@@ -4,9 +4,9 @@ import type { Clock, Logger, Registry } from '@naru/component';
 import type { BasicAuthenticator } from './basic-auth/basic-authenticator.ts';
 import type { ClusterRouting } from './cluster-routing.ts';
 import type { ProxyInstances } from './instances.ts';
-import { classNameOf, missingClassWarning } from './plan/ingress-class.ts';
-import type { IngressRules } from './plan/ingress-rules.ts';
-import type { Warning } from './plan/warning.ts';
+import { classNameOf, missingClassWarning } from './plan/ingress/ingress-class.ts';
+import type { IngressRules } from './plan/ingress/ingress-rules.ts';
+import type { Warning } from './plan/model/warning.ts';
 
 /** Changes are collected for this long, which also lets a manifest's Secret or IngressClass arrive after its Ingress. */
 const DELAY_MS = 500;

@@ -1,5 +1,6 @@
 import { formatHostPort, type HostPort, type Logger } from '@naru/component';
-import { schemes, standardPorts, type Ports, type Scheme } from './plan/published-addresses.ts';
+import { schemes, type Ports, type Scheme } from './plan/model/route.ts';
+import { standardPorts } from './plan/published-addresses.ts';
 import type { Listener } from './proxy/listener.ts';
 
 interface IngressListenersOptions {

@@ -30,6 +30,8 @@ import { GatewayRouting } from './gateway-routing.ts';
 import { IngressEvents } from './ingress-events.ts';
 import { IngressListeners } from './ingress-listeners.ts';
 import { ProxyInstances, type ProxyDetails } from './instances.ts';
+import { IngressMetrics } from './metrics.ts';
+import { MANAGED_BY as GATEWAY_MANAGED_BY, type GatewayPort } from './plan/gateway/gateway-service.ts';
 import {
   INGRESS_MANAGED_BY,
   ingressSliceLabels,
@@ -37,13 +39,12 @@ import {
   slicePortsOf,
   sourceAddressFor,
 } from './plan/published-addresses.ts';
-import { IngressMetrics } from './metrics.ts';
-import { MANAGED_BY as GATEWAY_MANAGED_BY, type GatewayPort } from './plan/gateway/gateway-service.ts';
 import { ConnectionLimit } from './proxy/connection-limit.ts';
 import { EndpointPools } from './proxy/endpoint-pools.ts';
-import { IngressProxy, type Routing } from './proxy/ingress-proxy.ts';
+import { IngressProxy } from './proxy/ingress-proxy.ts';
 import { CONNECTIONS_MAX } from './proxy/limits.ts';
 import { openListener, type Listener } from './proxy/listener.ts';
+import type { Routing } from './proxy/request-filters.ts';
 import { FIELD_MANAGER, StatusWriter, withOwnStatusFields } from './status-writer.ts';
 
 export interface IngressOptions {

@@ -14,7 +14,7 @@ import { Controller, withoutManagedFields, type Client, type InformerFactory } f
 import type { Clock, Logger, Registry } from '@naru/component';
 import type { ClusterRouting } from './cluster-routing.ts';
 import type { ProxyInstances } from './instances.ts';
-import { newIngressClass } from './plan/ingress-class.ts';
+import { newIngressClass } from './plan/ingress/ingress-class.ts';
 import { loadBalancerStatus } from './plan/published-addresses.ts';
 
 /** The user agent, from which the API server derives the name in managedFields. */

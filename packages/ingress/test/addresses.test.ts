@@ -5,7 +5,8 @@ import { FakeApiServer, settle, testEnvironment, VirtualClock } from '@naru/test
 import t from 'tap';
 import { flags, toOptions } from '../src/flags.ts';
 import { IngressListeners } from '../src/ingress-listeners.ts';
-import { loadBalancerStatus, sourceAddressFor, type Ports } from '../src/plan/published-addresses.ts';
+import type { Ports } from '../src/plan/model/route.ts';
+import { loadBalancerStatus, sourceAddressFor } from '../src/plan/published-addresses.ts';
 import { start } from '../src/server.ts';
 
 const OWN = '192.0.2.1';

@@ -2,10 +2,9 @@
 import { isDns1035Label, type Stored } from '@naru/api';
 import fc from 'fast-check';
 import t from 'tap';
-import { rewriteUrl, locationOf } from '../src/plan/filters.ts';
 import { planGateways, type GatewayInput, type GatewayPlan } from '../src/plan/gateway/attachment.ts';
+import { serviceNamesOf } from '../src/plan/gateway/gateway-service.ts';
 import { commonHostname } from '../src/plan/gateway/hostnames.ts';
-import type { RequestAttributes } from '../src/plan/gateway/http-route-table.ts';
 import {
   gatewayController,
   type Gateway,
@@ -14,10 +13,11 @@ import {
   type RouteRule,
 } from '../src/plan/gateway/objects.ts';
 import type { KindedRoute } from '../src/plan/gateway/route-rules.ts';
-import { serviceNamesOf } from '../src/plan/gateway/gateway-service.ts';
-import { gatewayStatus, routeStatus } from '../src/plan/gateway/status.ts';
-import { exact, prefix, reasons, ruleTo } from './gateway-fixtures.ts';
 import { SharedPort } from '../src/plan/gateway/shared-port.ts';
+import { gatewayStatus, routeStatus } from '../src/plan/gateway/status.ts';
+import type { RequestAttributes } from '../src/plan/model/route.ts';
+import { rewriteUrl, locationOf } from '../src/plan/request/filters.ts';
+import { exact, prefix, reasons, ruleTo } from './gateway-fixtures.ts';
 
 const apiVersion = 'gateway.networking.k8s.io/v1';
 const OLD = '2025-01-01T00:00:00Z';

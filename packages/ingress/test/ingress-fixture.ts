@@ -7,7 +7,7 @@ import { text } from 'node:stream/consumers';
 import { endpointSlices, events, ingressClasses, ingresses, secrets, services, type Ingress } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { eventually, FakeApiServer, settle, testEnvironment } from '@naru/testkit';
-import { newIngressClass } from '../src/plan/ingress-class.ts';
+import { newIngressClass } from '../src/plan/ingress/ingress-class.ts';
 import { start, type IngressOptions, type RunningIngress } from '../src/server.ts';
 
 type Spec = NonNullable<Ingress['spec']>;

@@ -3,8 +3,8 @@ import { endpointSlices, ingresses, services, type KubeObject, type Resource } f
 import { oddObjects } from '@naru/testkit';
 import fc from 'fast-check';
 import t from 'tap';
-import { endpointsOf } from '../src/plan/endpoints.ts';
-import { RouteTable } from '../src/plan/route-table.ts';
+import { RouteTable } from '../src/plan/ingress/route-table.ts';
+import { endpointsOf } from '../src/plan/request/endpoints.ts';
 import { IngressFixture, rule } from './ingress-fixture.ts';
 
 const SEED = 32;

@@ -3,10 +3,10 @@ import type { EndpointSlice, Ingress, IngressClass, Service, Stored } from '@nar
 import { VirtualClock } from '@naru/testkit';
 import t from 'tap';
 import { ExternalNames } from '../src/external-names.ts';
-import { endpointsOf } from '../src/plan/endpoints.ts';
-import { locationOf, rewriteUrl } from '../src/plan/filters.ts';
-import { isOwn, newIngressClass } from '../src/plan/ingress-class.ts';
-import { RouteTable } from '../src/plan/route-table.ts';
+import { isOwn, newIngressClass } from '../src/plan/ingress/ingress-class.ts';
+import { RouteTable } from '../src/plan/ingress/route-table.ts';
+import { endpointsOf } from '../src/plan/request/endpoints.ts';
+import { locationOf, rewriteUrl } from '../src/plan/request/filters.ts';
 
 type Spec = NonNullable<Ingress['spec']>;
 

@@ -5,7 +5,7 @@ import { settle } from '@naru/testkit';
 import t from 'tap';
 import { verifyPassword } from '../src/basic-auth/password-hashes.ts';
 import { PasswordVerifier, QUEUED_CHECKS_MAX } from '../src/basic-auth/password-verifier.ts';
-import { parsePasswordHash } from '../src/plan/htpasswd.ts';
+import { parsePasswordHash } from '../src/plan/request/htpasswd.ts';
 import { IngressFixture, nginx, rule, to } from './ingress-fixture.ts';
 
 const password = 'pässword:1';

@@ -6,13 +6,14 @@ import { systemClock, type Clock } from '@naru/component';
 import { pino } from 'pino';
 import { Registry } from 'prom-client';
 import { IngressMetrics } from '../src/metrics.ts';
-import type { BackendProtocol, Endpoints } from '../src/plan/endpoints.ts';
-import { normalizeHost, normalizePath } from '../src/plan/normal-url.ts';
-import type { Route } from '../src/plan/route-table.ts';
+import { normalizeHost, normalizePath } from '../src/plan/model/normal-url.ts';
+import type { BackendProtocol, Route } from '../src/plan/model/route.ts';
+import type { Endpoints } from '../src/plan/request/endpoints.ts';
 import { ConnectionLimit } from '../src/proxy/connection-limit.ts';
 import { EndpointPools, type EndpointPoolsOptions } from '../src/proxy/endpoint-pools.ts';
-import { IngressProxy, type Routing } from '../src/proxy/ingress-proxy.ts';
+import { IngressProxy } from '../src/proxy/ingress-proxy.ts';
 import { openListener } from '../src/proxy/listener.ts';
+import type { Routing } from '../src/proxy/request-filters.ts';
 
 export interface TestRoute extends Pick<Route, 'filters' | 'transport'> {
   readonly protocol?: BackendProtocol;

@@ -1,9 +1,8 @@
 /** Strict decoding and hot reloading of configuration files, such as those of apiserver.config.k8s.io. */
 import { readFile } from 'node:fs/promises';
-import type { Clock } from '../time/clock.ts';
-import { realTime } from '../time/virtual-time.ts';
 import { UsageError } from '../process/flags.ts';
 import type { Logger } from '../process/logger.ts';
+import { realTime, type Clock } from '../time/clock.ts';
 import { decodeText } from './decode-text.ts';
 import type { NamedSchema } from './json-schema.ts';
 import { validate } from './validate.ts';

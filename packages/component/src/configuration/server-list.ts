@@ -1,8 +1,7 @@
 /** A file that lists the replicas of a server, one URL per line. It may appear, change and disappear while a process runs. */
 import { readFile } from 'node:fs/promises';
 import type { Logger } from '../process/logger.ts';
-import type { Clock } from '../time/clock.ts';
-import { realTime } from '../time/virtual-time.ts';
+import { realTime, type Clock } from '../time/clock.ts';
 
 /** How often the file is checked for changes. */
 const POLL_INTERVAL_MS = 2000;

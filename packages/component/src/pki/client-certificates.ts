@@ -1,10 +1,9 @@
 import type { X509Certificate } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
+import { realTime, type Clock } from '../time/clock.ts';
 import { presentedChain } from './certificate-authority.ts';
 import { readSubject, type CertificateSubject } from './certificate-subject.ts';
-import type { Clock } from '../time/clock.ts';
-import { realTime } from '../time/virtual-time.ts';
 
 /** A verified client certificate and its subject. */
 export interface ClientCertificate extends CertificateSubject {

@@ -1,8 +1,7 @@
 import type { Server } from 'node:net';
 import { createSecureContext, type SecureContextOptions, type Server as TlsServer } from 'node:tls';
-import type { Cancel, Clock } from '../time/clock.ts';
-import { realTime } from '../time/virtual-time.ts';
 import type { Logger } from '../process/logger.ts';
+import { realTime, type Cancel, type Clock } from '../time/clock.ts';
 import { readTlsFiles, readTlsFilesOnce, type TlsFiles, type TlsMaterial } from './tls.ts';
 
 /** How often the files are checked for changes. */

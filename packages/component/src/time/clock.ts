@@ -1,5 +1,5 @@
+import type { Socket } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { VirtualTime } from './virtual-time.ts';
 
 /** Cancels a timer; calling it twice, or after the timer fired, does nothing. */
 export type Cancel = () => void;
@@ -34,6 +34,37 @@ export interface Clock {
   sleep(ms: number, options?: TimerOptions & { readonly signal?: AbortSignal }): Promise<void>;
   /** Present in an embedded cluster. A wrapper of a Clock must pass it on, and the options of timers too. */
   readonly virtual?: VirtualTime | undefined;
+}
+
+/** Work that waits for something other than a timer or the event loop. Virtual time stands still until it ends. */
+export interface Work {
+  /** Names the work in an error message. */
+  readonly description: string;
+  /** Set for an API request. */
+  readonly request?: {
+    readonly socket: Socket;
+    readonly isWrite: boolean;
+    /** A watch or stream, which does not hold up virtual time. */
+    readonly isLongRunning: boolean;
+  };
+}
+
+/** The extension of a Clock in an embedded cluster, which has two timelines. */
+export interface VirtualTime {
+  /** Drives what the API shows: timestamps, schedules, TTLs and backoff. */
+  readonly cluster: Clock;
+  /** Drives transport, and dates certificates, which TLS checks against the real date. */
+  readonly real: Clock;
+  /** Disposing the result ends the work. */
+  begin(work: Work): Disposable;
+}
+
+export function clusterTime(clock: Clock): Clock {
+  return clock.virtual?.cluster ?? clock;
+}
+
+export function realTime(clock: Clock): Clock {
+  return clock.virtual?.real ?? clock;
 }
 
 /** The longest delay that Node's timers support, in milliseconds. A longer one would fire immediately. */

@@ -1,8 +1,8 @@
 import { hash } from 'node:crypto';
 import { secrets, type Secret } from '@naru/api';
 import { SharedInformer, type SharedInformerDependencies } from '@naru/client';
-import { parseHtpasswd, type Htpasswd } from '../plan/htpasswd.ts';
-import type { BasicAuth } from '../plan/protection.ts';
+import type { BasicAuth } from '../plan/model/protection.ts';
+import { parseHtpasswd, type Htpasswd } from '../plan/request/htpasswd.ts';
 import { PasswordVerifier } from './password-verifier.ts';
 
 /** How long a request waits for the first list of a Secret. */

@@ -1,7 +1,7 @@
 /** Verifies passwords against the hashes of htpasswd files. Most schemes are slow by design, so this runs in a worker thread. */
 import { hash, timingSafeEqual } from 'node:crypto';
 import { compareSync } from 'bcryptjs';
-import type { PasswordHash } from '../plan/htpasswd.ts';
+import type { PasswordHash } from '../plan/request/htpasswd.ts';
 
 const SHA1_BYTES = 20;
 const MD5_ROUNDS = 1000;

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import type { Cancel, Clock } from '@naru/component';
-import type { PasswordHash } from '../plan/htpasswd.ts';
+import type { PasswordHash } from '../plan/request/htpasswd.ts';
 
 /** Maximum number of waiting checks per queue. */
 export const QUEUED_CHECKS_MAX = 64;

@@ -8,12 +8,7 @@ import {
   type Ingress,
   type Service,
 } from '@naru/api';
-
-export const schemes = ['http', 'https'] as const;
-export type Scheme = (typeof schemes)[number];
-
-/** The port of each protocol; a disabled protocol has none. */
-export type Ports = Readonly<Partial<Record<Scheme, number>>>;
+import { schemes, type Ports, type Scheme } from './model/route.ts';
 
 export const standardPorts = { http: 80, https: 443 } as const satisfies Ports;
 

@@ -3,9 +3,8 @@ import type { ServerResponse } from 'node:http';
 import { isIP, type Socket } from 'node:net';
 import { formatHead, type Cancel, type Clock, type FieldList } from '@naru/component';
 import { Http2Response } from '@naru/component/http2';
-import type { RouteFilters } from '../plan/filters.ts';
-import { normalizeHost } from '../plan/normal-url.ts';
-import type { Transport } from '../plan/transport.ts';
+import { normalizeHost } from '../plan/model/normal-url.ts';
+import type { RouteFilters, Transport } from '../plan/model/route.ts';
 import {
   NoResponseError,
   type BackendConnection,

@@ -1,5 +1,5 @@
 import type { Cancel, Clock } from '@naru/component';
-import type { BackendProtocol } from '../plan/endpoints.ts';
+import type { BackendProtocol } from '../plan/model/route.ts';
 import type { Pool } from './backend.ts';
 import { Dialer } from './dialer.ts';
 import { Http1Pool } from './http1-pool.ts';

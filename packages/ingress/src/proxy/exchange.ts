@@ -1,9 +1,7 @@
 /** One client request and its response, across the attempts to forward it. */
 import type { ServerResponse } from 'node:http';
 import { Http2Response } from '@naru/component/http2';
-import type { BackendProtocol } from '../plan/endpoints.ts';
-import type { RouteFilters } from '../plan/filters.ts';
-import type { Transport } from '../plan/transport.ts';
+import type { BackendProtocol, RouteFilters, Transport } from '../plan/model/route.ts';
 import { Attempt, RetriableError } from './attempt.ts';
 import type { EndpointPools } from './endpoint-pools.ts';
 import { forwardedRequest } from './headers.ts';

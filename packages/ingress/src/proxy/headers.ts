@@ -1,7 +1,8 @@
 /** Decides which request and response headers the proxy forwards. */
 import { hopByHopHeaders, listMembers, type FieldList } from '@naru/component';
-import { modifyRequestHeaders, modifyResponseHeaders, rewriteUrl, type RouteFilters } from '../plan/filters.ts';
-import { encodePath } from '../plan/normal-url.ts';
+import { encodePath } from '../plan/model/normal-url.ts';
+import type { RouteFilters } from '../plan/model/route.ts';
+import { modifyRequestHeaders, modifyResponseHeaders, rewriteUrl } from '../plan/request/filters.ts';
 import type { BackendRequest } from './backend.ts';
 import { checkField, SERVER_NAME, type ClientResponse } from './proxy-error.ts';
 import { bodyBytesOf, clientAddress, hostOf, type ClientRequest } from './request-target.ts';

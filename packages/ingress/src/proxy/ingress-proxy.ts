@@ -2,34 +2,18 @@
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { upgradeResponse, type Logger } from '@naru/component';
-import type { Authentication } from '../basic-auth/basic-authenticator.ts';
 import type { IngressMetrics } from '../metrics.ts';
-import type { Endpoints } from '../plan/endpoints.ts';
-import type { RequestAttributes } from '../plan/gateway/http-route-table.ts';
-import type { BasicAuth } from '../plan/protection.ts';
-import type { Ports } from '../plan/published-addresses.ts';
-import type { Backend, Route } from '../plan/route-table.ts';
-import { RequestFilters, serviceNameOf, type Target } from '../request-filters.ts';
-import { ProxyError, type ClientResponse } from './proxy-error.ts';
-import type { EndpointPools } from './endpoint-pools.ts';
+import type { Ports, RequestAttributes, Route } from '../plan/model/route.ts';
 import { RetriableError } from './attempt.ts';
+import type { EndpointPools } from './endpoint-pools.ts';
 import { Exchange } from './exchange.ts';
+import { ProxyError, type ClientResponse } from './proxy-error.ts';
+import { RequestFilters, serviceNameOf, type Routing, type Target } from './request-filters.ts';
 import { clientAddress, hostOf, resolveTarget, type ClientRequest } from './request-target.ts';
 import { upgradeOffer } from './upgrade.ts';
 
 /** Maximum number of endpoints tried for one request. */
 const TRIES_MAX = 3;
-
-/** Looks up routes and endpoints in the current cluster state. */
-export interface Routing {
-  /** Until this is true, every request gets 503. */
-  readonly hasSynced: boolean;
-  match(request: RequestAttributes): Route | undefined;
-  /** A promise if a name has to be resolved. */
-  endpoints(backend: Backend): Endpoints | undefined | Promise<Endpoints>;
-  /** Checks an Authorization header. Without this method, routes with basic auth get 503. */
-  authenticate?(rule: BasicAuth, authorization: string): Promise<Authentication>;
-}
 
 interface IngressProxyOptions {
   readonly routing: Routing;

@@ -1,7 +1,7 @@
 /** Checks a client's request line and framing, and determines what it asks for. */
 import type { IncomingMessage } from 'node:http';
 import { Http2Request } from '@naru/component/http2';
-import { forwardedPath } from '../plan/normal-url.ts';
+import { forwardedPath } from '../plan/model/normal-url.ts';
 import { ProxyError } from './proxy-error.ts';
 
 export type ClientRequest = IncomingMessage | Http2Request;

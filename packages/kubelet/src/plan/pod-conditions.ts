@@ -6,7 +6,6 @@ import {
   type PodStatus,
 } from '@naru/api';
 import { isTerminalPhase, specOf } from './pod-spec.ts';
-import type { ResizeProgress } from './resize.ts';
 
 export type PodCondition = NonNullable<PodStatus['conditions']>[number];
 
@@ -25,7 +24,7 @@ interface ConditionFacts {
   readonly hasReadySandbox: boolean;
   /** Whether a RestartAllContainers action is still waiting for old containers to exit. */
   readonly isRestartingAll: boolean;
-  readonly resize: Pick<ResizeProgress, 'pending' | 'inProgress'>;
+  readonly resize: { readonly pending: Verdict | undefined; readonly inProgress: Verdict | undefined };
 }
 
 /** The conditions that the kubelet owns, in upstream's order. */

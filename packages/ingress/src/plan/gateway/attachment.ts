@@ -1,7 +1,7 @@
 /** Attaches routes to Gateway listeners. A malformed object affects only itself, even if its CRD has no schema. */
 import { keyOf, labelSelectorFrom, namespaceOf, type Labels, type Stored } from '@naru/api';
 import { messageOf } from '@naru/component';
-import { byAge } from '../by-age.ts';
+import { byAge } from '../model/route.ts';
 import { no, yes, type Finding } from './finding.ts';
 import { commonHostname } from './hostnames.ts';
 import { planGateway, type ListenerInput, type ListenerPlan, type PlannedGateway } from './listeners.ts';

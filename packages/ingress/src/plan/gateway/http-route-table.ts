@@ -1,24 +1,9 @@
 /** Matches requests against the routes of one Gateway. */
-import { normalizeHost, normalizePath } from '../normal-url.ts';
-import type { Ports } from '../published-addresses.ts';
-import type { Route } from '../route-table.ts';
+import { normalizeHost, normalizePath } from '../model/normal-url.ts';
+import type { RequestAttributes, Route } from '../model/route.ts';
 import { hostPatterns, specificity } from './hostnames.ts';
 import type { ListenerPlan } from './listeners.ts';
 import type { Match, Rule } from './route-rules.ts';
-
-/** The parts of a request that routing depends on. */
-export interface RequestAttributes {
-  readonly method: string;
-  /** The Host header or `:authority`, possibly with a port. */
-  readonly host: string;
-  readonly path: string;
-  readonly query: string;
-  /** Keyed by lowercase header name. */
-  readonly headers: Readonly<Record<string, string | readonly string[] | undefined>>;
-  readonly isEncrypted: boolean;
-  /** The ports of the listener pair that received the request; default 80 and 443. */
-  readonly ports?: Ports | undefined;
-}
 
 interface RankedRule extends Rule {
   /** Breaks ties in favor of the route that names the host more specifically. */

@@ -7,7 +7,7 @@ import {
   type KubeObject,
   type LabelSelector,
 } from '@naru/api';
-import type { HeaderFilter, Redirect, UrlRewrite } from '../filters.ts';
+import type { HeaderFilter, Redirect, UrlRewrite } from '../model/route.ts';
 
 export const GATEWAY_GROUP = 'gateway.networking.k8s.io';
 

@@ -1,10 +1,10 @@
 /** Compiles the rules of an HTTPRoute or GRPCRoute into checked matches and the routes that they lead to. */
 import { keyOf, namespaceOf, type Stored } from '@naru/api';
 import { messageOf } from '@naru/component';
-import { normalizePath } from '../normal-url.ts';
-import type { Route } from '../route-table.ts';
+import { normalizePath } from '../model/normal-url.ts';
+import type { Route } from '../model/route.ts';
 import { yes, type Finding } from './finding.ts';
-import type { BackendRef, GatewayRoute, GRPCRouteMatch, HTTPRouteMatch, RouteKind, RouteRule } from './objects.ts';
+import type { BackendRef, GRPCRouteMatch, GatewayRoute, HTTPRouteMatch, RouteKind, RouteRule } from './objects.ts';
 import { backendProblem, type Referents } from './references.ts';
 import { check, compileFilters, compileTimeouts, headerValue } from './rule-values.ts';
 

@@ -1,9 +1,8 @@
 /** Checks the values of a route rule that reach a request or response. Each function throws an Error that names the field. */
 import { Buffer } from 'node:buffer';
 import { isDns1123Subdomain, isValidPortNum, parseGoDurationMs } from '@naru/api';
-import type { HeaderFilter, Redirect, RouteFilters, UrlRewrite } from '../filters.ts';
-import { encodePath } from '../normal-url.ts';
-import type { Transport } from '../transport.ts';
+import { encodePath } from '../model/normal-url.ts';
+import type { HeaderFilter, Redirect, RouteFilters, Transport, UrlRewrite } from '../model/route.ts';
 import type { RouteFilter, RouteRule } from './objects.ts';
 
 /** The longest delay of a Node timer; about 25 days. */

@@ -1,7 +1,7 @@
-import { normalizeHost } from '../normal-url.ts';
-import type { Route } from '../route-table.ts';
+import { normalizeHost } from '../model/normal-url.ts';
+import type { RequestAttributes, Route } from '../model/route.ts';
 import { hostPatterns } from './hostnames.ts';
-import { HttpRouteTable, type RequestAttributes } from './http-route-table.ts';
+import { HttpRouteTable } from './http-route-table.ts';
 import type { PlannedGateway } from './listeners.ts';
 
 /**

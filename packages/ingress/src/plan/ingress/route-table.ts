@@ -1,37 +1,18 @@
-/** The route model, and the table that merges the rules of all Ingresses. */
+/** The table that merges the rules of all Ingresses. */
 import type { Ingress, Stored } from '@naru/api';
-import type { CanaryRule, CookieAffinity } from './balancing.ts';
-import { byAge } from './by-age.ts';
-import type { HeaderFilter, RouteFilters } from './filters.ts';
+import { encodePath, normalizeHost, normalizePath } from '../model/normal-url.ts';
+import type { Protection } from '../model/protection.ts';
+import {
+  byAge,
+  type CanaryRule,
+  type CookieAffinity,
+  type HeaderFilter,
+  type Route,
+  type RouteFilters,
+} from '../model/route.ts';
+import { quote, type Warning } from '../model/warning.ts';
 import { rulesOf, type IngressRule, type IngressRules } from './ingress-rules.ts';
-import { encodePath, normalizeHost, normalizePath } from './normal-url.ts';
 import { PathTable } from './path-table.ts';
-import type { Protection } from './protection.ts';
-import type { Transport } from './transport.ts';
-import { quote, type Warning } from './warning.ts';
-
-export interface Backend {
-  readonly namespace: string;
-  readonly service: string;
-  /** The Service port's number or name. */
-  readonly port: number | string;
-}
-
-export interface Route {
-  /** The source of the route: an Ingress as NAMESPACE/NAME, or `HTTPRoute NAMESPACE/NAME`. */
-  readonly ingress: string;
-  /** Undefined if the backend is missing, not permitted, unresolved or not a Service. */
-  readonly backend: Backend | undefined;
-  readonly filters?: RouteFilters | undefined;
-  readonly transport?: Transport | undefined;
-  /** If set, the request gets this error. */
-  readonly refusal?: { readonly status: number; readonly message: string };
-  /** A request must satisfy all of these. */
-  readonly protections?: readonly Protection[] | undefined;
-  readonly affinity?: CookieAffinity | undefined;
-  /** Takes some of the requests that have passed this route's protections. */
-  readonly canary?: { readonly rule: CanaryRule; readonly route: Route } | undefined;
-}
 
 /** The key of a TLS Secret, as NAMESPACE/NAME. */
 type SecretKey = string;

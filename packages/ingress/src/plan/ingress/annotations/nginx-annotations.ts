@@ -1,12 +1,10 @@
 /** Translates the annotations of ingress-nginx into the settings of the route model. */
 import { ipBits, isDns1123Subdomain, parseCidr, type Cidr } from '@naru/api';
-import type { CanaryRule, CookieAffinity } from '../balancing.ts';
-import type { Cors } from '../cors.ts';
-import { parseAddress } from '../endpoints.ts';
-import { compilePattern } from '../path-pattern.ts';
-import type { BasicAuth, Protection } from '../protection.ts';
-import type { Transport } from '../transport.ts';
-import { quote, type Warning } from '../warning.ts';
+import { compilePattern } from '../../model/path-pattern.ts';
+import type { BasicAuth, Protection } from '../../model/protection.ts';
+import type { CanaryRule, CookieAffinity, Cors, Transport } from '../../model/route.ts';
+import { quote, type Warning } from '../../model/warning.ts';
+import { parseAddress } from '../../request/endpoints.ts';
 import { AnnotationReader, boolean, integer, itemsOf, matching, oneOf, type Syntax } from './annotation-reader.ts';
 import { unsupportedAnnotations } from './unsupported.ts';
 

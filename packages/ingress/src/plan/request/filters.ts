@@ -1,50 +1,6 @@
-/** The filters that Gateway routes and Ingress annotations compile to: header modifiers, URL rewrites, redirects and CORS. */
-import type { Cors } from './cors.ts';
-import type { RequestAttributes } from './gateway/http-route-table.ts';
-import { encodePath, pathAfterPrefix } from './normal-url.ts';
-import type { PathPattern } from './path-pattern.ts';
-
-interface Header {
-  readonly name: string;
-  readonly value: string;
-}
-
-export interface HeaderFilter {
-  readonly set?: readonly Header[];
-  readonly add?: readonly Header[];
-  readonly remove?: readonly string[];
-}
-
-interface PathModifier {
-  readonly type: string;
-  readonly replaceFullPath?: string;
-  readonly replacePrefixMatch?: string;
-  /** For the type `ReplaceRegexMatch`, which only annotations produce. */
-  readonly replaceRegexMatch?: { readonly pattern: PathPattern; readonly target: string };
-}
-
-export interface UrlRewrite {
-  readonly hostname?: string;
-  readonly path?: PathModifier;
-}
-
-export interface Redirect extends UrlRewrite {
-  readonly scheme?: string;
-  readonly port?: number;
-  readonly statusCode?: number;
-}
-
-export interface RouteFilters {
-  readonly requestHeaders: readonly HeaderFilter[];
-  readonly responseHeaders: readonly HeaderFilter[];
-  readonly urlRewrite?: UrlRewrite | undefined;
-  readonly redirect?: Redirect | undefined;
-  /** Whether plain HTTP requests are redirected to HTTPS. */
-  readonly requiresHttps?: boolean | undefined;
-  readonly cors?: Cors | undefined;
-  /** The matched path prefix, which ReplacePrefixMatch replaces. */
-  readonly prefix: string;
-}
+/** Applies a route's filters: header modifiers, URL rewrites, redirects and CORS. */
+import { encodePath, pathAfterPrefix } from '../model/normal-url.ts';
+import type { Cors, PathModifier, Redirect, RequestAttributes, RouteFilters } from '../model/route.ts';
 
 /** Applies the request header modifiers and the hostname rewrite to a flat list of alternating names and values. */
 export function modifyRequestHeaders(pairs: readonly string[], filters: RouteFilters): string[] {
@@ -104,4 +60,12 @@ export function locationOf(
   const wanted = String(port ?? (protocol === own ? ownPort : (served ?? '')));
   const suffix = wanted === '' || wanted === wellKnownPorts[protocol] ? '' : `:${wanted}`;
   return `${protocol}://${hostname ?? name}${suffix}${rewriteUrl(request.url, path, prefix)}`;
+}
+
+/** The `Access-Control-Allow-Origin` value for a request's Origin header; undefined if the origin is not allowed. */
+export function allowedOrigin({ origins }: Cors, origin: string | undefined): string | undefined {
+  if (origins.includes('*')) return '*';
+  const lower = origin?.toLowerCase() ?? '';
+  const wildcard = lower.replace(/:\/\/[a-z\d-]+\./u, '://*.');
+  return origins.includes(lower) || origins.includes(wildcard) ? origin : undefined;
 }

@@ -1,5 +1,5 @@
+import type { PathPattern } from '../model/path-pattern.ts';
 import type { PathMatch } from './ingress-rules.ts';
-import type { PathPattern } from './path-pattern.ts';
 
 /** Bounds the work of regular expressions for one path, which blocks all other requests, to some tens of milliseconds. */
 const MATCH_STEPS_MAX = 1_000_000;

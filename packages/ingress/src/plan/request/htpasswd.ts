@@ -1,7 +1,7 @@
 /** Reads users and password hashes from a basic auth Secret. */
 import { Buffer } from 'node:buffer';
 import type { Secret } from '@naru/api';
-import type { BasicAuth } from './protection.ts';
+import type { BasicAuth } from '../model/protection.ts';
 
 /** One check at these limits takes about a second. Higher costs would let one Secret delay all other logins. */
 const BCRYPT_COST_MAX = 14;

@@ -1,6 +1,6 @@
 /** Decides by IngressClass which Ingresses this controller serves. */
 import { addonNames, isDns1123Subdomain, wellKnownAnnotations, type Ingress, type IngressClass } from '@naru/api';
-import { quote, type Warning } from './warning.ts';
+import { quote, type Warning } from '../model/warning.ts';
 
 /** The `spec.controller` of the IngressClasses that this controller implements. */
 const controllerName = addonNames.ingress.controller;

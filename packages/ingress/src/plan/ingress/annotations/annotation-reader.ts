@@ -1,4 +1,4 @@
-import { quote, type Warning } from '../warning.ts';
+import { quote, type Warning } from '../../model/warning.ts';
 
 export const NGINX_PREFIX = 'nginx.ingress.kubernetes.io/';
 

@@ -1,34 +1,7 @@
 /** Chooses between a route's backend and its canary, and among a backend's endpoints. */
-import type { RE2JS } from 're2js';
-import type { RequestAttributes } from './gateway/http-route-table.ts';
-import type { Backend } from './route-table.ts';
+import type { Backend, CanaryRule, CookieAffinity, RequestAttributes } from '../model/route.ts';
 
 type Headers = RequestAttributes['headers'];
-
-/** Which requests go to a canary. The header is considered first, then the cookie, then the weight. */
-export interface CanaryRule {
-  /** In lowercase. */
-  readonly header: string | undefined;
-  /** The header value that selects the canary. Without one, the values are `always` and `never`. */
-  readonly headerValue: string | RE2JS | undefined;
-  readonly cookie: string | undefined;
-  /** The share of the remaining requests, from 0 to 1. */
-  readonly share: number;
-  /** Whether a client with an affinity cookie stays with the backend that issued it. */
-  readonly isSticky: boolean;
-}
-
-export interface CookieAffinity {
-  readonly name: string;
-  /** Whether a session keeps its endpoint when endpoints are added. Otherwise the new endpoints get their share of sessions. */
-  readonly isPersistent: boolean;
-  /** Undefined means the path of the rule. */
-  readonly path: string | undefined;
-  readonly domain: string | undefined;
-  readonly sameSite: string | undefined;
-  readonly isSecure: boolean;
-  readonly maxAgeSeconds: number | undefined;
-}
 
 function cookieOf({ cookie = [] }: Headers, name: string): string | undefined {
   const pairs = [cookie].flat().flatMap((each) => each.split(';'));

@@ -1,6 +1,6 @@
 /** Recognizes the annotations of ingress controllers that naru does not implement. */
 import { wellKnownAnnotations } from '@naru/api';
-import type { Warning } from '../warning.ts';
+import type { Warning } from '../../model/warning.ts';
 import { NGINX_PREFIX } from './annotation-reader.ts';
 
 /** The annotation domains of ingress controllers, including their subdomains. The first covers nginx, Traefik, ALB and Azure. */

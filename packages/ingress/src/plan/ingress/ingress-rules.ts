@@ -1,11 +1,11 @@
 /** Parses one Ingress into checked rules. A problem in it affects only these rules. */
 import { keyOf, namespaceOf, type Ingress, type Stored } from '@naru/api';
+import { normalizePath } from '../model/normal-url.ts';
+import { literalPrefix, PathPattern, type ProgramSizes } from '../model/path-pattern.ts';
+import type { Protection } from '../model/protection.ts';
+import type { Backend } from '../model/route.ts';
+import { quote, type Warning } from '../model/warning.ts';
 import { settingsOf, type IngressSettings } from './annotations/nginx-annotations.ts';
-import { normalizePath } from './normal-url.ts';
-import { literalPrefix, PathPattern, type ProgramSizes } from './path-pattern.ts';
-import type { Protection } from './protection.ts';
-import type { Backend } from './route-table.ts';
-import { quote, type Warning } from './warning.ts';
 
 export type PathMatch =
   /** `path` is normalized; a prefix has no trailing slash. */

@@ -1,17 +1,26 @@
 /** Everything that is decided between matching a route and forwarding a request, for Ingresses and Gateway routes alike. */
-import { bySession, byAffinity, selectsCanary, sessionCookie, sessionOf } from './plan/balancing.ts';
-import { allowedOrigin, type Cors } from './plan/cors.ts';
-import type { BackendProtocol, Endpoints } from './plan/endpoints.ts';
-import { locationOf, rewriteUrl } from './plan/filters.ts';
-import type { RequestAttributes } from './plan/gateway/http-route-table.ts';
-import { accessOf, type BasicAuth } from './plan/protection.ts';
-import type { Route } from './plan/route-table.ts';
-import type { Routing } from './proxy/ingress-proxy.ts';
-import { ProxyError, sendReply, type ClientResponse } from './proxy/proxy-error.ts';
-import { isGrpc } from './proxy/request-target.ts';
+import type { Authentication } from '../basic-auth/basic-authenticator.ts';
+import { accessOf, type BasicAuth } from '../plan/model/protection.ts';
+import type { Backend, BackendProtocol, Cors, RequestAttributes, Route } from '../plan/model/route.ts';
+import { bySession, byAffinity, selectsCanary, sessionCookie, sessionOf } from '../plan/request/balancing.ts';
+import type { Endpoints } from '../plan/request/endpoints.ts';
+import { allowedOrigin, locationOf, rewriteUrl } from '../plan/request/filters.ts';
+import { ProxyError, sendReply, type ClientResponse } from './proxy-error.ts';
+import { isGrpc } from './request-target.ts';
 
 /** ACME servers fetch HTTP-01 challenges over plain HTTP, before the host has a certificate. */
 const ACME_PREFIX = '/.well-known/acme-challenge/';
+
+/** Looks up routes and endpoints in the current cluster state. */
+export interface Routing {
+  /** Until this is true, every request gets 503. */
+  readonly hasSynced: boolean;
+  match(request: RequestAttributes): Route | undefined;
+  /** A promise if a name has to be resolved. */
+  endpoints(backend: Backend): Endpoints | undefined | Promise<Endpoints>;
+  /** Checks an Authorization header. Without this method, routes with basic auth get 503. */
+  authenticate?(rule: BasicAuth, authorization: string): Promise<Authentication>;
+}
 
 interface Incoming {
   readonly request: RequestAttributes;

@@ -10,10 +10,8 @@ import {
   type IpAddress,
   type Service,
 } from '@naru/api';
-import { quote } from './warning.ts';
-
-/** The protocol used to connect to a backend. `h2` is HTTP/2 over TLS. */
-export type BackendProtocol = 'http' | 'https' | 'h2c' | 'h2';
+import type { BackendProtocol } from '../model/route.ts';
+import { quote } from '../model/warning.ts';
 
 /** Maximum number of names that are resolved for one Service port. */
 const EXTERNAL_TARGETS_MAX = 32;
