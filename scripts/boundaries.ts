@@ -1,7 +1,7 @@
-// The boundaries of the architecture as data and a check: who may import whom, which folders are pure, which
-// names say nothing, and where files may be deleted recursively.
+// The boundaries of the architecture as data and a check: allowed imports, layers, import cycles, pure folders, banned
+// names, and where files may be deleted recursively. Type-only and dynamic imports count like any other.
 import { readFile, readdir } from 'node:fs/promises';
-import { basename, dirname, join, relative, resolve, sep } from 'node:path';
+import { basename, join, posix, relative, sep } from 'node:path';
 import { components } from '../packages/naru/src/supervisor/bundle.ts';
 import { checkComponentRules } from './component-rules.ts';
 
@@ -32,11 +32,14 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
 /** What any package's tests may import as well. `naru` is for `startCluster()`. */
 const testsMayImport = ['testkit', 'naru', 'api', 'etcd', 'etcd-client', 'component', 'client', 'node'];
 
+/** The packages whose src may still have import cycles. */
+const mayHaveCycles: ReadonlySet<string> = new Set(['naru']);
+
 /**
- * What each folder of a package's src may import of the others: those before it. The files of src itself wire them, so no folder
- * imports these but for what stands here.
+ * The layers of a package's src, lowest first. A layer is the path of a folder or file, and imports only from itself and the layers
+ * before it. Files directly in src that are not listed wire the layers: they may import any, and no layer may import them.
  */
-const folders: Readonly<Record<string, readonly string[]>> = {
+const layers: Readonly<Record<string, readonly string[]>> = {
   'kv-raft': [
     'codec',
     'disk',
@@ -70,6 +73,16 @@ const folders: Readonly<Record<string, readonly string[]>> = {
     'server',
     'aggregation',
     'custom-resources',
+  ],
+  ingress: [
+    'plan/model',
+    'plan/request',
+    'plan/ingress',
+    'plan/gateway',
+    'plan/published-addresses.ts',
+    'metrics.ts',
+    'basic-auth',
+    'proxy',
   ],
   kubelet: [
     'errors.ts',
@@ -154,6 +167,8 @@ const deletionGuard = /^packages\/(?:node\/src\/(?:remove-tree|mounts)\.ts$|test
 const unguardedDeletion =
   /\brm(?:dir)?(?:Sync)?\([^;]*\brecursive\b|\bremoveFolder\(|\bumount\b|\brm(?:', \[[^\]]*'| )(?:-[a-z]*[rR]|--recursive)/u;
 
+const srcPrefix = /^packages\/([^/]+)\/src\//u;
+
 const bannedNames = /^(common|utils?|helpers?|shared|types|misc|lib)(\.ts)?$/u;
 
 async function* sourceFiles(folder: string): AsyncGenerator<string> {
@@ -176,21 +191,44 @@ function importsOf(source: string): string[] {
   return [...source.matchAll(/(?:from|import)\s*\(?\s*'([^']+)'/gu)].map((match) => match[1] ?? '');
 }
 
-/** Whether a file of a package's src imports only from folders below its own. */
-function checkFolders(path: string, target: string): string[] {
-  const [, name = '', room = ''] = /^packages\/([^/]+)\/src\/([^/]+)/u.exec(path) ?? [];
-  const order = folders[name];
-  const above = `packages/${name}/src/`;
-  if (order === undefined || !target.startsWith(above)) return [];
-  const from = order.indexOf(room);
-  if (from === -1) return room.endsWith('.ts') ? [] : [`${path}: ${room} is not listed in the layer order of ${name}`];
-  const [other = ''] = target.slice(above.length).split('/');
-  const to = order.indexOf(other);
-  return to === -1 || to > from ? [`${path}: ${room} may not import ${other}, which is in a higher layer`] : [];
+const targetOf = (path: string, specifier: string): string => posix.join(posix.dirname(path), specifier);
+
+function checkLayers(path: string, target: string): string[] {
+  const [src = '', name = ''] = srcPrefix.exec(path) ?? [];
+  const order = layers[name];
+  if (order === undefined || !target.startsWith(src)) return [];
+  const layerOf = (file: string): string =>
+    order.find((each) => `${file}/`.startsWith(`${src}${each}/`)) ?? file.slice(src.length).replace(/\/[^/]+$/u, '');
+  const [own, other] = [layerOf(path), layerOf(target)];
+  if (!order.includes(own))
+    return own.endsWith('.ts') ? [] : [`${path}: ${own} is not listed in the layer order of ${name}`];
+  return order.slice(0, order.indexOf(own) + 1).includes(other)
+    ? []
+    : [`${path}: ${own} may not import ${other}, which is in a higher layer`];
 }
 
-function checkImports(root: string, file: string, source: string): string[] {
-  const path = relative(root, file).split(sep).join('/');
+/**
+ * Reports each import that closes a cycle in a depth-first search. Without those imports, no cycle remains.
+ *
+ * @param imports the files that each file imports
+ */
+function checkCycles(imports: ReadonlyMap<string, ReadonlySet<string>>): string[] {
+  const problems: string[] = [];
+  const visited = new Set<string>();
+  const visit = (path: string, importers: readonly string[]): void => {
+    if (importers.includes(path)) {
+      const cycle = [...importers.slice(importers.indexOf(path)), path];
+      problems.push(`${path}: import cycle: ${cycle.map((each) => each.replace(srcPrefix, '')).join(' -> ')}`);
+    } else if (!visited.has(path)) {
+      visited.add(path);
+      for (const target of imports.get(path) ?? []) visit(target, [...importers, path]);
+    }
+  };
+  for (const path of imports.keys()) visit(path, []);
+  return problems;
+}
+
+function checkImports(path: string, source: string): string[] {
   const owner = /^packages\/([^/]+)\/(src|test)\//u.exec(path);
   if (owner === null) return [];
   const [, name = '', part] = owner;
@@ -203,12 +241,10 @@ function checkImports(root: string, file: string, source: string): string[] {
       const allowed = part === 'test' ? [...(mayImport[name] ?? []), name, ...testsMayImport] : (mayImport[name] ?? []);
       if (!allowed.includes(target)) problems.push(`${path}: ${name} may not import @naru/${target}`);
     } else if (specifier.startsWith('.')) {
-      const target = relative(root, resolve(dirname(file), specifier))
-        .split(sep)
-        .join('/');
+      const target = targetOf(path, specifier);
       if (!target.startsWith(`packages/${name}/`))
         problems.push(`${path}: relative import leaves the package: ${specifier}`);
-      problems.push(...checkFolders(path, target));
+      problems.push(...checkLayers(path, target));
     }
   }
   if (part === 'src' && name !== 'naru' && ownPlace.test(source))
@@ -224,7 +260,7 @@ function checkPure(path: string, source: string): string[] {
 }
 
 function checkDeletion(path: string, source: string): string[] {
-  if (!/^packages\/[^/]+\/src\//u.test(path) || deletionGuard.test(path)) return [];
+  if (!srcPrefix.test(path) || deletionGuard.test(path)) return [];
   return unguardedDeletion.test(stripProse(source))
     ? [`${path}: delete directories with removeTree, and unmount with unmountTree, from @naru/node`]
     : [];
@@ -233,15 +269,20 @@ function checkDeletion(path: string, source: string): string[] {
 /** All violations, one line each. */
 export async function checkBoundaries(root: string): Promise<string[]> {
   const problems: string[] = [];
+  const imports = new Map<string, ReadonlySet<string>>();
   for (const folder of ['packages', 'scripts', 'test', 'bench']) {
     for await (const file of sourceFiles(join(root, folder))) {
       const path = relative(root, file).split(sep).join('/');
       const source = await readFile(file, 'utf8');
       if (path.split('/').some((part) => bannedNames.test(part)) || bannedNames.test(basename(path)))
         problems.push(`${path}: generic name; name it after its subject`);
-      problems.push(...checkImports(root, file, source), ...checkPure(path, source), ...checkDeletion(path, source));
+      problems.push(...checkImports(path, source), ...checkPure(path, source), ...checkDeletion(path, source));
       problems.push(...checkComponentRules(path, stripProse(source)));
+      const [, name] = srcPrefix.exec(path) ?? [];
+      if (name === undefined || mayHaveCycles.has(name)) continue;
+      const specifiers = importsOf(source).filter((each) => each.startsWith('.'));
+      imports.set(path, new Set(specifiers.map((each) => targetOf(path, each))));
     }
   }
-  return problems;
+  return [...problems, ...checkCycles(imports)];
 }

@@ -4,13 +4,15 @@ import { dirname, join } from 'node:path';
 import t, { type Test } from 'tap';
 import { checkBoundaries } from '../boundaries.ts';
 
-/** What the checker says of a repository with one file. */
-async function problemsOf(path: string, source: string): Promise<string[]> {
+/** What the checker says of a repository with these files. */
+async function problemsOf(files: Readonly<Record<string, string>>): Promise<string[]> {
   const root = await mkdtemp(join(tmpdir(), 'boundaries-'));
   try {
     for (const folder of ['packages', 'scripts', 'test', 'bench']) await mkdir(join(root, folder));
-    await mkdir(join(root, dirname(path)), { recursive: true });
-    await writeFile(join(root, path), source);
+    for (const [path, source] of Object.entries(files)) {
+      await mkdir(join(root, dirname(path)), { recursive: true });
+      await writeFile(join(root, path), source);
+    }
     return await checkBoundaries(root);
   } finally {
     await rm(root, { recursive: true });
@@ -21,7 +23,7 @@ type Case = readonly [path: string, source: string, problem?: RegExp];
 
 async function check(t: Test, table: readonly Case[]): Promise<void> {
   for (const [path, source, problem] of table) {
-    const problems = await problemsOf(path, source);
+    const problems = await problemsOf({ [path]: source });
     if (problem === undefined) t.same(problems, [], `${path}: ${source}`);
     else t.match(problems, [problem], `${path}: ${source}`);
   }
@@ -47,7 +49,7 @@ await t.test('who may import whom, and what names and pure code may be', async (
   await check(t, table);
 });
 
-await t.test('folders of the API server, the store and the kubelet import only from those below them', async (t) => {
+await t.test('a layer imports only from those below it', async (t) => {
   const table: readonly Case[] = [
     ['packages/apiserver/src/registry/a.ts', "import { x } from '../storage/x.ts';"],
     ['packages/apiserver/src/registry/strategies/core/a.ts', "import { x } from '../../../cache/x.ts';"],
@@ -72,8 +74,52 @@ await t.test('folders of the API server, the store and the kubelet import only f
     ],
     ['packages/kubelet/src/pod/a.ts', "import { x } from '../volume/csi/x.ts';"],
     ['packages/kubelet/src/volume/csi/a.ts', "import { x } from '../../pod/x.ts';", /volume may not import pod/u],
+    ['packages/ingress/src/plan/gateway/a.ts', "import type { X } from '../model/x.ts';"],
+    [
+      'packages/ingress/src/plan/model/a.ts',
+      "import type { X } from '../gateway/x.ts';",
+      /plan\/model may not import plan\/gateway/u,
+    ],
+    ['packages/ingress/src/plan/models/a.ts', "import { x } from '../model/x.ts';", /plan\/models is not listed/u],
+    ['packages/ingress/src/plan/a.ts', "import { x } from './model/x.ts';", /plan is not listed/u],
   ];
   await check(t, table);
+});
+
+await t.test("the files of a package's src have no import cycle", async (t) => {
+  const src = 'packages/scheduler/src';
+  const chain = { [`${src}/a.ts`]: "import { b } from './b/b.ts';", [`${src}/b/b.ts`]: "import { c } from '../c.ts';" };
+  for (const source of [
+    "import { a } from './a.ts';",
+    "import type { A } from './a.ts';",
+    "import {\n  type A,\n} from './a.ts';",
+    "export type * from './a.ts';",
+    "import './a.ts';",
+    "const a = await import('./a.ts');",
+    "type A = import('./a.ts').A;",
+    "import { a } from './a.ts';\nimport type { A } from './a.ts';",
+  ])
+    t.same(
+      await problemsOf({ ...chain, [`${src}/c.ts`]: source }),
+      [`${src}/a.ts: import cycle: a.ts -> b/b.ts -> c.ts -> a.ts`],
+      source,
+    );
+  const importing = (...names: string[]): string => names.map((name) => `import './${name}.ts';`).join('\n');
+  t.same(
+    await problemsOf({ [`${src}/a.ts`]: importing('b', 'c'), [`${src}/b.ts`]: importing('c'), [`${src}/c.ts`]: '' }),
+    [],
+    'two paths to one file are no cycle',
+  );
+  t.same(
+    await problemsOf({
+      [`${src}/a.ts`]: importing('b', 'd'),
+      [`${src}/b.ts`]: importing('c'),
+      [`${src}/c.ts`]: importing('b'),
+      [`${src}/d.ts`]: importing('d'),
+    }),
+    [`${src}/b.ts: import cycle: b.ts -> c.ts -> b.ts`, `${src}/d.ts: import cycle: d.ts -> d.ts`],
+    'each cycle is reported, without the files that lead to it',
+  );
 });
 
 await t.test('only the guard deletes recursively or unmounts', async (t) => {
