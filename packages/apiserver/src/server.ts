@@ -14,7 +14,6 @@ import {
 } from '@naru/component';
 import type { Http2Server } from '@naru/component/http2';
 import { EtcdClient } from '@naru/etcd-client';
-import type { FastifyInstance } from 'fastify';
 import { Aggregator } from './aggregation/aggregator.ts';
 import { ServiceResolver } from './webhook/service-resolver.ts';
 import { WebhookClient } from './webhook/webhook-client.ts';
@@ -54,7 +53,7 @@ import { CacheReads } from './server/handlers/cache-reads.ts';
 import type { ApiRequest, ApiResponse } from './server/api-request.ts';
 import { ApiDocuments } from './server/api-documents.ts';
 import type { HealthCheck, HealthEndpoint } from './server/health.ts';
-import { createHttpServer, isWrite } from './server/http-server.ts';
+import { createHttpServer, isWrite, type HttpServer } from './server/http-server.ts';
 import { createHttp2Server } from './server/http2-server.ts';
 import { Listeners } from './server/listeners.ts';
 import { KubeletProxy } from './server/proxy/kubelet-proxy.ts';
@@ -124,7 +123,7 @@ export class KubeApiserver implements Component {
   readonly #kubelets: KubeletProxy;
   readonly #metrics = new ServerMetrics();
   readonly #flowControl: FlowControl;
-  readonly #http: FastifyInstance;
+  readonly #http: HttpServer;
   readonly #http2: Http2Server;
   readonly #listeners: Listeners;
   readonly #metricsServer: HealthServer | undefined;
@@ -260,7 +259,7 @@ export class KubeApiserver implements Component {
       });
   }
 
-  #createHttp({ authenticator, issuerDiscovery }: Identity, authorizer: Authorizer): FastifyInstance {
+  #createHttp({ authenticator, issuerDiscovery }: Identity, authorizer: Authorizer): HttpServer {
     const { config, logger, clock } = this.#options;
     const nonResources = new NonResourceHandler({
       documents: this.#documents,

@@ -287,3 +287,12 @@ await t.test("a response's view of the socket counts only its own bytes", async 
   response.write('event');
   t.ok(view.bytesWritten > 0);
 });
+
+await t.test('a response accepts the encodings and callbacks of a writable stream', async (t) => {
+  const { startSession, nextRequest } = await newConnection(t);
+  const body = text(startSession().request());
+  const [, response] = await nextRequest();
+  await new Promise<void>((resolve) => void response.write('61', 'hex', resolve));
+  await new Promise<void>((resolve) => void response.end('62', 'hex', resolve));
+  t.equal(await body, 'ab');
+});

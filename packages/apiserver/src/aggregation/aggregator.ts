@@ -2,7 +2,6 @@
  * The aggregation layer (k8s.io/kube-aggregator). It watches APIServices, maintains their Available condition, and proxies
  * requests for their group versions to extension API servers.
  */
-import type { IncomingMessage, ServerResponse } from 'node:http';
 import { pipeline } from 'node:stream/promises';
 import {
   apiServices,
@@ -29,6 +28,7 @@ import {
   type Logger,
   type Registry,
 } from '@naru/component';
+import type { HttpRequest, HttpResponse } from '@naru/component/http2';
 import type { Dispatcher } from 'undici';
 import type { UserInfo } from '../authentication/authenticator.ts';
 import type { ObjectChange, ObjectObserver } from '../cache/object-observer.ts';
@@ -66,8 +66,8 @@ interface AggregatorOptions extends Pick<ForwardOptions, 'isIdentityHeader'> {
 }
 
 interface ForwardedRequest {
-  readonly raw: IncomingMessage;
-  readonly response: ServerResponse;
+  readonly raw: HttpRequest;
+  readonly response: HttpResponse;
   readonly user: UserInfo;
 }
 
@@ -320,7 +320,7 @@ export class Aggregator {
   }
 }
 
-function refuse(response: ServerResponse, code: number, text: string): void {
+function refuse(response: HttpResponse, code: number, text: string): void {
   response.writeHead(code, { 'content-type': 'text/plain; charset=utf-8', 'x-content-type-options': 'nosniff' });
   response.end(`${text}\n`);
 }

@@ -1,8 +1,8 @@
 /** Builds the audit events (audit.k8s.io/v1) of requests. */
-import type { IncomingMessage, ServerResponse } from 'node:http';
 import { isIP } from 'node:net';
 import { formatMicroTime, isJsonObject, type ObjectMeta, type Status } from '@naru/api';
 import type { Clock, Environment } from '@naru/component';
+import type { HttpRequest, HttpResponse } from '@naru/component/http2';
 import type { UserInfo } from '../authentication/authenticator.ts';
 import type { RequestInfo } from '../request/request-info.ts';
 import type { AuditLog } from './audit-log.ts';
@@ -14,8 +14,8 @@ const responseObjectEvent = Symbol('response object');
 
 export interface AuditedRequest {
   readonly info: RequestInfo;
-  readonly raw: IncomingMessage;
-  readonly response: ServerResponse;
+  readonly raw: HttpRequest;
+  readonly response: HttpResponse;
   readonly longRunning: boolean;
 }
 
@@ -35,7 +35,7 @@ export interface AuditEntry {
  * Passes the API object of a response to the request's audit entry. `object` is called only if the audit level includes the
  * response; it returns undefined if the object is too large to log. Proxied bodies are never logged.
  */
-export function auditResponse(response: ServerResponse, object: Status | (() => unknown)): void {
+export function auditResponse(response: HttpResponse, object: Status | (() => unknown)): void {
   response.emit(responseObjectEvent, object);
 }
 
@@ -154,7 +154,7 @@ export class Auditor {
 const unknownUser: UserInfo = { name: '', groups: [] };
 
 /** The source IPs of a request: X-Forwarded-For, X-Real-IP, and last the peer's address, which alone a client cannot forge. */
-function sourcesOf({ headers, socket }: IncomingMessage): string[] {
+function sourcesOf({ headers, socket }: HttpRequest): string[] {
   const addressesIn = (value: unknown): string[] =>
     (typeof value === 'string' ? value : '')
       .split(',')
@@ -194,7 +194,7 @@ function referenceOf(info: RequestInfo, { namespace, name, uid, resourceVersion 
   });
 }
 
-function statusOf({ statusCode }: ServerResponse, body: Status | undefined): object {
+function statusOf({ statusCode }: HttpResponse, body: Status | undefined): object {
   const { status, message, reason, details } = body ?? {};
   return { metadata: {}, ...present({ status, message, reason, details }), code: statusCode };
 }
@@ -213,8 +213,8 @@ function withoutManagedFields(value: unknown): unknown {
   return copy;
 }
 
-function onceStarted(response: ServerResponse, onStart: () => void): void {
-  const writeHead = response.writeHead.bind(response) as (...args: unknown[]) => ServerResponse;
+function onceStarted(response: { writeHead(...args: unknown[]): unknown }, onStart: () => void): void {
+  const writeHead = response.writeHead.bind(response);
   let notified = false;
   response.writeHead = (...args: unknown[]) => {
     const result = writeHead(...args);

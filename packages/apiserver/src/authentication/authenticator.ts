@@ -1,4 +1,4 @@
-import type { IncomingMessage } from 'node:http';
+import type { HttpRequest } from '@naru/component/http2';
 
 /** The authenticated user of a request. */
 export interface UserInfo {
@@ -30,5 +30,5 @@ export function serviceAccountUser(namespace: string, name: string): UserInfo {
  * @throws StatusError Unauthorized for invalid credentials.
  */
 export interface Authenticator {
-  authenticate(request: IncomingMessage): Promise<UserInfo | undefined>;
+  authenticate(request: HttpRequest): Promise<UserInfo | undefined>;
 }

@@ -1,9 +1,9 @@
 import { isUtf8 } from 'node:buffer';
-import type { IncomingMessage } from 'node:http';
 import { newUnauthorized } from '@naru/api';
+import type { HttpRequest } from '@naru/component/http2';
 
 /** The token of `Authorization: Bearer TOKEN`, or undefined. */
-export function bearerToken(request: IncomingMessage): string | undefined {
+export function bearerToken(request: HttpRequest): string | undefined {
   const header = request.headers.authorization;
   if (header === undefined) return undefined;
   const match = /^bearer +(\S+) *$/iu.exec(header);
@@ -18,7 +18,7 @@ const tokenProtocol = 'base64url.bearer.authorization.k8s.io.';
  * token is removed from the request, so that backends never see it.
  * @throws StatusError Unauthorized for a malformed token.
  */
-export function takeWebSocketToken({ headers, headersDistinct }: IncomingMessage): string | undefined {
+export function takeWebSocketToken({ headers, headersDistinct }: HttpRequest): string | undefined {
   const offered = headers[protocolHeader];
   if (offered === undefined || !offered.includes(tokenProtocol) || headers.upgrade?.toLowerCase() !== 'websocket')
     return undefined;

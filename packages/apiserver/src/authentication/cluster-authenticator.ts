@@ -1,6 +1,6 @@
 import { newUnauthorized } from '@naru/api';
 import { ClientCertificates, type CertificateAuthority, type Clock } from '@naru/component';
-import type { IncomingMessage } from 'node:http';
+import type { HttpRequest } from '@naru/component/http2';
 import type { Authenticator, TokenUser, UserInfo } from './authenticator.ts';
 import { bearerToken, takeWebSocketToken } from './bearer-token.ts';
 import { RequestHeaderAuthenticator, type RequestHeaderOptions } from './request-header-authenticator.ts';
@@ -83,7 +83,7 @@ class UnionAuthenticator implements ClusterAuthenticator {
     this.#audiences = options.audiences ?? [];
   }
 
-  async authenticate(request: IncomingMessage): Promise<UserInfo> {
+  async authenticate(request: HttpRequest): Promise<UserInfo> {
     const byProxy = await this.#requestHeader?.authenticate(request);
     if (byProxy !== undefined) return authenticated(byProxy);
     const byCertificate = await this.#x509?.authenticate(request);

@@ -1,5 +1,5 @@
-import type { IncomingMessage } from 'node:http';
 import type { CertificateAuthority, ClientCertificates } from '@naru/component';
+import type { HttpRequest } from '@naru/component/http2';
 import { unescapeExtraKey } from './extra-key.ts';
 import { decodeHeader } from './header-text.ts';
 import type { Authenticator, UserInfo } from './authenticator.ts';
@@ -37,7 +37,7 @@ export class RequestHeaderAuthenticator implements Authenticator {
     this.#certificates = certificates;
   }
 
-  authenticate(request: IncomingMessage): Promise<UserInfo | undefined> {
+  authenticate(request: HttpRequest): Promise<UserInfo | undefined> {
     const { usernameHeaders, uidHeaders, groupHeaders, extraHeadersPrefix } = this.#options;
     const name = firstOf(request, usernameHeaders);
     if (name === '' || !this.#isProxy(request)) return Promise.resolve(undefined);
@@ -57,7 +57,7 @@ export class RequestHeaderAuthenticator implements Authenticator {
     });
   }
 
-  #isProxy({ socket }: IncomingMessage): boolean {
+  #isProxy({ socket }: HttpRequest): boolean {
     const client = this.#certificates.of(socket);
     const { authority, allowedNames } = this.#options;
     if (client === undefined || !authority.signed(client.certificate)) return false;
@@ -65,7 +65,7 @@ export class RequestHeaderAuthenticator implements Authenticator {
   }
 }
 
-function firstOf(request: IncomingMessage, names: readonly string[]): string {
+function firstOf(request: HttpRequest, names: readonly string[]): string {
   for (const name of names) {
     const [value = ''] = request.headersDistinct[name.toLowerCase()] ?? [];
     if (value !== '') return decodeHeader(value);

@@ -1,6 +1,6 @@
 import { UsageError } from '@naru/component';
 import { parseCsv, type CsvRecord } from '@naru/component/configuration';
-import type { IncomingMessage } from 'node:http';
+import type { HttpRequest } from '@naru/component/http2';
 import type { Authenticator, UserInfo } from './authenticator.ts';
 import { bearerToken } from './bearer-token.ts';
 
@@ -35,7 +35,7 @@ export class TokenFileAuthenticator implements Authenticator {
     this.#users = users;
   }
 
-  authenticate(request: IncomingMessage): Promise<UserInfo | undefined> {
+  authenticate(request: HttpRequest): Promise<UserInfo | undefined> {
     const token = bearerToken(request);
     return Promise.resolve(token === undefined ? undefined : this.#users.get(token));
   }

@@ -1,4 +1,3 @@
-import type { IncomingMessage } from 'node:http';
 import {
   credentialIdOf,
   type CertificateAuthority,
@@ -6,6 +5,7 @@ import {
   type ClientCertificate,
   type ClientCertificates,
 } from '@naru/component';
+import type { HttpRequest } from '@naru/component/http2';
 import type { Authenticator, UserInfo } from './authenticator.ts';
 
 /**
@@ -27,7 +27,7 @@ export class X509Authenticator implements Authenticator {
     this.#authority = authority;
   }
 
-  authenticate({ socket }: IncomingMessage): Promise<UserInfo | undefined> {
+  authenticate({ socket }: HttpRequest): Promise<UserInfo | undefined> {
     const client = this.#certificates.of(socket);
     if (client === undefined || !this.#authority.signed(client.certificate)) return Promise.resolve(undefined);
     let known = this.#users.get(client);

@@ -1,5 +1,5 @@
-import type { Writable } from 'node:stream';
 import { newExpired, type StatusError } from '@naru/api';
+import type { BodyWriter } from '@naru/component/http2';
 import {
   encodeFrame,
   encodeControlFrame,
@@ -19,7 +19,7 @@ const WRITE_BYTES = 64 * 1024;
 
 export interface CacheWatcherOptions {
   /** The response stream, which is ended with the watch. */
-  readonly output: Writable;
+  readonly output: BodyWriter;
   /** Filters objects. Undefined matches all. */
   readonly matches?: ((object: CachedObject) => boolean) | undefined;
   /** The client's format. Undefined means plain JSON. */
@@ -40,7 +40,7 @@ export interface CacheWatcherOptions {
  */
 export class CacheWatcher {
   readonly #options: CacheWatcherOptions;
-  readonly #output: Writable;
+  readonly #output: BodyWriter;
   #encoder: FrameEncoder | undefined;
   /** Events up to this revision are skipped, because the client's initial state includes them. */
   #startRevision = 0;

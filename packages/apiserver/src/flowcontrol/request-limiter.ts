@@ -1,4 +1,4 @@
-import type { ServerResponse } from 'node:http';
+import type { HttpResponse } from '@naru/component/http2';
 import type { Registry } from 'prom-client';
 import type { UserInfo } from '../authentication/authenticator.ts';
 import type { RequestInfo } from '../request/request-info.ts';
@@ -8,7 +8,7 @@ export interface LimitedRequest {
   readonly info: RequestInfo;
   readonly user: UserInfo;
   readonly query: URLSearchParams;
-  readonly response: ServerResponse;
+  readonly response: HttpResponse;
   /** Whether the request is a watch, a stream or a proxy request. */
   readonly longRunning: boolean;
 }
@@ -41,7 +41,7 @@ export class TooManyRequests extends Error {
 }
 
 /** Upstream's 429: plain text instead of a Status. */
-export function writeTooManyRequests(response: ServerResponse, { message }: TooManyRequests): void {
+export function writeTooManyRequests(response: HttpResponse, { message }: TooManyRequests): void {
   response.writeHead(429, {
     'content-type': 'text/plain; charset=utf-8',
     'x-content-type-options': 'nosniff',

@@ -1,6 +1,5 @@
 /** Serves the discovery and OpenAPI documents. The large ones are built on first request and cached as bytes. */
 import { createHash } from 'node:crypto';
-import type { IncomingMessage, ServerResponse } from 'node:http';
 import {
   aggregatedDiscoveryDocument,
   apiGroupDocument,
@@ -13,6 +12,7 @@ import {
   openApiV3Path,
   type Resource,
 } from '@naru/api';
+import type { HttpRequest, HttpResponse } from '@naru/component/http2';
 import {
   mergeAggregated,
   mergeGroup,
@@ -92,7 +92,7 @@ export class ApiDocuments {
   }
 
   /** Serves aggregated discovery at `/api` or `/apis`. Returns false for other paths, or if the client did not request it. */
-  serveAggregated(path: string, request: IncomingMessage, response: ServerResponse): boolean {
+  serveAggregated(path: string, request: HttpRequest, response: HttpResponse): boolean {
     const at = path.replace(/\/$/u, '');
     if ((at !== '/api' && at !== '/apis') || !wantsAggregated(request)) return false;
     const cached = this.#cached(`aggregated ${at}`, () => {
@@ -105,7 +105,7 @@ export class ApiDocuments {
   }
 
   /** Serves `/openapi/v2`, `/openapi/v3` and the v3 group version documents. Returns false if the path has no document. */
-  serveOpenApi(path: string, request: IncomingMessage, response: ServerResponse): boolean {
+  serveOpenApi(path: string, request: HttpRequest, response: HttpResponse): boolean {
     const { version } = this.#options;
     const resources = this.#all();
     const [, , kind = '', ...rest] = path.split('/');
@@ -131,7 +131,7 @@ export class ApiDocuments {
     return true;
   }
 
-  #serveOpenApiV2(request: IncomingMessage, response: ServerResponse): void {
+  #serveOpenApiV2(request: HttpRequest, response: HttpResponse): void {
     const type = openApiV2TypeOf(request);
     if (type === undefined) {
       response.writeHead(406, { vary: 'Accept', 'content-length': 0 });
@@ -173,7 +173,7 @@ function hashOf(content: Buffer | string): string {
   return createHash('sha256').update(content).digest('hex').toUpperCase();
 }
 
-function send(request: IncomingMessage, response: ServerResponse, cached: CachedDocument, contentType: string): void {
+function send(request: HttpRequest, response: HttpResponse, cached: CachedDocument, contentType: string): void {
   const etag = JSON.stringify(cached.hash);
   response.setHeader('etag', etag);
   response.setHeader('vary', 'Accept');
@@ -187,7 +187,7 @@ function send(request: IncomingMessage, response: ServerResponse, cached: Cached
 }
 
 /** Negotiates the content type of `/openapi/v2`. Returns undefined if none is acceptable. */
-function openApiV2TypeOf({ headers }: IncomingMessage): string | undefined {
+function openApiV2TypeOf({ headers }: HttpRequest): string | undefined {
   for (const { type } of acceptClauses(headers.accept ?? '*/*')) {
     if (type === '*/*' || type === 'application/*') return 'application/json';
     const chosen = openApiV2Types.get(type);
@@ -197,7 +197,7 @@ function openApiV2TypeOf({ headers }: IncomingMessage): string | undefined {
 }
 
 /** Whether the Accept header prefers aggregated discovery. */
-function wantsAggregated(request: IncomingMessage): boolean {
+function wantsAggregated(request: HttpRequest): boolean {
   for (const { type, parameters } of acceptClauses(request.headers.accept ?? '')) {
     if (type !== 'application/json' && type !== '*/*' && type !== 'application/*') continue;
     const { g, v, as } = parameters;

@@ -1,4 +1,4 @@
-import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { HttpRequest, HttpResponse } from '@naru/component/http2';
 import type { AuditEntry } from '../audit/auditor.ts';
 import type { UserInfo } from '../authentication/authenticator.ts';
 import type { RequestContext } from '../request/request-context.ts';
@@ -18,8 +18,8 @@ export interface ApiRequest {
   readonly info: RequestInfo;
   readonly query: URLSearchParams;
   readonly user: UserInfo;
-  readonly raw: IncomingMessage;
-  readonly response: ServerResponse;
+  readonly raw: HttpRequest;
+  readonly response: HttpResponse;
   readonly body: RequestBody | undefined;
   readonly mediaType: MediaType;
   readonly nowMs: number;

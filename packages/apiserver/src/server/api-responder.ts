@@ -1,5 +1,4 @@
 /** Writes API responses in the negotiated media type. */
-import type { ServerResponse } from 'node:http';
 import {
   isStatusError,
   newBadRequest,
@@ -9,6 +8,7 @@ import {
   type StatusError,
   type UnstructuredObject,
 } from '@naru/api';
+import type { HttpResponse } from '@naru/component/http2';
 import type { TableConvertor } from '../registry/strategy.ts';
 import type { Logger } from '@naru/component';
 import { encodeYaml } from '@naru/component/configuration';
@@ -104,7 +104,7 @@ export function mediaTypeFor(mediaType: MediaType, apiVersion: string, kind: str
 }
 
 function writeBody(
-  response: ServerResponse,
+  response: HttpResponse,
   code: number,
   body: Buffer | string,
   { encoding }: Pick<MediaType, 'encoding'>,
@@ -123,7 +123,7 @@ function isStackOverflow(error: unknown): boolean {
 
 /** Writes an error as a Status. An unexpected error is logged and becomes a 500 without details. */
 export function writeError(
-  response: ServerResponse,
+  response: HttpResponse,
   error: unknown,
   options: { readonly logger: Logger; readonly encoding?: MediaType['encoding']; readonly path: string },
 ): void {

@@ -1,10 +1,16 @@
 /**
  * The HTTP server and its filter chain: request info, authentication, authorization, then the handler. Errors become a Status.
  */
-import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { SecureContextOptions } from 'node:tls';
-import { fastify, type FastifyError, type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
+import {
+  fastify,
+  type FastifyError,
+  type FastifyInstance,
+  type FastifyReply,
+  type FastifyRequest,
+  type FastifyServerOptions,
+} from 'fastify';
 import { isForbidden, newBadRequest, newInternalError, newStatusError, newUnauthorized } from '@naru/api';
 import {
   defaultTlsPolicy,
@@ -20,7 +26,7 @@ import {
   type TlsPolicy,
   type Work,
 } from '@naru/component';
-import { Http2Response, type Http2Server } from '@naru/component/http2';
+import { Http2Response, type Http2Server, type HttpRequest, type HttpResponse } from '@naru/component/http2';
 import type { AuditedRequest, AuditEntry, Auditor } from '../audit/auditor.ts';
 import type { Authenticator, UserInfo } from '../authentication/authenticator.ts';
 import { decide, type AuthorizationAttributes, type Authorizer, type Verdict } from '../authorization/authorizer.ts';
@@ -84,8 +90,8 @@ interface HttpServerOptions {
   readonly handlePath: (
     info: RequestInfo,
     query: URLSearchParams,
-    raw: IncomingMessage,
-    response: ServerResponse,
+    raw: HttpRequest,
+    response: HttpResponse,
   ) => Promise<boolean>;
 }
 
@@ -95,8 +101,8 @@ interface RequestDelegate {
   forward(
     path: string,
     request: {
-      readonly raw: IncomingMessage;
-      readonly response: ServerResponse;
+      readonly raw: HttpRequest;
+      readonly response: HttpResponse;
       readonly user: UserInfo;
     },
   ): Promise<void>;
@@ -143,9 +149,14 @@ function isStreamByGet(info: RequestInfo): boolean {
   );
 }
 
-export function createHttpServer(options: HttpServerOptions): FastifyInstance {
+/** Fastify's types admit only Node's own request and response classes, but it uses no member that the HTTP/2 ones lack. */
+export interface HttpServer extends FastifyInstance {
+  routing(request: HttpRequest, response: HttpResponse): void;
+}
+
+export function createHttpServer(options: HttpServerOptions): HttpServer {
   const { tls, http2, logger } = options;
-  const shouldUpgradeCallback = (raw: IncomingMessage): boolean =>
+  const shouldUpgradeCallback = (raw: HttpRequest): boolean =>
     isStreamUpgrade(raw) || (isUpgrade(raw) && options.delegate?.serves(splitUrl(raw.url ?? '').path) === true);
   const app = fastify({
     logger: false,
@@ -169,12 +180,12 @@ export function createHttpServer(options: HttpServerOptions): FastifyInstance {
             maxHeaderSize: HEADER_BYTES_MAX,
           },
         }),
-  } as Parameters<typeof fastify>[0]) as unknown as FastifyInstance;
+  } as FastifyServerOptions);
   const yamlPool = new YamlWorkerPool(options.clock);
   app.addHook('onClose', async () => await yamlPool[Symbol.asyncDispose]());
   const negotiator = new Negotiator();
   const filters = new RequestFilters(options, yamlPool, negotiator);
-  const refuse = (error: unknown, raw: IncomingMessage, reply: FastifyReply): void => {
+  const refuse = (error: unknown, raw: HttpRequest, reply: FastifyReply): void => {
     void reply.hijack();
     if (error instanceof TooManyRequests) {
       writeTooManyRequests(reply.raw, error);
@@ -233,7 +244,7 @@ function notFound(_request: FastifyRequest, reply: FastifyReply): void {
 export const plainText = { 'content-type': 'text/plain; charset=utf-8', 'x-content-type-options': 'nosniff' };
 
 /** Writes upstream's plain-text 404 for an unknown path. */
-export function writeNotFound(response: ServerResponse): void {
+export function writeNotFound(response: HttpResponse): void {
   response.writeHead(404, plainText);
   response.end('404 page not found\n');
 }
@@ -275,7 +286,7 @@ class RequestFilters {
   readonly #yamlPool: YamlWorkerPool;
   readonly #negotiator: Negotiator;
   readonly #barrier = new TurnBarrier();
-  readonly #passed = new WeakMap<IncomingMessage, Passed>();
+  readonly #passed = new WeakMap<HttpRequest, Passed>();
 
   constructor(options: HttpServerOptions, yamlPool: YamlWorkerPool, negotiator: Negotiator) {
     this.#negotiator = negotiator;
@@ -286,8 +297,8 @@ class RequestFilters {
   /** Runs before the body is read; the order is upstream's (k8s.io/apiserver/pkg/server, DefaultBuildHandlerChain). */
   async pass(request: FastifyRequest, reply: FastifyReply): Promise<void> {
     const { authorizer, metrics, clock, auditor, limiter, isClosing, isDraining, delegate } = this.#options;
-    const { raw } = request;
-    const response = reply.raw;
+    const raw: HttpRequest = request.raw;
+    const response: HttpResponse = reply.raw;
     response.setMaxListeners(LISTENERS_MAX);
     response.setHeader('cache-control', 'no-cache, private');
     if (isClosing()) response.shouldKeepAlive = false;
@@ -377,12 +388,12 @@ class RequestFilters {
   }
 
   async handle(request: FastifyRequest, reply: FastifyReply): Promise<void> {
-    const { raw } = request;
+    const raw: HttpRequest = request.raw;
     const passed = this.#passed.get(raw);
     if (passed === undefined) throw newUnauthorized();
     const { info, query, user, audit, release } = passed;
     const { handleApi, handlePath, delegate, logger, clock } = this.#options;
-    const response = reply.raw;
+    const response: HttpResponse = reply.raw;
     void reply.hijack();
     // The audit log already has the request's last event, so the request must have no effect.
     if (audit !== undefined && response.closed) return;

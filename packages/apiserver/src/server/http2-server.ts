@@ -1,6 +1,5 @@
-import type { IncomingMessage, ServerResponse } from 'node:http';
 import { http, type Clock } from '@naru/component';
-import { Http2Server } from '@naru/component/http2';
+import { Http2Server, type HttpRequest, type HttpResponse } from '@naru/component/http2';
 import { HEADER_BYTES_MAX, HEADERS_TIMEOUT_MS, KEEP_ALIVE_TIMEOUT_MS } from './connection-limits.ts';
 
 /** Upstream's limit when `--http2-max-streams-per-connection` is 0. */
@@ -16,7 +15,7 @@ const methods: ReadonlySet<string> = new Set(http.METHODS);
 export function createHttp2Server(options: {
   readonly streamsMax: number;
   readonly clock: Clock;
-  readonly handle: (request: IncomingMessage, response: ServerResponse) => void;
+  readonly handle: (request: HttpRequest, response: HttpResponse) => void;
 }): Http2Server {
   return new Http2Server({
     streamsMax: options.streamsMax || DEFAULT_STREAMS_MAX,
@@ -28,8 +27,7 @@ export function createHttp2Server(options: {
     pingIntervalMs: PING_INTERVAL_MS,
     clock: options.clock,
     handle: (request, response) => {
-      if (methods.has(request.method))
-        return options.handle(request as unknown as IncomingMessage, response as unknown as ServerResponse);
+      if (methods.has(request.method)) return options.handle(request, response);
       response.shouldKeepAlive = false;
       response.writeHead(400, { 'content-type': 'text/plain; charset=utf-8' }).end('400 Bad Request');
     },

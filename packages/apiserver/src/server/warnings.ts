@@ -1,4 +1,4 @@
-import type { ServerResponse } from 'node:http';
+import type { HttpResponse } from '@naru/component/http2';
 
 /** Beyond this many characters in total, warnings are truncated to CHARACTERS_EACH_MAX, and then dropped, as upstream. */
 const CHARACTERS_MAX = 4096;
@@ -6,12 +6,12 @@ const CHARACTERS_EACH_MAX = 256;
 
 /** The Warning headers of a response. They are sent even if the request fails. */
 export class Warnings {
-  readonly #response: ServerResponse;
+  readonly #response: HttpResponse;
   readonly #texts = new Set<string>();
   #characters = 0;
   #isTruncating = false;
 
-  constructor(response: ServerResponse) {
+  constructor(response: HttpResponse) {
     this.#response = response;
   }
 

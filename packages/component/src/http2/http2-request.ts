@@ -1,4 +1,4 @@
-import type { IncomingHttpHeaders } from 'node:http';
+import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { Readable } from 'node:stream';
 import type { Http2Stream } from './http2-stream.ts';
@@ -11,11 +11,18 @@ const firstValueOnly: ReadonlySet<string> = new Set(
 );
 const noBytes = Buffer.alloc(0);
 
+/** The members that IncomingMessage and Http2Request share. */
+export type HttpRequest = Readable &
+  Pick<
+    IncomingMessage,
+    'httpVersion' | 'httpVersionMajor' | 'method' | 'url' | 'headers' | 'headersDistinct' | 'socket'
+  >;
+
 /**
  * Presents an HTTP/2 request as the IncomingMessage of the equivalent HTTP/1.1 request (RFC 9113, 8.3.1), so that filters and
  * proxies need not know the protocol. A body that is cut short, or that contradicts its Content-Length, ends with an error.
  */
-export class Http2Request extends Readable {
+export class Http2Request extends Readable implements HttpRequest {
   readonly httpVersion = '2.0';
   readonly httpVersionMajor = 2;
   readonly method: string;

@@ -1,10 +1,10 @@
-import type { OutgoingHttpHeader, OutgoingHttpHeaders } from 'node:http';
+import type { OutgoingHttpHeader, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import { Stream } from 'node:stream';
+import { Stream, type Writable } from 'node:stream';
 import { http } from '../http/http.ts';
 import type { Header } from './hpack-decoder.ts';
 import { encodeHeaders } from './hpack-encoder.ts';
-import type { Http2Request } from './http2-request.ts';
+import type { Http2Request, HttpRequest } from './http2-request.ts';
 import type { Http2Stream } from './http2-stream.ts';
 import { connectionHeaders } from './request-head.ts';
 
@@ -17,8 +17,38 @@ export interface ResponseConnection {
   drain(): void;
 }
 
+type Callback = () => void;
+
+/** The members that Writable and Http2Response share. */
+export interface BodyWriter
+  extends NodeJS.WritableStream, Pick<Writable, 'closed' | 'destroyed' | 'writableEnded' | 'writableNeedDrain'> {
+  destroy(): void;
+}
+
+/** The members that ServerResponse and Http2Response share. */
+export interface HttpResponse
+  extends
+    BodyWriter,
+    Pick<
+      ServerResponse,
+      | 'socket'
+      | 'statusCode'
+      | 'shouldKeepAlive'
+      | 'headersSent'
+      | 'writableFinished'
+      | 'getHeader'
+      | 'removeHeader'
+      | 'flushHeaders'
+    > {
+  readonly req: HttpRequest;
+  setHeader(name: string, value: OutgoingHttpHeader): void;
+  appendHeader(name: string, value: string): void;
+  writeContinue(): void;
+  writeHead(statusCode: number, headers?: OutgoingHttpHeaders): this;
+}
+
 /** The members of ServerResponse that the handlers and fastify use, on an HTTP/2 stream. */
-export class Http2Response extends Stream {
+export class Http2Response extends Stream implements HttpResponse {
   readonly req: Http2Request;
   /** No handler can take over an HTTP/2 connection. */
   readonly socket = null;
@@ -125,12 +155,13 @@ export class Http2Response extends Stream {
   }
 
   /** `onSent` is called once flow control has let the chunk pass. */
-  write(chunk: Uint8Array | string, onSent?: () => void): boolean {
+  write(chunk: Uint8Array | string, encoding?: BufferEncoding | Callback, onSent?: Callback): boolean {
+    if (typeof encoding === 'function') return this.write(chunk, undefined, encoding);
     this.flushHeaders();
     const stream = this.#stream;
     if (stream.isClosed) return false;
     this.#writtenLength += chunk.length;
-    if (this.#mayHaveBody) stream.write([typeof chunk === 'string' ? Buffer.from(chunk) : chunk]);
+    if (this.#mayHaveBody) stream.write([typeof chunk === 'string' ? Buffer.from(chunk, encoding) : chunk]);
     this.writableNeedDrain ||= stream.queuedBytes > 0;
     if (onSent !== undefined) {
       if (this.writableNeedDrain) this.once('drain', onSent);
@@ -143,10 +174,13 @@ export class Http2Response extends Stream {
     this.#trailers = encode(undefined, trailers);
   }
 
-  end(chunk?: Uint8Array | string): this {
+  end(chunk?: Uint8Array | string | Callback, encoding?: BufferEncoding | Callback, onFinish?: Callback): this {
+    if (typeof chunk === 'function') return this.end(undefined, undefined, chunk);
+    if (typeof encoding === 'function') return this.end(chunk, undefined, encoding);
     if (this.writableEnded) return this;
+    if (typeof onFinish === 'function') this.once('finish', onFinish);
     const hasData = chunk !== undefined && chunk.length > 0 && this.#mayHaveBody;
-    if (hasData) this.write(chunk);
+    if (hasData) this.write(chunk, encoding);
     else this.#sendHead({ endStream: this.#trailers === undefined });
     this.writableEnded = true;
     this.#stream.end(this.#trailers);

@@ -1,7 +1,7 @@
 /** The responses that the proxy makes itself. */
 import type { OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import { isFieldValue, isToken } from '@naru/component';
-import type { Http2Response } from '@naru/component/http2';
+import type { Http2Response, HttpResponse } from '@naru/component/http2';
 
 export type ClientResponse = ServerResponse | Http2Response;
 
@@ -27,7 +27,7 @@ export interface Reply {
 }
 
 /** Sends a response without asking a backend. @throws ProxyError if a header is invalid. */
-export function sendReply(response: ClientResponse, { status, headers = {}, message }: Reply): void {
+export function sendReply(response: HttpResponse, { status, headers = {}, message }: Reply): void {
   const all: OutgoingHttpHeaders = { server: SERVER_NAME };
   for (const [name, value] of Object.entries(headers)) {
     const values = [value].flat();
@@ -37,7 +37,7 @@ export function sendReply(response: ClientResponse, { status, headers = {}, mess
   const body = Buffer.from(message === undefined ? '' : `${message}\n`);
   if (message !== undefined) all['content-type'] = 'text/plain; charset=utf-8';
   if (status !== 204) all['content-length'] = body.length;
-  (response as ServerResponse).writeHead(status, all);
+  response.writeHead(status, all);
   if (body.length === 0 || response.req.method === 'HEAD') response.end();
   else response.end(body);
 }

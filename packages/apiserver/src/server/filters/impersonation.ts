@@ -1,6 +1,6 @@
 /** User impersonation through the `Impersonate-*` headers. */
-import type { IncomingMessage } from 'node:http';
 import { isDns1123Label, isDns1123Subdomain, newInternalError } from '@naru/api';
+import type { HttpRequest } from '@naru/component/http2';
 import { unescapeExtraKey } from '../../authentication/extra-key.ts';
 import { decodeHeader } from '../../authentication/header-text.ts';
 import { serviceAccountGroups, type UserInfo } from '../../authentication/authenticator.ts';
@@ -21,7 +21,7 @@ interface Impersonation {
  * @throws StatusError Forbidden; InternalError, as upstream, for groups, a UID or extras without a user.
  */
 export function impersonatedUser(
-  request: IncomingMessage,
+  request: HttpRequest,
   user: UserInfo,
   authorizer: Authorizer,
 ): Promise<UserInfo> | undefined {
@@ -35,7 +35,7 @@ export function impersonatedUser(
 }
 
 /** Reads the impersonation headers. Values are not split at commas, which LDAP group names contain. */
-function wantedOf({ headersDistinct }: IncomingMessage): Impersonation {
+function wantedOf({ headersDistinct }: HttpRequest): Impersonation {
   const valuesOf = (name: string): readonly string[] => (headersDistinct[name] ?? []).map(decodeHeader);
   const extra = Object.keys(headersDistinct)
     .filter((name) => name.startsWith(extraPrefix))

@@ -1,7 +1,7 @@
 /** The timeout for requests that are not long-running (`--request-timeout`, `?timeout=`). */
-import type { ServerResponse } from 'node:http';
 import { newBadRequest, newStatusError } from '@naru/api';
 import { parseDuration, type Clock, type Logger } from '@naru/component';
+import type { HttpResponse } from '@naru/component/http2';
 import { writeError } from '../api-responder.ts';
 
 interface RequestDeadlineOptions {
@@ -16,7 +16,7 @@ interface RequestDeadlineOptions {
  * @throws StatusError BadRequest for an invalid `timeout` parameter.
  */
 export function beginDeadline(
-  response: ServerResponse,
+  response: HttpResponse,
   request: { readonly path: string; readonly query: URLSearchParams },
   { requestTimeoutMs, clock, logger }: RequestDeadlineOptions,
 ): void {

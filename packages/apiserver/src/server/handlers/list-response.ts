@@ -1,10 +1,9 @@
 /** Streams list responses from cached bytes, with backpressure. A whole list is never parsed or encoded in one piece. */
-import type { ServerResponse } from 'node:http';
 import { constants, createGzip } from 'node:zlib';
-import type { Writable } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
 import { apiVersionOf, parseJson, type Resource } from '@naru/api';
 import { encodeYaml } from '@naru/component/configuration';
+import type { BodyWriter, HttpResponse } from '@naru/component/http2';
 import type { CachedObject } from '../../cache/cached-object.ts';
 import type { TableConvertor } from '../../registry/strategy.ts';
 import type { ListResult } from './cache-reads.ts';
@@ -159,7 +158,7 @@ export function parseListBody({ head, items, tail }: ListBody, bytesMax: number)
 
 /** Writes a list body with backpressure. Large bodies are gzipped if the client accepts that. */
 export async function writeList(
-  response: ServerResponse,
+  response: HttpResponse,
   body: ListBody,
   options: { readonly gzip: boolean; readonly contentType: string },
 ): Promise<void> {
@@ -179,7 +178,7 @@ export async function writeList(
   await writeChunks(compressor, body);
 }
 
-async function writeChunks(output: Writable, body: ListBody): Promise<void> {
+async function writeChunks(output: BodyWriter, body: ListBody): Promise<void> {
   let chunks: Buffer[] = [body.head];
   let size = body.head.length;
   let turnEndsMs = performance.now() + TURN_MS;
@@ -202,7 +201,7 @@ async function writeChunks(output: Writable, body: ListBody): Promise<void> {
   output.end(Buffer.concat(chunks, size + body.tail.length));
 }
 
-async function drained(output: Writable): Promise<void> {
+async function drained(output: BodyWriter): Promise<void> {
   if (output.destroyed || output.closed) return;
   await new Promise<void>((resolve) => {
     const done = (): void => {
@@ -217,7 +216,7 @@ async function drained(output: Writable): Promise<void> {
 
 /** Writes the list as YAML an item at a time, and lets other requests run between items. `bodyOf` gives any list as JSON. */
 export async function writeYamlList(
-  response: ServerResponse,
+  response: HttpResponse,
   result: ListResult,
   bodyOf: (list: ListResult) => ListBody,
 ): Promise<void> {

@@ -1,4 +1,4 @@
-import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { HttpRequest, HttpResponse } from '@naru/component/http2';
 import type { Registry } from 'prom-client';
 import type { ApiDocuments } from '../api-documents.ts';
 import type { ApiRequest, ApiResponse } from '../api-request.ts';
@@ -51,7 +51,7 @@ export class NonResourceHandler {
   }
 
   /** Serves the paths outside `/api` and `/apis`. @returns false if there is no such path */
-  async handle(path: string, query: URLSearchParams, raw: IncomingMessage, response: ServerResponse): Promise<boolean> {
+  async handle(path: string, query: URLSearchParams, raw: HttpRequest, response: HttpResponse): Promise<boolean> {
     const { checks, metrics } = this.#options;
     const [, root = '', ...rest] = path.split('/');
     switch (root) {
@@ -97,7 +97,7 @@ export class NonResourceHandler {
     return [...this.#options.documents.paths(), ...health, ...issuer, ...others].toSorted();
   }
 
-  async #serveOpenApi(path: string, raw: IncomingMessage, response: ServerResponse): Promise<boolean> {
+  async #serveOpenApi(path: string, raw: HttpRequest, response: HttpResponse): Promise<boolean> {
     const remote = /^\/openapi\/v3(\/apis\/.+)$/u.exec(path)?.[1];
     const document = remote === undefined ? undefined : await this.#options.remoteOpenApiV3(remote);
     if (document === undefined) return this.#options.documents.serveOpenApi(path, raw, response);
@@ -107,7 +107,7 @@ export class NonResourceHandler {
   }
 
   /** Serves the OIDC discovery document and JWKS for ServiceAccount tokens. */
-  #serveIssuer(path: string, response: ServerResponse): boolean {
+  #serveIssuer(path: string, response: HttpResponse): boolean {
     const discovery = this.#options.issuerDiscovery?.(`https://${this.#options.address()}${KEYS_PATH}`);
     const isKeys = path === KEYS_PATH;
     if (discovery === undefined || (!isKeys && path !== ISSUER_PATH)) return false;

@@ -1,7 +1,7 @@
 /** Streams watch responses. */
-import type { ServerResponse } from 'node:http';
 import { apiVersionOf, isStatusError, type Resource } from '@naru/api';
 import type { Clock } from '@naru/component';
+import type { HttpResponse } from '@naru/component/http2';
 import { CacheWatcher, type CacheWatcherOptions } from '../../cache/cache-watcher.ts';
 import { ConvertingWatcher } from '../../cache/converting-watcher.ts';
 import { encodeControlFrame, type FrameEncoder } from '../../cache/cache-event.ts';
@@ -40,7 +40,7 @@ interface WatchRequestOptions {
 
 /** Starts a watch and resolves once its initial objects are written. The watch then continues in the background. */
 export async function serveWatch(
-  response: ServerResponse,
+  response: HttpResponse,
   reads: CacheReads,
   request: WatchRequestOptions,
 ): Promise<void> {

@@ -1,7 +1,7 @@
 /** Reads request bodies. YAML is converted to JSON up front, so that handlers can decode synchronously, also on a retry. */
 import { isUtf8 } from 'node:buffer';
-import type { ServerResponse } from 'node:http';
 import { duplicateFields, patchTypes } from '@naru/api';
+import type { HttpResponse } from '@naru/component/http2';
 import { convertYaml, type YamlConversion } from './yaml-conversion.ts';
 import type { YamlWorkerPool } from './yaml-worker-pool.ts';
 
@@ -31,7 +31,7 @@ export async function readRequestBody(
   {
     pool,
     response,
-  }: { readonly pool: Pick<YamlWorkerPool, 'convert'>; readonly response: Pick<ServerResponse, 'once' | 'closed'> },
+  }: { readonly pool: Pick<YamlWorkerPool, 'convert'>; readonly response: Pick<HttpResponse, 'once' | 'closed'> },
 ): Promise<RequestBody> {
   const mediaType = mediaTypeOf(contentType);
   const body = { bytes, mediaType };

@@ -1,6 +1,6 @@
 /** Filters and rewrites the headers of proxied requests and responses, like Go's net/http/httputil. */
-import type { IncomingMessage } from 'node:http';
 import { hopByHopHeaders } from '@naru/component';
+import type { HttpRequest } from '@naru/component/http2';
 import type { Dispatcher } from 'undici';
 
 /** Credential and identity headers. They are stripped, so that backends get a user's identity only from this server. */
@@ -25,7 +25,7 @@ export interface ForwardOptions {
 
 /** Builds the headers of a proxied request. */
 export function forwardedHeaders(
-  raw: IncomingMessage,
+  raw: HttpRequest,
   { uri, isIdentityHeader }: ForwardOptions,
 ): Record<string, string | string[]> {
   const own = connectionHeaders(raw.headers);
@@ -48,7 +48,7 @@ export function forwardedHeaders(
 }
 
 /** Returns the request as a body stream for the backend, or null if it has no body. */
-export function forwardedBody(raw: IncomingMessage): IncomingMessage | null {
+export function forwardedBody(raw: HttpRequest): HttpRequest | null {
   const { 'content-length': length = '0', 'transfer-encoding': encoding } = raw.headers;
   return length === '0' && encoding === undefined ? null : raw;
 }

@@ -1,5 +1,4 @@
 /** Proxies pod logs, exec, attach and port-forward to the kubelet. */
-import type { IncomingMessage, ServerResponse } from 'node:http';
 import { pipeline } from 'node:stream/promises';
 import {
   booleanParameter,
@@ -12,7 +11,8 @@ import {
   type Pod,
   type Stored,
 } from '@naru/api';
-import type { DynamicTls, RenewedConnections } from '@naru/component';
+import { http, type DynamicTls, type RenewedConnections } from '@naru/component';
+import type { HttpRequest, HttpResponse } from '@naru/component/http2';
 import type { Agent, Dispatcher } from 'undici';
 import type { StoredObjects } from '../../cache/stored-objects.ts';
 import { kubeletPortOf, nodeAddressOf } from './proxy-target.ts';
@@ -53,7 +53,7 @@ export class KubeletProxy implements AsyncDisposable {
   }
 
   /** Streams a container's log into the response. @throws StatusError before anything is written. */
-  async proxyLogs(pod: Stored<Pod>, query: URLSearchParams, response: ServerResponse): Promise<void> {
+  async proxyLogs(pod: Stored<Pod>, query: URLSearchParams, response: HttpResponse): Promise<void> {
     const container = containerOf(pod, query.get('container') ?? '');
     const node = pod.spec?.nodeName ?? '';
     if (node === '') {
@@ -73,7 +73,7 @@ export class KubeletProxy implements AsyncDisposable {
     const answer = await this.#request(node, path, response);
     if (answer.statusCode !== 200) throw refusalOf(answer.statusCode, await answer.body.text());
     const raw = response.req;
-    if (raw.headers.upgrade?.toLowerCase() === 'websocket' && isUpgrade(raw)) {
+    if (raw instanceof http.IncomingMessage && raw.headers.upgrade?.toLowerCase() === 'websocket' && isUpgrade(raw)) {
       await this.#tunnels.send(answer.body, raw, response);
       return;
     }
@@ -88,8 +88,8 @@ export class KubeletProxy implements AsyncDisposable {
   async proxyStream(
     pod: Stored<Pod>,
     stream: { readonly subresource: StreamSubresource; readonly query: URLSearchParams },
-    raw: IncomingMessage,
-    response: ServerResponse,
+    raw: HttpRequest,
+    response: HttpResponse,
   ): Promise<void> {
     const { name } = pod.metadata;
     const path = streamPath(pod, stream);
@@ -110,7 +110,7 @@ export class KubeletProxy implements AsyncDisposable {
     return `https://${nodeAddressOf(node, this.#options.addressTypes)}:${kubeletPortOf(node)}`;
   }
 
-  async #request(nodeName: string, path: string, response: ServerResponse): Promise<Dispatcher.ResponseData> {
+  async #request(nodeName: string, path: string, response: HttpResponse): Promise<Dispatcher.ResponseData> {
     const origin = this.#originOf(nodeName);
     const abort = new AbortController();
     response.once('close', () => abort.abort());

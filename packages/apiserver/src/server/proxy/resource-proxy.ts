@@ -1,10 +1,10 @@
 /** The reverse proxy for `pods/proxy`, `services/proxy` and `nodes/proxy` (k8s.io/apimachinery/pkg/util/proxy). */
-import type { IncomingMessage, ServerResponse } from 'node:http';
 import { Transform } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { createGunzip, createGzip } from 'node:zlib';
 import { newStatusError } from '@naru/api';
 import { RenewedConnections, type DynamicTls } from '@naru/component';
+import type { HttpRequest, HttpResponse } from '@naru/component/http2';
 import { Agent, type Dispatcher } from 'undici';
 import type { ApiRequest } from '../api-request.ts';
 import {
@@ -111,9 +111,9 @@ export class ResourceProxy implements AsyncDisposable {
 
   async #request(
     target: ProxyTarget,
-    request: { origin: string; path: string; headers: Record<string, string | string[]>; body: IncomingMessage | null },
-    raw: IncomingMessage,
-    response: ServerResponse,
+    request: { origin: string; path: string; headers: Record<string, string | string[]>; body: HttpRequest | null },
+    raw: HttpRequest,
+    response: HttpResponse,
   ): Promise<Dispatcher.ResponseData> {
     const abort = new AbortController();
     response.once('close', () => abort.abort());

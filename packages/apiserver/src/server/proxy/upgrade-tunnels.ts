@@ -1,10 +1,11 @@
 /** Handles upgraded connections. It tunnels them to a backend, or streams a backend's output over a WebSocket. */
-import type { IncomingMessage, RequestOptions, ServerResponse } from 'node:http';
+import type { IncomingMessage, RequestOptions } from 'node:http';
 import type { Socket } from 'node:net';
 import type { ConnectionOptions } from 'node:tls';
 import type { Duplex, Readable } from 'node:stream';
 import { newBadRequest, newInternalError, newStatusError } from '@naru/api';
 import { http, https, onUpgrade, upgradeResponse, type DynamicTls } from '@naru/component';
+import type { HttpRequest, HttpResponse } from '@naru/component/http2';
 import type { FastifyInstance } from 'fastify';
 import type { buildConnector } from 'undici';
 import { WebSocketServer, type WebSocket } from 'ws';
@@ -27,11 +28,11 @@ const readerProtocols = ['binary.k8s.io', 'base64.binary.k8s.io'] as const;
 const forwardedHeaders = /^(connection|upgrade|sec-websocket-.*|x-stream-protocol-version)$/u;
 
 /** Whether a request upgrades a streaming subresource. Other upgrades, such as to HTTP/2, are optional and may be ignored. */
-export function isStreamUpgrade(request: IncomingMessage): boolean {
+export function isStreamUpgrade(request: HttpRequest): boolean {
   return /\/(attach|exec|log|portforward|proxy)([/?]|$)/u.test(request.url ?? '') && isUpgrade(request);
 }
 
-export function isUpgrade({ headers }: IncomingMessage): boolean {
+export function isUpgrade({ headers }: HttpRequest): boolean {
   return headers.upgrade !== undefined && /(^|,)\s*upgrade\s*(,|$)/iu.test(headers.connection ?? '');
 }
 
@@ -81,8 +82,8 @@ export class UpgradeTunnels {
    */
   async join(
     url: string,
-    raw: IncomingMessage,
-    response: ServerResponse,
+    raw: HttpRequest,
+    response: HttpResponse,
     options?: TunnelOptions,
   ): Promise<UpgradeRefusal | undefined> {
     const socket = this.#take(raw, response);
@@ -107,7 +108,7 @@ export class UpgradeTunnels {
   /**
    * Upgrades the client's connection to a WebSocket and streams `source` to it. @throws StatusError before anything is written.
    */
-  async send(source: Readable, raw: IncomingMessage, response: ServerResponse): Promise<void> {
+  async send(source: Readable, raw: IncomingMessage, response: HttpResponse): Promise<void> {
     const offered = raw.headers['sec-websocket-protocol']?.split(',').map((each) => each.trim()) ?? [];
     if (offered.length > 0 && !readerProtocols.some((each) => offered.includes(each)))
       throw newStatusError(
@@ -141,7 +142,7 @@ export class UpgradeTunnels {
   }
 
   /** Takes over the client's socket and counts it toward TUNNELS_MAX. @throws StatusError */
-  #take(raw: IncomingMessage, { socket }: ServerResponse): Socket {
+  #take(raw: HttpRequest, { socket }: HttpResponse): Socket {
     if (!isUpgrade(raw) || socket === null) throw newBadRequest('Upgrade request required');
     if (this.#sockets.size >= TUNNELS_MAX)
       throw newStatusError('TooManyRequests', `too many open streams (the limit is ${TUNNELS_MAX}); try again later`);
@@ -157,7 +158,7 @@ export class UpgradeTunnels {
 
   async #requestUpgrade(
     url: string,
-    raw: IncomingMessage,
+    raw: HttpRequest,
     client: Duplex,
     options: TunnelOptions | undefined,
   ): Promise<UpgradeRefusal | { readonly message: IncomingMessage; readonly socket: Duplex; readonly head: Buffer }> {
