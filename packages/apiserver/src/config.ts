@@ -100,6 +100,8 @@ export interface ApiserverConfig<Tls = DynamicTls> {
   readonly disableHttp2Serving?: boolean;
   readonly minRequestTimeoutMs: number;
   readonly requestTimeoutMs: number;
+  /** Listens only once the API can be served. Default: listens at once, and holds API requests until then. */
+  readonly listenWhenReady?: boolean;
   readonly shutdownDelayMs: number;
   readonly reconcilesEndpoints: boolean;
   /** Further checks of /healthz and /readyz, by name. A check fails by throwing. */

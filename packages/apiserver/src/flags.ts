@@ -254,6 +254,12 @@ export const apiserverFlags = {
     description: 'Maximum concurrent requests, including watches, on one HTTP/2 connection; 0 means 100.',
   },
   'disable-http2-serving': { type: 'boolean', default: false, description: 'Serve only HTTP/1.1.' },
+  'listen-when-ready': {
+    type: 'boolean',
+    default: false,
+    description:
+      'Listen only once ready, instead of holding requests until then. Use it if a running server shares the port.',
+  },
   'shutdown-delay-duration': {
     type: 'duration',
     default: 0,
@@ -441,6 +447,7 @@ export async function toOptions(flags: ApiserverFlags): Promise<ApiserverConfig>
     disableHttp2Serving: flags['disable-http2-serving'],
     minRequestTimeoutMs: flags['min-request-timeout'] * 1000,
     requestTimeoutMs: flags['request-timeout'],
+    listenWhenReady: flags['listen-when-ready'],
     shutdownDelayMs: flags['shutdown-delay-duration'],
     reconcilesEndpoints: flags['endpoint-reconciler-type'] !== 'none',
   };

@@ -396,7 +396,7 @@ export class KubeApiserver implements Component {
     return unusable.signal;
   }
 
-  /** Listens immediately, so that health checks work. The API is served once the caches have synced. */
+  /** Listens immediately, so that health checks work, unless `listenWhenReady` is set. The API is served once the caches have synced. */
   async start(abort?: AbortSignal): Promise<void> {
     const { config, logger, clock } = this.#options;
     const { signal } = this.#stop;
@@ -409,9 +409,7 @@ export class KubeApiserver implements Component {
       ...tlsCredentialsOf(config).map(async (each) => await each.follow({ clock, logger }, signal)),
     );
     await this.#http.ready();
-    const [host = '0.0.0.0', ...others] = config.bindAddresses;
-    this.#port = await this.#listeners.listen([host, ...others], config.port);
-    logger.info({ host: config.bindAddresses.join(','), port: this.#port, purpose: 'api' }, 'listening');
+    if (config.listenWhenReady !== true) await this.#listen();
     await this.#metricsServer?.start();
     await this.#bootstrap(abort);
     this.#running.push(
@@ -425,6 +423,21 @@ export class KubeApiserver implements Component {
     logger.info('ready');
   }
 
+  async #listen(): Promise<void> {
+    const { config, logger } = this.#options;
+    const [host = '0.0.0.0', ...others] = config.bindAddresses;
+    this.#port = await this.#listeners.listen([host, ...others], config.port);
+    logger.info({ host: config.bindAddresses.join(','), port: this.#port, purpose: 'api' }, 'listening');
+  }
+
+  /** Starts to serve the API. Idempotent. */
+  async #serve(): Promise<void> {
+    if (this.#bootstrapped) return;
+    if (this.#options.config.listenWhenReady === true) await this.#listen();
+    this.#bootstrapped = true;
+    this.#ready.resolve();
+  }
+
   /** Creates the bootstrap objects. It retries indefinitely, because the store may start after this server. */
   async #bootstrap(abort: AbortSignal | undefined): Promise<void> {
     const { logger, clock } = this.#options;
@@ -436,22 +449,18 @@ export class KubeApiserver implements Component {
         await this.#unlessUnreadable(createBootstrapObjects(this.#stack, objects, { clock, logger }));
         await this.#unlessUnreadable(this.#flowControl.bootstrap());
         await this.#unlessUnreadable(this.#publishAuthentication());
-        this.#bootstrapped = true;
-        this.#ready.resolve();
-        return;
+        break;
       } catch (error) {
         abort?.throwIfAborted();
         // Only deletes can free space in a full store, and they need this server. Start serving, and keep retrying.
-        if (isStoreFull(error)) {
-          this.#bootstrapped = true;
-          this.#ready.resolve();
-        }
+        if (isStoreFull(error)) await this.#serve();
         logger.warn({ err: error }, 'waiting for the store');
         const delay = backoffMs(failures, { baseMs: 100, maxMs: 2000 });
         await clock.sleep(delay, abort === undefined ? {} : { signal: abort }).catch(() => undefined);
         abort?.throwIfAborted();
       }
     }
+    await this.#serve();
   }
 
   /**
@@ -554,10 +563,10 @@ export class KubeApiserver implements Component {
     // Yield one event loop turn to accept pending connections, which closing the listeners would reset.
     await new Promise(setImmediate);
     const closed = this.#listeners.close();
+    // Send GOAWAY before the handover, so that the requests on their way are served, and watches restart on another server.
+    this.#http2.close();
     await this.#metricsServer?.[Symbol.asyncDispose]();
     if (config.port !== 0 && this.#bootstrapped) await clock.sleep(HANDOVER_MS);
-    // Send GOAWAY before the watches end, so that clients restart them on another server.
-    this.#http2.close();
     this.#draining.abort();
     // After the grace period, close long-running requests such as followed logs.
     const cancel = clock.after(DRAIN_MS, () => {

@@ -1,4 +1,5 @@
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { silentLogger } from '@naru/component';
 import { eventually, freePort } from '@naru/testkit';
@@ -41,4 +42,33 @@ await t.test("the API's clients start once an API server listens", async (t) => 
 await t.test("the API's clients start after a limited wait if no API server listens", async (t) => {
   await using supervisor = await supervise(t, { port: await freePort(), listenWaitMs: 50 });
   await t.resolves(eventually(() => spawnedBy(supervisor).includes('scheduler')));
+});
+
+await t.test('an API server listens at once, unless it starts beside a running one', async (t) => {
+  const healthUrl = `http://127.0.0.1:${await freePort()}`;
+  await using supervisor = new Supervisor({
+    dataDir: t.testdir(),
+    processes: ['a', 'b'].map((name) => ({ name, role: 'apiserver', package: 'apiserver', args: [], healthUrl })),
+    command: () => ['sh', '-c', 'echo "[$*]"; exec sleep 600', 'sh'],
+    env: process.env,
+    logger: silentLogger(),
+  });
+  const none = async (): Promise<never[]> => await Promise.resolve([]);
+  await supervisor.start({ isHealthy: async () => await Promise.resolve(true), readyNodes: none, storeStatus: none });
+  /** The arguments of the `count`th start of `a`. */
+  const argsOfStart = async (count: number): Promise<string> =>
+    await eventually(() => readFileSync(supervisor.logFile('a'), 'utf8').match(/\[.*\]/gu)?.[count - 1] ?? false);
+  const running = async (): Promise<unknown> =>
+    await eventually(() => supervisor.status().processes.every(({ state }) => state === 'running'));
+  t.equal(await argsOfStart(1), '[]', 'the first start');
+  await running();
+  process.kill(supervisor.status().processes[0]?.pid ?? Number.NaN, 'SIGKILL');
+  t.equal(await argsOfStart(2), '[--listen-when-ready]', 'after a crash');
+  await running();
+  await supervisor.kill('b');
+  await t.rejects(supervisor.replace('a', 1000), /the old process keeps running/u);
+  t.equal(await argsOfStart(3), '[--listen-when-ready]', 'beside its predecessor');
+  await supervisor.kill('a');
+  await supervisor.restart('a');
+  t.equal(await argsOfStart(4), '[]', 'alone');
 });

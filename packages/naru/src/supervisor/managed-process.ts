@@ -36,6 +36,8 @@ interface ManagedProcessOptions {
   /** If set, the component runs in this process, and `command` is unused. */
   readonly compact?: CompactProcess | undefined;
   readonly prepare?: Prepare | undefined;
+  /** Returns arguments to append, at each start. */
+  readonly startArgs?: () => readonly string[];
   readonly env: NodeJS.ProcessEnv;
   readonly cwd: string;
   readonly logFile: string;
@@ -147,7 +149,8 @@ export class ManagedProcess {
     }
   }
 
-  #spawn(args: readonly string[]): ProcessHandle {
+  #spawn(ownArgs: readonly string[]): ProcessHandle {
+    const args = [...ownArgs, ...(this.#options.startArgs?.() ?? [])];
     const { spec, compact, command, env, cwd, logFile } = this.#options;
     if (compact !== undefined) return compact.start({ name: spec.name, package: spec.package, args, logFile });
     return childHandle(spawnLogged({ command: [...command, ...args], env, cwd, logFile }));

@@ -19,8 +19,8 @@ interface ReplaceOptions extends Pick<Replacement, 'timeoutMs' | 'graceMs'> {
 const isUserspaceProxy = ({ role, args }: ProcessSpec): boolean =>
   role === 'kube-proxy' && !args.some((each) => /^--proxy-mode=(?!userspace$)/u.test(each));
 
-export const carriesServiceTraffic = (spec: ProcessSpec): boolean =>
-  isUserspaceProxy(spec) || spec.role === 'cluster-dns' || spec.role === 'ingress';
+export const carriesTraffic = (spec: ProcessSpec): boolean =>
+  isUserspaceProxy(spec) || ['apiserver', 'cluster-dns', 'ingress'].includes(spec.role);
 
 /** A kube-proxy is live before it has synced the Services. */
 const withReadiness = (spec: ProcessSpec): ProcessSpec =>
@@ -58,7 +58,7 @@ export async function replaceProcess(managed: ManagedProcess, options: ReplaceOp
       isReady: async () => await options.isHealthy(withReadiness(spec)),
     });
   }
-  if (managed.state === 'running' && (carriesServiceTraffic(spec) || spec.role === 'apiserver')) {
+  if (managed.state === 'running' && carriesTraffic(spec)) {
     const { size: start } = await stat(logFile).catch(() => ({ size: 0 }));
     const failure = await overlapProcess(managed, options);
     if (failure === undefined) return undefined;

@@ -2,10 +2,20 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { listeningSockets } from '@naru/node';
 import type { ProcessSpec } from '../topology.ts';
+import type { ManagedProcess } from './managed-process.ts';
 
 /** Per process on the port. The chance that no check reaches a given process is below e^-12. */
 const CHECKS_PER_PROCESS = 12;
 const MIGRATE_REQUESTS = '/proc/sys/net/ipv4/tcp_migrate_req';
+
+/**
+ * The extra arguments of a process that is about to start. An API server must not take connections from a running one, which may be its
+ * own predecessor, before it is ready. Without a running one it listens at once, so that its clients wait instead of backing off.
+ */
+export function sharedPortArgs({ role }: ProcessSpec, all: Iterable<ManagedProcess>): readonly string[] {
+  const isServed = [...all].some(({ spec, state }) => spec.role === role && state === 'running');
+  return role === 'apiserver' && isServed ? ['--listen-when-ready'] : [];
+}
 
 /**
  * Returns a readiness check for a process that is about to start. The kernel picks the process that answers on a shared port, so

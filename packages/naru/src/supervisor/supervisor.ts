@@ -13,7 +13,8 @@ import { ManagedProcess, type Prepare, type ProcessStatus } from './managed-proc
 import { NodeCleanup } from './node-cleanup.ts';
 import { adoptedHandle, terminate } from './process-handle.ts';
 import { processStartTime, writeProcessTable, type ProcessRecord } from './process-table.ts';
-import { carriesServiceTraffic, overlapProcess, replaceProcess } from './replace-process.ts';
+import { carriesTraffic, overlapProcess, replaceProcess } from './replace-process.ts';
+import { sharedPortArgs } from './shared-port.ts';
 
 /** The health checks that the supervisor runs. */
 export interface Probe {
@@ -140,6 +141,7 @@ export class Supervisor implements AsyncDisposable {
           command: processCommand(spec, command),
           compact: spec.compact === true ? this.#compact : undefined,
           prepare: options.prepare?.(spec),
+          startArgs: () => sharedPortArgs(spec, this.#processes.values()),
           env,
           cwd: dataDir,
           logFile: this.logFile(spec.name),
@@ -259,13 +261,13 @@ export class Supervisor implements AsyncDisposable {
     return (await this.#resolveForSignal(name)).filter((each) => each.resume()).map(({ spec }) => spec.name);
   }
 
-  /** Stops a process gracefully and starts it again. One that carries Service traffic is started first, so that its ports stay open. */
+  /** Stops a process gracefully and starts it again. One that carries API or Service traffic is started first, so that its ports stay open. */
   async restart(name: string): Promise<string[]> {
     const chosen = await this.#resolve(name);
     await this.#restartCompact(chosen.filter(({ isCompact }) => isCompact));
     for (const each of chosen.filter(({ isCompact }) => !isCompact)) {
       const options = this.#replaceOptions(each, RESTART_OVERLAP_MS);
-      if (carriesServiceTraffic(each.spec) && (await overlapProcess(each, options)) === undefined) continue;
+      if (carriesTraffic(each.spec) && (await overlapProcess(each, options)) === undefined) continue;
       await each.stop(STOP_GRACE_MS);
       if (options.isWanted()) each.start();
     }

@@ -1,0 +1,77 @@
+/** Starting and stopping a server whose port other servers can share. */
+import { once } from 'node:events';
+import { connect } from 'node:http2';
+import type { Duplex } from 'node:stream';
+import { eventually, freePort, TestAuthority } from '@naru/testkit';
+import t, { type Test } from 'tap';
+import { request } from 'undici';
+import { ApiFixture, startVirtualStore } from './api-fixture.ts';
+
+const host = '127.0.0.1';
+const MAPS = '/api/v1/namespaces/default/configmaps';
+
+async function statusOf(port: number, path: string): Promise<number> {
+  const headers = { authorization: 'Bearer admin' };
+  const { statusCode, body } = await request(`http://${host}:${port}${path}`, { headers, reset: true });
+  await body.dump();
+  return statusCode;
+}
+
+/** Starts a server whose requests to the store are held until `release`. Resolves once it answers on its metrics port. */
+async function startHeld(test: Test, listenWhenReady: boolean) {
+  const store = await startVirtualStore();
+  const [port, metricsPort] = [await freePort(), await freePort()];
+  let held: Duplex[] | undefined = [];
+  const etcdConnect = (): Duplex => {
+    const stream = store.connect?.() as Duplex;
+    if (held?.push(stream) !== undefined) stream.cork();
+    return stream;
+  };
+  const metricsAddress = { host, port: metricsPort };
+  const starting = ApiFixture.start(store, { port, metricsAddress, etcdConnect, listenWhenReady });
+  const release = async (): Promise<ApiFixture> => {
+    for (const each of held ?? []) each.uncork();
+    held = undefined;
+    return await starting;
+  };
+  test.teardown(async () => {
+    const stopped = (await release())[Symbol.asyncDispose]();
+    await eventually(async () => (await statusOf(metricsPort, '/livez').catch(() => 0)) === 0);
+    await store.clock.advance(1000);
+    await stopped;
+    await store[Symbol.asyncDispose]();
+  });
+  await eventually(async () => (await statusOf(metricsPort, '/livez')) === 200);
+  return { port, release };
+}
+
+await t.test('a starting server listens at once, and holds API requests until it is ready', async (t) => {
+  const { port, release } = await startHeld(t, false);
+  const listed = statusOf(port, MAPS);
+  t.equal(await statusOf(port, '/livez'), 200);
+  await release();
+  t.equal(await listed, 200);
+});
+
+await t.test('with --listen-when-ready, a server accepts no connection until it is ready', async (t) => {
+  const { port, release } = await startHeld(t, true);
+  await t.rejects(statusOf(port, '/livez'), { code: 'ECONNREFUSED' });
+  await release();
+  t.equal(await statusOf(port, '/readyz'), 200);
+});
+
+await t.test('a stopping server sends GOAWAY while it still serves requests', async (t) => {
+  await using store = await startVirtualStore();
+  const authority = await TestAuthority.create('ca');
+  const certificate = await authority.issue({ subject: [{ CN: ['apiserver'] }], hosts: [host] });
+  const port = await freePort();
+  const api = await ApiFixture.start(store, { port, tls: { certificate } });
+  const session = connect(`https://${host}:${port}`, { ca: authority.cert });
+  t.teardown(() => session.destroy());
+  await once(session, 'remoteSettings');
+  const stopped = api[Symbol.asyncDispose]();
+  await t.resolves(eventually(() => session.closed));
+  t.equal((await api.request('POST', MAPS, { body: { metadata: { name: 'late' } } })).status, 201);
+  await store.clock.advance(1000);
+  await stopped;
+});
