@@ -39,7 +39,7 @@ const systemUsers: Readonly<Record<string, readonly string[]>> = {
     'apiserver/server/proxy/upgrade-tunnels.ts',
     'apiserver/storage/object-store.ts',
     'client/connector.ts',
-    'client/http2/http2-connection.ts',
+    'client/http2/http2-dispatcher.ts',
     'client/http2/http2-exchange.ts',
     'client/measured-dispatcher.ts',
     'cluster-dns/forwarder.ts',

@@ -5,6 +5,7 @@ export { DelegatingAuthenticator, type Caller } from './delegating-authenticator
 export { DelegatingAuthorizer } from './delegating-authorizer.ts';
 export { EventRecorder, type EventNote, type EventRecorderOptions } from './event-recorder.ts';
 export { withFailover } from './failover.ts';
+export { Http2Pool, type PooledConnection } from './http2/http2-pool.ts';
 export { Indexer, type IndexFunction } from './indexer.ts';
 export type * from './informer.ts';
 export { InstanceRegistry, type Instance, type InstanceRegistryOptions } from './instance-registry.ts';

@@ -27,7 +27,7 @@ import {
 import { StreamDispatcher } from '@naru/component/stream-dispatcher';
 import { Agent, errors, type Dispatcher } from 'undici';
 import { newConnectors } from './connector.ts';
-import { Http2Pool } from './http2/http2-pool.ts';
+import { Http2Dispatcher } from './http2/http2-dispatcher.ts';
 import { patchTypes } from './client.ts';
 import type {
   CallOptions,
@@ -163,7 +163,7 @@ export class RestClient implements Client, AsyncDisposable {
       if (!offersHttp2) return new Agent({ connect: connectors.http1, connections, allowH2: false });
       const { silenceTimeoutMs = SILENCE_TIMEOUT_MS } = options;
       return new Agent({
-        factory: (origin) => new Http2Pool(origin, { connectors, requestsMax: connections, silenceTimeoutMs }),
+        factory: (origin) => new Http2Dispatcher(origin, { connectors, requestsMax: connections, silenceTimeoutMs }),
       });
     };
     const tls = DynamicTls.of(options.tls ?? {});

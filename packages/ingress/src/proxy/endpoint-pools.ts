@@ -3,7 +3,7 @@ import type { BackendProtocol } from '../plan/model/route.ts';
 import type { Pool } from './backend.ts';
 import { Dialer } from './dialer.ts';
 import { Http1Pool } from './http1-pool.ts';
-import { Http2Pool } from './http2-pool.ts';
+import { Http2Endpoint } from './http2-endpoint.ts';
 import { ENDPOINT_REQUESTS_MAX } from './limits.ts';
 
 /** How often idle connections and empty pools are removed. */
@@ -48,7 +48,7 @@ export class EndpointPools implements AsyncDisposable {
     if (pool === undefined) {
       const { clock, localAddressFor } = this.#options;
       const dialer = new Dialer({ address, alpn: alpnOf[protocol], localAddressFor, clock });
-      pool = protocol === 'h2c' || protocol === 'h2' ? new Http2Pool(dialer, clock) : new Http1Pool(dialer, clock);
+      pool = protocol === 'h2c' || protocol === 'h2' ? new Http2Endpoint(dialer, clock) : new Http1Pool(dialer, clock);
       this.#pools[protocol].set(address, pool);
     }
     return pool.active < (this.#options.requestsMax ?? ENDPOINT_REQUESTS_MAX) ? pool : undefined;

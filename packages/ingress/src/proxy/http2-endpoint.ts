@@ -1,7 +1,8 @@
-/** HTTP/2 connections to an endpoint. Requests share a connection up to the backend's limit of concurrent streams. */
+/** Forwards requests to an endpoint over the connections of an `Http2Pool`. */
 import { once } from 'node:events';
-import { connect, constants, type ClientHttp2Session, type ClientHttp2Stream } from 'node:http2';
+import { constants, type ClientHttp2Session, type ClientHttp2Stream } from 'node:http2';
 import type { Socket } from 'node:net';
+import { Http2Pool, type PooledConnection } from '@naru/client';
 import type { Clock, FieldList } from '@naru/component';
 import {
   NoResponseError,
@@ -16,26 +17,17 @@ import type { Dialer } from './dialer.ts';
 import { toHttp2Fields, toRecord } from './headers.ts';
 import { BACKEND_IDLE_TIMEOUT_MS, http2SessionLimits, RESPONSE_HEAD_BYTES_MAX, STREAMS_MAX } from './limits.ts';
 
-/** A connection is retired before its stream identifiers run out. */
-const REQUESTS_PER_CONNECTION_MAX = 2 ** 29;
-
-interface Session {
-  readonly session: ClientHttp2Session;
-  readonly socket: Socket;
-  readonly serverName: string;
-  streamsMax: number;
-  streams: number;
-  requests: number;
-  lastUsedAt: number;
-}
-
-export class Http2Pool implements Pool {
+export class Http2Endpoint implements Pool {
   active = 0;
   readonly #dialer: Dialer;
   readonly #clock: Clock;
-  readonly #sessions = new Set<Session>();
+  readonly #pool = new Http2Pool({
+    origin: 'http://backend',
+    session: { ...http2SessionLimits, settings: { enablePush: false, maxHeaderListSize: RESPONSE_HEAD_BYTES_MAX } },
+    streamsMaxOf: (limit) => Math.min(limit, STREAMS_MAX),
+  });
   /** The connection being opened for each server name, which concurrent requests wait for. */
-  readonly #opening = new Map<string, Promise<Session>>();
+  readonly #opening = new Map<string, Promise<PooledConnection>>();
 
   constructor(dialer: Dialer, clock: Clock) {
     this.#dialer = dialer;
@@ -47,11 +39,8 @@ export class Http2Pool implements Pool {
   }
 
   reuse(serverName: string): BackendConnection | undefined {
-    for (const each of this.#sessions) {
-      const isUsable = !each.session.closed && !each.session.destroyed && each.requests < REQUESTS_PER_CONNECTION_MAX;
-      if (isUsable && each.serverName === serverName && each.streams < each.streamsMax) return this.#reserve(each);
-    }
-    return undefined;
+    const connection = this.#pool.find(serverName);
+    return connection && this.#reserve(connection);
   }
 
   async connect(options: ConnectOptions): Promise<BackendConnection> {
@@ -75,7 +64,7 @@ export class Http2Pool implements Pool {
 
   sweep(): void {
     const limit = this.#clock.monotonic() - BACKEND_IDLE_TIMEOUT_MS;
-    for (const { session, socket, streams, lastUsedAt } of this.#sessions) {
+    for (const { session, socket, streams, lastUsedAt } of this.#pool.connections) {
       if (streams > 0 || lastUsedAt > limit) continue;
       // A backend that does not read keeps the socket open until the next sweep.
       if (session.destroyed) socket.destroy();
@@ -87,42 +76,25 @@ export class Http2Pool implements Pool {
     this.#dialer.destroy();
   }
 
-  async #handshake(socket: Socket, serverName: string): Promise<Session> {
-    const settings = { enablePush: false, maxHeaderListSize: RESPONSE_HEAD_BYTES_MAX };
-    const session = connect('http://backend', { ...http2SessionLimits, settings, createConnection: () => socket });
-    const entry = {
-      session,
-      socket,
-      serverName,
-      streamsMax: 0,
-      streams: 0,
-      requests: 0,
-      lastUsedAt: this.#clock.monotonic(),
-    };
-    // The session's streams report the error.
-    session.on('error', () => socket.destroy());
-    session.on('remoteSettings', ({ maxConcurrentStreams = STREAMS_MAX }) => {
-      entry.streamsMax = Math.min(maxConcurrentStreams, STREAMS_MAX);
-    });
-    socket.once('close', () => this.#sessions.delete(entry));
-    await once(session, 'remoteSettings');
-    if (!socket.destroyed) this.#sessions.add(entry);
-    return entry;
+  async #handshake(socket: Socket, serverName: string): Promise<PooledConnection> {
+    const connection = this.#pool.add(socket, serverName);
+    await once(connection.session, 'remoteSettings');
+    return connection;
   }
 
-  #reserve(entry: Session): BackendConnection {
-    const wasReused = entry.requests++ > 0;
-    entry.streams++;
+  #reserve(connection: PooledConnection): BackendConnection {
+    const wasReused = connection.requests > 0;
+    this.#pool.reserve(connection);
     this.active++;
     const release = (): void => {
-      entry.streams--;
+      this.#pool.release(connection);
       this.active--;
-      entry.lastUsedAt = this.#clock.monotonic();
+      connection.lastUsedAt = this.#clock.monotonic();
     };
     const scheme = this.#dialer.isTls ? 'https' : 'http';
     const send = (request: BackendRequest, handler: ResponseHandler): BackendStream => {
       try {
-        return new Http2Request(entry.session, { request, handler, scheme, wasReused, release });
+        return new Http2Request(connection.session, { request, handler, scheme, wasReused, release });
       } catch (error) {
         release();
         throw error;
