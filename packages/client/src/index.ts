@@ -10,8 +10,14 @@ export { Indexer, type IndexFunction } from './indexer.ts';
 export type * from './informer.ts';
 export { InstanceRegistry, type Instance, type InstanceRegistryOptions } from './instance-registry.ts';
 export { newInstanceSlice, updatedSlice } from './instance-slice.ts';
-export { apiAccessFromFlags, followKubeconfig, KubeconfigError, loadKubeconfig } from './kubeconfig.ts';
-export { apiServersFlag, kubeconfigFlags } from './kubeconfig-flags.ts';
+export {
+  apiAccessFromFlags,
+  apiServersFlag,
+  followKubeconfig,
+  KubeconfigError,
+  kubeconfigFlags,
+  loadKubeconfig,
+} from './kubeconfig.ts';
 export {
   defaultLeaderElection,
   leaderElectionFlags,

@@ -1,10 +1,18 @@
-import { isGone, isNotFound, isStatusError, keyOf, type KubeObject, type Resource, type Stored } from '@naru/api';
+import {
+  apiVersionOf,
+  isGone,
+  isNotFound,
+  isStatusError,
+  keyOf,
+  type KubeObject,
+  type Resource,
+  type Stored,
+} from '@naru/api';
 import { backoffMs, realTime, type Clock, type Logger } from '@naru/component';
 import type { Client } from './client.ts';
 import { Indexer } from './indexer.ts';
 import type { Informer, InformerHandlers, InformerOptions } from './informer.ts';
 import { listAll } from './list-pages.ts';
-import { isConfirmedUnserved } from './served-resources.ts';
 
 export interface SharedInformerDependencies {
   readonly client: Client;
@@ -283,4 +291,36 @@ export class SharedInformer<T extends KubeObject> implements Informer<T> {
 export function withoutManagedFields<T extends KubeObject>(object: T): T {
   delete object.metadata.managedFields;
   return object;
+}
+
+interface GroupList {
+  readonly groups?: readonly { readonly versions: readonly { readonly groupVersion: string }[] }[];
+}
+
+interface ResourceList {
+  readonly resources?: readonly { readonly name: string }[];
+}
+
+/**
+ * Whether discovery confirms that the server lacks a resource. A 404 alone does not: it may come from a proxy whose API servers are
+ * down. Resolves with false if discovery fails.
+ */
+async function isConfirmedUnserved(
+  client: Client,
+  resource: Pick<Resource, 'group' | 'version' | 'resource'>,
+  options: { readonly signal: AbortSignal },
+): Promise<boolean> {
+  const apiVersion = apiVersionOf(resource);
+  try {
+    if (resource.group !== '') {
+      const { groups } = (await client.raw('GET', '/apis', options)) as GroupList;
+      if (groups === undefined) return false;
+      if (!groups.some(({ versions }) => versions.some((each) => each.groupVersion === apiVersion))) return true;
+    }
+    const path = `/${resource.group === '' ? 'api' : 'apis'}/${apiVersion}`;
+    const { resources } = (await client.raw('GET', path, options)) as ResourceList;
+    return resources?.every(({ name }) => name !== resource.resource) === true;
+  } catch {
+    return false;
+  }
 }

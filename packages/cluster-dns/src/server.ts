@@ -1,4 +1,5 @@
 import { setImmediate } from 'node:timers/promises';
+import { addonNames, type Service } from '@naru/api';
 import {
   InstanceRegistry,
   newInstanceSlice,
@@ -23,12 +24,14 @@ import { DnsServer } from './dns-server.ts';
 import { Forwarder } from './forwarder.ts';
 import { DnsMetrics } from './metrics.ts';
 import { dnsService, type ZoneOptions } from './plan/cluster-names.ts';
-import { dnsLabels, dnsPorts, MANAGED_BY, newDnsService } from './plan/publication.ts';
 import { Resolver } from './resolver.ts';
 
 /** How long a server that hands over to others waits for its TCP connections and forwarded queries. */
 const DRAIN_TIMEOUT_MS = 2000;
 const DRAIN_POLL_MS = 20;
+const MANAGED_BY = addonNames.dns.managedBy;
+const dnsLabels = { 'k8s-app': 'kube-dns' } as const;
+const DNS_PORT = 53;
 
 export interface DnsOptions {
   readonly api: RestClientOptions;
@@ -154,5 +157,23 @@ export async function start(options: DnsOptions, environment: Environment): Prom
     async [Symbol.asyncDispose]() {
       await started.disposeAsync();
     },
+  };
+}
+
+const dnsPorts = (port: number) => [
+  { name: 'dns', protocol: 'UDP', port },
+  { name: 'dns-tcp', protocol: 'TCP', port },
+];
+
+function newDnsService(clusterIP: string): Service {
+  return {
+    apiVersion: 'v1',
+    kind: 'Service',
+    metadata: {
+      ...dnsService,
+      // Tools discover the cluster DNS by these labels, which match upstream's manifests.
+      labels: { ...dnsLabels, 'kubernetes.io/cluster-service': 'true', 'kubernetes.io/name': 'CoreDNS' },
+    },
+    spec: { clusterIP, ports: dnsPorts(DNS_PORT) },
   };
 }

@@ -15,7 +15,7 @@ import {
   type Component,
   type Environment,
 } from '@naru/component';
-import { announcementTag, lowestBindablePort, writeNetworkPolicyState } from '@naru/node';
+import { allowPortCommand, announcementTag, lowestBindablePort, writeNetworkPolicyState } from '@naru/node';
 import { Registry } from 'prom-client';
 import { Announcer, type AnnounceOptions } from './announcer/announcer.ts';
 import { LanHost } from './announcer/lan-host.ts';
@@ -38,7 +38,6 @@ import { proxiedServices, Proxier, type ProxyMode } from './proxier.ts';
 import { ProxyHealth } from './proxy-health.ts';
 import { ServiceHealth } from './service-health.ts';
 import { ServiceWarnings } from './service-warnings.ts';
-import { explainBindFailure } from './userspace/bind-failure.ts';
 import { portsOf } from './userspace/node-port-claim.ts';
 import { UserspaceProxier } from './userspace/userspace-proxier.ts';
 
@@ -251,4 +250,15 @@ export async function start(options: ProxyOptions, environment: Environment): Pr
 function reservedPortsOf({ reservedPorts = [], api, healthz }: ProxyOptions): readonly number[] {
   // A URL without a port yields 0, which no Service has. Its 443 is more likely a remote API's than this host's.
   return [...reservedPorts, Number(URL.parse(api.server)?.port), healthz?.port ?? 0];
+}
+
+/** Why a Service's address could not be bound, and the remedy. `lowestPort` is the lowest that this process may bind. */
+export function explainBindFailure(error: NodeJS.ErrnoException, port: number, lowestPort: number): string {
+  if (error.code === 'EACCES' && port < lowestPort)
+    return `${error.message}. Ports below ${lowestPort} need root: give the Service a port of ${lowestPort} or above, or run \`${allowPortCommand(port)}\`; kube-proxy retries`;
+  if (error.code === 'EADDRINUSE')
+    return `${error.message}. Stop the process that uses the port, or change the Service's port; kube-proxy retries`;
+  if (error.code === 'EADDRNOTAVAIL')
+    return `${error.message}. The userspace mode serves only local addresses: add the address to this node, or use --proxy-mode=nftables`;
+  return error.message;
 }

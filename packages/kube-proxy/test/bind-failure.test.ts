@@ -1,5 +1,5 @@
 import t from 'tap';
-import { explainBindFailure } from '../src/userspace/bind-failure.ts';
+import { explainBindFailure } from '../src/server.ts';
 
 const failure = (code: string): Error => Object.assign(new Error(`listen ${code}`), { code });
 

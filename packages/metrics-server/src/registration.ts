@@ -9,12 +9,13 @@ import {
 } from '@naru/api';
 import { Controller, type Client, type Informer, type InformerFactory } from '@naru/client';
 import type { Clock, HostPort, Logger, Registry } from '@naru/component';
-import { withCertificate } from './plan/ca-bundle.ts';
 import { apiVersion } from './plan/usage.ts';
 
 export const serviceName = { namespace: 'kube-system', name: addonNames.metrics.service } as const;
 const [group = '', version = ''] = apiVersion.split('/');
 const apiServiceName = `${version}.${group}`;
+/** The most instances that can share an APIService. Beyond it, the oldest certificate is dropped, usually that of an ended process. */
+const CERTIFICATES_MAX = 16;
 
 interface RegistrationOptions {
   readonly client: Client;
@@ -118,4 +119,10 @@ export class Registration implements AsyncDisposable {
     } else if (!equalJson(apiService.spec, wanted))
       await client.update(apiServices, { ...apiService, spec: wanted }, { signal });
   }
+}
+
+/** The certificates of a PEM bundle, oldest first, with `certificate` appended unless it is one of them. */
+function withCertificate(bundle: string, certificate: string): readonly string[] {
+  const known: readonly string[] = bundle.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/gu) ?? [];
+  return known.includes(certificate.trim()) ? known : [...known, certificate.trim()].slice(-CERTIFICATES_MAX);
 }
