@@ -5,6 +5,7 @@ import { eventually, ProcessCluster } from '@naru/testkit';
 import t from 'tap';
 import { ControlClient } from '../../packages/naru/src/supervisor/control-client.ts';
 import { processStartTime } from '../../packages/naru/src/supervisor/process-table.ts';
+import { zombiesOf } from './zombies.ts';
 
 await using cluster = await ProcessCluster.start({ flags: ['--compact', '--nodes=1'] });
 const control = new ControlClient(cluster.dataDir);
@@ -44,8 +45,11 @@ await t.test('an acknowledged write survives SIGKILL', async (t) => {
 
 await t.test('an upgrade replaces the process, and the pod keeps running', async (t) => {
   const pid = await onlyPid();
+  const { supervisorPid } = await control.status();
   await cluster.naru('upgrade');
   await onlyPid(pid);
+  t.equal((await control.status()).supervisorPid, supervisorPid);
+  t.strictSame(await zombiesOf(supervisorPid), []);
   t.equal(await processStartTime(pid), undefined);
   t.ok(await processStartTime(podPid));
 });

@@ -10,6 +10,7 @@ import { ControlClient } from '../../packages/naru/src/supervisor/control-client
 import { processStartTime } from '../../packages/naru/src/supervisor/process-table.ts';
 import { nodePortOf } from './node-port.ts';
 import { underTraffic } from './steady-requests.ts';
+import { zombiesOf } from './zombies.ts';
 
 const hardening = [
   'apiserver.anonymous-auth=false',
@@ -94,7 +95,7 @@ await t.test('an adopted process that crashes is restarted', async (t) => {
   await eventually(async () => ![undefined, scheduler].includes((await pids())['scheduler']), { deadlineMs: 60_000 });
   t.match(
     (await client.status()).processes.find(({ name }) => name === 'scheduler'),
-    { restarts: 1 },
+    { restarts: 1, exit: 'SIGKILL' },
   );
 });
 
@@ -129,6 +130,14 @@ await t.test('a repeated upgrade restarts every process without a failed request
   );
   t.match(output, /all \d+ processes run \d+\.\d+/u);
   for (const pid of old) t.equal(await processStartTime(pid), undefined);
+  t.equal(await podPid(), firstPodPid);
+});
+
+await t.test('an upgrade keeps the PID of the supervisor, and leaves no zombies', async (t) => {
+  const { supervisorPid } = await client.status();
+  await cluster.naru('upgrade');
+  t.match(await client.status(), { supervisorPid, ready: true, dashboardUrl: String });
+  t.strictSame(await zombiesOf(supervisorPid), []);
   t.equal(await podPid(), firstPodPid);
 });
 

@@ -9,6 +9,7 @@ import { BUSYBOX_IMAGE as image, loadBusybox } from '../containers/busybox-image
 import { startMachines } from '../containers/machines.ts';
 import { ensureRelease } from '../e2e/release.ts';
 import { underTraffic } from '../e2e/steady-requests.ts';
+import { zombiesOf } from '../e2e/zombies.ts';
 
 await requireContainerd(t);
 const release = await ensureRelease('3c4077a');
@@ -82,6 +83,8 @@ async function upgradeAll(test: Test, targets: readonly string[], from: RegExp):
         [old.length, []],
         `${machine}: all are new`,
       );
+      const { supervisorPid } = await new ControlClient(machines.dataDirOf(machine)).status();
+      test.strictSame(await zombiesOf(supervisorPid), [], `${machine}: no zombies`);
     }
   };
   const inWorker = ['nsenter', `--net=/run/netns/${machines.namespaceOf('worker')}`];

@@ -15,6 +15,7 @@ import { quorumOf } from '../store/store-status.ts';
 import { componentCommand, componentEnvironment } from '../supervisor/component-command.ts';
 import { ControlClient } from '../supervisor/control-client.ts';
 import { ControlServer, type ReadyServices } from '../supervisor/control-server.ts';
+import { isAfterHandover, reapCompactCluster } from '../supervisor/handover.ts';
 import type { Prepare } from '../supervisor/managed-process.ts';
 import { findLeftovers, killLeftovers } from '../supervisor/process-table.ts';
 import { Supervisor, type ClusterStatus, type Probe } from '../supervisor/supervisor.ts';
@@ -199,17 +200,20 @@ export async function supervise(
   // The control server outlives the processes, because `naru down` uses it to follow and shorten the shutdown.
   await using control = new ControlServer({ supervisor, dataDir, env: context.env, onStop: () => stop.abort() });
   await using _processes = supervisor;
+  const self = { program: [process.execPath, commandFile], args: ['up', ...context.argv] };
+  await reapCompactCluster(dataDir, self, { env: context.env, signal: stop.signal });
   const adopted = await findLeftovers(dataDir);
+  const hasPods = adopted.length > 0 || isAfterHandover(context.env);
   if (adopted.length > 0) print(`adopting ${adopted.length} running processes`);
   await supervisor.adopt(adopted);
-  const status = await serve(adopted.length === 0 ? options : withoutFailure(options), {
+  const status = await serve(hasPods ? withoutFailure(options) : options, {
     supervisor,
     control,
     stop,
     print,
     env: context.env,
   }).catch(async (error: unknown) => {
-    if (adopted.length > 0 && !stop.signal.aborted) await supervisor.abandon();
+    if (hasPods && !stop.signal.aborted) await supervisor.abandon();
     throw error;
   });
   if (context.signal.aborted && context.stdout.isTTY === true) print(SECOND_CTRL_C);

@@ -15,7 +15,7 @@ import { ControlClient } from '../supervisor/control-client.ts';
 import { killSupervisor, serviceOf } from '../supervisor/earlier-supervisor.ts';
 import { HealthProbe } from '../supervisor/health.ts';
 import type { ProcessStatus } from '../supervisor/managed-process.ts';
-import { findLeftovers, processStartTime } from '../supervisor/process-table.ts';
+import { findLeftovers, processStartTime, zombieStatus } from '../supervisor/process-table.ts';
 import type { ClusterStatus } from '../supervisor/supervisor.ts';
 import { findUnit } from '../systemd/installed-unit.ts';
 import { describeCluster, files, type Role } from '../topology.ts';
@@ -198,6 +198,19 @@ async function restartAll(upgrade: Upgrade, status: ClusterStatus, unhealthy: re
   }
 }
 
+/** The supervisor cannot reap the processes that it started before its handover, but the shell of another handover does. */
+async function reapZombies(upgrade: Upgrade, replaced: readonly ProcessStatus[]): Promise<void> {
+  const { client, timeoutMs } = upgrade;
+  const before = await client.status();
+  if (replaced.every(({ pid }) => pid === undefined || zombieStatus(before.supervisorPid, pid) === undefined)) return;
+  let { ready } = await replaceSupervisor(upgrade, before);
+  // The dashboard starts once the supervisor is ready.
+  for (const deadline = performance.now() + timeoutMs; before.ready && !ready && performance.now() < deadline;) {
+    await delay(POLL_MS);
+    ({ ready } = await client.status());
+  }
+}
+
 async function upgradeMachine(context: CommandContext): Promise<number> {
   const { words, flags } = splitArguments(context.argv);
   if (words.length > 0) throw new UsageError(`usage: ${upgradeCommand.usage}`);
@@ -253,6 +266,7 @@ async function upgradeMachine(context: CommandContext): Promise<number> {
     status,
     unhealthy.map(({ name }) => name),
   );
+  await reapZombies(upgrade, [...(before?.processes ?? []), ...status.processes]);
   context.print(`all ${status.processes.length} processes run ${status.version}`);
   return 0;
 }
@@ -263,7 +277,8 @@ export const upgradeCommand: Command = {
 
 The supervisor is replaced next. Then the store members, the API servers, the controllers and the nodes'
 processes restart one at a time, each after the previous one is healthy. The command stops at the first
-process that does not become healthy, and can be run again.
+process that does not become healthy, and can be run again. Finally, the supervisor restarts once more to
+reap the old processes.
 
 Run it on one machine at a time: on the control-plane machines first, then on the workers.`,
   usage: 'naru upgrade [flags]',

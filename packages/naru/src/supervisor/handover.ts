@@ -2,6 +2,9 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { RefusedError } from '../errors.ts';
+import { COMPACT } from './compact-process.ts';
+import { adoptedHandle, STOP_GRACE_MS, terminate } from './process-handle.ts';
+import { findLeftovers, isChildOf } from './process-table.ts';
 
 /** The body of `POST /handover`. The new version writes it, and all earlier ones must understand it. */
 export interface Successor {
@@ -11,9 +14,11 @@ export interface Successor {
 }
 
 const VERSION_TIMEOUT_MS = 50_000;
+/** The environment variable that holds the PID of a supervisor after its handover. */
+const HANDOVER_PID = 'NARU_HANDOVER_PID';
 
 /**
- * Node cannot reap the children from before an exec. The shell reaps those of the previous handover while it waits for `pwd`, which
+ * Node cannot reap the children from before an exec. The shell reaps those that have exited while it waits for `pwd`, which
  * fails if the installation of the new version has deleted the working directory.
  */
 const SCRIPT = 'env pwd -P >/dev/null 2>&1 || cd /; exec "$@"';
@@ -36,5 +41,27 @@ export async function checkSuccessor({ program }: Successor, env: NodeJS.Process
 
 /** Does not return. */
 export function execSuccessor({ program, args }: Successor, env: NodeJS.ProcessEnv): void {
-  process.execve?.('/bin/sh', ['sh', '-c', SCRIPT, 'sh', ...program, ...args], env);
+  const marked = { ...env, [HANDOVER_PID]: String(process.pid) };
+  process.execve?.('/bin/sh', ['sh', '-c', SCRIPT, 'sh', ...program, ...args], marked);
+}
+
+/** Whether this process has replaced a supervisor, whose pods may be running although none of its processes is. */
+export const isAfterHandover = (env: NodeJS.ProcessEnv): boolean => env[HANDOVER_PID] === String(process.pid);
+
+/**
+ * After the handover of a compact cluster, stops its processes and execs `self` to reap them. A handover at the end of the upgrade
+ * would restart the compact process a second time. Returns in every other case, and if `signal` aborts.
+ */
+export async function reapCompactCluster(
+  dataDir: string,
+  self: Successor,
+  { env, signal }: { readonly env: NodeJS.ProcessEnv; readonly signal: AbortSignal },
+): Promise<void> {
+  const records = await findLeftovers(dataDir);
+  const compact = records.find(({ name }) => name === COMPACT);
+  if (compact === undefined || !isChildOf(process.pid, compact.pid)) return;
+  // The table lists a node's containerd before its kubelet. The API stops last, which keeps its outage short.
+  for (const each of [...records.filter((record) => record !== compact).toReversed(), compact])
+    await terminate(adoptedHandle(each), STOP_GRACE_MS);
+  if (!signal.aborted) execSuccessor(self, env);
 }

@@ -1,7 +1,8 @@
 /** A running process: a child of this supervisor, or one that it has adopted from an earlier supervisor. */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
-import { isRunning, signalProcess, type ProcessRecord } from './process-table.ts';
+import { constants } from 'node:os';
+import { isRunning, signalProcess, zombieStatus, type ProcessRecord } from './process-table.ts';
 
 export interface ProcessHandle {
   /** Undefined if the process could not be spawned. */
@@ -14,6 +15,8 @@ export interface ProcessHandle {
   unref(): void;
 }
 
+/** How long a process may take to exit after SIGTERM. */
+export const STOP_GRACE_MS = 10_000;
 const IDLE_POLL_MS = 500;
 const EXITING_POLL_MS = 20;
 
@@ -52,13 +55,19 @@ export function childHandle(child: ChildProcess): ProcessHandle {
   };
 }
 
-/** Node can wait only for processes that it has spawned, so an adopted one is polled, and its exit status is unknown. */
+function describeWaitStatus(status: number | undefined): string {
+  if (status === undefined) return 'exit status unknown';
+  const signal = Object.entries(constants.signals).find(([, number]) => number === (status & 0x7f));
+  return signal?.[0] ?? `exit status ${status >> 8}`;
+}
+
+/** Node can wait only for processes that it has spawned, so an adopted one is polled. Its exit status is known only after a handover. */
 export function adoptedHandle(record: ProcessRecord): ProcessHandle {
   const { promise: exited, resolve } = Promise.withResolvers<string>();
   const poll = (): void => {
     if (isRunning(record)) return;
     clearInterval(timer);
-    resolve('exit status unknown');
+    resolve(describeWaitStatus(zombieStatus(process.pid, record.pid)));
   };
   let timer = setInterval(poll, IDLE_POLL_MS);
   return {

@@ -16,8 +16,8 @@ export interface ProcessRecord {
 const KILL_POLL_MS = 20;
 const KILL_TIMEOUT_MS = 5_000;
 
-/** The fields of /proc/PID/stat from the third on; undefined when there is no such process, or only a zombie. */
-function processStat(pid: number): readonly string[] | undefined {
+/** The fields of /proc/PID/stat from the third on; undefined when there is no such process. */
+function readStat(pid: number): readonly string[] | undefined {
   let line: string;
   try {
     line = readFileSync(`/proc/${pid}/stat`, 'utf8');
@@ -25,9 +25,14 @@ function processStat(pid: number): readonly string[] | undefined {
     return undefined;
   }
   // The command name, in parentheses, may hold spaces and parentheses.
-  const fields = line.slice(line.lastIndexOf(')') + 2).split(' ');
+  return line.slice(line.lastIndexOf(')') + 2).split(' ');
+}
+
+/** Like `readStat`, but undefined for a zombie too. */
+function processStat(pid: number): readonly string[] | undefined {
+  const fields = readStat(pid);
   // The main thread becomes a zombie first. The sockets and file locks are released when the other threads have exited.
-  return fields[0] === 'Z' && Number(fields[17]) <= 1 ? undefined : fields;
+  return fields?.[0] === 'Z' && Number(fields[17]) <= 1 ? undefined : fields;
 }
 
 function startTimeOf(pid: number): string | undefined {
@@ -41,6 +46,15 @@ export async function processStartTime(pid: number): Promise<string | undefined>
 }
 
 export const isRunning = ({ pid, startTime }: ProcessRecord): boolean => startTimeOf(pid) === startTime;
+
+/** Also true for a zombie. */
+export const isChildOf = (parent: number, pid: number): boolean => readStat(pid)?.[1] === String(parent);
+
+/** The status that waitpid(2) would report, if the process is a zombie and a child of `parent`. */
+export function zombieStatus(parent: number, pid: number): number | undefined {
+  const fields = readStat(pid);
+  return fields?.[0] === 'Z' && fields[1] === String(parent) ? Number(fields[49]) : undefined;
+}
 
 /** Whether the process is stopped by SIGSTOP. */
 export const isPaused = (pid: number): boolean => processStat(pid)?.[0] === 'T';

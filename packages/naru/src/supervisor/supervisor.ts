@@ -11,7 +11,7 @@ import { processCommand, type ComponentCommand } from './component-command.ts';
 import { isListening } from './health.ts';
 import { ManagedProcess, type Prepare, type ProcessStatus } from './managed-process.ts';
 import { NodeCleanup } from './node-cleanup.ts';
-import { adoptedHandle, terminate } from './process-handle.ts';
+import { adoptedHandle, STOP_GRACE_MS, terminate } from './process-handle.ts';
 import { processStartTime, writeProcessTable, type ProcessRecord } from './process-table.ts';
 import { carriesTraffic, overlapProcess, replaceProcess } from './replace-process.ts';
 import { sharedPortArgs } from './shared-port.ts';
@@ -78,7 +78,6 @@ const LISTEN_POLL_MS = 25;
 const LISTEN_WAIT_MS = 3000;
 /** How long an otherwise ready cluster waits for store members that are still starting or being replaced. */
 export const MEMBER_GRACE_MS = 15_000;
-const STOP_GRACE_MS = 10_000;
 /** How long `restart` keeps the old process while the new one is not ready, for example because the API is down. */
 const RESTART_OVERLAP_MS = 20_000;
 /**
