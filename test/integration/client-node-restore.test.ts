@@ -115,6 +115,17 @@ await t.test('informers follow restores by ordinary events', async (t) => {
   t.equal((await cluster.list('Ferry')).length, 2);
 });
 
+await t.test('an Event can be created right after a restore has removed another', async (t) => {
+  const record = async (name: string): Promise<unknown> => {
+    const involvedObject = { kind: 'Pod', namespace: 'default', name: 'web' };
+    return await core.createNamespacedEvent({ namespace: 'default', body: { metadata: { name }, involvedObject } });
+  };
+  const snapshot = await cluster.snapshot();
+  await record('recorded');
+  await cluster.restore(snapshot);
+  await t.resolves(record('recorded'));
+});
+
 await t.test('restore() takes only snapshots of its own cluster', async (t) => {
   await using other = await startCluster({ nodes: 0 });
   await t.rejects(other.restore(empty), /belongs to another cluster/u);

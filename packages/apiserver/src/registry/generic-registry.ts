@@ -115,8 +115,8 @@ export interface GenericRegistryOptions {
   readonly enabledGates?: readonly string[] | undefined;
   readonly random: () => number;
   readonly uuid: () => string;
-  /** Returns the etcd lease to attach to objects of kinds with a TTL. */
-  readonly lease?: (() => Promise<bigint>) | undefined;
+  /** For kinds with a TTL: runs a write with the etcd lease to attach to the object. */
+  readonly withLease?: ((write: (lease: bigint) => Promise<WriteResult>) => Promise<WriteResult>) | undefined;
 }
 
 export class GenericRegistry {
@@ -223,7 +223,7 @@ export class GenericRegistry {
       return { ...dry, bytes: Buffer.from(JSON.stringify(dry.object)) };
     }
     const { result, value } = await this.#write({ object, toStore, transition }, context, async (bytes) =>
-      this.store.create(key, bytes, { lease: await this.#options.lease?.() }),
+      this.#withLease(async (lease) => await this.store.create(key, bytes, { lease })),
     );
     if (!result.succeeded) {
       if (mayRetry) return undefined;
@@ -274,6 +274,10 @@ export class GenericRegistry {
     const stored = await this.#fromStored(decodeObject(value, revision ?? 0));
     if (revision === undefined) delete stored.metadata.resourceVersion;
     return { object: stored, bytes: Buffer.from(JSON.stringify(stored)) };
+  }
+
+  async #withLease(write: (lease?: bigint) => Promise<WriteResult>): Promise<WriteResult> {
+    return await (this.#options.withLease?.(write) ?? write());
   }
 
   /**
@@ -381,7 +385,7 @@ export class GenericRegistry {
     const { result, value } = await this.#write({ object, toStore, transition }, context, async (bytes) =>
       remove
         ? this.store.delete(key, stored.modRevision)
-        : this.store.update(key, stored.modRevision, bytes, { lease: await this.#options.lease?.() }),
+        : this.#withLease(async (lease) => await this.store.update(key, stored.modRevision, bytes, { lease })),
     );
     if (!result.succeeded) return { current: result.current };
     if (!remove) return { ...(await this.#written(object, value, result.revision)), effect: 'updated' };

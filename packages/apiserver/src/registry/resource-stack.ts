@@ -77,10 +77,12 @@ export class ResourceStack {
         this.feed.add(cache);
       }
       const expires = resource === events || resource === eventsEvents;
-      const lease = expires ? async (): Promise<bigint> => await leases.leaseFor(eventTtlSeconds) : undefined;
+      const withLease: GenericRegistryOptions['withLease'] = expires
+        ? async (write) => await leases.withLease(eventTtlSeconds, write)
+        : undefined;
       this.#registries.set(
         resource,
-        this.newRegistry(registration, cache, { lease, equivalents: builtInEquivalents(resource) }),
+        this.newRegistry(registration, cache, { withLease, equivalents: builtInEquivalents(resource) }),
       );
     }
   }
@@ -98,7 +100,7 @@ export class ResourceStack {
   newRegistry(
     registration: ResourceRegistration,
     cache: WatchCache,
-    own: Pick<GenericRegistryOptions, 'hooks' | 'lease' | 'storageVersion' | 'equivalents' | 'versions'>,
+    own: Pick<GenericRegistryOptions, 'hooks' | 'withLease' | 'storageVersion' | 'equivalents' | 'versions'>,
   ): GenericRegistry {
     const { hooksOf, enabledGates, random, uuid } = this.#options;
     return new GenericRegistry({

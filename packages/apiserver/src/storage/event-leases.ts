@@ -1,3 +1,4 @@
+import { isEtcdError } from '@naru/etcd';
 import type { EtcdClient } from '@naru/etcd-client';
 
 /** Maximum objects per lease, so that its expiry does not delete too many keys in one step. */
@@ -18,8 +19,22 @@ export class EventLeases {
     this.#monotonic = monotonic;
   }
 
-  /** Returns a lease that expires in `ttlSeconds` or up to a minute later. */
-  async leaseFor(ttlSeconds: number): Promise<bigint> {
+  /**
+   * Calls `write` with a lease that expires in `ttlSeconds` or up to a minute later. The store loses a lease when it is revoked or
+   * an older backup is restored. It then refuses the write without applying it, so the write is repeated once with a new lease.
+   */
+  async withLease<T>(ttlSeconds: number, write: (lease: bigint) => Promise<T>): Promise<T> {
+    const id = this.#leaseFor(ttlSeconds);
+    try {
+      return await write(await id);
+    } catch (error) {
+      if (!isEtcdError(error, 'leaseNotFound')) throw error;
+      this.#discard(id);
+      return await write(await this.#leaseFor(ttlSeconds));
+    }
+  }
+
+  #leaseFor(ttlSeconds: number): Promise<bigint> {
     const now = this.#monotonic();
     const lease = this.#lease;
     if (
@@ -29,15 +44,16 @@ export class EventLeases {
       lease.objects < OBJECTS_PER_LEASE_MAX
     ) {
       lease.objects++;
-      return await lease.id;
+      return lease.id;
     }
     const id = this.#client.leaseGrant({ ttl: ttlSeconds + REUSE_MS / 1000 }).then((response) => response.id);
     this.#lease = { id, ttlSeconds, until: now + REUSE_MS, objects: 1 };
-    try {
-      return await id;
-    } catch (error) {
-      this.#lease = undefined;
-      throw error;
-    }
+    id.catch(() => this.#discard(id));
+    return id;
+  }
+
+  /** Stops reusing a lease, unless a concurrent write has already replaced it. */
+  #discard(id: Promise<bigint>): void {
+    if (this.#lease?.id === id) this.#lease = undefined;
   }
 }
