@@ -432,7 +432,8 @@ export class Kubelet implements AsyncDisposable, Suspendable {
       .catch((error: unknown) => this.#options.logger.warn({ err: error }, 'failed to update node status'));
   }
 
-  #onNode(node: Node): void {
+  #onNode(node: Stored<Node>): void {
+    this.#parts.observeNode?.(node);
     const podCIDR = this.#options.podCIDR ?? node.spec?.podCIDR;
     if (podCIDR === undefined || podCIDR === '' || podCIDR === this.#podCIDR) return;
     this.#setPodCIDR(podCIDR);

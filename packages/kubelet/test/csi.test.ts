@@ -341,7 +341,9 @@ await t.test('registering a driver updates the Node and CSINode, and removing it
   await using client = new RestClient(api.access);
   await client.create(nodes, { apiVersion: 'v1', kind: 'Node', metadata: { name: 'n1', labels: { a: 'b' } } });
   const registry = join(dir, 'plugins_registry');
-  const drivers = new CsiDrivers(new CsiNodeRecord({ client, nodeName: 'n1' }));
+  const drivers = new CsiDrivers(
+    new CsiNodeRecord({ client, nodeName: 'n1', clock: systemClock, logger: silentLogger() }),
+  );
   const stop = new AbortController();
   t.teardown(() => stop.abort());
   const watcher = new PluginWatcher({

@@ -74,7 +74,8 @@ export function createHostParts(
       for (const uid of uids) wake(uid);
     },
   });
-  const drivers = new CsiDrivers(new CsiNodeRecord({ client, nodeName }));
+  const csiNode = new CsiNodeRecord({ client, nodeName, clock, logger });
+  const drivers = new CsiDrivers(csiNode);
   const localVolumes = new LocalVolumes(join(rootDir, LOCAL_VOLUMES_DIRECTORY));
   const volumes = new VolumeManager({
     rootDir,
@@ -172,7 +173,9 @@ export function createHostParts(
           logs: podLogDir(directories.pods, pod),
         }),
     },
+    observeNode: (observed) => csiNode.observeNode(observed),
     start() {
+      csiNode.start(signal);
       const handlers = { CSIPlugin: drivers, DevicePlugin: devices };
       new PluginWatcher({ dir: join(rootDir, 'plugins_registry'), handlers, nodePaths, clock, logger, signal }).start();
       if (isolates) new LogLinks({ runtime, directories, clock, logger, signal }).start();

@@ -1,4 +1,4 @@
-import type { Node, Service } from '@naru/api';
+import type { Node, Service, Stored } from '@naru/api';
 import type { Client, Lister } from '@naru/client';
 import type { Environment } from '@naru/component';
 import type { Registry } from 'prom-client';
@@ -33,6 +33,8 @@ export interface RuntimeParts extends AsyncDisposable {
   readonly devices?: Pick<DeviceManager, 'start' | 'counts'>;
   /** The measurements that eviction needs. Absent if pods use none of the machine's resources. */
   readonly eviction?: Pick<EvictionManagerOptions, 'observe' | 'storage'>;
+  /** Called when the kubelet's Node is added or updated. */
+  observeNode?(node: Stored<Node>): void;
   /** Starts the background loops, which end with the kubelet's signal. */
   start?(): void;
 }

@@ -9,7 +9,8 @@ import {
   type Node,
   type Stored,
 } from '@naru/api';
-import type { Client } from '@naru/client';
+import { Controller, type Client } from '@naru/client';
+import type { Clock, Logger } from '@naru/component';
 import type { CsiNodeInfo } from './csi-driver.ts';
 
 const NODE_ID_ANNOTATION = 'csi.volume.kubernetes.io/nodeid';
@@ -18,18 +19,75 @@ const ATTEMPTS = 5;
 
 type Driver = CSINode['spec']['drivers'][number];
 
-/** Records this node's CSI drivers in the API: the CSINode object, and the Node's node-id annotation and topology labels. */
+interface CsiNodeRecordOptions {
+  readonly client: Client;
+  readonly nodeName: string;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/**
+ * Records this node's CSI drivers in the API: the CSINode object, and the Node's node-id annotation and topology labels. All of
+ * them are lost with the Node, so the drivers are recorded again for each new Node. Upstream does that only at its next start.
+ */
 export class CsiNodeRecord {
   readonly #client: Client;
   readonly #nodeName: string;
+  readonly #installed = new Map<string, CsiNodeInfo>();
+  /** Records the driver that a key names again. */
+  readonly #reinstaller: Controller;
+  #nodeUid: string | undefined;
+  #lastWrite: Promise<unknown> = Promise.resolve();
 
-  constructor(options: { readonly client: Client; readonly nodeName: string }) {
-    this.#client = options.client;
-    this.#nodeName = options.nodeName;
+  constructor({ client, nodeName, clock, logger }: CsiNodeRecordOptions) {
+    this.#client = client;
+    this.#nodeName = nodeName;
+    const reconcile = async (name: string): Promise<void> =>
+      await this.#inTurn(async () => {
+        const info = this.#installed.get(name);
+        if (info !== undefined) await this.#record(name, info);
+      });
+    this.#reinstaller = new Controller({ name: 'csi_node', clock, logger, reconcile });
+  }
+
+  start(signal: AbortSignal): void {
+    this.#reinstaller.start(signal);
+  }
+
+  /** Records the drivers again if the Node is a new one. */
+  observeNode({ metadata: { uid } }: Stored<Node>): void {
+    if (uid === this.#nodeUid) return;
+    this.#nodeUid = uid;
+    // An install in progress may have written to the previous Node.
+    void this.#lastWrite.then(() => {
+      for (const name of this.#installed.keys()) this.#reinstaller.queue.add(name);
+    });
   }
 
   /** Records a registered driver. @throws Error if its topology conflicts with an existing Node label */
   async install(name: string, info: CsiNodeInfo): Promise<void> {
+    await this.#inTurn(async () => {
+      await this.#record(name, info);
+      this.#installed.set(name, info);
+    });
+  }
+
+  async uninstall(name: string): Promise<void> {
+    await this.#inTurn(async () => {
+      this.#installed.delete(name);
+      const node = await this.#updateNode(({ metadata }) => withNodeId(metadata, name, undefined));
+      await this.#updateDrivers(node, (drivers) => drivers.filter((each) => each.name !== name));
+    });
+  }
+
+  /** Serializes writes, so that recording a driver again cannot undo its removal. */
+  async #inTurn(write: () => Promise<void>): Promise<void> {
+    const done = this.#lastWrite.then(write);
+    this.#lastWrite = done.catch(() => {});
+    await done;
+  }
+
+  async #record(name: string, info: CsiNodeInfo): Promise<void> {
     const segments = info.accessibleTopology?.segments ?? {};
     const node = await this.#updateNode((current) => {
       for (const [key, value] of Object.entries(segments)) {
@@ -60,11 +118,6 @@ export class CsiNodeRecord {
     await this.#updateDrivers(node, (drivers) => [...drivers.filter((each) => each.name !== name), driver]);
   }
 
-  async uninstall(name: string): Promise<void> {
-    const node = await this.#updateNode(({ metadata }) => withNodeId(metadata, name, undefined));
-    await this.#updateDrivers(node, (drivers) => drivers.filter((each) => each.name !== name));
-  }
-
   async #updateNode(change: (node: Stored<Node>) => Node['metadata']): Promise<Stored<Node>> {
     return await retryOnConflict(async () => {
       const node = await this.#client.get(nodes, this.#nodeName);
@@ -80,9 +133,12 @@ export class CsiNodeRecord {
         if (isNotFound(error)) return undefined;
         throw error;
       });
-      const drivers = change(present?.spec.drivers ?? []);
+      // The CSINode of a previous Node is taken over, or the garbage collector would delete it. Its entries are outdated.
+      const { uid } = node.metadata;
+      const isOwned = present?.metadata.ownerReferences?.some((owner) => owner.uid === uid) === true;
+      const drivers = change(isOwned ? (present.spec.drivers ?? []) : []);
+      const ownerReferences = [{ apiVersion: 'v1', kind: 'Node', name, uid }];
       if (present === undefined) {
-        const ownerReferences = [{ apiVersion: 'v1', kind: 'Node', name, uid: node.metadata.uid }];
         const metadata = { name, ownerReferences };
         await this.#client.create(csiNodes, {
           apiVersion: 'storage.k8s.io/v1',
@@ -90,6 +146,9 @@ export class CsiNodeRecord {
           metadata,
           spec: { drivers },
         });
+      } else if (!isOwned) {
+        const metadata = { ...present.metadata, ownerReferences };
+        await this.#client.update(csiNodes, { ...present, metadata, spec: { drivers } });
       } else if (!equalJson(drivers, present.spec.drivers ?? []))
         await this.#client.update(csiNodes, { ...present, spec: { drivers } });
     });
