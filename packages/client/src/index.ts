@@ -30,7 +30,12 @@ export { RestClient, type RestClientOptions } from './rest-client.ts';
 export { serveSecurely, type SecureServingOptions } from './secure-serving.ts';
 export { healthServingOf, secureServingFlags } from './secure-serving-flags.ts';
 export { ServicePublisher } from './service-publisher.ts';
-export { SharedInformer, withoutManagedFields, type SharedInformerDependencies } from './shared-informer.ts';
+export {
+  isUnserved,
+  SharedInformer,
+  withoutManagedFields,
+  type SharedInformerDependencies,
+} from './shared-informer.ts';
 export { SharedInformerFactory } from './shared-informer-factory.ts';
 export {
   /** @deprecated Import it from `@naru/component`. */

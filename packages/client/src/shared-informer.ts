@@ -22,6 +22,8 @@ export interface SharedInformerDependencies {
   readonly random?: () => number;
   /** Applied to every received object, before an informer's own `transform`. */
   readonly transform?: <T extends KubeObject>(object: T) => T;
+  /** Called when a list or watch gets a 404 for the resource, whose version may no longer be served. */
+  readonly onUnserved?: () => void;
 }
 
 /** Minimum watch timeout. Each watch picks a random value up to twice this, so that watches do not all restart together. */
@@ -34,7 +36,7 @@ const backoff = { baseMs: 100, factor: 1.5, maxMs: 15_000, jitter: 0.5 };
 const UNSERVED_RETRY_MS = 30_000;
 
 /** Whether the error is a 404 for the resource itself rather than for one object. */
-function isUnserved(error: unknown): boolean {
+export function isUnserved(error: unknown): boolean {
   return isNotFound(error) && isStatusError(error) && (error.status.details?.name ?? '') === '';
 }
 
@@ -147,6 +149,7 @@ export class SharedInformer<T extends KubeObject> implements Informer<T> {
       } catch (error) {
         if (signal.aborted) break;
         const gone = isGone(error);
+        if (isUnserved(error)) this.#dependencies.onUnserved?.();
         if (!this.#hasSynced && isUnserved(error) && (await isConfirmedUnserved(client, this.resource, { signal })))
           this.#markSyncedEmpty();
         // The watch has missed events, so relist and diff against the cache. Request the latest resourceVersion, because a list

@@ -1,6 +1,15 @@
 // Controllers that watch discovered resources must not take "not discovered" or "not listed" for "no objects".
 import t from 'tap';
-import { configMaps, customResourceDefinitions, resourceQuotas, type KubeObject, type Resource } from '@naru/api';
+import {
+  apiServices,
+  configMaps,
+  customResourceDefinitions,
+  resourceQuotas,
+  type KubeObject,
+  type OwnerReference,
+  type Resource,
+  type Stored,
+} from '@naru/api';
 import type { FakeApiServer } from '@naru/testkit';
 import { discover } from '../src/discovery.ts';
 import { GarbageCollector } from '../src/garbage-collector/garbage-collector.ts';
@@ -100,4 +109,92 @@ await t.test("discovery finds resources that are missing from their group's pref
     found.resources.map(({ resource, version }) => `${resource} ${version}`),
     ['widgets v1', 'gadgets v1alpha1'],
   );
+});
+
+/** Serves widgets only in `version`, and answers requests for another version as an API server does. */
+function serveVersion(server: FakeApiServer, version: string): Resource {
+  const served = { ...widgets, version };
+  serveDiscovery(server, [configMaps, apiServices, served]);
+  const discovery = server.reactor;
+  server.reactor = (request, response) =>
+    request.path.startsWith('/apis/example.com/') && !request.path.startsWith(`/apis/example.com/${version}`)
+      ? response.writeHead(404).end('404 page not found').writableEnded
+      : discovery?.(request, response) === true;
+  return served;
+}
+
+const referenceTo = ({ apiVersion, kind, metadata: { name, uid } }: Stored): OwnerReference[] => [
+  { apiVersion, kind, name, uid, blockOwnerDeletion: true },
+];
+
+async function configMapsLeft(running: Running): Promise<readonly string[]> {
+  await running.clock.advance(120_000);
+  return (await running.client.list(configMaps)).items.map(({ metadata }) => metadata.name);
+}
+
+const startCollector = async (prepare: (server: FakeApiServer) => unknown): Promise<Running> =>
+  await Running.start((context) => [new GarbageCollector(context)], {}, prepare);
+
+await t.test('a 404 for a version that is no longer served does not prove that an owner is absent', async (t) => {
+  await using running = await startCollector((server) => serveVersion(server, 'v1'));
+  const owner = await create(running, serveVersion(running.server, 'v2'), { name: 'owner' });
+  const absent = { apiVersion: 'v1', kind: 'ConfigMap', name: 'absent', uid: 'absent' };
+  await create(running, configMaps, { name: 'dependent', ownerReferences: [absent, ...referenceTo(owner)] });
+  t.same(await configMapsLeft(running), ['dependent']);
+  t.same(
+    (await running.client.get(configMaps, 'dependent', { namespace })).metadata.ownerReferences,
+    referenceTo(owner),
+  );
+});
+
+await t.test('objects that are deleted between the watches of two versions are noticed', async (t) => {
+  await using running = await startCollector((server) => serveVersion(server, 'v1'));
+  const { client, server } = running;
+  const owner = await create(running, widgets, { name: 'owner' });
+  await create(running, configMaps, { name: 'dependent', ownerReferences: referenceTo(owner) });
+  const blocked = await create(running, configMaps, { name: 'blocked', finalizers: ['foregroundDeletion'] });
+  const finalizers = ['example.com/hold'];
+  await create(running, widgets, { name: 'blocker', finalizers, ownerReferences: referenceTo(blocked) });
+  await client.delete(configMaps, 'blocked', { namespace });
+  t.same((await configMapsLeft(running)).toSorted(), ['blocked', 'dependent']);
+
+  // The fake server stores each version separately, so v2 has neither widget.
+  serveVersion(server, 'v2');
+  server.endWatches();
+  t.same(await configMapsLeft(running), []);
+});
+
+await t.test("the garbage collector watches the resources of a new APIService's server", async (t) => {
+  await using running = await startCollector((server) => serveDiscovery(server, [configMaps, apiServices]));
+  const { client, server } = running;
+  serveVersion(server, 'v1');
+  await create(running, apiServices, { name: 'v1.example.com' });
+  const ownerReferences = referenceTo(await create(running, configMaps, { name: 'owner' }));
+  await create(running, widgets, { name: 'dependent', ownerReferences });
+  await client.delete(configMaps, 'owner', { namespace });
+  await running.clock.advance(60_000);
+  t.same((await client.list(widgets)).items, []);
+});
+
+await t.test('a slow discovery does not stop the watch of a resource that a later one has found', async (t) => {
+  await using running = await startCollector((server) => serveDiscovery(server, [configMaps]));
+  const { client, clock, server } = running;
+  const held = Promise.withResolvers<() => void>();
+  server.reactor = ({ path }, response) => {
+    if (path !== '/apis') return false;
+    held.resolve(() => response.writeHead(200, { 'content-type': 'application/json' }).end('{"groups":[]}'));
+    return true;
+  };
+  await create(running, customResourceDefinitions, { name: 'gadgets.example.org' });
+  await clock.advance(1000);
+  const answer = await held.promise;
+  serveVersion(server, 'v1');
+  await create(running, customResourceDefinitions, { name: 'widgets.example.com' });
+  await clock.advance(1000);
+  answer();
+  await clock.settle();
+  const ownerReferences = [{ apiVersion: 'v1', kind: 'ConfigMap', name: 'absent', uid: 'absent' }];
+  await create(running, widgets, { name: 'dependent', ownerReferences });
+  await clock.advance(60_000);
+  t.same((await client.list(widgets)).items, []);
 });

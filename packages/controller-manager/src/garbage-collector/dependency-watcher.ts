@@ -1,4 +1,5 @@
 import {
+  apiServices,
   builtInResources,
   customResourceDefinitions,
   parseApiVersion,
@@ -9,8 +10,9 @@ import {
 import { SharedInformer, type Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { discover } from '../discovery.ts';
+import { unlessGone } from '../unless-gone.ts';
 
-/** Delay before rediscovery after a CRD change, to batch changes that arrive together. */
+/** Delay before rediscovery after a CRD or APIService change, to batch changes that arrive together. */
 const REDISCOVER_DELAY_MS = 1000;
 const REDISCOVER_RETRY_MS = 30_000;
 
@@ -20,6 +22,8 @@ const ignored: ReadonlySet<string> = new Set(['/events', 'events.k8s.io/events']
 interface DependencyHandlers {
   observed(resource: Resource, object: Stored): void;
   removed(resource: Resource, object: Stored): void;
+  /** The resource is no longer watched. Its objects that were not observed again in another version may or may not exist. */
+  unwatched(resource: Resource): void;
 }
 
 /**
@@ -29,16 +33,19 @@ interface DependencyHandlers {
 export class DependencyWatcher implements AsyncDisposable {
   readonly #context: ControllerContext;
   readonly #handlers: DependencyHandlers;
-  /** Discovered resources by `group/kind`. */
+  /** Discovered resources by `group/kind`. Removed ones stay, because references to their objects may remain. */
   readonly #byKind = new Map<string, Resource>();
   readonly #own = new Map<string, SharedInformer<KubeObject>>();
   readonly #shared = new Map<string, Informer<KubeObject>>();
   readonly #definitions: Informer<KubeObject>;
+  readonly #deletedDefinitions = new Set<string>();
   #signal: AbortSignal | undefined;
   #scheduled: { readonly atMs: number; readonly cancel: () => void } | undefined;
   #definitionChanges = 0;
   /** The value of `#definitionChanges` at the start of the last discovery that found all built-in and custom resources. */
   #discoveredChanges: number | undefined;
+  #discoveriesStarted = 0;
+  #lastDiscoveryApplied = 0;
 
   constructor(context: ControllerContext, handlers: DependencyHandlers) {
     this.#context = context;
@@ -49,6 +56,7 @@ export class DependencyWatcher implements AsyncDisposable {
       this.#scheduleDiscovery(REDISCOVER_DELAY_MS);
     };
     this.#definitions.addHandlers({ added: changed, updated: changed, deleted: changed });
+    this.#definitions.addHandlers({ deleted: ({ metadata }) => this.#deletedDefinitions.add(metadata.name) });
   }
 
   /** Runs discovery and starts the informers. */
@@ -76,7 +84,14 @@ export class DependencyWatcher implements AsyncDisposable {
     return this.#byKind.get(`${parseApiVersion(apiVersion).group}/${kind}`);
   }
 
-  /** Schedules rediscovery, for when an owner has an unknown kind that may have been added recently. */
+  /** Whether the resource had a CRD that no longer exists, so that none of its objects do. */
+  async isDeleted({ group, resource }: Resource, signal: AbortSignal): Promise<boolean> {
+    const name = `${resource}.${group}`;
+    if (!this.#deletedDefinitions.has(name)) return false;
+    return (await unlessGone(this.#context.client.get(customResourceDefinitions, name, { signal }))) === undefined;
+  }
+
+  /** Schedules rediscovery, for when a kind is unknown or not served at its discovered version. */
   refresh(): void {
     this.#scheduleDiscovery(REDISCOVER_RETRY_MS);
   }
@@ -106,7 +121,11 @@ export class DependencyWatcher implements AsyncDisposable {
 
   async #discover(signal: AbortSignal): Promise<void> {
     const changes = this.#definitionChanges;
+    const sequence = ++this.#discoveriesStarted;
     const { resources, failures, failedGroups } = await discover(this.#context.client, { signal });
+    // A slow discovery must not undo the result of a later one.
+    if (sequence < this.#lastDiscoveryApplied) return;
+    this.#lastDiscoveryApplied = sequence;
     const wanted = new Map<string, Resource>();
     for (const resource of resources) {
       const name = `${resource.group}/${resource.resource}`;
@@ -120,18 +139,30 @@ export class DependencyWatcher implements AsyncDisposable {
       this.#context.logger.warn({ failures }, 'failed to discover some API groups');
       this.#scheduleDiscovery(REDISCOVER_RETRY_MS);
     }
+    // Retire the informers of removed and changed resources. Those of a group whose discovery failed may only appear to be missing.
+    const retired = [...this.#own].filter(([name, { resource }]) => {
+      const served = wanted.get(name);
+      return served === undefined ? !failedGroups.has(resource.group) : !isServedAlike(served, resource);
+    });
+    for (const [name] of retired) this.#own.delete(name);
     for (const [name, resource] of wanted) {
       if (this.#own.has(name) || this.#shared.has(name)) continue;
       const shared = this.#context.informers.find(resource) ?? this.#builtInInformer(resource, signal);
       if (shared !== undefined) {
         this.#shared.set(name, shared);
         this.#watch(resource, shared);
+        if (name === `${apiServices.group}/${apiServices.resource}`) this.#rediscoverOnChange(shared);
         continue;
       }
       const informer = new SharedInformer<KubeObject>(
         resource,
         { metadataOnly: true, transform: metadataOnly },
-        { client: this.#context.client, clock: this.#context.clock, logger: this.#context.logger },
+        {
+          client: this.#context.client,
+          clock: this.#context.clock,
+          logger: this.#context.logger,
+          onUnserved: () => this.#scheduleDiscovery(REDISCOVER_DELAY_MS),
+        },
       );
       this.#own.set(name, informer);
       this.#watch(resource, informer);
@@ -141,12 +172,22 @@ export class DependencyWatcher implements AsyncDisposable {
     const customGroups = this.#definitions.list().map(({ metadata: { name } }) => name.slice(name.indexOf('.') + 1));
     if (![...builtInResources.map(({ group }) => group), ...customGroups].some((group) => failedGroups.has(group)))
       this.#discoveredChanges = Math.max(this.#discoveredChanges ?? 0, changes);
-    // Stop watching removed resources. Those of a group whose discovery failed may only appear to be missing.
-    for (const [name, informer] of this.#own)
-      if (!wanted.has(name) && !failedGroups.has(informer.resource.group)) {
-        this.#own.delete(name);
-        await informer[Symbol.asyncDispose]();
-      }
+    await Promise.all(retired.map(async ([name, informer]) => await this.#retire(informer, this.#own.get(name))));
+  }
+
+  /** Stops an informer. Its objects stay in the graph until its successor has listed, so that they keep blocking their owners. */
+  async #retire(informer: Informer<KubeObject>, successor: Informer<KubeObject> | undefined): Promise<void> {
+    await informer[Symbol.asyncDispose]();
+    const unwatched = (): void => this.#handlers.unwatched(informer.resource);
+    if (successor === undefined) unwatched();
+    else successor.synced().then(unwatched, unwatched);
+  }
+
+  #rediscoverOnChange(informer: Informer<KubeObject>): void {
+    const changed = (): void => {
+      if (informer.hasSynced) this.#scheduleDiscovery(REDISCOVER_DELAY_MS);
+    };
+    informer.addHandlers({ added: changed, updated: changed, deleted: changed });
   }
 
   /** A built-in resource is never removed, so its informer can be a shared one, which outlives a suspension. */
@@ -169,6 +210,11 @@ export class DependencyWatcher implements AsyncDisposable {
       deleted: (object) => this.#handlers.removed(resource, object),
     });
   }
+}
+
+/** Kind and scope can differ if a CRD was deleted and created again between two discoveries. */
+function isServedAlike(a: Resource, b: Resource): boolean {
+  return a.version === b.version && a.kind === b.kind && a.namespaced === b.namespaced;
 }
 
 /** Strips an object to the metadata that the dependency graph needs. */

@@ -1,5 +1,5 @@
 import { isNotFound, namespaceOf, type OwnerReference, type Resource, type Stored } from '@naru/api';
-import { Controller, type EventRecorder, type ReconcileResult } from '@naru/client';
+import { Controller, isUnserved, type EventRecorder, type ReconcileResult } from '@naru/client';
 import { realTime } from '@naru/component';
 import type { ControllerContext, ControlLoop } from '../controller-context.ts';
 import { AbsentOwners } from './absent-owners.ts';
@@ -44,6 +44,7 @@ export class GarbageCollector implements ControlLoop {
     this.#watcher = new DependencyWatcher(context, {
       observed: (resource, { metadata }) => this.#enqueue(this.#graph.observe({ resource, metadata })),
       removed: (_resource, { metadata }) => this.#removed(metadata.uid),
+      unwatched: (resource) => this.#enqueue(this.#graph.forget(resource)),
     });
     this.#attemptToDelete = new Controller({
       name: 'garbage_collector_attempt_to_delete',
@@ -171,7 +172,7 @@ export class GarbageCollector implements ControlLoop {
         try {
           await client.delete(resource, name, { namespace, signal, body });
         } catch (error) {
-          if (isNotFound(error)) this.#notFound(identity);
+          if (await this.#isAbsent(error, resource, signal)) this.#notFound(identity);
           else throw error;
         }
         return;
@@ -234,7 +235,7 @@ export class GarbageCollector implements ControlLoop {
     try {
       await this.#context.client.patch(resource, name, 'merge', patch, { namespace, signal });
     } catch (error) {
-      if (!isNotFound(error)) throw error;
+      if (!(await this.#isAbsent(error, resource, signal))) throw error;
     }
   }
 
@@ -257,7 +258,7 @@ export class GarbageCollector implements ControlLoop {
       const live = await this.#context.client.get(resource, name, options);
       return live.metadata.uid === uid ? live : undefined;
     } catch (error) {
-      if (isNotFound(error)) return undefined;
+      if (await this.#isAbsent(error, resource, signal)) return undefined;
       throw error;
     }
   }
@@ -302,6 +303,14 @@ export class GarbageCollector implements ControlLoop {
     if (resource === undefined) return this.#unknownKind(apiVersion, kind);
     if (resource.namespaced && node.namespace === '') return undefined;
     return { uid, apiVersion, kind, name, namespace: resource.namespaced ? node.namespace : '' };
+  }
+
+  /** Whether the error says that an object does not exist. A 404 for a version that is no longer served does not. */
+  async #isAbsent(error: unknown, resource: Resource, signal: AbortSignal): Promise<boolean> {
+    if (!isUnserved(error)) return isNotFound(error);
+    if (await this.#watcher.isDeleted(resource, signal)) return true;
+    this.#watcher.refresh();
+    return false;
   }
 
   /** Schedules rediscovery and fails the sync. Dependents of an owner of unknown kind are never deleted. */

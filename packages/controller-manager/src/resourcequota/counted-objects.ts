@@ -12,14 +12,18 @@ export const SYNC_TIMEOUT_MS = 10_000;
 interface CountedObjectsHandlers {
   updated(resource: GroupResource, object: KubeObject, old: KubeObject): void;
   deleted(resource: GroupResource, object: KubeObject): void;
+  /** The resource's version is no longer served, so its objects must be counted again. */
+  unserved(resource: GroupResource): void;
 }
 
-/** Informers for the resources that quotas count. Each is started when a quota first needs it. */
+const keyOf = ({ group, resource }: GroupResource): string => `${group}/${resource}`;
+
+/** Informers for the resources that quotas count. Each is started when a quota first needs it, and again if its version stops being served. */
 export class CountedObjects implements AsyncDisposable {
   readonly #context: ControllerContext;
   readonly #handlers: CountedObjectsHandlers;
   readonly #informers = new Map<string, Informer<KubeObject>>();
-  readonly #own: SharedInformer<KubeObject>[] = [];
+  readonly #own = new Set<SharedInformer<KubeObject>>();
 
   constructor(context: ControllerContext, handlers: CountedObjectsHandlers) {
     this.#context = context;
@@ -41,7 +45,7 @@ export class CountedObjects implements AsyncDisposable {
   }
 
   async #informerOf(kind: GroupResource, signal: AbortSignal): Promise<Informer<KubeObject> | undefined> {
-    const key = `${kind.group}/${kind.resource}`;
+    const key = keyOf(kind);
     const known = this.#informers.get(key);
     if (known !== undefined) return known;
     const resource = await this.#resourceOf(kind, signal);
@@ -62,10 +66,23 @@ export class CountedObjects implements AsyncDisposable {
   #newInformer(resource: Resource, signal: AbortSignal): Informer<KubeObject> {
     const { client, clock, logger } = this.#context;
     const metadataOnly = quotaEvaluator(resource).countsOnly === true;
-    const informer = new SharedInformer<KubeObject>(resource, { metadataOnly }, { client, clock, logger });
-    this.#own.push(informer);
+    // A built-in resource has no other version to move to.
+    const onUnserved = (): void => {
+      if (!builtInResources.includes(resource)) void this.#discard(informer);
+    };
+    const informer = new SharedInformer<KubeObject>(resource, { metadataOnly }, { client, clock, logger, onUnserved });
+    this.#own.add(informer);
     informer.start(signal);
     return informer;
+  }
+
+  /** Drops an informer, so that the next count discovers its resource again. */
+  async #discard(informer: SharedInformer<KubeObject>): Promise<void> {
+    this.#informers.delete(keyOf(informer.resource));
+    // Before the first sync, the waiting reconciles fail and are retried with backoff.
+    if (informer.hasSynced) this.#handlers.unserved(informer.resource);
+    await informer[Symbol.asyncDispose]();
+    this.#own.delete(informer);
   }
 
   async #resourceOf(kind: GroupResource, signal: AbortSignal): Promise<Resource | undefined> {
@@ -80,6 +97,6 @@ export class CountedObjects implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await Promise.all(this.#own.map(async (informer) => await informer[Symbol.asyncDispose]()));
+    await Promise.all([...this.#own].map(async (informer) => await informer[Symbol.asyncDispose]()));
   }
 }

@@ -1,5 +1,6 @@
 import {
   addAmounts,
+  customResourceDefinitions,
   equalJson,
   isNotFound,
   keyOf,
@@ -22,6 +23,8 @@ type GroupResource = Pick<Resource, 'group' | 'resource'>;
 
 /** Delay before recounting after usage decreased, in case the caches missed a newly created object. */
 const RECOUNT_MS = 3000;
+/** Delay before counting the objects of a new or changed CRD, so that discovery lists it. */
+const DISCOVERY_DELAY_MS = 1000;
 
 /** Recalculates the usage of ResourceQuotas. Between recalculations, quota admission adds newly created objects. */
 export class ResourceQuotaController implements ControlLoop {
@@ -36,9 +39,10 @@ export class ResourceQuotaController implements ControlLoop {
     this.#quotas = context.informers.informer(resourceQuotas);
     this.#objects = new CountedObjects(context, {
       updated: (kind, object, old) => {
-        if (this.#usesLess(kind, object, old)) this.#recount(kind, object);
+        if (this.#usesLess(kind, object, old)) this.#recount(kind, object.metadata.namespace);
       },
-      deleted: (kind, object) => this.#recount(kind, object),
+      deleted: (kind, object) => this.#recount(kind, object.metadata.namespace),
+      unserved: (kind) => this.#recount(kind),
     });
     this.#controller = new Controller({
       name: 'resourcequota_primary',
@@ -56,6 +60,12 @@ export class ResourceQuotaController implements ControlLoop {
         if (!equalJson(quota.spec, old.spec) || quota.metadata.uid !== old.metadata.uid) queue.add(keyOf(quota));
       },
     });
+    // A CRD's name is PLURAL.GROUP.
+    const defined = ({ metadata: { name = '' } }: KubeObject): void => {
+      const [resource = '', ...group] = name.split('.');
+      for (const key of this.#counting({ group: group.join('.'), resource })) queue.addAfter(key, DISCOVERY_DELAY_MS);
+    };
+    context.informers.informer(customResourceDefinitions).addHandlers({ added: defined, updated: defined });
   }
 
   start(signal: AbortSignal): void {
@@ -68,10 +78,17 @@ export class ResourceQuotaController implements ControlLoop {
     await this.#objects[Symbol.asyncDispose]();
   }
 
-  #recount(kind: GroupResource, { metadata }: KubeObject): void {
-    for (const quota of this.#quotas.list(metadata.namespace))
-      if (countedKinds(quota).some((each) => each.group === kind.group && each.resource === kind.resource))
-        this.#controller.queue.add(keyOf(quota));
+  #recount(kind: GroupResource, namespace?: string): void {
+    for (const key of this.#counting(kind, namespace)) this.#controller.queue.add(key);
+  }
+
+  /** The keys of the quotas that count a resource, in one namespace or in all. */
+  #counting(kind: GroupResource, namespace?: string): readonly string[] {
+    const isIt = (each: GroupResource): boolean => each.group === kind.group && each.resource === kind.resource;
+    return this.#quotas
+      .list(namespace)
+      .filter((quota) => countedKinds(quota).some(isIt))
+      .map(keyOf);
   }
 
   /** Whether an update may have freed quota: a pod finished, or the usage of a Service or PVC changed. */

@@ -25,6 +25,14 @@ export interface GraphNode extends Identity {
   virtual: boolean;
 }
 
+const unobserved = {
+  resource: undefined,
+  beingDeleted: false,
+  deletingDependents: false,
+  orphaning: false,
+  virtual: true,
+} as const satisfies Partial<GraphNode>;
+
 /** The nodes to enqueue after a graph update. */
 export interface GraphChanges {
   /** Nodes that may need to be deleted, or whose foreground deletion may be complete. */
@@ -122,6 +130,22 @@ export class ObjectGraph {
   }
 
   /**
+   * Forgets the objects that were last observed through a resource that is no longer watched. They may still exist, so those with
+   * dependents become virtual nodes, whose existence is checked.
+   */
+  forget(resource: Resource): GraphChanges {
+    const changes = new Changes();
+    for (const node of this.#nodes.values()) {
+      if (node.resource !== resource) continue;
+      this.#setOwners(node, [], changes);
+      Object.assign(node, unobserved);
+      if (node.dependents.size === 0) this.#nodes.delete(node.uid);
+      else changes.delete(node);
+    }
+    return changes;
+  }
+
+  /**
    * Records that no object has this identity, and enqueues the dependents that refer to it. Other references to the same UID may
    * still be valid.
    */
@@ -168,17 +192,13 @@ export class ObjectGraph {
   #insert(uid: string): GraphNode {
     const node: GraphNode = {
       uid,
-      resource: undefined,
       apiVersion: '',
       kind: '',
       namespace: '',
       name: '',
       owners: [],
       dependents: new Set(),
-      beingDeleted: false,
-      deletingDependents: false,
-      orphaning: false,
-      virtual: true,
+      ...unobserved,
     };
     this.#nodes.set(uid, node);
     return node;
