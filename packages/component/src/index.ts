@@ -17,7 +17,15 @@ export { RestClientMetrics } from './metrics/rest-client-metrics.ts';
 export { WorkQueueMetrics } from './metrics/work-queue-metrics.ts';
 export type { Registry } from 'prom-client';
 export { CertificateAuthority, certificatesOf } from './pki/certificate-authority.ts';
-export { alternativeNames, CertificateSigner, newCertificateRequest, selfSign } from './pki/certificate-issuing.ts';
+export {
+  alternativeNames,
+  CertificateSigner,
+  newCertificate,
+  newCertificateRequest,
+  newPrivateKey,
+  parseCertificateRequest,
+  selfSign,
+} from './pki/certificate-issuing.ts';
 export type { AlternativeName, CertificateProfile, KeyPairPem, SubjectFields } from './pki/certificate-issuing.ts';
 export type { CertificateRequest, RequestedCertificate } from './pki/certificate-request.ts';
 export { readSubject, type CertificateSubject } from './pki/certificate-subject.ts';
@@ -33,7 +41,6 @@ export {
   verifyJwt,
   type Claims,
 } from './pki/jwt.ts';
-export { parseCertificateRequest } from './pki/parse-certificate-request.ts';
 export { readTlsFiles, trustedAuthorities, type TlsFiles, type TlsMaterial } from './pki/tls.ts';
 export { defaultTlsPolicy, tlsPolicyFlags, tlsPolicyOf, type TlsPolicy } from './pki/tls-policy.ts';
 export { TokenFile } from './pki/token-file.ts';

@@ -1,6 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { UsageError, type KeyPairPem } from '@naru/component';
-import { newCertificate, newKey } from './certificate.ts';
+import { alternativeNames, newCertificate, newPrivateKey, UsageError, type KeyPairPem } from '@naru/component';
 
 /** A user, as the API server sees it. */
 export interface Identity {
@@ -16,23 +15,34 @@ export interface IssuedCertificate extends KeyPairPem {
   readonly ca: string;
 }
 
+/** Valid at every time that a real or virtual clock can show. The end is RFC 5280's value for "no expiry". */
+const profile = { notBeforeMs: 0, notAfterMs: Date.UTC(9999, 11, 31, 23, 59, 59), hasKeyIdentifier: true };
+
 /** The keys and tokens of one cluster. They are new at each start, and exist only in memory. */
 export class ClusterCredentials {
-  readonly #authority = newCertificate({ commonName: 'naru-ca', purpose: 'ca' });
-  readonly ca: KeyPairPem = { cert: this.#authority.cert, key: this.#authority.key };
+  readonly ca = newCertificate({
+    ...profile,
+    subject: [{ CN: ['naru-ca'] }],
+    isCa: true,
+    usages: ['digital signature', 'cert sign'],
+  });
   /** The private key that signs ServiceAccount tokens, in PEM. */
-  readonly serviceAccountKey = newKey().pem;
+  readonly serviceAccountKey = newPrivateKey();
   readonly #tokenLines: string[] = [];
 
   /** @throws UsageError if the subject has no name. */
   issue(subject: CertificateSubject): IssuedCertificate {
-    const template =
-      'hosts' in subject
-        ? ({ purpose: 'server', commonName: subject.hosts[0] ?? '', hosts: subject.hosts } as const)
-        : ({ purpose: 'client', commonName: subject.user, organizations: subject.groups } as const);
-    if (template.commonName === '') throw new UsageError('a certificate needs a user name or a host');
-    const { cert, key } = newCertificate(template, this.#authority);
-    return { cert, key, ca: this.ca.cert };
+    const hosts = 'hosts' in subject ? subject.hosts : [];
+    const { user, groups = [] }: Identity = 'hosts' in subject ? { user: hosts[0] ?? '' } : subject;
+    if (user === '') throw new UsageError('a certificate needs a user name or a host');
+    const template = {
+      ...profile,
+      subject: [...groups.map((each) => ({ O: [each] })), { CN: [user] }],
+      names: alternativeNames(hosts),
+      isCa: false,
+      usages: ['digital signature', 'hosts' in subject ? 'server auth' : 'client auth'],
+    };
+    return { ...newCertificate(template, this.ca), ca: this.ca.cert };
   }
 
   /** Creates a bearer token for a component. The API server accepts those that exist when it starts. */

@@ -1,18 +1,22 @@
 /**
- * Creates certificates and certificate signing requests. The X.509 library is loaded on first use, because it is large and most
- * processes never need it. All PEM output ends with a newline, so files can be concatenated.
+ * Writes certificates (RFC 5280) and certificate signing requests (RFC 2986). The X.509 library is left to parsing requests, because
+ * loading it would add a tenth to the start time of an embedded cluster. All PEM output ends with a newline, so files can be concatenated.
  */
 import {
+  createHash,
   createPrivateKey,
   createPublicKey,
+  generateKeyPairSync,
   randomBytes,
-  webcrypto,
+  randomInt,
+  sign,
   X509Certificate,
   type KeyObject,
 } from 'node:crypto';
 import { isIP } from 'node:net';
-import type * as X509 from '@peculiar/x509';
+import type { JsonGeneralName } from '@peculiar/x509';
 import type { CertificateRequest } from './certificate-request.ts';
+import { contentOf, der, membersOf, oid, type Tag } from './der.ts';
 
 /** A certificate and its private key, in PEM. */
 export interface KeyPairPem {
@@ -24,7 +28,7 @@ export interface KeyPairPem {
 export type SubjectFields = readonly Readonly<Record<string, readonly (string | Readonly<Record<string, string>>)[]>>[];
 
 /** A subject alternative name. */
-export type AlternativeName = X509.JsonGeneralName;
+export type AlternativeName = JsonGeneralName;
 
 /** The validity and constraints of a certificate. */
 export interface CertificateProfile {
@@ -45,18 +49,33 @@ export interface CertificateTemplate extends CertificateProfile {
   readonly names?: readonly AlternativeName[];
 }
 
-const keyUsageFlags: Readonly<Record<string, keyof typeof X509.KeyUsageFlags>> = {
-  signing: 'digitalSignature',
-  'digital signature': 'digitalSignature',
-  'content commitment': 'nonRepudiation',
-  'key encipherment': 'keyEncipherment',
-  'data encipherment': 'dataEncipherment',
-  'key agreement': 'keyAgreement',
-  'cert sign': 'keyCertSign',
-  'crl sign': 'cRLSign',
-  'encipher only': 'encipherOnly',
-  'decipher only': 'decipherOnly',
-};
+/** The names and public key that a certificate binds, each in DER. */
+interface Subject {
+  readonly name: Buffer;
+  readonly publicKey: Buffer;
+  readonly names: readonly Buffer[];
+}
+
+interface Issuer {
+  /** The issuer's own encoding of its name. Go compares issuer and subject names byte for byte. */
+  readonly name: Buffer;
+  readonly key: KeyObject;
+  /** Default: the SHA-1 hash of the public key. */
+  readonly keyId?: Buffer | undefined;
+}
+
+/** In the order of their bits. */
+const keyUsages = [
+  'digital signature',
+  'content commitment',
+  'key encipherment',
+  'data encipherment',
+  'key agreement',
+  'cert sign',
+  'crl sign',
+  'encipher only',
+  'decipher only',
+];
 
 const extendedKeyUsageOids: Readonly<Record<string, string>> = {
   any: '2.5.29.37.0',
@@ -74,96 +93,183 @@ const extendedKeyUsageOids: Readonly<Record<string, string>> = {
   'netscape sgc': '2.16.840.1.113730.4.1',
 };
 
-const p256 = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' } as const;
+const attributeOids: Readonly<Record<string, string>> = {
+  CN: '2.5.4.3',
+  SN: '2.5.4.4',
+  C: '2.5.4.6',
+  L: '2.5.4.7',
+  ST: '2.5.4.8',
+  O: '2.5.4.10',
+  OU: '2.5.4.11',
+  T: '2.5.4.12',
+  G: '2.5.4.42',
+  I: '2.5.4.43',
+  DC: '0.9.2342.19200300.100.1.25',
+  E: '1.2.840.113549.1.9.1',
+};
 
-interface SigningKey extends webcrypto.CryptoKeyPair {
-  readonly algorithm: { readonly name: string; readonly hash: string; readonly namedCurve?: string };
-  readonly pem: string;
+const oids = {
+  subjectKeyIdentifier: '2.5.29.14',
+  keyUsage: '2.5.29.15',
+  subjectAltName: '2.5.29.17',
+  basicConstraints: '2.5.29.19',
+  authorityKeyIdentifier: '2.5.29.35',
+  extendedKeyUsage: '2.5.29.37',
+  extensionRequest: '1.2.840.113549.1.9.14',
+} as const;
+
+/** The hash and the algorithm's identifier, by curve or key type. */
+const signatureAlgorithms: Readonly<Record<string, readonly [string, string]>> = {
+  rsa: ['sha256', '1.2.840.113549.1.1.11'],
+  prime256v1: ['sha256', '1.2.840.10045.4.3.2'],
+  secp384r1: ['sha384', '1.2.840.10045.4.3.3'],
+  secp521r1: ['sha512', '1.2.840.10045.4.3.4'],
+};
+
+const contextTags = { keyIdentifier: 0x80, version: 0xa0, attributes: 0xa0, extensions: 0xa3 } as const;
+const nameTags: Readonly<Record<string, number>> = { email: 0x81, dns: 0x82, url: 0x86, ip: 0x87 };
+const VERSION_3 = 2;
+const TRUE = [0xff];
+
+function algorithmOf(key: KeyObject): { readonly hash: string; readonly identifier: Buffer } {
+  const [hash, id] = signatureAlgorithms[key.asymmetricKeyDetails?.namedCurve ?? key.asymmetricKeyType ?? ''] ?? [];
+  if (hash === undefined || id === undefined)
+    throw new Error('the signing key must be RSA, or EC with curve P-256, P-384 or P-521');
+  return { hash, identifier: der('sequence', oid(id), key.asymmetricKeyType === 'rsa' ? der('null') : []) };
 }
 
-interface Issuer {
-  /** The issuer's own encoding of its name. Go compares issuer and subject names byte for byte. */
-  readonly name: X509.Name;
-  readonly key: SigningKey;
-  /** In hex. Default: the SHA-1 hash of the public key. */
-  readonly keyId?: string | undefined;
-}
+const generateKey = (): KeyObject => generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey;
+const pemOf = (key: KeyObject): string => key.export({ type: 'pkcs8', format: 'pem' }).toString();
+const publicKeyOf = (key: KeyObject): Buffer => createPublicKey(key).export({ type: 'spki', format: 'der' });
 
-interface Subject {
-  readonly name: X509.Name;
-  readonly publicKey: X509.PublicKey | webcrypto.CryptoKey;
-  readonly names: readonly AlternativeName[];
-}
-
-async function loadX509(): Promise<typeof X509> {
-  await import('reflect-metadata');
-  return await import('@peculiar/x509');
-}
-
-function algorithmOf(key: KeyObject): SigningKey['algorithm'] {
-  if (key.asymmetricKeyType === 'rsa') return { name: 'RSASSA-PKCS1-v1_5', hash: 'SHA-256' };
-  const curve = key.asymmetricKeyDetails?.namedCurve;
-  if (curve === 'prime256v1') return p256;
-  if (curve === 'secp384r1') return { name: 'ECDSA', namedCurve: 'P-384', hash: 'SHA-384' };
-  if (curve === 'secp521r1') return { name: 'ECDSA', namedCurve: 'P-521', hash: 'SHA-512' };
-  throw new Error('the signing key must be RSA, or EC with curve P-256, P-384 or P-521');
-}
-
-async function generateKey(): Promise<SigningKey> {
-  const x509 = await loadX509();
-  const keys = await webcrypto.subtle.generateKey(p256, true, ['sign', 'verify']);
-  const pkcs8 = await webcrypto.subtle.exportKey('pkcs8', keys.privateKey);
-  return { ...keys, algorithm: p256, pem: `${x509.PemConverter.encode(pkcs8, 'PRIVATE KEY')}\n` };
-}
-
-async function importKey(pem: string): Promise<SigningKey> {
-  const key = createPrivateKey(pem);
-  const algorithm = algorithmOf(key);
-  const pkcs8 = key.export({ type: 'pkcs8', format: 'der' });
-  const spki = createPublicKey(key).export({ type: 'spki', format: 'der' });
-  const privateKey = await webcrypto.subtle.importKey('pkcs8', pkcs8, algorithm, false, ['sign']);
-  const publicKey = await webcrypto.subtle.importKey('spki', spki, algorithm, true, ['verify']);
-  return { privateKey, publicKey, algorithm, pem };
-}
-
-/** Signs a certificate for `subject`, or for the issuer itself if `subject` has the issuer's public key object. */
-async function signCertificate(issuer: Issuer, subject: Subject, profile: CertificateProfile): Promise<string> {
-  const x509 = await loadX509();
-  const { usages = [], isCa, hasKeyIdentifier = false, serialBytes = 16 } = profile;
-  const extensions: X509.Extension[] = [];
-  const flags = usages.flatMap((each) => keyUsageFlags[each] ?? []).map((name) => x509.KeyUsageFlags[name]);
-  if (flags.length > 0) {
-    const keyUsage = flags.reduce((all, each) => all | each);
-    extensions.push(new x509.KeyUsagesExtension(keyUsage, true));
+function encodeString(type: string, value: SubjectFields[number][string][number]): Buffer {
+  if (typeof value === 'string') {
+    if (type === 'E' || type === 'DC') return der('ia5String', value);
+    return der(/^[A-Za-z0-9 '()+,\-./:=?]*$/u.test(value) ? 'printableString' : 'utf8String', value);
   }
-  const oids = new Set(usages.flatMap((each) => extendedKeyUsageOids[each] ?? []));
-  if (oids.size > 0) extensions.push(new x509.ExtendedKeyUsageExtension([...oids]));
-  if (isCa !== undefined) extensions.push(new x509.BasicConstraintsExtension(isCa, undefined, true));
-  if (hasKeyIdentifier) {
-    const keyId = issuer.keyId ?? (await x509.SubjectKeyIdentifierExtension.create(issuer.key.publicKey)).keyId;
-    const isSelfSigned = subject.publicKey === issuer.key.publicKey;
+  const [tag, text] = Object.entries(value)[0] as [Tag, string];
+  if (tag === 'bmpString') return der(tag, Buffer.from(text, 'utf16le').swap16());
+  if (tag !== 'universalString') return der(tag, text);
+  return der(tag, Buffer.from(Uint32Array.from(text, (each) => each.codePointAt(0) ?? 0).buffer).swap32());
+}
+
+function encodeName(subject: SubjectFields): Buffer {
+  const attributesOf = (fields: SubjectFields[number]): Buffer[] =>
+    Object.entries(fields).flatMap(([type, values]) =>
+      values.map((value) => der('sequence', oid(attributeOids[type] ?? type), encodeString(type, value))),
+    );
+  return der('sequence', ...subject.map((fields) => der('set', ...attributesOf(fields))));
+}
+
+function addressBytes(ip: string): Buffer {
+  if (isIP(ip) === 4) return Buffer.from(ip.split('.').map(Number));
+  // URL validates the address, and rewrites an embedded IPv4 address in hex.
+  const [head = '', tail = ''] = new URL(`http://[${ip.replace(/%.*/u, '')}]`).hostname.slice(1, -1).split('::');
+  const hex = (groups: string): string => groups.replaceAll(/(\w+):?/gu, (_, group: string) => group.padStart(4, '0'));
+  return Buffer.from(hex(head) + hex(tail).padStart(32 - hex(head).length, '0'), 'hex');
+}
+
+function encodeAlternativeName({ type, value }: AlternativeName): Buffer {
+  const tag = nameTags[type];
+  if (tag === undefined) throw new Error(`unsupported type of subject alternative name: ${type}`);
+  return der(tag, type === 'ip' ? addressBytes(value) : value);
+}
+
+/** Also accepts the types of name that Kubernetes does not use, for which it loads the library. */
+async function encodeAnyNames(names: readonly AlternativeName[] = []): Promise<Buffer[]> {
+  if (names.every(({ type }) => type in nameTags)) return names.map(encodeAlternativeName);
+  return names.map((await import('./certificate-request.ts')).encodeGeneralName);
+}
+
+function encodeTime(ms: number): Buffer {
+  const text = new Date(ms).toISOString().replaceAll(/[-:T]|\.\d+/gu, '');
+  return text >= '1950' && text < '2050' ? der('utcTime', text.slice(2)) : der('generalizedTime', text);
+}
+
+function extension(type: keyof typeof oids, value: Buffer): Buffer {
+  const isCritical = type === 'keyUsage' || type === 'basicConstraints';
+  return der('sequence', oid(oids[type]), isCritical ? der('boolean', TRUE) : [], der('octetString', value));
+}
+
+function extensionsOf(
+  issuer: Issuer,
+  subject: Subject,
+  { usages = [], isCa, hasKeyIdentifier }: CertificateProfile,
+): Buffer[] {
+  const extensions: Buffer[] = [];
+  const named = usages.map((each) => (each === 'signing' ? 'digital signature' : each));
+  const bitCount = keyUsages.findLastIndex((each) => named.includes(each)) + 1;
+  if (bitCount > 0) {
+    const bits = keyUsages.reduce((all, each, i) => (named.includes(each) ? all | (0x8000 >> i) : all), 0);
+    const bytes = bitCount > 8 ? [bits >> 8, bits & 0xff] : [bits >> 8];
+    extensions.push(extension('keyUsage', der('bitString', [8 * bytes.length - bitCount], bytes)));
+  }
+  const purposes = [...new Set(usages.flatMap((each) => extendedKeyUsageOids[each] ?? []))];
+  if (purposes.length > 0) extensions.push(extension('extendedKeyUsage', der('sequence', ...purposes.map(oid))));
+  if (isCa !== undefined)
+    extensions.push(extension('basicConstraints', der('sequence', isCa ? der('boolean', TRUE) : [])));
+  if (hasKeyIdentifier === true) {
+    const publicKey = publicKeyOf(issuer.key);
+    const [, keyBits = publicKey] = membersOf(publicKey);
+    const keyId = issuer.keyId ?? createHash('sha1').update(contentOf(keyBits).content.subarray(1)).digest();
     extensions.push(
-      isSelfSigned ? new x509.SubjectKeyIdentifierExtension(keyId) : new x509.AuthorityKeyIdentifierExtension(keyId),
+      subject.publicKey.equals(publicKey)
+        ? extension('subjectKeyIdentifier', der('octetString', keyId))
+        : extension('authorityKeyIdentifier', der('sequence', der(contextTags.keyIdentifier, keyId))),
     );
   }
-  if (subject.names.length > 0) extensions.push(new x509.SubjectAlternativeNameExtension([...subject.names]));
-  const certificate = await x509.X509CertificateGenerator.create({
-    serialNumber: randomBytes(serialBytes).toString('hex'),
-    subject: subject.name,
-    issuer: issuer.name,
-    notBefore: new Date(profile.notBeforeMs),
-    notAfter: new Date(profile.notAfterMs),
-    signingAlgorithm: issuer.key.algorithm,
-    publicKey: subject.publicKey,
-    signingKey: issuer.key.privateKey,
-    extensions,
-  });
-  return `${certificate.toString('pem')}\n`;
+  if (subject.names.length > 0) extensions.push(extension('subjectAltName', der('sequence', ...subject.names)));
+  return extensions;
 }
 
-async function subjectOf({ subject, names = [] }: CertificateTemplate, { publicKey }: SigningKey): Promise<Subject> {
-  const x509 = await loadX509();
-  return { name: new x509.Name(subject), publicKey, names };
+function signedPem(label: string, content: Buffer, key: KeyObject): string {
+  const { hash, identifier } = algorithmOf(key);
+  const signed = der('sequence', content, identifier, der('bitString', [0], sign(hash, content, key)));
+  return `-----BEGIN ${label}-----\n${signed.toString('base64').replaceAll(/.{1,64}/gu, '$&\n')}-----END ${label}-----\n`;
+}
+
+function signCertificate(issuer: Issuer, subject: Subject, profile: CertificateProfile): string {
+  const extensions = extensionsOf(issuer, subject, profile);
+  const content = der(
+    'sequence',
+    der(contextTags.version, der('integer', [VERSION_3])),
+    // The first byte makes the serial number positive, and its encoding minimal.
+    der('integer', [randomInt(1, 0x80)], randomBytes((profile.serialBytes ?? 16) - 1)),
+    algorithmOf(issuer.key).identifier,
+    issuer.name,
+    der('sequence', encodeTime(profile.notBeforeMs), encodeTime(profile.notAfterMs)),
+    subject.name,
+    subject.publicKey,
+    extensions.length === 0 ? [] : der(contextTags.extensions, der('sequence', ...extensions)),
+  );
+  return signedPem('CERTIFICATE', content, issuer.key);
+}
+
+function issuerOf({ cert, key }: KeyPairPem): Issuer {
+  const fields = membersOf(membersOf(new X509Certificate(cert).raw)[0]);
+  // A certificate of version 1 omits the version.
+  const name = fields[fields[0]?.[0] === contextTags.version ? 5 : 4] ?? der('sequence');
+  const extensions = membersOf(membersOf(fields.find(([tag]) => tag === contextTags.extensions))[0]).map(membersOf);
+  const [keyId] = membersOf(extensions.find(([type]) => type?.equals(oid(oids.subjectKeyIdentifier)))?.at(-1));
+  return { name, key: createPrivateKey(key), keyId: keyId && contentOf(keyId).content };
+}
+
+function certify(
+  template: CertificateTemplate,
+  names: readonly Buffer[],
+  issuer?: Issuer,
+  key = generateKey(),
+): KeyPairPem {
+  const subject = { name: encodeName(template.subject), publicKey: publicKeyOf(key), names };
+  return { cert: signCertificate(issuer ?? { name: subject.name, key }, subject, template), key: pemOf(key) };
+}
+
+/** Creates a P-256 key, in PEM. */
+export const newPrivateKey = (): string => pemOf(generateKey());
+
+/** Creates a P-256 key and a certificate for it, synchronously. Without a CA, the certificate is self-signed. */
+export function newCertificate(template: CertificateTemplate, ca?: KeyPairPem): KeyPairPem {
+  return certify(template, template.names?.map(encodeAlternativeName) ?? [], ca && issuerOf(ca));
 }
 
 /** Classifies each host as an IP address or a DNS name. */
@@ -172,10 +278,9 @@ export function alternativeNames(hosts: readonly string[]): AlternativeName[] {
 }
 
 /** Creates a self-signed certificate for `privateKey` (PEM), by default for a new P-256 key. */
-export async function selfSign(template: CertificateTemplate, privateKey?: string): Promise<KeyPairPem> {
-  const key = privateKey === undefined ? await generateKey() : await importKey(privateKey);
-  const subject = await subjectOf(template, key);
-  return { cert: await signCertificate({ name: subject.name, key }, subject, template), key: key.pem };
+export async function selfSign(template: CertificateTemplate, privateKey = newPrivateKey()): Promise<KeyPairPem> {
+  const { cert } = certify(template, await encodeAnyNames(template.names), undefined, createPrivateKey(privateKey));
+  return { cert, key: privateKey };
 }
 
 /** Creates a P-256 key and a PKCS #10 request for it, both in PEM. */
@@ -183,34 +288,38 @@ export async function newCertificateRequest(
   subject: SubjectFields,
   names: readonly AlternativeName[] = [],
 ): Promise<{ readonly request: string; readonly key: string }> {
-  const x509 = await loadX509();
-  const key = await generateKey();
-  const request = await x509.Pkcs10CertificateRequestGenerator.create({
-    name: subject as X509.JsonName,
-    keys: key,
-    signingAlgorithm: key.algorithm,
-    extensions: names.length === 0 ? [] : [new x509.SubjectAlternativeNameExtension([...names])],
-  });
-  return { request: `${request.toString('pem')}\n`, key: key.pem };
+  const key = generateKey();
+  const extensions = der('sequence', extension('subjectAltName', der('sequence', ...(await encodeAnyNames(names)))));
+  const attribute = names.length === 0 ? [] : der('sequence', oid(oids.extensionRequest), der('set', extensions));
+  const content = der(
+    'sequence',
+    der('integer', [0]),
+    encodeName(subject),
+    publicKeyOf(key),
+    der(contextTags.attributes, attribute),
+  );
+  return { request: signedPem('CERTIFICATE REQUEST', content, key), key: pemOf(key) };
 }
 
-async function issuerOf(pem: KeyPairPem): Promise<Issuer> {
-  const x509 = await loadX509();
-  const certificate = new x509.X509Certificate(pem.cert);
-  const keyId = certificate.getExtension(x509.SubjectKeyIdentifierExtension)?.keyId;
-  return { name: certificate.subjectName, key: await importKey(pem.key), keyId };
+/**
+ * Parses the `spec.request` field of a CertificateSigningRequest, which is base64-encoded PEM.
+ * @throws Error if the field is not a certificate request.
+ */
+export async function parseCertificateRequest(field: string): Promise<CertificateRequest> {
+  const loaded = await import('./certificate-request.ts');
+  return new loaded.CertificateRequest(Buffer.from(field, 'base64').toString('latin1'));
 }
 
 /** Issues certificates with a CA's key. */
 export class CertificateSigner {
   /** When the CA certificate expires. */
   readonly notAfterMs: number;
-  readonly #pem: KeyPairPem;
-  #parsed: Promise<Issuer> | undefined;
+  readonly #issuer: Issuer;
 
-  private constructor(pem: KeyPairPem, notAfterMs: number) {
-    this.#pem = pem;
-    this.notAfterMs = notAfterMs;
+  private constructor(pem: KeyPairPem) {
+    this.#issuer = issuerOf(pem);
+    algorithmOf(this.#issuer.key);
+    this.notAfterMs = new X509Certificate(pem.cert).validToDate.getTime();
   }
 
   /**
@@ -218,34 +327,29 @@ export class CertificateSigner {
    * @throws Error if the certificate or key is malformed, or the key is neither RSA nor EC with a NIST curve
    */
   static async load(pem: KeyPairPem): Promise<CertificateSigner> {
-    algorithmOf(createPrivateKey(pem.key));
-    return await Promise.resolve(new CertificateSigner(pem, new X509Certificate(pem.cert).validToDate.getTime()));
-  }
-
-  /** Parsed at the first signature, so that checking a CA does not load the X.509 library. */
-  get #issuer(): Promise<Issuer> {
-    return (this.#parsed ??= issuerOf(this.#pem));
+    return await Promise.resolve(new CertificateSigner(pem));
   }
 
   /** Creates a P-256 key and a certificate for it. */
   async issue(template: CertificateTemplate): Promise<KeyPairPem> {
-    const key = await generateKey();
-    return { cert: await signCertificate(await this.#issuer, await subjectOf(template, key), template), key: key.pem };
+    return certify(template, await encodeAnyNames(template.names), this.#issuer);
   }
 
   /** Issues a certificate with the request's subject, alternative names and key. The caller has verified and approved the request. */
   async sign(request: CertificateRequest, profile: CertificateProfile): Promise<string> {
-    const names = request.names.map((each) => each.toJSON());
-    return await signCertificate(
-      await this.#issuer,
-      { name: request.subject, publicKey: request.publicKey, names },
-      profile,
-    );
+    const subject = {
+      name: Buffer.from(request.subject.toArrayBuffer()),
+      publicKey: Buffer.from(request.publicKey.rawData),
+      names: request.names.map((each) => Buffer.from(each.rawData)),
+    };
+    return await Promise.resolve(signCertificate(this.#issuer, subject, profile));
   }
 
   /** Self-signs a new CA certificate with the same name and key, so that the certificates issued so far stay valid. */
   async renew(profile: CertificateProfile): Promise<string> {
-    const { name, key } = await this.#issuer;
-    return await signCertificate(await this.#issuer, { name, publicKey: key.publicKey, names: [] }, profile);
+    const { name, key } = this.#issuer;
+    return await Promise.resolve(
+      signCertificate(this.#issuer, { name, publicKey: publicKeyOf(key), names: [] }, profile),
+    );
   }
 }

@@ -14,6 +14,10 @@ export interface RequestedCertificate {
 
 const pemBlock = /-----BEGIN ([^-]+)-----[^-]+-----END \1-----/u;
 
+export function encodeGeneralName({ type, value }: x509.JsonGeneralName): Buffer {
+  return Buffer.from(new x509.GeneralName(type, value).rawData);
+}
+
 /** A parsed PKCS #10 certificate signing request. */
 export class CertificateRequest {
   readonly requested: RequestedCertificate;
