@@ -11,7 +11,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   etcd: [],
   'etcd-client': ['etcd', 'component'],
   node: [],
-  component: ['node'],
+  component: ['api', 'node'],
   cel: ['api'],
   client: ['api', 'component'],
   testkit: ['api', 'etcd', 'component', 'client', 'embedded', 'kv-raft', 'naru'],
@@ -109,6 +109,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
 
 /** What packages offer beside their main entry. */
 const entries: ReadonlySet<string> = new Set([
+  '@naru/api/go-duration',
   '@naru/api/rules',
   '@naru/component/code-cache',
   '@naru/component/configuration',

@@ -1,8 +1,8 @@
 // Compiles the schemas of the configuration files and the dashboard's routes with ajv into standalone code, so that no process loads ajv or compiles at run time.
 import { Ajv } from 'ajv';
 import standalone from 'ajv/dist/standalone/index.js';
+import { durationPattern } from '../packages/api/src/go-duration.ts';
 import type { NamedSchema } from '../packages/component/src/configuration/json-schema.ts';
-import { durationPattern } from '../packages/component/src/process/flags.ts';
 import * as admission from '../packages/apiserver/src/admission/admission-config-schema.ts';
 import * as podSecurity from '../packages/apiserver/src/admission/pod-security/pod-security-config-schema.ts';
 import * as audit from '../packages/apiserver/src/audit/audit-policy-schema.ts';

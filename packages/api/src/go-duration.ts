@@ -1,8 +1,5 @@
-/**
- * Go's duration grammar, as in `parseDuration` of @naru/component: neither package may import the other.
- * A test in cron-schedule.test.ts keeps the two in agreement.
- */
-const durationPattern = /^(?:0|[+-]?(?:(?:\d+(?:\.\d*)?|\.\d+)(?:ns|us|µs|ms|s|m|h))+)$/u;
+/** Go's duration grammar. This is an entry point, so that flags can use it without loading the API. */
+export const durationPattern = /^(?:0|[+-]?(?:(?:\d+(?:\.\d*)?|\.\d+)(?:ns|us|µs|ms|s|m|h))+)$/u;
 
 const unitsMs: Readonly<Record<string, number>> = {
   ns: 1e-6,

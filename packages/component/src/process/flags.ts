@@ -1,3 +1,5 @@
+import { parseGoDurationMs as parseDuration } from '@naru/api/go-duration';
+
 /**
  * Each component has one flag table, which drives argv parsing, `--help` and docs/flags.md. Names, syntax and defaults follow
  * upstream: `--name value` or `--name=value`, with one dash or two. Booleans take no value or `=true|false`. Lists are
@@ -39,26 +41,7 @@ export class UsageError extends Error {
   override readonly name = 'UsageError';
 }
 
-const durationUnitsMs: Readonly<Record<string, number>> = {
-  ns: 1e-6,
-  us: 1e-3,
-  µs: 1e-3,
-  ms: 1,
-  s: 1000,
-  m: 60_000,
-  h: 3_600_000,
-};
-
-export const durationPattern = /^(?:0|[+-]?(?:(?:\d+(?:\.\d*)?|\.\d+)(?:ns|us|µs|ms|s|m|h))+)$/u;
-
-/** Parses a Go duration such as `1h2m3.5s` into milliseconds; undefined if it is invalid. */
-export function parseDuration(text: string): number | undefined {
-  if (!durationPattern.test(text)) return undefined;
-  let ms = 0;
-  for (const [, amount, unit] of text.matchAll(/([\d.]+)(ns|us|µs|ms|s|m|h)/gu))
-    ms += Number(amount) * (durationUnitsMs[unit ?? ''] ?? 0);
-  return text.startsWith('-') ? -ms : ms;
-}
+export { parseDuration };
 
 /**
  * Parses `argv` (without node and the script) against `table`. `unsupported` lists upstream flags that are not implemented; they
@@ -179,8 +162,9 @@ export function helpText(
 
 /** A duration in the largest unit that divides it: `24h`, `90s`, `250ms`. */
 function shortDuration(ms: number): string {
-  const unit = ms === 0 ? 's' : (['h', 'm', 's'].find((each) => ms % (durationUnitsMs[each] ?? 1) === 0) ?? 'ms');
-  return `${ms / (durationUnitsMs[unit] ?? 1)}${unit}`;
+  const sizeOf = (unit: string): number => parseDuration(`1${unit}`) ?? 1;
+  const unit = ms === 0 ? 's' : (['h', 'm', 's'].find((each) => ms % sizeOf(each) === 0) ?? 'ms');
+  return `${ms / sizeOf(unit)}${unit}`;
 }
 
 /** A flag's default as the user would write it. */

@@ -3,7 +3,7 @@
  * second, and all others run until stopped. Pod annotations, which can be set in a template or on a running pod,
  * override this.
  */
-import { allContainers, isSidecar, parseQuantity, type Container, type Pod } from '@naru/api';
+import { allContainers, isSidecar, parseGoDurationMs, parseQuantity, type Container, type Pod } from '@naru/api';
 import { isInitContainer } from '../../plan/pod-spec.ts';
 
 const hollowAnnotations = {
@@ -41,11 +41,8 @@ interface ExitRequest extends HollowTermination {
 
 const MOMENT_MS = 1000;
 
-/** Parses a Go duration into milliseconds; undefined if it is invalid. */
-type ParseDuration = (text: string) => number | undefined;
-
-function durationOf(pod: Pod, name: string, parse: ParseDuration): number | undefined {
-  const ms = parse(pod.metadata.annotations?.[name] ?? '');
+function durationOf(pod: Pod, name: string): number | undefined {
+  const ms = parseGoDurationMs(pod.metadata.annotations?.[name] ?? '');
   return ms === undefined || ms < 0 ? undefined : ms;
 }
 
@@ -97,13 +94,13 @@ export function hollowUsage(pod: Pod): { readonly cores: number; readonly bytes:
 }
 
 /** Returns an error message for the first invalid annotation, if any. The other functions treat invalid annotations as absent. */
-export function validateHollowAnnotations(pod: Pod, parse: ParseDuration): string | undefined {
+export function validateHollowAnnotations(pod: Pod): string | undefined {
   const { runsFor, exitCode, readyAfter, ready, cpu, memory } = hollowAnnotations;
   const problem = (name: string, what: string): string =>
     `invalid value ${JSON.stringify(pod.metadata.annotations?.[name])} for annotation ${name}: must be ${what}`;
   const has = (name: string): boolean => pod.metadata.annotations?.[name] !== undefined;
   for (const name of [runsFor, readyAfter])
-    if (has(name) && durationOf(pod, name, parse) === undefined) return problem(name, 'a duration such as 5s');
+    if (has(name) && durationOf(pod, name) === undefined) return problem(name, 'a duration such as 5s');
   for (const name of [cpu, memory])
     if (has(name) && quantityOf(pod, name) === undefined) return problem(name, 'a quantity such as 100m');
   if (!['true', 'false'].includes(pod.metadata.annotations?.[ready] ?? 'true')) return problem(ready, 'true or false');
@@ -124,13 +121,12 @@ export function validateHollowAnnotations(pod: Pod, parse: ParseDuration): strin
 export function hollowExit(
   pod: Pod,
   { container, attempt }: { readonly container: Container; readonly attempt: number },
-  parse: ParseDuration,
 ): HollowExit | undefined {
   const request = parseExitRequest(pod.metadata.annotations?.[EXIT_PREFIX + container.name]);
   if (request !== undefined && (request.restartCount ?? attempt) === attempt) return { ...request, runsMs: 0 };
   if (isSidecar(container)) return undefined;
   if (isInitContainer(pod, container.name)) return { runsMs: 0, exitCode: 0 };
-  const runsMs = durationOf(pod, hollowAnnotations.runsFor, parse);
+  const runsMs = durationOf(pod, hollowAnnotations.runsFor);
   const exitCode = exitCodeOf(pod);
   const isJobs = (pod.metadata.ownerReferences ?? []).some(
     ({ kind, controller }) => kind === 'Job' && controller === true,
@@ -140,8 +136,8 @@ export function hollowExit(
 }
 
 /** The delay in milliseconds from a container's start until it is ready. */
-export function hollowReadyMs(pod: Pod, parse: ParseDuration): number {
-  return durationOf(pod, hollowAnnotations.readyAfter, parse) ?? 0;
+export function hollowReadyMs(pod: Pod): number {
+  return durationOf(pod, hollowAnnotations.readyAfter) ?? 0;
 }
 
 /** Whether the pod's containers fail their readiness probes. */

@@ -1,5 +1,5 @@
 import { imageReferenceProblem, type Pod, type Stored } from '@naru/api';
-import { parseDuration, type Clock } from '@naru/component';
+import type { Clock } from '@naru/component';
 import { StartError } from '../../errors.ts';
 import type { ObjectCache } from '../../object-cache.ts';
 import { makeEnvironment } from '../../plan/environment.ts';
@@ -46,7 +46,7 @@ export class HollowPodSetup implements PodSetup {
   beforeSync(pod: Stored<Pod>): void {
     const { runtime, recorder } = this.#options;
     if (!runtime.follow(pod)) return;
-    const message = validateHollowAnnotations(pod, parseDuration);
+    const message = validateHollowAnnotations(pod);
     if (message !== undefined) recorder.event(pod, { type: 'Warning', reason: 'InvalidAnnotation', message });
   }
 
@@ -70,7 +70,7 @@ export class HollowPodSetup implements PodSetup {
   async containerConfig(request: ContainerRequest, { image }: ContainerImages): Promise<RuntimeContainerConfig> {
     const { pod, container } = request;
     await this.#checkEnvironment(request);
-    const problem = nonRootViolation(pod, container, image) ?? validateHollowAnnotations(pod, parseDuration);
+    const problem = nonRootViolation(pod, container, image) ?? validateHollowAnnotations(pod);
     if (problem !== undefined) throw new Error(problem);
     return { envs: [], mounts: [], annotations: {} };
   }

@@ -1,5 +1,5 @@
 import type { Pod, Stored } from '@naru/api';
-import { parseDuration, type Cancel, type Clock } from '@naru/component';
+import type { Cancel, Clock } from '@naru/component';
 import type { ProbeResults } from '../../plan/compute-pod-actions.ts';
 import { hollowReadyMs, isHollowUnready } from './hollow-life.ts';
 import { isRunning, type RuntimePod } from '../../plan/runtime-pod.ts';
@@ -29,7 +29,7 @@ export class HollowProbes implements Probes {
     // The annotations may have changed.
     this.remove(uid);
     if (isHollowUnready(pod)) this.#unready.add(uid);
-    const readyMs = hollowReadyMs(pod, parseDuration);
+    const readyMs = hollowReadyMs(pod);
     if (readyMs === 0) return;
     const waiting = new Map<string, Waiting>();
     this.#waiting.set(uid, waiting);

@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto';
 import { allContainers, equalJson, namespaceOf, parseTime, type Pod, type Stored } from '@naru/api';
-import { parseDuration, type Cancel, type Clock } from '@naru/component';
+import type { Cancel, Clock } from '@naru/component';
 import { RuntimeError } from '../../errors.ts';
 import { hollowExit, type HollowTermination } from './hollow-life.ts';
 import type { HollowNetwork } from './hollow-network.ts';
@@ -241,7 +241,7 @@ export class HollowRuntime implements RuntimeService {
     if (pod === undefined || followed === undefined || status?.state !== 'CONTAINER_RUNNING') return;
     const { name, attempt } = status.metadata;
     const container = allContainers(followed.spec).find((each) => each.name === name);
-    const exit = container && hollowExit(followed, { container, attempt }, parseDuration);
+    const exit = container && hollowExit(followed, { container, attempt });
     if (exit === undefined) return;
     const { clock } = this.#options;
     const end = (): void => {
