@@ -1,4 +1,5 @@
-export { kubeconfigTls, readKubeconfig, type KubeconfigContext } from './configuration/kubeconfig.ts';
+export { kubeconfigTls, newKubeconfig, readKubeconfig } from './configuration/kubeconfig.ts';
+export type { Kubeconfig, KubeconfigContext } from './configuration/kubeconfig.ts';
 export { readServerList, ServerList } from './configuration/server-list.ts';
 export { syncDirectory, writeAllDurably, writeDurably, writeDurablySync } from './durable-file.ts';
 export { acceptStream, type Connect } from './http/connect.ts';

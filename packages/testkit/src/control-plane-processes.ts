@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { RestClient } from '@naru/client';
+import { newKubeconfig } from '@naru/component';
 import { componentMain } from './component-main.ts';
 import { eventually } from './eventually.ts';
 import { startStore } from './test-store.ts';
@@ -76,12 +77,7 @@ export async function startControlPlaneProcesses(user: string): Promise<ControlP
   const client = starting.use(new RestClient({ server, bearerToken: 'admin' }));
   await writeFile(
     kubeconfig,
-    JSON.stringify({
-      clusters: [{ name: 'c', cluster: { server } }],
-      users: [{ name: 'u', user: { token: 'component' } }],
-      contexts: [{ name: 'x', context: { cluster: 'c', user: 'u' } }],
-      'current-context': 'x',
-    }),
+    JSON.stringify(newKubeconfig({ cluster: 'c', user: 'u' }, { server, token: 'component' })),
   );
   await eventually(async () => await client.raw('GET', '/readyz'));
   const stack = starting.move();

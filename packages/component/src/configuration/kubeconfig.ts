@@ -1,4 +1,4 @@
-/** Reads kubeconfig files as client-go does: unknown fields are ignored, and known fields are type-checked. */
+/** Writes kubeconfigs, and reads them as client-go does: unknown fields are ignored, and known fields are type-checked. */
 import { readFile } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import type { NamedSchema, ValueOf } from './json-schema.ts';
@@ -7,6 +7,47 @@ import { clusterSchema, contextSchema, userSchema } from './kubeconfig-schema.ts
 import type { TlsMaterial } from '../pki/tls.ts';
 
 type Entry = Readonly<Record<string, unknown>>;
+
+/** A kubeconfig that is known to be valid. */
+export interface Kubeconfig {
+  readonly clusters: readonly { readonly name: string; readonly cluster: KubeconfigContext['cluster'] }[];
+  readonly contexts: readonly { readonly name: string; readonly context: ValueOf<typeof contextSchema> }[];
+  readonly 'current-context'?: string;
+}
+
+interface KubeconfigAccess {
+  readonly server: string;
+  /** In PEM, to be inlined. */
+  readonly tls?: TlsMaterial;
+  readonly tlsServerName?: string | undefined;
+  readonly insecureSkipTlsVerify?: boolean | undefined;
+  readonly token?: string;
+  /** A file with both the client certificate and its key. */
+  readonly pemFile?: string;
+  readonly namespace?: string | undefined;
+}
+
+/** A kubeconfig of one context. Without a user name it has only the cluster, as in the cluster-info ConfigMap. */
+export function newKubeconfig(
+  names: { readonly cluster: string; readonly user?: string; readonly context?: string },
+  { server, tls, tlsServerName, insecureSkipTlsVerify, token, pemFile, namespace }: KubeconfigAccess,
+): object {
+  const base64 = (pem: string | undefined): string | undefined => pem && Buffer.from(pem).toString('base64');
+  const given = (entry: Entry): Entry => Object.fromEntries(Object.entries(entry).filter(([, value]) => value));
+  const cluster = given({
+    server,
+    'certificate-authority-data': base64(tls?.ca),
+    'tls-server-name': tlsServerName,
+    'insecure-skip-tls-verify': insecureSkipTlsVerify,
+  });
+  const config = { apiVersion: 'v1', kind: 'Config', clusters: [{ name: names.cluster, cluster }] };
+  if (names.user === undefined) return { ...config, users: [], contexts: [] };
+  const inline = { 'client-certificate-data': base64(tls?.cert), 'client-key-data': base64(tls?.key), token };
+  const user = given({ ...inline, 'client-certificate': pemFile, 'client-key': pemFile });
+  const name = names.context ?? names.cluster;
+  const contexts = [{ name, context: given({ cluster: names.cluster, user: names.user, namespace }) }];
+  return { ...config, users: [{ name: names.user, user }], contexts, 'current-context': name };
+}
 
 /** The cluster, user and namespace of one context. Empty strings are treated as absent. */
 export interface KubeconfigContext {

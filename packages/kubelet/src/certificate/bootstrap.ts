@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { basename, dirname, resolve } from 'node:path';
 import { RestClient, loadKubeconfig, withFailover } from '@naru/client';
-import { backoffMs, readKubeconfig, writeDurably, type Clock, type Logger } from '@naru/component';
+import { backoffMs, newKubeconfig, readKubeconfig, writeDurably, type Clock, type Logger } from '@naru/component';
 import { isKeyPair, validityOf, type CertificateStore } from './certificate-store.ts';
 import { obtainCertificate } from './obtain-certificate.ts';
 
@@ -79,24 +79,11 @@ async function writeKubeconfig(
   { kubeconfig, store }: BootstrapOptions,
   api: Awaited<ReturnType<typeof loadKubeconfig>>,
 ): Promise<void> {
-  const name = 'default-auth';
-  const user = { 'client-certificate': store.current, 'client-key': store.current };
-  const cluster = {
-    server: api.server,
-    ...(api.tls.ca === undefined ? {} : { 'certificate-authority-data': Buffer.from(api.tls.ca).toString('base64') }),
-    ...(api.tlsServerName === undefined ? {} : { 'tls-server-name': api.tlsServerName }),
-    ...(api.insecureSkipTlsVerify === true ? { 'insecure-skip-tls-verify': true } : {}),
-  };
-  const config = {
-    apiVersion: 'v1',
-    kind: 'Config',
-    clusters: [{ name: 'default-cluster', cluster }],
-    users: [{ name, user }],
-    contexts: [
-      { name: 'default-context', context: { cluster: 'default-cluster', user: name, namespace: api.namespace } },
-    ],
-    'current-context': 'default-context',
-  };
+  const { server, tls, tlsServerName, insecureSkipTlsVerify, namespace } = api;
+  const config = newKubeconfig(
+    { cluster: 'default-cluster', user: 'default-auth', context: 'default-context' },
+    { server, tls: { ca: tls.ca ?? '' }, tlsServerName, insecureSkipTlsVerify, namespace, pemFile: store.current },
+  );
   await writeDurably(kubeconfig, `${JSON.stringify(config, undefined, 2)}\n`, { mode: 0o600 });
 }
 

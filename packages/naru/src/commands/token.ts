@@ -3,7 +3,7 @@ import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { formatIp, formatTime, maskedCidr, parseCidr, parseTime, secrets, secretTypes, type Secret } from '@naru/api';
 import type { RestClient } from '@naru/client';
-import { parseFlags, UsageError, type FlagTable, type FlagValues } from '@naru/component';
+import { newKubeconfig, parseFlags, UsageError, type FlagTable, type FlagValues } from '@naru/component';
 import { resolveOptions, saveOptions } from '../cluster-file.ts';
 import { adminClient } from '../control-plane/admin-client.ts';
 import { newCertificateKey } from '../control-plane/invitation.ts';
@@ -143,8 +143,7 @@ async function create(
 ): Promise<void> {
   const ca = (await readPem(join(pki, 'ca.crt'))) ?? '';
   if (!parses(() => caCertHash(ca))) throw damagedCredentials(join(pki, 'ca.crt'));
-  const cluster = { server, 'certificate-authority-data': Buffer.from(ca).toString('base64') };
-  const kubeconfig = { apiVersion: 'v1', kind: 'Config', clusters: [{ name: '', cluster }], users: [], contexts: [] };
+  const kubeconfig = newKubeconfig({ cluster: '' }, { server, tls: { ca } });
   const toOpen = values['control-plane'] ? topology : undefined;
   if (toOpen !== undefined) await openControlPlane(toOpen, new URL(server).hostname, client);
   await apply(client, clusterObjects(settings, JSON.stringify(kubeconfig)));

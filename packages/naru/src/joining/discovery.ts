@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { configMaps, isStatusError, secrets, type ConfigMap } from '@naru/api';
 import { RestClient } from '@naru/client';
-import { UsageError, writeDurably } from '@naru/component';
+import { newKubeconfig, UsageError, writeDurably, type Kubeconfig } from '@naru/component';
 import { caCertHash } from './ca-cert-hash.ts';
 import { decodeSettings, INFO, NETWORK, PROXY_TOKEN, type ClusterSettings } from './cluster-objects.ts';
 import { identityFiles } from './joined-node.ts';
@@ -14,10 +14,6 @@ interface JoinRequest {
   readonly caHash: string;
 }
 
-interface KubeconfigCluster {
-  readonly clusters: readonly { readonly cluster: { readonly 'certificate-authority-data': string } }[];
-}
-
 /** Fetches the cluster CA anonymously over unverified TLS, and authenticates it by its hash. @throws UsageError */
 export async function fetchClusterCa({ server, caHash }: JoinRequest): Promise<string> {
   await using stranger = new RestClient({ server, insecureSkipTlsVerify: true });
@@ -26,7 +22,7 @@ export async function fetchClusterCa({ server, caHash }: JoinRequest): Promise<s
       `failed to get the cluster-info ConfigMap from ${server}: ${error instanceof Error ? error.message : String(error)}`,
     );
   });
-  const { clusters } = JSON.parse(data?.['kubeconfig'] ?? '{"clusters":[]}') as KubeconfigCluster;
+  const { clusters } = JSON.parse(data?.['kubeconfig'] ?? '{"clusters":[]}') as Kubeconfig;
   const ca = Buffer.from(clusters[0]?.cluster['certificate-authority-data'] ?? '', 'base64').toString();
   const found = ca === '' ? 'no CA' : caCertHash(ca);
   if (found !== caHash)
@@ -36,18 +32,8 @@ export async function fetchClusterCa({ server, caHash }: JoinRequest): Promise<s
   return ca;
 }
 
-const kubeconfigOf = (server: string, ca: string, token: string): string => {
-  const cluster = { server, 'certificate-authority-data': Buffer.from(ca).toString('base64') };
-  const config = {
-    apiVersion: 'v1',
-    kind: 'Config',
-    clusters: [{ name: 'naru', cluster }],
-    users: [{ name: 'node', user: { token } }],
-    contexts: [{ name: 'naru', context: { cluster: 'naru', user: 'node' } }],
-    'current-context': 'naru',
-  };
-  return `${JSON.stringify(config, undefined, 2)}\n`;
-};
+const kubeconfigOf = (server: string, ca: string, token: string): string =>
+  `${JSON.stringify(newKubeconfig({ cluster: 'naru', user: 'node' }, { server, tls: { ca }, token }), undefined, 2)}\n`;
 
 /**
  * Writes the CA and the kubeconfigs for the kubelet and kube-proxy.

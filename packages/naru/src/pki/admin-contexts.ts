@@ -1,16 +1,11 @@
 /** Keeps a context for each control-plane machine in the admin's kubeconfig, and leaves the user's own entries alone. */
 import { isDeepStrictEqual } from 'node:util';
+import type { Kubeconfig } from '@naru/component';
 import { decodeYaml, encodeYaml } from '@naru/component/configuration';
 import { CLUSTER_NAME } from '@naru/embedded/kubeconfig';
 import { readPem, writePrivate } from './pem-files.ts';
 
 const CA_FIELD = 'certificate-authority-data';
-
-interface Kubeconfig {
-  readonly clusters: readonly { readonly name: string; readonly cluster: Readonly<Record<string, unknown>> }[];
-  readonly contexts: readonly { readonly name: string; readonly context: Readonly<Record<string, unknown>> }[];
-  readonly 'current-context'?: string;
-}
 
 export interface NamedServer {
   readonly name: string;
@@ -20,8 +15,9 @@ export interface NamedServer {
 /** Pure. A machine's cluster and context are both named `naru-MACHINE`. */
 export function withMachineContexts(config: Kubeconfig, machines: readonly NamedServer[]): Kubeconfig {
   const main = config.contexts.find(({ name }) => name === CLUSTER_NAME)?.context;
-  const ca = config.clusters.find(({ name }) => name === main?.['cluster'])?.cluster[CA_FIELD];
+  const ca = config.clusters.find(({ name }) => name === main?.cluster)?.cluster[CA_FIELD];
   if (main === undefined || ca === undefined) return config;
+  const { user = '' } = main;
   const wanted = machines.map(({ name, server }) => ({ name: `${CLUSTER_NAME}-${name}`, server }));
   const isWanted = (name: string): boolean => wanted.some((each) => each.name === name);
   const isOfMachine = (name: string): boolean =>
@@ -32,8 +28,7 @@ export function withMachineContexts(config: Kubeconfig, machines: readonly Named
   const contexts = [
     ...config.contexts.filter(isKept),
     ...wanted.map(
-      ({ name }) =>
-        config.contexts.find((each) => each.name === name) ?? { name, context: { cluster: name, user: main['user'] } },
+      ({ name }) => config.contexts.find((each) => each.name === name) ?? { name, context: { cluster: name, user } },
     ),
   ].toSorted(byName);
   const clusters = [
