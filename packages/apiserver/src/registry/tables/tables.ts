@@ -1,5 +1,7 @@
-import type { GroupResource } from '@naru/api';
+import type { EndpointSlice, GroupResource, Lease } from '@naru/api';
 import type { TableConvertor } from '../strategy.ts';
+import { firstOf, SHOWN_MAX } from './cells.ts';
+import { ageColumn, column, nameColumn, tableOf, wide } from './column.ts';
 import {
   componentStatusTable,
   configMapTable,
@@ -11,13 +13,10 @@ import {
   serviceAccountTable,
   serviceTable,
 } from './core.ts';
-import { endpointSliceTable } from './discovery.ts';
+import { humanDuration } from './duration.ts';
 import { ingressClassTable, ingressTable, ipAddressTable, networkPolicyTable, serviceCidrTable } from './networking.ts';
-import { leaseTable } from './coordination.ts';
 import { podTable } from './pod-columns.ts';
-import { apiServiceTable } from './apiregistration.ts';
-import { bindingTable } from './rbac.ts';
-import { createdAtTable } from './created-at.ts';
+import { createdAtTable, type Meta } from './created-at.ts';
 import {
   csiDriverTable,
   csiNodeTable,
@@ -27,14 +26,9 @@ import {
   volumeAttachmentTable,
   volumeAttributesClassTable,
 } from './storage.ts';
-import { csrTable } from './certificates.ts';
 import { flowSchemaTable, priorityLevelConfigurationTable } from './flowcontrol.ts';
 import { hpaTable } from './autoscaling.ts';
-import { pdbTable } from './policy.ts';
-import { priorityClassTable } from './scheduling.ts';
 import { nameAndAgeTable, resourceClaimTable, resourceSliceTable } from './resource.ts';
-import { resourceQuotaTable } from './resource-quota.ts';
-import { runtimeClassTable } from './node.ts';
 import {
   validatingAdmissionPolicyBindingTable,
   validatingAdmissionPolicyTable,
@@ -50,6 +44,155 @@ import {
   statefulSetTable,
 } from './apps.ts';
 import { cronJobTable, jobTable } from './batch.ts';
+
+interface ApiService extends Meta {
+  readonly spec?: { service?: { namespace?: string; name?: string } };
+  readonly status?: { conditions?: { type: string; status: string; reason?: string }[] };
+}
+
+function apiServiceAvailability({ status }: ApiService): string {
+  const condition = (status?.conditions ?? []).find((each) => each.type === 'Available');
+  if (condition === undefined) return 'Unknown';
+  const { status: isAvailable, reason = '' } = condition;
+  return isAvailable === 'True' || reason === '' ? isAvailable : `${isAvailable} (${reason})`;
+}
+
+const apiServiceTable: TableConvertor = tableOf<ApiService>([
+  nameColumn(),
+  column('Service', ({ spec }) =>
+    spec?.service === undefined ? 'Local' : `${spec.service.namespace ?? ''}/${spec.service.name ?? ''}`,
+  ),
+  column('Available', apiServiceAvailability),
+  ageColumn(),
+]);
+
+interface CertificateSigningRequest extends Meta {
+  readonly spec?: { signerName?: string; username?: string; expirationSeconds?: number };
+  readonly status?: { certificate?: string; conditions?: { type: string }[] };
+}
+
+function csrCondition({ status }: CertificateSigningRequest): string {
+  const has = (type: string): boolean => (status?.conditions ?? []).some((each) => each.type === type);
+  let text = has('Denied') ? 'Denied' : has('Approved') ? 'Approved' : 'Pending';
+  if (has('Failed')) text += ',Failed';
+  if ((status?.certificate ?? '') !== '') text += ',Issued';
+  return text;
+}
+
+const csrTable: TableConvertor = tableOf<CertificateSigningRequest>([
+  nameColumn(),
+  ageColumn(),
+  column('SignerName', ({ spec }) => spec?.signerName ?? '<none>'),
+  column('Requestor', ({ spec }) => spec?.username ?? ''),
+  column('RequestedDuration', ({ spec }) =>
+    spec?.expirationSeconds === undefined ? '<none>' : humanDuration(spec.expirationSeconds * 1000),
+  ),
+  column('Condition', csrCondition),
+]);
+
+const leaseTable: TableConvertor = tableOf<Lease>([
+  nameColumn(),
+  column('Holder', ({ spec }) => spec?.holderIdentity ?? ''),
+  ageColumn(),
+]);
+
+const endpointSliceTable: TableConvertor = tableOf<EndpointSlice>([
+  nameColumn(),
+  column('AddressType', ({ addressType }) => addressType),
+  column('Ports', ({ ports }) =>
+    firstOf(
+      (ports ?? []).map(({ port }) => String(port ?? '*')),
+      SHOWN_MAX,
+      '<unset>',
+    ),
+  ),
+  column('Endpoints', ({ endpoints }) =>
+    firstOf(
+      (endpoints ?? []).flatMap(({ addresses }) => addresses),
+      SHOWN_MAX,
+      '<unset>',
+    ),
+  ),
+  ageColumn(),
+]);
+
+interface RuntimeClass extends Meta {
+  readonly handler?: string;
+}
+
+const runtimeClassTable: TableConvertor = tableOf<RuntimeClass>([
+  nameColumn(),
+  column('Handler', ({ handler }) => handler ?? ''),
+  ageColumn(),
+]);
+
+interface PodDisruptionBudget extends Meta {
+  readonly spec?: { minAvailable?: number | string; maxUnavailable?: number | string };
+  readonly status?: { disruptionsAllowed?: number };
+}
+
+const pdbTable: TableConvertor = tableOf<PodDisruptionBudget>([
+  nameColumn(),
+  column('Min Available', ({ spec }) => String(spec?.minAvailable ?? 'N/A')),
+  column('Max Unavailable', ({ spec }) => String(spec?.maxUnavailable ?? 'N/A')),
+  column('Allowed Disruptions', ({ status }) => status?.disruptionsAllowed ?? 0, { type: 'integer' }),
+  ageColumn(),
+]);
+
+interface Binding extends Meta {
+  readonly roleRef?: { kind: string; name: string };
+  readonly subjects?: { kind: string; name: string; namespace?: string }[];
+}
+
+const subjectsOf =
+  (wanted: string) =>
+  ({ subjects }: Binding): string =>
+    (subjects ?? [])
+      .filter(({ kind }) => kind === wanted)
+      .map(({ name, namespace }) => (wanted === 'ServiceAccount' ? `${namespace ?? ''}/${name}` : name))
+      .join(', ');
+
+const bindingTable: TableConvertor = tableOf<Binding>([
+  nameColumn(),
+  column('Role', ({ roleRef }) => `${roleRef?.kind ?? ''}/${roleRef?.name ?? ''}`),
+  ageColumn(),
+  wide('Users', subjectsOf('User')),
+  wide('Groups', subjectsOf('Group')),
+  wide('ServiceAccounts', subjectsOf('ServiceAccount')),
+]);
+
+interface ResourceQuota extends Meta {
+  readonly status?: { hard?: Record<string, string>; used?: Record<string, string> };
+}
+
+function quotaCells({ status }: ResourceQuota, isLimit: boolean): string {
+  return Object.keys(status?.hard ?? {})
+    .filter((name) => name.startsWith('limits') === isLimit)
+    .toSorted()
+    .map((name) => `${name}: ${status?.used?.[name] ?? '0'}/${status?.hard?.[name] ?? '0'}`)
+    .join(', ');
+}
+
+const resourceQuotaTable: TableConvertor = tableOf<ResourceQuota>([
+  nameColumn(),
+  column('Request', (quota) => quotaCells(quota, false)),
+  column('Limit', (quota) => quotaCells(quota, true)),
+  ageColumn(),
+]);
+
+interface PriorityClass extends Meta {
+  readonly value?: number;
+  readonly globalDefault?: boolean;
+  readonly preemptionPolicy?: string;
+}
+
+const priorityClassTable: TableConvertor = tableOf<PriorityClass>([
+  nameColumn(),
+  column('Value', ({ value }) => value ?? 0, { type: 'integer' }),
+  column('Global-Default', ({ globalDefault }) => globalDefault ?? false, { type: 'boolean' }),
+  ageColumn(),
+  column('PreemptionPolicy', ({ preemptionPolicy }) => preemptionPolicy ?? ''),
+]);
 
 /** Keyed by `resource.group`, or by the resource alone for the core group. Unlisted resources use `createdAtTable`. */
 const tables: Readonly<Record<string, TableConvertor>> = {

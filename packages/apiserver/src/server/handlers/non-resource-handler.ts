@@ -1,14 +1,32 @@
+import { gitVersion, kubernetesRelease } from '@naru/component';
 import type { HttpRequest, HttpResponse } from '@naru/component/http2';
 import type { Registry } from 'prom-client';
 import type { ApiDocuments } from '../api-documents.ts';
 import type { ApiRequest, ApiResponse } from '../api-request.ts';
 import { runHealthChecks, healthEndpoints, type HealthCheck, type HealthEndpoint } from '../health.ts';
 import { plainText, writeNotFound } from '../http-server.ts';
-import { versionDocument } from '../version.ts';
 import { noSuchResource, verbNotAllowed } from './request-checks.ts';
 
 const ISSUER_PATH = '/.well-known/openid-configuration';
 const KEYS_PATH = '/openid/v1/jwks';
+
+/** The bundle's source commit, from `git describe --dirty`. Undefined when running from source or when built without git. */
+declare const NARU_COMMIT: string | undefined;
+const [commit = '', dirty] = typeof NARU_COMMIT === 'string' ? NARU_COMMIT.split('-') : [];
+
+/** Builds the `/version` response, which reports the implemented Kubernetes version. */
+function versionDocument(): object {
+  return {
+    ...kubernetesRelease,
+    gitVersion,
+    gitCommit: commit,
+    gitTreeState: dirty ?? 'clean',
+    buildDate: '1970-01-01T00:00:00Z',
+    goVersion: '',
+    compiler: `node ${process.versions.node}`,
+    platform: `${process.platform}/${process.arch === 'x64' ? 'amd64' : process.arch}`,
+  };
+}
 
 interface NonResourceHandlerOptions {
   readonly documents: ApiDocuments;

@@ -1,15 +1,32 @@
 /** Reads request bodies. YAML is converted to JSON up front, so that handlers can decode synchronously, also on a retry. */
 import { isUtf8 } from 'node:buffer';
 import { duplicateFields, patchTypes } from '@naru/api';
+import { DEPTH_MAX } from '@naru/component/configuration';
 import type { HttpResponse } from '@naru/component/http2';
+import { endOfString } from '../../storage/object-codec.ts';
 import { convertYaml, type YamlConversion } from './yaml-conversion.ts';
 import type { YamlWorkerPool } from './yaml-worker-pool.ts';
 
 /** Larger YAML bodies are parsed in a worker thread. One of this size occupies the event loop for about 7 ms. */
 export const INLINE_YAML_BYTES_MAX = 8 * 1024;
-const OPEN_BRACE = 0x7b;
 
 const yamlTypes: ReadonlySet<string> = new Set(['application/yaml', 'application/x-yaml', 'text/yaml']);
+
+const [QUOTE, OPEN_LIST, CLOSE_LIST, OPEN_OBJECT, CLOSE_OBJECT] = Buffer.from('"[]{}');
+
+/** Whether a JSON body exceeds the nesting limit. Bodies that do not start with `{` or `[` are not checked. */
+export function isTooDeep(body: Buffer): boolean {
+  if (body.length <= DEPTH_MAX || (body[0] !== OPEN_OBJECT && body[0] !== OPEN_LIST)) return false;
+  let depth = 0;
+  for (let i = 0; i < body.length; i++) {
+    const byte = body[i];
+    if (byte === QUOTE) i = endOfString(body, i);
+    else if (byte === OPEN_OBJECT || byte === OPEN_LIST) {
+      if (++depth > DEPTH_MAX) return true;
+    } else if (byte === CLOSE_OBJECT || byte === CLOSE_LIST) depth--;
+  }
+  return false;
+}
 
 export interface RequestBody {
   readonly bytes: Buffer;
@@ -50,7 +67,7 @@ export async function readRequestBody(
 }
 
 function jsonObjectIn(bytes: Buffer): string | undefined {
-  if (bytes[0] !== OPEN_BRACE) return undefined;
+  if (bytes[0] !== OPEN_OBJECT) return undefined;
   const text = bytes.toString();
   try {
     JSON.parse(text);

@@ -28,6 +28,7 @@ import {
 import type { Strategy } from '../../strategy.ts';
 import { podWarnings } from '../core/pod-warnings.ts';
 import { keepFields } from '../keep-fields.ts';
+import { statusOf } from '../spec-of.ts';
 import {
   setDaemonSetDefaults,
   setDeploymentDefaults,
@@ -36,7 +37,6 @@ import {
   setStatefulSetDefaults,
 } from './workload-defaults.ts';
 import { validateLongRunning, validateSelectorAndTemplate } from './workload-rules.ts';
-import { validateWorkloadStatus } from './workload-status.ts';
 
 function validateDeployment(object: UnstructuredObject): FieldError[] {
   const deployment = (object as unknown as Deployment).spec;
@@ -233,6 +233,39 @@ function validateDaemonSetStrategy(
     errors.push(fieldInvalid(`${at}.maxSurge`, maxSurge, 'may not be set when maxUnavailable is non-zero'));
   if (isZero(maxUnavailable) && isZero(maxSurge))
     errors.push(fieldRequired(`${at}.maxUnavailable`, 'cannot be 0 when maxSurge is 0'));
+  return errors;
+}
+
+type Counts = Readonly<Record<string, number>>;
+
+/** Counts of pods that are also counted in `replicas`. */
+const subsetsOfReplicas = [
+  'fullyLabeledReplicas',
+  'currentReplicas',
+  'updatedReplicas',
+  'readyReplicas',
+  'availableReplicas',
+];
+
+/** Apart from conditions and revision names, workload statuses consist of counts, so the same rules fit every kind. */
+function validateWorkloadStatus(object: UnstructuredObject, old: UnstructuredObject): FieldError[] {
+  const status = statusOf<Counts>(object);
+  const { replicas = 0, readyReplicas = 0, availableReplicas = 0, collisionCount } = status;
+  const errors = Object.entries(status).flatMap(([field, value]) =>
+    typeof value === 'number' ? nonNegative(`status.${field}`, value) : [],
+  );
+  for (const field of subsetsOfReplicas) {
+    const count = status[field];
+    if (count !== undefined && count > replicas)
+      errors.push(fieldInvalid(`status.${field}`, count, 'cannot be greater than status.replicas'));
+  }
+  if (availableReplicas > readyReplicas) {
+    const ready = object.kind === 'StatefulSet' ? 'status.readyReplicas' : 'readyReplicas';
+    errors.push(fieldInvalid('status.availableReplicas', availableReplicas, `cannot be greater than ${ready}`));
+  }
+  const before = statusOf<Counts>(old)['collisionCount'];
+  if (before !== undefined && (collisionCount === undefined || collisionCount < before))
+    errors.push(fieldInvalid('status.collisionCount', collisionCount ?? 0, 'cannot be decremented'));
   return errors;
 }
 
