@@ -3,9 +3,9 @@
  * form: the one that Go serializes. Otherwise a Go client would change an object by reading it and writing it back.
  */
 import { isJsonObject, type JsonObject } from './json.ts';
+import { newMilliQuantity, parseQuantity } from './quantity.ts';
 import type { FieldSchema, FieldType } from './schema.ts';
 import { schemaOf } from './schemas.ts';
-import { roundResourceList } from './resource-list.ts';
 
 /** Go serializes its zero time as null. */
 const zeroTimes: ReadonlySet<unknown> = new Set(['0001-01-01T00:00:00Z', '0001-01-01T00:00:00.000000Z']);
@@ -75,6 +75,20 @@ function omissionOf(field: FieldSchema): FieldPlan['isOmitted'] {
       return isZeroScalar;
     default:
       return field.zero === 'omitted' ? isZeroScalar : undefined;
+  }
+}
+
+/** In canonical form, only a quantity that is finer than a thousandth can look like this. */
+const finerThanMilli = /^-?\d+([nu]|e-[69])$/u;
+
+/** Rounds the quantities of a decoded ResourceList up to whole thousandths, in place. */
+function roundResourceList(list: unknown): void {
+  if (!isJsonObject(list)) return;
+  for (const name in list) {
+    const text = list[name];
+    if (typeof text !== 'string' || !finerThanMilli.test(text)) continue;
+    const quantity = parseQuantity(text);
+    list[name] = newMilliQuantity(quantity.milliValue(), quantity.format).toString();
   }
 }
 

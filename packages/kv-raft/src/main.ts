@@ -1,6 +1,16 @@
 import { messageOf, runMain, UsageError } from '@naru/component';
-import { offlineCommands, type OfflineCommand } from './offline-commands.ts';
+import { backupCommand } from './backup-command.ts';
 import { program } from './program.ts';
+import { restoreCommand } from './restore-command.ts';
+
+/** @throws UsageError that names the flag, or Error */
+type OfflineCommand = (argv: readonly string[], print: (line: string) => void) => Promise<void>;
+
+/** Subcommands that work on files and start no member, as etcdutl's do. */
+const offlineCommands: ReadonlyMap<string, OfflineCommand> = new Map([
+  ['backup', backupCommand],
+  ['restore', restoreCommand],
+]);
 
 async function runOffline(name: string, command: OfflineCommand, argv: readonly string[]): Promise<void> {
   try {

@@ -1,9 +1,8 @@
 import type { Client } from '@naru/client';
-import { UsageError, type Clock, type Environment, type TimerKind } from '@naru/component';
+import { parseDuration, UsageError, type Clock, type Environment, type TimerKind } from '@naru/component';
 import type { OperationQueue } from '../operation-queue.ts';
 import { Activity } from './activity.ts';
 import { componentClocks, type ComponentClocks } from './component-clocks.ts';
-import { durationMs } from './duration.ts';
 import { NodeFailures } from './node-failures.ts';
 import { SeededRandomness } from './seeded-randomness.ts';
 import { Timeline, type Motion } from './timeline.ts';
@@ -16,6 +15,28 @@ const SHORT_RETRY_MS = 1000;
 const RETRY_ROUNDS_MAX = 16;
 /** RFC 3339 timestamps have four digits for the year. */
 const TIME_MS_MAX = Date.UTC(9999, 0, 1);
+
+const DAY_MS = 86_400_000;
+
+/**
+ * Converts milliseconds, or a Go duration that may begin with days, such as `1d12h`, to whole milliseconds.
+ * @throws UsageError if it is invalid or negative.
+ */
+export function durationMs(duration: unknown): number {
+  const ms = typeof duration === 'string' ? parseWithDays(duration) : duration;
+  if (typeof ms === 'number' && Number.isFinite(ms) && ms >= 0) return Math.round(ms);
+  const shown = typeof duration === 'string' ? JSON.stringify(duration) : String(duration);
+  throw new UsageError(
+    `invalid duration ${shown}: use milliseconds or a string such as "90s", "1h30m" or "2d"; it must not be negative`,
+  );
+}
+
+function parseWithDays(text: string): number | undefined {
+  const [, days, rest = ''] = /^(\d+(?:\.\d+)?)d(\d.*)?$/u.exec(text) ?? [];
+  if (days === undefined) return parseDuration(text);
+  const restMs = rest === '' ? 0 : parseDuration(rest);
+  return restMs === undefined ? undefined : Number(days) * DAY_MS + restMs;
+}
 
 export interface TimeOptions {
   /** Whether cluster time also passes at real speed. Default: `flowing`. */

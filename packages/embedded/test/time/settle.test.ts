@@ -2,7 +2,7 @@ import t from 'tap';
 import { configMaps, deployments, jobs, statefulSets } from '@naru/api';
 import { systemClock, type Clock } from '@naru/component';
 import { eventually, testEnvironment } from '@naru/testkit';
-import { durationMs } from '../../src/time/duration.ts';
+import { durationMs } from '../../src/time/cluster-time.ts';
 import { inDefault, jobOf, podOf, startTimed, workloadOf } from './timed-cluster.ts';
 
 await t.test('durations are parsed, and invalid ones are refused', async (t) => {

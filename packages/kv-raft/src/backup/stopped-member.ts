@@ -1,6 +1,9 @@
 /** Reads a stopped member's data directory without modifying it. */
+import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { Disk } from '../disk/disk.ts';
+import { nodeDisk } from '../disk/node-disk.ts';
 import { decodeEnvelope } from '../driver/envelope.ts';
 import { decodeConfChangeContext, Membership } from '../driver/membership.ts';
 import { decodeConfChange } from '../raft/conf-change.ts';
@@ -9,11 +12,42 @@ import { SnapshotStore } from '../snapshot/snapshot-store.ts';
 import { KvStateMachine } from '../state-machine/state-machine.ts';
 import type { SnapshotMark, WalMetadata } from '../wal/record.ts';
 import { replayWal, type WalReplay } from '../wal/replay.ts';
-import { readOnlyDisk as disk } from './read-only-disk.ts';
 import { scratchArchive } from './store-state.ts';
 
 /** Yield to the event loop after this many bytes of entries, so that the version archive can write to disk. */
 const TURN_BYTES = 64 << 10;
+
+const discard = (): Promise<void> => Promise.resolve();
+const refuse = (): Promise<never> => Promise.reject(new Error('the data directory is opened read-only'));
+
+/** A read-only view of the real file system. It silently discards the writes with which WAL replay repairs the log's tail. */
+const disk: Disk = {
+  ...nodeDisk,
+  async open(path) {
+    const file = await open(path, 'r');
+    return {
+      size: async () => (await file.stat()).size,
+      async read(target, position) {
+        let total = 0;
+        while (total < target.length) {
+          const { bytesRead } = await file.read(target, total, target.length - total, position + total);
+          if (bytesRead === 0) break;
+          total += bytesRead;
+        }
+        return total;
+      },
+      write: discard,
+      truncate: discard,
+      datasync: discard,
+      close: () => file.close(),
+    };
+  },
+  syncDirectory: discard,
+  makeDirectory: refuse,
+  create: refuse,
+  rename: refuse,
+  remove: refuse,
+};
 
 export interface MemberLog extends WalMetadata {
   readonly dataDir: string;

@@ -9,7 +9,6 @@ import type { LeaseServer } from '../server/lease-server.ts';
 import type { MaintenanceServer } from '../server/maintenance-server.ts';
 import { WatchSession, type WatchEncoding, type WatchSessionOptions } from '../server/watch-session.ts';
 import type { GrpcCall } from './grpc-call.ts';
-import { healthMethods } from './health-methods.ts';
 import type { Messages } from './messages.ts';
 import * as encode from './response-codec.ts';
 
@@ -144,6 +143,35 @@ async function snapshot(call: GrpcCall, messages: Messages, { maintenance }: Grp
     call.write(messages.encode('SnapshotResponse', response));
     await call.drained();
   }
+}
+
+const SERVING = 1;
+const SERVICE_UNKNOWN = 3;
+
+/**
+ * The methods of the gRPC health checking protocol, by path. As in etcd, the only service is the empty name, and it is SERVING
+ * while the process runs. `/readyz` reports quorum and alarms.
+ */
+function healthMethods(messages: Messages): ReadonlyMap<string, (call: GrpcCall) => Promise<void>> {
+  const isKnown = async (call: GrpcCall): Promise<boolean> => {
+    const request = messages.decode('grpc.health.v1.HealthCheckRequest', await call.onlyMessage());
+    return ((request as { readonly service?: string }).service ?? '') === '';
+  };
+  const answer = (call: GrpcCall, status: number): void =>
+    call.write(messages.encode('grpc.health.v1.HealthCheckResponse', { status }));
+  const check = async (call: GrpcCall): Promise<void> => {
+    if (!(await isKnown(call))) throw new EtcdError('unknown', { message: 'unknown service', grpcCode: 'NotFound' });
+    answer(call, SERVING);
+  };
+  const watch = async (call: GrpcCall): Promise<void> => {
+    call.streaming = true;
+    answer(call, (await isKnown(call)) ? SERVING : SERVICE_UNKNOWN);
+    await call.untilClosed();
+  };
+  return new Map([
+    ['/grpc.health.v1.Health/Check', check],
+    ['/grpc.health.v1.Health/Watch', watch],
+  ]);
 }
 
 /** Concatenated protobuf messages merge, so each event is encoded once for all watchers and appended to the response's fields. */

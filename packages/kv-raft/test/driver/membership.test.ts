@@ -1,7 +1,7 @@
 import { eventually } from '@naru/testkit';
 import t from 'tap';
 import { MemberRemovedError, type MemberInfo, type MembershipChange } from '../../src/consensus.ts';
-import { joinCluster } from '../../src/driver/join-cluster.ts';
+import { joinCluster } from '../../src/driver/admission.ts';
 import { checkReconfiguration, HEALTH_INTERVAL_MS } from '../../src/driver/reconfiguration.ts';
 import type { RemoteCluster } from '../../src/peer/discovery.ts';
 import type { Message } from '../../src/raft/message.ts';
