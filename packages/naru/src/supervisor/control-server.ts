@@ -6,7 +6,7 @@ import { withoutSchemas } from '@naru/component';
 import { fastify, type FastifyInstance } from 'fastify';
 import { RefusedError } from '../errors.ts';
 import { controlSocketPath } from './control-socket.ts';
-import { checkSuccessor, execSuccessor, isSuccessor } from './handover.ts';
+import { checkSuccessor, execSuccessor, isSuccessor, waitForCommands } from './handover.ts';
 import { UnknownProcessError, type ClusterStatus, type Supervisor } from './supervisor.ts';
 
 const controlActions = ['kill', 'pause', 'resume', 'restart'] as const;
@@ -95,6 +95,7 @@ export class ControlServer implements AsyncDisposable {
     this.#app.post('/handover', async ({ body }, reply) => {
       if (!isSuccessor(body)) return await reply.code(400).send({ message: 'invalid successor' });
       await checkSuccessor(body, env);
+      await waitForCommands(options.dataDir);
       supervisor.refuseWhileBusy();
       await reply.send({});
       await supervisor.flushProcessTable();

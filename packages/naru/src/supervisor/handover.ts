@@ -1,10 +1,12 @@
 /** Replaces the supervisor's code with another version's. The process ID stays, so a terminal or a service manager notices nothing. */
 import { execFile } from 'node:child_process';
+import { readdir } from 'node:fs/promises';
+import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { RefusedError } from '../errors.ts';
 import { COMPACT } from './compact-process.ts';
 import { adoptedHandle, STOP_GRACE_MS, terminate } from './process-handle.ts';
-import { findLeftovers, isChildOf } from './process-table.ts';
+import { findLeftovers, isChildOf, zombieStatus } from './process-table.ts';
 
 /** The body of `POST /handover`. The new version writes it, and all earlier ones must understand it. */
 export interface Successor {
@@ -14,6 +16,8 @@ export interface Successor {
 }
 
 const VERSION_TIMEOUT_MS = 50_000;
+const COMMANDS_WAIT_MS = 5000;
+const COMMANDS_POLL_MS = 50;
 /** The environment variable that holds the PID of a supervisor after its handover. */
 const HANDOVER_PID = 'NARU_HANDOVER_PID';
 
@@ -39,6 +43,17 @@ export async function checkSuccessor({ program }: Successor, env: NodeJS.Process
   );
 }
 
+/** Waits a limited time for the commands that this supervisor runs, such as an image import, which an exec would turn into zombies. */
+export async function waitForCommands(dataDir: string): Promise<void> {
+  for (const deadline = performance.now() + COMMANDS_WAIT_MS; performance.now() < deadline;) {
+    const supervised = new Set((await findLeftovers(dataDir)).map(({ pid }) => pid));
+    const isCommand = (pid: number): boolean =>
+      !supervised.has(pid) && isChildOf(process.pid, pid) && zombieStatus(process.pid, pid) === undefined;
+    if (!(await readdir('/proc').catch(() => [])).map(Number).filter(Number.isInteger).some(isCommand)) return;
+    await delay(COMMANDS_POLL_MS);
+  }
+}
+
 /** Does not return. */
 export function execSuccessor({ program, args }: Successor, env: NodeJS.ProcessEnv): void {
   const marked = { ...env, [HANDOVER_PID]: String(process.pid) };
@@ -60,6 +75,7 @@ export async function reapCompactCluster(
   const records = await findLeftovers(dataDir);
   const compact = records.find(({ name }) => name === COMPACT);
   if (compact === undefined || !isChildOf(process.pid, compact.pid)) return;
+  await waitForCommands(dataDir);
   // The table lists a node's containerd before its kubelet. The API stops last, which keeps its outage short.
   for (const each of [...records.filter((record) => record !== compact).toReversed(), compact])
     await terminate(adoptedHandle(each), STOP_GRACE_MS);
