@@ -10,6 +10,7 @@ x-base: &base
   init: true
   restart: unless-stopped
   attach: false # The terminal shows only the cluster's state; `docker compose logs SERVICE` shows the rest.
+  logging: { driver: json-file, options: { max-size: 16m, max-file: '2' } }
   volumes: ['pki:/naru:ro']
   depends_on: [apiserver]
 

@@ -45,6 +45,11 @@ export const apiserverFlags = {
     default: false,
     description: 'Read and validate the files that the flags name, and then exit.',
   },
+  'list-readable-keys': {
+    type: 'boolean',
+    default: false,
+    description: 'Print the keys of the stored objects that these flags can decrypt, one per line, and then exit.',
+  },
   'etcd-servers': {
     type: 'list',
     required: true,
@@ -79,13 +84,13 @@ export const apiserverFlags = {
   'audit-log-format': { type: 'string', default: 'json', values: ['json'], description: 'Format of the audit log.' },
   'audit-log-maxage': {
     type: 'integer',
-    default: 0,
+    default: 366,
     min: 0,
     description: 'Days to keep rotated audit logs; 0 means no limit.',
   },
   'audit-log-maxbackup': {
     type: 'integer',
-    default: 0,
+    default: 100,
     min: 0,
     description: 'Number of rotated audit logs to keep; 0 keeps all.',
   },

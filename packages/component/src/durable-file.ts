@@ -24,7 +24,8 @@ export async function writeDurably(path: string, text: string, options: WriteOpt
     await rename(temporary, path);
   } catch (error) {
     await rm(temporary, { force: true });
-    throw error;
+    // The error of a failed write names no file.
+    throw Object.assign(error as Error, { path });
   }
   await syncDirectory(dirname(path));
 }

@@ -1,6 +1,7 @@
 export { kubeconfigTls, newKubeconfig, readKubeconfig } from './configuration/kubeconfig.ts';
 export type { Kubeconfig, KubeconfigContext } from './configuration/kubeconfig.ts';
 export { readServerList, ServerList } from './configuration/server-list.ts';
+export { DirectoryInUseError, lockDirectory, type DirectoryLock } from './directory-lock.ts';
 export { syncDirectory, writeAllDurably, writeDurably, writeDurablySync } from './durable-file.ts';
 export { acceptStream, type Connect } from './http/connect.ts';
 export { formatHead, isFieldValue, isToken, listMembers, trimSpace, type FieldList } from './http/fields.ts';
@@ -62,6 +63,7 @@ export {
 export type { FlagDefinition, FlagTable, FlagValues, GivenFlags } from './process/flags.ts';
 export { HealthServer, type HealthCheck, type HealthServerOptions } from './process/health-server.ts';
 export { formatHostPort, parseHostPort, type HostPort } from './process/host-port.ts';
+export { openLog } from './process/log-destination.ts';
 export { createLogger, logLevels, silentLogger, type Logger, type LogLevel } from './process/logger.ts';
 export {
   logFlags,

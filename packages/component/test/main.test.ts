@@ -76,3 +76,10 @@ await t.test('a process whose log cannot be written keeps serving, and exits on 
   t.equal(await run.exit, 0);
   t.equal(run.output, '');
 });
+
+await t.test('--help reports an invalid flag that precedes it', async (t) => {
+  const [valid, invalid] = [start('--log-level=warn', '--help'), start('--log-level=loud', '--help')];
+  t.strictSame(await Promise.all([valid.exit, invalid.exit]), [0, 2]);
+  t.match(valid.output, 'Usage: ');
+  t.match(invalid.output, 'invalid argument "loud" for "--log-level" flag');
+});

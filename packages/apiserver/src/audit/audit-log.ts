@@ -43,7 +43,12 @@ export class AuditLog implements AsyncDisposable {
   constructor(options: AuditLogOptions) {
     this.#options = options;
     this.#maxBytes = (options.maxSizeMegabytes || DEFAULT_MEGABYTES) * MEGABYTE;
+    if (options.path === '-') process.stdout.on('error', this.#onStdoutError);
   }
+
+  /** Without a listener, a failed write, as on a full disk, would end the process. */
+  readonly #onStdoutError = (error: Error): void =>
+    this.#options.logger.error({ err: error }, 'failed to write audit events');
 
   write(event: object): void {
     const line = `${JSON.stringify(event)}\n`;
@@ -145,5 +150,6 @@ export class AuditLog implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#writing;
     await this.#close();
+    if (this.#options.path === '-') process.stdout.off('error', this.#onStdoutError);
   }
 }

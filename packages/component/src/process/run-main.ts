@@ -61,6 +61,12 @@ export function parseProgramFlags<const T extends FlagTable>(
   return { values, given, level: (values as { readonly 'log-level': LogLevel })['log-level'] };
 }
 
+/** As upstream, `--help` reports an invalid flag that precedes it, but no missing one. @throws UsageError */
+function checkFlags(table: FlagTable, argv: readonly string[], unsupported: readonly string[] = []): void {
+  const given = givenFlags(table, argv, { unsupported });
+  flagValues(Object.fromEntries(Object.entries(table).filter(([name]) => given.has(name))), given);
+}
+
 /** How long a graceful shutdown may take before the process exits with an error. */
 const SHUTDOWN_TIMEOUT_MS = 20_000;
 
@@ -73,10 +79,6 @@ export async function runMain<const T extends FlagTable>(options: MainOptions<T>
   setV8Flags();
   const table = { ...options.flags, ...logFlags };
   const argv = process.argv.slice(2);
-  if (argv.includes('--help') || argv.includes('-h')) {
-    process.stdout.write(helpText(options.name, options.description, table, options.unsupported));
-    return;
-  }
   const logger = (level: LogLevel): Logger => createLogger({ name: options.name, level });
   let log = logger('info');
   const die = (error: unknown): never => {
@@ -89,6 +91,17 @@ export async function runMain<const T extends FlagTable>(options: MainOptions<T>
   };
   process.on('uncaughtException', die);
   process.on('unhandledRejection', die);
+
+  const helpAt = argv.findIndex((each) => each === '--help' || each === '-h');
+  if (helpAt !== -1) {
+    try {
+      checkFlags(table, argv.slice(0, helpAt), options.unsupported);
+    } catch (error) {
+      die(error);
+    }
+    process.stdout.write(helpText(options.name, options.description, table, options.unsupported));
+    return;
+  }
 
   const stop = new AbortController();
   const stopped = new Promise<void>((resolve) => {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { openSync } from 'node:fs';
 import {
   createLogger,
+  openLog,
   parseProgramFlags,
   StopRequest,
   UsageError,
@@ -80,9 +80,9 @@ export class ComponentHost implements Component {
   async #run({ package: name, args, logFile }: StartMessage, signal: AbortSignal): Promise<number> {
     const program = this.#programs[name];
     assert(program !== undefined, 'the package is a component');
-    const fd = this.#logs.get(logFile) ?? openSync(logFile, 'a');
-    this.#logs.set(logFile, fd);
-    const logger = createLogger({ name: program.name, fd });
+    const fd = this.#logs.get(logFile) ?? openLog(logFile);
+    if (fd !== undefined) this.#logs.set(logFile, fd);
+    const logger = createLogger({ name: program.name, ...(fd === undefined ? {} : { fd }) });
     const stopped = once(signal, 'abort');
     let component: Component;
     try {

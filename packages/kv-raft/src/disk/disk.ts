@@ -1,3 +1,5 @@
+import type { DirectoryLock } from '@naru/component';
+
 /**
  * The file system operations that the WAL and snapshots use, so that tests can substitute a simulated disk. Methods reject with
  * the system's error. Data is durable only after `datasync`, and a created or renamed directory entry only after `syncDirectory`.
@@ -17,12 +19,6 @@ export interface Disk {
   syncDirectory(path: string): Promise<void>;
   /** Locks the directory exclusively. The lock is released if the process dies. @throws Error if another process holds it */
   lock(path: string): Promise<DirectoryLock>;
-}
-
-/** A lock that is held until it is disposed of or the process exits. */
-export interface DirectoryLock extends AsyncDisposable {
-  /** The reason why the lock is limited to this network namespace; undefined if it works across namespaces. */
-  readonly limitation?: string | undefined;
 }
 
 export interface OpenOptions {

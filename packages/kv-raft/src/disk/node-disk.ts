@@ -1,7 +1,7 @@
 import fs from 'node:fs';
 import { mkdir, open, readdir, rename, rm } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
-import { lockDirectory } from './directory-lock.ts';
+import { lockDirectory } from '@naru/component';
 import type { Disk, DiskFile, OpenOptions } from './disk.ts';
 
 const { O_CREAT, O_DSYNC, O_RDWR, O_TRUNC, O_WRONLY } = fs.constants;

@@ -186,7 +186,11 @@ export class ProcessContainer implements Disposable {
   async remove(): Promise<void> {
     if (this.isRunning) this.#killAll();
     if (this.#started !== undefined && !this.#logEnded) {
-      while (this.#pump.pump() === 'more');
+      try {
+        while (this.#pump.pump() === 'more');
+      } catch (error) {
+        this.#options.logger.error({ err: error, containerId: this.#record.id }, 'failed to write container log');
+      }
       this.#killShim();
     }
     this[Symbol.dispose]();

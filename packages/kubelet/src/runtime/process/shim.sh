@@ -17,14 +17,19 @@ exec 7<>stderr.pipe 5<stderr.pipe 6>stderr.pipe 7>&-
 rm -f stdout.pipe stderr.pipe
 
 # Copies each read to a segment file unbuffered. A new segment starts every 1024 reads, so that the kubelet can delete old ones.
+# Output that cannot be written, as on a full disk, is dropped: closing the pipe would kill the container with SIGPIPE.
 # Descriptors are closed with `exec`: with a redirection on the call, the shell would keep copies of the write ends.
 spool() {
   exec 3<&- 4>&- 5<&- 6>&-
   n=0
   while :; do
-    dd bs=16384 count=1024 of="$1.$n" 2>/dev/null
-    [ -s "$1.$n" ] || break
-    n=$((n + 1))
+    if dd bs=16384 count=1024 of="$1.$n" 2>/dev/null; then
+      [ -s "$1.$n" ] || break
+    elif ! true 2>/dev/null >>"$1.$n"; then
+      # dd has read nothing, because it could not create the segment.
+      [ "$(dd bs=16384 count=1 2>/dev/null | wc -c)" -gt 0 ] || break
+    fi
+    if [ -s "$1.$n" ]; then n=$((n + 1)); fi
   done
 }
 (exec <&3; spool stdout) &

@@ -7,7 +7,18 @@ import net from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import type { DirectoryLock } from './disk.ts';
+
+/** A lock that is held until it is disposed of or the process exits. */
+export interface DirectoryLock extends AsyncDisposable {
+  /** The reason why the lock is limited to this network namespace; undefined if it works across namespaces. */
+  readonly limitation?: string | undefined;
+}
+
+export class DirectoryInUseError extends Error {
+  constructor(path: string, options?: ErrorOptions) {
+    super(`data directory ${path} is in use by another process`, options);
+  }
+}
 
 /** The paths where util-linux and BusyBox install `flock`, followed by a PATH lookup. */
 const FLOCK_PROGRAMS = ['/usr/bin/flock', '/bin/flock', 'flock'];
@@ -15,7 +26,7 @@ const FLOCK_PROGRAMS = ['/usr/bin/flock', '/bin/flock', 'flock'];
 /**
  * Locks a directory for this process, with both a socket and flock(2). Neither lock leaves a file in the directory or depends on
  * its path, so the directory can be copied.
- * @throws Error if another process holds the lock
+ * @throws DirectoryInUseError if another process holds the lock
  */
 export async function lockDirectory(
   path: string,
@@ -37,10 +48,6 @@ export async function lockDirectory(
   }
 }
 
-function inUse(path: string, options?: ErrorOptions): Error {
-  return new Error(`data directory ${path} is in use by another process`, options);
-}
-
 /**
  * flock(2) on the directory, which holds across namespaces and containers. Node has no binding for it, but such a lock belongs
  * to the open file description: the flock program takes it on an inherited descriptor and exits, and this process keeps it.
@@ -50,7 +57,7 @@ async function lockByFlock(path: string, programs: readonly string[]): Promise<D
   try {
     const outcome = await runFlock(directory.fd, programs);
     // Both util-linux and BusyBox report a contended lock as exit status 1 with no message.
-    if (outcome?.code === 1 && outcome.message === '') throw inUse(path);
+    if (outcome?.code === 1 && outcome.message === '') throw new DirectoryInUseError(path);
     const failure = outcome === undefined ? 'the flock program is not installed' : `flock failed: ${outcome.message}`;
     return {
       limitation: outcome?.code === 0 ? undefined : failure,
@@ -82,7 +89,7 @@ async function runFlock(
 
 /**
  * Locks by listening on a socket named after the directory's device and inode. On Linux the name is scoped to the network
- * namespace. Older releases take only this lock.
+ * namespace. Older releases of kv-raft take only this lock.
  */
 async function lockBySocket(path: string): Promise<AsyncDisposable> {
   const { dev, ino } = await stat(path);
@@ -94,7 +101,8 @@ async function lockBySocket(path: string): Promise<AsyncDisposable> {
     await listen(server, address);
   } catch (cause) {
     if ((cause as NodeJS.ErrnoException).code !== 'EADDRINUSE') throw cause;
-    if (process.platform === 'linux' || (await acceptsConnections(address))) throw inUse(path, { cause });
+    if (process.platform === 'linux' || (await acceptsConnections(address)))
+      throw new DirectoryInUseError(path, { cause });
     await rm(address, { force: true });
     await listen(server, address);
   }

@@ -2,7 +2,7 @@
 import { cp, mkdir, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
-import { lockDirectory } from '../../src/disk/directory-lock.ts';
+import { lockDirectory } from '../src/directory-lock.ts';
 
 const IN_USE = { message: /in use by another process/u };
 
