@@ -18,8 +18,10 @@ import { tokenCommand } from './commands/token.ts';
 import { upCommand } from './commands/up.ts';
 import { upgradeCommand } from './commands/upgrade.ts';
 import { watchCommand } from './commands/watch.ts';
-import { runInDocker } from './docker/docker-commands.ts';
+import { commandLine } from './commands/supervise.ts';
+import { dataDirOf, runInDocker } from './docker/docker-commands.ts';
 import { describeFailure } from './errors.ts';
+import { completeCommands } from './shell.ts';
 
 /** The commands, under the headings of `naru --help`. */
 const groups: Readonly<Record<string, Readonly<Record<string, Command>>>> = {
@@ -85,14 +87,25 @@ function commandHelp({ usage: synopsis, summary, details, flags }: Command): str
   return helpText(synopsis.replace(' [flags]', ''), description, flags);
 }
 
+/** Completes the commands in a message, once the data directory is known. */
+let complete = (message: string): string => message;
+
+function report(error: unknown): void {
+  process.stderr.write(`naru: ${complete(describeFailure(error))}\n`);
+  process.exitCode = error instanceof UsageError ? 2 : 1;
+}
+
 async function main(argv: readonly string[]): Promise<number> {
   const [name, ...rest] = argv;
   const command = commands.get(name ?? '');
   const stopsPods = command?.supervises === true || command?.stopsPods === true;
-  // EPIPE means that the reader has exited, as in `naru status | head` or on Ctrl-C in `naru up | tee log`.
+  // A command that stops pods must finish even if its output is lost: on a full disk, or on Ctrl-C in `naru up | tee log`.
+  process.stderr.on('error', () => undefined);
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
-    if (error.code !== 'EPIPE') throw error;
-    if (!stopsPods) process.exit();
+    if (stopsPods) return;
+    // The reader has exited, as in `naru status | head`.
+    if (error.code !== 'EPIPE') report(Object.assign(error, { path: 'stdout' }));
+    process.exit();
   });
   if (name === undefined || name === '--help' || name === '-h' || name === 'help') {
     process.stdout.write(usage());
@@ -135,23 +148,13 @@ async function main(argv: readonly string[]): Promise<number> {
     print: (line) => process.stdout.write(`${line}\n`),
     remark: (line) => process.stderr.write(`${line}\n`),
   };
+  const dataDir = dataDirOf(command, context);
+  complete = (message) => completeCommands(message, (each) => commandLine(each, dataDir, context));
   return (await runInDocker(name, command, context)) ?? (await command.run(context));
 }
 
-async function run(): Promise<void> {
-  try {
-    process.exitCode = await main(process.argv.slice(2));
-  } catch (error) {
-    if (error instanceof UsageError) {
-      process.stderr.write(`naru: ${error.message}\n`);
-      process.exitCode = 2;
-      return;
-    }
-    const message = describeFailure(error);
-    if (message === undefined) throw error;
-    process.stderr.write(`naru: ${message}\n`);
-    process.exitCode = 1;
-  }
-}
-
-void run();
+process.on('uncaughtException', (error) => {
+  report(error);
+  process.exit();
+});
+main(process.argv.slice(2)).then((status) => (process.exitCode ??= status), report);

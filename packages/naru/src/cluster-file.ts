@@ -5,6 +5,7 @@ import { lastGoodMachineList, readMachineList } from './control-plane/machine-li
 import { readLastGood, readOptionsFile, writeOptionsFile } from './options-file.ts';
 import { clusterFileSchema } from './options-file-schema.ts';
 import { defaultOptions, files, type ClusterOptions } from './topology.ts';
+import { mergeExtraConfig } from './extra-config.ts';
 
 type Chosen = { readonly [K in keyof Omit<ClusterOptions, 'dataDir'>]?: ClusterOptions[K] | undefined };
 
@@ -48,7 +49,11 @@ function merge(dataDir: string, chosen: Chosen, made: Chosen | undefined): Clust
   const registries = { ...made?.registries, ...chosen.registries };
   const backups = { ...made?.backups, ...chosen.backups };
   const replicas = chosen.compact === true ? 1 : undefined;
+  // An empty value removes an option.
+  const listen = (chosen.listen ?? made?.listen) || undefined;
   return {
+    // Keeps the options of later releases.
+    ...made,
     dataDir,
     portBase: chosen.portBase ?? made?.portBase ?? defaultOptions.portBase,
     kv: chosen.kv ?? made?.kv ?? replicas ?? defaultOptions.kv,
@@ -57,19 +62,16 @@ function merge(dataDir: string, chosen: Chosen, made: Chosen | undefined): Clust
     compact: chosen.compact ?? made?.compact,
     nodes: chosen.nodes ?? made?.nodes ?? (chosen.runtime === 'remote' ? 1 : defaultOptions.nodes),
     runtime: chosen.runtime ?? made?.runtime ?? defaultOptions.runtime,
-    listen: chosen.listen ?? made?.listen,
-    joinable: chosen.joinable ?? made?.joinable,
+    listen,
+    joinable: listen === undefined ? undefined : (chosen.joinable ?? made?.joinable),
     loadBalancerPool: chosen.loadBalancerPool ?? made?.loadBalancerPool,
     egress: chosen.egress ?? made?.egress,
     registries: Object.keys(registries).length === 0 ? undefined : registries,
     backups: Object.keys(backups).length === 0 ? undefined : backups,
-    rootless: made?.rootless,
-    hostRuntime: made?.hostRuntime,
-    nodeCapacity: chosen.nodeCapacity ?? made?.nodeCapacity,
+    nodeCapacity: (chosen.nodeCapacity ?? made?.nodeCapacity) || undefined,
     legacyTokens: chosen.legacyTokens ?? made?.legacyTokens,
     certificateValidityMs: chosen.certificateValidityMs ?? made?.certificateValidityMs,
-    extraConfig: chosen.extraConfig ?? made?.extraConfig,
-    machine: made?.machine,
+    extraConfig: mergeExtraConfig(made?.extraConfig, chosen.extraConfig),
     launcher: chosen.launcher,
   };
 }

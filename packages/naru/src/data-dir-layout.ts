@@ -29,7 +29,7 @@ const containerd: Layout = {
 const logsOf = (processes: string): Layout => ({ [`(supervisor|${processes})\\.log(\\.1)?`]: 'file' });
 const keyPairs = (names: string): Layout => ({ [`(${names})\\.(crt|key)`]: 'file' });
 const replacedKeys: Layout = { '(ca|front-proxy-ca|sa)\\.(crt|key|pub)\\.before-restore': 'file' };
-const supervisor: Layout = { 'processes\\.json|naru\\.sock': 'file' };
+const supervisor: Layout = { 'processes\\.json|naru\\.(sock|reserve)': 'file' };
 const CLIENTS = 'controller-manager|scheduler|cluster-dns|ingress|metrics-server|kubelet-\\d+';
 
 export const layouts = {

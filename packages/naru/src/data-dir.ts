@@ -3,7 +3,7 @@
  * deletes.
  */
 import { existsSync, type Dirent } from 'node:fs';
-import { open, readdir, realpath, rm, rmdir, stat } from 'node:fs/promises';
+import { chmod, mkdir, open, readdir, realpath, rm, rmdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { UsageError, writeDurably } from '@naru/component';
 import { isMountPoint, mountsAt, removeTree, unmountBelow } from '@naru/node';
@@ -12,7 +12,7 @@ import { entryOf, layouts, type DataDirKind, type Layout } from './data-dir-layo
 import { lastGoodJoinOptions } from './joining/node-file.ts';
 import { readOptionsFile } from './options-file.ts';
 import { ownershipFileSchema } from './options-file-schema.ts';
-import { files } from './topology.ts';
+import { files, flagValue, type ProcessSpec } from './topology.ts';
 
 /** Written before any other file and deleted after all others. Earlier releases did not write it. */
 const OWNERSHIP_FILE = 'ownership.json';
@@ -67,6 +67,16 @@ export async function claimDataDir(dataDir: string, kind: DataDirKind): Promise<
   return async () => {
     if (!isClaimed || !existsSync(file)) await writeDurably(file, `${JSON.stringify(ownership, undefined, 2)}\n`);
   };
+}
+
+/** A kubelet would let its group read its directory, which has the pods' Secrets. The data directory may not prevent that. */
+export async function protectNodeDirs(dataDir: string, processes: readonly ProcessSpec[]): Promise<void> {
+  for (const { args } of processes) {
+    const root = flagValue(args, 'root-dir');
+    if (root?.startsWith(`${dataDir}/`) !== true) continue;
+    await mkdir(root, { recursive: true, mode: 0o700 });
+    await chmod(root, (await stat(root)).mode & ~0o077);
+  }
 }
 
 /**

@@ -1,5 +1,7 @@
-// Expected failures. The CLI prints them without a stack trace and exits with status 1.
-import { isStatusError } from '@naru/api';
+/**
+ * Failures, and the messages that the CLI prints for them. In a message, `naru COMMAND` in backticks stands for that command on the
+ * user's data directory, and the CLI completes it. A command for another directory or machine has `--data-dir DIR`.
+ */
 
 /** No cluster is running in the data directory. */
 export class NotRunningError extends Error {
@@ -12,12 +14,24 @@ export class RefusedError extends Error {
 }
 
 const CONNECTION_LOST = /^(?:ECONNRESET|UND_ERR_SOCKET|UND_ERR_\w+_TIMEOUT)$/u;
+const DEFECTS: ReadonlySet<string> = new Set(['AssertionError', 'RangeError', 'ReferenceError', 'TypeError']);
 
-/** The message for an expected failure, including those of API requests; undefined for any other error. */
-export function describeFailure(error: unknown): string | undefined {
-  if (error instanceof NotRunningError || error instanceof RefusedError || isStatusError(error)) return error.message;
-  if (!(error instanceof Error)) return undefined;
-  const { syscall, code } = error as { readonly syscall?: unknown; readonly code?: unknown };
-  const isUnreachable = syscall === 'connect' || CONNECTION_LOST.test(String(code));
-  return isUnreachable ? `the cluster did not respond (${error.message}); see \`naru status\`` : undefined;
+const remedies: Readonly<Record<string, string>> = {
+  ENOSPC: 'the disk is full; free some space',
+  EDQUOT: 'the disk quota is used up; free some space',
+  EROFS: 'the file system is read-only',
+  EACCES: "permission denied; if the cluster is another user's, run the command as that user",
+};
+
+/** One message without a stack trace, unless the error is a defect in naru. */
+export function describeFailure(error: unknown): string {
+  if (!(error instanceof Error)) return String(error);
+  // A cleanup that fails after an error hides that error.
+  if ('suppressed' in error) return describeFailure(error.suppressed);
+  if (error instanceof AggregateError) return describeFailure(error.errors[0]);
+  if (DEFECTS.has(error.name)) return `internal error: ${error.stack}`;
+  const { syscall, code = '', path } = error as NodeJS.ErrnoException;
+  if (Object.hasOwn(remedies, code)) return `cannot use ${path ?? 'a file'}: ${remedies[code]}`;
+  const isUnreachable = syscall === 'connect' || CONNECTION_LOST.test(code);
+  return isUnreachable ? `the cluster did not respond (${error.message}); see \`naru status\`` : error.message;
 }

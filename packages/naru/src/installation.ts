@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { naruVersion } from '@naru/component';
 import { hasProgram } from './machine/requirements.ts';
+import { pathWord } from './shell.ts';
 
 /** True when running from source, false when running from a bundle. */
 export const isSource = import.meta.filename.endsWith('.ts');
@@ -26,7 +27,7 @@ export const installedVersion = commit === '' ? naruVersion : `${naruVersion} ($
 
 const script = join(root, 'bin', 'naru.mjs');
 /** Uses absolute paths, because sudo resets PATH, which may then include neither this Node nor naru. */
-const scriptAsRoot = `sudo ${process.execPath} ${script}`;
+const scriptAsRoot = `sudo ${pathWord(process.execPath)} ${pathWord(script)}`;
 
 /**
  * The command that runs this naru from `cwd`, for use in messages. It is `npx naru` only where npx finds it locally: naru is not
@@ -38,7 +39,7 @@ export function invocation({ cwd, env }: { readonly cwd: string; readonly env: N
   const isOnPath = hasProgram('naru', path.join(delimiter));
   if (env['SUDO_USER'] !== undefined) return isOnPath ? 'sudo naru' : scriptAsRoot;
   if (root === cwd || root === join(cwd, 'node_modules', 'naru')) return 'npx naru';
-  return isOnPath ? 'naru' : script;
+  return isOnPath ? 'naru' : pathWord(script);
 }
 
 /** The command to suggest for starting a cluster that runs container images. Only a checkout has the Compose file. */
@@ -48,7 +49,7 @@ export function imageClusterCommand(place: Parameters<typeof invocation>[0]): st
     const runtime = hasProgram('docker', env['PATH'] ?? '') ? 'docker' : 'containerd --egress';
     return `${invocation(place)} up --runtime ${runtime} --data-dir .naru-images`;
   }
-  return root === cwd ? 'docker compose up' : `docker compose --project-directory ${root} up`;
+  return root === cwd ? 'docker compose up' : `docker compose --project-directory ${pathWord(root)} up`;
 }
 
 /** An error message unless the platform is Linux, on whose addressing and process handling the nodes rely. */

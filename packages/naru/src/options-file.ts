@@ -1,9 +1,10 @@
 /** cluster.json and node.json: the options that a data directory was last started with. */
 import { existsSync } from 'node:fs';
-import { readFile } from 'node:fs/promises';
+import { chmod, readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { UsageError, writeDurably } from '@naru/component';
 import { validate, type NamedSchema } from '@naru/component/configuration';
+import { shellWord } from './shell.ts';
 
 /**
  * The backup copy of an options file, written at each start. Users edit the original, and `down` and `reset` must work even if
@@ -16,10 +17,12 @@ interface Saved {
   readonly dataDir?: string;
 }
 
+/** The options may hold credentials. An unchanged file is not written, so that a supervisor can take over on a full disk. */
 export async function writeOptionsFile(path: string, options: Required<Saved>): Promise<void> {
   const text = `${JSON.stringify(options, undefined, 2)}\n`;
-  await writeDurably(path, text);
-  await writeDurably(lastGoodOf(path), text);
+  for (const each of [path, lastGoodOf(path)])
+    if ((await readFile(each, 'utf8').catch(() => undefined)) === text) await chmod(each, 0o600);
+    else await writeDurably(each, text, { mode: 0o600 });
 }
 
 /**
@@ -36,10 +39,10 @@ export async function readOptionsFile<T extends Saved>(
     return await read(path, schema);
   } catch (error) {
     // A file that cannot be read, such as another user's, is not damaged.
-    if (((error as Error).cause as NodeJS.ErrnoException | undefined)?.code !== undefined) throw error;
+    if ((((error as Error).cause ?? error) as NodeJS.ErrnoException).code !== undefined) throw error;
     const copy = lastGoodOf(path);
     const hasCopy = (await read(copy, schema).catch(() => undefined)) !== undefined;
-    const advice = hasCopy ? `restore the options of the last start: cp ${copy} ${path}` : remedy;
+    const advice = hasCopy ? `restore the options of the last start: cp ${shellWord(copy)} ${shellWord(path)}` : remedy;
     throw new UsageError(`${(error as Error).message}\nCorrect the file, or ${advice}`, { cause: error });
   }
 }
@@ -57,6 +60,7 @@ async function read<T extends Saved>(path: string, schema: NamedSchema<T>): Prom
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     if (code === 'ENOENT' || code === 'ENOTDIR') return undefined;
+    if (code === 'EACCES') throw error;
     throw new UsageError(`${path}: ${message}`, { cause: error });
   }
   const options = validate(schema, value, { source: path });

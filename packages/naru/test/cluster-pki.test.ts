@@ -10,6 +10,8 @@ import { CertificateAuthority } from '../src/pki/certificate-authority.ts';
 import { certificateExpiries, earliestExpiry } from '../src/pki/certificate-expiry.ts';
 import { ensureClusterPki, keepRenewed, type ClusterPkiOptions } from '../src/pki/cluster-pki.ts';
 
+const HOUR_MS = 3_600_000;
+
 const pkiIn = (dir: string): ClusterPkiOptions => ({
   dir: join(dir, 'pki'),
   kubeconfigDir: dir,
@@ -155,9 +157,9 @@ await t.test('a running cluster renews every certificate before it expires, also
   const stop = new AbortController();
   const expired: string[] = [];
   let nowMs = startMs;
-  const sleep = async (ms: number): Promise<void> => {
+  const sleep = async (): Promise<void> => {
     await writeFile(caKeyFile, nowMs === startMs ? 'damaged' : caKey);
-    nowMs += ms;
+    nowMs += HOUR_MS;
     for (const { name, notAfterMs } of await certificateExpiries(pki.dir, dir))
       if (notAfterMs <= nowMs) expired.push(name);
     if (nowMs > startMs + 1.5 * certificateValidityMs) stop.abort();
@@ -170,6 +172,47 @@ await t.test('a running cluster renews every certificate before it expires, also
     errors.args().map(([, message]) => message),
     ['failed to renew certificates'],
   );
+});
+
+const certificatesIn = async ({ dir }: ClusterPkiOptions): Promise<X509Certificate[]> =>
+  await Promise.all(
+    ['ca', 'etcd/ca', 'apiserver', 'etcd/kv-1'].map(
+      async (name) => new X509Certificate(await readFile(join(dir, `${name}.crt`))),
+    ),
+  );
+
+await t.test('certificates from the future are signed again with the same CA keys', async (t) => {
+  const pki = pkiIn(t.testdir());
+  await ensureClusterPki({ ...pki, nowMs: Date.now() + 9 * HOUR_MS });
+  const [before] = await certificatesIn(pki);
+  const lines: string[] = [];
+  await ensureClusterPki({ ...pki, print: (line) => lines.push(line) });
+  const after = await certificatesIn(pki);
+  t.ok(after.every(({ validFrom }) => Date.parse(validFrom) <= Date.now()));
+  t.ok(after[0]?.publicKey.equals(before?.publicKey ?? createPublicKey('')));
+  t.equal(after[0]?.validTo, before?.validTo, 'a clock that is behind does not shorten the life of a CA');
+  t.match(lines, [/^certificates were not valid yet at .* the clock has gone back/u]);
+  await mutualTls(t, async (name) => await readFile(join(pki.dir, name), 'utf8'));
+});
+
+await t.test('a running cluster follows a step of the clock within seconds, in both directions', async (t) => {
+  const pki = pkiIn(t.testdir());
+  await ensureClusterPki(pki);
+  const steps = [-50 * 8760 * HOUR_MS, 0].map((offsetMs) => Date.now() + offsetMs);
+  let nowMs = Date.now();
+  const stop = new AbortController();
+  const sleep = async (ms: number): Promise<void> => {
+    t.ok(ms <= 10_000);
+    for (const { validFrom, validTo } of await certificatesIn(pki))
+      t.ok(Date.parse(validFrom) <= nowMs && nowMs < Date.parse(validTo));
+    if (steps.length === 0) stop.abort();
+    nowMs = steps.shift() ?? nowMs;
+  };
+  await keepRenewed(pki, {
+    logger: silentLogger(),
+    signal: stop.signal,
+    clock: { ...systemClock, now: () => nowMs, sleep },
+  });
 });
 
 /** Checks that a server with the cluster's certificate accepts its client certificate, and refuses a client without one. */

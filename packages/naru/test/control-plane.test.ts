@@ -10,7 +10,7 @@ import { resolveOptions, saveOptions } from '../src/cluster-file.ts';
 import { checkMachine } from '../src/control-plane/check-machine.ts';
 import {
   collectInvitation,
-  mergeExtraConfig,
+  inheritExtraConfig,
   newCertificateKey,
   seal,
   unseal,
@@ -206,11 +206,11 @@ await t.test('an invitation opens only with its key, and insists on the same con
   const invitation = unseal(sealed, key);
   t.same(Object.keys(invitation.files), keyFiles);
   t.equal(invitation.files['etcd/ca.key'], readFileSync(join(topology.pki, 'etcd', 'ca.key'), 'utf8'));
-  t.same(await mergeExtraConfig(invitation), [encryption, extraConfig[2]], "a node's flags are its own");
+  t.same(await inheritExtraConfig(invitation), [encryption, extraConfig[2]], "a node's flags are its own");
   writeFileSync(join(dataDir, 'encryption.yaml'), 'another key');
-  await t.rejects(mergeExtraConfig(invitation), /encryption.yaml, but on this host that file is missing or differs/u);
+  await t.rejects(inheritExtraConfig(invitation), /encryption.yaml, but on this host that file is missing or differs/u);
   const own = 'apiserver.encryption-provider-config=/etc/own.yaml';
-  t.same(await mergeExtraConfig(invitation, [own]), [extraConfig[2], own]);
+  t.same(await inheritExtraConfig(invitation, [own]), [extraConfig[2], own]);
 });
 
 await t.test('a machine does not start with options or keys that would part it from the others', async (t) => {

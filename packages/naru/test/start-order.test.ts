@@ -23,7 +23,12 @@ async function supervise(t: Test, { port, listenWaitMs }: { readonly port: numbe
     listenWaitMs,
   });
   const none = async (): Promise<never[]> => await Promise.resolve([]);
-  await supervisor.start({ isHealthy: async () => await Promise.resolve(false), readyNodes: none, storeStatus: none });
+  await supervisor.start({
+    isHealthy: async () => await Promise.resolve(false),
+    whyUnhealthy: async () => await Promise.resolve('down'),
+    readyNodes: none,
+    storeStatus: none,
+  });
   return supervisor;
 }
 
@@ -54,7 +59,12 @@ await t.test('an API server listens at once, unless it starts beside a running o
     logger: silentLogger(),
   });
   const none = async (): Promise<never[]> => await Promise.resolve([]);
-  await supervisor.start({ isHealthy: async () => await Promise.resolve(true), readyNodes: none, storeStatus: none });
+  await supervisor.start({
+    isHealthy: async () => await Promise.resolve(true),
+    whyUnhealthy: async () => await Promise.resolve('down'),
+    readyNodes: none,
+    storeStatus: none,
+  });
   /** The arguments of the `count`th start of `a`. */
   const argsOfStart = async (count: number): Promise<string> =>
     await eventually(() => readFileSync(supervisor.logFile('a'), 'utf8').match(/\[.*\]/gu)?.[count - 1] ?? false);

@@ -2,11 +2,8 @@ import { once } from 'node:events';
 import { createServer, type Server } from 'node:net';
 import t from 'tap';
 import { reservePortBase } from '@naru/testkit';
-import { parseFlags } from '@naru/component';
 import { resolveOptions, saveOptions } from '../src/cluster-file.ts';
-import { extraConfigFlag, extraConfigOf } from '../src/commands/command.ts';
 import { describePortConflict } from '../src/machine/port-conflict.ts';
-import { controlSocketPath } from '../src/supervisor/control-socket.ts';
 import { describeCluster, parseExtraConfig, type ClusterOptions } from '../src/topology.ts';
 
 const options: ClusterOptions = {
@@ -43,20 +40,6 @@ await t.test('--extra-config adds or overrides the flags of a component', async 
   t.same(argsOf('scheduler'), describeCluster(options).processes.find(({ name }) => name === 'scheduler')?.args);
   for (const wrong of ['max-pods=7', 'kubelet.max-pods', 'containerd.x=1', 'nobody.x=1'])
     t.equal(parseExtraConfig(wrong), undefined, wrong);
-});
-
-await t.test('--extra-config splits only at the commas that start another setting', async (t) => {
-  const parse = (...values: readonly string[]): readonly string[] | undefined => {
-    const argv = values.map((each) => `--extra-config=${each}`);
-    return extraConfigOf(parseFlags(extraConfigFlag, argv)['extra-config']);
-  };
-  const periods = 'kubelet.eviction-soft-grace-period=memory.available=1m,nodefs.available=1m';
-  t.strictSame(parse(`${periods},kv.snapshot-count=9,`, 'apiserver.tls-cipher-suites=A,B'), [
-    periods,
-    'kv.snapshot-count=9',
-    'apiserver.tls-cipher-suites=A,B',
-  ]);
-  t.throws(() => parse(periods, 'nobody.x=1'), /"nobody.x=1"/u);
 });
 
 await t.test('--extra-config for kube-proxy applies to the nodes, but not to the host', async (t) => {
@@ -150,10 +133,3 @@ await t.test(
     await t.rejects(resolveOptions(dataDir, { portBase: 1 }), /--port-base/u);
   },
 );
-
-await t.test('the path of the control socket fits into a Unix socket address for any data directory', async (t) => {
-  t.equal(controlSocketPath('/data'), '/data/naru.sock');
-  const long = `/${'x'.repeat(120)}`;
-  t.ok(controlSocketPath(long).length < 104);
-  t.not(controlSocketPath(long), controlSocketPath(`${long}y`));
-});

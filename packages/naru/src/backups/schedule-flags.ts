@@ -21,10 +21,9 @@ export function parseScheduleFlags(values: FlagValues<typeof scheduleFlags>, cwd
   const { 'backup-interval': intervalMs, 'backup-retention': retention, 'backup-dir': dir } = values;
   if (intervalMs !== undefined && intervalMs !== 0 && intervalMs < INTERVAL_MS_MIN)
     throw new UsageError('--backup-interval must be 0 or at least 1s; add a unit, as in 12h');
-  if (dir === '') throw new UsageError('--backup-dir must not be empty');
   return {
     ...(intervalMs === undefined ? {} : { intervalMs: Math.round(intervalMs) }),
     ...(retention === undefined ? {} : { retention }),
-    ...(dir === undefined ? {} : { dir: resolve(cwd, dir) }),
+    ...(dir === undefined ? {} : { dir: dir === '' ? undefined : resolve(cwd, dir) }),
   };
 }

@@ -14,9 +14,10 @@ import { NotRunningError, RefusedError } from '../errors.ts';
 import { findCluster, findComposeCluster, refuseCompose } from '../find-cluster.ts';
 import { KEPT, restoreMembers, type MemberPaths } from '../store/restore-members.ts';
 import { takeBackup, withTemporaryFile } from '../store/take-backup.ts';
-import { ControlClient } from '../supervisor/control-client.ts';
+import { lockStopped } from '../supervisor/data-dir-lock.ts';
 import { describeCluster, files, flagValue, type ProcessSpec, type Topology } from '../topology.ts';
 import { dataDirFlag, splitArguments, type Command, type CommandContext } from './command.ts';
+import { commandLine } from './supervise.ts';
 
 export const disableAuthFlag = {
   'disable-auth': {
@@ -203,7 +204,7 @@ async function restore({ snapshot, before, plan, values }: Restore, context: Com
     const flags = [`--disable-auth=${values['disable-auth']}`];
     await restoreMembers({ file: snapshot, topology, pathsOf, flags, retired, prepare, finish }, context);
     const kept = hadData ? `; the previous data is in ${join(dataDir, `kv-*.${KEPT}`)}` : '';
-    context.print(`restored${kept}. Start the cluster with \`naru up\`.`);
+    context.print(`restored${kept}. Start the cluster with \`${commandLine('up', dataDir, context)}\`.`);
     if (etcd !== undefined) context.print('The cluster now uses the built-in store. The data in etcd was not changed.');
   }
   for (const note of plan?.notes ?? []) context.remark(note);
@@ -226,8 +227,7 @@ The previous data is kept in the data directory as kv-*.before-restore.`,
     await refuseCompose(dataDir, 'run `docker compose down`, then `docker compose run --rm -T restore < FILE`');
     const before = await findCluster(dataDir);
     if (!existsSync(file)) throw new UsageError(`backup file ${file} does not exist`);
-    if (await new ControlClient(dataDir).isRunning())
-      throw new RefusedError('the cluster is running; stop it with `naru down` first');
+    await using _lock = await lockStopped(dataDir);
     if (await isArchive(file))
       await withTemporaryFile(context, async (snapshot) => {
         const plan = await planRestore(await readArchive(file, snapshot), { dataDir, replacesKeys });

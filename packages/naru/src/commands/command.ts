@@ -1,7 +1,6 @@
 import { resolve } from 'node:path';
 import type { Readable, Writable } from 'node:stream';
 import { parseFlags, UsageError, type FlagTable } from '@naru/component';
-import { configurable, parseExtraConfig } from '../topology.ts';
 
 /** The process state that is passed to a command. Only the entry point reads argv and the environment, and handles signals. */
 export interface CommandContext {
@@ -49,27 +48,6 @@ export const validityFlag = {
     description: 'Validity period of all certificates except the CAs. (default 8760h)',
   },
 } as const satisfies FlagTable;
-
-/** Shared by the commands that start components. */
-export const extraConfigFlag = {
-  'extra-config': {
-    type: 'list',
-    // Other commas belong to the value, as in `kubelet.node-labels=a=b,example.com/c=d`.
-    separator: new RegExp(String.raw`,+(?=(?:${configurable.join('|')})\.[a-z][a-z\d-]*=|$)`, 'u'),
-    description:
-      'Component flags as COMPONENT.FLAG=VALUE, for example controller-manager.node-monitor-grace-period=20s. A value may contain commas.',
-  },
-} as const satisfies FlagTable;
-
-/** @throws UsageError if a setting does not have the form COMPONENT.FLAG=VALUE */
-export function extraConfigOf(settings: readonly string[] | undefined): readonly string[] | undefined {
-  for (const each of settings ?? [])
-    if (parseExtraConfig(each) === undefined)
-      throw new UsageError(
-        `invalid argument ${JSON.stringify(each)} for "--extra-config" flag: must be COMPONENT.FLAG=VALUE`,
-      );
-  return settings;
-}
 
 /** Splits `NAME --flag value` into the leading positional arguments and the rest. `-` counts as positional. */
 export function splitArguments(argv: readonly string[]): {

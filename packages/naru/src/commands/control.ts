@@ -23,6 +23,8 @@ import { describeCluster, files, type ProcessSpec } from '../topology.ts';
 import { dataDirFlag, parseWords, splitArguments, type Command, type CommandContext } from './command.ts';
 import { followStopLimits } from './stop-limits.ts';
 import { stopLeftovers, SECOND_CTRL_C, commandLine } from './supervise.ts';
+import { lockDataDir } from '../supervisor/data-dir-lock.ts';
+import { describeFullDisk } from '../machine/disk-space.ts';
 
 /** How long to wait for the supervisor to exit after its child processes have exited. */
 const EXIT_TIMEOUT_MS = 120_000;
@@ -126,8 +128,15 @@ async function stopInstallation(
   context: CommandContext,
 ): Promise<readonly string[] | undefined> {
   const client = new ControlClient(dataDir);
-  const ofSupervisor = (await client.isRunning()) ? await stopSupervisor(client, graceMs, context) : undefined;
+  // In the namespaces of a cluster without root, the command that started this one holds the lock.
+  const tryLock = async (): Promise<AsyncDisposable | undefined> =>
+    isInNamespaces(context.env) || !existsSync(dataDir) ? new AsyncDisposableStack() : await lockDataDir(dataDir);
+  await using first = await tryLock();
+  const ofSupervisor = first === undefined ? await stopSupervisor(client, graceMs, context) : undefined;
   const wasUnitActive = await stopUnit(dataDir, context);
+  await using second = first === undefined ? await tryLock() : undefined;
+  // Another command has started the cluster again, or is cleaning up.
+  if ((first ?? second) === undefined) return ofSupervisor;
   if (isOutsideNamespaces(await lastGoodOptions(dataDir), context.env)) {
     const ofNamespaces = await stopNamespaces(dataDir, graceMs, context);
     return ofNamespaces === undefined ? ofSupervisor : [...(ofSupervisor ?? []), ...ofNamespaces];
@@ -183,6 +192,8 @@ To shorten a shutdown in progress, run this command again with --grace-period.`,
       return 0;
     }
     context.signal.addEventListener('abort', () => context.remark(SECOND_CTRL_C));
+    const full = await describeFullDisk(dataDir);
+    if (full !== undefined) context.remark(full);
     const shorter = commandLine('down --grace-period 5s', dataDir, context);
     const hint = setTimeout(() => context.remark(`to shorten the wait: ${shorter}`), HINT_MS);
     if (values['grace-period'] !== undefined) clearTimeout(hint);

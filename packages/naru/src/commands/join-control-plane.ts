@@ -16,6 +16,7 @@ import type { CommandContext } from './command.ts';
 import { checkServer, chosen, joinFlags, nodeNameOf, type JoinFlags } from './join-flags.ts';
 import { commandLine } from './supervise.ts';
 import { upCommand } from './up.ts';
+import { lockStopped } from '../supervisor/data-dir-lock.ts';
 
 /** The flags that also apply to a machine that has already joined. */
 const startFlags: readonly string[] = ['data-dir', 'detach', 'timeout', 'adopt', 'control-plane'];
@@ -25,7 +26,8 @@ async function firstJoin(dataDir: string, server: string, values: JoinFlags, con
   checkServer(server);
   if (token === undefined || caHash === undefined || certificateKey === undefined)
     throw new UsageError('required flags: --token, --ca-hash and --certificate-key');
-  const { labels = [], extraConfig, nodeIp } = chosen(values);
+  await using _lock = await lockStopped(dataDir);
+  const { labels = [], extraConfig, nodeIp } = { nodeIp: undefined, ...chosen(values) };
   const name = nodeNameOf(values);
   const choice = chooseHostRuntime(values, undefined, context.cwd);
   if (choice === undefined) requireContainers(context.env, '`naru join`');

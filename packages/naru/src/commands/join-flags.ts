@@ -1,10 +1,11 @@
 /** The arguments of `naru join`, for both nodes and control-plane machines. */
 import { isIPv4 } from 'node:net';
 import { hostname } from 'node:os';
-import { UsageError, type FlagTable, type FlagValues } from '@naru/component';
+import { parseFlags, UsageError, type FlagTable, type FlagValues } from '@naru/component';
+import { extraConfigFlag, givenExtraConfig } from '../extra-config.ts';
 import { hostRuntimeFlags } from '../host-runtime/host-runtime-flags.ts';
 import { registryFlags } from '../registries/registry-flags.ts';
-import { dataDirFlag, extraConfigFlag, extraConfigOf } from './command.ts';
+import { dataDirFlag } from './command.ts';
 import { adoptFlag } from './supervise.ts';
 
 export const joinFlags = {
@@ -45,15 +46,20 @@ export const joinFlags = {
 
 export type JoinFlags = FlagValues<typeof joinFlags>;
 
+/** @throws UsageError */
+export const parseJoinFlags = (argv: readonly string[]): JoinFlags => ({
+  ...parseFlags(joinFlags, argv),
+  'extra-config': givenExtraConfig(joinFlags, argv),
+});
+
 export const nodeNameOf = (values: JoinFlags): string => (values['node-name'] ?? hostname()).toLowerCase();
 
 /** The options that flags can change at each start. @throws UsageError */
-export function chosen({ 'node-ip': nodeIp, 'node-labels': labels, 'extra-config': settings }: JoinFlags) {
-  if (nodeIp !== undefined && !isIPv4(nodeIp))
+export function chosen({ 'node-ip': nodeIp, 'node-labels': labels, 'extra-config': extraConfig }: JoinFlags) {
+  if (nodeIp && !isIPv4(nodeIp))
     throw new UsageError(`invalid argument ${JSON.stringify(nodeIp)} for "--node-ip" flag: must be an IPv4 address`);
-  const extraConfig = extraConfigOf(settings);
   return {
-    ...(nodeIp === undefined ? {} : { nodeIp, findsIp: false }),
+    ...(nodeIp === undefined ? {} : nodeIp === '' ? { findsIp: true } : { nodeIp, findsIp: false }),
     ...(labels === undefined ? {} : { labels }),
     ...(extraConfig === undefined ? {} : { extraConfig }),
   };

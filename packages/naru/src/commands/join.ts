@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { createLogger, parseFlags, UsageError } from '@naru/component';
-import { claimDataDir } from '../data-dir.ts';
+import { createLogger, UsageError } from '@naru/component';
+import { claimDataDir, protectNodeDirs } from '../data-dir.ts';
 import { checkHostRuntime, chooseHostRuntime } from '../host-runtime/host-runtime-flags.ts';
 import { hostRuntimeNotice } from '../host-runtime/host-runtime.ts';
 import { checkIdentityFiles } from '../joining/identity-check.ts';
@@ -15,16 +15,21 @@ import { addressOf, sourceAddressFor } from '../joining/source-address.ts';
 import { requireContainers } from '../machine/container-runtimes.ts';
 import { JoinedMachine } from '../machine/joined-machine.ts';
 import { refuseOtherOwner } from '../machine/machine-claim.ts';
-import { describePortConflict } from '../machine/port-conflict.ts';
+import { describePortConflict, requireAddress } from '../machine/port-conflict.ts';
 import { monitoredWorker } from '../monitoring/monitored-machine.ts';
 import { parseRegistryFlags } from '../registries/registry-flags.ts';
 import { componentCommand } from '../supervisor/component-command.ts';
-import { ControlClient } from '../supervisor/control-client.ts';
+import { lockDataDir } from '../supervisor/data-dir-lock.ts';
 import { files } from '../topology.ts';
 import { splitArguments, type Command, type CommandContext } from './command.ts';
 import { joinAsControlPlane } from './join-control-plane.ts';
-import { checkServer, chosen, joinFlags, nodeNameOf, type JoinFlags } from './join-flags.ts';
-import { keepsLeftovers, supervise, superviseInBackground, commandLine } from './supervise.ts';
+import { checkServer, chosen, joinFlags, nodeNameOf, parseJoinFlags, type JoinFlags } from './join-flags.ts';
+import { commandLine, keepsLeftovers, reportRunning, supervise, superviseInBackground } from './supervise.ts';
+import { mergeExtraConfig } from '../extra-config.ts';
+import { optionChanges } from '../option-changes.ts';
+import { checkComponentFlags } from '../supervisor/check-config.ts';
+import { describeFullDisk } from '../machine/disk-space.ts';
+import { RefusedError } from '../errors.ts';
 
 type RuntimeOptions = Pick<JoinOptions, 'registries' | 'hostRuntime'>;
 
@@ -62,51 +67,48 @@ function waitsOutOutage(tracker: ServerTracker, options: JoinOptions, context: C
   };
 }
 
-/** Joins the cluster with a bootstrap token, and saves the node's credentials and options. @throws UsageError */
+/** Joins the cluster with a bootstrap token, and saves the node's credentials. A node that joins again keeps its options. */
 async function joinCluster(
-  dataDir: string,
-  server: string,
+  {
+    dataDir,
+    server,
+    before,
+  }: { readonly dataDir: string; readonly server: string; readonly before: JoinOptions | undefined },
   values: JoinFlags,
-  { registries, hostRuntime }: RuntimeOptions,
   context: CommandContext,
 ): Promise<JoinOptions> {
   const { token, 'ca-hash': caHash } = values;
   checkServer(server);
   if (token === undefined || caHash === undefined) throw new UsageError('required flags: --token and --ca-hash');
-  const choice = chosen(values);
   const recordClaim = await claimDataDir(dataDir, 'joined-node');
   await awaitServer(server, values.timeout, context);
   // Loaded lazily, because only the first join needs discovery.
   const { discover } = await import('../joining/discovery.ts');
-  const cluster = await discover({ server, token, caHash }, dataDir);
-  const options = {
+  const { registries, network } = await discover({ server, token, caHash }, dataDir);
+  await recordClaim();
+  const nodeName = values['node-name'] === undefined && before !== undefined ? before.nodeName : nodeNameOf(values);
+  const defaults = { nodeIp: await sourceAddressFor(await addressOf(server)), findsIp: true, labels: [] };
+  return {
+    ...defaults,
+    ...before,
     dataDir,
     server,
-    nodeName: nodeNameOf(values),
-    nodeIp: await sourceAddressFor(await addressOf(server)),
-    findsIp: true,
-    labels: [],
-    ...choice,
-    registries: { ...cluster.registries, ...registries },
-    hostRuntime,
-    network: cluster.network,
+    nodeName,
+    network,
+    registries: { ...before?.registries, ...registries },
   };
-  await recordClaim();
-  await saveJoinOptions(options);
-  return options;
 }
 
-/** Updates the options of a node that has already joined. The host's address may have changed since. */
-async function joinAgain(
-  before: JoinOptions,
-  values: JoinFlags,
-  { registries, hostRuntime }: RuntimeOptions,
-): Promise<JoinOptions> {
-  await checkIdentityFiles(before);
-  const options = { ...before, ...chosen(values), hostRuntime, registries: { ...before.registries, ...registries } };
-  const nodeIp = options.findsIp === true ? await detectNodeIp(options) : options.nodeIp;
-  await saveJoinOptions({ ...options, nodeIp });
-  return { ...options, nodeIp };
+/** Applies the flags to a node's options. @throws UsageError */
+function withFlags(before: JoinOptions, values: JoinFlags, { registries, hostRuntime }: RuntimeOptions): JoinOptions {
+  const extraConfig = mergeExtraConfig(before.extraConfig, values['extra-config']);
+  return {
+    ...before,
+    ...chosen(values),
+    extraConfig,
+    hostRuntime,
+    registries: { ...before.registries, ...registries },
+  };
 }
 
 async function superviseHere(node: JoinedNode, values: JoinFlags, context: CommandContext): Promise<number> {
@@ -134,6 +136,7 @@ async function superviseHere(node: JoinedNode, values: JoinFlags, context: Comma
       dataDir,
       optionsFile: files.joinedNode,
       processes,
+      extraConfig: options.extraConfig,
       probe,
       monitored: monitoredWorker(node),
       timeoutMs: values.timeout,
@@ -148,7 +151,7 @@ async function superviseHere(node: JoinedNode, values: JoinFlags, context: Comma
 
 async function joinMachine(context: CommandContext): Promise<number> {
   const { words, flags } = splitArguments(context.argv);
-  const values = parseFlags(joinFlags, flags);
+  const values = parseJoinFlags(flags);
   const [server] = words;
   const dataDir = resolve(context.cwd, values['data-dir']);
   const joined = await readJoinOptions(dataDir);
@@ -173,24 +176,34 @@ async function joinMachine(context: CommandContext): Promise<number> {
     throw new UsageError(
       `--container-runtime-endpoint: the node in ${dataDir} has its own containerd; run \`naru reset\`, then join again`,
     );
-  if (await new ControlClient(dataDir).isRunning()) {
-    await new ControlClient(dataDir).refuseWhileStopping();
-    context.print(`a node is already running in ${dataDir}; see \`naru status\``);
-    return values.detach ? 0 : 1;
+  const given = { ...chosen(values), registries: await parseRegistryFlags(values, context.cwd) };
+  await using lock = await lockDataDir(dataDir);
+  if (lock === undefined) {
+    const changes = joined && optionChanges(joined, withFlags(joined, values, { ...joined, ...given }));
+    return await reportRunning({ dataDir, what: 'node', detach: values.detach }, changes ?? [], context);
   }
   const again = server === undefined ? joined : undefined;
-  const runFolder = runFolderOf(again?.nodeName ?? nodeNameOf(values));
-  const runtime = {
-    registries: await parseRegistryFlags(values, context.cwd),
-    hostRuntime: choice && (await checkHostRuntime(choice, runFolder, context)),
-  };
-  const options =
-    again === undefined
-      ? await joinCluster(dataDir, server ?? '', values, runtime, context)
-      : await joinAgain(again, values, runtime);
+  const keepsName = again !== undefined || values['node-name'] === undefined;
+  const runFolder = runFolderOf((keepsName ? joined?.nodeName : undefined) ?? nodeNameOf(values));
+  const runtime = { ...given, hostRuntime: choice && (await checkHostRuntime(choice, runFolder, context)) };
+  if (again !== undefined) await checkIdentityFiles(again);
+  const base = again ?? (await joinCluster({ dataDir, server: server ?? '', before: joined }, values, context));
+  const wanted = withFlags(base, values, runtime);
+  // The host's address may have changed since the last start.
+  const options = wanted.findsIp === true ? { ...wanted, nodeIp: await detectNodeIp(wanted) } : wanted;
   const node = describeJoinedNode(options);
+  const added = options.extraConfig?.filter((each) => joined?.extraConfig?.includes(each) !== true) ?? [];
+  const runner = { dataDir, command: await componentCommand(context.print), env: context.env };
+  await checkComponentFlags(node.processes, added, runner);
+  await saveJoinOptions(options);
+  for (const line of optionChanges(joined ?? options, options)) context.print(`changed ${line}`);
   refuseOtherOwner({ runFolder: node.runFolder, dataDir });
   const adopts = await keepsLeftovers(dataDir, values, context);
+  // Adopted processes need a supervisor in any case.
+  if (!adopts && options.findsIp !== true) await requireAddress('node-ip', options.nodeIp);
+  const full = adopts ? undefined : await describeFullDisk(dataDir);
+  if (full !== undefined) throw new RefusedError(full);
+  await protectNodeDirs(dataDir, node.processes);
   const taken = adopts ? undefined : await describePortConflict(node.processes, 0);
   if (taken !== undefined) {
     context.print(taken);
@@ -200,10 +213,19 @@ async function joinMachine(context: CommandContext): Promise<number> {
   if (options.hostRuntime !== undefined)
     for (const line of hostRuntimeNotice(options.hostRuntime, runFolder)) context.print(line);
   if (!values.detach) return await superviseHere(node, values, context);
+  // The supervisor is another process, and takes the lock itself.
+  await lock[Symbol.asyncDispose]();
   await using client = new NodeClient(dataDir);
   await using tracker = new ServerTracker({ client });
   const keepsWaiting = waitsOutOutage(tracker, options, context);
-  const supervised = { command: ['join'], keepsWaiting, dataDir, processes: node.processes, timeoutMs: values.timeout };
+  const supervised = {
+    command: ['join'],
+    keepsWaiting,
+    dataDir,
+    processes: node.processes,
+    extraConfig: options.extraConfig,
+    timeoutMs: values.timeout,
+  };
   if ((await superviseInBackground(supervised, context)) === undefined) return 1;
   context.print(
     `${options.nodeName} has joined ${options.server}. To stop the node: ${commandLine('down', dataDir, context)}`,

@@ -6,7 +6,7 @@ import { listBackups } from '../backups/rotate-backups.ts';
 import { lastGoodOptions } from '../cluster-file.ts';
 import { leaveControlPlane } from '../control-plane/leave-control-plane.ts';
 import { emptyDataDir, readOwnership } from '../data-dir.ts';
-import { RefusedError } from '../errors.ts';
+import { describeFailure, RefusedError } from '../errors.ts';
 import { refuseCompose } from '../find-cluster.ts';
 import { removeFromHostRuntime } from '../host-runtime/node-resources.ts';
 import { findClusterProcesses, isInNamespaces } from '../rootless/namespace-processes.ts';
@@ -15,6 +15,8 @@ import { findUnit } from '../systemd/installed-unit.ts';
 import { dataDirFlag, parseWords, type Command, type CommandContext } from './command.ts';
 import { findInstallation, stopAll, stopUnit } from './control.ts';
 import { commandLine } from './supervise.ts';
+import { lockStopped } from '../supervisor/data-dir-lock.ts';
+import { shellWord } from '../shell.ts';
 
 const LISTED_MAX = 20;
 
@@ -59,6 +61,8 @@ async function reset(dataDir: string, context: CommandContext): Promise<void> {
     await stopAll(dataDir, context);
     await removeUnit(dataDir, context);
   }
+  // In a user namespace, the command that started this one holds the lock.
+  await using _lock = isInNamespaces(context.env) ? undefined : await lockStopped(dataDir);
   const { etcd, rootless, backups } = (await lastGoodOptions(dataDir)) ?? {};
   if (rootless === undefined) {
     const installation = await findInstallation(dataDir, context);
@@ -80,7 +84,7 @@ async function reset(dataDir: string, context: CommandContext): Promise<void> {
   for (const { dir, names } of kept)
     context.print(
       `kept the backups in ${dir}; they contain the cluster's keys and Secrets. To restore the latest:\n` +
-        `  ${commandLine(`restore ${join(dir, names.at(-1) ?? '')}`, dataDir, context)}`,
+        `  ${commandLine(`restore ${shellWord(join(dir, names.at(-1) ?? ''))}`, dataDir, context)}`,
     );
   if (etcd !== undefined) context.print(`the cluster's objects remain in etcd (${etcd.servers.join(', ')})`);
 }
@@ -99,7 +103,7 @@ With --runtime docker, the backups are deleted with the cluster's volume.`,
     await reset(dataDir, context).catch((cause: Error) => {
       if (cause instanceof UsageError) throw cause;
       throw new RefusedError(
-        `reset is incomplete: ${cause.message.trim()}\nFix the cause and run \`naru reset\` again.`,
+        `reset is incomplete: ${describeFailure(cause).trim()}\nFix the cause and run \`naru reset\` again.`,
         { cause },
       );
     });

@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import { root } from '../installation.ts';
 import { files } from '../topology.ts';
+import { pathWord } from '../shell.ts';
 
 interface ReadyCluster {
   readonly dataDir: string;
@@ -13,14 +14,16 @@ interface ReadyCluster {
 }
 
 export function exampleCommands({ dataDir, server, seconds, last }: ReadyCluster): readonly string[] {
-  const pem = join(dataDir, files.adminPem);
+  const pem = pathWord(join(dataDir, files.adminPem));
   const kubeconfig = join(dataDir, files.adminKubeconfig);
   return [
     `ready in ${seconds?.toFixed(1)} s. In another terminal:`,
     '',
     `  curl --cacert ${pem} --cert ${pem} ${server}/api/v1/nodes`,
-    process.platform === 'win32' ? `  $env:KUBECONFIG = '${kubeconfig}'` : `  export KUBECONFIG=${kubeconfig}`,
-    `  kubectl apply -f ${join(root, 'examples', 'hello.yaml')}`,
+    process.platform === 'win32'
+      ? `  $env:KUBECONFIG = '${kubeconfig.replaceAll("'", "''")}'`
+      : `  export KUBECONFIG=${pathWord(kubeconfig)}`,
+    `  kubectl apply -f ${pathWord(join(root, 'examples', 'hello.yaml'))}`,
     `  ${last}`,
     '',
   ];

@@ -1,4 +1,5 @@
 /** `naru status` and `naru leader`. */
+import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -7,7 +8,7 @@ import { readBackupRecord } from '../backups/backup-record.ts';
 import { describeBackups } from '../backups/backup-status.ts';
 import { nodeNames } from '../compose/compose-cluster.ts';
 import { describeSurvival } from '../control-plane/survival.ts';
-import { RefusedError } from '../errors.ts';
+import { NotRunningError, RefusedError } from '../errors.ts';
 import { findCluster, findComposeCluster } from '../find-cluster.ts';
 import { readJoinOptions } from '../joining/node-file.ts';
 import { storeMembersOf } from '../observer/cluster-access.ts';
@@ -20,10 +21,16 @@ import type { ProcessStatus } from '../supervisor/managed-process.ts';
 import { files, type Topology } from '../topology.ts';
 import { dataDirFlag, formatTable, parseWords, type Command, type CommandContext } from './command.ts';
 import { storeCommands } from './store-commands.ts';
+import { commandLine, describeCauses, withCommands } from './supervise.ts';
+import { describeLockHolder, findLockHolder } from '../supervisor/data-dir-lock.ts';
+import { findLeftovers } from '../supervisor/process-table.ts';
+import { describeFullDisk } from '../machine/disk-space.ts';
 
 /** How long to wait for a leader election in progress. */
 const ELECTION_WAIT_MS = 5000;
 const POLL_MS = 200;
+/** How long the supervisor may take to answer. */
+const ANSWER_WAIT_MS = 20_000;
 
 /** Resident memory in MiB, from /proc. */
 async function residentMiB(pid: number | undefined): Promise<number | undefined> {
@@ -111,9 +118,25 @@ function storeAdvice(topology: Topology, members: readonly StoreStatus[], contex
   ].filter((each) => each !== undefined);
 }
 
+/** @throws NotRunningError, with what is known about the cause, unless the supervisor answers */
+async function supervisedProcesses(dataDir: string, context: CommandContext): Promise<readonly ProcessStatus[]> {
+  try {
+    return (await new ControlClient(dataDir).status(ANSWER_WAIT_MS)).processes;
+  } catch (cause) {
+    const pid = await findLockHolder(dataDir);
+    if (pid !== undefined) throw new NotRunningError(describeLockHolder(dataDir, pid), { cause });
+    if (!(cause instanceof NotRunningError)) throw cause;
+    const { length } = await findLeftovers(dataDir);
+    const start = commandLine(existsSync(join(dataDir, files.joinedNode)) ? 'join' : 'up', dataDir, context);
+    const left = `the supervisor has exited, but ${length} of its processes still run; \`${start}\` restarts them, and \`naru down\` stops them`;
+    const lines = [cause.message, length === 0 ? undefined : left, await describeFullDisk(dataDir)];
+    throw new NotRunningError(lines.filter((each) => each !== undefined).join('\n'), { cause });
+  }
+}
+
 export const statusCommand: Command = {
   summary: 'Show the state of each process and store member',
-  details: `The table goes to stdout; warnings, the number of machine failures that the cluster survives, the last backup
+  details: `The table goes to stdout; the causes of failures, warnings, the number of machine failures that the cluster survives, the last backup
 and the earliest certificate expiry go to stderr.
 
 States:
@@ -133,19 +156,19 @@ States:
     const { dataDir } = parseWords(context, 0, this.usage);
     const compose = await findComposeCluster(dataDir);
     const isJoined = (await readJoinOptions(dataDir)) !== undefined;
-    // Throws if no cluster runs.
-    const processes = compose === undefined ? (await new ControlClient(dataDir).status()).processes : [];
+    const processes = compose === undefined ? await supervisedProcesses(dataDir, context) : [];
     const topology = isJoined ? undefined : await findCluster(dataDir);
     const members = isJoined ? [] : await storeStatus(dataDir);
     const rows =
       compose === undefined ? await supervisedRows(processes, topology, members) : await composeRows(compose, members);
     for (const line of formatTable(rows)) context.print(line);
+    for (const line of await describeCauses(dataDir, context)) context.remark(line);
     // A joined node has no store, and its kubelet renews its certificates itself.
     if (topology === undefined) return 0;
     for (const text of storeAdvice(topology, members, context)) context.remark(text);
     if (compose === undefined) {
       await using probe = await HealthProbe.open(topology);
-      for (const text of await describeSurvival(topology, probe)) context.remark(text);
+      for (const text of await describeSurvival(topology, probe)) context.remark(withCommands(text, dataDir, context));
     }
     const backups =
       compose === undefined

@@ -1,10 +1,11 @@
 /** Runs a supervisor in the foreground or background for `naru up` and `naru join`, and prints the startup progress. */
 import { spawn, type ChildProcess } from 'node:child_process';
-import { closeSync, openSync, unwatchFile, watchFile } from 'node:fs';
-import { access, mkdir, readFile } from 'node:fs/promises';
+import { once } from 'node:events';
+import { closeSync, unwatchFile, watchFile } from 'node:fs';
+import { access, readFile, truncate } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { collectStartupGarbage, createLogger, UsageError, type FlagTable, type Logger } from '@naru/component';
+import { collectStartupGarbage, createLogger, openLog, UsageError, type FlagTable, type Logger } from '@naru/component';
 import { launcherSettings } from '../docker/launcher-settings.ts';
 import { RefusedError } from '../errors.ts';
 import { commandFile, invocation } from '../installation.ts';
@@ -25,10 +26,15 @@ import { startUnit } from '../systemd/start-unit.ts';
 import { files, type ProcessSpec, type Role } from '../topology.ts';
 import { dataDirFlag, type CommandContext } from './command.ts';
 import { followStopLimits } from './stop-limits.ts';
+import { USAGE_EXIT } from '../supervisor/diagnosis.ts';
+import { logFileOf, prepareLogs, SUPERVISOR_LOG } from '../supervisor/log-files.ts';
+import { completeCommands, pathWord } from '../shell.ts';
+import { describeFullDisk } from '../machine/disk-space.ts';
 
 export interface Supervised {
   readonly dataDir: string;
   readonly processes: readonly ProcessSpec[];
+  readonly extraConfig: readonly string[] | undefined;
   /** How long to wait for all processes to become ready; 0 for no limit. */
   readonly timeoutMs: number;
   /** Printed on timeout if too many store members are failing for a quorum. */
@@ -41,6 +47,8 @@ const PROGRESS_POLL_MS = 100;
 /** After this long without output, the processes that are not ready yet are listed. */
 const REPORT_PENDING_AFTER_MS = 5_000;
 const NAMED_MAX = 5;
+/** A component that has rejected its configuration this often will not start. */
+const REJECTIONS_MAX = 2;
 /** Share of the timeout after which a usable cluster with missing store members is reported as degraded, rather than stopped. */
 const DEGRADED_TIMEOUT_SHARE = 0.75;
 const DELETION_POLL_MS = 2000;
@@ -61,15 +69,26 @@ const phaseOf = {
   'kube-proxy': 'nodes',
 } as const satisfies Record<Role, string>;
 
+/** Why the cluster is not ready, as lines to print. */
+export async function describeCauses(dataDir: string, context: CommandContext): Promise<readonly string[]> {
+  const full = await describeFullDisk(dataDir);
+  const causes = await new ControlClient(dataDir).diagnose();
+  return [...(full === undefined ? [] : [full]), ...causes].map((line) => withCommands(line, dataDir, context));
+}
+
 /**
- * Prints each completed startup phase, and the pending processes if a phase is slow.
+ * Prints each completed startup phase, and the pending processes and the causes if a phase is slow.
  * @returns whether the cluster became ready before the timeout
  */
 async function showProgress(
   status: () => Promise<ClusterStatus>,
-  { processes, timeoutMs, noQuorumAdvice }: Omit<Supervised, 'dataDir'>,
-  { print, signal }: Pick<CommandContext, 'print' | 'signal'>,
+  { dataDir, processes, timeoutMs, noQuorumAdvice, keepsWaiting }: Supervised,
+  context: CommandContext,
 ): Promise<boolean> {
+  const { print, signal } = context;
+  let lastCause: string | undefined;
+  const isRejected = ({ role, exit, restarts, state }: ClusterStatus['processes'][number]): boolean =>
+    role !== 'kv' && state === 'exited' && exit === USAGE_EXIT && restarts >= REJECTIONS_MAX;
   const started = performance.now();
   const seconds = (): string => `${((performance.now() - started) / 1000).toFixed(1)} s`;
   const names = (missing: readonly string[]): string =>
@@ -102,18 +121,22 @@ async function showProgress(
         waiting.shift();
         continue;
       }
-      if (performance.now() - saidAt > REPORT_PENDING_AFTER_MS)
+      if (performance.now() - saidAt > REPORT_PENDING_AFTER_MS) {
         say(`  waiting for ${names(missing) || 'nodes to be Ready'} (${seconds()})`);
+        const [cause] = await describeCauses(dataDir, context);
+        if (cause !== undefined && cause !== lastCause) say(`    ${cause}`);
+        lastCause = cause;
+      }
       break;
     }
     if (now.ready) return true;
+    if (Number.isFinite(timeoutMs || Infinity) && keepsWaiting === undefined && now.processes.some(isRejected)) break;
     await delay(PROGRESS_POLL_MS, undefined, { signal }).catch(() => undefined);
   }
   if (signal.aborted) return false;
   const missing = (await status()).processes.filter(({ state }) => state !== 'running');
-  print(
-    `not ready after ${seconds()}: ${names(missing.map(({ name, state, exit }) => `${name} (${state === 'waiting' ? 'no data' : (exit ?? 'not responding')})`)) || 'nodes'}`,
-  );
+  print(`not ready after ${seconds()}: ${names(missing.map(({ name }) => name)) || 'nodes'}`);
+  for (const line of await describeCauses(dataDir, context)) print(`  ${line}`);
   const members = processes.filter(({ role }) => role === 'kv').length;
   const failed = missing.filter(
     ({ role, state, exit }) => role === 'kv' && (state === 'waiting' || exit !== undefined),
@@ -128,7 +151,26 @@ export function commandLine(command: string, dataDir: string, context: CommandCo
   const onHost = launcherSettings(context.env)?.commandLine;
   if (onHost !== undefined) return onHost.join(command);
   const isDefault = dataDir === resolve(context.cwd, dataDirFlag['data-dir'].default);
-  return `${invocation(context)} ${command}${isDefault ? '' : ` --data-dir ${dataDir}`}`;
+  return `${invocation(context)} ${command}${isDefault ? '' : ` --data-dir ${pathWord(dataDir)}`}`;
+}
+
+/** Completes each `naru COMMAND` in a message for this data directory. */
+export const withCommands = (message: string, dataDir: string, context: CommandContext): string =>
+  completeCommands(message, (command) => commandLine(command, dataDir, context));
+
+/** The result of a start if the supervisor already runs. `changes` are the options that the flags would have changed. */
+export async function reportRunning(
+  { dataDir, what, detach }: { readonly dataDir: string; readonly what: string; readonly detach: boolean },
+  changes: readonly string[],
+  context: CommandContext,
+): Promise<number> {
+  await new ControlClient(dataDir).refuseWhileStopping();
+  context.print(`a ${what} is already running in ${dataDir}; see \`${commandLine('status', dataDir, context)}\``);
+  if (changes.length > 0)
+    context.remark(
+      [`not applied, because that needs \`${commandLine('down', dataDir, context)}\` first:`, ...changes].join('\n  '),
+    );
+  return detach ? 0 : 1;
 }
 
 export const adoptFlag = {
@@ -147,10 +189,10 @@ export const adoptFlag = {
 export async function keepsLeftovers(
   dataDir: string,
   { adopt, detach }: { readonly adopt: boolean; readonly detach: boolean },
-  { print }: Pick<CommandContext, 'print'>,
+  { print, env }: Pick<CommandContext, 'print' | 'env'>,
 ): Promise<boolean> {
   if (adopt && detach) throw new UsageError('--adopt cannot be used with --detach; run `naru upgrade` instead');
-  if (adopt) return (await findLeftovers(dataDir)).length > 0;
+  if (adopt) return isAfterHandover(env) || (await findLeftovers(dataDir)).length > 0;
   const leftovers = await killLeftovers(join(dataDir, files.processes));
   if (leftovers.length > 0) print(`killed processes left over from a previous run: ${leftovers.join(', ')}`);
   return false;
@@ -191,11 +233,20 @@ export async function supervise(
   context: CommandContext,
   stop: AbortController,
 ): Promise<number> {
-  const { dataDir, processes, logger, store } = options;
+  const { dataDir, processes, extraConfig, logger, store } = options;
   const { print } = context;
   const command = await componentCommand(print);
   const env = componentEnvironment(context.env);
-  const supervisor = new Supervisor({ dataDir, processes, command, env, logger, print, prepare: store?.prepare });
+  const supervisor = new Supervisor({
+    dataDir,
+    processes,
+    extraConfig,
+    command,
+    env,
+    logger,
+    print,
+    prepare: store?.prepare,
+  });
   followStopLimits(context, (graceMs) => supervisor.shortenStop(graceMs));
   // The control server outlives the processes, because `naru down` uses it to follow and shorten the shutdown.
   await using control = new ControlServer({ supervisor, dataDir, env: context.env, onStop: () => stop.abort() });
@@ -210,8 +261,7 @@ export async function supervise(
     supervisor,
     control,
     stop,
-    print,
-    env: context.env,
+    context,
   }).catch(async (error: unknown) => {
     if (hasPods && !stop.signal.aborted) await supervisor.abandon();
     throw error;
@@ -235,14 +285,16 @@ function withoutFailure(options: SupervisedHere): SupervisedHere {
 /** Starts the processes and waits for a stop request or the startup timeout. @returns the exit status */
 async function serve(
   options: SupervisedHere,
-  parts: Pick<CommandContext, 'print' | 'env'> & {
+  parts: {
+    readonly context: CommandContext;
     readonly supervisor: Supervisor;
     readonly control: ControlServer;
     readonly stop: AbortController;
   },
 ): Promise<number> {
   const { dataDir, probe, store, onReady } = options;
-  const { supervisor, control, stop, print } = parts;
+  const { supervisor, control, stop, context } = parts;
+  const { print } = context;
   // Without the data directory no command could find these processes, and they would hold their ports forever.
   using _deletion = onDeletion(join(dataDir, options.optionsFile), () => {
     print(`${options.optionsFile} was removed from ${dataDir}`);
@@ -272,13 +324,13 @@ async function serve(
   await control.start();
   const { signal } = stop;
   let ready = false;
-  do ready = await showProgress(() => Promise.resolve(supervisor.status()), options, { print, signal });
+  do ready = await showProgress(() => Promise.resolve(supervisor.status()), options, { ...context, signal });
   while (!ready && !signal.aborted && (await options.keepsWaiting?.()) === true);
   if (!ready && !signal.aborted) return 1;
   await using services = ready ? await onReady(supervisor.status(), supervisor) : undefined;
   control.setServices(services);
   collectStartupGarbage();
-  const notifyError = ready ? await notifyReady(parts.env) : undefined;
+  const notifyError = ready ? await notifyReady(context.env) : undefined;
   if (notifyError !== undefined) print(notifyError);
   if (!signal.aborted)
     await new Promise<void>((done) => signal.addEventListener('abort', () => done(), { once: true }));
@@ -313,7 +365,7 @@ export async function stopLeftovers(
   return await stopped;
 }
 
-const supervisorLog = (dataDir: string): string => join(dataDir, files.logs, 'supervisor.log');
+const supervisorLog = (dataDir: string): string => logFileOf(dataDir, SUPERVISOR_LOG);
 
 /** The error for a detached supervisor that exited during startup, with the end of its log. */
 async function supervisorExited(dataDir: string, exit: string): Promise<RefusedError> {
@@ -334,11 +386,12 @@ export async function spawnSupervisor(
   }: { readonly dataDir: string; readonly args: readonly string[]; readonly launcher?: readonly string[] },
   { env }: CommandContext,
 ): Promise<ChildProcess> {
-  await mkdir(join(dataDir, files.logs), { recursive: true });
-  const log = openSync(supervisorLog(dataDir), 'w');
+  await prepareLogs(dataDir, [SUPERVISOR_LOG]);
+  await truncate(supervisorLog(dataDir)).catch(() => undefined);
+  const log = openLog(supervisorLog(dataDir)) ?? 'ignore';
   const [program = '', ...rest] = [...launcher, process.execPath, commandFile, ...args];
   const child = spawn(program, rest, { stdio: ['ignore', log, log], detached: true, env });
-  closeSync(log);
+  if (log !== 'ignore') closeSync(log);
   child.unref();
   return child;
 }
@@ -351,7 +404,6 @@ export async function superviseInBackground(
   {
     command,
     launcher = [],
-    dataDir,
     ...supervised
   }: Supervised & {
     readonly command: readonly string[];
@@ -360,6 +412,7 @@ export async function superviseInBackground(
   },
   context: CommandContext,
 ): Promise<ClusterStatus | undefined> {
+  const { dataDir } = supervised;
   // Build the bundles in the foreground, where the user sees the progress.
   await componentCommand(context.print);
   const unit = await findUnit(dataDir, context.env);
@@ -376,7 +429,8 @@ export async function superviseInBackground(
   const starting: ClusterStatus = { supervisorPid: child.pid ?? 0, ready: false, readyNodes: 0, processes: [] };
   let printed = 0;
   const status = async (): Promise<ClusterStatus> => {
-    if (exit !== undefined) throw await supervisorExited(dataDir, exit);
+    // A concurrent start may have won the lock, and its supervisor will do.
+    if (exit !== undefined && !(await client.isRunning())) throw await supervisorExited(dataDir, exit);
     const now = await client.status().catch(() => starting);
     for (const text of now.notices?.slice(printed) ?? []) {
       context.print(text);
@@ -387,6 +441,9 @@ export async function superviseInBackground(
   if (await showProgress(status, supervised, context)) return await client.status();
   if (!context.signal.aborted && (await supervised.keepsWaiting?.()) === true) return undefined;
   // Fall back to SIGTERM, because the control socket may not be listening yet.
-  if (exit === undefined) await client.stop().catch(() => child.kill('SIGTERM'));
+  if (exit === undefined) await client.stopAndFollow(undefined, () => undefined).catch(() => child.kill('SIGTERM'));
+  // The next command must not find a cluster that is still stopping.
+  child.ref();
+  if (exit === undefined) await once(child, 'exit');
   return undefined;
 }

@@ -12,8 +12,10 @@ import { checkMachine } from '../control-plane/check-machine.ts';
 import { MachineFollower } from '../control-plane/machine-follower.ts';
 import { dashboardLine, exampleFileFrom, hostDashboard } from '../dashboard/host-dashboard.ts';
 import { supervisedProcesses } from '../dashboard/supervised-processes.ts';
-import { claimDataDir } from '../data-dir.ts';
+import { claimDataDir, protectNodeDirs } from '../data-dir.ts';
 import { launcherSettings } from '../docker/launcher-settings.ts';
+import { RefusedError } from '../errors.ts';
+import { extraConfigFlag, givenExtraConfig } from '../extra-config.ts';
 import { refuseCompose } from '../find-cluster.ts';
 import { prepareHostNode, withHostRuntime } from '../host-runtime/cluster-runtime.ts';
 import { chooseHostRuntime, hostRuntimeFlags } from '../host-runtime/host-runtime-flags.ts';
@@ -23,13 +25,15 @@ import { ContainerMachine } from '../machine/container-machine.ts';
 import { CONTAINER_NODES_MAX } from '../machine/container-network.ts';
 import { requireContainers } from '../machine/container-runtimes.ts';
 import { refuseOtherOwner } from '../machine/machine-claim.ts';
+import { describeFullDisk } from '../machine/disk-space.ts';
 import { networksOf } from '../machine/host-addresses.ts';
 import { missingForEgress } from '../machine/requirements.ts';
-import { describePortConflict } from '../machine/port-conflict.ts';
+import { describePortConflict, requireAddress } from '../machine/port-conflict.ts';
 import { monitoredControlPlane } from '../monitoring/monitored-machine.ts';
 import { storeMembersOf } from '../observer/cluster-access.ts';
 import { StoreObserver } from '../observer/store-observer.ts';
 import type { StoreView } from '../observer/store-view.ts';
+import { optionChanges } from '../option-changes.ts';
 import { ANY_ADDRESS, portOffsets } from '../placement.ts';
 import { givenRegistryFlag, parseRegistryFlags, registryFlags } from '../registries/registry-flags.ts';
 import { prepareNamespaces } from '../rootless/namespace-setup.ts';
@@ -37,22 +41,17 @@ import { isOutsideNamespaces, withRootless } from '../rootless/rootless-options.
 import { fixedPorts, prepareLauncher, runLaunched, stopNamespaces } from '../rootless/rootlesskit.ts';
 import { etcdFlags, parseEtcdFlags } from '../store/etcd-flags.ts';
 import { describeDegraded, describeFailedQuorum } from '../store/store-advice.ts';
-import { ControlClient } from '../supervisor/control-client.ts';
+import { checkComponentFlags, refuseUnreadableData } from '../supervisor/check-config.ts';
+import { componentCommand } from '../supervisor/component-command.ts';
 import type { ReadyServices } from '../supervisor/control-server.ts';
+import { lockDataDir } from '../supervisor/data-dir-lock.ts';
 import { HealthProbe } from '../supervisor/health.ts';
 import type { ClusterStatus, Supervisor } from '../supervisor/supervisor.ts';
 import { isNotifying } from '../systemd/notify.ts';
 import { containerRuntimes, describeCluster, files, type ClusterOptions, type Topology } from '../topology.ts';
 import type * as ClusterPki from '../pki/cluster-pki.ts';
 import { pkiOptions } from '../pki/pki-options.ts';
-import {
-  extraConfigOf,
-  dataDirFlag,
-  extraConfigFlag,
-  validityFlag,
-  type Command,
-  type CommandContext,
-} from './command.ts';
+import { dataDirFlag, validityFlag, type Command, type CommandContext } from './command.ts';
 import { runtimeNotice } from './runtime-notice.ts';
 import { backgroundLines, exampleCommands } from './start-banner.ts';
 import { checkStore, openStoreRecord } from './store-preflight.ts';
@@ -60,6 +59,8 @@ import { storeCommands } from './store-commands.ts';
 import {
   adoptFlag,
   keepsLeftovers,
+  reportRunning,
+  withCommands,
   supervise,
   superviseInBackground,
   commandLine,
@@ -110,7 +111,7 @@ const upFlags = {
   listen: {
     type: 'string',
     description:
-      'IPv4 address on which to serve the API, the ingress and NodePorts in addition to localhost; 0.0.0.0 for all interfaces.',
+      'IPv4 address on which to serve the API, the ingress and NodePorts in addition to localhost; 0.0.0.0 for all interfaces. An empty value removes it.',
   },
   'load-balancer-pool': {
     type: 'list',
@@ -139,6 +140,11 @@ const upFlags = {
   ...scheduleFlags,
   ...validityFlag,
   ...extraConfigFlag,
+  force: {
+    type: 'boolean',
+    default: false,
+    description: 'Apply a change of --extra-config even if it makes stored objects unreadable.',
+  },
   'when-ready': {
     type: 'string',
     description: 'Text to print when the cluster is ready, instead of the example commands.',
@@ -155,9 +161,8 @@ export type UpFlags = FlagValues<typeof upFlags>;
 
 /** @throws UsageError */
 export function parseUpFlags(argv: readonly string[]): UpFlags {
-  const values = parseFlags(upFlags, argv);
-  extraConfigOf(values['extra-config']);
-  if (values.listen !== undefined && !isIPv4(values.listen))
+  const values = { ...parseFlags(upFlags, argv), 'extra-config': givenExtraConfig(upFlags, argv) };
+  if (values.listen && !isIPv4(values.listen))
     throw new UsageError(
       `invalid argument ${JSON.stringify(values.listen)} for "--listen" flag: must be an IPv4 address`,
     );
@@ -197,7 +202,12 @@ function printReady(topology: Topology, values: UpFlags, status: ClusterStatus, 
 function supervisedOf(topology: Topology, values: UpFlags, context: CommandContext): Supervised {
   const { processes, options } = topology;
   const noQuorumAdvice = describeFailedQuorum(storeCommands(topology, context));
-  const supervised = { dataDir: options.dataDir, processes, timeoutMs: values.timeout };
+  const supervised = {
+    dataDir: options.dataDir,
+    processes,
+    extraConfig: options.extraConfig,
+    timeoutMs: values.timeout,
+  };
   if (options.machines === undefined || options.machines.others.length === 0) return { ...supervised, noQuorumAdvice };
   // After a power failure, the first machine to start must still run when the second one does.
   const keepsWaiting = async (): Promise<boolean> => {
@@ -246,9 +256,14 @@ async function superviseHere(
   const stop = new AbortController();
   context.signal.addEventListener('abort', () => stop.abort(), { once: true });
   const logger = createLogger({ name: 'naru', level: 'warn' });
-  await using follower = new MachineFollower(topology, context.print);
+  await using follower = new MachineFollower(topology, (line) =>
+    context.print(withCommands(line, topology.options.dataDir, context)),
+  );
   follower.subscribe(async (now) => await pki.ensureClusterPki(pkiOptions(now)));
-  const renewal = pki.keepRenewed(() => pkiOptions(follower.topology), { logger, signal: stop.signal });
+  const renewal = pki.keepRenewed(() => ({ ...pkiOptions(follower.topology), print: context.print }), {
+    logger,
+    signal: stop.signal,
+  });
   await using _renewal = {
     async [Symbol.asyncDispose]() {
       stop.abort();
@@ -306,6 +321,8 @@ async function up(context: CommandContext): Promise<number> {
   await refuseCompose(dataDir, 'run `docker compose up`');
   if (values.existing && !existsSync(join(dataDir, files.cluster)))
     throw new UsageError(`--existing: no cluster found in ${dataDir}`);
+  await using lock = await lockDataDir(dataDir);
+  const saved = existsSync(join(dataDir, files.cluster)) ? await resolveOptions(dataDir, {}) : undefined;
   const requested = await resolveOptions(dataDir, {
     portBase: values['port-base'],
     kv: values.kv,
@@ -324,7 +341,7 @@ async function up(context: CommandContext): Promise<number> {
     backups: parseScheduleFlags(values, context.cwd),
     legacyTokens: values['legacy-tokens'],
     certificateValidityMs: values['certificate-validity-period'],
-    extraConfig: extraConfigOf(values['extra-config']),
+    extraConfig: values['extra-config'],
     launcher: launcherSettings(context.env),
   });
   const conflict = requested.compact === true ? compactConflict(requested) : undefined;
@@ -350,11 +367,12 @@ async function up(context: CommandContext): Promise<number> {
   const isPoolKept = values['load-balancer-pool'] === undefined && values.listen === undefined;
   const options = isPoolKept ? resolved : withCheckedPool(resolved, networksOf);
   const needsNamespaces = isOutsideNamespaces(options, context.env);
-  if (await new ControlClient(dataDir).isRunning()) {
-    await new ControlClient(dataDir).refuseWhileStopping();
-    context.print(`a cluster is already running in ${dataDir}; see \`naru status\``);
-    return values.detach ? 0 : 1;
-  }
+  if (lock === undefined)
+    return await reportRunning(
+      { dataDir, what: 'cluster', detach: values.detach },
+      optionChanges(saved ?? options, options),
+      context,
+    );
   const topology = describeCluster(await withHostRuntime(options, hostRuntime, context));
   // Before the options are saved: the runtime of a data directory cannot be changed afterwards.
   if (topology.containers !== undefined && !needsNamespaces) requireContainers(context.env, '--runtime containerd');
@@ -367,6 +385,10 @@ async function up(context: CommandContext): Promise<number> {
     if (errors !== undefined) context.print(['stopped what was left over from a previous run', ...errors].join('\n  '));
   }
   const adopts = await keepsLeftovers(dataDir, values, context);
+  // Adopted processes need a supervisor in any case.
+  if (!adopts) await requireAddress('listen', options.listen);
+  const full = adopts ? undefined : await describeFullDisk(dataDir);
+  if (full !== undefined) throw new RefusedError(full);
   const taken = adopts
     ? undefined
     : await describePortConflict(topology.processes, options.portBase, needsNamespaces ? fixedPorts(topology) : []);
@@ -376,13 +398,24 @@ async function up(context: CommandContext): Promise<number> {
   }
   await checkStore(topology, context);
   await recordClaim();
-  await saveOptions(topology.options);
-  await openStoreRecord(topology);
-  if (needsNamespaces && !values.detach) return await superviseInNamespaces(topology, values, context);
   if (!existsSync(join(dataDir, files.adminPem))) context.print('generating certificates');
   // Loaded lazily: the X.509 library is large, and the other commands do not need it.
   const pki = await import('../pki/cluster-pki.ts');
   await pki.ensureClusterPki({ ...pkiOptions(topology), print: context.print });
+  if (values['extra-config'] !== undefined) {
+    const runner = { dataDir, command: await componentCommand(context.print), env: context.env };
+    const before = saved?.extraConfig ?? [];
+    const added = options.extraConfig?.filter((each) => !before.includes(each)) ?? [];
+    await checkComponentFlags(topology.processes, added, runner);
+    if (saved !== undefined && !values.force && !adopts) await refuseUnreadableData(topology, before, runner);
+  }
+  await saveOptions(topology.options);
+  for (const line of optionChanges(saved ?? topology.options, topology.options)) context.print(`changed ${line}`);
+  await openStoreRecord(topology);
+  await protectNodeDirs(dataDir, topology.processes);
+  // The supervisor is another process, and takes the lock itself.
+  if (needsNamespaces || values.detach) await lock[Symbol.asyncDispose]();
+  if (needsNamespaces && !values.detach) return await superviseInNamespaces(topology, values, context);
   const what = options.compact === true ? 'a compact cluster' : `${topology.processes.length} processes`;
   context.print(`starting ${what} (API server: ${topology.server})`);
   return values.detach
@@ -396,7 +429,7 @@ export const upCommand: Command = {
 gracefully; a second Ctrl-C kills the pods. The admin kubeconfig is admin.kubeconfig in the data directory.
 
 Cluster options are saved in cluster.json in the data directory, and apply to later starts until a flag
-overrides them. --port-base, --kv and --runtime are fixed when the cluster is created.
+overrides them; an empty value removes one. --port-base, --kv and --runtime are fixed when the cluster is created.
 
 The components of --extra-config are kv, apiserver, controller-manager, scheduler, cluster-dns, ingress,
 metrics-server, kubelet and kube-proxy.

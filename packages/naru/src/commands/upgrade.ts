@@ -9,7 +9,7 @@ import { commandFile } from '../installation.ts';
 import { readJoinOptions } from '../joining/node-file.ts';
 import { storeMembersOf } from '../observer/cluster-access.ts';
 import { blockersOfRestart, type Voter } from '../store/restart-safety.ts';
-import { apiserverConfigError } from '../supervisor/check-config.ts';
+import { checkComponentFlags } from '../supervisor/check-config.ts';
 import { componentCommand } from '../supervisor/component-command.ts';
 import { ControlClient } from '../supervisor/control-client.ts';
 import { killSupervisor, serviceOf } from '../supervisor/earlier-supervisor.ts';
@@ -21,6 +21,7 @@ import { findUnit } from '../systemd/installed-unit.ts';
 import { describeCluster, files, type Role } from '../topology.ts';
 import { dataDirFlag, splitArguments, type Command, type CommandContext } from './command.ts';
 import { commandLine, spawnSupervisor } from './supervise.ts';
+import { describeFullDisk } from '../machine/disk-space.ts';
 
 const upgradeFlags = {
   ...dataDirFlag,
@@ -253,11 +254,17 @@ async function upgradeMachine(context: CommandContext): Promise<number> {
     members.filter((each) => !isHeldDown(each)),
   );
   const command = await componentCommand(context.print);
-  const problem = topology && (await apiserverConfigError(topology, command));
-  if (problem !== undefined)
-    throw new RefusedError(
-      `cannot upgrade: the new API server rejects its configuration, so nothing was stopped\n${problem}`,
-    );
+  const full = await describeFullDisk(dataDir);
+  if (full !== undefined) throw new RefusedError(`cannot upgrade: ${full}`);
+  const { processes = [], options } = topology ?? {};
+  await checkComponentFlags(processes, options?.extraConfig ?? [], { dataDir, command, env: context.env }).catch(
+    (cause: Error) => {
+      throw new RefusedError(
+        `cannot upgrade: the new version rejects its configuration, so nothing was stopped\n${cause.message}`,
+        { cause },
+      );
+    },
+  );
   const status = await replaceSupervisor(upgrade, before);
   const from = before === undefined ? 'an unknown version' : (before.version ?? 'an earlier release');
   context.print(`upgrading from ${from} to ${status.version}: supervisor restarted`);
@@ -273,7 +280,7 @@ async function upgradeMachine(context: CommandContext): Promise<number> {
 
 export const upgradeCommand: Command = {
   summary: "Restart this machine's processes with the installed version, and keep the pods running",
-  details: `The command first checks that the new API server accepts its configuration files.
+  details: `The command first checks that the new version accepts the saved --extra-config.
 
 The supervisor is replaced next. Then the store members, the API servers, the controllers and the nodes'
 processes restart one at a time, each after the previous one is healthy. The command stops at the first

@@ -68,5 +68,6 @@ export async function runNode(dnsServiceIp: string, context: CommandContext): Pr
     name,
     async (archive) => await importImages(runFolderOf(name), archive),
   );
-  return await joinCommand.run({ ...context, argv: [...credentials, ...defaults, ...context.argv] });
+  // The empty value drops the saved flags, so that FLAGS alone decides.
+  return await joinCommand.run({ ...context, argv: [...credentials, '--extra-config=', ...defaults, ...context.argv] });
 }

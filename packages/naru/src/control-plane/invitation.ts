@@ -11,6 +11,7 @@ import { RefusedError } from '../errors.ts';
 import { parseConfigurationSetting } from '../path-setting.ts';
 import { damagedCredentials, readPem } from '../pki/pem-files.ts';
 import { forwardsDns, parseExtraConfig, type ClusterOptions, type Topology } from '../topology.ts';
+import { mergeExtraConfig, settingName } from '../extra-config.ts';
 
 /** Where a joined machine keeps the TLS files of an external etcd, relative to `pki`. */
 export const etcdFiles = {
@@ -84,20 +85,19 @@ export async function collectInvitation({ pki, options }: Topology): Promise<Inv
  * The `--extra-config` values of a joining machine: the cluster's, unless `own` sets the same flag.
  * @throws RefusedError if a file that one of the cluster's values names, such as the encryption configuration, differs on this host
  */
-export async function mergeExtraConfig(
+export async function inheritExtraConfig(
   { options, configFiles }: Invitation,
   own: readonly string[] = [],
 ): Promise<readonly string[]> {
-  const nameOf = (value: string): string => value.slice(0, value.indexOf('='));
-  const inherited = (options.extraConfig ?? []).filter((value) => !own.map(nameOf).includes(nameOf(value)));
-  for (const value of inherited) {
+  const merged = mergeExtraConfig(options.extraConfig, own) ?? [];
+  for (const value of merged.filter((each) => !own.includes(each))) {
     if (Object.hasOwn(configFiles, value) && (await digestOf(value)) !== configFiles[value])
       throw new RefusedError(
         `the cluster runs with --extra-config ${value}, but on this host that file is missing or differs; ` +
-          `copy it here, or pass --extra-config ${nameOf(value)}=PATH`,
+          `copy it here, or pass --extra-config ${settingName(value)}=PATH`,
       );
   }
-  return [...inherited, ...own];
+  return merged;
 }
 
 const CIPHER = 'aes-256-gcm';

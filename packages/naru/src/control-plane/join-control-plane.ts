@@ -21,7 +21,7 @@ import {
   INVITATION_FIELD,
   invitationName,
   isCertificateKey,
-  mergeExtraConfig,
+  inheritExtraConfig,
   unseal,
   type Invitation,
 } from './invitation.ts';
@@ -77,7 +77,7 @@ async function optionsOf(
     listen: machine.address,
     etcd: servers && { servers, ca: pathOf(etcdFiles.ca), cert: pathOf(etcdFiles.cert), key: pathOf(etcdFiles.key) },
     registries: { ...settings.registries, ...registries },
-    extraConfig: await mergeExtraConfig(invitation, extraConfig),
+    extraConfig: await inheritExtraConfig(invitation, extraConfig),
     machine: { ...machine, nodeGateway: settings.network.nodeGateway },
   };
 }

@@ -6,7 +6,8 @@ import { machinesFileSchema } from '../options-file-schema.ts';
 import { files } from '../topology.ts';
 import type { MachineList } from './machines.ts';
 
-const REMEDY = 'remove this machine with `naru member remove` on another one, run `naru reset`, and join it again';
+const REMEDY =
+  'remove this machine with `naru member remove NAME --data-dir DIR` on another one, run `naru reset`, and join it again';
 
 /** Undefined if no control-plane token was ever created. @throws UsageError if the file is damaged */
 export async function readMachineList(dataDir: string): Promise<MachineList | undefined> {

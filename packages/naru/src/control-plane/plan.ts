@@ -32,7 +32,7 @@ export function withJoined(
   if (inTheWay !== undefined)
     throw new RefusedError(
       `the control plane already has the machine ${inTheWay.name} (${inTheWay.address}); ` +
-        `choose another --node-name or address, or run \`naru member remove ${inTheWay.name}\` on a control-plane machine`,
+        `choose another --node-name or address, or run \`naru member remove ${inTheWay.name} --data-dir DIR\` on a control-plane machine`,
     );
   const highest = Math.max(0, ...machines.flatMap(({ members }) => members.map(({ name }) => numberOf(name))));
   const name = before?.members[0]?.name ?? `kv-${highest + 1}`;

@@ -46,6 +46,6 @@ export async function replaceRemotely(
     if (entry !== undefined && entry.id !== oldId && !entry.isLearner) return;
   }
   throw new RefusedError(
-    `the replacement has not finished yet; it continues on ${machine?.name}, whose \`naru status\` shows its state`,
+    `the replacement has not finished yet; it continues on ${machine?.name}, where \`naru status --data-dir DIR\` shows its state`,
   );
 }

@@ -185,6 +185,9 @@ const handlers: Readonly<Record<string, (call: Call) => Promise<number>>> = {
   pki: (call) => refuse(call, 'it issues its own certificates'),
 };
 
+export const dataDirOf = ({ flags }: Command, { argv, cwd }: CommandContext): string =>
+  resolve(cwd, valueOf(splitCommandLine(flags, argv), 'data-dir') ?? dataDirFlag['data-dir'].default);
+
 /** Runs a command if its cluster is in Docker, or is to be created there. @returns the exit status; undefined for other clusters */
 export async function runInDocker(
   name: string,
@@ -193,7 +196,7 @@ export async function runInDocker(
 ): Promise<number | undefined> {
   if (!('data-dir' in command.flags)) return undefined;
   const line = splitCommandLine(command.flags, context.argv);
-  const dataDir = resolve(context.cwd, valueOf(line, 'data-dir') ?? dataDirFlag['data-dir'].default);
+  const dataDir = dataDirOf(command, context);
   const exists = hasRecord(dataDir);
   if (!exists && !(name === 'up' && valueOf(line, 'runtime') === 'docker')) return undefined;
   // With --server, these commands are about a cluster that `naru up` did not start.
@@ -203,7 +206,7 @@ export async function runInDocker(
   const original = name === 'reset' ? undefined : await findOriginal(dataDir, record);
   if (original !== undefined)
     throw new RefusedError(
-      `${dataDir} is a copy of ${original}, and has none of the cluster's data; use that directory, and \`naru backup\` for a copy of the data`,
+      `${dataDir} is a copy of ${original}, and has none of the cluster's data; use that directory, and its backups for a copy of the data`,
     );
   const cluster = new DockerCluster(dataDir, record, context);
   return await (handlers[name] ?? passOn)({ name, usage: command.usage, line, cluster, context });

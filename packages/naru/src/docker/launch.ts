@@ -27,6 +27,7 @@ import { collectHostFiles, type HostFiles } from './host-files.ts';
 import { ensureImage, INSTALL_DIR } from './image.ts';
 import { ensureNetwork } from './network.ts';
 import { missingForDocker, readEngineInfo } from './requirements.ts';
+import { missingAddress } from '../machine/port-conflict.ts';
 
 /** The line by which naru in the container reports that the cluster is ready. */
 const READY_LINE = 'The cluster is ready.';
@@ -57,7 +58,7 @@ function resolveLaunchOptions({ record, dataDir }: DockerCluster, values: UpFlag
   if (values['load-balancer-pool'] !== undefined) throw new UsageError(POOL_NEEDS_CONTAINER_NODES);
   const portBase = values['port-base'] ?? saved?.portBase ?? defaultOptions.portBase;
   if (saved !== undefined && portBase !== saved.portBase) throw fixed('port-base', saved.portBase);
-  const listen = values.listen ?? saved?.listen;
+  const listen = (values.listen ?? saved?.listen) || undefined;
   const options = {
     portBase,
     nodePorts: values['node-ports'] ?? saved?.nodePorts ?? defaultNodePorts(portBase),
@@ -128,8 +129,10 @@ async function createContainer(
 }
 
 /** @throws RefusedError, with the remedy if a port is in use */
-async function startContainer({ docker, name }: DockerCluster): Promise<void> {
+async function startContainer({ docker, name }: DockerCluster, { listen }: LaunchOptions): Promise<void> {
   await docker.output(['start', name]).catch((cause: Error) => {
+    if (listen !== undefined && /(?:cannot|can't) assign requested address/u.test(cause.message))
+      throw missingAddress('listen', listen);
     const [, port] =
       /:(\d+)(?: failed: port is already allocated|(?:\/\w+)?: (?:bind: )?address already in use)/u.exec(
         cause.message,
@@ -189,18 +192,22 @@ export async function launch(cluster: DockerCluster, line: CommandLine, context:
   if (missing.length > 0)
     throw new UsageError(`this host does not meet the requirements of --runtime docker:\n  ${missing.join('\n  ')}`);
   if (await cluster.isRunning()) {
-    context.print(`a cluster is already running in ${dataDir}; see \`naru status\``);
+    context.print(`a cluster is already running in ${dataDir}; see \`${cluster.commandLine('status')}\``);
+    if (formatFlags(line.flags, ['data-dir', 'detach', 'existing', 'runtime', 'timeout']).length > 0)
+      context.remark(
+        `options take effect only at a start; run \`${cluster.commandLine('down')}\` first to change them`,
+      );
     return values.detach ? 0 : 1;
   }
   if (record.options !== undefined) await cluster.requireVolume();
   const image = await ensureImage(docker, context.print);
   if (context.signal.aborted) return 1;
-  await mkdir(dataDir, { recursive: true });
+  await mkdir(dataDir, { recursive: true, mode: 0o700 });
   const located = { ...record, dataDir: await realpath(dataDir) };
   await saveRecord(dataDir, located);
   await createContainer(cluster, { options, hostFiles, image }, context.env);
   const startedAt = performance.now();
-  await startContainer(cluster);
+  await startContainer(cluster, options);
   let isReady = false;
   const status = await follow(cluster, context, async () => {
     await saveRecord(dataDir, { ...located, options });

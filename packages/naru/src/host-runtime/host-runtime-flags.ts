@@ -87,7 +87,7 @@ async function refuseForeignNetwork(dir: string, own: string): Promise<void> {
   const others = names.filter((name) => /\.(?:conf|conflist|json)$/u.test(name) && name !== basename(own));
   if (others.length === 0) return;
   const remedy = others.some((name) => name.startsWith('10-naru-'))
-    ? 'If it belongs to another naru cluster, delete that cluster with `naru reset`.'
+    ? 'If it belongs to another naru cluster, delete that cluster with `naru reset --data-dir DIR`.'
     : 'Move it elsewhere, or configure the runtime with an empty directory and pass that as --cni-conf-dir.';
   throw new RefusedError(`${dir} already has a CNI configuration (${others.join(', ')}). ${remedy}`);
 }

@@ -13,7 +13,7 @@ export async function checkIdentityFiles({ dataDir, server }: JoinOptions): Prom
   const refusal = (file: string): RefusedError =>
     new RefusedError(
       `${join(dataDir, file)} is missing or damaged\nJoin again; pods and volumes are kept. On the control-plane host, ` +
-        `\`naru token create\` prints the command (\`naru join ${server} --token …\`); add this node's flags.`,
+        `\`naru token create\` prints the command (\`naru join ${server} --token …\`).`,
     );
   const ca = await readPem(join(dataDir, identityFiles.authority));
   if (!parses(() => new X509Certificate(ca ?? ''))) throw refusal(identityFiles.authority);

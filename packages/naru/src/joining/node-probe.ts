@@ -1,5 +1,5 @@
 import { nodes } from '@naru/api';
-import { passesHealthCheck } from '../supervisor/health.ts';
+import { healthCheckFailure, passesHealthCheck } from '../supervisor/health.ts';
 import type { Probe } from '../supervisor/supervisor.ts';
 import type { ProcessSpec } from '../topology.ts';
 import type { JoinedNode } from './joined-node.ts';
@@ -17,6 +17,10 @@ export class NodeProbe implements Probe {
 
   async isHealthy({ healthUrl }: ProcessSpec): Promise<boolean> {
     return await passesHealthCheck(healthUrl);
+  }
+
+  async whyUnhealthy({ healthUrl }: ProcessSpec): Promise<string | undefined> {
+    return await healthCheckFailure(healthUrl);
   }
 
   async readyNodes(): Promise<readonly string[]> {

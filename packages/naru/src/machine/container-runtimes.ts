@@ -1,12 +1,12 @@
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { chmod, mkdir, writeFile } from 'node:fs/promises';
+import { chmod, mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { UsageError } from '@naru/component';
+import { UsageError, writeDurably } from '@naru/component';
 import { locateImage } from '@naru/node';
 import { prepareHostsDirectory } from '../registries/hosts-directory.ts';
 import type { RegistryOptions } from '../registries/registry-hosts.ts';
@@ -111,7 +111,8 @@ export class ContainerRuntimes implements AsyncDisposable {
       const config = { containerdDir, runFolder, cniPluginDir, restrictOomScoreAdj: !mayLowerOomScore() };
       const hostsDir = await prepareHostsDirectory(registries, config);
       const text = withDropIn(containerdConfig({ ...config, hostsDir, disableCgroup }), registries.containerdConfig);
-      await writeFile(join(containerdDir, 'config.toml'), text);
+      // The drop-in may have registry credentials.
+      await writeDurably(join(containerdDir, 'config.toml'), text, { mode: 0o600 });
       await writeCniConfig(containerdDir, { bridge, plugins });
     }
     return new ContainerRuntimes(nodes, builtInImages());

@@ -10,6 +10,7 @@ import { RefusedError } from '../errors.ts';
 import { runFolderOf, type JoinOptions } from '../joining/joined-node.ts';
 import { files, type ClusterOptions } from '../topology.ts';
 import { containerNetwork } from './container-network.ts';
+import { shellWord } from '../shell.ts';
 
 /** Stored in the run directory, which is created first and removed last. Earlier releases did not write it. */
 const OWNER_FILE = 'owner.json';
@@ -129,7 +130,7 @@ export function refuseOtherOwner(claimant: Claimant): void {
   if (owner.is === 'other')
     throw new RefusedError(
       `${claimant.runFolder} and its network are in use by the cluster in ${owner.path}; ` +
-        `run \`naru down --data-dir ${owner.path}\` first, or use another --port-base for a new cluster`,
+        `run \`naru down --data-dir ${shellWord(owner.path)}\` first, or use another --port-base for a new cluster`,
     );
 }
 

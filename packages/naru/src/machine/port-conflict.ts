@@ -1,7 +1,10 @@
-/** Checks that a cluster's ports are free before any process is started. */
+/** Checks that a cluster's addresses exist and its ports are free before any process is started. */
 import { createServer } from 'node:net';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
+import { RefusedError } from '../errors.ts';
+import { ANY_ADDRESS } from '../placement.ts';
 import type { ProcessSpec } from '../topology.ts';
+import { addressesOf } from './host-addresses.ts';
 
 interface Listener {
   readonly host: string;
@@ -25,13 +28,30 @@ function listenersOf({ healthUrl, args, networkNamespace }: ProcessSpec): readon
   ];
 }
 
-async function isTaken({ host, port }: Listener): Promise<boolean> {
+/** The code of the error with which listening fails; undefined if it succeeds. */
+async function listenError({ host, port }: Listener): Promise<string | undefined> {
   const server = createServer();
   return await new Promise((resolve) => {
-    // Only EADDRINUSE counts. The process reports any other error itself when it starts.
-    server.once('error', (error: NodeJS.ErrnoException) => resolve(error.code === 'EADDRINUSE'));
-    server.listen({ host, port, exclusive: true }, () => server.close(() => resolve(false)));
+    server.once('error', (error: NodeJS.ErrnoException) => resolve(error.code));
+    server.listen({ host, port, exclusive: true }, () => server.close(() => resolve(undefined)));
   });
+}
+
+/** @throws RefusedError if the host does not have the address that `flag` has set */
+export async function requireAddress(flag: 'listen' | 'node-ip', address: string | undefined): Promise<void> {
+  if (address === undefined || (await listenError({ host: address, port: 0 })) !== 'EADDRNOTAVAIL') return;
+  throw missingAddress(flag, address);
+}
+
+export function missingAddress(flag: 'listen' | 'node-ip', address: string): RefusedError {
+  const own = addressesOf(ANY_ADDRESS);
+  const none =
+    flag === 'listen'
+      ? `--listen ${ANY_ADDRESS} for all, or --listen '' for localhost only`
+      : "or --node-ip '' to detect it at each start";
+  return new RefusedError(
+    `--${flag} ${address}: this host does not have that address (it has ${own.join(', ') || 'none'}). Pass --${flag} with another one, ${none}`,
+  );
 }
 
 /**
@@ -49,7 +69,8 @@ export async function describePortConflict(
   ];
   for (const spec of users)
     for (const listener of spec.listeners) {
-      if (!(await isTaken(listener))) continue;
+      // The process reports any other error itself when it starts.
+      if ((await listenError(listener)) !== 'EADDRINUSE') continue;
       const { host, port } = listener;
       const advice =
         spec.node === undefined && portBase !== undefined

@@ -56,9 +56,17 @@ export class CertificateAuthority {
     return new CertificateAuthority(pem, await CertificateSigner.load(pem));
   }
 
-  /** The same CA with a new validity period. The certificates that it has issued stay valid. */
+  /**
+   * The same CA with a new validity period. The certificates that it has issued stay valid. The period never ends earlier than
+   * before, since the clock may be behind.
+   */
   async renewed(nowMs: number): Promise<CertificateAuthority> {
-    return await CertificateAuthority.load({ cert: await this.#signer.renew(caProfile(nowMs)), key: this.pem.key });
+    const renewal = caProfile(nowMs);
+    const notAfterMs = Math.max(renewal.notAfterMs, Date.parse(new X509Certificate(this.pem.cert).validTo));
+    return await CertificateAuthority.load({
+      cert: await this.#signer.renew({ ...renewal, notAfterMs }),
+      key: this.pem.key,
+    });
   }
 
   /** Whether this CA signed the certificate. */

@@ -8,10 +8,14 @@ import { damagedCredentials, parses } from './pem-files.ts';
 /** A certificate is renewed when less than this share of its validity period remains. */
 const RENEWAL_SHARE = 0.4;
 
+/** Whether the certificate was issued by a clock that was ahead of this one. */
+export const isFromFuture = (cert: string, nowMs: number): boolean =>
+  Date.parse(new X509Certificate(cert).validFrom) > nowMs;
+
 export function needsRenewal(cert: string, nowMs: number): boolean {
   const { validFrom, validTo } = new X509Certificate(cert);
   const [from, to] = [Date.parse(validFrom), Date.parse(validTo)];
-  return to - nowMs < RENEWAL_SHARE * (to - from);
+  return from > nowMs || to - nowMs < RENEWAL_SHARE * (to - from);
 }
 
 export interface CertificateExpiry {

@@ -20,7 +20,7 @@ import {
   type CertificateAuthority,
   type CertificateRequest,
 } from './certificate-authority.ts';
-import { needsRenewal } from './certificate-expiry.ts';
+import { isFromFuture, needsRenewal } from './certificate-expiry.ts';
 import { isPair, readPem, writePair, writePrivate } from './pem-files.ts';
 import { ensureAuthority, ensureServiceAccountKey } from './root-keys.ts';
 
@@ -43,7 +43,7 @@ export interface ClusterPkiOptions {
   readonly certificateValidityMs?: number | undefined;
   /** Default: the current time. */
   readonly nowMs?: number;
-  /** Receives a message for each damaged file that was regenerated. */
+  /** Receives a message for each damaged file that was regenerated, and one for certificates from the future. */
   readonly print?: (line: string) => void;
 }
 
@@ -82,6 +82,8 @@ async function writePem(path: string, { cert, key, ca }: Identity): Promise<void
 
 /** The maximum interval between renewal checks. Short-lived certificates are checked more often. */
 const RENEWAL_INTERVAL_MS = 3_600_000;
+/** How soon a step of the clock, or the end of a failure such as a full disk, is noticed. */
+const CLOCK_CHECK_MS = 10_000;
 
 /** Renews a running cluster's certificates until the signal aborts. The components reload them without a restart. */
 export async function keepRenewed(
@@ -95,11 +97,14 @@ export async function keepRenewed(
   const current = typeof options === 'function' ? options : () => options;
   const { certificateValidityMs = CERTIFICATE_VALIDITY_MS } = current();
   const intervalMs = Math.min(RENEWAL_INTERVAL_MS, certificateValidityMs / 20);
+  let checkedMs = clock.now();
   while (!signal.aborted) {
-    await clock.sleep(intervalMs, { signal }).catch(() => undefined);
-    if (signal.aborted) return;
-    await ensureClusterPki({ ...current(), nowMs: clock.now() }).catch((error: unknown) =>
-      logger.error({ err: error }, 'failed to renew certificates'),
+    await clock.sleep(Math.min(intervalMs, CLOCK_CHECK_MS), { signal }).catch(() => undefined);
+    const nowMs = clock.now();
+    if (signal.aborted || (nowMs >= checkedMs && nowMs < checkedMs + intervalMs)) continue;
+    await ensureClusterPki({ ...current(), nowMs }).then(
+      () => (checkedMs = nowMs),
+      (error: unknown) => logger.error({ err: error }, 'failed to renew certificates'),
     );
   }
 }
@@ -112,8 +117,13 @@ export async function ensureClusterPki(options: ClusterPkiOptions): Promise<void
   const { dir, kubeconfigDir, nowMs = Date.now(), certificateValidityMs: lifeMs } = options;
   const onRebuilt = (path: string): void => options.print?.(`${path} was damaged and has been regenerated`);
   const isFirstStart = !existsSync(join(kubeconfigDir, 'admin.kubeconfig')) && !existsSync(join(dir, 'apiserver.crt'));
+  let hasFutureCertificates = false;
+  const isDue = (cert: string): boolean => {
+    hasFutureCertificates ||= isFromFuture(cert, nowMs);
+    return needsRenewal(cert, nowMs);
+  };
   const authority = async (name: string, commonName: string): Promise<CertificateAuthority> =>
-    await ensureAuthority(join(dir, name), { commonName, nowMs, isFirstStart });
+    await ensureAuthority(join(dir, name), { commonName, nowMs, isFirstStart, needsRenewal: isDue });
   const [ca, etcdCa, frontProxyCa] = await Promise.all([
     authority('ca', 'naru-ca'),
     authority(join('etcd', 'ca'), 'naru-etcd-ca'),
@@ -128,7 +138,7 @@ export async function ensureClusterPki(options: ClusterPkiOptions): Promise<void
   ): Promise<Identity> => {
     const path = join(kubeconfigDir, `${file}.kubeconfig`);
     const found = await readIdentity(path);
-    if (found?.server === server && found.ca === ca.pem.cert && !needsRenewal(found.cert, nowMs)) return found;
+    if (found?.server === server && found.ca === ca.pem.cert && !isDue(found.cert)) return found;
     const isDamaged = found === undefined && existsSync(path);
     const pair = await ca.issue({ commonName, organizations, usages: ['client'] }, nowMs, lifeMs);
     const config = kubeconfigOf(server, commonName, { ...pair, ca: ca.pem.cert });
@@ -141,7 +151,7 @@ export async function ensureClusterPki(options: ClusterPkiOptions): Promise<void
     const [cert, key = ''] = await Promise.all([readPem(`${path}.crt`), readPem(`${path}.key`)]);
     const isWhole = cert !== undefined && isPair({ cert, key });
     // Check the issuer too, because the CA may have been replaced.
-    if (isWhole && !needsRenewal(cert, nowMs) && by.issued(cert) && matchesRequest(cert, request)) return;
+    if (isWhole && !isDue(cert) && by.issued(cert) && matchesRequest(cert, request)) return;
     await writePair(path, await by.issue(request, nowMs, lifeMs));
     if (cert !== undefined && !isWhole) onRebuilt(`${path}.crt or its key`);
   };
@@ -187,6 +197,10 @@ export async function ensureClusterPki(options: ClusterPkiOptions): Promise<void
     kubeconfig('metrics-server', 'system:metrics-server', []),
     kubeconfig('dashboard', 'system:dashboard', []),
   ]);
+  if (hasFutureCertificates)
+    options.print?.(
+      `certificates were not valid yet at ${new Date(nowMs).toISOString()}, because the clock has gone back; signed them again with the same CA keys`,
+    );
   await writePem(join(kubeconfigDir, 'monitoring.pem'), monitoring);
   await writePem(join(kubeconfigDir, 'admin.pem'), admin);
   if (options.machines !== undefined)

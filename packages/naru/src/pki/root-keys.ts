@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { RefusedError } from '../errors.ts';
 import { CertificateAuthority } from './certificate-authority.ts';
-import { needsRenewal } from './certificate-expiry.ts';
+import { isFromFuture } from './certificate-expiry.ts';
 import { parses, readPem, writePair, writePrivate, writePublic } from './pem-files.ts';
 
 interface AuthorityOptions {
@@ -15,13 +15,14 @@ interface AuthorityOptions {
   readonly nowMs: number;
   /** No certificate has been issued yet, so a CA key without its certificate is a leftover of an interrupted first start. */
   readonly isFirstStart: boolean;
+  readonly needsRenewal: (cert: string) => boolean;
 }
 
 const stateOf = (text: string | undefined): string => (text === undefined ? 'missing' : 'damaged');
 
 /** Loads, renews or creates `PATH.crt` and `PATH.key`. @throws RefusedError */
 export async function ensureAuthority(path: string, options: AuthorityOptions): Promise<CertificateAuthority> {
-  const { commonName, nowMs, isFirstStart } = options;
+  const { commonName, nowMs, isFirstStart, needsRenewal } = options;
   const [certFile, keyFile] = [`${path}.crt`, `${path}.key`];
   const [cert, key] = await Promise.all([readPem(certFile), readPem(keyFile)]);
   if (cert === undefined && (key === undefined || isFirstStart)) {
@@ -39,7 +40,12 @@ export async function ensureAuthority(path: string, options: AuthorityOptions): 
   const loaded = await CertificateAuthority.load({ cert, key }).catch((error: Error) => {
     throw refusal(`${keyFile}: ${error.message}`);
   });
-  if (!needsRenewal(cert, nowMs)) return loaded;
+  if (!needsRenewal(cert)) return loaded;
+  // Signing it again would cut it off from its root.
+  if (isFromFuture(cert, nowMs) && !loaded.issued(cert))
+    throw new RefusedError(
+      `${certFile} is valid only from ${new X509Certificate(cert).validFrom}, but this machine's clock says ${new Date(nowMs).toISOString()}; set the clock`,
+    );
   const renewed = await loaded.renewed(nowMs);
   await writePublic(certFile, renewed.pem.cert);
   return renewed;

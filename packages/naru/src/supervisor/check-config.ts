@@ -1,33 +1,133 @@
+/** Asks the installed components about a configuration before it is saved or takes effect. */
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { isAbsolute } from 'node:path';
 import { promisify } from 'node:util';
-import type { Topology } from '../topology.ts';
-import type { ComponentCommand } from './component-command.ts';
+import { silentLogger, UsageError } from '@naru/component';
+import { RefusedError } from '../errors.ts';
+import { settingName } from '../extra-config.ts';
+import { hasLog } from '../store/member-launch.ts';
+import { describeCluster, parseExtraConfig, type ProcessSpec, type Topology } from '../topology.ts';
+import { componentEnvironment, type ComponentCommand } from './component-command.ts';
+import { lastErrorIn, logFileOf, prepareLogs } from './log-files.ts';
+import { ManagedProcess } from './managed-process.ts';
+import { STOP_GRACE_MS } from './process-handle.ts';
 
 const USAGE_ERROR = 2;
+const NAMED_KEYS_MAX = 3;
+/** The settings that decide which stored objects the API server finds and can decrypt. */
+const STORAGE_SETTING = /^apiserver\.(?:encryption-provider-config|etcd-prefix|etcd-servers)=/u;
 
-/** Asks the installed API server whether it accepts the cluster's `--extra-config`. @returns its error, if it does not */
-export async function apiserverConfigError(
-  { processes, options }: Topology,
-  command: ComponentCommand,
-): Promise<string | undefined> {
-  const spec = processes.find(({ role }) => role === 'apiserver');
-  const chosen = (options.extraConfig ?? []).flatMap((each) => /^apiserver\.(.*)$/su.exec(each)?.[1] ?? []);
-  if (spec === undefined || chosen.length === 0) return undefined;
-  // The new supervisor creates the certificates that an earlier release did not have.
-  const isPending = (arg: string): boolean => {
-    const value = arg.slice(arg.indexOf('=') + 1);
-    return !chosen.includes(arg.slice('--'.length)) && isAbsolute(value) && !existsSync(value);
-  };
-  const [program, ...args] = command(spec.package);
-  args.push(...spec.args.filter((each) => !isPending(each)), '--check-config');
+interface Runner {
+  readonly dataDir: string;
+  readonly command: ComponentCommand;
+  readonly env: NodeJS.ProcessEnv;
+}
+
+/** Runs a component to its end. @returns its output @throws UsageError if it rejects its arguments, or RefusedError */
+async function run({ dataDir, command, env }: Runner, component: string, args: readonly string[]): Promise<string> {
+  const [program, ...first] = command(component);
+  const options = { cwd: dataDir, env: componentEnvironment(env), maxBuffer: Infinity };
   try {
-    await promisify(execFile)(program, args, { cwd: options.dataDir });
-    return undefined;
-  } catch (error) {
-    const { code, stderr } = error as { readonly code?: unknown; readonly stderr: string };
-    if (code !== USAGE_ERROR) throw error;
-    return stderr.trim();
+    return (await promisify(execFile)(program, [...first, ...args], options)).stdout;
+  } catch (cause) {
+    const {
+      code,
+      stdout = '',
+      stderr = '',
+      message,
+    } = cause as Error & { code?: unknown; stdout?: string; stderr?: string };
+    if (code === USAGE_ERROR) throw new UsageError(stderr.trim(), { cause });
+    throw new RefusedError(lastErrorIn(stdout + stderr) ?? message, { cause });
   }
+}
+
+/**
+ * Checks the flags of the components that `settings` configure, and the API server's configuration files too.
+ * @throws UsageError with the component's message
+ */
+export async function checkComponentFlags(
+  processes: readonly ProcessSpec[],
+  settings: readonly string[],
+  runner: Runner,
+): Promise<void> {
+  const byRole = Map.groupBy(settings, (each) => parseExtraConfig(each)?.role);
+  const check = async ({ role, package: component, args }: ProcessSpec): Promise<void> => {
+    const chosen = new Set(byRole.get(role)?.map((each) => `--${each.slice(role.length + 1)}`));
+    // A new supervisor creates the certificates that an earlier release did not have.
+    const isPending = (arg: string, value = arg.slice(arg.indexOf('=') + 1)): boolean =>
+      !chosen.has(arg) && isAbsolute(value) && !existsSync(value);
+    const checked =
+      role === 'apiserver' ? [...args.filter((each) => !isPending(each)), '--check-config'] : [...args, '--help'];
+    await run(runner, component, checked);
+  };
+  const specs = [...byRole.keys()].flatMap((role) => processes.findLast((each) => each.role === role) ?? []);
+  await Promise.all(specs.map(check));
+}
+
+/** Starts the local store members that have data, until the result is disposed. */
+async function startMembers({ processes }: Topology, { dataDir, command, env }: Runner): Promise<AsyncDisposable> {
+  await prepareLogs(dataDir, []);
+  const members = new AsyncDisposableStack();
+  for (const spec of processes.filter((each) => each.role === 'kv' && hasLog(each))) {
+    const member = new ManagedProcess({
+      spec,
+      command: command(spec.package),
+      env: componentEnvironment(env),
+      cwd: dataDir,
+      logFile: logFileOf(dataDir, spec.name),
+      logger: silentLogger(),
+      onChange: () => undefined,
+    });
+    member.start();
+    members.defer(async () => await member.stop(STOP_GRACE_MS));
+  }
+  return members;
+}
+
+/**
+ * Reads the store of a stopped cluster with the saved and with the new --extra-config, if they differ in how objects are stored.
+ * @throws RefusedError if only the saved one can read some object
+ */
+export async function refuseUnreadableData(
+  topology: Topology,
+  saved: readonly string[],
+  runner: Runner,
+): Promise<void> {
+  const { options, processes, etcd } = topology;
+  const ofStorage = (all: readonly string[] = []): Set<string> =>
+    new Set(all.filter((each) => STORAGE_SETTING.test(each)));
+  const changed = new Set(
+    Array.from(ofStorage(saved).symmetricDifference(ofStorage(options.extraConfig)), settingName),
+  );
+  if (changed.size === 0 || (etcd === undefined && !processes.some((each) => each.role === 'kv' && hasLog(each))))
+    return;
+  const readable = async (extraConfig: readonly string[] | undefined): Promise<ReadonlySet<string>> => {
+    const spec = describeCluster({ ...options, extraConfig }).processes.find(({ role }) => role === 'apiserver');
+    const args = [...(spec?.args ?? []), '--list-readable-keys', '--log-level=fatal'];
+    return new Set((await run(runner, 'apiserver', args)).split('\n'));
+  };
+  await using _members = await startMembers(topology, runner);
+  const what = `--extra-config: the change of ${[...changed].join(' and ')}`;
+  const [before, after] = await Promise.all([
+    // The saved file may be gone. It then reads nothing.
+    readable(saved).catch((error: unknown) =>
+      error instanceof UsageError ? new Set<string>() : Promise.reject(error as Error),
+    ),
+    readable(options.extraConfig),
+  ]).catch((cause: Error) => {
+    throw new RefusedError(
+      `${what} cannot be checked against the stored data (${cause.message}); --force skips the check`,
+      { cause },
+    );
+  });
+  const lost = [...before.difference(after)].filter((each) => each !== '');
+  if (lost.length === 0) return;
+  const remedy = changed.has('apiserver.encryption-provider-config')
+    ? 'List the new provider first and the old ones after it, rewrite the objects (`kubectl get secrets -A -o json | kubectl replace -f -`), and only then remove the old ones.'
+    : 'Choose another --data-dir for a new cluster.';
+  throw new RefusedError(
+    `${what} would make ${lost.length} stored object${lost.length === 1 ? '' : 's'} unreadable, such as ${lost.slice(0, NAMED_KEYS_MAX).join(', ')}; nothing was changed.\n` +
+      `${remedy} To give them up, add --force.`,
+  );
 }

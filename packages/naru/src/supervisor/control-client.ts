@@ -1,9 +1,9 @@
-import { existsSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { Client, type Dispatcher } from 'undici';
 import { NotRunningError, RefusedError } from '../errors.ts';
 import type { ControlAction, StopMessage } from './control-server.ts';
-import { controlSocketPath } from './control-socket.ts';
+import { controlSocketAddress, controlSocketPath, earlierSocketPath } from './control-socket.ts';
 import type { Successor } from './handover.ts';
 import type { ClusterStatus } from './supervisor.ts';
 
@@ -19,15 +19,21 @@ export class ControlClient {
     this.#dataDir = dataDir;
   }
 
-  async status(): Promise<ClusterStatus> {
-    return (await this.#call('GET', '/status')) as ClusterStatus;
+  async status(timeoutMs = REQUEST_TIMEOUT_MS): Promise<ClusterStatus> {
+    return (await this.#call('GET', '/status', { headersTimeout: timeoutMs })) as ClusterStatus;
   }
 
-  async isRunning(): Promise<boolean> {
-    return await this.status().then(
+  /** Whether a supervisor answers in time. */
+  async isRunning(timeoutMs = REQUEST_TIMEOUT_MS): Promise<boolean> {
+    return await this.status(timeoutMs).then(
       () => true,
       () => false,
     );
+  }
+
+  /** See `Supervisor.diagnose`. Empty if the supervisor is of an earlier release. */
+  async diagnose(): Promise<readonly string[]> {
+    return (await this.#call('GET', '/diagnosis').catch(() => [])) as readonly string[];
   }
 
   /** @throws RefusedError if the supervisor is shutting down */
@@ -84,6 +90,16 @@ export class ControlClient {
     return (await this.#call('POST', path, { headersTimeout })) as Record<string, number>;
   }
 
+  /** @throws NotRunningError, or the system's error if the directory is another user's */
+  #address(): Disposable & { readonly path: string } {
+    const dataDir = this.#dataDir;
+    if (statSync(controlSocketPath(dataDir), { throwIfNoEntry: false }) !== undefined)
+      return controlSocketAddress(dataDir);
+    const path = earlierSocketPath(dataDir);
+    if (path === undefined || !existsSync(path)) throw new NotRunningError(`no cluster is running in ${dataDir}`);
+    return { path, [Symbol.dispose]: () => undefined };
+  }
+
   async #call(method: 'GET' | 'POST', path: string, options: RequestOptions = {}): Promise<unknown> {
     return await this.#request(method, path, async (body) => await body.json(), options);
   }
@@ -94,9 +110,12 @@ export class ControlClient {
     read: (body: Dispatcher.ResponseData['body']) => Promise<T>,
     options: RequestOptions = {},
   ): Promise<T> {
-    const socketPath = controlSocketPath(this.#dataDir);
-    if (!existsSync(socketPath)) throw new NotRunningError(`no cluster is running in ${this.#dataDir}`);
-    const client = new Client('http://naru', { socketPath, headersTimeout: REQUEST_TIMEOUT_MS, bodyTimeout: 0 });
+    using address = this.#address();
+    const client = new Client('http://naru', {
+      socketPath: address.path,
+      headersTimeout: REQUEST_TIMEOUT_MS,
+      bodyTimeout: 0,
+    });
     try {
       const { statusCode, body } = await client.request({ method, path, ...options });
       if (statusCode !== 200)

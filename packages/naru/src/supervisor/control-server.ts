@@ -5,7 +5,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { withoutSchemas } from '@naru/component';
 import { fastify, type FastifyInstance } from 'fastify';
 import { RefusedError } from '../errors.ts';
-import { controlSocketPath } from './control-socket.ts';
+import { controlSocketAddress, controlSocketPath } from './control-socket.ts';
 import { checkSuccessor, execSuccessor, isSuccessor, waitForCommands } from './handover.ts';
 import { UnknownProcessError, type ClusterStatus, type Supervisor } from './supervisor.ts';
 
@@ -42,7 +42,8 @@ export interface ReadyServices extends AsyncDisposable {
 /** Serves the other `naru` commands over a unix socket that only this user can open. */
 export class ControlServer implements AsyncDisposable {
   readonly #app: FastifyInstance;
-  readonly #path: string;
+  readonly #dataDir: string;
+  #address: Disposable | undefined;
   readonly #followers: Promise<void>[] = [];
   #services: ReadyServices | 'starting' | undefined;
 
@@ -55,7 +56,7 @@ export class ControlServer implements AsyncDisposable {
     readonly env: NodeJS.ProcessEnv;
   }) {
     const { supervisor, env } = options;
-    this.#path = controlSocketPath(options.dataDir);
+    this.#dataDir = options.dataDir;
     this.#app = fastify({ logger: false, forceCloseConnections: true, schemaController: withoutSchemas });
     this.#app.setErrorHandler(async (error: Error & { readonly statusCode?: number }, _request, reply) => {
       const known = error instanceof RefusedError ? 409 : error instanceof UnknownProcessError ? 404 : undefined;
@@ -68,6 +69,7 @@ export class ControlServer implements AsyncDisposable {
       if (services === 'starting') return { ...status, ready: false };
       return services === undefined ? status : { ...status, dashboardUrl: services.dashboardUrl };
     });
+    this.#app.get('/diagnosis', async () => await supervisor.diagnose());
     this.#app.post<{ Querystring: { graceMs?: string; follow?: string } }>('/stop', async ({ query }, reply) => {
       if (query.graceMs !== undefined) {
         if (!/^\d{1,15}$/u.test(query.graceMs)) return await reply.code(400).send({ message: 'invalid graceMs' });
@@ -110,14 +112,18 @@ export class ControlServer implements AsyncDisposable {
   }
 
   async start(): Promise<void> {
-    await rm(this.#path, { force: true });
-    await this.#app.listen({ path: this.#path });
-    await chmod(this.#path, 0o600);
+    const path = controlSocketPath(this.#dataDir);
+    await rm(path, { force: true });
+    const address = controlSocketAddress(this.#dataDir);
+    this.#address = address;
+    await this.#app.listen({ path: address.path });
+    await chmod(path, 0o600);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all(this.#followers);
+    // This also deletes the socket.
     await this.#app.close();
-    await rm(this.#path, { force: true });
+    this.#address?.[Symbol.dispose]();
   }
 }

@@ -1,6 +1,6 @@
 import { connect, type NetConnectOpts } from 'node:net';
 import { wellKnownTaints, type Node as NodeObject, type Stored } from '@naru/api';
-import { RenewedConnections } from '@naru/component';
+import { messageOf, RenewedConnections } from '@naru/component';
 import { Agent, request } from 'undici';
 import { watchCredentials, storeMembersOf, type ClusterEndpoints } from '../observer/cluster-access.ts';
 import { StoreAdmin } from '../store/store-admin.ts';
@@ -46,6 +46,10 @@ export class HealthProbe implements AsyncDisposable {
 
   async isHealthy(spec: Pick<ProcessSpec, 'role' | 'healthUrl'>): Promise<boolean> {
     return await passesHealthCheck(spec.healthUrl, (spec.role === 'kv' ? this.#store : this.#cluster).current);
+  }
+
+  async whyUnhealthy({ role, healthUrl }: ProcessSpec): Promise<string | undefined> {
+    return await healthCheckFailure(healthUrl, (role === 'kv' ? this.#store : this.#cluster).current);
   }
 
   /** The HTTP status of a process's health check; undefined if it does not respond. */
@@ -115,6 +119,24 @@ export async function passesHealthCheck(healthUrl: string, dispatcher?: Agent): 
   if (healthUrl.startsWith('unix:')) return await acceptsConnections({ path: healthUrl.slice('unix:'.length) });
   // Try a TCP connection first: it usually fails during startup, and is much cheaper than an HTTP request.
   return (await isListening(healthUrl)) && (await statusOf(healthUrl, dispatcher)) === 200;
+}
+
+/** Why the health check at `healthUrl` fails, with the names of the failed checks; undefined if it passes. */
+export async function healthCheckFailure(healthUrl: string, dispatcher?: Agent): Promise<string | undefined> {
+  if (healthUrl.startsWith('unix:')) return (await passesHealthCheck(healthUrl)) ? undefined : 'not listening';
+  try {
+    const signal = AbortSignal.timeout(HEALTH_TIMEOUT_MS);
+    const { statusCode, body } = await request(healthUrl, { signal, ...(dispatcher && { dispatcher }) });
+    const text = await body.text();
+    const failed = Array.from(
+      text.matchAll(/^\[-\](\S+)|"reason":"([^"]+)"/gmu),
+      ([, check, reason]) => check ?? reason,
+    );
+    return statusCode === 200 ? undefined : `health check failed: ${failed.join(', ') || `status ${statusCode}`}`;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ECONNREFUSED') return 'not listening';
+    return (error as Error).name.includes('Timeout') ? 'not responding' : messageOf(error);
+  }
 }
 
 export async function isListening(url: string): Promise<boolean> {

@@ -4,6 +4,7 @@ import type { ProcessSpec } from '../topology.ts';
 import type { CompactProcess } from './compact-process.ts';
 import { adoptedHandle, childHandle, spawnLogged, terminate, type ProcessHandle } from './process-handle.ts';
 import { isPaused, type ProcessRecord } from './process-table.ts';
+import { logSize, readLastError } from './log-files.ts';
 
 /**
  * `waiting`: blocked by its `prepare` hook. `exited`: in restart backoff. `killed` and `stopped`: down until `start` is called.
@@ -74,6 +75,8 @@ export class ManagedProcess {
   #startedAt = 0;
   #exit: string | undefined;
   #retry = new AbortController();
+  /** The size of the log when the process was last started on request, or became healthy. */
+  #logOffset = 0;
 
   constructor(options: ManagedProcessOptions) {
     this.#options = options;
@@ -111,11 +114,20 @@ export class ManagedProcess {
     };
   }
 
+  /** The last error that the process has logged since it was started or became healthy. */
+  async lastError(): Promise<string | undefined> {
+    return await readLastError(this.#options.logFile, this.#logOffset);
+  }
+
   /** Starts the process unless it is running. Cancels a pending restart backoff. */
   start(prepare = this.#options.prepare): void {
     if (this.#child !== undefined || this.#preparing !== undefined) return;
     this.#retry.abort();
     this.#retry = new AbortController();
+    if (this.#state !== 'exited') {
+      this.#exit = undefined;
+      this.#logOffset = logSize(this.#options.logFile);
+    }
     if (prepare === undefined) this.#follow(this.#spawn(this.spec.args), 'starting');
     else
       this.#preparing = this.#prepareAndSpawn(prepare, this.#retry.signal).finally(() => (this.#preparing = undefined));
@@ -283,6 +295,7 @@ export class ManagedProcess {
   }
 
   #setState(state: ProcessState): void {
+    if (state === 'running') this.#logOffset = logSize(this.#options.logFile);
     this.#state = state;
     this.#options.onChange();
   }

@@ -1,7 +1,7 @@
 /** Stops the pods of nodes whose kubelets have exited, by running `kubelet --cleanup`. */
 import { spawn } from 'node:child_process';
-import { closeSync, existsSync, openSync } from 'node:fs';
-import { dirname } from 'node:path';
+import { closeSync } from 'node:fs';
+import { openLog } from '@naru/component';
 import type { ProcessSpec } from '../topology.ts';
 import { processCommand, type ComponentCommand } from './component-command.ts';
 
@@ -45,8 +45,7 @@ export class NodeCleanup {
     const [program, ...first] = processCommand(kubelet, command);
     const leftMs = (): number => Math.max(0, Math.ceil(this.#deadline - performance.now()));
     const grace = Number.isFinite(leftMs()) ? [`--cleanup-grace-period=${leftMs()}ms`] : [];
-    // The data directory may have been deleted.
-    const log = logFile === undefined || !existsSync(dirname(logFile)) ? 'ignore' : openSync(logFile, 'a');
+    const log = (logFile === undefined ? undefined : openLog(logFile)) ?? 'ignore';
     // Detached, so that Ctrl-C in the terminal does not interrupt the cleanup.
     const child = spawn(program, [...first, ...kubelet.args, '--cleanup', ...grace], {
       env,

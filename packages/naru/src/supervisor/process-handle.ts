@@ -1,7 +1,8 @@
 /** A running process: a child of this supervisor, or one that it has adopted from an earlier supervisor. */
 import { spawn, type ChildProcess } from 'node:child_process';
-import { closeSync, openSync } from 'node:fs';
+import { closeSync } from 'node:fs';
 import { constants } from 'node:os';
+import { openLog } from '@naru/component';
 import { isRunning, signalProcess, zombieStatus, type ProcessRecord } from './process-table.ts';
 
 export interface ProcessHandle {
@@ -31,7 +32,7 @@ export interface SpawnOptions {
 
 /** Spawns a process in its own process group, so that Ctrl-C reaches only the supervisor, which then shuts down in order. */
 export function spawnLogged({ command, env, cwd, logFile, hasIpc = false }: SpawnOptions): ChildProcess {
-  const log = openSync(logFile, 'a');
+  const log = openLog(logFile) ?? 'ignore';
   const [program = '', ...args] = command;
   const child = spawn(program, args, {
     cwd,
@@ -39,7 +40,7 @@ export function spawnLogged({ command, env, cwd, logFile, hasIpc = false }: Spaw
     stdio: ['ignore', log, log, ...(hasIpc ? ['ipc' as const] : [])],
     detached: true,
   });
-  closeSync(log);
+  if (log !== 'ignore') closeSync(log);
   return child;
 }
 

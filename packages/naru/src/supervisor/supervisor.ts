@@ -1,14 +1,17 @@
-import { copyFile, mkdir, stat, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Logger } from '@naru/component';
+import { messageOf, type Logger } from '@naru/component';
 import { RefusedError } from '../errors.ts';
+import { settingName } from '../extra-config.ts';
 import { installedVersion } from '../installation.ts';
+import { releaseReserve, reserveSpace } from '../machine/disk-space.ts';
 import { leaderOf, quorumOf, type StoreStatus } from '../store/store-status.ts';
 import { files, type ProcessSpec } from '../topology.ts';
 import { COMPACT, CompactProcess } from './compact-process.ts';
 import { processCommand, type ComponentCommand } from './component-command.ts';
+import { explain, USAGE_EXIT, type Finding } from './diagnosis.ts';
 import { isListening } from './health.ts';
+import { boundLog, logFileOf, prepareLogs, SUPERVISOR_LOG } from './log-files.ts';
 import { ManagedProcess, type Prepare, type ProcessStatus } from './managed-process.ts';
 import { NodeCleanup } from './node-cleanup.ts';
 import { adoptedHandle, STOP_GRACE_MS, terminate } from './process-handle.ts';
@@ -19,6 +22,8 @@ import { sharedPortArgs } from './shared-port.ts';
 /** The health checks that the supervisor runs. */
 export interface Probe {
   isHealthy(spec: ProcessSpec): Promise<boolean>;
+  /** Undefined if the process is healthy. */
+  whyUnhealthy(spec: ProcessSpec): Promise<string | undefined>;
   /** Names of the nodes that are Ready. */
   readyNodes(): Promise<readonly string[]>;
   storeStatus(): Promise<readonly StoreStatus[]>;
@@ -27,6 +32,8 @@ export interface Probe {
 interface SupervisorOptions {
   readonly dataDir: string;
   readonly processes: readonly ProcessSpec[];
+  /** The saved --extra-config, which the processes' flags already include. */
+  readonly extraConfig?: readonly string[] | undefined;
   readonly command: ComponentCommand;
   readonly env: NodeJS.ProcessEnv;
   readonly logger: Logger;
@@ -85,8 +92,7 @@ const RESTART_OVERLAP_MS = 20_000;
  * endpoints, and too short to mark the nodes unreachable and evict their pods.
  */
 const CONTROLLERS_OVERLAP_MS = 5000;
-const LOG_BYTES_MAX = 16 * 1024 * 1024;
-const LOG_CHECK_MS = 30_000;
+const FILE_CHECK_MS = 10_000;
 
 /** The order in which roles are stopped after the pods, whose preStop hooks may need any of them. */
 const stopOrder: readonly (readonly ProcessSpec['role'][])[] = [
@@ -103,11 +109,12 @@ export class Supervisor implements AsyncDisposable {
   readonly #stop = new AbortController();
   #probe: Probe | undefined;
   readonly #notices: string[] = [];
-  #readyNodes = 0;
+  #readyNodes: readonly string[] = [];
   #readySeconds: number | undefined;
   #tableWrite: Promise<void> = Promise.resolve();
   /** Whether a write of the process table is queued but has not read the processes' state yet. */
   #isTableOutdated = false;
+  #hasTableWriteFailed = false;
   /** Wakes the idle health check loop. */
   #wake = (): void => undefined;
   #loops: Promise<unknown>[] = [];
@@ -195,7 +202,7 @@ export class Supervisor implements AsyncDisposable {
    */
   async start(probe: Probe, grace?: StoreGrace): Promise<void> {
     this.#probe = probe;
-    await mkdir(join(this.#options.dataDir, files.logs), { recursive: true, mode: 0o700 });
+    await prepareLogs(this.#options.dataDir, this.#logNames);
     const started = performance.now();
     const servers = this.#withRoles(['kv', 'apiserver', 'containerd']);
     for (const each of servers) each.start();
@@ -203,7 +210,11 @@ export class Supervisor implements AsyncDisposable {
     const listening = apiserver && this.#untilListening(apiserver);
     for (const each of this.#processes.values())
       if (!servers.includes(each)) each.start(listening && (async () => await listening.then(() => each.spec.args)));
-    this.#loops = [this.#watchHealth(probe, started, grace), this.#boundLogs()];
+    this.#loops = [
+      this.#watchHealth(probe, started, grace),
+      this.#maintainFiles(),
+      reserveSpace(this.#options.dataDir),
+    ];
   }
 
   async #untilListening(server: ManagedProcess): Promise<void> {
@@ -215,7 +226,38 @@ export class Supervisor implements AsyncDisposable {
   }
 
   logFile(name: string): string {
-    return join(this.#options.dataDir, files.logs, `${name}.log`);
+    return logFileOf(this.#options.dataDir, name);
+  }
+
+  get #logNames(): readonly string[] {
+    return [...this.#processes.keys(), COMPACT, SUPERVISOR_LOG];
+  }
+
+  /** Why processes or nodes are not ready; empty if all are, or were taken down on purpose. */
+  async diagnose(): Promise<readonly string[]> {
+    const all = [...this.#processes.values()];
+    const isFailing = all.some(({ state }) => ['starting', 'exited', 'waiting'].includes(state));
+    if (this.#stop.signal.aborted || (!isFailing && this.#readySeconds !== undefined)) return [];
+    const findings = await Promise.all(all.map(async (each) => await this.#examine(each, { isFailing })));
+    return explain(this.status().processes, findings.flat(), new Date());
+  }
+
+  /** With `isFailing`, some process is not running, which explains why the nodes are not Ready. */
+  async #examine(managed: ManagedProcess, { isFailing }: { readonly isFailing: boolean }): Promise<readonly Finding[]> {
+    const { spec, state } = managed;
+    const { name, role, node = '' } = spec;
+    // A server may have failed since it passed its health check.
+    const isChecked = state === 'starting' || (state === 'running' && (role === 'kv' || role === 'apiserver'));
+    const isNodeLate = !isFailing && role === 'kubelet' && !this.#readyNodes.includes(node);
+    const check = isChecked
+      ? await this.#probe?.whyUnhealthy(spec)
+      : isNodeLate
+        ? `the node ${node} is not Ready`
+        : undefined;
+    if (state === 'running' && check === undefined) return [];
+    const saved = managed.status().exit === USAGE_EXIT ? (this.#options.extraConfig ?? []) : [];
+    const settings = [...new Set(saved.filter((each) => each.startsWith(`${role}.`)).map(settingName))];
+    return [{ name, check, settings, error: await managed.lastError() }];
   }
 
   status(): ClusterStatus {
@@ -225,7 +267,7 @@ export class Supervisor implements AsyncDisposable {
       startedAt: this.#startedAt,
       ready: this.#readySeconds !== undefined,
       ...(this.#readySeconds === undefined ? {} : { readySeconds: this.#readySeconds }),
-      readyNodes: this.#readyNodes,
+      readyNodes: this.#readyNodes.length,
       processes: [...this.#processes.values()].map((each) => each.status()),
       notices: this.#notices,
       ...(this.#stop.signal.aborted ? { stopping: true } : {}),
@@ -361,6 +403,7 @@ export class Supervisor implements AsyncDisposable {
     this.#stop.abort();
     this.#wake();
     await Promise.all(this.#loops);
+    await releaseReserve(this.#options.dataDir);
     // Pods outlive a killed or paused containerd, and cannot be stopped without it.
     for (const each of this.#withRoles(['containerd'])) if (!each.resume()) each.start();
     const nodes = Promise.all(
@@ -454,9 +497,9 @@ export class Supervisor implements AsyncDisposable {
       const missing = [...this.#processes.values()].filter((each) => each.state !== 'running');
       if (this.#readySeconds === undefined && this.#canServeWithout(missing, grace)) {
         const ready = new Set(await probe.readyNodes());
-        this.#readyNodes = nodes.filter((each) => ready.has(each)).length;
+        this.#readyNodes = nodes.filter((each) => ready.has(each));
         const now = performance.now();
-        if (this.#readyNodes === nodes.length) {
+        if (this.#readyNodes.length === nodes.length) {
           servingSince ??= now;
           const isSettled = grace?.isBusy() !== true && missing.every((each) => each.status().exit !== undefined);
           if (isSettled || now - servingSince > MEMBER_GRACE_MS || now - started > (grace?.deadlineMs ?? Infinity))
@@ -467,17 +510,12 @@ export class Supervisor implements AsyncDisposable {
     }
   }
 
-  /** Rotates oversized logs by copy and truncate, keeping one older copy. The processes append, so truncation is safe. */
-  async #boundLogs(): Promise<void> {
+  /** Bounds the logs, and repeats a write of the process table that has failed, as on a full disk. */
+  async #maintainFiles(): Promise<void> {
     while (!this.#stop.signal.aborted) {
-      for (const name of [...this.#processes.keys(), COMPACT]) {
-        const path = this.logFile(name);
-        const { size } = await stat(path).catch(() => ({ size: 0 }));
-        if (size <= LOG_BYTES_MAX) continue;
-        await copyFile(path, `${path}.1`);
-        await truncate(path);
-      }
-      await delay(LOG_CHECK_MS, undefined, { signal: this.#stop.signal }).catch(() => undefined);
+      for (const name of this.#logNames) await boundLog(this.logFile(name));
+      if (this.#hasTableWriteFailed) this.#recordProcesses();
+      await delay(FILE_CHECK_MS, undefined, { signal: this.#stop.signal }).catch(() => undefined);
     }
   }
 
@@ -493,7 +531,12 @@ export class Supervisor implements AsyncDisposable {
           pids.map(async (pid) => ({ name: spec.name, pid, startTime: (await processStartTime(pid)) ?? '' })),
         );
         await writeProcessTable(path, await Promise.all(records));
+        this.#hasTableWriteFailed = false;
       })
-      .catch((error: unknown) => this.#options.logger.error({ err: error }, 'failed to write the process table'));
+      .catch((error: unknown) => {
+        if (!this.#hasTableWriteFailed)
+          this.#options.logger.error({ reason: messageOf(error) }, 'failed to write the process table');
+        this.#hasTableWriteFailed = true;
+      });
   }
 }

@@ -1,10 +1,9 @@
-import { mkdir, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { writeFile } from 'node:fs/promises';
 import { RefusedError } from '../errors.ts';
 import { ControlClient } from '../supervisor/control-client.ts';
 import type { ClusterStatus } from '../supervisor/supervisor.ts';
-import { files } from '../topology.ts';
 import type { InstalledUnit } from './installed-unit.ts';
+import { logFileOf, prepareLogs, SUPERVISOR_LOG } from '../supervisor/log-files.ts';
 
 interface Progress {
   /** Polls the status until it is ready. @returns false on timeout or interruption */
@@ -21,8 +20,9 @@ export async function startUnit(unit: InstalledUnit, { follow, print }: Progress
   const { dataDir } = unit.settings;
   if (await unit.refresh()) print(`updated ${unit.file}`);
   print(`starting ${unit.name}`);
-  await mkdir(join(dataDir, files.logs), { recursive: true, mode: 0o700 });
-  await writeFile(join(dataDir, files.logs, 'supervisor.log'), `systemd runs the supervisor: ${unit.journalCommand}\n`);
+  await prepareLogs(dataDir, [SUPERVISOR_LOG]);
+  const pointer = `systemd runs the supervisor: ${unit.journalCommand}\n`;
+  await writeFile(logFileOf(dataDir, SUPERVISOR_LOG), pointer, { mode: 0o600 });
   const advice = `systemd keeps trying until \`naru down\`; see \`${unit.journalCommand}\``;
   const waiting = new AbortController();
   let failure: Error | undefined;

@@ -1,14 +1,13 @@
 // Runs `naru up` for a test, in a temporary directory and on free ports. When stdin is closed, which also happens if the test process
 // is killed, it kills the cluster's processes and deletes the directory. Its argument is the options of `startCluster()` as JSON.
 import { spawn } from 'node:child_process';
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { messageOf } from '@naru/component/message-of';
 import { removeTree, unmountTree } from '@naru/node';
 import { commandFile, isSource, root } from '../../installation.ts';
 import { bundleOf } from '../../supervisor/bundle.ts';
-import { controlSocketPath } from '../../supervisor/control-socket.ts';
 import { killSupervised } from '../../supervisor/process-table.ts';
 import { configurable, files } from '../../topology.ts';
 import type { WorkerOptions } from '../worker/backend.ts';
@@ -59,7 +58,6 @@ async function guard(options: WorkerOptions, ended: Promise<void>): Promise<void
   const { portBase } = stack.use(await reservePortBase(options.nodes));
   const dataDir = await mkdtemp(join(tmpdir(), 'naru-cluster-'));
   stack.defer(async () => {
-    await rm(controlSocketPath(dataDir), { force: true });
     await unmountTree(dataDir);
     await removeTree(dataDir);
   });

@@ -1,0 +1,69 @@
+/** The lock that a supervisor, or a command that changes a stopped cluster, holds on the data directory. */
+import { mkdir, readdir, readFile, rmdir, stat } from 'node:fs/promises';
+import { dirname } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { DirectoryInUseError, lockDirectory } from '@naru/component';
+import { RefusedError } from '../errors.ts';
+import { ControlClient } from './control-client.ts';
+
+/** How long another command may hold the lock without answering, as a supervisor does while it sets up the host. */
+const WAIT_MS = 30_000;
+const POLL_MS = 100;
+
+/** The process that has locked the directory, if this user can see it. /proc/locks would name the flock program, which has exited. */
+export async function findLockHolder(dataDir: string): Promise<number | undefined> {
+  const directory = await stat(dataDir).catch(() => undefined);
+  if (directory === undefined) return undefined;
+  for (const pid of (await readdir('/proc').catch(() => [])).map(Number).filter(Number.isInteger)) {
+    if (pid === process.pid) continue;
+    for (const fd of await readdir(`/proc/${pid}/fdinfo`).catch(() => [])) {
+      const info = await readFile(`/proc/${pid}/fdinfo/${fd}`, 'utf8').catch(() => '');
+      const file = /^lock:.* FLOCK /mu.test(info)
+        ? await stat(`/proc/${pid}/fd/${fd}`).catch(() => undefined)
+        : undefined;
+      if (file?.ino === directory.ino && file.dev === directory.dev) return pid;
+    }
+  }
+  return undefined;
+}
+
+export function describeLockHolder(dataDir: string, pid: number | undefined): string {
+  const remedy = pid === undefined ? '' : `; if it hangs, end it with \`kill -9 ${pid}\`, and run \`naru down\``;
+  return `${dataDir} is locked by ${pid === undefined ? 'another process' : `process ${pid}`}, which does not answer as a supervisor${remedy}`;
+}
+
+/** Removes the directories from `dataDir` up to `first`, as far as they are empty. */
+async function removeCreated(dataDir: string, first: string): Promise<void> {
+  for (let dir = dataDir; dir.length >= first.length; dir = dirname(dir)) await rmdir(dir).catch(() => undefined);
+}
+
+/**
+ * Locks the data directory, unless its supervisor runs. A missing directory is created, and removed again if it stays empty. The lock
+ * may be disposed more than once.
+ * @returns undefined if a supervisor answers, which may be of an earlier release and hold no lock
+ * @throws RefusedError if another process keeps the lock
+ */
+export async function lockDataDir(dataDir: string, waitMs = WAIT_MS): Promise<AsyncDisposable | undefined> {
+  const client = new ControlClient(dataDir);
+  for (const deadline = performance.now() + waitMs; !(await client.isRunning(waitMs)); await delay(POLL_MS)) {
+    const created = await mkdir(dataDir, { recursive: true, mode: 0o700 });
+    try {
+      const held = new AsyncDisposableStack();
+      held.use(await lockDirectory(dataDir));
+      if (created !== undefined) held.defer(async () => await removeCreated(dataDir, created));
+      return held;
+    } catch (error) {
+      if (!(error instanceof DirectoryInUseError)) throw error;
+    }
+    if (performance.now() > deadline)
+      throw new RefusedError(describeLockHolder(dataDir, await findLockHolder(dataDir)));
+  }
+  return undefined;
+}
+
+/** Like `lockDataDir`. @throws RefusedError if the cluster runs */
+export async function lockStopped(dataDir: string): Promise<AsyncDisposable> {
+  const lock = await lockDataDir(dataDir);
+  if (lock === undefined) throw new RefusedError('the cluster is running; stop it with `naru down` first');
+  return lock;
+}

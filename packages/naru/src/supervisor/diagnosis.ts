@@ -1,0 +1,69 @@
+/** Explains why processes are not ready, beginning with those that wait for no other. Pure. */
+import { quorumOf } from '../store/store-status.ts';
+import { shellWord } from '../shell.ts';
+import type { ProcessStatus } from './managed-process.ts';
+
+/** What the supervisor knows about a process that is not ready. */
+export interface Finding {
+  readonly name: string;
+  /** Why its health check fails, or its node is not Ready. */
+  readonly check?: string | undefined;
+  /** The last error in its log. */
+  readonly error?: string | undefined;
+  /** The names of its saved --extra-config values, if it has rejected its flags. */
+  readonly settings?: readonly string[] | undefined;
+}
+
+/** The exit of a component that rejects its flags or configuration files. */
+export const USAGE_EXIT = 'exit status 2';
+const LINES_MAX = 6;
+
+/** The failing process that keeps this one from becoming ready, if any. */
+function blockerOf(own: ProcessStatus, all: readonly ProcessStatus[], failing: ReadonlySet<string>) {
+  const blocker = (role: string, needed: (total: number) => number, node?: string): ProcessStatus | undefined => {
+    const peers = all.filter((each) => each.role === role && each.node === node);
+    const down = peers.filter(({ name }) => failing.has(name));
+    return peers.length - down.length < needed(peers.length) ? down[0] : undefined;
+  };
+  if (own.role === 'kv' || own.role === 'containerd') return undefined;
+  if (own.exit === USAGE_EXIT || !['starting', 'exited', 'running'].includes(own.state)) return undefined;
+  if (own.role === 'apiserver') return blocker('kv', quorumOf);
+  return (
+    blocker('apiserver', () => 1) ?? (own.role === 'kubelet' ? blocker('containerd', () => 1, own.node) : undefined)
+  );
+}
+
+function stateOf({ name, state, exit }: ProcessStatus, { check }: Finding): string {
+  if (state === 'waiting') return 'has no data';
+  if (state === 'paused') return `is paused; \`naru resume ${name}\` continues it`;
+  if (state === 'killed' || state === 'stopped') return `was ${state}; \`naru restart ${name}\` starts it`;
+  if (state === 'exited' || (state === 'starting' && exit !== undefined)) return `exited (${exit})`;
+  return `is not ready (${check ?? 'not responding'})`;
+}
+
+/** One line for each failing process, the first causes first, and what to do about the first one. */
+export function explain(all: readonly ProcessStatus[], findings: readonly Finding[], now: Date): readonly string[] {
+  const failing = new Set(findings.map(({ name }) => name));
+  const rootOf = (own: ProcessStatus): ProcessStatus => {
+    const blocker = blockerOf(own, all, failing);
+    return blocker === undefined ? own : rootOf(blocker);
+  };
+  const problems = all
+    .flatMap((own) =>
+      findings.filter(({ name }) => name === own.name).map((found) => ({ own, found, root: rootOf(own) })),
+    )
+    .toSorted((a, b) => Number(a.root !== a.own) - Number(b.root !== b.own));
+  const [first] = problems;
+  if (first === undefined) return [];
+  const lines = problems.slice(0, LINES_MAX).map(({ own, found, root }) => {
+    const state = root === own ? stateOf(own, found) : `waits for ${root.name}`;
+    return `${own.name} ${state}${found.error === undefined ? '' : `; its last error: ${found.error}`}`;
+  });
+  if (problems.length > LINES_MAX) lines.push(`and ${problems.length - LINES_MAX} more`);
+  if (lines.some((line) => /certificate (?:is not yet valid|has expired)/u.test(line)))
+    lines.push(`Check this machine's clock, which says ${now.toISOString()}.`);
+  const { name, settings = [] } = first.found;
+  const removals = settings.map((each) => `${each}-`).join();
+  if (settings.length > 0) lines.push(`To remove its saved flags, start with --extra-config ${shellWord(removals)}`);
+  return [...lines, `The first cause is ${name}; see \`naru logs ${name}\`.`];
+}
