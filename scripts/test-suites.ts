@@ -21,6 +21,7 @@ const suiteOfArea: Readonly<Record<string, Suite>> = {
   interop: 'long',
   robustness: 'long',
   runtimes: 'long',
+  'virtual-machine': 'long',
 };
 
 export interface TestFile {
@@ -60,10 +61,13 @@ export function allTestFiles(): readonly TestFile[] {
 /**
  * Orders files for a run. Stages run one after another; a stage lists its processes, and a process lists its files. In the system and
  * long suites each directory of `test/` is a stage, because container nodes and process nodes compete for the host's NodePorts.
+ * An emulated machine needs the host's cores for itself, so each of those files is a stage.
  */
 export function stagesOf(files: readonly TestFile[]): readonly (readonly (readonly TestFile[])[])[] {
-  const stageKey = ({ path, suite, area }: TestFile): string =>
-    suite !== 'default' && path.startsWith('test/') ? area : suite;
+  const stageKey = ({ path, suite, area }: TestFile): string => {
+    if (area === 'virtual-machine') return path;
+    return suite !== 'default' && path.startsWith('test/') ? area : suite;
+  };
   // Long processes should start first. Unlike recorded times, size gives the same order on every machine. A file in `test/` starts
   // a cluster, so it counts as a medium package.
   const weightOf = (group: readonly TestFile[]): number =>

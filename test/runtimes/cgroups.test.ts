@@ -1,4 +1,4 @@
-// The cgroups of a kubelet and naru's containerd, as the kernel shows them. `npm run test:systemd` runs this with systemd and
+// The cgroups of a kubelet and naru's containerd, as the kernel shows them. test/virtual-machine runs this with systemd and
 // cgroup v2. The kubelet and a fake API server run in this process, because an emulated machine is slow to start a cluster.
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,5 +1,5 @@
 // A cluster in a system unit, in private mount and network namespaces. systemd-analyze and systemd-notify are real; systemctl is a
-// fake that runs the unit's command. `npm run test:reboot` uses systemd itself.
+// fake that runs the unit's command. test/virtual-machine/reboot.test.ts uses systemd itself.
 import { execFileSync, spawn } from 'node:child_process';
 import { chownSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

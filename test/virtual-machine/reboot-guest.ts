@@ -1,20 +1,21 @@
-// Runs in the virtual machine of reboot.ts, whose systemd it changes: with the argument `before`, and after a reboot with `after`.
+// Runs in the virtual machine of reboot.test.ts, whose systemd it changes: with the argument `before`, and after a reboot with `after`.
 import { execFileSync } from 'node:child_process';
 import { cpSync, existsSync, globSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import t from 'tap';
+import t, { type Test } from 'tap';
 import type { Pod } from '@naru/api';
 import { eventually, runProgram } from '@naru/testkit';
-import { resolveOptions, saveOptions } from '../../packages/naru/src/cluster-file.ts';
 import { ControlClient } from '../../packages/naru/src/supervisor/control-client.ts';
 import { unitName } from '../../packages/naru/src/systemd/unit-file.ts';
+import { BUSYBOX_IMAGE } from '../containers/busybox-image.ts';
 
 const DISK = '/disk';
 /** A mount point that only the unit's dependencies mount at boot. */
 const MOUNT = '/srv';
+const CGROUPS = '/sys/fs/cgroup';
 const POLL_MS = 2000;
-const patient = { deadlineMs: 600_000 };
+const patient = { deadlineMs: 120_000 };
 
 const dataDir = join(MOUNT, 'my 100%n $HOME');
 const unit = unitName(dataDir);
@@ -58,10 +59,14 @@ async function api<T>(path: string, body?: object): Promise<T> {
   return JSON.parse(stdout) as T;
 }
 
-const recorded = (): string => readFileSync(events, 'utf8').trim().replaceAll('\n', ' ');
+const read = (...path: readonly string[]): string => readFileSync(join(...path), 'utf8').trim();
+const recorded = (): string => read(events).replaceAll('\n', ' ');
 const containerStatus = async () => (await api<Pod>('pods/recorder')).status?.containerStatuses?.[0];
 
-/** Records its life on the disk, and takes a while to terminate. */
+/** What the pod records in a run that ends gracefully. */
+const RUN = 'started preStop terminated ';
+
+/** Records its life on the disk, and takes a while to terminate. It has started once the cluster's DNS Service answers it. */
 const pod = {
   metadata: { name: 'recorder' },
   spec: {
@@ -69,12 +74,15 @@ const pod = {
     containers: [
       {
         name: 'c',
-        image: 'naru.test/busybox:1',
+        image: BUSYBOX_IMAGE,
         command: [
           'sh',
           '-c',
-          `trap 'sleep 5; echo terminated >> ${events}; exit 0' TERM; echo started >> ${events}; sleep 9999 & wait`,
+          `trap 'sleep 5; echo terminated >> ${events}; exit 0' TERM
+          until nslookup -type=a kubernetes.default.svc.cluster.local; do sleep 1; done
+          echo started >> ${events}; sleep 9999 & wait`,
         ],
+        resources: { limits: { cpu: '500m', memory: '64Mi' } },
         lifecycle: { preStop: { exec: { command: ['sh', '-c', `sleep 2; echo preStop >> ${events}`] } } },
         volumeMounts: [{ name: 'disk', mountPath: DISK }],
       },
@@ -82,52 +90,82 @@ const pod = {
   },
 };
 
+/** Waits for the pod, and checks that its earlier runs have ended gracefully and that the kernel has its limits. */
+async function checkPod(t: Test, restartCount: number): Promise<void> {
+  await until(async () => {
+    const status = await containerStatus();
+    return status?.restartCount === restartCount && status.ready && recorded().endsWith('started');
+  });
+  t.equal(recorded(), `${RUN.repeat(restartCount)}started`);
+  const status = await containerStatus();
+  if (restartCount > 0) t.match(status, { lastState: { terminated: { exitCode: 0 } } });
+  // A reload makes systemd apply its own settings to the cgroup tree again.
+  await systemctl('daemon-reload');
+  const [group = ''] = globSync(join(CGROUPS, 'naru-6440', '**', status?.containerID?.split('//')[1] ?? 'none'));
+  t.not(read(group, 'cgroup.procs'), '', 'the container is in its cgroup');
+  for (const each of [group, dirname(group)])
+    t.strictSame([read(each, 'cpu.max'), read(each, 'memory.max')], ['50000 100000', String(64 << 20)], 'limits');
+}
+
+function checkStopped(t: Test, runs: number): void {
+  t.equal(recorded(), RUN.repeat(runs).trim());
+  t.notOk(existsSync('/run/naru-6440'), 'no run directory');
+  t.notOk(existsSync(join(CGROUPS, 'naru-6440')), 'no cgroup');
+}
+
 async function before(): Promise<void> {
+  await t.test('the machine has systemd as PID 1, and only cgroup v2', async (t) => {
+    t.equal(read('/proc/1/comm'), 'systemd');
+    t.strictSame(
+      read('/proc/mounts')
+        .match(/(?<=^\S+ )\S+ cgroup2?(?= )/gmu)
+        ?.slice(),
+      [`${CGROUPS} cgroup2`],
+    );
+  });
+
   mkdirSync(join(DISK, 'srv'));
   const mount = `[Mount]\nWhat=${join(DISK, 'srv')}\nWhere=${MOUNT}\nType=none\nOptions=bind\n`;
   writeFileSync('/etc/systemd/system/srv.mount', mount);
   await systemctl('start', 'srv.mount');
 
-  await t.test('install enables the unit and starts it', async (t) => {
-    // Creating the cluster with `naru up` would take another start.
-    await saveOptions(await resolveOptions(dataDir, { runtime: 'containerd', kv: 1, apiservers: 1, nodes: 1 }));
+  await t.test('up runs a pod with its limits, and down stops it gracefully', async (t) => {
+    naru('up', '--detach', '--runtime=containerd', '--compact', '--nodes=1');
+    naru('load', join(DISK, 'busybox.tar'));
+    await api('pods', pod);
+    await checkPod(t, 0);
+    naru('down');
+    checkStopped(t, 1);
+  });
+
+  await t.test('install enables the unit, and starts the cluster in it', async (t) => {
     naru('service', 'install');
     t.equal(await show('UnitFileState'), 'enabled');
     await until(async () => (await show('ActiveState')) === 'active');
     t.equal(await show('MainPID'), String((await control.status()).supervisorPid));
-    naru('load', join(DISK, 'busybox.tar'));
+    await checkPod(t, 1);
     await api('configmaps', { metadata: { name: 'kept' }, data: { written: 'before' } });
-    await api('pods', pod);
-    await until(async () => (await containerStatus())?.ready === true);
-    t.equal(recorded(), 'started');
   });
 }
 
 async function after(): Promise<void> {
-  await t.test('the pod terminated gracefully during the shutdown', async (t) => {
-    t.equal(recorded(), 'started preStop terminated');
-  });
-
   await t.test('the unit starts at boot, and is active only once the cluster is ready', async (t) => {
     t.not(await show('ActiveState'), 'active');
     await until(async () => (await show('ActiveState')) === 'active');
     t.match(await control.status(), { ready: true, readyNodes: 1 });
     t.equal(await show('NRestarts'), '0');
     t.equal(await show('Delegate'), 'yes');
+  });
+
+  await t.test('the data is kept, and the pod runs again after it terminated gracefully', async (t) => {
     t.match(await api('configmaps/kept'), { data: { written: 'before' } });
-    await until(async () => {
-      const status = await containerStatus();
-      return status?.restartCount === 1 && status.ready;
-    });
-    t.match(await containerStatus(), { lastState: { terminated: { exitCode: 0 } } });
-    t.equal(recorded(), 'started preStop terminated started');
+    await checkPod(t, 2);
   });
 
   await t.test('systemd restarts a killed supervisor, and the container keeps running', async (t) => {
     process.kill(Number(await show('MainPID')), 'SIGKILL');
     await until(async () => (await show('NRestarts')) === '1' && (await show('ActiveState')) === 'active');
-    t.match(await containerStatus(), { restartCount: 1, ready: true });
-    t.equal(recorded(), 'started preStop terminated started');
+    await checkPod(t, 2);
   });
 
   await t.test('an upgrade from another path stays in the unit, and the container keeps running', async (t) => {
@@ -138,15 +176,14 @@ async function after(): Promise<void> {
     t.strictSame([await show('MainPID'), await show('ActiveState'), await show('NRestarts')], [pid, 'active', '1']);
     t.match(readFileSync(`/proc/${pid}/cmdline`, 'utf8'), installation);
     t.match(await show('ExecStart'), installation);
-    t.equal(recorded(), 'started preStop terminated started');
+    await checkPod(t, 2);
   });
 
   await t.test('uninstall stops the pods gracefully, and removes the unit', async (t) => {
     naru('service', 'uninstall');
-    t.equal(recorded(), 'started preStop terminated started preStop terminated');
+    checkStopped(t, 3);
     t.equal(await show('LoadState'), 'not-found');
     t.strictSame(globSync('/etc/systemd/system/**/naru*'), []);
-    t.notOk(existsSync('/run/naru-6440'));
     t.ok(existsSync(join(dataDir, 'cluster.json')));
   });
 }

@@ -2,15 +2,20 @@
  * A QEMU virtual machine for tests that need another kernel, systemd as PID 1, or a reboot. It runs Debian's kernel on an overlay
  * of the host's files, which it cannot change, and has no network device.
  */
+import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { globSync } from 'node:fs';
 import { copyFile, mkdir, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { createInterface } from 'node:readline';
+import type { Readable } from 'node:stream';
 import { stripVTControlCharacters } from 'node:util';
 import { build, stop } from 'esbuild';
+import t from 'tap';
 import { makeBundles } from '../../packages/naru/src/supervisor/bundle.ts';
+import { isMachineLimit } from '../../scripts/machine-limits.ts';
 import { ensureMke2fs, ensureSystemd, ensureVirtualMachine, type VirtualMachine } from '../../scripts/programs.ts';
+import { readTap, type TapReport } from '../../scripts/tap-report.ts';
 
 const root = join(import.meta.dirname, '..', '..');
 /** For each boot. */
@@ -78,41 +83,17 @@ exec busybox switch_root /root /bin/sh /script
 
 const write = (file: string, text: string): string => `cat > ${file} <<'END'\n${text}\nEND`;
 
-/** The only units that systemd knows, so that it starts none of the host's services. */
-const units = {
-  'dbus.socket': '[Socket]\nListenStream=/run/dbus/system_bus_socket',
-  'dbus.service': `Requires=dbus.socket
-[Service]
-ExecStart=/usr/bin/dbus-daemon --system --address=systemd: --nofork --nopidfile --nosyslog --systemd-activation`,
-  'default.target': 'Requires=dbus.service tests.service',
-  'tests.service': 'After=dbus.service\n[Service]\nExecStart=/bin/sh /run/tests\nTasksMax=infinity',
-};
-
-/** A script that replaces the shell with systemd as PID 1, which mounts cgroup v2 and runs `script` as a service. */
+/**
+ * A script that replaces the shell with systemd as PID 1, which mounts cgroup v2 and runs `script` as a service. It uses Debian's
+ * units, and so has a real boot and shutdown order. The first boot disables the host's services.
+ */
 function underSystemd(script: string): string {
   return [
-    'mkdir /run/units',
-    ...Object.entries(units).map(([name, text]) =>
-      write(`/run/units/${name}`, `[Unit]\nDefaultDependencies=no\n${text}`),
-    ),
-    write('/run/tests', `exec > /dev/console 2>&1\n${script}`),
-    // With this file of the host, systemd would assume that it runs in a container.
-    'rm -f /.dockerenv',
-    'export SYSTEMD_UNIT_PATH=/run/systemd/transient:/run/units SYSTEMD_GENERATOR_PATH=/run/units/none',
-    'exec /lib/systemd/systemd --system --default-standard-output=null',
-  ].join('\n');
-}
-
-/**
- * Like `underSystemd`, but with Debian's units, and so with a real boot and shutdown order. The first boot disables the host's
- * services.
- */
-function underDebianUnits(script: string): string {
-  return [
-    `if [ ! -e ${DISK}/booted ]; then`,
+    'if [ ! -e /booted ]; then',
+    // With the host's /.dockerenv, systemd would assume that it runs in a container.
     'rm -rf /.dockerenv /etc/fstab /etc/systemd/system/* /lib/systemd/system/*.wants /lib/systemd/system-generators',
     'systemd-id128 new > /etc/machine-id',
-    `touch ${DISK}/booted`,
+    'touch /booted',
     'fi',
     'mkdir -p /run/systemd/system/multi-user.target.wants',
     write(
@@ -125,8 +106,8 @@ function underDebianUnits(script: string): string {
   ].join('\n');
 }
 
-/** The line with which a guest script reports the status of its last command. */
-const REPORT_STATUS = 'echo "exit status $?"';
+/** Runs a test file with its output on the second serial port, where no kernel or journal message can break a line. */
+const testCommand = (words: readonly string[]): string => `{ ${words.join(' ')}; echo "exit status $?"; } > /dev/ttyS1`;
 
 interface Boot {
   /** A script that runs as PID 1, and ends by turning the machine off or rebooting it. */
@@ -135,8 +116,26 @@ interface Boot {
   readonly disk?: string;
 }
 
-/** Boots the machine once, and prints its console. @returns the status that the guest reported */
-async function boot(machine: VirtualMachine, folder: string, { init, disk }: Boot): Promise<number | undefined> {
+interface BootOutput {
+  /** The kernel's errors, the journal, and the tests' standard error. */
+  readonly console: string;
+  /** The result of each `testCommand` that has ended. */
+  readonly results: readonly { readonly status: number; readonly report: TapReport }[];
+}
+
+/** Prints each line as a TAP comment when it arrives. @returns the lines */
+async function follow(input: Readable): Promise<readonly string[]> {
+  const lines: string[] = [];
+  for await (const line of createInterface({ input, crlfDelay: Infinity })) {
+    const text = stripVTControlCharacters(line);
+    lines.push(text);
+    process.stdout.write(`# ${text}\n`);
+  }
+  return lines;
+}
+
+/** Boots the machine once, and prints its output. */
+async function boot(machine: VirtualMachine, folder: string, { init, disk }: Boot): Promise<BootOutput> {
   const modules = join('/lib/modules', machine.release);
   const script = `mount -t proc proc /proc
 mount -t sysfs sys /sys
@@ -162,6 +161,8 @@ ${init}
     cpu: 'Nehalem',
     m: String(MEMORY_MIB),
     nic: 'none',
+    display: 'none',
+    chardev: 'socket,id=tests,fd=3',
     kernel: machine.kernel,
     initrd: initial,
     // Page table isolation would empty the emulator's TLB at each system call, and code at random addresses is translated anew.
@@ -170,19 +171,34 @@ ${init}
     virtfs: 'local,path=/,mount_tag=files,security_model=none,readonly=on,multidevs=remap',
   };
   const args = Object.entries(options).flatMap(([name, value]) => [`-${name}`, value]);
-  const qemu = spawn('qemu-system-x86_64', ['-nographic', '-no-reboot', ...args], {
-    stdio: ['ignore', 'pipe', 'inherit'],
+  const qemu = spawn('qemu-system-x86_64', ['-no-reboot', '-serial', 'stdio', '-serial', 'chardev:tests', ...args], {
+    stdio: ['ignore', 'pipe', 'inherit', 'pipe'],
     timeout: TIMEOUT_MS,
     killSignal: 'SIGKILL',
   });
-  let status: number | undefined;
-  for await (const line of createInterface({ input: qemu.stdout })) {
-    const [, code] = /^exit status (\d+)/u.exec(line) ?? [];
-    if (code !== undefined) status = Number(code);
-    // The firmware would clear the terminal. The shutdown matters only if a disk records it.
-    else if (status === undefined || disk !== undefined) process.stdout.write(`${stripVTControlCharacters(line)}\n`);
-  }
-  return status;
+  const [consoleLines, testLines] = await Promise.all([
+    follow(qemu.stdio[1] as Readable),
+    follow(qemu.stdio[3] as Readable),
+  ]);
+  const results = [...testLines.join('\n').matchAll(/([^]*?)^exit status (\d+)$/gmu)].map(([, tap = '', status]) => ({
+    status: Number(status),
+    report: readTap(tap.split('\n')),
+  }));
+  return { console: consoleLines.join('\n'), results };
+}
+
+/** Adds a test with the result of a file in the guest. @returns whether it has passed */
+async function checkResult(name: string, result: BootOutput['results'][number] | undefined): Promise<boolean> {
+  const outcome = await t.test(name, async (t) => {
+    assert.ok(result !== undefined, 'the virtual machine ended before the test did');
+    const { passed, failureLines, skips } = result.report;
+    t.equal(result.status, 0, 'exit status');
+    t.strictSame(failureLines, [], 'no test has failed');
+    t.ok(passed > 0, 'a test has passed');
+    for (const { path, reason } of skips)
+      t.fail(`skipped: ${path.join(' > ')}`, isMachineLimit(reason) ? { skip: reason } : { reason });
+  });
+  return outcome?.ok === true;
 }
 
 /** The path of the test or program with this file name. */
@@ -212,8 +228,28 @@ async function bundleTests(folder: string, names: readonly string[]): Promise<vo
   await stop();
 }
 
+/** Calls `run` with a temporary directory. */
+async function withMachine<T>(run: (machine: VirtualMachine, folder: string) => Promise<T>): Promise<T> {
+  // Each boot has its own limit.
+  t.setTimeout(0);
+  const machine = await ensureVirtualMachine();
+  // Otherwise `naru up` would build them in the emulator.
+  await makeBundles(root);
+  await mkdir(join(root, '.cache'), { recursive: true });
+  const folder = await mkdtemp(join(root, '.cache', 'machine-'));
+  try {
+    return await run(machine, folder);
+  } finally {
+    await rm(folder, { recursive: true });
+  }
+}
+
+const guestEnvironment = (): string =>
+  `export TMPDIR=/run/tmp HOME=/root PATH='${process.env['PATH'] ?? ''}' SLOWNESS=${SLOWNESS} TAP_TIMEOUT=${TIMEOUT_MS / 1000}`;
+const bundleName = (test: string): string => `${basename(test, '.ts')}.mjs`;
+
 interface TestRun {
-  /** File names, which run in order until one fails. */
+  /** File names, which run in order. */
   readonly tests: readonly string[];
   /** Programs that the tests start. */
   readonly programs?: readonly string[];
@@ -224,46 +260,20 @@ interface TestRun {
   readonly init?: 'systemd' | undefined;
 }
 
-/** Calls `run` with a temporary directory, and exits this process with the status that it returns. */
-async function exitWith(run: (machine: VirtualMachine, folder: string) => Promise<number | undefined>): Promise<never> {
-  await mkdir(join(root, '.cache'), { recursive: true });
-  const folder = await mkdtemp(join(root, '.cache', 'machine-'));
-  let status: number | undefined;
-  try {
-    const machine = await ensureVirtualMachine();
-    // Otherwise `naru up` would build them in the emulator.
-    await makeBundles(root);
-    status = await run(machine, folder);
-    if (status === undefined) process.stderr.write('the virtual machine ended before the tests did\n');
-  } catch (error) {
-    process.stderr.write(`${(error as Error).message}\n`);
-  } finally {
-    await rm(folder, { recursive: true });
-  }
-  process.exit(status ?? 1);
-}
-
-const guestEnvironment = (): string =>
-  `export TMPDIR=/run/tmp HOME=/root PATH='${process.env['PATH'] ?? ''}' SLOWNESS=${SLOWNESS} TAP_TIMEOUT=${TIMEOUT_MS / 1000}`;
-const bundleName = (test: string): string => `${basename(test, '.ts')}.mjs`;
-
-/** Runs tests in the virtual machine, prints their output, and exits with their status. */
-export async function runTests({ tests, programs = [], args = [], prepare = '', init }: TestRun): Promise<never> {
-  return await exitWith(async (machine, folder) => {
+/**
+ * Runs test files in a machine with two CPUs, and adds a test for each. The guest's clock is the host's, so the files must
+ * multiply their deadlines and those of their clusters by `SLOWNESS`.
+ */
+export async function runTests({ tests, programs = [], args = [], prepare = '', init }: TestRun): Promise<void> {
+  await withMachine(async (machine, folder) => {
     if (init === 'systemd') await ensureSystemd();
     await bundleTests(folder, [...tests, ...programs]);
     const commands = tests.map((each) =>
-      [process.execPath, '--enable-source-maps', join(folder, bundleName(each)), ...args].join(' '),
+      testCommand([process.execPath, '--enable-source-maps', join(folder, bundleName(each)), ...args]),
     );
-    const script = [
-      guestEnvironment(),
-      prepare,
-      commands.join(' && '),
-      REPORT_STATUS,
-      'echo o > /proc/sysrq-trigger',
-      'sleep 60',
-    ].join('\n');
-    return await boot(machine, folder, { init: init === 'systemd' ? underSystemd(script) : script });
+    const script = [guestEnvironment(), prepare, ...commands, 'echo o > /proc/sysrq-trigger', 'sleep 60'].join('\n');
+    const { results } = await boot(machine, folder, { init: init === 'systemd' ? underSystemd(script) : script });
+    for (const [i, name] of tests.entries()) await checkResult(name, results[i]);
   });
 }
 
@@ -274,9 +284,13 @@ interface RebootRun {
   readonly fillDisk: (dir: string) => Promise<void>;
 }
 
-/** Runs a test before and after `systemctl reboot` in a machine with a disk, prints its output, and exits with its status. */
-export async function runAcrossReboot({ test, fillDisk }: RebootRun): Promise<never> {
-  return await exitWith(async (machine, folder) => {
+/**
+ * Runs a test file before and after `systemctl reboot` in a machine with one CPU and a disk, and adds a test for each boot. The
+ * guest's clock counts instructions, so a cluster runs with its default timeouts.
+ * @returns the console of the first boot
+ */
+export async function runAcrossReboot({ test, fillDisk }: RebootRun): Promise<string> {
+  return await withMachine(async (machine, folder) => {
     await ensureSystemd();
     const [contents, disk] = [join(folder, 'disk'), join(folder, 'disk.img')];
     await bundleTests(folder, [test]);
@@ -285,12 +299,14 @@ export async function runAcrossReboot({ test, fillDisk }: RebootRun): Promise<ne
     await copyFile(process.execPath, join(contents, 'node'));
     await fillDisk(contents);
     execFileSync(await ensureMke2fs(), ['-q', '-t', 'ext4', '-d', contents, disk, '4G']);
-    const run = async (phase: string, end: string): Promise<number | undefined> => {
-      const command = `${DISK}/node ${join(folder, bundleName(test))} ${phase}`;
-      const script = [guestEnvironment(), command, REPORT_STATUS, `systemctl ${end}`].join('\n');
-      return await boot(machine, folder, { init: underDebianUnits(script), disk });
+    const run = async (phase: string, end: string): Promise<BootOutput> => {
+      const command = testCommand([`${DISK}/node`, join(folder, bundleName(test)), phase]);
+      const script = [guestEnvironment(), command, `systemctl ${end}`].join('\n');
+      return await boot(machine, folder, { init: underSystemd(script), disk });
     };
-    const status = await run('before', 'reboot');
-    return status === 0 ? await run('after', 'poweroff') : status;
+    const first = await run('before', 'reboot');
+    if (await checkResult(`${test} before the reboot`, first.results[0]))
+      await checkResult(`${test} after the reboot`, (await run('after', 'poweroff')).results[0]);
+    return first.console;
   });
 }

@@ -1,10 +1,14 @@
-// `npm run test:systemd`: cgroups.test.ts with both cgroup drivers, in a virtual machine with systemd and cgroup v2.
+// The tests that depend on the cgroup version, in a virtual machine with systemd, cgroup v2 and AppArmor.
+import t from 'tap';
 import { ensureAppArmorParser } from '../../scripts/programs.ts';
+import { requireContainerd } from '../containers/container-cluster.ts';
 import { runTests } from './virtual-machine.ts';
 
+await requireContainerd(t);
 await runTests({
-  tests: ['cgroups.test.ts'],
-  args: process.argv.length > 2 ? process.argv.slice(2) : ['systemd', 'cgroupfs'],
+  tests: ['cgroups.test.ts', 'runtime-contract.test.ts'],
+  // The cgroup drivers of cgroups.test.ts.
+  args: ['systemd', 'cgroupfs'],
   // Without its configuration file, the parser prints a warning that containerd takes for its version.
   prepare: `cp '${await ensureAppArmorParser()}' /sbin/; mkdir -p /etc/apparmor; touch /etc/apparmor/parser.conf`,
   init: 'systemd',
