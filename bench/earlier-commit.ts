@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import { existsSync } from 'node:fs';
+import { existsSync, globSync } from 'node:fs';
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -30,8 +30,9 @@ export async function checkoutOf(commit: string): Promise<string> {
 /** The command that runs a component of another commit from its bundle. */
 export async function commandAtCommit(commit: string, component: string): Promise<readonly [string, ...string[]]> {
   const cwd = await checkoutOf(commit);
+  const [file] = globSync('packages/naru/src/*/component-command.ts', { cwd });
   const script = `
-    const { componentCommand } = await import('./packages/naru/src/supervisor/component-command.ts');
+    const { componentCommand } = await import('./${file}');
     console.log(JSON.stringify((await componentCommand(console.error))(process.argv[1])));`;
   const { stdout } = await run(process.execPath, ['--input-type=module', '--eval', script, component], { cwd });
   return JSON.parse(stdout) as [string, ...string[]];

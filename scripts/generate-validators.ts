@@ -13,7 +13,7 @@ import * as kubeconfig from '../packages/component/src/configuration/kubeconfig-
 import * as dashboard from '../packages/dashboard/src/route-schema.ts';
 import * as kubeProxy from '../packages/kube-proxy/src/config-schema.ts';
 import * as kubelet from '../packages/kubelet/src/config-schema.ts';
-import * as naru from '../packages/naru/src/options-file-schema.ts';
+import * as naru from '../packages/naru/src/state/options-file-schema.ts';
 import * as scheduler from '../packages/scheduler/src/config/config-schema.ts';
 
 const modules: readonly object[] = [

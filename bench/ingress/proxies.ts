@@ -4,7 +4,7 @@ import { endpointSlices, ingresses, services } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { eventually, FakeApiServer, freePorts } from '@naru/testkit';
 import { request } from 'undici';
-import { componentCommand } from '../../packages/naru/src/supervisor/component-command.ts';
+import { componentCommand } from '../../packages/naru/src/process/component-command.ts';
 import { ensureHaproxy, ensureNginx } from '../../scripts/programs.ts';
 import { commandAtCommit } from '../earlier-commit.ts';
 import { endProgram, startProgram } from '../program.ts';

@@ -1,5 +1,5 @@
 import { StoreCluster } from '@naru/testkit';
-import { componentCommand, componentEnvironment } from '../../packages/naru/src/supervisor/component-command.ts';
+import { componentCommand, componentEnvironment } from '../../packages/naru/src/process/component-command.ts';
 import { cpuSecondsOf, residentMiBOf } from '../process-figures.ts';
 
 export type StoreName = 'kv-raft' | 'etcd';

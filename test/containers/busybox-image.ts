@@ -3,8 +3,8 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { imageArchive } from '../../packages/naru/src/machine/oci-archive.ts';
-import { imageArchitecture } from '../../packages/naru/src/machine/built-in-images.ts';
+import { imageArchitecture } from '../../packages/naru/src/host/images/built-in-images.ts';
+import { imageArchive } from '../../packages/naru/src/host/images/oci-archive.ts';
 import { onPath } from '../../scripts/programs.ts';
 
 const run = promisify(execFile);

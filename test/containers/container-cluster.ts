@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import type { TAP } from 'tap';
 import { ProcessCluster, reservePortBase } from '@naru/testkit';
-import { containerNetwork, type ContainerNetwork } from '../../packages/naru/src/machine/container-network.ts';
+import { containerNetwork, type ContainerNetwork } from '../../packages/naru/src/spec/container-network.ts';
 import { ensureContainerd } from '../../scripts/programs.ts';
 import { BUSYBOX_IMAGE, loadBusybox } from './busybox-image.ts';
 

@@ -3,8 +3,8 @@ import { execFile } from 'node:child_process';
 import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import { promisify } from 'node:util';
-import { imageArchive } from '../../packages/naru/src/machine/oci-archive.ts';
-import { imageArchitecture } from '../../packages/naru/src/machine/built-in-images.ts';
+import { imageArchitecture } from '../../packages/naru/src/host/images/built-in-images.ts';
+import { imageArchive } from '../../packages/naru/src/host/images/oci-archive.ts';
 import { CertificateAuthority } from '../../packages/naru/src/pki/certificate-authority.ts';
 
 const HOST = 'registry-1.docker.io';

@@ -15,7 +15,6 @@ import { podCgroup } from '../../packages/kubelet/src/plan/linux-resources.ts';
 import { handlerSupports } from '../../packages/kubelet/src/plan/runtime-features.ts';
 import { LinuxPods } from '../../packages/kubelet/src/pod/linux-pods.ts';
 import { PodCgroups } from '../../packages/kubelet/src/pod/pod-cgroups.ts';
-import { openRuntime, type OpenedRuntime } from '../../packages/kubelet/src/runtime/open-runtime.ts';
 import type {
   ContainerConfig,
   ContainerStatus,
@@ -23,8 +22,9 @@ import type {
   RuntimeFeatures,
   RuntimeService,
 } from '../../packages/kubelet/src/runtime-service.ts';
-import { ContainerRuntimes, importImages } from '../../packages/naru/src/machine/container-runtimes.ts';
-import { findCniPluginDir } from '../../packages/naru/src/machine/requirements.ts';
+import { openRuntime, type OpenedRuntime } from '../../packages/kubelet/src/runtime/open-runtime.ts';
+import { ContainerRuntimes, importImages } from '../../packages/naru/src/host/containerd/container-runtimes.ts';
+import { findCniPluginDir } from '../../packages/naru/src/host/requirements.ts';
 import { machineLimits } from '../../scripts/machine-limits.ts';
 import { ensureContainerd } from '../../scripts/programs.ts';
 import { BUSYBOX_IMAGE as IMAGE, writeBusyboxImage } from './busybox-image.ts';

@@ -6,7 +6,7 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import t from 'tap';
 import { ProcessCluster, runProgram } from '@naru/testkit';
-import { shellWord } from '../../packages/naru/src/shell.ts';
+import { shellWord } from '../../packages/naru/src/base/shell.ts';
 import { rerunUnshared } from '../containers/private-namespaces.ts';
 import { fillDisk } from './full-disk.ts';
 

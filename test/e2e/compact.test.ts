@@ -1,10 +1,10 @@
 /** `naru up --compact`: a cluster whose components share one process. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { eventually, ProcessCluster } from '@naru/testkit';
 import t from 'tap';
+import { eventually, ProcessCluster } from '@naru/testkit';
+import { processStartTime } from '../../packages/naru/src/process/process-table.ts';
 import { ControlClient } from '../../packages/naru/src/supervisor/control-client.ts';
-import { processStartTime } from '../../packages/naru/src/supervisor/process-table.ts';
 import { zombiesOf } from './zombies.ts';
 
 await using cluster = await ProcessCluster.start({ flags: ['--compact', '--nodes=1'] });

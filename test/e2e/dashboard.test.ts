@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import t from 'tap';
 import { eventually, ProcessCluster } from '@naru/testkit';
-import { portOffsets } from '../../packages/naru/src/placement.ts';
+import { portOffsets } from '../../packages/naru/src/spec/placement.ts';
 import { pageDirOf } from '../../packages/naru/src/supervisor/bundle.ts';
 import { dashboardUrlIn, launchBrowser, openPage } from './browser.ts';
 import { act, button, goTo, sees, tourDashboard } from './dashboard-tour.ts';

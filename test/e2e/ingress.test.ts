@@ -1,11 +1,11 @@
 // The bundled ingress on the process runtime: its published addresses, with or without the right to bind low ports, and its restarts.
 import { setTimeout as delay } from 'node:timers/promises';
+import t from 'tap';
 import { defaultOptions, describeCluster } from '@naru/naru';
 import { lowestBindablePort } from '@naru/node';
 import { eventually, ProcessCluster } from '@naru/testkit';
-import t from 'tap';
 import { request } from 'undici';
-import { portOffsets } from '../../packages/naru/src/placement.ts';
+import { portOffsets } from '../../packages/naru/src/spec/placement.ts';
 import {
   answersHello,
   apply,

@@ -4,9 +4,9 @@ import { readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
 import { eventually } from '@naru/testkit';
-import { containerNetwork } from '../../packages/naru/src/machine/container-network.ts';
-import { requireContainerd } from '../containers/container-cluster.ts';
+import { containerNetwork } from '../../packages/naru/src/spec/container-network.ts';
 import { BUSYBOX_IMAGE as image, loadBusybox } from '../containers/busybox-image.ts';
+import { requireContainerd } from '../containers/container-cluster.ts';
 import { startMachines } from '../containers/machines.ts';
 
 await requireContainerd(t);

@@ -4,9 +4,9 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import t, { type Test } from 'tap';
-import { Agent, request } from 'undici';
 import { eventually, ProcessCluster, RealEtcdCluster, runProgram } from '@naru/testkit';
-import { findCluster } from '../../packages/naru/src/find-cluster.ts';
+import { Agent, request } from 'undici';
+import { findCluster } from '../../packages/naru/src/state/find-cluster.ts';
 
 const CONFIG_MAPS = '/api/v1/namespaces/default/configmaps';
 const WRITES_MAX = 20_000;

@@ -8,7 +8,7 @@ import { createReadStream } from 'node:fs';
 import { mkdir, rename, stat, writeFile } from 'node:fs/promises';
 import { delimiter, join } from 'node:path';
 import { promisify } from 'node:util';
-import { imageArchitecture } from '../../packages/naru/src/machine/built-in-images.ts';
+import { imageArchitecture } from '../../packages/naru/src/host/images/built-in-images.ts';
 import { debianMirror, ensureDocker } from '../../scripts/programs.ts';
 import { runBuild } from '../containers/image-build.ts';
 import { quote } from '../e2e/shell-session.ts';

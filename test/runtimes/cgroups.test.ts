@@ -14,13 +14,13 @@ import { canLoadAppArmorProfiles, removeCgroupOrSlice, removeTree, unmountTree }
 import { eventually, FakeApiServer, testEnvironment } from '@naru/testkit';
 import { flags, toOptions } from '../../packages/kubelet/src/flags.ts';
 import { start } from '../../packages/kubelet/src/server.ts';
-import { containerdSocket } from '../../packages/naru/src/machine/containerd-config.ts';
-import { ContainerRuntimes, importImages } from '../../packages/naru/src/machine/container-runtimes.ts';
-import { findCniPluginDir } from '../../packages/naru/src/machine/requirements.ts';
-import { killStrayContainers } from '../../packages/naru/src/machine/stray-containers.ts';
+import { ContainerRuntimes, importImages } from '../../packages/naru/src/host/containerd/container-runtimes.ts';
+import { killStrayContainers } from '../../packages/naru/src/host/containerd/stray-containers.ts';
+import { findCniPluginDir } from '../../packages/naru/src/host/requirements.ts';
+import { containerdSocket } from '../../packages/naru/src/spec/host-runtime.ts';
+import { BUSYBOX_IMAGE as IMAGE, writeBusyboxImage } from '../containers/busybox-image.ts';
 import { requireContainerd, SLOWNESS } from '../containers/container-cluster.ts';
 import { enterPrivateNetwork } from '../containers/private-namespaces.ts';
-import { BUSYBOX_IMAGE as IMAGE, writeBusyboxImage } from '../containers/busybox-image.ts';
 
 const programs = await requireContainerd(t);
 // The CNI plugins add a bridge, and turn on IP forwarding.

@@ -3,8 +3,8 @@ import { execFile } from 'node:child_process';
 import { readdir, readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { eventually, type ProcessCluster } from '@naru/testkit';
-import { releaseMachine } from '../../packages/naru/src/machine/container-machine.ts';
-import { containerNetwork } from '../../packages/naru/src/machine/container-network.ts';
+import { releaseMachine } from '../../packages/naru/src/host/container-machine.ts';
+import { containerNetwork } from '../../packages/naru/src/spec/container-network.ts';
 
 const run = promisify(execFile);
 

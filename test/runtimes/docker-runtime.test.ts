@@ -6,19 +6,19 @@ import { appendFile, cp, mkdir, readdir, readFile, stat, writeFile } from 'node:
 import { delimiter, dirname, join } from 'node:path';
 import t from 'tap';
 import { eventually, reservePortBase, runProgram } from '@naru/testkit';
-import { defaultNodePorts } from '../../packages/naru/src/docker/container-spec.ts';
-import { DockerCli } from '../../packages/naru/src/docker/docker-cli.ts';
-import { ensureImage } from '../../packages/naru/src/docker/image.ts';
-import { ensureNetwork, overlapsCluster } from '../../packages/naru/src/docker/network.ts';
-import { containerNetwork } from '../../packages/naru/src/machine/container-network.ts';
+import { defaultNodePorts } from '../../packages/naru/src/backends/docker/container-spec.ts';
+import { DockerCli } from '../../packages/naru/src/backends/docker/docker-cli.ts';
+import { ensureImage } from '../../packages/naru/src/backends/docker/image.ts';
+import { ensureNetwork, overlapsCluster } from '../../packages/naru/src/backends/docker/network.ts';
 import { CertificateAuthority } from '../../packages/naru/src/pki/certificate-authority.ts';
+import { containerNetwork } from '../../packages/naru/src/spec/container-network.ts';
 import { makeBundles } from '../../packages/naru/src/supervisor/bundle.ts';
 import { onPath } from '../../scripts/programs.ts';
-import { dashboardUrlIn } from '../e2e/browser.ts';
 import { DockerEngine } from '../containers/docker-engine.ts';
-import { prepareImages } from './docker-runtime-images.ts';
+import { dashboardUrlIn } from '../e2e/browser.ts';
 import { pretendPlatform } from '../e2e/other-platform.ts';
 import { quote, ShellSession } from '../e2e/shell-session.ts';
+import { prepareImages } from './docker-runtime-images.ts';
 
 const root = join(import.meta.dirname, '..', '..');
 const NOBODY = 65_534;

@@ -9,12 +9,12 @@ import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
 import { unmountBelow } from '@naru/node';
 import { eventually, reservePortBase } from '@naru/testkit';
-import { containerNetwork } from '../../packages/naru/src/machine/container-network.ts';
-import { imageArchive } from '../../packages/naru/src/machine/oci-archive.ts';
-import { imageArchitecture } from '../../packages/naru/src/machine/built-in-images.ts';
+import { imageArchitecture } from '../../packages/naru/src/host/images/built-in-images.ts';
+import { imageArchive } from '../../packages/naru/src/host/images/oci-archive.ts';
+import { containerNetwork } from '../../packages/naru/src/spec/container-network.ts';
 import { ControlClient } from '../../packages/naru/src/supervisor/control-client.ts';
-import { requireContainerd } from '../containers/container-cluster.ts';
 import { writeBusyboxImage } from '../containers/busybox-image.ts';
+import { requireContainerd } from '../containers/container-cluster.ts';
 
 const run = promisify(execFile);
 const root = join(import.meta.dirname, '..', '..');

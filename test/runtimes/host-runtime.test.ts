@@ -11,16 +11,16 @@ import t from 'tap';
 import type { Container } from '@naru/api';
 import { removeTree, unmountTree } from '@naru/node';
 import { eventually, reservePortBase } from '@naru/testkit';
-import { imageArchitecture } from '../../packages/naru/src/machine/built-in-images.ts';
-import { importImagesAt } from '../../packages/naru/src/machine/container-runtimes.ts';
-import { imageArchive } from '../../packages/naru/src/machine/oci-archive.ts';
-import { requireContainerd } from '../containers/container-cluster.ts';
+import { importImagesAt } from '../../packages/naru/src/host/containerd/container-runtimes.ts';
+import { imageArchitecture } from '../../packages/naru/src/host/images/built-in-images.ts';
+import { imageArchive } from '../../packages/naru/src/host/images/oci-archive.ts';
 import { BUSYBOX_IMAGE as image, writeBusyboxImage } from '../containers/busybox-image.ts';
+import { requireContainerd } from '../containers/container-cluster.ts';
+import { Machines } from '../containers/machines.ts';
 import { criDockerd, FAILING_NETWORK } from './cri-proxy/cri-dockerd.ts';
 import { criO, SIGNED_NAMESPACE } from './cri-proxy/cri-o.ts';
 import { CriProxy } from './cri-proxy/cri-proxy.ts';
 import { HostContainerd } from './cri-proxy/host-containerd.ts';
-import { Machines } from '../containers/machines.ts';
 
 /** A pod pulls the first image, and the machine's user pulls the second. Each has its own registry. */
 const [podImage, userImage] = ['localhost:5000/pod:1', 'localhost:5001/user:1'] as const;

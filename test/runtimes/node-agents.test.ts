@@ -9,11 +9,11 @@ import t from 'tap';
 import { cidrContains, parseCidr, parseIp, type Node, type Pod } from '@naru/api';
 import { readMounts, removeTree, unmountTree } from '@naru/node';
 import { eventually, ProcessCluster, reservePortBase } from '@naru/testkit';
-import { containerNetwork } from '../../packages/naru/src/machine/container-network.ts';
+import { containerNetwork } from '../../packages/naru/src/spec/container-network.ts';
 import { makeBundles } from '../../packages/naru/src/supervisor/bundle.ts';
+import { BUSYBOX_IMAGE as image, writeBusyboxImage } from '../containers/busybox-image.ts';
 import { requireContainerd } from '../containers/container-cluster.ts';
 import { isUnshared, rerunUnshared } from '../containers/private-namespaces.ts';
-import { BUSYBOX_IMAGE as image, writeBusyboxImage } from '../containers/busybox-image.ts';
 
 const programs = await requireContainerd(t);
 // Reserved on the host's network, because the cgroups that are named after it are host-wide.

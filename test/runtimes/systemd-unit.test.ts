@@ -7,8 +7,8 @@ import { join } from 'node:path';
 import t from 'tap';
 import { removeTree } from '@naru/node';
 import { eventually, runProgram } from '@naru/testkit';
+import { unitName, unitText } from '../../packages/naru/src/host/systemd/unit-file.ts';
 import { ControlClient } from '../../packages/naru/src/supervisor/control-client.ts';
-import { unitName, unitText } from '../../packages/naru/src/systemd/unit-file.ts';
 import { ensureSystemd } from '../../scripts/programs.ts';
 import { rerunUnshared } from '../containers/private-namespaces.ts';
 

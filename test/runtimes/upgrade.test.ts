@@ -2,10 +2,10 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import { containerNetwork } from '../../packages/naru/src/machine/container-network.ts';
+import { containerNetwork } from '../../packages/naru/src/spec/container-network.ts';
 import { ControlClient } from '../../packages/naru/src/supervisor/control-client.ts';
-import { requireContainerd } from '../containers/container-cluster.ts';
 import { BUSYBOX_IMAGE as image, loadBusybox } from '../containers/busybox-image.ts';
+import { requireContainerd } from '../containers/container-cluster.ts';
 import { startMachines } from '../containers/machines.ts';
 import { ensureRelease } from '../e2e/release.ts';
 import { underTraffic } from '../e2e/steady-requests.ts';

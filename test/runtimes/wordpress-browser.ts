@@ -1,8 +1,8 @@
 /** Uses WordPress through the HTTPS ingress with Chromium, which sends each cookie as its own HTTP/2 header field. */
 import { randomBytes } from 'node:crypto';
-import type { ProcessCluster } from '@naru/testkit';
 import type { Test } from 'tap';
-import { containerNetwork, namespaceFile } from '../../packages/naru/src/machine/container-network.ts';
+import type { ProcessCluster } from '@naru/testkit';
+import { containerNetwork, namespaceFile } from '../../packages/naru/src/spec/container-network.ts';
 import { launchBrowserIn, openPage } from '../e2e/browser.ts';
 
 /** Below PHP's default limit of 2 MiB, and far above HTTP/2's initial flow control window. */

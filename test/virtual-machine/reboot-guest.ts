@@ -6,8 +6,8 @@ import { setTimeout as delay } from 'node:timers/promises';
 import t, { type Test } from 'tap';
 import type { Pod } from '@naru/api';
 import { eventually, runProgram } from '@naru/testkit';
+import { unitName } from '../../packages/naru/src/host/systemd/unit-file.ts';
 import { ControlClient } from '../../packages/naru/src/supervisor/control-client.ts';
-import { unitName } from '../../packages/naru/src/systemd/unit-file.ts';
 import { BUSYBOX_IMAGE } from '../containers/busybox-image.ts';
 
 const DISK = '/disk';

@@ -5,8 +5,8 @@ import { existsSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } 
 import { join } from 'node:path';
 import t from 'tap';
 import { eventually } from '@naru/testkit';
-import { importImages } from '../../packages/naru/src/machine/container-runtimes.ts';
-import { clusterRoot } from '../../packages/naru/src/rootless/namespace-processes.ts';
+import { importImages } from '../../packages/naru/src/host/containerd/container-runtimes.ts';
+import { clusterRoot } from '../../packages/naru/src/host/rootless/namespace-processes.ts';
 import { ControlClient } from '../../packages/naru/src/supervisor/control-client.ts';
 import { onPath } from '../../scripts/programs.ts';
 import { writeBusyboxImage } from '../containers/busybox-image.ts';

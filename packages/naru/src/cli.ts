@@ -1,8 +1,12 @@
 // The naru command: `naru up`, `naru status`, …
 import { helpText, naruVersion, UsageError } from '@naru/component';
+import { dataDirOf, runInDocker } from './backends/docker/docker-commands.ts';
+import { describeFailure } from './base/errors.ts';
+import { completeCommands } from './base/shell.ts';
+import { commandLine, type CommandContext } from './base/terminal.ts';
 import { backupCommand, restoreCommand } from './commands/backup.ts';
+import type { Command } from './commands/command.ts';
 import { downCommand, killCommand, pauseCommand, restartCommand, resumeCommand } from './commands/control.ts';
-import type { Command, CommandContext } from './commands/command.ts';
 import { dashboardCommand } from './commands/dashboard.ts';
 import { doctorCommand } from './commands/doctor.ts';
 import { envtestCommand } from './commands/envtest.ts';
@@ -18,10 +22,6 @@ import { tokenCommand } from './commands/token.ts';
 import { upCommand } from './commands/up.ts';
 import { upgradeCommand } from './commands/upgrade.ts';
 import { watchCommand } from './commands/watch.ts';
-import { commandLine } from './commands/supervise.ts';
-import { dataDirOf, runInDocker } from './docker/docker-commands.ts';
-import { describeFailure } from './errors.ts';
-import { completeCommands } from './shell.ts';
 
 /** The commands, under the headings of `naru --help`. */
 const groups: Readonly<Record<string, Readonly<Record<string, Command>>>> = {

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { silentLogger, systemClock } from '@naru/component';
 import { decodeYaml } from '@naru/component/configuration';
-import { caCertHash } from '../src/joining/ca-cert-hash.ts';
+import { caCertHash } from '../src/membership/joining/discovery.ts';
 import { CertificateAuthority } from '../src/pki/certificate-authority.ts';
 import { certificateExpiries, earliestExpiry } from '../src/pki/certificate-expiry.ts';
 import { ensureClusterPki, keepRenewed, type ClusterPkiOptions } from '../src/pki/cluster-pki.ts';

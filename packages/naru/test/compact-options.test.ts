@@ -1,7 +1,7 @@
 import t from 'tap';
-import { resolveOptions, saveOptions } from '../src/cluster-file.ts';
-import { compactConflict } from '../src/compact-options.ts';
-import { describeCluster } from '../src/topology.ts';
+import { compactConflict } from '../src/spec/options.ts';
+import { describeCluster } from '../src/spec/topology.ts';
+import { resolveOptions, saveOptions } from '../src/state/saved-options.ts';
 
 await t.test('--compact implies one store member and one API server, and is saved', async (t) => {
   const dataDir = t.testdir();

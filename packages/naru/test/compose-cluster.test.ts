@@ -4,14 +4,16 @@ import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import t from 'tap';
 import { decodeYaml } from '@naru/component/configuration';
-import { followStopLimits } from '../src/commands/stop-limits.ts';
-import { describeCompose, nodeNames, type ComposeNodes } from '../src/compose/compose-cluster.ts';
-import { forwardedPorts } from '../src/compose/front-service.ts';
-import { SOCKET_DIR } from '../src/compose/image-socket.ts';
-import { HEALTH_FILE, JOIN_FILE } from '../src/compose/service-files.ts';
-import { portOffsets } from '../src/placement.ts';
-import { componentEnvironment } from '../src/supervisor/component-command.ts';
-import { defaultOptions, describeCluster, files, type ProcessSpec, type Topology } from '../src/topology.ts';
+import { forwardedPorts } from '../src/backends/compose/front-service.ts';
+import { SOCKET_DIR } from '../src/backends/compose/image-socket.ts';
+import { HEALTH_FILE, JOIN_FILE } from '../src/backends/compose/service-files.ts';
+import { followStopLimits } from '../src/base/stop-limits.ts';
+import { componentEnvironment } from '../src/process/component-command.ts';
+import { describeCompose, nodeNames, type ComposeNodes } from '../src/spec/compose-cluster.ts';
+import { files } from '../src/spec/data-dir-layout.ts';
+import { defaultOptions } from '../src/spec/options.ts';
+import { portOffsets } from '../src/spec/placement.ts';
+import { describeCluster, type ProcessSpec, type Topology } from '../src/spec/topology.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
 

@@ -6,23 +6,29 @@ import t from 'tap';
 import { readKubeconfig } from '@naru/component';
 import { decodeYaml, encodeYaml } from '@naru/component/configuration';
 import { keyFiles } from '../src/backups/cluster-keys.ts';
-import { resolveOptions, saveOptions } from '../src/cluster-file.ts';
-import { checkMachine } from '../src/control-plane/check-machine.ts';
+import { checkMachine } from '../src/membership/control-plane/check-machine.ts';
 import {
   collectInvitation,
   inheritExtraConfig,
   newCertificateKey,
   seal,
   unseal,
-} from '../src/control-plane/invitation.ts';
-import { forgetMachines, saveMachineList } from '../src/control-plane/machine-list.ts';
-import { decodeMachines, encodeMachines, type Machine } from '../src/control-plane/machines.ts';
-import { findRemovalObstacle, storeTolerance, surplusMember, withJoined, without } from '../src/control-plane/plan.ts';
+} from '../src/membership/control-plane/invitation.ts';
+import {
+  findRemovalObstacle,
+  storeTolerance,
+  surplusMember,
+  withJoined,
+  without,
+} from '../src/membership/control-plane/plan.ts';
 import { ensureClusterPki } from '../src/pki/cluster-pki.ts';
 import { pkiOptions } from '../src/pki/pki-options.ts';
+import { decodeMachines, encodeMachines, type Machine } from '../src/spec/machines.ts';
+import { defaultOptions, type ClusterOptions } from '../src/spec/options.ts';
+import { remoteMembers } from '../src/spec/store-members.ts';
+import { describeCluster, flagValue } from '../src/spec/topology.ts';
+import { forgetMachines, resolveOptions, saveMachineList, saveOptions } from '../src/state/saved-options.ts';
 import type { StoreState } from '../src/store/store-admin.ts';
-import { remoteMembers } from '../src/store/store-members.ts';
-import { defaultOptions, describeCluster, flagValue, type ClusterOptions } from '../src/topology.ts';
 
 const PORT = 6450;
 const identity = (i: number) => ({ name: `m${i}`, address: `192.0.2.${i}`, server: `https://192.0.2.${i}:6443` });

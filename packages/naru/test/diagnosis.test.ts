@@ -3,12 +3,12 @@ import { execFileSync } from 'node:child_process';
 import { mkdir, readFile, rm, stat, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
-import { describeFailure } from '../src/errors.ts';
-import { requireAddress } from '../src/machine/port-conflict.ts';
-import { completeCommands, pathWord } from '../src/shell.ts';
+import { describeFailure } from '../src/base/errors.ts';
+import { completeCommands, pathWord } from '../src/base/shell.ts';
+import { requireAddress } from '../src/host/port-conflict.ts';
+import type { ProcessStatus } from '../src/process/managed-process.ts';
+import { boundLog, lastErrorIn, LOG_BYTES_MAX, readLastError } from '../src/state/log-files.ts';
 import { explain, type Finding } from '../src/supervisor/diagnosis.ts';
-import { boundLog, lastErrorIn, LOG_BYTES_MAX, readLastError } from '../src/supervisor/log-files.ts';
-import type { ProcessStatus } from '../src/supervisor/managed-process.ts';
 
 const names = ['kv-1', 'kv-2', 'kv-3', 'apiserver-1', 'apiserver-2', 'ingress', 'containerd-1', 'kubelet-1'];
 

@@ -4,24 +4,25 @@ import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import t, { type Test } from 'tap';
-import { saveOptions } from '../src/cluster-file.ts';
+import { saveRecord } from '../src/backends/docker/cluster-record.ts';
+import { capabilities, defaultNodePorts, publishFlags } from '../src/backends/docker/container-spec.ts';
+import { runInDocker } from '../src/backends/docker/docker-commands.ts';
+import { collectHostFiles } from '../src/backends/docker/host-files.ts';
+import { missingForDocker } from '../src/backends/docker/requirements.ts';
+import { root } from '../src/base/installation.ts';
+import type { CommandContext } from '../src/base/terminal.ts';
 import { backupCommand } from '../src/commands/backup.ts';
-import type { Command, CommandContext } from '../src/commands/command.ts';
+import type { Command } from '../src/commands/command.ts';
 import { joinCommand } from '../src/commands/join.ts';
 import { loadCommand } from '../src/commands/load.ts';
 import { resetCommand } from '../src/commands/reset.ts';
 import { statusCommand } from '../src/commands/status.ts';
 import { tokenCommand } from '../src/commands/token.ts';
 import { upCommand } from '../src/commands/up.ts';
-import { saveRecord } from '../src/docker/cluster-record.ts';
-import { capabilities, defaultNodePorts, publishFlags } from '../src/docker/container-spec.ts';
-import { runInDocker } from '../src/docker/docker-commands.ts';
-import { collectHostFiles } from '../src/docker/host-files.ts';
-import { missingForDocker } from '../src/docker/requirements.ts';
-import { root } from '../src/installation.ts';
-import { imageArchitecture } from '../src/machine/built-in-images.ts';
-import { imageArchive } from '../src/machine/oci-archive.ts';
-import { defaultOptions } from '../src/topology.ts';
+import { imageArchitecture } from '../src/host/images/built-in-images.ts';
+import { imageArchive } from '../src/host/images/oci-archive.ts';
+import { defaultOptions } from '../src/spec/options.ts';
+import { saveOptions } from '../src/state/saved-options.ts';
 
 const commands: Readonly<Record<string, Command>> = {
   up: upCommand,

@@ -2,10 +2,10 @@
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { runProgram } from '@naru/testkit';
 import t from 'tap';
+import { runProgram } from '@naru/testkit';
+import { commandFile, imageClusterCommand, invocation, root } from '../src/base/installation.ts';
 import { runtimeNotice } from '../src/commands/runtime-notice.ts';
-import { commandFile, imageClusterCommand, invocation, root } from '../src/installation.ts';
 
 const folder = await mkdtemp(join(tmpdir(), 'naru-first-run-'));
 t.teardown(async () => await rm(folder, { recursive: true }));

@@ -2,10 +2,10 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
-import { resolveOptions, saveOptions } from '../src/cluster-file.ts';
-import { withHostRuntime } from '../src/host-runtime/cluster-runtime.ts';
-import { chooseHostRuntime } from '../src/host-runtime/host-runtime-flags.ts';
-import { describeCluster, flagValue } from '../src/topology.ts';
+import { withHostRuntime } from '../src/host/remote-runtime/cluster-runtime.ts';
+import { chooseHostRuntime } from '../src/host/remote-runtime/host-runtime-flags.ts';
+import { describeCluster, flagValue } from '../src/spec/topology.ts';
+import { resolveOptions, saveOptions } from '../src/state/saved-options.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'naru-host-runtime-'));
 t.teardown(() => rmSync(dir, { recursive: true, force: true }));

@@ -1,7 +1,8 @@
 import t from 'tap';
 import { parseCidr, type Cidr } from '@naru/api';
-import { withCheckedPool } from '../src/load-balancer-pool.ts';
-import { defaultOptions, describeCluster, flagValue, type ClusterOptions } from '../src/topology.ts';
+import { withCheckedPool } from '../src/spec/load-balancer-pool.ts';
+import { defaultOptions, type ClusterOptions } from '../src/spec/options.ts';
+import { describeCluster, flagValue } from '../src/spec/topology.ts';
 
 const base: ClusterOptions = { ...defaultOptions, dataDir: '/data', runtime: 'containerd', listen: '192.0.2.10' };
 const networksOf = (address: string): readonly Cidr[] =>

@@ -5,12 +5,12 @@ import { buffer } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { gzipSync, zstdCompressSync } from 'node:zlib';
 import t, { type Test } from 'tap';
-import { saveOptions } from '../src/cluster-file.ts';
 import { loadCommand } from '../src/commands/load.ts';
-import { ImageArchive } from '../src/machine/image-archive.ts';
-import { imageArchive } from '../src/machine/oci-archive.ts';
-import { imageArchitecture } from '../src/machine/built-in-images.ts';
-import { defaultOptions } from '../src/topology.ts';
+import { imageArchitecture } from '../src/host/images/built-in-images.ts';
+import { ImageArchive } from '../src/host/images/image-archive.ts';
+import { imageArchive } from '../src/host/images/oci-archive.ts';
+import { defaultOptions } from '../src/spec/options.ts';
+import { saveOptions } from '../src/state/saved-options.ts';
 
 const architecture = imageArchitecture();
 const oci = (name: string, arch = architecture): Buffer =>

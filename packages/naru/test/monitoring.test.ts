@@ -5,22 +5,23 @@ import { connect, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
-import { Agent, request } from 'undici';
 import type { Client } from '@naru/client';
 import { CertificateAuthority, DynamicTls, silentLogger } from '@naru/component';
 import { eventually, TestAuthority, VirtualClock, type CertifiedKey } from '@naru/testkit';
+import { Agent, request } from 'undici';
 import { saveBackupRecord } from '../src/backups/backup-record.ts';
-import { monitoredControlPlane } from '../src/monitoring/monitored-machine.ts';
-import { MonitoringServer } from '../src/monitoring/monitoring-server.ts';
+import { monitoredControlPlane } from '../src/daemon/monitoring/monitored-machine.ts';
+import { MonitoringServer } from '../src/daemon/monitoring/monitoring-server.ts';
 import {
   GRANTS_MAX,
   OUTAGE_GRACE_MS,
   REVIEW_TTL_MS,
   REVIEW_WAIT_MS,
   ScrapeAccess,
-} from '../src/monitoring/scrape-access.ts';
-import { metricsUrlOf } from '../src/monitoring/targets.ts';
-import { defaultOptions, describeCluster, flagValue } from '../src/topology.ts';
+} from '../src/daemon/monitoring/scrape-access.ts';
+import { metricsUrlOf } from '../src/daemon/monitoring/targets.ts';
+import { defaultOptions } from '../src/spec/options.ts';
+import { describeCluster, flagValue } from '../src/spec/topology.ts';
 
 const logger = silentLogger();
 const ca = await TestAuthority.create('cluster');

@@ -1,7 +1,6 @@
 import { join } from 'node:path';
 import t from 'tap';
-import { resolveOptions, saveOptions } from '../src/cluster-file.ts';
-import { readJoinOptions, saveJoinOptions } from '../src/joining/node-file.ts';
+import { readJoinOptions, resolveOptions, saveJoinOptions, saveOptions } from '../src/state/saved-options.ts';
 
 const cluster = { portBase: 6440, kv: 1, apiservers: 1, nodes: 0, runtime: 'hollow' } as const;
 const network = { podCidr: '10.0.0.0/16', serviceCidr: '10.1.0.0/16', loadBalancerCidr: '', dnsServiceIp: '10.1.0.10' };

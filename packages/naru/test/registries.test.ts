@@ -1,10 +1,11 @@
-import { parse } from 'smol-toml';
 import t from 'tap';
 import { parseFlags } from '@naru/component';
-import { withDropIn } from '#naru/src/machine/containerd-drop-in.ts';
+import { parse } from 'smol-toml';
 import { CertificateAuthority } from '#naru/src/pki/certificate-authority.ts';
-import { parseRegistryFlags, registryFlags } from '#naru/src/registries/registry-flags.ts';
-import { hostsFiles, loopbackPorts, type RegistryOptions } from '#naru/src/registries/registry-hosts.ts';
+import { withDropIn } from '../src/host/containerd/containerd-drop-in.ts';
+import { parseRegistryFlags, registryFlags } from '../src/host/registries/registry-flags.ts';
+import { hostsFiles, loopbackPorts } from '../src/host/registries/registry-hosts.ts';
+import type { RegistryOptions } from '../src/spec/options.ts';
 
 const ca = await CertificateAuthority.create('ca', Date.now());
 const cwd = t.testdir({

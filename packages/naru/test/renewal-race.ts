@@ -1,8 +1,8 @@
 import { join } from 'node:path';
 import { createSecureContext } from 'node:tls';
 import type { Test } from 'tap';
-import { watchCredentials } from '../src/observer/cluster-access.ts';
 import { ensureClusterPki } from '../src/pki/cluster-pki.ts';
+import { watchCredentials } from '../src/store/cluster-access.ts';
 
 /** Checks that commands can read the cluster's credentials while they are renewed `renewals` times. */
 export async function readDuringRenewals(t: Test, renewals: number): Promise<void> {

@@ -1,8 +1,8 @@
-import { join } from 'node:path';
 import { chmodSync } from 'node:fs';
+import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import { missingAsRoot } from '../src/machine/requirements.ts';
-import { missingForUser } from '../src/rootless/host-requirements.ts';
+import { missingAsRoot } from '../src/host/requirements.ts';
+import { missingForUser } from '../src/host/user-requirements.ts';
 
 const user = { uid: 1000, username: 'ada' };
 const ids = 'ada:100000:65536\n';

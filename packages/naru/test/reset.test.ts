@@ -4,16 +4,16 @@ import { chmod, cp, mkdir, readFile, rm, symlink, writeFile } from 'node:fs/prom
 import { dirname, join } from 'node:path';
 import { Readable } from 'node:stream';
 import t from 'tap';
-import { saveOptions } from '../src/cluster-file.ts';
 import type { Command } from '../src/commands/command.ts';
 import { resetCommand } from '../src/commands/reset.ts';
 import { upCommand } from '../src/commands/up.ts';
-import { claimDataDir } from '../src/data-dir.ts';
-import { saveJoinOptions } from '../src/joining/node-file.ts';
-import { builtInImages } from '../src/machine/built-in-images.ts';
-import { certificateSubjects } from '../src/pki/certificate-subjects.ts';
+import { builtInImages } from '../src/host/images/built-in-images.ts';
 import { ensureClusterPki } from '../src/pki/cluster-pki.ts';
-import { defaultOptions, describeCluster } from '../src/topology.ts';
+import { certificateSubjects } from '../src/pki/pki-options.ts';
+import { defaultOptions } from '../src/spec/options.ts';
+import { describeCluster } from '../src/spec/topology.ts';
+import { claimDataDir } from '../src/state/data-dir.ts';
+import { saveJoinOptions, saveOptions } from '../src/state/saved-options.ts';
 
 /** @returns what it printed, with `D` for the data directory */
 async function run(command: Command, dataDir: string, cwd = '/'): Promise<readonly string[]> {

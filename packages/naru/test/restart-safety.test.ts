@@ -1,5 +1,5 @@
 import t from 'tap';
-import { blockersOfRestart } from '../src/store/restart-safety.ts';
+import { blockersOfRestart } from '../src/store/replacement-plan.ts';
 
 await t.test('a restart is blocked only if it loses a quorum that the whole store would keep', (t) => {
   // `+` is up and `-` is down. The first member restarts.

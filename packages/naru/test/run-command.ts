@@ -1,5 +1,6 @@
 import { Readable } from 'node:stream';
-import type { Command, CommandContext } from '../src/commands/command.ts';
+import type { CommandContext } from '../src/base/terminal.ts';
+import type { Command } from '../src/commands/command.ts';
 
 /** Runs a command in this process, by default with an empty environment. @returns its stdout and stderr */
 export async function runCommand(

@@ -2,10 +2,10 @@
 import { readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
-import { resolveOptions, saveOptions } from '../src/cluster-file.ts';
-import { extraConfigFlag, givenExtraConfig, mergeExtraConfig } from '../src/extra-config.ts';
-import { optionChanges } from '../src/option-changes.ts';
-import { defaultOptions } from '../src/topology.ts';
+import { extraConfigFlag, givenExtraConfig, mergeExtraConfig } from '../src/spec/extra-config.ts';
+import { optionChanges } from '../src/spec/option-changes.ts';
+import { defaultOptions } from '../src/spec/options.ts';
+import { resolveOptions, saveOptions } from '../src/state/saved-options.ts';
 
 const parse = (...values: readonly string[]): readonly string[] | undefined =>
   givenExtraConfig(

@@ -7,11 +7,12 @@ import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { silentLogger } from '@naru/component';
 import { eventually } from '@naru/testkit';
-import { encodeMachines } from '../src/control-plane/machines.ts';
-import { NodeClient } from '../src/joining/node-client.ts';
-import { awaitServer } from '../src/joining/server-outage.ts';
-import { knownServers, saveServers, ServerTracker } from '../src/joining/server-tracker.ts';
-import { defaultOptions, describeCluster, flagValue } from '../src/topology.ts';
+import { NodeClient } from '../src/membership/joining/node-client.ts';
+import { awaitServer } from '../src/membership/joining/server-outage.ts';
+import { knownServers, saveServers, ServerTracker } from '../src/membership/joining/server-tracker.ts';
+import { encodeMachines } from '../src/spec/machines.ts';
+import { defaultOptions } from '../src/spec/options.ts';
+import { describeCluster, flagValue } from '../src/spec/topology.ts';
 
 const listOf = (...servers: readonly string[]): Readonly<Record<string, string>> =>
   encodeMachines(servers.map((server, i) => ({ name: `m${i}`, address: `192.0.2.${i + 1}`, server, members: [] })));

@@ -9,9 +9,9 @@ import type { Command } from '#naru/src/commands/command.ts';
 import { downCommand } from '#naru/src/commands/control.ts';
 import { resetCommand } from '#naru/src/commands/reset.ts';
 import { serviceCommand } from '#naru/src/commands/service.ts';
-import { runInDocker } from '#naru/src/docker/docker-commands.ts';
-import { notifyReady } from '#naru/src/systemd/notify.ts';
-import { startsDataDir, unitName } from '#naru/src/systemd/unit-file.ts';
+import { runInDocker } from '../src/backends/docker/docker-commands.ts';
+import { notifyReady } from '../src/host/systemd/notify.ts';
+import { startsDataDir, unitName } from '../src/host/systemd/unit-file.ts';
 
 /** Records the commands that change something. A unit is active until it is stopped. */
 const systemctl = `#!/bin/sh

@@ -18,15 +18,21 @@ import {
 import { tmpdir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
 import t from 'tap';
-import { lastGoodOptions, resolveOptions, saveOptions } from '../src/cluster-file.ts';
-import { checkIdentityFiles } from '../src/joining/identity-check.ts';
-import { lastGoodJoinOptions, readJoinOptions, saveJoinOptions } from '../src/joining/node-file.ts';
-import { pingGroupRange, writeCniConfig } from '../src/machine/cni-config.ts';
-import { cniTemplate } from '../src/machine/containerd-config.ts';
-import { watchCredentials } from '../src/observer/cluster-access.ts';
+import { pingGroupRange, writeCniConfig } from '../src/host/containerd/cni-config.ts';
+import { cniTemplate } from '../src/host/containerd/containerd-config.ts';
+import { checkIdentityFiles } from '../src/membership/joining/identity-check.ts';
 import { earliestExpiry } from '../src/pki/certificate-expiry.ts';
 import { ensureClusterPki, type ClusterPkiOptions } from '../src/pki/cluster-pki.ts';
-import { killLeftovers, processStartTime, writeProcessTable } from '../src/supervisor/process-table.ts';
+import { killLeftovers, processStartTime, writeProcessTable } from '../src/process/process-table.ts';
+import {
+  lastGoodJoinOptions,
+  lastGoodOptions,
+  readJoinOptions,
+  resolveOptions,
+  saveJoinOptions,
+  saveOptions,
+} from '../src/state/saved-options.ts';
+import { watchCredentials } from '../src/store/cluster-access.ts';
 import { readDuringRenewals } from './renewal-race.ts';
 
 const scratch = mkdtempSync(join(tmpdir(), 'naru-state-files-'));

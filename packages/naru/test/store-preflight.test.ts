@@ -3,12 +3,13 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { freePort, reservePortBase, startStore } from '@naru/testkit';
-import { saveOptions } from '../src/cluster-file.ts';
 import { openStoreRecord } from '../src/commands/store-preflight.ts';
 import { upCommand } from '../src/commands/up.ts';
+import { defaultOptions } from '../src/spec/options.ts';
+import { describeCluster, type Topology } from '../src/spec/topology.ts';
+import { saveOptions } from '../src/state/saved-options.ts';
 import { prepareMember } from '../src/store/member-launch.ts';
 import { StoreRecord } from '../src/store/store-record.ts';
-import { defaultOptions, describeCluster, type Topology } from '../src/topology.ts';
 import { runCommand } from './run-command.ts';
 
 const names = ['kv-1', 'kv-2', 'kv-3'];

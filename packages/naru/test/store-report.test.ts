@@ -1,6 +1,5 @@
 import t from 'tap';
-import { StoreReport } from '../src/observer/store-report.ts';
-import type { StoreView, WritesView } from '../src/observer/store-view.ts';
+import { StoreReport, type StoreView, type WritesView } from '../src/store/observer/store-view.ts';
 
 /** One letter per member: Leader, Follower or Down. */
 function view(states: string, term: number, writes?: WritesView): StoreView {

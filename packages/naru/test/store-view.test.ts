@@ -1,5 +1,5 @@
 import t from 'tap';
-import { describeStore, type MemberView } from '../src/observer/store-view.ts';
+import { describeStore, type MemberView } from '../src/store/observer/store-view.ts';
 
 const member = (name: string, state: 'leads' | 'follows' | 'down', term = 3): MemberView => {
   return { name, up: state !== 'down', leads: state === 'leads', term };

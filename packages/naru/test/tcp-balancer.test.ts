@@ -4,7 +4,7 @@ import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import t, { type Test } from 'tap';
 import { cachedLookup } from '@naru/component';
-import { TcpBalancer } from '../src/tcp-balancer.ts';
+import { TcpBalancer } from '../src/base/tcp-balancer.ts';
 
 const names: Readonly<Record<string, readonly string[]>> = {
   pair: ['127.0.0.2', '127.0.0.3'],

@@ -2,9 +2,10 @@ import { once } from 'node:events';
 import { createServer, type Server } from 'node:net';
 import t from 'tap';
 import { reservePortBase } from '@naru/testkit';
-import { resolveOptions, saveOptions } from '../src/cluster-file.ts';
-import { describePortConflict } from '../src/machine/port-conflict.ts';
-import { describeCluster, parseExtraConfig, type ClusterOptions } from '../src/topology.ts';
+import { describePortConflict } from '../src/host/port-conflict.ts';
+import type { ClusterOptions } from '../src/spec/options.ts';
+import { describeCluster, parseExtraConfig } from '../src/spec/topology.ts';
+import { resolveOptions, saveOptions } from '../src/state/saved-options.ts';
 
 const options: ClusterOptions = {
   dataDir: '/data',

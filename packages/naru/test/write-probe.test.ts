@@ -5,7 +5,7 @@ import { json } from 'node:stream/consumers';
 import t, { type Test } from 'tap';
 import { applyJsonPatch, applyMergePatch, type JsonObject } from '@naru/api';
 import { DynamicTls } from '@naru/component';
-import { WriteProbe } from '../src/observer/write-probe.ts';
+import { WriteProbe } from '../src/store/observer/write-probe.ts';
 
 /** An API server with one Lease, whose versions the test can discard. */
 async function leaseServer(t: Test) {

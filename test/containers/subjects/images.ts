@@ -4,11 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Test } from 'tap';
 import { eventually, type ProcessCluster } from '@naru/testkit';
+import type { StoredImage } from '../../../packages/kubelet/src/runtime-service.ts';
 import { CriClient } from '../../../packages/kubelet/src/runtime/cri/cri-client.ts';
 import { CriImages } from '../../../packages/kubelet/src/runtime/cri/cri-images.ts';
-import type { StoredImage } from '../../../packages/kubelet/src/runtime-service.ts';
-import { imageArchitecture } from '../../../packages/naru/src/machine/built-in-images.ts';
-import { imageArchive } from '../../../packages/naru/src/machine/oci-archive.ts';
+import { imageArchitecture } from '../../../packages/naru/src/host/images/built-in-images.ts';
+import { imageArchive } from '../../../packages/naru/src/host/images/oci-archive.ts';
 import { BUSYBOX_IMAGE, loadBusybox } from '../busybox-image.ts';
 import { apply, socketOf } from '../container-cluster.ts';
 

@@ -5,10 +5,10 @@ import { basename, join } from 'node:path';
 import { removeCgroup, removeTree, unmountTree } from '@naru/node';
 import { eventually } from '@naru/testkit';
 import { CriClient } from '../../../packages/kubelet/src/runtime/cri/cri-client.ts';
-import { pauseImageName } from '../../../packages/naru/src/machine/built-in-images.ts';
-import { ContainerRuntimes } from '../../../packages/naru/src/machine/container-runtimes.ts';
-import { findCniPluginDir } from '../../../packages/naru/src/machine/requirements.ts';
-import { killStrayContainers } from '../../../packages/naru/src/machine/stray-containers.ts';
+import { ContainerRuntimes } from '../../../packages/naru/src/host/containerd/container-runtimes.ts';
+import { killStrayContainers } from '../../../packages/naru/src/host/containerd/stray-containers.ts';
+import { findCniPluginDir } from '../../../packages/naru/src/host/requirements.ts';
+import { pauseImageName } from '../../../packages/naru/src/spec/host-runtime.ts';
 import { forwardTo, type Forward } from './cri-proxy.ts';
 
 export interface Sandbox {

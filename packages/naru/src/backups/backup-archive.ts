@@ -13,7 +13,7 @@ import { createReadStream } from 'node:fs';
 import { open, stat, writeFile } from 'node:fs/promises';
 import { basename } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import { RefusedError } from '../errors.ts';
+import { RefusedError } from '../base/errors.ts';
 import { keyFiles, unusableKey, type ClusterKeys } from './cluster-keys.ts';
 
 const VERSION = 1;

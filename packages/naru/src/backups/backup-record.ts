@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { writeDurably } from '@naru/component';
-import { relocate } from '../options-file.ts';
+import { relocate } from '../state/options-file.ts';
 
 export interface BackupRecord {
   /** Part of each file name. It tells this data directory's backups from others in the same backup directory. */

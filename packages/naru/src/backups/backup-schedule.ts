@@ -4,10 +4,9 @@ import { writeFile } from 'node:fs/promises';
 import { setPriority } from 'node:os';
 import { promisify } from 'node:util';
 import { systemClock, type Clock } from '@naru/component';
-import type { CommandContext } from '../commands/command.ts';
-import { commandFile } from '../installation.ts';
-import type { ClusterOptions } from '../topology.ts';
-import { backupSettings } from './backup-options.ts';
+import { commandFile } from '../base/installation.ts';
+import type { CommandContext } from '../base/terminal.ts';
+import { backupSettings, type ClusterOptions } from '../spec/options.ts';
 import { dueAtMs, FIRST_BACKUP_MS } from './backup-plan.ts';
 import { openBackupRecord, saveBackupRecord } from './backup-record.ts';
 

@@ -2,7 +2,7 @@
 import { createPrivateKey, createPublicKey } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { RefusedError } from '../errors.ts';
+import { RefusedError } from '../base/errors.ts';
 import { isPair, parses, readPem, writePrivate, writePublic } from '../pki/pem-files.ts';
 
 /** PEM text, by path relative to the certificate directory. */

@@ -2,10 +2,11 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import type { CommandContext } from '../commands/command.ts';
-import { RefusedError } from '../errors.ts';
+import { RefusedError } from '../base/errors.ts';
+import type { CommandContext } from '../base/terminal.ts';
+import { files } from '../spec/data-dir-layout.ts';
+import type { Topology } from '../spec/topology.ts';
 import { takeBackup, withTemporaryFile, writeWhole, type SnapshotOptions } from '../store/take-backup.ts';
-import { files, type Topology } from '../topology.ts';
 import { encodeArchive, type Configuration } from './backup-archive.ts';
 import { readKeys, unusableKey } from './cluster-keys.ts';
 import { readOptionFiles } from './option-files.ts';

@@ -1,9 +1,9 @@
 /** The files that a cluster's options name, such as the encryption provider configuration. */
 import { readFile, stat } from 'node:fs/promises';
 import { relative, resolve } from 'node:path';
-import { entryOf, layouts, type Entry } from '../data-dir-layout.ts';
-import type { ClusterOptions } from '../topology.ts';
-import { parseConfigurationSetting, parsePathSetting } from '../path-setting.ts';
+import { entryOf, layouts, type Entry } from '../spec/data-dir-layout.ts';
+import { parseConfigurationSetting, parsePathSetting } from '../spec/extra-config.ts';
+import type { ClusterOptions } from '../spec/options.ts';
 import type { NamedFile } from './backup-archive.ts';
 
 /** Without this file, the backup's Secrets are unreadable. */

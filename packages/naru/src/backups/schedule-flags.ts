@@ -1,7 +1,7 @@
 /** The flags of scheduled backups. Pure. */
 import { resolve } from 'node:path';
 import { UsageError, type FlagTable, type FlagValues } from '@naru/component';
-import type { BackupOptions } from './backup-options.ts';
+import type { BackupOptions } from '../spec/options.ts';
 
 /** File names have a resolution of one second. */
 const INTERVAL_MS_MIN = 1000;

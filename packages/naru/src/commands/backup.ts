@@ -7,17 +7,17 @@ import { isArchive, readArchive } from '../backups/backup-archive.ts';
 import { takeFullBackup } from '../backups/full-backup.ts';
 import { planRestore, type RestorePlan } from '../backups/restore-plan.ts';
 import { rotateBackups } from '../backups/rotate-backups.ts';
-import { resolveOptions, saveOptions } from '../cluster-file.ts';
-import { forgetMachines } from '../control-plane/machine-list.ts';
-import { claimDataDir } from '../data-dir.ts';
-import { NotRunningError, RefusedError } from '../errors.ts';
-import { findCluster, findComposeCluster, refuseCompose } from '../find-cluster.ts';
+import { NotRunningError, RefusedError } from '../base/errors.ts';
+import { commandLine, type CommandContext } from '../base/terminal.ts';
+import { files } from '../spec/data-dir-layout.ts';
+import { describeCluster, flagValue, type ProcessSpec, type Topology } from '../spec/topology.ts';
+import { claimDataDir } from '../state/data-dir.ts';
+import { findCluster, findComposeCluster, refuseCompose } from '../state/find-cluster.ts';
+import { forgetMachines, resolveOptions, saveOptions } from '../state/saved-options.ts';
 import { KEPT, restoreMembers, type MemberPaths } from '../store/restore-members.ts';
 import { takeBackup, withTemporaryFile } from '../store/take-backup.ts';
 import { lockStopped } from '../supervisor/data-dir-lock.ts';
-import { describeCluster, files, flagValue, type ProcessSpec, type Topology } from '../topology.ts';
-import { dataDirFlag, splitArguments, type Command, type CommandContext } from './command.ts';
-import { commandLine } from './supervise.ts';
+import { dataDirFlag, splitArguments, type Command } from './command.ts';
 
 export const disableAuthFlag = {
   'disable-auth': {

@@ -1,24 +1,6 @@
 import { resolve } from 'node:path';
-import type { Readable, Writable } from 'node:stream';
 import { parseFlags, UsageError, type FlagTable } from '@naru/component';
-
-/** The process state that is passed to a command. Only the entry point reads argv and the environment, and handles signals. */
-export interface CommandContext {
-  /** Arguments after the command's name. */
-  readonly argv: readonly string[];
-  /** Aborts on the first SIGINT or SIGTERM. */
-  readonly signal: AbortSignal;
-  /** Aborts on the second SIGINT or SIGTERM, for commands that set `stopsPods`. */
-  readonly secondSignal?: AbortSignal;
-  readonly env: NodeJS.ProcessEnv;
-  readonly cwd: string;
-  readonly stdin: Readable;
-  /** For binary output; lines go through `print`. */
-  readonly stdout: Writable & { readonly isTTY?: boolean };
-  readonly print: (line: string) => void;
-  /** Writes a line to stderr, so that it stays out of output that other programs parse. */
-  readonly remark: (line: string) => void;
-}
+import type { CommandContext } from '../base/terminal.ts';
 
 /** A subcommand of `naru`. `run` resolves with the exit status. */
 export interface Command {
@@ -67,15 +49,4 @@ export function parseWords(
   const { words, flags } = splitArguments(context.argv);
   if (words.length !== wordCount) throw new UsageError(`usage: ${usage}`);
   return { dataDir: resolve(context.cwd, parseFlags(dataDirFlag, flags)['data-dir']), words };
-}
-
-/** Formats rows as left-aligned columns, two spaces apart. */
-export function formatTable(rows: readonly (readonly string[])[]): string[] {
-  const widths = (rows[0] ?? []).map((_, column) => Math.max(...rows.map((row) => (row[column] ?? '').length)));
-  return rows.map((row) =>
-    row
-      .map((cell, column) => cell.padEnd(widths[column] ?? 0))
-      .join('  ')
-      .trimEnd(),
-  );
 }

@@ -1,8 +1,8 @@
 import { readFile } from 'node:fs/promises';
-import { DASHBOARD_FILE } from '../compose/service-files.ts';
-import { dashboardLine } from '../dashboard/host-dashboard.ts';
-import { NotRunningError } from '../errors.ts';
-import { findComposeCluster } from '../find-cluster.ts';
+import { DASHBOARD_FILE } from '../backends/compose/service-files.ts';
+import { NotRunningError } from '../base/errors.ts';
+import { dashboardLine } from '../daemon/dashboard/host-dashboard.ts';
+import { findComposeCluster } from '../state/find-cluster.ts';
 import { ControlClient } from '../supervisor/control-client.ts';
 import { dataDirFlag, parseWords, type Command } from './command.ts';
 

@@ -1,10 +1,11 @@
 import { parseFlags, type FlagTable } from '@naru/component';
 import { allowPortCommand, lowestBindablePort } from '@naru/node';
-import { missingForDocker } from '../docker/requirements.ts';
-import { invocation } from '../installation.ts';
-import { missingForEgress, missingRequirements, NOT_LINUX } from '../machine/requirements.ts';
-import { missingForLimits } from '../rootless/rootless-options.ts';
-import type { Command, CommandContext } from './command.ts';
+import { missingForDocker } from '../backends/docker/requirements.ts';
+import { invocation } from '../base/installation.ts';
+import type { CommandContext } from '../base/terminal.ts';
+import { missingForEgress, missingRequirements, NOT_LINUX } from '../host/requirements.ts';
+import { missingForLimits } from '../host/rootless/rootless-options.ts';
+import type { Command } from './command.ts';
 import { DNS_PORT } from './runtime-notice.ts';
 
 const runtimes = ['process', 'hollow', 'containerd', 'docker'] as const;

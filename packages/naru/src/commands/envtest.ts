@@ -1,11 +1,12 @@
 import { delimiter, join, resolve } from 'node:path';
 import { parseFlags, UsageError, type FlagTable } from '@naru/component';
-import { isLauncherDir, writeLaunchers } from '../envtest/launchers.ts';
-import { RefusedError } from '../errors.ts';
-import { compileCache, userCache } from '../user-cache.ts';
-import { findProgram } from '../machine/requirements.ts';
-import { componentCommand, componentEnvironment } from '../supervisor/component-command.ts';
-import type { Command, CommandContext } from './command.ts';
+import { RefusedError } from '../base/errors.ts';
+import { findProgram } from '../base/programs.ts';
+import type { CommandContext } from '../base/terminal.ts';
+import { compileCache, userCache } from '../base/user-cache.ts';
+import { isLauncherDir, writeLaunchers } from '../host/envtest-launchers.ts';
+import { componentCommand, componentEnvironment } from '../process/component-command.ts';
+import type { Command } from './command.ts';
 
 const envtestFlags = {
   controllers: {

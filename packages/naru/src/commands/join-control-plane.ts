@@ -2,21 +2,21 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { UsageError, type FlagTable } from '@naru/component';
-import { resolveOptions } from '../cluster-file.ts';
-import { awaitMembership } from '../control-plane/await-membership.ts';
-import { checkHostRuntime, chooseHostRuntime } from '../host-runtime/host-runtime-flags.ts';
-import { runFolderOf } from '../joining/joined-node.ts';
-import { awaitServer } from '../joining/server-outage.ts';
-import { addressOf, sourceAddressFor } from '../joining/source-address.ts';
-import { requireContainers } from '../machine/container-runtimes.ts';
-import { refuseOtherOwner } from '../machine/machine-claim.ts';
-import { parseRegistryFlags } from '../registries/registry-flags.ts';
-import { files } from '../topology.ts';
-import type { CommandContext } from './command.ts';
-import { checkServer, chosen, joinFlags, nodeNameOf, type JoinFlags } from './join-flags.ts';
-import { commandLine } from './supervise.ts';
-import { upCommand } from './up.ts';
+import { commandLine, type CommandContext } from '../base/terminal.ts';
+import { requireContainers } from '../host/containerd/container-runtimes.ts';
+import { refuseOtherOwner } from '../host/machine-claim.ts';
+import { parseRegistryFlags } from '../host/registries/registry-flags.ts';
+import { checkHostRuntime, chooseHostRuntime } from '../host/remote-runtime/host-runtime-flags.ts';
+import { joinControlPlane } from '../membership/control-plane/join-control-plane.ts';
+import { awaitMembership } from '../membership/control-plane/survival.ts';
+import { awaitServer } from '../membership/joining/server-outage.ts';
+import { addressOf, sourceAddressFor } from '../membership/joining/source-address.ts';
+import { files } from '../spec/data-dir-layout.ts';
+import { runFolderOf } from '../spec/joined-node.ts';
+import { resolveOptions } from '../state/saved-options.ts';
 import { lockStopped } from '../supervisor/data-dir-lock.ts';
+import { checkServer, chosen, joinFlags, nodeNameOf, type JoinFlags } from './join-flags.ts';
+import { upCommand } from './up.ts';
 
 /** The flags that also apply to a machine that has already joined. */
 const startFlags: readonly string[] = ['data-dir', 'detach', 'timeout', 'adopt', 'control-plane'];
@@ -33,8 +33,6 @@ async function firstJoin(dataDir: string, server: string, values: JoinFlags, con
   if (choice === undefined) requireContainers(context.env, '`naru join`');
   refuseOtherOwner({ runFolder: runFolderOf(name), dataDir });
   await awaitServer(server, values.timeout, context);
-  // Loaded lazily, because it needs the X.509 library.
-  const { joinControlPlane } = await import('../control-plane/join-control-plane.ts');
   await joinControlPlane({
     dataDir,
     server,

@@ -2,11 +2,11 @@
 import { isIPv4 } from 'node:net';
 import { hostname } from 'node:os';
 import { parseFlags, UsageError, type FlagTable, type FlagValues } from '@naru/component';
-import { extraConfigFlag, givenExtraConfig } from '../extra-config.ts';
-import { hostRuntimeFlags } from '../host-runtime/host-runtime-flags.ts';
-import { registryFlags } from '../registries/registry-flags.ts';
+import { adoptFlag } from '../daemon/supervise.ts';
+import { registryFlags } from '../host/registries/registry-flags.ts';
+import { hostRuntimeFlags } from '../host/remote-runtime/host-runtime-flags.ts';
+import { extraConfigFlag, givenExtraConfig } from '../spec/extra-config.ts';
 import { dataDirFlag } from './command.ts';
-import { adoptFlag } from './supervise.ts';
 
 export const joinFlags = {
   ...dataDirFlag,

@@ -1,20 +1,21 @@
 import { resolve } from 'node:path';
 import { messageOf, parseFlags, UsageError } from '@naru/component';
-import { nodeNames } from '../compose/compose-cluster.ts';
-import { listImageSockets, sendImages, SOCKET_DIR, type ImportImages } from '../compose/image-socket.ts';
-import { imageSource } from '../docker/image-source.ts';
-import { RefusedError } from '../errors.ts';
-import { findCluster } from '../find-cluster.ts';
-import { importerOf } from '../host-runtime/node-resources.ts';
-import { runFolderOf } from '../joining/joined-node.ts';
-import { readJoinOptions } from '../joining/node-file.ts';
-import { importImages } from '../machine/container-runtimes.ts';
-import { ImageArchive, type ArchivedImage } from '../machine/image-archive.ts';
-import { refuseOtherOwner } from '../machine/machine-claim.ts';
-import { imageArchitecture } from '../machine/built-in-images.ts';
-import { clusterRoot } from '../rootless/namespace-processes.ts';
-import { nodeName } from '../topology.ts';
-import { dataDirFlag, splitArguments, type Command, type CommandContext } from './command.ts';
+import { listImageSockets, sendImages, SOCKET_DIR, type ImportImages } from '../backends/compose/image-socket.ts';
+import { imageSource } from '../backends/docker/image-source.ts';
+import { RefusedError } from '../base/errors.ts';
+import type { CommandContext } from '../base/terminal.ts';
+import { importImages } from '../host/containerd/container-runtimes.ts';
+import { imageArchitecture } from '../host/images/built-in-images.ts';
+import { ImageArchive, type ArchivedImage } from '../host/images/image-archive.ts';
+import { refuseOtherOwner } from '../host/machine-claim.ts';
+import { importerOf } from '../host/remote-runtime/node-resources.ts';
+import { clusterRoot } from '../host/rootless/namespace-processes.ts';
+import { nodeNames } from '../spec/compose-cluster.ts';
+import { runFolderOf } from '../spec/joined-node.ts';
+import { nodeName } from '../spec/topology.ts';
+import { findCluster } from '../state/find-cluster.ts';
+import { readJoinOptions } from '../state/saved-options.ts';
+import { dataDirFlag, splitArguments, type Command } from './command.ts';
 
 interface Target {
   readonly name: string;

@@ -2,9 +2,10 @@ import { open, stat, type FileHandle } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseFlags, UsageError, type FlagTable } from '@naru/component';
-import { refuseCompose } from '../find-cluster.ts';
-import { files } from '../topology.ts';
-import { dataDirFlag, splitArguments, type Command, type CommandContext } from './command.ts';
+import type { CommandContext } from '../base/terminal.ts';
+import { files } from '../spec/data-dir-layout.ts';
+import { refuseCompose } from '../state/find-cluster.ts';
+import { dataDirFlag, splitArguments, type Command } from './command.ts';
 
 const logsFlags = {
   ...dataDirFlag,

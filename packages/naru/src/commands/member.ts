@@ -2,22 +2,22 @@
 import { resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseFlags, UsageError, type FlagTable } from '@naru/component';
-import { adminClient } from '../control-plane/admin-client.ts';
-import { MachineRegistry } from '../control-plane/machine-registry.ts';
-import { removeMembers } from '../control-plane/remove-members.ts';
-import { replaceRemotely } from '../control-plane/replace-remotely.ts';
-import { NotRunningError, RefusedError } from '../errors.ts';
-import { findCluster, findComposeCluster } from '../find-cluster.ts';
+import { NotRunningError, RefusedError } from '../base/errors.ts';
+import { formatTable, type CommandContext } from '../base/terminal.ts';
+import { adminClient } from '../membership/admin-client.ts';
+import { MachineRegistry } from '../membership/control-plane/machine-registry.ts';
+import { removeMembers } from '../membership/control-plane/remove-members.ts';
+import { replaceRemotely } from '../membership/control-plane/replace-remotely.ts';
+import type { Topology } from '../spec/topology.ts';
+import { findCluster, findComposeCluster } from '../state/find-cluster.ts';
 import { entryOf, findObstacle } from '../store/replacement-plan.ts';
 import type { StoreAdmin, StoreState } from '../store/store-admin.ts';
-import { listNames, type StoreCommands } from '../store/store-advice.ts';
+import { listNames, storeCommands, type StoreCommands } from '../store/store-advice.ts';
 import { StoreRecord } from '../store/store-record.ts';
 import { describeStatus } from '../store/store-status.ts';
 import { ControlClient } from '../supervisor/control-client.ts';
 import { HealthProbe } from '../supervisor/health.ts';
-import type { Topology } from '../topology.ts';
-import { dataDirFlag, formatTable, splitArguments, type Command, type CommandContext } from './command.ts';
-import { storeCommands } from './store-commands.ts';
+import { dataDirFlag, splitArguments, type Command } from './command.ts';
 
 const memberFlags = {
   ...dataDirFlag,

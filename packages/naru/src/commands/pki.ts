@@ -1,6 +1,8 @@
 import { resolve } from 'node:path';
 import { createLogger, parseFlags, type FlagTable } from '@naru/component';
-import { certificateSubjects } from '../pki/certificate-subjects.ts';
+import { earliestExpiry } from '../pki/certificate-expiry.ts';
+import { ensureClusterPki, keepRenewed } from '../pki/cluster-pki.ts';
+import { certificateSubjects } from '../pki/pki-options.ts';
 import { dataDirFlag, validityFlag, type Command } from './command.ts';
 
 const pkiFlags = {
@@ -40,7 +42,6 @@ Clusters started by \`naru up\` or Docker Compose do not need this command.`,
   async run(context) {
     const values = parseFlags(pkiFlags, context.argv);
     const dir = resolve(context.cwd, values['data-dir']);
-    const { ensureClusterPki, keepRenewed } = await import('../pki/cluster-pki.ts');
     const options = {
       dir,
       kubeconfigDir: dir,
@@ -51,7 +52,6 @@ Clusters started by \`naru up\` or Docker Compose do not need this command.`,
       print: context.print,
     };
     await ensureClusterPki(options);
-    const { earliestExpiry } = await import('../pki/certificate-expiry.ts');
     context.print(
       `certificates and kubeconfigs are in ${dir}; earliest certificate expiry: ${await earliestExpiry(dir, dir)}`,
     );

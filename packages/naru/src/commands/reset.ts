@@ -1,22 +1,22 @@
 import { lstat, realpath, rmdir } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import { UsageError } from '@naru/component';
-import { backupSettings, type BackupOptions } from '../backups/backup-options.ts';
 import { listBackups } from '../backups/rotate-backups.ts';
-import { lastGoodOptions } from '../cluster-file.ts';
-import { leaveControlPlane } from '../control-plane/leave-control-plane.ts';
-import { emptyDataDir, readOwnership } from '../data-dir.ts';
-import { describeFailure, RefusedError } from '../errors.ts';
-import { refuseCompose } from '../find-cluster.ts';
-import { removeFromHostRuntime } from '../host-runtime/node-resources.ts';
-import { findClusterProcesses, isInNamespaces } from '../rootless/namespace-processes.ts';
-import { resetInUserNamespace } from '../rootless/rootlesskit.ts';
-import { findUnit } from '../systemd/installed-unit.ts';
-import { dataDirFlag, parseWords, type Command, type CommandContext } from './command.ts';
-import { findInstallation, stopAll, stopUnit } from './control.ts';
-import { commandLine } from './supervise.ts';
+import { describeFailure, RefusedError } from '../base/errors.ts';
+import { shellWord } from '../base/shell.ts';
+import { commandLine, type CommandContext } from '../base/terminal.ts';
+import { removeFromHostRuntime } from '../host/remote-runtime/node-resources.ts';
+import { findClusterProcesses, isInNamespaces } from '../host/rootless/namespace-processes.ts';
+import { resetInUserNamespace } from '../host/rootless/rootlesskit.ts';
+import { findUnit } from '../host/systemd/installed-unit.ts';
+import { leaveControlPlane } from '../membership/control-plane/leave-control-plane.ts';
+import { backupSettings, type BackupOptions } from '../spec/options.ts';
+import { emptyDataDir, readOwnership } from '../state/data-dir.ts';
+import { refuseCompose } from '../state/find-cluster.ts';
+import { lastGoodOptions } from '../state/saved-options.ts';
 import { lockStopped } from '../supervisor/data-dir-lock.ts';
-import { shellWord } from '../shell.ts';
+import { dataDirFlag, parseWords, type Command } from './command.ts';
+import { findInstallation, stopAll, stopUnit } from './control.ts';
 
 const LISTED_MAX = 20;
 

@@ -1,7 +1,7 @@
 import { allowPortCommand } from '@naru/node';
-import { describeHostNode } from '../host-runtime/host-node.ts';
-import { hostRuntimeNotice } from '../host-runtime/host-runtime.ts';
-import type { ClusterOptions } from '../topology.ts';
+import { describeHostNode } from '../spec/host-node.ts';
+import { hostRuntimeNotice } from '../spec/host-runtime.ts';
+import type { ClusterOptions } from '../spec/options.ts';
 
 /** The port of kube-dns, the lowest among the built-in Services. */
 export const DNS_PORT = 53;

@@ -1,8 +1,8 @@
 /** The lines that `naru up` prints when the cluster is ready, whatever its runtime. */
 import { join } from 'node:path';
-import { root } from '../installation.ts';
-import { files } from '../topology.ts';
-import { pathWord } from '../shell.ts';
+import { root } from '../base/installation.ts';
+import { pathWord } from '../base/shell.ts';
+import { files } from '../spec/data-dir-layout.ts';
 
 interface ReadyCluster {
   readonly dataDir: string;

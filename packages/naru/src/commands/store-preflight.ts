@@ -1,15 +1,14 @@
 /** Preflight checks of the store. `naru up` runs them before it starts or changes anything. */
-import { resolveOptions } from '../cluster-file.ts';
-import { RefusedError } from '../errors.ts';
+import { RefusedError } from '../base/errors.ts';
+import type { CommandContext } from '../base/terminal.ts';
+import { describeCluster, type ProcessSpec, type Topology } from '../spec/topology.ts';
+import { resolveOptions } from '../state/saved-options.ts';
 import { checkEtcd } from '../store/etcd-preflight.ts';
 import { hasLog } from '../store/member-launch.ts';
 import { refuseInterruptedRestore } from '../store/restore-members.ts';
-import { describeLostQuorum } from '../store/store-advice.ts';
+import { describeLostQuorum, storeCommands } from '../store/store-advice.ts';
 import { StoreRecord } from '../store/store-record.ts';
 import { quorumOf } from '../store/store-status.ts';
-import { describeCluster, type ProcessSpec, type Topology } from '../topology.ts';
-import type { CommandContext } from './command.ts';
-import { storeCommands } from './store-commands.ts';
 
 const membersOf = ({ processes }: Topology): readonly ProcessSpec[] => processes.filter(({ role }) => role === 'kv');
 

@@ -4,12 +4,12 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { formatIp, formatTime, maskedCidr, parseCidr, parseTime, secrets, secretTypes, type Secret } from '@naru/api';
 import type { RestClient } from '@naru/client';
 import { newKubeconfig, parseFlags, UsageError, type FlagTable, type FlagValues } from '@naru/component';
-import { resolveOptions, saveOptions } from '../cluster-file.ts';
-import { adminClient } from '../control-plane/admin-client.ts';
-import { newCertificateKey } from '../control-plane/invitation.ts';
-import { invitationObjects, openControlPlane } from '../control-plane/open-control-plane.ts';
-import { refuseCompose } from '../find-cluster.ts';
-import { caCertHash } from '../joining/ca-cert-hash.ts';
+import { formatTable, type CommandContext } from '../base/terminal.ts';
+import { addressesOf } from '../host/host-addresses.ts';
+import { openToJoinedHosts } from '../host/network/joined-hosts.ts';
+import { adminClient } from '../membership/admin-client.ts';
+import { newCertificateKey } from '../membership/control-plane/invitation.ts';
+import { invitationObjects, openControlPlane } from '../membership/control-plane/open-control-plane.ts';
 import {
   clusterObjects,
   PROXY_TOKEN,
@@ -18,12 +18,13 @@ import {
   type ClusterSettings,
   type JoinToken,
   type Kept,
-} from '../joining/cluster-objects.ts';
-import { openToJoinedHosts } from '../machine/joined-hosts.ts';
-import { addressesOf } from '../machine/host-addresses.ts';
-import { describeCluster, type Topology } from '../topology.ts';
+} from '../membership/joining/cluster-objects.ts';
+import { caCertHash } from '../membership/joining/discovery.ts';
 import { damagedCredentials, parses, readPem } from '../pki/pem-files.ts';
-import { dataDirFlag, formatTable, splitArguments, type Command, type CommandContext } from './command.ts';
+import { describeCluster, type Topology } from '../spec/topology.ts';
+import { refuseCompose } from '../state/find-cluster.ts';
+import { resolveOptions, saveOptions } from '../state/saved-options.ts';
+import { dataDirFlag, splitArguments, type Command } from './command.ts';
 
 const tokenFlags = {
   ...dataDirFlag,

@@ -2,71 +2,70 @@ import { existsSync } from 'node:fs';
 import { isIPv4 } from 'node:net';
 import { join, resolve } from 'node:path';
 import { createLogger, parseFlags, UsageError, type FlagTable, type FlagValues } from '@naru/component';
-import { lowestBindablePort } from '@naru/node';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
-import { parseScheduleFlags, scheduleFlags } from '../backups/schedule-flags.ts';
+import { lowestBindablePort } from '@naru/node';
 import { scheduleBackups } from '../backups/backup-schedule.ts';
-import { resolveOptions, saveOptions } from '../cluster-file.ts';
-import { compactConflict } from '../compact-options.ts';
-import { checkMachine } from '../control-plane/check-machine.ts';
-import { MachineFollower } from '../control-plane/machine-follower.ts';
-import { dashboardLine, exampleFileFrom, hostDashboard } from '../dashboard/host-dashboard.ts';
-import { supervisedProcesses } from '../dashboard/supervised-processes.ts';
-import { claimDataDir, protectNodeDirs } from '../data-dir.ts';
-import { launcherSettings } from '../docker/launcher-settings.ts';
-import { RefusedError } from '../errors.ts';
-import { extraConfigFlag, givenExtraConfig } from '../extra-config.ts';
-import { refuseCompose } from '../find-cluster.ts';
-import { prepareHostNode, withHostRuntime } from '../host-runtime/cluster-runtime.ts';
-import { chooseHostRuntime, hostRuntimeFlags } from '../host-runtime/host-runtime-flags.ts';
-import { imageClusterCommand, unsupportedSystem } from '../installation.ts';
-import { withCheckedPool } from '../load-balancer-pool.ts';
-import { ContainerMachine } from '../machine/container-machine.ts';
-import { CONTAINER_NODES_MAX } from '../machine/container-network.ts';
-import { requireContainers } from '../machine/container-runtimes.ts';
-import { refuseOtherOwner } from '../machine/machine-claim.ts';
-import { describeFullDisk } from '../machine/disk-space.ts';
-import { networksOf } from '../machine/host-addresses.ts';
-import { missingForEgress } from '../machine/requirements.ts';
-import { describePortConflict, requireAddress } from '../machine/port-conflict.ts';
-import { monitoredControlPlane } from '../monitoring/monitored-machine.ts';
-import { storeMembersOf } from '../observer/cluster-access.ts';
-import { StoreObserver } from '../observer/store-observer.ts';
-import type { StoreView } from '../observer/store-view.ts';
-import { optionChanges } from '../option-changes.ts';
-import { ANY_ADDRESS, portOffsets } from '../placement.ts';
-import { givenRegistryFlag, parseRegistryFlags, registryFlags } from '../registries/registry-flags.ts';
-import { prepareNamespaces } from '../rootless/namespace-setup.ts';
-import { isOutsideNamespaces, withRootless } from '../rootless/rootless-options.ts';
-import { fixedPorts, prepareLauncher, runLaunched, stopNamespaces } from '../rootless/rootlesskit.ts';
-import { etcdFlags, parseEtcdFlags } from '../store/etcd-flags.ts';
-import { describeDegraded, describeFailedQuorum } from '../store/store-advice.ts';
-import { checkComponentFlags, refuseUnreadableData } from '../supervisor/check-config.ts';
-import { componentCommand } from '../supervisor/component-command.ts';
-import type { ReadyServices } from '../supervisor/control-server.ts';
-import { lockDataDir } from '../supervisor/data-dir-lock.ts';
-import { HealthProbe } from '../supervisor/health.ts';
-import type { ClusterStatus, Supervisor } from '../supervisor/supervisor.ts';
-import { isNotifying } from '../systemd/notify.ts';
-import { containerRuntimes, describeCluster, files, type ClusterOptions, type Topology } from '../topology.ts';
-import type * as ClusterPki from '../pki/cluster-pki.ts';
-import { pkiOptions } from '../pki/pki-options.ts';
-import { dataDirFlag, validityFlag, type Command, type CommandContext } from './command.ts';
-import { runtimeNotice } from './runtime-notice.ts';
-import { backgroundLines, exampleCommands } from './start-banner.ts';
-import { checkStore, openStoreRecord } from './store-preflight.ts';
-import { storeCommands } from './store-commands.ts';
+import { parseScheduleFlags, scheduleFlags } from '../backups/schedule-flags.ts';
+import { RefusedError } from '../base/errors.ts';
+import { imageClusterCommand, unsupportedSystem } from '../base/installation.ts';
+import { launcherSettings } from '../base/launcher-settings.ts';
+import { commandLine, withCommands, type CommandContext } from '../base/terminal.ts';
+import { dashboardLine, exampleFileFrom, hostDashboard } from '../daemon/dashboard/host-dashboard.ts';
+import { supervisedProcesses } from '../daemon/dashboard/supervised-processes.ts';
+import { monitoredControlPlane } from '../daemon/monitoring/monitored-machine.ts';
 import {
   adoptFlag,
   keepsLeftovers,
   reportRunning,
-  withCommands,
   supervise,
   superviseInBackground,
-  commandLine,
   type Supervised,
-} from './supervise.ts';
-import { supervisedStore } from './supervised-store.ts';
+} from '../daemon/supervise.ts';
+import { supervisedStore } from '../daemon/supervised-store.ts';
+import { ContainerMachine } from '../host/container-machine.ts';
+import { requireContainers } from '../host/containerd/container-runtimes.ts';
+import { networksOf } from '../host/host-addresses.ts';
+import { refuseOtherOwner } from '../host/machine-claim.ts';
+import { describePortConflict, requireAddress } from '../host/port-conflict.ts';
+import { givenRegistryFlag, parseRegistryFlags, registryFlags } from '../host/registries/registry-flags.ts';
+import { prepareHostNode, withHostRuntime } from '../host/remote-runtime/cluster-runtime.ts';
+import { chooseHostRuntime, hostRuntimeFlags } from '../host/remote-runtime/host-runtime-flags.ts';
+import { missingForEgress } from '../host/requirements.ts';
+import { prepareNamespaces } from '../host/rootless/namespace-setup.ts';
+import { isOutsideNamespaces, withRootless } from '../host/rootless/rootless-options.ts';
+import { fixedPorts, prepareLauncher, runLaunched, stopNamespaces } from '../host/rootless/rootlesskit.ts';
+import { isNotifying } from '../host/systemd/notify.ts';
+import { checkMachine } from '../membership/control-plane/check-machine.ts';
+import { MachineFollower } from '../membership/control-plane/machine-follower.ts';
+import { ensureClusterPki, keepRenewed } from '../pki/cluster-pki.ts';
+import { pkiOptions } from '../pki/pki-options.ts';
+import { componentCommand } from '../process/component-command.ts';
+import { CONTAINER_NODES_MAX } from '../spec/container-network.ts';
+import { files } from '../spec/data-dir-layout.ts';
+import { extraConfigFlag, givenExtraConfig } from '../spec/extra-config.ts';
+import { withCheckedPool } from '../spec/load-balancer-pool.ts';
+import { optionChanges } from '../spec/option-changes.ts';
+import { compactConflict, containerRuntimes, type ClusterOptions } from '../spec/options.ts';
+import { ANY_ADDRESS, portOffsets } from '../spec/placement.ts';
+import { describeCluster, type Topology } from '../spec/topology.ts';
+import { claimDataDir, protectNodeDirs } from '../state/data-dir.ts';
+import { describeFullDisk } from '../state/disk-space.ts';
+import { refuseCompose } from '../state/find-cluster.ts';
+import { resolveOptions, saveOptions } from '../state/saved-options.ts';
+import { storeMembersOf } from '../store/cluster-access.ts';
+import { etcdFlags, parseEtcdFlags } from '../store/etcd-flags.ts';
+import { StoreObserver } from '../store/observer/store-observer.ts';
+import type { StoreView } from '../store/observer/store-view.ts';
+import { describeDegraded, describeFailedQuorum, storeCommands } from '../store/store-advice.ts';
+import { checkComponentFlags, refuseUnreadableData } from '../supervisor/check-config.ts';
+import type { ReadyServices } from '../supervisor/control-server.ts';
+import { lockDataDir } from '../supervisor/data-dir-lock.ts';
+import { HealthProbe } from '../supervisor/health.ts';
+import type { ClusterStatus, Supervisor } from '../supervisor/supervisor.ts';
+import { dataDirFlag, validityFlag, type Command } from './command.ts';
+import { runtimeNotice } from './runtime-notice.ts';
+import { backgroundLines, exampleCommands } from './start-banner.ts';
+import { checkStore, openStoreRecord } from './store-preflight.ts';
 import { printStore } from './watch.ts';
 
 const upFlags = {
@@ -247,20 +246,15 @@ async function observe(
   return { dashboardUrl: dashboard.url, [Symbol.asyncDispose]: async () => await owned.disposeAsync() };
 }
 
-async function superviseHere(
-  topology: Topology,
-  values: UpFlags,
-  context: CommandContext,
-  pki: typeof ClusterPki,
-): Promise<number> {
+async function superviseHere(topology: Topology, values: UpFlags, context: CommandContext): Promise<number> {
   const stop = new AbortController();
   context.signal.addEventListener('abort', () => stop.abort(), { once: true });
   const logger = createLogger({ name: 'naru', level: 'warn' });
   await using follower = new MachineFollower(topology, (line) =>
     context.print(withCommands(line, topology.options.dataDir, context)),
   );
-  follower.subscribe(async (now) => await pki.ensureClusterPki(pkiOptions(now)));
-  const renewal = pki.keepRenewed(() => ({ ...pkiOptions(follower.topology), print: context.print }), {
+  follower.subscribe(async (now) => await ensureClusterPki(pkiOptions(now)));
+  const renewal = keepRenewed(() => ({ ...pkiOptions(follower.topology), print: context.print }), {
     logger,
     signal: stop.signal,
   });
@@ -399,9 +393,7 @@ async function up(context: CommandContext): Promise<number> {
   await checkStore(topology, context);
   await recordClaim();
   if (!existsSync(join(dataDir, files.adminPem))) context.print('generating certificates');
-  // Loaded lazily: the X.509 library is large, and the other commands do not need it.
-  const pki = await import('../pki/cluster-pki.ts');
-  await pki.ensureClusterPki({ ...pkiOptions(topology), print: context.print });
+  await ensureClusterPki({ ...pkiOptions(topology), print: context.print });
   if (values['extra-config'] !== undefined) {
     const runner = { dataDir, command: await componentCommand(context.print), env: context.env };
     const before = saved?.extraConfig ?? [];
@@ -420,7 +412,7 @@ async function up(context: CommandContext): Promise<number> {
   context.print(`starting ${what} (API server: ${topology.server})`);
   return values.detach
     ? await superviseDetached(topology, values, context)
-    : await superviseHere(topology, values, context, pki);
+    : await superviseHere(topology, values, context);
 }
 
 export const upCommand: Command = {

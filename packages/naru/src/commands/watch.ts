@@ -1,14 +1,14 @@
 import { resolve } from 'node:path';
 import { HealthServer, parseFlags, parseHostPort, silentLogger, UsageError, type FlagTable } from '@naru/component';
-import { findCluster, findComposeCluster } from '../find-cluster.ts';
-import type { ClusterEndpoints } from '../observer/cluster-access.ts';
-import { waitUntilReady, type Readiness } from '../observer/readiness.ts';
-import { StoreObserver } from '../observer/store-observer.ts';
-import { StoreReport } from '../observer/store-report.ts';
-import type { StoreView } from '../observer/store-view.ts';
+import type { CommandContext } from '../base/terminal.ts';
+import { waitUntilReady, type Readiness } from '../daemon/readiness.ts';
+import { memberHealthUrl } from '../spec/topology.ts';
+import { findCluster, findComposeCluster } from '../state/find-cluster.ts';
+import type { ClusterEndpoints } from '../store/cluster-access.ts';
+import { StoreObserver } from '../store/observer/store-observer.ts';
+import { StoreReport, type StoreView } from '../store/observer/store-view.ts';
 import { ControlClient } from '../supervisor/control-client.ts';
-import { memberHealthUrl } from '../topology.ts';
-import { dataDirFlag, type Command, type CommandContext } from './command.ts';
+import { dataDirFlag, type Command } from './command.ts';
 
 const watchFlags = {
   ...dataDirFlag,

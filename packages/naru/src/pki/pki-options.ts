@@ -1,7 +1,6 @@
 import { hostname } from 'node:os';
-import { addressesOf } from '../machine/host-addresses.ts';
-import type { Topology } from '../topology.ts';
-import { certificateSubjects, localHosts } from './certificate-subjects.ts';
+import { addressesOf } from '../host/host-addresses.ts';
+import { nodeName, type Topology } from '../spec/topology.ts';
 import type { ClusterPkiOptions } from './cluster-pki.ts';
 
 /** The certificates and kubeconfigs that the processes of `naru up` need on this machine. */
@@ -30,5 +29,27 @@ export function pkiOptions(topology: Topology): ClusterPkiOptions {
     ...(machine === undefined ? {} : { nodes: [{ name: machine.name, number: 1, hosts: [machine.address] }] }),
     machines: machines === undefined ? [] : [machines.self, ...machines.others],
     certificateValidityMs: options.certificateValidityMs,
+  };
+}
+
+export const localHosts = ['localhost', '127.0.0.1', '::1'] as const;
+const serviceNames = [
+  'kubernetes',
+  'kubernetes.default',
+  'kubernetes.default.svc',
+  'kubernetes.default.svc.cluster.local',
+];
+
+/** The names in a cluster's serving certificates. `hosts` are the API server's, in addition to those of its Service. */
+export function certificateSubjects(cluster: {
+  readonly hosts: readonly string[];
+  readonly kv: number;
+  readonly nodeAddresses: readonly string[];
+}): Pick<ClusterPkiOptions, 'apiserverHosts' | 'storeMembers' | 'nodes'> {
+  const members = Array.from({ length: cluster.kv }, (_, i) => `kv-${i + 1}`);
+  return {
+    apiserverHosts: [...cluster.hosts, ...serviceNames],
+    storeMembers: members.map((name) => ({ name, hosts: [...localHosts, name] })),
+    nodes: cluster.nodeAddresses.map((address, i) => ({ name: nodeName(i + 1), number: i + 1, hosts: [address] })),
   };
 }

@@ -5,7 +5,7 @@
 import { createPrivateKey, createPublicKey, generateKeyPair, X509Certificate } from 'node:crypto';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { RefusedError } from '../errors.ts';
+import { RefusedError } from '../base/errors.ts';
 import { CertificateAuthority } from './certificate-authority.ts';
 import { isFromFuture } from './certificate-expiry.ts';
 import { parses, readPem, writePair, writePrivate, writePublic } from './pem-files.ts';

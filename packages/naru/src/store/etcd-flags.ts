@@ -1,7 +1,7 @@
 /** The flags with which `naru up` runs a cluster on an existing etcd. */
 import { resolve } from 'node:path';
 import { UsageError, type FlagTable, type FlagValues } from '@naru/component';
-import type { EtcdOptions } from '../topology.ts';
+import type { EtcdOptions } from '../spec/options.ts';
 
 export const etcdFlags = {
   'etcd-servers': {

@@ -3,8 +3,9 @@ import { createSecureContext } from 'node:tls';
 import { readTlsFiles, UsageError, type TlsMaterial } from '@naru/component';
 import { prefixRangeEnd } from '@naru/etcd';
 import { checkEndpoint, EtcdClient, type EndpointProblem } from '@naru/etcd-client';
-import { RefusedError } from '../errors.ts';
-import { flagValue, type EtcdOptions, type Topology } from '../topology.ts';
+import { RefusedError } from '../base/errors.ts';
+import type { EtcdOptions } from '../spec/options.ts';
+import { flagValue, type Topology } from '../spec/topology.ts';
 
 /** Endpoint problems that can resolve without a configuration change. */
 const transient: readonly EndpointProblem['cause'][] = ['unreachable', 'unavailable', 'learner'];

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { messageOf } from '@naru/component';
 import { request, type Dispatcher } from 'undici';
-import { RefusedError } from '../errors.ts';
+import { RefusedError } from '../base/errors.ts';
 
 /** Longer than a leader election takes. */
 const PROBE_TIMEOUT_MS = 5000;

@@ -1,9 +1,9 @@
 /** Runs kv-raft's offline subcommands, `backup` and `restore`. */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import type { CommandContext } from '../commands/command.ts';
-import { RefusedError } from '../errors.ts';
-import { componentCommand, componentEnvironment } from '../supervisor/component-command.ts';
+import { RefusedError } from '../base/errors.ts';
+import type { CommandContext } from '../base/terminal.ts';
+import { componentCommand, componentEnvironment } from '../process/component-command.ts';
 
 /** 100,000 revisions per second, which is more than any store can write. */
 const REVISIONS_PER_MS = 100;

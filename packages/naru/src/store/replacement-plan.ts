@@ -1,6 +1,6 @@
 /** Decides whether members can be replaced safely, and plans the next step of a replacement. Pure. */
 import type { Member } from '@naru/etcd';
-import type { StoreMember } from '../placement.ts';
+import type { StoreMember } from '../spec/store-members.ts';
 import type { StoreState } from './store-admin.ts';
 import type { Replacement } from './store-record.ts';
 import { quorumOf } from './store-status.ts';
@@ -59,4 +59,21 @@ export function nextStep(
     .toSorted()
     .join(',');
   return current === initialCluster ? { type: 'wait' } : { type: 'start', initialCluster: current };
+}
+
+export interface Voter {
+  readonly name: string;
+  readonly isUp: boolean;
+}
+
+/**
+ * The members whose absence makes a restart of `name` unsafe; empty if it is safe. A store of one or two members loses its quorum
+ * with any restart, so only an avoidable loss counts.
+ */
+export function blockersOfRestart(name: string, voters: readonly Voter[]): readonly string[] {
+  const quorum = quorumOf(voters.length);
+  const others = voters.filter((each) => each.name !== name);
+  if (!voters.some((each) => each.name === name && each.isUp) || others.length < quorum) return [];
+  const down = others.filter(({ isUp }) => !isUp).map((each) => each.name);
+  return others.length - down.length < quorum ? down : [];
 }

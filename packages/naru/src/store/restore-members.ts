@@ -4,10 +4,10 @@ import { rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { syncDirectory, writeDurably } from '@naru/component';
 import { removeTree } from '@naru/node';
-import type { CommandContext } from '../commands/command.ts';
-import { RefusedError } from '../errors.ts';
-import type { Placement } from '../placement.ts';
-import { flagValue, type ProcessSpec, type Topology } from '../topology.ts';
+import { RefusedError } from '../base/errors.ts';
+import type { CommandContext } from '../base/terminal.ts';
+import type { Placement } from '../spec/placement.ts';
+import { flagValue, type ProcessSpec, type Topology } from '../spec/topology.ts';
 import { bumpFlags, runOffline } from './offline-command.ts';
 import { recordRestored } from './store-record.ts';
 

@@ -1,4 +1,6 @@
 /** User-facing messages, with repair commands, for a degraded or failed store. Pure. */
+import { commandLine, type CommandContext } from '../base/terminal.ts';
+import type { Topology } from '../spec/topology.ts';
 import type { StoreStatus } from './store-status.ts';
 
 /** The repair commands for one kind of cluster (`naru up` or Compose), as the user types them. */
@@ -66,4 +68,15 @@ export function describeCorruption(
   if (names.length === 0) return undefined;
   const remedy = 2 * names.length < total ? commands.replace(names) : 'restore a backup';
   return `the store rejects writes because the CORRUPT alarm is raised for ${listNames(names)}. To clear it:\n  ${remedy}`;
+}
+
+/** The store repair commands to suggest to the user, in their `naru` or Docker Compose form. */
+export function storeCommands({ volume, options }: Topology, context: CommandContext): StoreCommands {
+  if (volume !== undefined) return composeCommands;
+  const local = machineCommands((each) => commandLine(each, options.dataDir, context));
+  const logs = (name: string): string => {
+    const machine = options.machines?.others.find(({ members }) => members.some((each) => each.name === name));
+    return machine === undefined ? local.logs(name) : `naru logs ${name}, on ${machine.name} (${machine.address})`;
+  };
+  return { ...local, logs };
 }

@@ -11,7 +11,7 @@ import { existsSync } from 'node:fs';
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { writeDurably } from '@naru/component';
-import type { Placement } from '../placement.ts';
+import type { Placement } from '../spec/placement.ts';
 
 export interface Replacement {
   /** The request time, formatted for use in file names. It identifies the replacement. */

@@ -7,10 +7,10 @@ import { pipeline } from 'node:stream/promises';
 import { syncDirectory } from '@naru/component';
 import { removeTree } from '@naru/node';
 import { Agent } from 'undici';
-import type { CommandContext } from '../commands/command.ts';
-import { NotRunningError, RefusedError } from '../errors.ts';
-import { watchCredentials, storeMembersOf } from '../observer/cluster-access.ts';
-import type { Topology } from '../topology.ts';
+import { NotRunningError, RefusedError } from '../base/errors.ts';
+import type { CommandContext } from '../base/terminal.ts';
+import type { Topology } from '../spec/topology.ts';
+import { storeMembersOf, watchCredentials } from './cluster-access.ts';
 import { openSnapshot, rankMembers, type CheckSize, type LiveMember } from './live-snapshot.ts';
 import { bumpFlags, runOffline } from './offline-command.ts';
 

@@ -1,7 +1,7 @@
 import { existsSync, statSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { Client, type Dispatcher } from 'undici';
-import { NotRunningError, RefusedError } from '../errors.ts';
+import { NotRunningError, RefusedError } from '../base/errors.ts';
 import type { ControlAction, StopMessage } from './control-server.ts';
 import { controlSocketAddress, controlSocketPath, earlierSocketPath } from './control-socket.ts';
 import type { Successor } from './handover.ts';

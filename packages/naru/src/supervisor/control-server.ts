@@ -4,7 +4,7 @@ import { finished } from 'node:stream/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import { withoutSchemas } from '@naru/component';
 import { fastify, type FastifyInstance } from 'fastify';
-import { RefusedError } from '../errors.ts';
+import { RefusedError } from '../base/errors.ts';
 import { controlSocketAddress, controlSocketPath } from './control-socket.ts';
 import { checkSuccessor, execSuccessor, isSuccessor, waitForCommands } from './handover.ts';
 import { UnknownProcessError, type ClusterStatus, type Supervisor } from './supervisor.ts';

@@ -3,7 +3,7 @@ import { mkdir, readdir, readFile, rmdir, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { DirectoryInUseError, lockDirectory } from '@naru/component';
-import { RefusedError } from '../errors.ts';
+import { RefusedError } from '../base/errors.ts';
 import { ControlClient } from './control-client.ts';
 
 /** How long another command may hold the lock without answering, as a supervisor does while it sets up the host. */

@@ -1,7 +1,7 @@
 /** Explains why processes are not ready, beginning with those that wait for no other. Pure. */
+import { shellWord } from '../base/shell.ts';
+import type { ProcessStatus } from '../process/managed-process.ts';
 import { quorumOf } from '../store/store-status.ts';
-import { shellWord } from '../shell.ts';
-import type { ProcessStatus } from './managed-process.ts';
 
 /** What the supervisor knows about a process that is not ready. */
 export interface Finding {

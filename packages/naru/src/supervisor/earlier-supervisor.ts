@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
-import { killAndWait, processStartTime } from './process-table.ts';
+import { killAndWait, processStartTime } from '../process/process-table.ts';
 
 /**
  * The systemd service that runs this supervisor as its main program, directly or through a wrapper such as npx. systemd would kill

@@ -3,10 +3,10 @@ import { execFile } from 'node:child_process';
 import { readdir } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { RefusedError } from '../errors.ts';
-import { COMPACT } from './compact-process.ts';
-import { adoptedHandle, STOP_GRACE_MS, terminate } from './process-handle.ts';
-import { findLeftovers, isChildOf, zombieStatus } from './process-table.ts';
+import { RefusedError } from '../base/errors.ts';
+import { COMPACT } from '../process/compact-process.ts';
+import { adoptedHandle, STOP_GRACE_MS, terminate } from '../process/process-handle.ts';
+import { findLeftovers, isChildOf, zombieStatus } from '../process/process-table.ts';
 
 /** The body of `POST /handover`. The new version writes it, and all earlier ones must understand it. */
 export interface Successor {

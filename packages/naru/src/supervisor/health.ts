@@ -2,10 +2,10 @@ import { connect, type NetConnectOpts } from 'node:net';
 import { wellKnownTaints, type Node as NodeObject, type Stored } from '@naru/api';
 import { messageOf, RenewedConnections } from '@naru/component';
 import { Agent, request } from 'undici';
-import { watchCredentials, storeMembersOf, type ClusterEndpoints } from '../observer/cluster-access.ts';
+import type { ProcessSpec } from '../spec/topology.ts';
+import { storeMembersOf, watchCredentials, type ClusterEndpoints } from '../store/cluster-access.ts';
 import { StoreAdmin } from '../store/store-admin.ts';
 import type { StoreStatus } from '../store/store-status.ts';
-import type { ProcessSpec } from '../topology.ts';
 
 const HEALTH_TIMEOUT_MS = 2_000;
 

@@ -1,23 +1,24 @@
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { messageOf, type Logger } from '@naru/component';
-import { RefusedError } from '../errors.ts';
-import { settingName } from '../extra-config.ts';
-import { installedVersion } from '../installation.ts';
-import { releaseReserve, reserveSpace } from '../machine/disk-space.ts';
+import { RefusedError } from '../base/errors.ts';
+import { installedVersion } from '../base/installation.ts';
+import { COMPACT, CompactProcess } from '../process/compact-process.ts';
+import { processCommand, type ComponentCommand } from '../process/component-command.ts';
+import { ManagedProcess, type Prepare, type ProcessStatus } from '../process/managed-process.ts';
+import { NodeCleanup } from '../process/node-cleanup.ts';
+import { adoptedHandle, STOP_GRACE_MS, terminate } from '../process/process-handle.ts';
+import { processStartTime, writeProcessTable, type ProcessRecord } from '../process/process-table.ts';
+import { carriesTraffic, overlapProcess, replaceProcess } from '../process/replace-process.ts';
+import { sharedPortArgs } from '../process/shared-port.ts';
+import { files } from '../spec/data-dir-layout.ts';
+import { settingName } from '../spec/extra-config.ts';
+import type { ProcessSpec } from '../spec/topology.ts';
+import { releaseReserve, reserveSpace } from '../state/disk-space.ts';
+import { boundLog, logFileOf, prepareLogs, SUPERVISOR_LOG } from '../state/log-files.ts';
 import { leaderOf, quorumOf, type StoreStatus } from '../store/store-status.ts';
-import { files, type ProcessSpec } from '../topology.ts';
-import { COMPACT, CompactProcess } from './compact-process.ts';
-import { processCommand, type ComponentCommand } from './component-command.ts';
 import { explain, USAGE_EXIT, type Finding } from './diagnosis.ts';
 import { isListening } from './health.ts';
-import { boundLog, logFileOf, prepareLogs, SUPERVISOR_LOG } from './log-files.ts';
-import { ManagedProcess, type Prepare, type ProcessStatus } from './managed-process.ts';
-import { NodeCleanup } from './node-cleanup.ts';
-import { adoptedHandle, STOP_GRACE_MS, terminate } from './process-handle.ts';
-import { processStartTime, writeProcessTable, type ProcessRecord } from './process-table.ts';
-import { carriesTraffic, overlapProcess, replaceProcess } from './replace-process.ts';
-import { sharedPortArgs } from './shared-port.ts';
 
 /** The health checks that the supervisor runs. */
 export interface Probe {

@@ -1,8 +1,8 @@
 /** Isolated, because it examines all children of this process. */
 import { spawn } from 'node:child_process';
 import t from 'tap';
+import { processStartTime } from '../../src/process/process-table.ts';
 import { waitForCommands } from '../../src/supervisor/handover.ts';
-import { processStartTime } from '../../src/supervisor/process-table.ts';
 
 await t.test('a handover waits for a command that the supervisor runs', async (t) => {
   const { pid = 0 } = spawn('sleep', ['0.3']);

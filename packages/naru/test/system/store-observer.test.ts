@@ -4,8 +4,8 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import t from 'tap';
 import { eventually } from '@naru/testkit';
-import { StoreObserver } from '../../src/observer/store-observer.ts';
 import { ensureClusterPki } from '../../src/pki/cluster-pki.ts';
+import { StoreObserver } from '../../src/store/observer/store-observer.ts';
 
 const ANSWER_MS = 200;
 

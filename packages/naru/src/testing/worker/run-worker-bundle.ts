@@ -1,7 +1,7 @@
 import { subscribe } from 'node:diagnostics_channel';
 import { isAbsolute } from 'node:path';
 import { compileBundle, type CodeCacheOptions } from '@naru/component/code-cache';
-import { compileCache } from '../../user-cache.ts';
+import { compileCache } from '../../base/user-cache.ts';
 import { STARTED_CHANNEL } from './started-channel.ts';
 
 function cacheOptions(): CodeCacheOptions | undefined {

@@ -1,0 +1,82 @@
+/** Runs a Compose service that consists of one component. */
+import { spawn } from 'node:child_process';
+import { randomInt } from 'node:crypto';
+import { LOOPBACK } from '@naru/embedded/cluster-defaults';
+import type { CommandContext } from '../../base/terminal.ts';
+import { componentCommand, componentEnvironment } from '../../process/component-command.ts';
+import { KV_METRICS_PORT } from '../../spec/compose-cluster.ts';
+import { overrideFlags, type ProcessSpec, type Topology } from '../../spec/topology.ts';
+import { prepareMember } from '../../store/member-launch.ts';
+import { refuseInterruptedRestore } from '../../store/restore-members.ts';
+import { StoreRecord } from '../../store/store-record.ts';
+import { runKubelet } from './kubelet-service.ts';
+import { declareHealthCheck, waitForFiles } from './service-files.ts';
+
+/** These roles connect to pods, so their containers also run a kube-proxy, as a control-plane node does. */
+const withProxy: readonly ProcessSpec['role'][] = ['apiserver', 'ingress'];
+
+/** The kube-proxy that runs in the container of this process, if any. */
+export function proxyBeside({ processes }: Topology, { role }: ProcessSpec): ProcessSpec | undefined {
+  const proxy = withProxy.includes(role) ? processes.find(({ name }) => name === 'kube-proxy') : undefined;
+  if (proxy === undefined || role !== 'ingress') return proxy;
+  // A NodePort on the ingress's address would lend its NetworkPolicy identity to any client.
+  return { ...proxy, args: overrideFlags(proxy.args, [`--nodeport-addresses=${LOOPBACK}/32`]) };
+}
+
+/** Declares the container's health check. @returns the extra component flags that the check needs */
+async function prepareHealthCheck({ apiserverPort }: Topology, spec: ProcessSpec): Promise<readonly string[]> {
+  if (spec.role !== 'apiserver') {
+    await declareHealthCheck(spec.role === 'kv' ? `http://${LOOPBACK}:${KV_METRICS_PORT}/health` : spec.healthUrl);
+    return [];
+  }
+  // Replicas may share a network namespace and a port, so each also binds a loopback address of its own for the check. The check
+  // uses plain HTTP, to which the TLS port responds with 400.
+  const own = `127.30.${randomInt(256)}.${randomInt(1, 255)}`;
+  await declareHealthCheck(`http://${own}:${apiserverPort}/`, 400);
+  return [`--bind-address=${own}`];
+}
+
+/** Waits until a store member may start. @returns its arguments, or undefined if the signal aborted first */
+async function memberArgs(
+  topology: Topology,
+  spec: ProcessSpec,
+  context: CommandContext,
+): Promise<readonly string[] | undefined> {
+  refuseInterruptedRestore(topology);
+  const { signal } = context;
+  const onWait = (): void => context.print(`${spec.name} has no data, but the cluster exists; waiting to be replaced`);
+  try {
+    return await prepareMember(spec, new StoreRecord(topology), {
+      signal,
+      onWait,
+    });
+  } catch (error) {
+    if (signal.aborted) return undefined;
+    throw error;
+  }
+}
+
+/**
+ * Waits for the files from the `pki` service, then execs the component. A kubelet runs as a child process instead. `context.argv`
+ * holds additional flags.
+ */
+export async function runComponent(topology: Topology, spec: ProcessSpec, context: CommandContext): Promise<number> {
+  const proxy = proxyBeside(topology, spec);
+  const values = [...spec.args, ...(proxy?.args ?? [])].map((each) => each.slice(each.indexOf('=') + 1));
+  const needed = values.filter((each) => each.startsWith(`${topology.pki}/`));
+  const healthFlags = await prepareHealthCheck(topology, spec);
+  if (!(await waitForFiles(needed, context))) return 0;
+  const given = [...spec.args, ...healthFlags, ...context.argv];
+  const args = spec.role === 'kv' ? await memberArgs(topology, { ...spec, args: given }, context) : given;
+  if (args === undefined) return 0;
+  const command = await componentCommand(context.print);
+  if (spec.role === 'kubelet') return await runKubelet({ ...spec, args }, command, context);
+  const env = componentEnvironment(context.env);
+  if (proxy !== undefined) {
+    const loop = ['-c', 'while :; do "$@"; sleep 1; done', 'sh'];
+    spawn('sh', [...loop, ...command(proxy.package), ...proxy.args, '--log-level=warn'], { env, stdio: 'inherit' });
+  }
+  const argv = [...command(spec.package), ...args];
+  if (process.execve === undefined) throw new Error('Compose services require Linux');
+  return process.execve(process.execPath, argv, env);
+}

@@ -1,0 +1,122 @@
+/** The Compose service `naru`, which forwards the published ports and reports the cluster's state. */
+import { rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { cachedLookup } from '@naru/component';
+import { LOOPBACK } from '@naru/embedded/cluster-defaults';
+import { TcpBalancer } from '../../base/tcp-balancer.ts';
+import type { CommandContext } from '../../base/terminal.ts';
+import { followCluster } from '../../commands/watch.ts';
+import { dashboardLine, EXAMPLE_FILE, hostDashboard } from '../../daemon/dashboard/host-dashboard.ts';
+import { nodeNames, publishedNodePorts } from '../../spec/compose-cluster.ts';
+import { files } from '../../spec/data-dir-layout.ts';
+import { ANY_ADDRESS, portOffsets } from '../../spec/placement.ts';
+import type { ProcessSpec, Topology } from '../../spec/topology.ts';
+import type { StoreObserver } from '../../store/observer/store-observer.ts';
+import { composeCommands, describeDegraded } from '../../store/store-advice.ts';
+import { StoreKeeper } from '../../store/store-keeper.ts';
+import { StoreRecord } from '../../store/store-record.ts';
+import { HealthProbe } from '../../supervisor/health.ts';
+import { proxyBeside } from './component-service.ts';
+import { composeProcesses } from './compose-processes.ts';
+import { DASHBOARD_FILE, declareHealthCheck, waitForFiles } from './service-files.ts';
+
+const HEALTH_ADDRESS = `${LOOPBACK}:10240`;
+
+/**
+ * The published ports and their backend services. Empty with process nodes, whose services share this container's network
+ * namespace.
+ */
+export function forwardedPorts({
+  options,
+  apiserverPort,
+}: Topology): readonly { readonly port: number; readonly hosts: readonly string[] }[] {
+  if (options.runtime === 'process') return [];
+  const { first, last } = publishedNodePorts;
+  const proxies = ['kube-proxy', ...nodeNames];
+  return [
+    { port: apiserverPort, hosts: ['apiserver'] },
+    { port: options.portBase + portOffsets.ingressHttp, hosts: ['ingress'] },
+    { port: options.portBase + portOffsets.ingressHttps, hosts: ['ingress'] },
+    ...Array.from({ length: last - first + 1 }, (_, i) => ({ port: first + i, hosts: proxies })),
+  ];
+}
+
+/** The services' processes, including the kube-proxy sidecars. */
+function allProcesses(topology: Topology): readonly ProcessSpec[] {
+  return topology.processes.flatMap((spec) => {
+    const proxy = proxyBeside(topology, spec);
+    if (proxy === undefined) return [spec];
+    const url = new URL('/readyz', proxy.healthUrl);
+    url.hostname = spec.name;
+    return [spec, { ...proxy, name: spec.name, healthUrl: url.href }];
+  });
+}
+
+function banner({ apiserverPort, publishedIngressPorts }: Topology, env: NodeJS.ProcessEnv): string {
+  const api = env['NARU_API_PORT'] ?? apiserverPort;
+  return `
+The cluster is ready. In another terminal:
+
+  docker compose cp naru:/naru/admin.pem .
+  curl --cacert admin.pem --cert admin.pem https://127.0.0.1:${api}/api/v1/nodes
+
+  docker compose cp naru:/naru/admin.kubeconfig .
+  kubectl --kubeconfig admin.kubeconfig apply -f examples/hello.yaml -f examples/ingress.yaml
+  curl -H 'host: hello.example' http://127.0.0.1:${publishedIngressPorts?.http}/
+
+  docker compose kill "$(docker compose exec -T naru naru leader)"     # kill the leader, and watch the failover here`;
+}
+
+/** The engine publishes a port from the container's own address, so the dashboard cannot listen on the container's loopback. */
+async function serveDashboard(
+  topology: Topology,
+  { observer, probe }: { readonly observer: StoreObserver; readonly probe: HealthProbe },
+  { env, print }: CommandContext,
+): Promise<AsyncDisposable> {
+  const { portBase } = topology.options;
+  const port = portBase + portOffsets.dashboard;
+  const dashboard = await hostDashboard(topology, {
+    observer,
+    processes: composeProcesses(topology, probe),
+    listen: { host: ANY_ADDRESS, port },
+    publishedPort: Number(env['NARU_DASHBOARD_PORT'] ?? port),
+    ingressPort: topology.publishedIngressPorts?.http ?? portBase + portOffsets.ingressHttp,
+    exampleFile: EXAMPLE_FILE,
+  });
+  await writeFile(DASHBOARD_FILE, dashboard.url, { mode: 0o600 });
+  print(dashboardLine(dashboard.url));
+  return dashboard;
+}
+
+export async function runFront(topology: Topology, context: CommandContext): Promise<number> {
+  await declareHealthCheck(`http://${HEALTH_ADDRESS}/readyz`);
+  // A restarted container still has the URL of its last run.
+  await rm(DASHBOARD_FILE, { force: true });
+  await using balancers = new AsyncDisposableStack();
+  const lookup = cachedLookup();
+  for (const { port, hosts } of forwardedPorts(topology))
+    await balancers.use(new TcpBalancer({ listen: { host: ANY_ADDRESS, port }, hosts, port, lookup })).start();
+  // admin.pem is the last file that the `pki` service writes. A volume of an earlier release has it, but no dashboard identity yet.
+  const needed = [files.adminPem, files.dashboardKubeconfig].map((each) => join(topology.pki, each));
+  if (!(await waitForFiles(needed, context))) return 0;
+  await using probe = await HealthProbe.open(topology);
+  const { members } = topology;
+  await using keeper = new StoreKeeper({
+    members,
+    record: new StoreRecord(topology),
+    admin: probe.store,
+    commands: composeCommands,
+    print: context.print,
+    // A removed member exits by itself, and the container engine restarts it.
+    restart: async () => await Promise.resolve(),
+  });
+  keeper.start();
+  const onDegraded = (down: readonly string[]): void =>
+    context.print(describeDegraded(down, members.length, composeCommands));
+  return await followCluster(topology, context, {
+    waitFor: { processes: allProcesses(topology), nodes: nodeNames.length, onDegraded },
+    healthAddress: HEALTH_ADDRESS,
+    whenReady: banner(topology, context.env),
+    onObserver: async (observer) => await serveDashboard(topology, { observer, probe }, context),
+  });
+}

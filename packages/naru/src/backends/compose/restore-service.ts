@@ -1,0 +1,71 @@
+/** The Compose services `backup` and `restore`, which mount the volumes of all store members. */
+import { createWriteStream } from 'node:fs';
+import { join } from 'node:path';
+import { pipeline } from 'node:stream/promises';
+import { parseFlags, UsageError } from '@naru/component';
+import { isArchive, readArchive, type Configuration } from '../../backups/backup-archive.ts';
+import { differingKeys, installKeys, otherClusterError, readKeys } from '../../backups/cluster-keys.ts';
+import { takeFullBackup } from '../../backups/full-backup.ts';
+import { RefusedError } from '../../base/errors.ts';
+import type { CommandContext } from '../../base/terminal.ts';
+import { disableAuthFlag, formatFlags, parseFormat, refuseTerminal } from '../../commands/backup.ts';
+import type { Topology } from '../../spec/topology.ts';
+import { KEPT, restoreMembers, type MemberPaths } from '../../store/restore-members.ts';
+import { takeBackup, withTemporaryFile } from '../../store/take-backup.ts';
+import { acceptsConnections } from '../../supervisor/health.ts';
+
+const volumeOf = ({ name }: { readonly name: string }): string => join('/members', name);
+
+function pathsOf(member: { readonly name: string }): MemberPaths {
+  const staging = join(volumeOf(member), 'restoring');
+  return { current: join(volumeOf(member), 'member'), staging, staged: join(staging, 'member') };
+}
+
+/** Writes a backup of the running or stopped cluster to stdout. */
+export async function runBackup(topology: Topology, context: CommandContext): Promise<number> {
+  const values = parseFlags(formatFlags, context.argv);
+  const forEtcd = parseFormat(values);
+  refuseTerminal(context);
+  const stopped = { dataDirs: topology.members.map(volumeOf) };
+  await (values.full ? takeFullBackup : takeBackup)({ topology, file: undefined, stopped, forEtcd }, context);
+  return 0;
+}
+
+/** @throws RefusedError if the volume has another cluster's keys */
+async function checkKeys({ pki }: Topology, { keys }: Configuration): Promise<void> {
+  const differing = differingKeys(await readKeys(pki), keys);
+  if (differing.length > 0)
+    throw otherClusterError(
+      'the volume pki',
+      differing,
+      'To replace this cluster, run `docker compose down --volumes` and `docker compose run --rm preflight` first.',
+    );
+}
+
+/** Restores the backup on stdin. */
+export async function runRestore(topology: Topology, context: CommandContext): Promise<number> {
+  const hasFile = context.argv[0]?.startsWith('-') === false;
+  if (hasFile || (context.stdin as { readonly isTTY?: boolean }).isTTY === true)
+    throw new UsageError('usage: docker compose run --rm -T restore [--disable-auth] < FILE');
+  const flags = [`--disable-auth=${parseFlags(disableAuthFlag, context.argv)['disable-auth']}`];
+  for (const { name, clientUrl } of topology.members)
+    if (await acceptsConnections({ host: name, port: Number(new URL(clientUrl).port) }))
+      throw new RefusedError(`${name} is running; stop the cluster with \`docker compose down\` first`);
+  await withTemporaryFile(context, async (snapshot) => {
+    const input = `${snapshot}.input`;
+    await pipeline(context.stdin, createWriteStream(input, { mode: 0o600 }));
+    if (!(await isArchive(input))) return await restoreMembers({ file: input, topology, pathsOf, flags }, context);
+    const backup = await readArchive(input, snapshot);
+    await checkKeys(topology, backup);
+    const finish = async (): Promise<void> => await installKeys(topology.pki, backup.keys);
+    await restoreMembers({ file: snapshot, topology, pathsOf, flags, finish }, context);
+    if (backup.options !== undefined)
+      context.remark(
+        "warning: the backup's options and the files that they name were not restored; set them with FLAGS",
+      );
+  });
+  context.print(
+    `restored; the previous data is in member.${KEPT} in each member's volume. Start the cluster with \`docker compose up\`.`,
+  );
+  return 0;
+}

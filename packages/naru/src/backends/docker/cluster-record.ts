@@ -1,0 +1,86 @@
+/** The data directory of a cluster in Docker. It holds only docker.json and copies of the admin's credentials. */
+import { randomBytes } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { lstat, readdir, readFile, realpath, rm, rmdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { UsageError, writeDurably } from '@naru/component';
+import { validate } from '@naru/component/configuration';
+import { files } from '../../spec/data-dir-layout.ts';
+import { dockerFileSchema } from '../../state/options-file-schema.ts';
+
+const RECORD_FILE = 'docker.json';
+export const credentialFiles = [files.adminKubeconfig, files.adminPem, files.monitoringPem] as const;
+
+/** The options that the launcher needs. The others are saved in the volume. */
+export interface LaunchOptions {
+  readonly portBase: number;
+  readonly nodePorts: string;
+  readonly egress: boolean;
+  readonly listen?: string;
+}
+
+export interface ClusterRecord {
+  /** The name of the cluster's container, volume and network. */
+  readonly name: string;
+  /** The real path of the data directory at the last start. It tells a copy of the directory from the original. */
+  readonly dataDir: string;
+  /** Set once the cluster has been ready. */
+  readonly options?: LaunchOptions;
+}
+
+export const hasRecord = (dataDir: string): boolean => existsSync(join(dataDir, RECORD_FILE));
+
+/** @throws UsageError if the file is damaged */
+export async function readRecord(dataDir: string): Promise<ClusterRecord> {
+  const source = join(dataDir, RECORD_FILE);
+  const text = await readFile(source, 'utf8').catch((cause: Error) => {
+    throw new UsageError(cause.message, { cause });
+  });
+  try {
+    const record = validate(dockerFileSchema, JSON.parse(text), { source });
+    // `naru reset` deletes the volume of this name.
+    if (!/^naru-[\da-f]{8}$/u.test(record.name)) throw new Error('name: must be naru- and 8 hexadecimal digits');
+    return record;
+  } catch (cause) {
+    throw new UsageError(
+      `${cause instanceof UsageError ? '' : `${source}: `}${(cause as Error).message}\n` +
+        `Correct the file, or replace it with {"name": "NAME", "dataDir": ${JSON.stringify(dataDir)}}; ` +
+        '`docker volume ls --filter label=naru.dev/data-dir` lists the names',
+      { cause },
+    );
+  }
+}
+
+export async function saveRecord(dataDir: string, record: ClusterRecord): Promise<void> {
+  await writeDurably(join(dataDir, RECORD_FILE), `${JSON.stringify(record, undefined, 2)}\n`);
+}
+
+/** A record for a new cluster; it is not saved yet. @throws UsageError if the directory is in use, or has files in the way */
+export function newRecord(dataDir: string): ClusterRecord {
+  if ([files.cluster, files.joinedNode, files.composeNodes].some((each) => existsSync(join(dataDir, each))))
+    throw new UsageError(
+      `--runtime cannot be changed: ${dataDir} belongs to a cluster with another runtime; choose another --data-dir, or delete the cluster with \`naru reset\``,
+    );
+  const inTheWay = credentialFiles.filter((each) => existsSync(join(dataDir, each)));
+  if (inTheWay.length > 0)
+    throw new UsageError(
+      `--data-dir: naru would overwrite ${inTheWay.join(', ')} in ${dataDir}; move those files, or choose another directory`,
+    );
+  return { name: `naru-${randomBytes(4).toString('hex')}`, dataDir };
+}
+
+/** The directory that `dataDir` is a copy of, if that still refers to the same cluster. A moved directory has none. */
+export async function findOriginal(dataDir: string, record: ClusterRecord): Promise<string | undefined> {
+  const recorded = await readRecord(record.dataDir).catch(() => undefined);
+  if (recorded?.name !== record.name) return undefined;
+  return (await realpath(record.dataDir)) === (await realpath(dataDir)) ? undefined : record.dataDir;
+}
+
+/** Deletes naru's files, and then the directory unless it is a link, the working directory or not empty. @returns the result, in words */
+export async function removeRecord(dataDir: string, cwd: string): Promise<string> {
+  for (const name of [...credentialFiles, RECORD_FILE]) await rm(join(dataDir, name), { force: true });
+  if ((await readdir(dataDir)).length > 0) return `deleted naru's files in ${dataDir}; kept the others`;
+  const isInUse = (await lstat(dataDir)).isSymbolicLink() || (await realpath(dataDir)) === (await realpath(cwd));
+  if (!isInUse) await rmdir(dataDir).catch(() => undefined);
+  return existsSync(dataDir) ? `deleted everything in ${dataDir}; kept the empty directory` : `deleted ${dataDir}`;
+}

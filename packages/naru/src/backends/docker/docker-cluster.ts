@@ -1,0 +1,140 @@
+/** A cluster's container and volume in the user's Docker engine, and the ways to run naru in them. */
+import { createReadStream } from 'node:fs';
+import { hostname } from 'node:os';
+import { join } from 'node:path';
+import type { Readable } from 'node:stream';
+import { writeDurably } from '@naru/component';
+import { NotRunningError, RefusedError } from '../../base/errors.ts';
+import { LAUNCHER_VARIABLE, type LauncherSettings } from '../../base/launcher-settings.ts';
+import { commandLine, type CommandContext } from '../../base/terminal.ts';
+import { exampleFileFrom } from '../../daemon/dashboard/host-dashboard.ts';
+import { addressesOf } from '../../host/host-addresses.ts';
+import { files } from '../../spec/data-dir-layout.ts';
+import { credentialFiles, type ClusterRecord, type LaunchOptions } from './cluster-record.ts';
+import { INNER_DATA_DIR, VOLUME_DIR } from './container-spec.ts';
+import { DockerCli, type DockerProcess } from './docker-cli.ts';
+import { ensureImage } from './image.ts';
+
+export interface ContainerInfo {
+  readonly State: { readonly Running: boolean; readonly ExitCode: number };
+  readonly Config: { readonly Image: string };
+}
+
+/**
+ * `docker exec` does not pass on signals, and its process outlives the client. This script runs its arguments, and sends them
+ * SIGTERM for each line of input and at the end of the input.
+ */
+const SIGNALS_FROM_INPUT = `exec 3<&0
+{ while read -r _; do kill $$; done; kill $$; } <&3 > /dev/null 2>&1 &
+exec "$@" < /dev/null 3<&-`;
+
+/** The command line of naru in the container. */
+export const innerCommand = (args: readonly string[]): readonly string[] => [
+  'naru',
+  ...args,
+  `--data-dir=${INNER_DATA_DIR}`,
+];
+
+export class DockerCluster {
+  readonly docker: DockerCli;
+  readonly dataDir: string;
+  readonly record: ClusterRecord;
+  readonly #context: CommandContext;
+
+  constructor(dataDir: string, record: ClusterRecord, context: CommandContext) {
+    this.docker = new DockerCli(context.env);
+    this.dataDir = dataDir;
+    this.record = record;
+    this.#context = context;
+  }
+
+  /** The name of the container, the volume and the network. */
+  get name(): string {
+    return this.record.name;
+  }
+
+  async container(): Promise<ContainerInfo | undefined> {
+    return await this.docker.inspect<ContainerInfo>('container', this.name);
+  }
+
+  async isRunning(): Promise<boolean> {
+    return (await this.container())?.State.Running === true;
+  }
+
+  /** @throws NotRunningError */
+  async requireRunning(): Promise<void> {
+    if (!(await this.isRunning())) throw new NotRunningError(`no cluster is running in ${this.dataDir}`);
+  }
+
+  /** Docker would create a missing volume, and so an empty cluster. @throws RefusedError if the volume does not exist */
+  async requireVolume(): Promise<void> {
+    if ((await this.docker.inspect('volume', this.name)) === undefined)
+      throw new RefusedError(
+        `the Docker engine has no volume ${this.name}, which holds the cluster of ${this.dataDir}; ` +
+          `select the cluster's engine with \`docker context use\` or DOCKER_HOST, or start over with \`${this.commandLine('reset')}\``,
+      );
+  }
+
+  commandLine(command: string): string {
+    return commandLine(command, this.dataDir, this.#context);
+  }
+
+  /** The flags of `docker create` and `docker run` that every container with the cluster's volume needs. */
+  volumeFlags(options: LaunchOptions | undefined): readonly string[] {
+    const [before = '', after = ''] = this.commandLine('\0').split('\0');
+    const settings: LauncherSettings = {
+      nodePorts: options?.nodePorts ?? '',
+      hosts: [hostname(), ...addressesOf(options?.listen)],
+      commandLine: [before, after],
+      exampleFile: exampleFileFrom(this.#context.cwd),
+    };
+    return [
+      '--init',
+      '--pull=never',
+      `--volume=${this.name}:${VOLUME_DIR}`,
+      `--env=${LAUNCHER_VARIABLE}=${JSON.stringify(settings)}`,
+    ];
+  }
+
+  /**
+   * Runs a command in the running container, or else in a temporary one with the volume. Without `input`, a file or a stream, it gets the launcher's
+   * signals.
+   */
+  async start(command: readonly string[], input?: string | Readable): Promise<DockerProcess> {
+    const where = (await this.isRunning()) ? ['exec', '--interactive', this.name] : await this.#temporaryContainer();
+    if (input !== undefined)
+      return this.docker.start([...where, ...command], {
+        input: typeof input === 'string' ? createReadStream(input) : input,
+      });
+    const args = [...where, 'sh', '-c', SIGNALS_FROM_INPUT, 'sh', ...command];
+    const started = this.docker.start(args, { input: 'open', ignoresCtrlC: true });
+    onEachSignal(this.#context, () => started.child.stdin.write('\n'));
+    return started;
+  }
+
+  /** Copies the credentials, which the cluster renews, from the running container to the data directory. */
+  async copyCredentials(): Promise<void> {
+    for (const file of credentialFiles) {
+      const read = this.docker.output(['exec', this.name, 'cat', `${INNER_DATA_DIR}/${file}`]);
+      // The container may still run a release without monitoring.pem.
+      const text = await (file === files.monitoringPem ? read.catch(() => undefined) : read);
+      if (text !== undefined)
+        await writeDurably(join(this.dataDir, file), text, { mode: 0o600, createDirectory: false });
+    }
+  }
+
+  async #temporaryContainer(): Promise<readonly string[]> {
+    await this.requireVolume();
+    const image = await ensureImage(this.docker, this.#context.remark);
+    // Without a log driver, a backup is not also written to the engine's logs.
+    const flags = ['--rm', '--interactive', '--network=none', '--log-driver=none'];
+    return ['run', ...flags, ...this.volumeFlags(this.record.options), image];
+  }
+}
+
+/** Calls `act` for the first and the second Ctrl-C, even if they have already happened. */
+export function onEachSignal({ signal, secondSignal }: CommandContext, act: () => void): void {
+  for (const each of [signal, secondSignal])
+    if (each?.aborted === true) act();
+    else each?.addEventListener('abort', act, { once: true });
+}

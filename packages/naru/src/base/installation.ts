@@ -1,0 +1,60 @@
+/** Locates this naru installation: a checkout, which has the sources, or an installed package, which has only bundles. */
+import { existsSync } from 'node:fs';
+import { delimiter, join } from 'node:path';
+import { naruVersion } from '@naru/component';
+import { hasProgram } from './programs.ts';
+import { pathWord } from './shell.ts';
+
+/** True when running from source, false when running from a bundle. */
+export const isSource = import.meta.filename.endsWith('.ts');
+
+/** The directory that contains `dist/` and `examples/`. */
+export const root = join(import.meta.dirname, ...(isSource ? ['..', '..', '..', '..'] : ['..']));
+
+/** The entry file of the CLI. */
+export const commandFile = isSource ? join(import.meta.dirname, '..', 'main.ts') : import.meta.filename;
+
+const sourceEntry = join(root, 'packages', 'naru', 'src', 'main.ts');
+/** The entry file that a service runs. In a checkout it is not the bundle, which may be outdated by the next start. */
+export const serviceEntry = existsSync(sourceEntry) ? sourceEntry : commandFile;
+
+/** Defined in bundles: the commit, with `-dirty` if the working tree was modified, or ''. */
+declare const NARU_COMMIT: string | undefined;
+const commit = typeof NARU_COMMIT === 'string' ? NARU_COMMIT.replace(/^(\w{8})\w*/u, '$1') : '';
+
+/** The version, with the commit if it is known. */
+export const installedVersion = commit === '' ? naruVersion : `${naruVersion} (${commit})`;
+
+const script = join(root, 'bin', 'naru.mjs');
+/** Uses absolute paths, because sudo resets PATH, which may then include neither this Node nor naru. */
+const scriptAsRoot = `sudo ${pathWord(process.execPath)} ${pathWord(script)}`;
+
+/**
+ * The command that runs this naru from `cwd`, for use in messages. It is `npx naru` only where npx finds it locally: naru is not
+ * published on npm, so anywhere else npx would fetch and run an unrelated package.
+ */
+export function invocation({ cwd, env }: { readonly cwd: string; readonly env: NodeJS.ProcessEnv }): string {
+  // Ignore node_modules/.bin: npm adds it to PATH for scripts, but the user's shell does not have it.
+  const path = (env['PATH'] ?? '').split(delimiter).filter((each) => !each.endsWith(join('node_modules', '.bin')));
+  const isOnPath = hasProgram('naru', path.join(delimiter));
+  if (env['SUDO_USER'] !== undefined) return isOnPath ? 'sudo naru' : scriptAsRoot;
+  if (root === cwd || root === join(cwd, 'node_modules', 'naru')) return 'npx naru';
+  return isOnPath ? 'naru' : pathWord(script);
+}
+
+/** The command to suggest for starting a cluster that runs container images. Only a checkout has the Compose file. */
+export function imageClusterCommand(place: Parameters<typeof invocation>[0]): string {
+  const { cwd, env } = place;
+  if (!existsSync(join(root, 'docker-compose.yml'))) {
+    const runtime = hasProgram('docker', env['PATH'] ?? '') ? 'docker' : 'containerd --egress';
+    return `${invocation(place)} up --runtime ${runtime} --data-dir .naru-images`;
+  }
+  return root === cwd ? 'docker compose up' : `docker compose --project-directory ${pathWord(root)} up`;
+}
+
+/** An error message unless the platform is Linux, on whose addressing and process handling the nodes rely. */
+export function unsupportedSystem(platform: NodeJS.Platform): string | undefined {
+  return platform === 'linux'
+    ? undefined
+    : `this host runs ${platform}, but nodes need Linux; run \`naru up --runtime docker\` to start the cluster in a Docker container`;
+}

@@ -1,0 +1,49 @@
+/** The process state that a command gets, and the command lines that it suggests to the user. */
+import { resolve } from 'node:path';
+import type { Readable, Writable } from 'node:stream';
+import { invocation } from './installation.ts';
+import { launcherSettings } from './launcher-settings.ts';
+import { completeCommands, pathWord } from './shell.ts';
+
+/** The process state that is passed to a command. Only the entry point reads argv and the environment, and handles signals. */
+export interface CommandContext {
+  /** Arguments after the command's name. */
+  readonly argv: readonly string[];
+  /** Aborts on the first SIGINT or SIGTERM. */
+  readonly signal: AbortSignal;
+  /** Aborts on the second SIGINT or SIGTERM, for commands that set `stopsPods`. */
+  readonly secondSignal?: AbortSignal;
+  readonly env: NodeJS.ProcessEnv;
+  readonly cwd: string;
+  readonly stdin: Readable;
+  /** For binary output; lines go through `print`. */
+  readonly stdout: Writable & { readonly isTTY?: boolean };
+  readonly print: (line: string) => void;
+  /** Writes a line to stderr, so that it stays out of output that other programs parse. */
+  readonly remark: (line: string) => void;
+}
+
+/** Formats rows as left-aligned columns, two spaces apart. */
+export function formatTable(rows: readonly (readonly string[])[]): string[] {
+  const widths = (rows[0] ?? []).map((_, column) => Math.max(...rows.map((row) => (row[column] ?? '').length)));
+  return rows.map((row) =>
+    row
+      .map((cell, column) => cell.padEnd(widths[column] ?? 0))
+      .join('  ')
+      .trimEnd(),
+  );
+}
+
+/** The command line that the user would type to run `naru COMMAND` on this data directory. */
+export function commandLine(command: string, dataDir: string, context: CommandContext): string {
+  const onHost = launcherSettings(context.env)?.commandLine;
+  if (onHost !== undefined) return onHost.join(command);
+  const isDefault = dataDir === resolve(context.cwd, DEFAULT_DATA_DIR);
+  return `${invocation(context)} ${command}${isDefault ? '' : ` --data-dir ${pathWord(dataDir)}`}`;
+}
+
+/** Completes each `naru COMMAND` in a message for this data directory. */
+export const withCommands = (message: string, dataDir: string, context: CommandContext): string =>
+  completeCommands(message, (command) => commandLine(command, dataDir, context));
+
+export const DEFAULT_DATA_DIR = '.naru';

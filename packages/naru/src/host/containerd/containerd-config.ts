@@ -1,0 +1,91 @@
+import { join } from 'node:path';
+import { canLoadAppArmorProfiles } from '@naru/node';
+import { containerdSocket, pauseImageName } from '../../spec/host-runtime.ts';
+
+interface ContainerdOptions {
+  /** Holds the images and containers of one node. */
+  readonly containerdDir: string;
+  /** Holds containerd's socket and the state that does not survive a reboot. */
+  readonly runFolder: string;
+  readonly cniPluginDir: string;
+  /** Holds a hosts.toml for each configured registry. */
+  readonly hostsDir: string;
+  /** Set if the host does not allow lowering oom_score_adj. Containers then get no lower value than containerd's own. */
+  readonly restrictOomScoreAdj: boolean;
+  /** Set if no cgroup can be created. */
+  readonly disableCgroup?: boolean | undefined;
+}
+
+/** Quotes a TOML string. JSON string syntax is valid TOML for these values. */
+const quote = (text: string): string => JSON.stringify(text);
+
+/**
+ * The config.toml of a node's containerd. It keeps all state in the node's own directories, and takes the pod network from
+ * `cniTemplate`.
+ */
+export function containerdConfig({
+  containerdDir,
+  runFolder,
+  cniPluginDir,
+  hostsDir,
+  restrictOomScoreAdj,
+  disableCgroup = false,
+}: ContainerdOptions): string {
+  const cri = 'plugins."io.containerd.grpc.v1.cri"';
+  return `version = 2
+root = ${quote(join(containerdDir, 'root'))}
+state = ${quote(join(runFolder, 'state'))}
+disabled_plugins = [
+  "io.containerd.snapshotter.v1.aufs", "io.containerd.snapshotter.v1.btrfs", "io.containerd.snapshotter.v1.devmapper",
+  "io.containerd.snapshotter.v1.zfs", "io.containerd.tracing.processor.v1.otlp", "io.containerd.internal.v1.tracing",
+]
+[grpc]
+  address = ${quote(containerdSocket(runFolder))}
+[${cri}]
+  sandbox_image = ${quote(pauseImageName)}
+  stream_server_address = "127.0.0.1"
+  stream_server_port = "0"
+  disable_apparmor = ${!canLoadAppArmorProfiles()}
+  disable_cgroup = ${disableCgroup}
+  enable_unprivileged_ports = true
+  enable_unprivileged_icmp = true
+  restrict_oom_score_adj = ${restrictOomScoreAdj}
+  [${cri}.containerd]
+    default_runtime_name = "runc"
+    [${cri}.containerd.runtimes.runc]
+      runtime_type = "io.containerd.runc.v2"
+      [${cri}.containerd.runtimes.runc.options]
+        SystemdCgroup = false
+        Root = ${quote(join(runFolder, 'runc'))}
+  [${cri}.cni]
+    bin_dir = ${quote(cniPluginDir)}
+    conf_dir = ${quote(join(containerdDir, 'cni'))}
+    conf_template = ${quote(join(containerdDir, 'cni.template'))}
+  [${cri}.registry]
+    config_path = ${quote(hostsDir)}
+`;
+}
+
+/** The CNI configuration template. containerd fills in the pod CIDR when the kubelet passes it on. */
+export function cniTemplate(containerdDir: string, bridgeName: string, pingGroupRange?: string): string {
+  const ipam = {
+    type: 'host-local',
+    dataDir: join(containerdDir, 'addresses'),
+    ranges: [[{ subnet: '{{.PodCIDR}}' }]],
+    routes: [{ dst: '0.0.0.0/0' }],
+  };
+  // `forceAddress` replaces the bridge's address after the pod CIDR has changed.
+  const bridge = {
+    type: 'bridge',
+    bridge: bridgeName,
+    isGateway: true,
+    forceAddress: true,
+    ipMasq: false,
+    hairpinMode: true,
+    ipam,
+  };
+  const portmap = { type: 'portmap', capabilities: { portMappings: true }, snat: true };
+  const tuning = { type: 'tuning', sysctl: { 'net.ipv4.ping_group_range': pingGroupRange } };
+  const plugins = [bridge, portmap, ...(pingGroupRange === undefined ? [] : [tuning])];
+  return `${JSON.stringify({ cniVersion: '0.3.1', name: 'naru', plugins }, undefined, 2)}\n`;
+}

@@ -1,0 +1,152 @@
+/**
+ * Tracks which data directory owns a set of host resources: namespaces, sockets, cgroups, firewall rules and routes. Their names
+ * derive from the port base or the node name, which several directories can share. A copied directory has the same files too, so
+ * a directory is identified by its inode, which survives a rename.
+ */
+import { existsSync, globSync, readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs';
+import { chmod, mkdir, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { RefusedError } from '../base/errors.ts';
+import { shellWord } from '../base/shell.ts';
+import { containerNetwork } from '../spec/container-network.ts';
+import { files } from '../spec/data-dir-layout.ts';
+import { runFolderOf, type JoinOptions } from '../spec/joined-node.ts';
+import type { ClusterOptions } from '../spec/options.ts';
+
+/** Stored in the run directory, which is created first and removed last. Earlier releases did not write it. */
+const OWNER_FILE = 'owner.json';
+
+export interface Claimant {
+  readonly runFolder: string;
+  readonly dataDir: string;
+}
+
+interface Directory {
+  readonly path: string;
+  /** Device and inode; undefined if the directory does not exist. */
+  readonly id: string | undefined;
+}
+
+type Owner =
+  /** The host has no resources with these names. */
+  | { readonly is: 'absent' }
+  | { readonly is: 'self'; readonly hasMoved: boolean }
+  | { readonly is: 'other'; readonly path: string }
+  /** The resources were left by a killed cluster whose data directory is not at `path` anymore. */
+  | { readonly is: 'gone'; readonly path: string };
+
+/** Returns undefined on any error: processes and their files can vanish at any time. */
+function attempt<T>(read: () => T): T | undefined {
+  try {
+    return read();
+  } catch {
+    return undefined;
+  }
+}
+
+const idOf = (path: string): string | undefined =>
+  attempt(() => {
+    const { dev, ino } = statSync(path, { bigint: true });
+    return `${dev}:${ino}`;
+  });
+
+const readJson = (path: string): unknown => JSON.parse(readFileSync(path, 'utf8'));
+
+function runFolderOfDataDir(dataDir: string): string | undefined {
+  const node = attempt(() => readJson(join(dataDir, files.joinedNode)) as JoinOptions | null);
+  if (node?.nodeName !== undefined) return runFolderOf(node.nodeName);
+  const cluster = attempt(() => readJson(join(dataDir, files.cluster)) as ClusterOptions | null);
+  const hasContainers = cluster?.runtime === 'containerd' || cluster?.runtime === 'remote';
+  return hasContainers ? containerNetwork({ ...cluster, nodes: 0 }).runFolder : undefined;
+}
+
+/**
+ * Finds the data directory whose running processes use the run directory. In every release, the data directory is the working
+ * directory of a supervised process.
+ */
+function findRunning(runFolder: string): Directory | undefined {
+  for (const pid of readdirSync('/proc').filter((each) => /^\d+$/u.test(each))) {
+    const cwd = `/proc/${pid}/cwd`;
+    const args = attempt(() => readFileSync(`/proc/${pid}/cmdline`, 'utf8')) ?? '';
+    if (!/--(?:kubeconfig|etcd-servers|initial-cluster|config)\b|\/compact\b/u.test(args)) continue;
+    const table = (): readonly { pid: number }[] => readJson(join(cwd, files.processes)) as { pid: number }[];
+    if (attempt(() => table().some((each) => each.pid === Number(pid))) !== true) continue;
+    // Compare inodes too: a process in a container on this host can have a run directory with the same path.
+    if (runFolderOfDataDir(cwd) === runFolder && idOf(`/proc/${pid}/root${runFolder}`) === idOf(runFolder))
+      return { path: attempt(() => readlinkSync(cwd)) ?? cwd, id: idOf(cwd) };
+  }
+  return undefined;
+}
+
+/**
+ * Finds the data directory from the containers left by a killed cluster of an earlier release. Each container's state has a
+ * symbolic link into containerd's root directory.
+ */
+function findByContainers(runFolder: string): Directory | undefined {
+  for (const link of globSync('{,*/}state/io.containerd.runtime.v2.task/*/*/work', { cwd: runFolder })) {
+    const target = attempt(() => readlinkSync(join(runFolder, link))) ?? '';
+    const [, path] = /^(.*)\/containerd(?:-\d+)?\/root\//u.exec(target) ?? [];
+    if (path !== undefined) return { path, id: idOf(path) };
+  }
+  return undefined;
+}
+
+/**
+ * Whether `dataDir` was located at `path` when it last started, judging by the absolute paths in its containerd configuration.
+ */
+function wasStartedAt(dataDir: string, path: string): boolean {
+  const start = JSON.stringify(join(path, 'containerd')).slice(0, -1);
+  return ['containerd', 'containerd-1'].some((each) =>
+    attempt(() => readFileSync(join(dataDir, each, 'config.toml'), 'utf8').includes(`root = ${start}`)),
+  );
+}
+
+const holdsOptions = (dataDir: string): boolean =>
+  [files.cluster, files.joinedNode].some((each) => existsSync(join(dataDir, each)));
+
+function findOwner({ runFolder, dataDir }: Claimant): Owner {
+  if (!existsSync(runFolder)) return { is: 'absent' };
+  const recorded = attempt(() => readJson(join(runFolder, OWNER_FILE)) as Directory);
+  const running = findRunning(runFolder);
+  const owner = running ?? recorded ?? findByContainers(runFolder);
+  // With no owner, processes or containers, it is safe to take over the resources.
+  if (owner === undefined) return { is: 'self', hasMoved: false };
+  const { path, id } = owner;
+  const isInPlace = id !== undefined && idOf(path) === id;
+  if (id === idOf(dataDir)) return { is: 'self', hasMoved: !isInPlace };
+  if (running !== undefined || (isInPlace && holdsOptions(path))) return { is: 'other', path };
+  return wasStartedAt(dataDir, path) ? { is: 'self', hasMoved: true } : { is: 'gone', path };
+}
+
+/** Whether the host resources exist and belong to this data directory. */
+export const ownsMachine = (claimant: Claimant): boolean => findOwner(claimant).is === 'self';
+
+/** Whether the host resources were set up by an earlier release, which did not tag its routes. */
+export const isFromEarlierRelease = ({ runFolder }: Pick<Claimant, 'runFolder'>): boolean =>
+  existsSync(runFolder) && !existsSync(join(runFolder, OWNER_FILE));
+
+/** @throws RefusedError if another data directory owns the host resources */
+export function refuseOtherOwner(claimant: Claimant): void {
+  const owner = findOwner(claimant);
+  if (owner.is === 'other')
+    throw new RefusedError(
+      `${claimant.runFolder} and its network are in use by the cluster in ${owner.path}; ` +
+        `run \`naru down --data-dir ${shellWord(owner.path)}\` first, or use another --port-base for a new cluster`,
+    );
+}
+
+/**
+ * Records the data directory as the owner. Calls `release` first if the existing resources refer to an outdated directory path.
+ * @throws RefusedError if another data directory owns the host resources
+ */
+export async function claimMachine(claimant: Claimant, release: () => Promise<void>): Promise<void> {
+  const { runFolder, dataDir } = claimant;
+  refuseOtherOwner(claimant);
+  const owner = findOwner(claimant);
+  if (owner.is === 'gone' || (owner.is === 'self' && owner.hasMoved)) await release();
+  await mkdir(runFolder, { recursive: true, mode: 0o711 });
+  await chmod(runFolder, 0o711);
+  const record: Directory = { path: dataDir, id: idOf(dataDir) };
+  // The exclusive create makes one of two concurrently starting clusters fail.
+  await writeFile(join(runFolder, OWNER_FILE), JSON.stringify(record), { flag: owner.is === 'absent' ? 'wx' : 'w' });
+}

@@ -1,0 +1,82 @@
+/** Checks that a cluster's addresses exist and its ports are free before any process is started. */
+import { createServer } from 'node:net';
+import { LOOPBACK } from '@naru/embedded/cluster-defaults';
+import { RefusedError } from '../base/errors.ts';
+import { ANY_ADDRESS } from '../spec/placement.ts';
+import type { ProcessSpec } from '../spec/topology.ts';
+import { addressesOf } from './host-addresses.ts';
+
+interface Listener {
+  readonly host: string;
+  readonly port: number;
+}
+
+/** The addresses on which a process will listen, derived from its flags and its health URL. */
+function listenersOf({ healthUrl, args, networkNamespace }: ProcessSpec): readonly Listener[] {
+  // A process in its own network namespace cannot conflict with the host's ports.
+  if (networkNamespace !== undefined || healthUrl.startsWith('unix:')) return [];
+  const flags = new Map(args.map((each) => [each.slice(2, each.indexOf('=')), each.slice(each.indexOf('=') + 1)]));
+  const [address, port] = [flags.get('address'), flags.get('port')];
+  const metrics = flags.get('metrics-bind-address') ?? '';
+  const metricsUrl = URL.parse(`http://${metrics}`)?.href ?? [];
+  const urls = [healthUrl, metricsUrl, flags.get('listen-peer-urls')?.split(',') ?? []]
+    .flat()
+    .map((each) => new URL(each));
+  return [
+    ...urls.map(({ hostname: host, port: own }) => ({ host, port: Number(own) })),
+    ...(address === undefined || port === undefined ? [] : [{ host: address, port: Number(port) }]),
+  ];
+}
+
+/** The code of the error with which listening fails; undefined if it succeeds. */
+async function listenError({ host, port }: Listener): Promise<string | undefined> {
+  const server = createServer();
+  return await new Promise((resolve) => {
+    server.once('error', (error: NodeJS.ErrnoException) => resolve(error.code));
+    server.listen({ host, port, exclusive: true }, () => server.close(() => resolve(undefined)));
+  });
+}
+
+/** @throws RefusedError if the host does not have the address that `flag` has set */
+export async function requireAddress(flag: 'listen' | 'node-ip', address: string | undefined): Promise<void> {
+  if (address === undefined || (await listenError({ host: address, port: 0 })) !== 'EADDRNOTAVAIL') return;
+  throw missingAddress(flag, address);
+}
+
+export function missingAddress(flag: 'listen' | 'node-ip', address: string): RefusedError {
+  const own = addressesOf(ANY_ADDRESS);
+  const none =
+    flag === 'listen'
+      ? `--listen ${ANY_ADDRESS} for all, or --listen '' for localhost only`
+      : "or --node-ip '' to detect it at each start";
+  return new RefusedError(
+    `--${flag} ${address}: this host does not have that address (it has ${own.join(', ') || 'none'}). Pass --${flag} with another one, ${none}`,
+  );
+}
+
+/**
+ * A one-line message that names the first port already in use and the remedy; undefined if all ports are free. `portBase` is used
+ * to suggest another port range, unless it is undefined. `others` are further ports of 127.0.0.1.
+ */
+export async function describePortConflict(
+  processes: readonly ProcessSpec[],
+  portBase: number | undefined,
+  others: readonly { readonly name: string; readonly port: number }[] = [],
+): Promise<string | undefined> {
+  const users = [
+    ...processes.map((each) => ({ name: each.name, node: each.node, listeners: listenersOf(each) })),
+    ...others.map(({ name, port }) => ({ name, node: undefined, listeners: [{ host: LOOPBACK, port }] })),
+  ];
+  for (const spec of users)
+    for (const listener of spec.listeners) {
+      // The process reports any other error itself when it starts.
+      if ((await listenError(listener)) !== 'EADDRINUSE') continue;
+      const { host, port } = listener;
+      const advice =
+        spec.node === undefined && portBase !== undefined
+          ? `choose another port range, for example --port-base ${portBase > 64_000 ? portBase - 1000 : portBase + 1000}`
+          : 'stop the process that listens on this port, possibly on 0.0.0.0';
+      return `cannot start ${spec.name}: ${host}:${port} is already in use; ${advice}`;
+    }
+  return undefined;
+}

@@ -1,0 +1,94 @@
+/** What a node adds to the host's runtime, and how `naru reset` removes it. */
+import { existsSync } from 'node:fs';
+import { rm, writeFile } from 'node:fs/promises';
+import { Readable } from 'node:stream';
+import { removeTree } from '@naru/node';
+import { RefusedError } from '../../base/errors.ts';
+import { componentCommand, componentEnvironment } from '../../process/component-command.ts';
+import { NodeCleanup } from '../../process/node-cleanup.ts';
+import type { HostNode } from '../../spec/host-node.ts';
+import {
+  builtInImagesOf,
+  cniConfigOf,
+  cniTemplateOf,
+  loadCommandOf,
+  ownerOf,
+  type HostRuntime,
+} from '../../spec/host-runtime.ts';
+import type { ProcessSpec } from '../../spec/topology.ts';
+import { importImagesAt } from '../containerd/container-runtimes.ts';
+import { cniTemplate } from '../containerd/containerd-config.ts';
+import { builtInImages } from '../images/built-in-images.ts';
+import { claimMachine, refuseOtherOwner, type Claimant } from '../machine-claim.ts';
+import { readRuntimeReport, type Console } from './runtime-report.ts';
+
+/** Writes the CNI template, which the kubelet completes with the pod CIDR, and provides the built-in images. */
+export async function prepareHostRuntime(
+  runtime: HostRuntime,
+  { runFolder, bridge }: { readonly runFolder: string; readonly bridge: string },
+  print: Console['print'],
+): Promise<void> {
+  // The allocated addresses are in the run directory too, so a reboot frees them.
+  await writeFile(cniTemplateOf(runFolder), cniTemplate(runFolder, bridge));
+  const images = builtInImages();
+  await writeFile(builtInImagesOf(runFolder), images);
+  if (runtime.name !== 'containerd') return;
+  await importImagesAt(runtime.socket, Readable.from([images])).catch(({ message }: Error) =>
+    print(`failed to import the built-in images, which only the examples need: ${message}`),
+  );
+}
+
+/** The function with which `naru load` imports an archive. @throws RefusedError with the remedy unless the runtime is containerd */
+export function importerOf(runtime: HostRuntime): (archive: string | Readable) => Promise<readonly string[]> {
+  if (runtime.name === 'containerd') return async (archive) => await importImagesAt(runtime.socket, archive);
+  const command = loadCommandOf(runtime, 'FILE');
+  const remedy = command === undefined ? "use that runtime's own tools" : `run \`${command}\``;
+  throw new RefusedError(
+    `cannot load images into ${runtime.name}, because CRI has no import call. ` +
+      `Pods can use every image that the runtime has: ${remedy}, or push the image to a registry.`,
+  );
+}
+
+function hasOtherOwner(claimant: Claimant): boolean {
+  try {
+    refuseOtherOwner(claimant);
+    return false;
+  } catch {
+    return true;
+  }
+}
+
+/**
+ * Removes a stopped node's sandboxes, containers and CNI configuration. They outlast `naru down`, since the containers carry the
+ * restart counts and exit codes, and a runtime cannot remove a sandbox without its CNI configuration. Images are kept.
+ * @returns a message for each part that remains
+ */
+export async function removeFromHostRuntime(
+  installation: { readonly hostNode?: HostNode; readonly processes: readonly ProcessSpec[] } | undefined,
+  console: Console,
+): Promise<readonly string[]> {
+  const { hostNode, processes = [] } = installation ?? {};
+  const runtime = hostNode?.options.hostRuntime;
+  const kubelet = processes.find(({ role }) => role === 'kubelet');
+  if (hostNode === undefined || runtime === undefined || kubelet === undefined) return [];
+  const { runFolder } = hostNode;
+  const claimant = { runFolder, dataDir: hostNode.options.dataDir };
+  // A running node with the same name, such as the original of a copied data directory, owns the pods.
+  if (hasOtherOwner(claimant)) return [];
+  const removePods = async (): Promise<readonly string[]> => {
+    await readRuntimeReport({ socket: runtime.socket, runFolder }, console);
+    const command = await componentCommand(console.print);
+    const cleanup = new NodeCleanup({ command, env: componentEnvironment(console.env), print: () => undefined });
+    cleanup.shorten(0);
+    return await cleanup.run({ ...kubelet, args: [...kubelet.args, '--cleanup-remove-pods'] });
+  };
+  // The CNI plugins recreate their state in the run directory. One that exists is released with the host's other resources.
+  const isTemporary = !existsSync(runFolder);
+  if (isTemporary) await claimMachine(claimant, async () => await Promise.resolve());
+  const errors = await removePods().catch(({ message }: Error) => [message]);
+  if (isTemporary) await removeTree(runFolder);
+  await rm(cniConfigOf(runtime, runFolder), { force: true });
+  return errors.map(
+    (each) => `the pods with the label naru.dev/owner=${ownerOf(runFolder)} remain in ${runtime.name}: ${each}`,
+  );
+}

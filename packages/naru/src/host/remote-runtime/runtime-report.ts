@@ -1,0 +1,41 @@
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
+import { UsageError } from '@naru/component';
+import { componentCommand, componentEnvironment } from '../../process/component-command.ts';
+import { ownerOf } from '../../spec/host-runtime.ts';
+
+/** The output of `kubelet --inspect-runtime`. */
+export interface RuntimeReport {
+  readonly runtimeName: string;
+  /** The running pods of other kubelets, as NAMESPACE/NAME. */
+  readonly foreignPods: readonly string[];
+  readonly cniConfDir?: string;
+  readonly cniBinDirs?: readonly string[];
+}
+
+export interface Console {
+  readonly env: NodeJS.ProcessEnv;
+  readonly print: (line: string) => void;
+}
+
+/** Asks the runtime through the kubelet, which has the CRI client. @throws UsageError if the runtime cannot be used */
+export async function readRuntimeReport(
+  { socket, runFolder }: { readonly socket: string; readonly runFolder: string },
+  { env, print }: Console,
+): Promise<RuntimeReport> {
+  const [program, ...first] = (await componentCommand(print))('kubelet');
+  const flags = [
+    '--inspect-runtime',
+    `--container-runtime-endpoint=${socket}`,
+    `--runtime-owner=${ownerOf(runFolder)}`,
+  ];
+  try {
+    const { stdout } = await promisify(execFile)(program, [...first, ...flags], { env: componentEnvironment(env) });
+    return JSON.parse(stdout) as RuntimeReport;
+  } catch (error) {
+    const { stderr = '', message } = error as Error & { readonly stderr?: string };
+    throw new UsageError(`--container-runtime-endpoint: ${stderr.replace(/^kubelet: /u, '').trim() || message}`, {
+      cause: error,
+    });
+  }
+}

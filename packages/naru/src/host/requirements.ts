@@ -1,0 +1,117 @@
+/** What a host needs for container nodes. Each unmet requirement is one line that names the problem and its remedy. */
+import { spawnSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { cgroupControllers, hasCapability } from '@naru/node';
+import { findProgram, hasProgram, withSystemPath } from '../base/programs.ts';
+import { isInUserNamespace, missingForUser } from './user-requirements.ts';
+
+type Programs = readonly (readonly [program: string, debianPackage: string])[];
+
+/** The programs that a container node needs. nft is optional: kube-proxy falls back to iptables. */
+const nodePrograms: Programs = [
+  ['containerd', 'containerd'],
+  ['runc', 'runc'],
+  ['ip', 'iproute2'],
+  ['nsenter', 'util-linux'],
+  ['sysctl', 'procps'],
+  ['iptables', 'iptables'],
+  ['conntrack', 'conntrack'],
+];
+const rootlessPrograms: Programs = [
+  ['nft', 'nftables'],
+  ['rootlesskit', 'rootlesskit'],
+  ['slirp4netns', 'slirp4netns'],
+  ['newuidmap', 'uidmap'],
+  ['newgidmap', 'uidmap'],
+];
+
+export const cniPlugins = ['bridge', 'host-local', 'loopback', 'portmap'] as const;
+const cniPluginDirs = ['/opt/cni/bin', '/usr/lib/cni', '/usr/libexec/cni'] as const;
+/** The cgroup controllers that resource limits need. */
+export const requiredControllers = ['cpu', 'memory', 'pids'] as const;
+export const NOT_LINUX = 'not running Linux: use --runtime docker instead';
+
+/** The first standard directory that contains all required CNI plugins. */
+export function findCniPluginDir(): string | undefined {
+  return cniPluginDirs.find((dir) => cniPlugins.every((each) => existsSync(join(dir, each))));
+}
+
+/** Names only the packages of missing programs: Debian's containerd and runc conflict with Docker CE's containerd.io. */
+function missingPrograms(programs: Programs, path: string): readonly string[] {
+  const missing = programs.filter(([name]) => !hasProgram(name, path));
+  if (findCniPluginDir() === undefined) missing.push(['CNI plugins', 'containernetworking-plugins']);
+  if (missing.length === 0) return [];
+  const packages = new Set(missing.map(([, debian]) => debian));
+  const remedy = `sudo apt-get install ${[...packages].join(' ')}`;
+  const names = missing.map(([name]) => name).join(', ');
+  return [
+    hasProgram('apt-get', path)
+      ? `missing ${names}: ${remedy}`
+      : `missing ${names}: install them with your package manager (on Debian and Ubuntu: ${remedy})`,
+  ];
+}
+
+/** The problems of an installed containerd. */
+function missingInContainerd(path: string): readonly string[] {
+  const containerd = findProgram('containerd', path);
+  if (containerd === undefined) return [];
+  const missing: string[] = [];
+  if (!hasProgram('ctr', path))
+    missing.push(`missing ctr: add the ctr that was released with ${containerd} to the PATH`);
+  const { stdout } = spawnSync(containerd, ['--version'], { encoding: 'utf8' });
+  const [version] = /(?<= v?)1\.[0-5]\.\d+/u.exec(stdout ?? '') ?? [];
+  if (version !== undefined) missing.push(`${containerd} is version ${version}: upgrade it to 1.6 or later`);
+  return missing;
+}
+
+/** The unmet requirements of container nodes that run as root, as those of `naru join` always do. */
+export function missingAsRoot(env: NodeJS.ProcessEnv): readonly string[] {
+  if (process.platform !== 'linux') return [NOT_LINUX];
+  const isRoot = process.getuid?.() === 0;
+  const path = (isRoot ? env : withSystemPath(env))['PATH'] ?? '';
+  const there = cgroupControllers();
+  // Without root, a cluster runs even if it has no cgroups.
+  const off = isInUserNamespace() ? [] : requiredControllers.filter((each) => !there.includes(each));
+  const parameters = off.map((each) => `cgroup_enable=${each}`).join(' ');
+  return [
+    ...(isRoot ? [] : ['not running as root: use sudo']),
+    ...missingPrograms(nodePrograms, path),
+    ...missingInContainerd(path),
+    ...(off.length === 0
+      ? []
+      : [`missing cgroup controllers ${off.join(', ')}: add ${parameters} to the kernel command line, and reboot`]),
+  ];
+}
+
+/** The unmet requirements of a node that uses a runtime of the host. */
+export function missingForHostRuntime(env: NodeJS.ProcessEnv): readonly string[] {
+  if (process.platform !== 'linux') return [NOT_LINUX];
+  if (process.getuid?.() !== 0) return ['not running as root: use sudo'];
+  const programs = nodePrograms.filter(([name]) => ['ip', 'iptables', 'conntrack'].includes(name));
+  return missingPrograms(programs, env['PATH'] ?? '');
+}
+
+/** The unmet requirements of `naru up --runtime containerd` for the current user, with or without root. */
+export function missingRequirements(env: NodeJS.ProcessEnv): readonly string[] {
+  if (process.platform !== 'linux' || process.getuid?.() === 0) return missingAsRoot(env);
+  const path = withSystemPath(env)['PATH'] ?? '';
+  return [
+    ...missingPrograms([...nodePrograms, ...rootlessPrograms], path),
+    ...missingInContainerd(path),
+    ...missingForUser({ rootlessKit: findProgram('rootlesskit', path) }),
+  ];
+}
+
+/** The unmet additional requirement of `--egress`, if any, with its remedy. Nodes need nftables to redirect DNS queries. */
+export function missingForEgress(env: NodeJS.ProcessEnv): string | undefined {
+  // Without root, `missingRequirements` lists nft together with the other programs.
+  return process.getuid?.() !== 0 || hasProgram('nft', env['PATH'] ?? '')
+    ? undefined
+    : 'missing nft: sudo apt-get install nftables';
+}
+
+/** Whether this process may lower oom_score_adj. That needs CAP_SYS_RESOURCE in the host's user namespace, even for root. */
+export function mayLowerOomScore(): boolean {
+  return hasCapability('SYS_RESOURCE') && !isInUserNamespace();
+}

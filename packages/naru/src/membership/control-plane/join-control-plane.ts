@@ -1,0 +1,132 @@
+/** The first run of `naru join --control-plane`: fetches the cluster's keys, lists this machine, and writes its data directory. */
+import { join } from 'node:path';
+import { configMaps, isStatusError, nodes, secrets } from '@naru/api';
+import { RestClient } from '@naru/client';
+import { UsageError } from '@naru/component';
+import { keyFiles } from '../../backups/cluster-keys.ts';
+import { RefusedError } from '../../base/errors.ts';
+import { addressesOf } from '../../host/host-addresses.ts';
+import { describePortConflict } from '../../host/port-conflict.ts';
+import { CertificateAuthority } from '../../pki/certificate-authority.ts';
+import { writePrivate, writePublic } from '../../pki/pem-files.ts';
+import { files } from '../../spec/data-dir-layout.ts';
+import type { MachineList } from '../../spec/machines.ts';
+import type { ClusterOptions, JoinedMachineOptions } from '../../spec/options.ts';
+import { ANY_ADDRESS, initialMembers } from '../../spec/placement.ts';
+import { describeCluster } from '../../spec/topology.ts';
+import { claimDataDir } from '../../state/data-dir.ts';
+import { saveMachineList, saveOptions } from '../../state/saved-options.ts';
+import { StoreRecord } from '../../store/store-record.ts';
+import { decodeSettings, NETWORK, TOKEN_NAMESPACE, type ClusterSettings } from '../joining/cluster-objects.ts';
+import { fetchClusterCa } from '../joining/discovery.ts';
+import {
+  etcdFiles,
+  inheritExtraConfig,
+  INVITATION_FIELD,
+  invitationName,
+  isCertificateKey,
+  unseal,
+  type Invitation,
+} from './invitation.ts';
+import { MachineRegistry } from './machine-registry.ts';
+import { withJoined } from './plan.ts';
+
+const JOIN_CERTIFICATE_MS = 3_600_000;
+
+export interface ControlPlaneJoin extends Pick<
+  ClusterOptions,
+  'dataDir' | 'registries' | 'hostRuntime' | 'extraConfig'
+> {
+  readonly server: string;
+  readonly token: string;
+  readonly caHash: string;
+  readonly certificateKey: string;
+  readonly machine: Omit<JoinedMachineOptions, 'nodeGateway'>;
+}
+
+/** @throws UsageError */
+async function fetchInvitation(request: ControlPlaneJoin): Promise<readonly [Invitation, ClusterSettings]> {
+  const { server, token, certificateKey } = request;
+  const ca = await fetchClusterCa(request);
+  await using client = new RestClient({ server, tls: { ca }, bearerToken: token });
+  const name = invitationName(token.split('.')[0] ?? '');
+  const secret = await client.get(secrets, name, { namespace: TOKEN_NAMESPACE }).catch((error: unknown) => {
+    if (!isStatusError(error) || !['Unauthorized', 'Forbidden', 'NotFound'].includes(error.reason)) throw error;
+    const problem = error.reason === 'Unauthorized' ? 'is invalid or has expired' : 'is only valid for nodes';
+    throw new UsageError(`--token ${problem}; create one with \`naru token create --control-plane\``);
+  });
+  const { data = {} } = await client.get(configMaps, NETWORK.name, NETWORK);
+  return [unseal(Buffer.from(secret.data?.[INVITATION_FIELD] ?? '', 'base64'), certificateKey), decodeSettings(data)];
+}
+
+async function optionsOf(
+  { dataDir, machine, registries, hostRuntime, extraConfig }: ControlPlaneJoin,
+  invitation: Invitation,
+  settings: ClusterSettings,
+): Promise<ClusterOptions> {
+  const { etcdServers: servers } = invitation;
+  const pathOf = (name: string): string | undefined =>
+    name in invitation.files ? join(dataDir, files.pki, name) : undefined;
+  return {
+    ...invitation.options,
+    ...(hostRuntime === undefined ? { runtime: 'containerd' } : { runtime: 'remote', hostRuntime, egress: undefined }),
+    dataDir,
+    kv: 1,
+    apiservers: 1,
+    nodes: 1,
+    listen: machine.address,
+    etcd: servers && { servers, ca: pathOf(etcdFiles.ca), cert: pathOf(etcdFiles.cert), key: pathOf(etcdFiles.key) },
+    registries: { ...settings.registries, ...registries },
+    extraConfig: await inheritExtraConfig(invitation, extraConfig),
+    machine: { ...machine, nodeGateway: settings.network.nodeGateway },
+  };
+}
+
+/** Adds this machine to the list, with a certificate from the CA that it now has. @throws RefusedError */
+async function register(
+  { server, machine: { name, address } }: ControlPlaneJoin,
+  options: ClusterOptions,
+  keys: Invitation['files'],
+): Promise<MachineList> {
+  const ca = await CertificateAuthority.load({ cert: keys['ca.crt'] ?? '', key: keys['ca.key'] ?? '' });
+  const request = { commonName: 'admin', organizations: ['system:masters'], usages: ['client'] } as const;
+  const pair = await ca.issue(request, Date.now(), JOIN_CERTIFICATE_MS);
+  await using client = new RestClient({ server, tls: { ...pair, ca: ca.pem.cert } });
+  const { items } = await client.list(nodes, { fieldSelector: `metadata.name=${name}` });
+  const theirs = items[0]?.status?.addresses?.find(({ type }) => type === 'InternalIP')?.address;
+  if (theirs !== undefined && theirs !== address)
+    throw new RefusedError(
+      `the cluster already has a node ${name}, at ${theirs}; choose another --node-name, or run \`kubectl delete node ${name}\``,
+    );
+  const joining = { name, address, server: `https://${address}:${describeCluster(options).apiserverPort}` };
+  const port = initialMembers(options)[0]?.port;
+  const all = await new MachineRegistry(client).update((machines) => withJoined(machines, joining, port));
+  const self = all.find((each) => each.address === address) ?? { ...joining, members: [] };
+  return { self, others: all.filter((each) => each !== self) };
+}
+
+/** Prepares the data directory, which `naru up` can then start. @throws UsageError or RefusedError, before any change */
+export async function joinControlPlane(request: ControlPlaneJoin): Promise<void> {
+  const { dataDir, machine } = request;
+  if (!isCertificateKey(request.certificateKey))
+    throw new UsageError('--certificate-key must be the 64 hexadecimal digits that `naru token create` printed');
+  if (!addressesOf(ANY_ADDRESS).includes(machine.address))
+    throw new UsageError(`${machine.address} is not a network address of this host; check --node-ip`);
+  const recordClaim = await claimDataDir(dataDir, 'cluster');
+  const [invitation, settings] = await fetchInvitation(request);
+  const options = await optionsOf(request, invitation, settings);
+  const topology = describeCluster(options);
+  const taken = await describePortConflict(topology.processes, undefined);
+  if (taken !== undefined) throw new RefusedError(taken);
+  const machines = await register(request, options, invitation.files);
+  await recordClaim();
+  for (const name of [...keyFiles, ...Object.values(etcdFiles)]) {
+    const text = invitation.files[name];
+    if (text !== undefined) await (name.endsWith('.key') ? writePrivate : writePublic)(join(topology.pki, name), text);
+  }
+  // The member then never bootstraps a store of its own.
+  if (options.etcd === undefined) await new StoreRecord(topology).setState('existing');
+  await saveMachineList(dataDir, machines);
+  // Last, so that an interrupted join can be repeated.
+  await saveOptions(options);
+}

@@ -1,0 +1,55 @@
+import { configMaps, isStatusError, type ConfigMap } from '@naru/api';
+import type { RestClient } from '@naru/client';
+import { decodeMachines, encodeMachines, MACHINES, type Machine } from '../../spec/machines.ts';
+
+const ATTEMPTS_MAX = 10;
+
+/** Reads and changes the ConfigMap that lists the control plane's machines. */
+export class MachineRegistry {
+  readonly #client: RestClient;
+
+  constructor(client: RestClient) {
+    this.#client = client;
+  }
+
+  /** Undefined if the ConfigMap does not exist. */
+  async read(): Promise<readonly Machine[] | undefined> {
+    const found = await this.#get();
+    return found && decodeMachines(found.data);
+  }
+
+  /** Applies `change` to the latest list, and again after a concurrent update. @returns the new list */
+  async update(change: (machines: readonly Machine[]) => readonly Machine[]): Promise<readonly Machine[]> {
+    const { namespace } = MACHINES;
+    for (let attempt = 1; ; attempt++) {
+      const found = await this.#get();
+      const machines = change(decodeMachines(found?.data));
+      const data = encodeMachines(machines);
+      try {
+        await (found === undefined
+          ? this.#client.create(
+              configMaps,
+              { apiVersion: 'v1', kind: 'ConfigMap', metadata: MACHINES, data },
+              { namespace },
+            )
+          : this.#client.update(configMaps, { ...found, data }, { namespace }));
+        return machines;
+      } catch (error) {
+        const isRace = isStatusError(error) && ['Conflict', 'AlreadyExists'].includes(error.reason);
+        if (!isRace || attempt === ATTEMPTS_MAX) throw error;
+      }
+    }
+  }
+
+  /** Does nothing if the ConfigMap does not exist. */
+  async delete(): Promise<void> {
+    if ((await this.#get()) !== undefined) await this.#client.delete(configMaps, MACHINES.name, MACHINES);
+  }
+
+  async #get(): Promise<(ConfigMap & { readonly metadata: { readonly name: string } }) | undefined> {
+    return await this.#client.get(configMaps, MACHINES.name, MACHINES).catch((error: unknown) => {
+      if (isStatusError(error) && error.reason === 'NotFound') return undefined;
+      throw error;
+    });
+  }
+}

@@ -1,0 +1,83 @@
+/** The part of `naru token create --control-plane` that prepares the cluster for another control-plane machine. */
+import { hostname } from 'node:os';
+import { setTimeout as delay } from 'node:timers/promises';
+import { secrets, type Secret, type Stored } from '@naru/api';
+import type { RestClient } from '@naru/client';
+import { UsageError } from '@naru/component';
+import { RefusedError } from '../../base/errors.ts';
+import { MACHINES } from '../../spec/machines.ts';
+import { initialMembers } from '../../spec/placement.ts';
+import { describeCluster, type Topology } from '../../spec/topology.ts';
+import { saveMachineList } from '../../state/saved-options.ts';
+import { listNames } from '../../store/store-advice.ts';
+import { HealthProbe } from '../../supervisor/health.ts';
+import { grant, group, TOKEN_NAMESPACE, user, type Kept } from '../joining/cluster-objects.ts';
+import { collectInvitation, INVITATION_FIELD, invitationName, seal } from './invitation.ts';
+import { isExposed } from './machine-follower.ts';
+import { MachineRegistry } from './machine-registry.ts';
+
+const EXPOSE_TIMEOUT_MS = 120_000;
+const POLL_MS = 250;
+
+const isLocal = (url: string): boolean => /^(localhost|127\.[\d.]+|\[::1\])$/u.test(new URL(url).hostname);
+
+/** Lists this machine as the control plane's only one. The supervisor then moves its store members to `address`. */
+async function listFirstMachine(topology: Topology, address: string, client: RestClient): Promise<Topology> {
+  const { options, apiserverPort } = topology;
+  await using probe = await HealthProbe.open(topology);
+  const statuses = await probe.storeStatus();
+  const names = topology.members.map(({ name }) => name);
+  const down = names.filter((name) => !statuses.some(({ member, hasLeader }) => member === name && hasLeader));
+  if (down.length > 0)
+    throw new RefusedError(`the store members must restart one at a time, so first repair ${listNames(down)}`);
+  const name = options.machine?.name ?? hostname().toLowerCase();
+  const self = { name, address, server: `https://${address}:${apiserverPort}`, members: initialMembers(options) };
+  // A list that exists already came from a backup, and names the machines of the cluster that was backed up.
+  await new MachineRegistry(client).update(() => [self]);
+  const machines = { self, others: [] };
+  await saveMachineList(options.dataDir, machines);
+  return describeCluster({ ...options, machines });
+}
+
+/** Makes the store reachable from other machines, and waits until it is. @throws UsageError or RefusedError */
+export async function openControlPlane(before: Topology, address: string, client: RestClient): Promise<void> {
+  if (before.options.rootless !== undefined || before.options.launcher !== undefined)
+    throw new UsageError('--control-plane requires a cluster that runs as root in the network of its host');
+  if (before.options.compact === true)
+    throw new UsageError(
+      '--control-plane requires separate processes; run `naru down`, then `naru up --compact=false`',
+    );
+  const local = before.etcd?.servers.find(isLocal);
+  if (local !== undefined)
+    throw new UsageError(`other machines cannot reach etcd at ${local}; restart the cluster with other --etcd-servers`);
+  const topology = before.options.machines === undefined ? await listFirstMachine(before, address, client) : before;
+  if (topology.etcd !== undefined) return;
+  await using probe = await HealthProbe.open(topology);
+  for (const deadline = performance.now() + EXPOSE_TIMEOUT_MS; performance.now() < deadline; await delay(POLL_MS))
+    if (isExposed(topology, await probe.store.state())) return;
+  throw new RefusedError(
+    `timed out waiting for the store to listen on ${address}; check \`naru status\`. ` +
+      'If an earlier version started the cluster, run `naru upgrade` first',
+  );
+}
+
+/** The objects that give one token's holder the encrypted keys. The garbage collector deletes them with the token. */
+export async function invitationObjects(
+  topology: Topology,
+  {
+    id,
+    secret,
+    certificateKey,
+  }: { readonly id: string; readonly secret: Stored<Secret>; readonly certificateKey: string },
+): Promise<readonly Kept[]> {
+  const name = invitationName(id);
+  const ownerReferences = [{ apiVersion: 'v1', kind: 'Secret', name: secret.metadata.name, uid: secret.metadata.uid }];
+  const metadata = { name, namespace: TOKEN_NAMESPACE, ownerReferences };
+  const data = { [INVITATION_FIELD]: seal(await collectInvitation(topology), certificateKey).toString('base64') };
+  const sealed = { apiVersion: 'v1', kind: 'Secret', metadata, data };
+  return [
+    { resource: secrets, object: sealed },
+    ...grant(metadata, user(`system:bootstrap:${id}`), { secrets: name }),
+    ...grant({ ...MACHINES, name: 'naru:control-plane' }, group('system:nodes'), { configmaps: MACHINES.name }),
+  ];
+}

@@ -1,0 +1,67 @@
+/** Token-based discovery: a joining node fetches the cluster CA, the network settings and the kube-proxy token. */
+import { createHash, X509Certificate } from 'node:crypto';
+import { join } from 'node:path';
+import { configMaps, isStatusError, secrets, type ConfigMap } from '@naru/api';
+import { RestClient } from '@naru/client';
+import { newKubeconfig, UsageError, writeDurably, type Kubeconfig } from '@naru/component';
+import { messageOf } from '@naru/component/message-of';
+import { identityFiles } from '../../spec/joined-node.ts';
+import { decodeSettings, INFO, NETWORK, PROXY_TOKEN, type ClusterSettings } from './cluster-objects.ts';
+
+interface JoinRequest {
+  readonly server: string;
+  readonly token: string;
+  /** The expected hash of the cluster CA's public key. */
+  readonly caHash: string;
+}
+
+/** Fetches the cluster CA anonymously over unverified TLS, and authenticates it by its hash. @throws UsageError */
+export async function fetchClusterCa({ server, caHash }: JoinRequest): Promise<string> {
+  await using stranger = new RestClient({ server, insecureSkipTlsVerify: true });
+  const { data } = await stranger.get(configMaps, INFO.name, INFO).catch((error: unknown): ConfigMap => {
+    throw new UsageError(`failed to get the cluster-info ConfigMap from ${server}: ${messageOf(error)}`);
+  });
+  const { clusters } = JSON.parse(data?.['kubeconfig'] ?? '{"clusters":[]}') as Kubeconfig;
+  const ca = Buffer.from(clusters[0]?.cluster['certificate-authority-data'] ?? '', 'base64').toString();
+  const found = ca === '' ? 'no CA' : caCertHash(ca);
+  if (found !== caHash)
+    throw new UsageError(
+      `--ca-hash does not match: ${server} presented ${found}; it is a different cluster, or the connection is being intercepted`,
+    );
+  return ca;
+}
+
+const kubeconfigOf = (server: string, ca: string, token: string): string =>
+  `${JSON.stringify(newKubeconfig({ cluster: 'naru', user: 'node' }, { server, tls: { ca }, token }), undefined, 2)}\n`;
+
+/**
+ * Writes the CA and the kubeconfigs for the kubelet and kube-proxy.
+ * @returns the cluster's network settings
+ * @throws UsageError if the server is unreachable, or the CA hash or token is wrong
+ */
+export async function discover(request: JoinRequest, dataDir: string): Promise<ClusterSettings> {
+  const { server, token } = request;
+  const ca = await fetchClusterCa(request);
+  await using client = new RestClient({ server, tls: { ca }, bearerToken: token });
+  const asBootstrapper = async <T>(call: Promise<T>): Promise<T> =>
+    await call.catch((error: unknown) => {
+      if (!isStatusError(error) || !['Unauthorized', 'Forbidden'].includes(error.reason)) throw error;
+      throw new UsageError('--token is invalid or has expired; create a new one with `naru token create`');
+    });
+  const { data = {} } = await asBootstrapper(client.get(configMaps, NETWORK.name, NETWORK));
+  const proxy = await asBootstrapper(client.get(secrets, PROXY_TOKEN.name, PROXY_TOKEN));
+  const proxyToken = Buffer.from(proxy.data?.['token'] ?? '', 'base64').toString();
+  const write = async (file: string, text: string): Promise<void> => {
+    await writeDurably(join(dataDir, file), text, { mode: 0o600 });
+  };
+  await write(identityFiles.authority, ca);
+  await write(identityFiles.bootstrap, kubeconfigOf(server, ca, token));
+  await write(identityFiles.kubeProxy, kubeconfigOf(server, ca, proxyToken));
+  return decodeSettings(data);
+}
+
+/** The hash by which a joining node pins the cluster CA: `sha256:` and the digest of the public key, in kubeadm's format. */
+export function caCertHash(cert: string): string {
+  const key = new X509Certificate(cert).publicKey.export({ type: 'spki', format: 'der' });
+  return `sha256:${createHash('sha256').update(key).digest('hex')}`;
+}

@@ -1,0 +1,43 @@
+import { nodes } from '@naru/api';
+import type { JoinedNode } from '../../spec/joined-node.ts';
+import type { ProcessSpec } from '../../spec/topology.ts';
+import { healthCheckFailure, passesHealthCheck } from '../../supervisor/health.ts';
+import type { Probe } from '../../supervisor/supervisor.ts';
+import type { NodeClient } from './node-client.ts';
+
+/** Checks the health of a joined node. It reads the Node's Ready condition with the kubelet's credentials. */
+export class NodeProbe implements Probe {
+  readonly #node: JoinedNode;
+  readonly #client: NodeClient;
+
+  constructor(node: JoinedNode, client: NodeClient) {
+    this.#client = client;
+    this.#node = node;
+  }
+
+  async isHealthy({ healthUrl }: ProcessSpec): Promise<boolean> {
+    return await passesHealthCheck(healthUrl);
+  }
+
+  async whyUnhealthy({ healthUrl }: ProcessSpec): Promise<string | undefined> {
+    return await healthCheckFailure(healthUrl);
+  }
+
+  async readyNodes(): Promise<readonly string[]> {
+    const { nodeName } = this.#node.options;
+    const client = await this.#client.get();
+    if (client === undefined) return [];
+    try {
+      const { status } = await client.get(nodes, nodeName);
+      return status?.conditions?.some(({ type, status: is }) => type === 'Ready' && is === 'True') === true
+        ? [nodeName]
+        : [];
+    } catch {
+      return [];
+    }
+  }
+
+  async storeStatus(): Promise<readonly never[]> {
+    return await Promise.resolve([]);
+  }
+}

@@ -1,0 +1,56 @@
+/** The command lines and environment of component processes. */
+import { messageOf } from '@naru/component/message-of';
+import { isSource, root } from '../base/installation.ts';
+import { compileCache } from '../base/user-cache.ts';
+import { namespaceFile } from '../spec/container-network.ts';
+import type { ProcessSpec } from '../spec/topology.ts';
+import { bundleOf, entryOf, makeBundles } from '../supervisor/bundle.ts';
+
+/**
+ * Node flags for the components. A small young generation keeps their heaps small, and single-threaded scavenging uses less CPU.
+ */
+const nodeFlags = [
+  '--disable-warning=ExperimentalWarning',
+  '--max-semi-space-size=8',
+  '--no-parallel-scavenge',
+] as const;
+
+/** containerd's umask applies to the root directory of every container, which the container's user must be able to enter. */
+const withDefaultUmask = ['sh', '-c', 'umask 022 && exec "$@"', 'sh'] as const;
+
+/** Program and first arguments that run a component (`kv-raft`, `apiserver`, …); its flags follow. */
+export type ComponentCommand = (component: string) => readonly [string, ...string[]];
+
+/**
+ * Returns the command that runs components from their bundles, or from source if a checkout cannot build the bundles. `print`
+ * reports the start and the failure of a build.
+ */
+export async function componentCommand(print: (message: string) => void): Promise<ComponentCommand> {
+  const node = [process.execPath, ...nodeFlags] as const;
+  try {
+    if (isSource) await makeBundles(root, () => print('bundling the components'));
+    return (component) => [...node, bundleOf(root, component)];
+  } catch (error) {
+    print(`failed to bundle the components; running them from source: ${messageOf(error)}`);
+    return (component) => [...node, entryOf(root, component)];
+  }
+}
+
+/**
+ * The command for a cluster process, either a component or containerd. It is wrapped in nsenter if it has a network namespace.
+ */
+export function processCommand(spec: ProcessSpec, command: ComponentCommand): readonly [string, ...string[]] {
+  const own = spec.role === 'containerd' ? ([...withDefaultUmask, spec.package] as const) : command(spec.package);
+  const { networkNamespace } = spec;
+  return networkNamespace === undefined ? own : ['nsenter', `--net=${namespaceFile(networkNamespace)}`, '--', ...own];
+}
+
+/**
+ * The environment of a component: `env`, the compile cache, and glibc's mmap threshold pinned to its default. Otherwise glibc
+ * raises the threshold whenever a larger buffer is freed, and the process stops returning such buffers to the OS.
+ */
+export function componentEnvironment(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
+  // containerd would report its own readiness to systemd as that of the cluster.
+  const { NOTIFY_SOCKET: _hidden, ...inherited } = env;
+  return { MALLOC_MMAP_THRESHOLD_: String(128 << 10), ...inherited, NODE_COMPILE_CACHE: compileCache(env) };
+}

@@ -1,0 +1,146 @@
+/** Persists the PIDs of supervised processes, so that a later command can adopt or kill them. */
+import { readFileSync } from 'node:fs';
+import { readdir, readFile, readlink, realpath, stat } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { writeDurably } from '@naru/component';
+import { files } from '../spec/data-dir-layout.ts';
+
+export interface ProcessRecord {
+  readonly name: string;
+  readonly pid: number;
+  /** The start time in clock ticks since boot, used to detect PID reuse. '' on systems without /proc. */
+  readonly startTime: string;
+}
+
+const KILL_POLL_MS = 20;
+const KILL_TIMEOUT_MS = 5_000;
+
+/** The fields of /proc/PID/stat from the third on; undefined when there is no such process. */
+function readStat(pid: number): readonly string[] | undefined {
+  let line: string;
+  try {
+    line = readFileSync(`/proc/${pid}/stat`, 'utf8');
+  } catch {
+    return undefined;
+  }
+  // The command name, in parentheses, may hold spaces and parentheses.
+  return line.slice(line.lastIndexOf(')') + 2).split(' ');
+}
+
+/** Like `readStat`, but undefined for a zombie too. */
+function processStat(pid: number): readonly string[] | undefined {
+  const fields = readStat(pid);
+  // The main thread becomes a zombie first. The sockets and file locks are released when the other threads have exited.
+  return fields?.[0] === 'Z' && Number(fields[17]) <= 1 ? undefined : fields;
+}
+
+function startTimeOf(pid: number): string | undefined {
+  if (process.platform !== 'linux') return signalProcess(pid, 0) ? '' : undefined;
+  return processStat(pid)?.[19];
+}
+
+/** Field 22 of /proc/PID/stat; undefined when there is no such process, or only a zombie; '' where there is no /proc. */
+export async function processStartTime(pid: number): Promise<string | undefined> {
+  return await Promise.resolve(startTimeOf(pid));
+}
+
+export const isRunning = ({ pid, startTime }: ProcessRecord): boolean => startTimeOf(pid) === startTime;
+
+/** Also true for a zombie. */
+export const isChildOf = (parent: number, pid: number): boolean => readStat(pid)?.[1] === String(parent);
+
+/** The status that waitpid(2) would report, if the process is a zombie and a child of `parent`. */
+export function zombieStatus(parent: number, pid: number): number | undefined {
+  const fields = readStat(pid);
+  return fields?.[0] === 'Z' && fields[1] === String(parent) ? Number(fields[49]) : undefined;
+}
+
+/** Whether the process is stopped by SIGSTOP. */
+export const isPaused = (pid: number): boolean => processStat(pid)?.[0] === 'T';
+
+/** @returns whether the signal was sent */
+export function signalProcess(pid: number, name: NodeJS.Signals | 0): boolean {
+  try {
+    process.kill(pid, name);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+export async function writeProcessTable(path: string, records: readonly ProcessRecord[]): Promise<void> {
+  // Do not recreate a data directory that was deleted or moved.
+  await writeDurably(path, JSON.stringify(records), { createDirectory: false });
+}
+
+function isRecord(value: unknown): value is ProcessRecord {
+  const { name, pid, startTime } = (value ?? {}) as Partial<ProcessRecord>;
+  return typeof name === 'string' && Number.isSafeInteger(pid) && typeof startTime === 'string';
+}
+
+async function readProcessTable(path: string): Promise<readonly ProcessRecord[]> {
+  try {
+    const records: unknown = JSON.parse(await readFile(path, 'utf8'));
+    if (Array.isArray(records) && records.every(isRecord)) return records;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
+  }
+  return await rebuildProcessTable(dirname(path));
+}
+
+/** Rebuilds a damaged table from /proc. A supervised process is a session leader whose stdout is a log in the data directory. */
+async function rebuildProcessTable(dataDir: string): Promise<readonly ProcessRecord[]> {
+  const logs = await realpath(join(dataDir, files.logs)).catch(() => undefined);
+  const records: ProcessRecord[] = [];
+  for (const pid of (await readdir('/proc').catch(() => [])).map(Number).filter(Number.isInteger)) {
+    const output = await readlink(`/proc/${pid}/fd/1`).catch(() => '');
+    const name = basename(output, '.log');
+    if (dirname(output) !== logs || name === 'supervisor') continue;
+    const fields = processStat(pid);
+    if (fields?.[3] === String(pid)) records.push({ name, pid, startTime: fields[19] ?? '' });
+  }
+  return records;
+}
+
+/**
+ * Whether the process's working directory is `dataDir`. Comparing inodes recognizes a renamed directory, and rejects a copy,
+ * whose table lists the original's processes.
+ */
+async function runsIn(dataDir: string, pid: number): Promise<boolean> {
+  try {
+    const [own, its] = await Promise.all([stat(dataDir, { bigint: true }), stat(`/proc/${pid}/cwd`, { bigint: true })]);
+    return own.dev === its.dev && own.ino === its.ino;
+  } catch {
+    // /proc/PID/cwd is unreadable if the program has file capabilities. Look for the data directory in its arguments instead.
+    return (await readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '')).includes(`=${dataDir}/`);
+  }
+}
+
+async function stillRunning(dataDir: string, records: readonly ProcessRecord[]): Promise<readonly ProcessRecord[]> {
+  const areOwn = await Promise.all(records.map(async (each) => isRunning(each) && (await runsIn(dataDir, each.pid))));
+  return records.filter((_, i) => areOwn[i]);
+}
+
+/** The recorded processes of this data directory that still run. During a replacement a name occurs twice, the serving process first. */
+export async function findLeftovers(dataDir: string): Promise<readonly ProcessRecord[]> {
+  return await stillRunning(dataDir, await readProcessTable(join(dataDir, files.processes)));
+}
+
+/** Kills the recorded processes of this data directory that still run, and waits until they are gone. @returns their names */
+export async function killLeftovers(path: string): Promise<string[]> {
+  return await killAndWait(await stillRunning(dirname(path), await readProcessTable(path)));
+}
+
+/** Like `killLeftovers`, but also finds the processes that a killed supervisor had started and not yet recorded. */
+export async function killSupervised(dataDir: string): Promise<void> {
+  await killAndWait(await stillRunning(dataDir, await rebuildProcessTable(dataDir)));
+}
+
+/** @returns the names of the killed processes */
+export async function killAndWait(records: readonly ProcessRecord[]): Promise<string[]> {
+  const left = records.filter(({ pid }) => signalProcess(pid, 'SIGKILL'));
+  for (const each of left)
+    for (let waited = 0; waited < KILL_TIMEOUT_MS && isRunning(each); waited += KILL_POLL_MS) await delay(KILL_POLL_MS);
+  return left.map(({ name }) => name);
+}

@@ -1,0 +1,75 @@
+/** Restarts one process and waits for its health, without a gap in the traffic that it carries. */
+import { createReadStream } from 'node:fs';
+import { stat } from 'node:fs/promises';
+import { text } from 'node:stream/consumers';
+import type { ProcessSpec } from '../spec/topology.ts';
+import type { ManagedProcess, Replacement } from './managed-process.ts';
+import { migrateConnections, sharedPortCheck } from './shared-port.ts';
+
+interface ReplaceOptions extends Pick<Replacement, 'timeoutMs' | 'graceMs'> {
+  readonly isHealthy: (spec: ProcessSpec) => Promise<boolean>;
+  /** The specs of all supervised processes. */
+  readonly all: readonly ProcessSpec[];
+  readonly logFile: string;
+  /** False once the process must not be started again. */
+  readonly isWanted: () => boolean;
+}
+
+/** Only a userspace proxy carries traffic itself. In the other modes the kernel keeps forwarding while kube-proxy restarts. */
+const isUserspaceProxy = ({ role, args }: ProcessSpec): boolean =>
+  role === 'kube-proxy' && !args.some((each) => /^--proxy-mode=(?!userspace$)/u.test(each));
+
+export const carriesTraffic = (spec: ProcessSpec): boolean =>
+  isUserspaceProxy(spec) || ['apiserver', 'cluster-dns', 'ingress'].includes(spec.role);
+
+/** A kube-proxy is live before it has synced the Services. */
+const withReadiness = (spec: ProcessSpec): ProcessSpec =>
+  spec.role === 'kube-proxy' ? { ...spec, healthUrl: new URL('/readyz', spec.healthUrl).href } : spec;
+
+/** The readiness check of the next process. `own` is how many processes of this spec will be running. */
+async function nextReadiness(
+  spec: ProcessSpec,
+  { isHealthy, all }: ReplaceOptions,
+  { pid, own }: { readonly pid: number; readonly own: number },
+): Promise<Replacement['isReady']> {
+  const passes = async (): Promise<boolean> => await isHealthy(withReadiness(spec));
+  const sharers = own + all.filter(({ name, healthUrl }) => name !== spec.name && healthUrl === spec.healthUrl).length;
+  return sharers === 1 ? passes : await sharedPortCheck(spec, { sharers, pid, passes });
+}
+
+/** Starts a second process, and stops the first once the second is ready. @returns the failure, if any */
+export async function overlapProcess(managed: ManagedProcess, options: ReplaceOptions): Promise<string | undefined> {
+  const { spec, pid, state } = managed;
+  if (pid === undefined || state !== 'running') return state;
+  const isReady = await nextReadiness(spec, options, { pid, own: 2 });
+  await using _migration = await migrateConnections();
+  return await managed.overlap({ ...options, isReady }, isUserspaceProxy(spec) ? [`--replaces-pid=${pid}`] : []);
+}
+
+/** @returns why the new process did not become healthy, if so */
+export async function replaceProcess(managed: ManagedProcess, options: ReplaceOptions): Promise<string | undefined> {
+  const { spec } = managed;
+  const { logFile, graceMs, isWanted } = options;
+  if (managed.isCompact) {
+    // The compact process is never adopted, so it already runs this supervisor's version.
+    if (isWanted()) managed.start();
+    return await managed.waitUntilReady({
+      ...options,
+      isReady: async () => await options.isHealthy(withReadiness(spec)),
+    });
+  }
+  if (managed.state === 'running' && carriesTraffic(spec)) {
+    const { size: start } = await stat(logFile).catch(() => ({ size: 0 }));
+    const failure = await overlapProcess(managed, options);
+    if (failure === undefined) return undefined;
+    // Earlier releases do not share all of their ports, so such a process has to stop first.
+    const output = await text(createReadStream(logFile, { start })).catch(() => '');
+    if (failure === 'timed out' || !/EADDRINUSE|address already in use/u.test(output))
+      return managed.state === 'running' ? `${failure}; the old process keeps running` : failure;
+  }
+  await managed.stop(graceMs);
+  const isReady = await nextReadiness(spec, options, { pid: process.pid, own: 1 });
+  if (!isWanted()) return 'stopped';
+  managed.start();
+  return await managed.waitUntilReady({ ...options, isReady });
+}

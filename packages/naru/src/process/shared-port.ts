@@ -1,0 +1,51 @@
+/** Support for processes that share listening ports through SO_REUSEPORT: API servers, and a process and its replacement. */
+import { readFile, writeFile } from 'node:fs/promises';
+import { listeningSockets } from '@naru/node';
+import type { ProcessSpec } from '../spec/topology.ts';
+import type { ManagedProcess } from './managed-process.ts';
+
+/** Per process on the port. The chance that no check reaches a given process is below e^-12. */
+const CHECKS_PER_PROCESS = 12;
+const MIGRATE_REQUESTS = '/proc/sys/net/ipv4/tcp_migrate_req';
+
+/**
+ * The extra arguments of a process that is about to start. An API server must not take connections from a running one, which may be its
+ * own predecessor, before it is ready. Without a running one it listens at once, so that its clients wait instead of backing off.
+ */
+export function sharedPortArgs({ role }: ProcessSpec, all: Iterable<ManagedProcess>): readonly string[] {
+  const isServed = [...all].some(({ spec, state }) => spec.role === role && state === 'running');
+  return role === 'apiserver' && isServed ? ['--listen-when-ready'] : [];
+}
+
+/**
+ * Returns a readiness check for a process that is about to start. The kernel picks the process that answers on a shared port, so
+ * the check requires a new listening socket, and a series of successes on separate connections.
+ */
+export async function sharedPortCheck(
+  spec: ProcessSpec,
+  { sharers, pid, passes }: { readonly sharers: number; readonly pid: number; readonly passes: () => Promise<boolean> },
+): Promise<(newPid: number) => Promise<boolean>> {
+  const port = Number(new URL(spec.healthUrl).port);
+  const socketsOf = async (of: number): Promise<readonly string[]> =>
+    (await listeningSockets(of, 'tcp')).filter((each) => each.port === port).map(({ inode }) => inode);
+  const before = new Set(await socketsOf(pid));
+  return async (newPid) => {
+    if ((await socketsOf(newPid)).every((each) => before.has(each))) return false;
+    for (let i = 0; i < CHECKS_PER_PROCESS * sharers; i++) if (!(await passes())) return false;
+    return true;
+  };
+}
+
+/**
+ * Until the result is disposed, the kernel moves the connections that a closing listener has not accepted to another listener on
+ * its port, instead of resetting them. Has no effect without root, or before Linux 5.14.
+ */
+export async function migrateConnections(): Promise<AsyncDisposable | undefined> {
+  try {
+    if ((await readFile(MIGRATE_REQUESTS, 'utf8')).trim() !== '0') return undefined;
+    await writeFile(MIGRATE_REQUESTS, '1');
+    return { [Symbol.asyncDispose]: async () => await writeFile(MIGRATE_REQUESTS, '0') };
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,104 @@
+/** The placement of the cluster in docker-compose.yml. The services' flags come from `topology.ts`. */
+import { LOOPBACK } from '@naru/embedded/cluster-defaults';
+import { containerNetwork } from './container-network.ts';
+import { defaultOptions } from './options.ts';
+import { ANY_ADDRESS, loopbackNetwork, portOffsets, routedNetwork, type Placement } from './placement.ts';
+import { describePlacement, nodeName, type ProcessSpec, type Topology } from './topology.ts';
+
+/** Whether the nodes run images (docker-compose.yml) or processes (docker-compose.processes.yml). */
+export type ComposeNodes = 'images' | 'processes';
+
+/** The service that publishes the cluster's ports. */
+export const FRONT_SERVICE = 'naru';
+/** The nodes defined in the Compose files. Users may add more. */
+export const nodeNames = Array.from({ length: defaultOptions.nodes }, (_, i) => nodeName(i + 1));
+export const publishedNodePorts = { first: 30_080, last: 30_089 } as const;
+export const KV_METRICS_PORT = 2381;
+
+/** Must not change: the Services and Nodes in existing volumes have addresses from this block. */
+const LOOPBACK_BLOCK = 20;
+const LOOPBACK_API_ADDRESS = `127.${LOOPBACK_BLOCK}.0.1`;
+
+interface ComposeSettings {
+  readonly dataDir: string;
+  readonly nodes: ComposeNodes;
+  /** The calling container's address on the Compose network. The resulting flags are valid only for that container's process. */
+  readonly address: string;
+  /** The container's environment, which names the published ports. */
+  readonly env?: NodeJS.ProcessEnv;
+}
+
+/**
+ * With image nodes, each service has its own network namespace. After a restart the engine starts containers in any order, and
+ * one that shares the namespace of a stopped container fails permanently. Process nodes must share one namespace, because their
+ * pods have loopback addresses.
+ */
+function composePlacement({ dataDir, nodes, address, env = {} }: ComposeSettings): Placement {
+  const { portBase, kv } = defaultOptions;
+  const apiserverPort = portBase + portOffsets.apiserver;
+  const options = { dataDir, portBase, kv, apiservers: 1, listen: ANY_ADDRESS, egress: true };
+  const common = {
+    pki: dataDir,
+    apiserverPort,
+    server: `https://${LOOPBACK}:${apiserverPort}`,
+    componentServer: `https://${FRONT_SERVICE}:${apiserverPort}`,
+    members: Array.from({ length: kv }, (_, i) => `kv-${i + 1}`).map((name) => ({
+      name,
+      clientUrl: `https://${name}:2379`,
+      peerUrl: `https://${name}:2380`,
+      listenClientUrl: `https://${ANY_ADDRESS}:2379`,
+      listenPeerUrl: `https://${ANY_ADDRESS}:2380`,
+      metricsUrl: `http://${LOOPBACK}:${KV_METRICS_PORT}`,
+    })),
+    recordDir: '/store',
+    containers: undefined,
+    publishedNodePorts: `${publishedNodePorts.first}-${publishedNodePorts.last}`,
+    publishedIngressPorts: {
+      http: Number(env['NARU_HTTP_PORT'] ?? portBase + portOffsets.ingressHttp),
+      https: Number(env['NARU_HTTPS_PORT'] ?? portBase + portOffsets.ingressHttps),
+    },
+    volume: '/data',
+  };
+  const bindAddresses = { apiserver: [ANY_ADDRESS], ingress: ANY_ADDRESS, clusterDns: address, metricsServer: address };
+  if (nodes === 'images')
+    return {
+      ...common,
+      ...routedNetwork(containerNetwork({ portBase, nodes: 0 })),
+      options: { ...options, nodes: 0, runtime: 'containerd' },
+      expectsJoinedNodes: true,
+      ingressAddress: address,
+      bindAddresses: { ...bindAddresses, health: ANY_ADDRESS },
+      advertiseAddress: address,
+      hostProxy: { address, ownsFirewall: true },
+    };
+  const network = loopbackNetwork(LOOPBACK_BLOCK, nodeNames.length);
+  return {
+    ...common,
+    ...network,
+    options: { ...options, nodes: nodeNames.length, runtime: 'process' },
+    expectsJoinedNodes: false,
+    podResolver: network.dnsServiceIp,
+    bindAddresses: { ...bindAddresses, health: LOOPBACK },
+    advertiseAddress: LOOPBACK_API_ADDRESS,
+    hostProxy: undefined,
+  };
+}
+
+function serviceName({ name, role, node }: ProcessSpec): string {
+  return role === 'kv' || node !== undefined ? name : role;
+}
+
+/**
+ * The topology of the Compose cluster. Processes are named after their services, and health URLs are reachable from the front
+ * service.
+ */
+export function describeCompose(settings: ComposeSettings): Topology {
+  const topology = describePlacement(composePlacement(settings));
+  const processes = topology.processes.map((spec) => {
+    const name = serviceName(spec);
+    const url = new URL(spec.healthUrl);
+    if (url.hostname === ANY_ADDRESS || url.hostname === settings.address) url.hostname = name;
+    return { ...spec, name, healthUrl: url.href };
+  });
+  return { ...topology, processes };
+}

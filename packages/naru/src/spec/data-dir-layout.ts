@@ -1,0 +1,93 @@
+/**
+ * The names of everything that naru, in any release, creates in a data directory. `naru reset` deletes these and nothing else, so a new
+ * file needs an entry here. Pure.
+ */
+
+/**
+ * Entries of a directory. A key is a regular expression for the whole name.
+ * - `file`: also matches the temporary file of an atomic write.
+ * - `tree`: a directory with all its content. A mount in it is the user's.
+ * - `tree-with-mounts`: the same, but the mounts below it are naru's or its pods'.
+ * - a nested layout: a directory that may also hold the user's files.
+ */
+export interface Layout {
+  readonly [pattern: string]: Entry;
+}
+export type Entry = 'file' | 'tree' | 'tree-with-mounts' | Layout;
+
+const kubeletRoot: Layout = {
+  'pods|plugins|runtime': 'tree-with-mounts',
+  'container-logs|device-plugins|image-pulls|local-volumes|network|pki|plugins_registry|pod-logs': 'tree',
+};
+
+const containerd: Layout = {
+  root: 'tree-with-mounts',
+  'addresses|cni|cni-bin': 'tree',
+  'config\\.toml|cni\\.template': 'file',
+};
+
+const logsOf = (processes: string): Layout => ({ [`(supervisor|${processes})\\.log(\\.1)?`]: 'file' });
+const keyPairs = (names: string): Layout => ({ [`(${names})\\.(crt|key)`]: 'file' });
+const replacedKeys: Layout = { '(ca|front-proxy-ca|sa)\\.(crt|key|pub)\\.before-restore': 'file' };
+const supervisor: Layout = { 'processes\\.json|naru\\.(sock|reserve)': 'file' };
+const CLIENTS = 'controller-manager|scheduler|cluster-dns|ingress|metrics-server|kubelet-\\d+';
+
+export const layouts = {
+  cluster: {
+    ...supervisor,
+    '(cluster|machines)\\.json(\\.last-good)?|(admin|monitoring)\\.pem|(api|store)-servers': 'file',
+    [`(admin|dashboard|monitoring|kube-proxy|${CLIENTS})\\.kubeconfig`]: 'file',
+    logs: logsOf(`${CLIENTS}|(kv|apiserver|containerd|kube-proxy)-\\d+|kube-proxy-host|compact`),
+    pki: {
+      ...keyPairs('ca|front-proxy-(ca|client)|apiserver(-etcd-client|-kubelet-client)?|kubelet-\\d+'),
+      'sa\\.(key|pub)': 'file',
+      ...replacedKeys,
+      etcd: { ...keyPairs('ca|kv-\\d+|external-(ca|client)'), ...replacedKeys },
+    },
+    store: { 'state|restoring|kv-\\d+\\.(empty|prepared|replacement)': 'file' },
+    'kv-\\d+(\\.(before-restore|interrupted-restore|restoring))?': { 'member(\\.restoring|\\.replaced-\\w+)?': 'tree' },
+    'rootlesskit-state|restored-files': 'tree',
+    'backups\\.json': 'file',
+    // The finished backups are not listed, so they survive a reset.
+    backups: { '\\.unfinished-[\\da-f]+-\\d+': 'tree' },
+    'node-\\d+': kubeletRoot,
+    'containerd-\\d+': containerd,
+  },
+  'joined-node': {
+    ...supervisor,
+    'node\\.json(\\.last-good)?|(bootstrap|kubelet|kube-proxy)\\.kubeconfig|api-servers': 'file',
+    logs: logsOf('containerd|kubelet|kube-proxy'),
+    pki: { 'ca\\.crt': 'file' },
+    node: kubeletRoot,
+    containerd,
+  },
+} as const satisfies Record<string, Layout>;
+
+export type DataDirKind = keyof typeof layouts;
+
+/** Looks up a file name in a layout; undefined if naru creates no such entry. */
+export function entryOf(layout: Layout, name: string): Entry | undefined {
+  return Object.entries(layout).find(([pattern, entry]) =>
+    new RegExp(`^(${pattern})${entry === 'file' ? '((\\.\\d+)?\\.tmp)?' : ''}$`, 'u').test(name),
+  )?.[1];
+}
+
+/** File names under the data dir. */
+export const files = {
+  pki: 'pki',
+  adminKubeconfig: 'admin.kubeconfig',
+  adminPem: 'admin.pem',
+  monitoringPem: 'monitoring.pem',
+  dashboardKubeconfig: 'dashboard.kubeconfig',
+  logs: 'logs',
+  processes: 'processes.json',
+  cluster: 'cluster.json',
+  joinedNode: 'node.json',
+  machines: 'machines.json',
+  /** The URLs of the API servers on all machines, one per line. */
+  apiServers: 'api-servers',
+  /** The client URLs of the store on all machines, one per line. */
+  storeServers: 'store-servers',
+  /** Marks the volume of a Compose cluster, and records whether its nodes run images or processes. */
+  composeNodes: 'compose-nodes',
+} as const;

@@ -1,0 +1,61 @@
+/** The values of --extra-config: `COMPONENT.FLAG=VALUE` sets a component's flag, and `COMPONENT.FLAG-` removes a saved one. Pure. */
+import { givenFlags, invalidArgument, type FlagTable } from '@naru/component';
+import { configurable, parseExtraConfig } from './topology.ts';
+
+const NAME = String.raw`(?:${configurable.join('|')})\.[a-z][a-z\d-]*`;
+const REMOVAL = new RegExp(`^${NAME}-$`, 'u');
+/** Other commas belong to the value, as in `kubelet.node-labels=a=b,example.com/c=d`. */
+const separator = new RegExp(String.raw`,+(?=${NAME}(?:=|-(?:,|$))|$)`, 'u');
+
+export const extraConfigFlag = {
+  'extra-config': {
+    type: 'list',
+    separator,
+    description:
+      'Component flags as COMPONENT.FLAG=VALUE, for example controller-manager.node-monitor-grace-period=20s. A value may contain commas. They are merged with the saved ones: COMPONENT.FLAG- removes one, and an empty value all.',
+  },
+} as const satisfies FlagTable;
+
+/** The settings of a command line, with '' for an empty value. `table` has the command's flags. @throws UsageError */
+export function givenExtraConfig(table: FlagTable, argv: readonly string[]): readonly string[] | undefined {
+  const settings = givenFlags(table, argv)
+    .get('extra-config')
+    ?.flatMap((text) => (/^,*$/u.test(text) ? [''] : text.split(separator).filter((each) => each !== '')));
+  const invalid = settings?.find((each) => each !== '' && !REMOVAL.test(each) && parseExtraConfig(each) === undefined);
+  if (invalid !== undefined)
+    throw invalidArgument('extra-config', invalid, 'must be COMPONENT.FLAG=VALUE, or COMPONENT.FLAG- to remove it');
+  return settings;
+}
+
+/** `COMPONENT.FLAG`. */
+export const settingName = (setting: string): string => setting.replace(/=.*|-$/su, '');
+
+/** The given settings replace all saved ones of the same flag, so a list flag is always given whole. */
+export function mergeExtraConfig(
+  saved: readonly string[] | undefined,
+  given: readonly string[] | undefined,
+): readonly string[] | undefined {
+  if (given === undefined) return saved;
+  const names = new Set(given.map(settingName));
+  const kept = names.has('') ? [] : (saved ?? []).filter((each) => !names.has(settingName(each)));
+  return [...kept, ...given.filter((each) => each.includes('='))];
+}
+
+/** Matches `COMPONENT.FLAG=VALUE` for the components' flags that take a path. */
+const PATH_FLAG =
+  /^[a-z-]+\.(?!runtime-config=)([a-z\d-]*(?:file|-path|-dir|config|-conf|-certificate|-certificate-authority|-key))=(.*)$/su;
+
+/** Parses a value of --extra-config that names a file or directory; undefined for any other. */
+export function parsePathSetting(setting: string): { readonly flag: string; readonly path: string } | undefined {
+  const [, flag, path = ''] = PATH_FLAG.exec(setting) ?? [];
+  return flag === undefined || path === '' || path === '-' ? undefined : { flag, path };
+}
+
+/** The flags that name a directory, or a file that the component writes or the host provides. */
+const NOT_CONFIGURATION = /-dir$|^(?:audit-log-path|log-file|cni-config-file|network-policy-state-file|resolv-conf)$/u;
+
+/** Like `parsePathSetting`, but only for a file that configures the component. */
+export function parseConfigurationSetting(setting: string): ReturnType<typeof parsePathSetting> {
+  const parsed = parsePathSetting(setting);
+  return parsed === undefined || NOT_CONFIGURATION.test(parsed.flag) ? undefined : parsed;
+}

@@ -1,0 +1,79 @@
+/** A node that is the host itself, in the host's network namespace. Pure. */
+import { join } from 'node:path';
+import { containerNetwork } from './container-network.ts';
+import type { HostRuntime } from './host-runtime.ts';
+import type { JoinedMachineOptions, RegistryOptions } from './options.ts';
+
+export const POD_BRIDGE = 'naru0';
+
+export interface HostNode {
+  readonly options: {
+    readonly dataDir: string;
+    readonly nodeIp: string;
+    readonly network: ClusterNetwork;
+    readonly registries?: RegistryOptions | undefined;
+    /** Default: naru starts its own containerd. */
+    readonly hostRuntime?: HostRuntime | undefined;
+  };
+  /** The name of the bridge interface for the node's pods. */
+  readonly bridge: string;
+  /** The directory in which naru's own containerd stores images and containers. */
+  readonly containerdDir: string;
+  readonly runFolder: string;
+  readonly cgroup: string;
+  /** On the control plane's host: an interface to create for the addresses of the node and the ingress. */
+  readonly localInterface?: { readonly name: string; readonly addresses: readonly string[] };
+}
+
+export type LocalHostNode = HostNode & { readonly options: { readonly network: { readonly nodeCidr: string } } };
+
+/** The run directory and the cgroup of a node that has joined from this host. */
+export const resourcesOf = (nodeName: string): Pick<HostNode, 'runFolder' | 'cgroup'> => ({
+  runFolder: `/run/naru-${nodeName}`,
+  cgroup: `/naru-${nodeName}`,
+});
+
+/**
+ * The node of a joined control-plane machine, or of `naru up --container-runtime-endpoint`. The latter has an address of its own, so
+ * it survives a change of the host's network.
+ */
+export function describeHostNode(options: {
+  readonly dataDir: string;
+  readonly portBase: number;
+  readonly hostRuntime?: HostRuntime | undefined;
+  readonly registries?: RegistryOptions | undefined;
+  readonly machine?: JoinedMachineOptions | undefined;
+}): LocalHostNode {
+  const { dataDir, portBase, hostRuntime, registries, machine } = options;
+  const { hostInterface, hostAddress, ingressAddress, runFolder, cgroup, ...ranges } = containerNetwork({
+    portBase,
+    nodes: 0,
+  });
+  const { podCidr, serviceCidr, loadBalancerCidr, nodeCidr, dnsServiceIp } = ranges;
+  const network = { podCidr, serviceCidr, loadBalancerCidr, nodeCidr, dnsServiceIp };
+  if (machine !== undefined)
+    return {
+      options: { dataDir, nodeIp: machine.address, network, hostRuntime, registries },
+      bridge: POD_BRIDGE,
+      containerdDir: join(dataDir, 'containerd-1'),
+      ...resourcesOf(machine.name),
+    };
+  return {
+    options: { dataDir, nodeIp: hostAddress, network, hostRuntime },
+    bridge: POD_BRIDGE,
+    containerdDir: join(dataDir, 'containerd'),
+    runFolder,
+    cgroup,
+    localInterface: { name: hostInterface, addresses: [hostAddress, ingressAddress] },
+  };
+}
+
+/** The cluster network settings that a joining node needs. */
+export type ClusterNetwork = Readonly<
+  Record<'podCidr' | 'serviceCidr' | 'loadBalancerCidr' | 'dnsServiceIp', string>
+> & {
+  /** The CIDR of the container nodes on the control-plane host; undefined if there are none. */
+  readonly nodeCidr?: string;
+  /** The address of the machine that hosts `nodeCidr`. Default: the address of the server that the node joined. */
+  readonly nodeGateway?: string;
+};

@@ -1,0 +1,61 @@
+/** A container runtime that the host already runs, and that a node shares with the host's other programs. Pure. */
+import { basename, join } from 'node:path';
+
+export interface HostRuntime {
+  /** The path of its CRI socket. */
+  readonly socket: string;
+  /** The directory from which it reads its CNI configuration. */
+  readonly cniConfDir: string;
+  /** The name that it reported at the last start: `containerd`, `cri-o`, `docker`, … */
+  readonly name: string;
+}
+
+/** Marks a node's pods in the runtime. Like the run directory, it is unique among the host's running nodes. */
+export const ownerOf = (runFolder: string): string => basename(runFolder);
+
+export const cniConfigOf = ({ cniConfDir }: Pick<HostRuntime, 'cniConfDir'>, runFolder: string): string =>
+  join(cniConfDir, `10-${ownerOf(runFolder)}.conflist`);
+
+export const cniTemplateOf = (runFolder: string): string => join(runFolder, 'cni.template');
+
+/** An archive of the built-in images, for the user to load. */
+export const builtInImagesOf = (runFolder: string): string => join(runFolder, 'built-in-images.tar');
+
+/** The kubelet flags that replace those for naru's own containerd. */
+export function hostRuntimeKubeletFlags(runtime: HostRuntime, runFolder: string): Readonly<Record<string, string>> {
+  return {
+    'container-runtime-endpoint': `unix://${runtime.socket}`,
+    'runtime-owner': ownerOf(runFolder),
+    'cni-config-template': cniTemplateOf(runFolder),
+    'cni-config-file': cniConfigOf(runtime, runFolder),
+  };
+}
+
+const loadCommands: Readonly<Record<string, string>> = {
+  containerd: 'ctr --namespace k8s.io images import',
+  docker: 'docker load --input',
+  'cri-o': 'sudo podman load --input',
+};
+
+/** The command that imports an archive into the runtime, for which CRI has no call. Undefined for an unknown runtime. */
+export function loadCommandOf({ name }: HostRuntime, file: string): string | undefined {
+  return Object.hasOwn(loadCommands, name) ? `${loadCommands[name]} ${file}` : undefined;
+}
+
+/** The lines of the start banner. */
+export function hostRuntimeNotice(runtime: HostRuntime, runFolder: string): readonly string[] {
+  const command = runtime.name === 'containerd' ? undefined : loadCommandOf(runtime, builtInImagesOf(runFolder));
+  return [
+    `Runtime: the host's ${runtime.name}, at ${runtime.socket}.`,
+    ...(command === undefined ? [] : [`The examples need the image naru.dev/hello. To load it: ${command}`]),
+  ];
+}
+
+/** The pod sandbox image. It is built locally, so that nodes need no registry. */
+export const pauseImageName = 'naru.dev/pause:1';
+
+export const containerdSocket = (runFolder: string): string => join(runFolder, 'containerd.sock');
+
+/** The CNI configuration that containerd generates from the template. */
+export const cniConfigFile = (containerdDir: string): string =>
+  join(containerdDir, 'cni', '10-containerd-net.conflist');

@@ -1,0 +1,130 @@
+/** The options of a cluster, as cluster.json has them. Pure. The published declarations include this file. */
+import { join } from 'node:path';
+import type { LauncherSettings } from '../base/launcher-settings.ts';
+import type { HostRuntime } from './host-runtime.ts';
+import type { MachineList } from './machines.ts';
+
+export const containerRuntimes = ['process', 'hollow', 'containerd', 'remote'] as const;
+
+type ContainerRuntime = (typeof containerRuntimes)[number];
+
+/** An external etcd, which naru does not manage. The paths of the TLS files are absolute. */
+export interface EtcdOptions {
+  readonly servers: readonly string[];
+  readonly ca?: string | undefined;
+  readonly cert?: string | undefined;
+  readonly key?: string | undefined;
+}
+
+/** A registry is named as in an image reference: `HOST` or `HOST:PORT`. */
+export interface RegistryOptions {
+  /** Tried in order, before the registry itself. */
+  readonly mirrors?: readonly { readonly registry: string; readonly url: string }[];
+  /** Registries and mirrors that may use plain HTTP or an unverified certificate. */
+  readonly insecure?: readonly string[];
+  readonly cas?: readonly { readonly registry: string; readonly pem: string }[];
+  /** TOML to merge into containerd's configuration. */
+  readonly containerdConfig?: string;
+}
+
+/** The values that the user has chosen. The others follow the defaults of the running release. */
+export interface BackupOptions {
+  /** 0 turns scheduled backups off. */
+  readonly intervalMs?: number | undefined;
+  /** How many scheduled backups to keep. */
+  readonly retention?: number | undefined;
+  /** An absolute path. */
+  readonly dir?: string | undefined;
+}
+
+/** What a control-plane machine that has joined records about itself. Such a machine is also a node, in the host's network. */
+export interface JoinedMachineOptions {
+  /** The name of the machine and of its Node. */
+  readonly name: string;
+  readonly address: string;
+  /** The labels of the Node, as KEY=VALUE. */
+  readonly labels: readonly string[];
+  /** The address of the first machine, which is the gateway to its container nodes. */
+  readonly nodeGateway?: string | undefined;
+}
+
+export interface ClusterOptions {
+  /** An absolute path. Holds certificates, kubeconfigs, logs, the store's data and the nodes' state. */
+  readonly dataDir: string;
+  readonly portBase: number;
+  /** The number of store members, 1 to 9. */
+  readonly kv: number;
+  /** An external etcd to use instead of the built-in store. */
+  readonly etcd?: EtcdOptions | undefined;
+  /** The number of API servers. They share one port. */
+  readonly apiservers: number;
+  /** Whether the components share one process. Requires one store member and one API server. */
+  readonly compact?: boolean | undefined;
+  readonly nodes: number;
+  readonly runtime: ContainerRuntime;
+  /** An additional host address on which the API, the ingress and NodePorts are served; 0.0.0.0 for all addresses. */
+  readonly listen?: string | undefined;
+  /** Whether hosts on the network of the `listen` address may join as nodes. */
+  readonly joinable?: boolean | undefined;
+  /** LAN addresses for LoadBalancer Services: ranges, separated by commas, each a CIDR or `FIRST-LAST`. */
+  readonly loadBalancerPool?: string | undefined;
+  /** Whether container nodes can reach external networks through NAT. */
+  readonly egress?: boolean | undefined;
+  readonly registries?: RegistryOptions | undefined;
+  /**
+   * Set if container nodes run without root, in a user namespace. `cgroups` is decided at each start: a new scope of the user's
+   * systemd instance, the current cgroup, or none, and so no resource limits.
+   */
+  readonly rootless?: { readonly cgroups: 'systemd' | 'current' | 'none' } | undefined;
+  /** Set if `runtime` is `remote`. */
+  readonly hostRuntime?: HostRuntime | undefined;
+  /** The capacity that each Node reports, in the format of the kubelet's --node-capacity. */
+  readonly nodeCapacity?: string | undefined;
+  /** Whether ServiceAccounts get Secrets with tokens, as before Kubernetes 1.24. */
+  readonly legacyTokens?: boolean | undefined;
+  /** The validity period of all certificates except the CAs. Default: a year. */
+  readonly certificateValidityMs?: number | undefined;
+  readonly backups?: BackupOptions | undefined;
+  /** Flags that add to or override the components' defaults, as `ROLE.FLAG=VALUE`. */
+  readonly extraConfig?: readonly string[] | undefined;
+  /** Set on a machine that `naru join --control-plane` has added. */
+  readonly machine?: JoinedMachineOptions | undefined;
+  /** Set once the control plane is open to other machines. Saved in a file of its own, which the supervisor keeps current. */
+  readonly machines?: MachineList | undefined;
+  /** Set in the container of `naru up --runtime docker`, at each start. */
+  readonly launcher?: LauncherSettings | undefined;
+}
+
+export const defaultOptions = { portBase: 6440, kv: 3, apiservers: 2, nodes: 2, runtime: 'process' } as const;
+
+export interface BackupSettings {
+  readonly intervalMs: number;
+  readonly retention: number;
+  readonly dir: string;
+}
+
+/** The interval and the retention are k3s's. */
+const backupDefaults = { intervalMs: 12 * 3_600_000, retention: 5 } as const;
+
+export function backupSettings({
+  dataDir,
+  backups = {},
+}: {
+  readonly dataDir: string;
+  readonly backups?: BackupOptions | undefined;
+}): BackupSettings {
+  const {
+    intervalMs = backupDefaults.intervalMs,
+    retention = backupDefaults.retention,
+    dir = join(dataDir, 'backups'),
+  } = backups;
+  return { intervalMs, retention, dir };
+}
+
+/** Names the option that rules out a compact cluster, if there is one. */
+export function compactConflict({ kv, apiservers, etcd, machine, machines }: ClusterOptions): string | undefined {
+  if (etcd !== undefined) return 'an external etcd (--etcd-servers)';
+  if (machine !== undefined || machines !== undefined) return 'a control plane that is open to other machines';
+  if (kv !== 1) return `${kv} store members (--kv, which is fixed when the cluster is created)`;
+  return apiservers === 1 ? undefined : `${apiservers} API servers (--apiservers)`;
+}

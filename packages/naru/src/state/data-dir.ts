@@ -1,0 +1,169 @@
+/**
+ * Tracks which files in a data directory belong to naru. It may hold the user's files too, which naru neither overwrites nor
+ * deletes.
+ */
+import { existsSync, type Dirent } from 'node:fs';
+import { chmod, mkdir, open, readdir, realpath, rm, rmdir, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import { UsageError, writeDurably } from '@naru/component';
+import { isMountPoint, mountsAt, removeTree, unmountBelow } from '@naru/node';
+import { entryOf, files, layouts, type DataDirKind, type Layout } from '../spec/data-dir-layout.ts';
+import { flagValue, type ProcessSpec } from '../spec/topology.ts';
+import { ownershipFileSchema } from './options-file-schema.ts';
+import { readOptionsFile } from './options-file.ts';
+import { lastGoodJoinOptions, lastGoodOptions } from './saved-options.ts';
+
+/** Written before any other file and deleted after all others. Earlier releases did not write it. */
+const OWNERSHIP_FILE = 'ownership.json';
+const optionsFiles = { cluster: files.cluster, 'joined-node': files.joinedNode } as const;
+
+interface Ownership {
+  readonly kind: DataDirKind;
+  /** Relative paths that match naru's layout but existed before its first start. */
+  readonly preexisting: readonly string[];
+}
+
+/** Returns undefined if naru has not used the directory. @throws UsageError if the ownership file is damaged */
+export async function readOwnership(dataDir: string): Promise<Ownership | undefined> {
+  const recorded = await readOptionsFile<Ownership & { readonly dataDir?: string }>(
+    join(dataDir, OWNERSHIP_FILE),
+    ownershipFileSchema,
+    'delete it',
+  );
+  if (recorded !== undefined) return recorded;
+  // Check more than the file name: other programs also have files named cluster.json and node.json.
+  if (hasRun(dataDir, 'controller-manager') || (await lastGoodOptions(dataDir)) !== undefined)
+    return { kind: 'cluster', preexisting: [] };
+  if (hasRun(dataDir, 'kubelet') || (await lastGoodJoinOptions(dataDir)) !== undefined)
+    return { kind: 'joined-node', preexisting: [] };
+  return undefined;
+}
+
+/** Recognizes the directory of an earlier release even if its options file is damaged or missing. */
+const hasRun = (dataDir: string, name: string): boolean =>
+  [files.processes, join(files.logs, `${name}.log`), `${name}.kubeconfig`].every((each) =>
+    existsSync(join(dataDir, each)),
+  );
+
+/**
+ * Checks that naru can use a directory without overwriting a file of the user.
+ * @returns a function that records the claim; call it before the first write
+ * @throws UsageError that names the files in the way
+ */
+export async function claimDataDir(dataDir: string, kind: DataDirKind): Promise<() => Promise<void>> {
+  const isClaimed = (await readOwnership(dataDir))?.kind === kind;
+  const found = isClaimed ? [] : await findEntries(dataDir, '', layouts[kind]);
+  const inTheWay = found.filter(
+    ({ path, isUsable }) => !isUsable && !(kind === 'cluster' && isKeyToUse(dataDir, path)),
+  );
+  if (inTheWay.length > 0)
+    throw new UsageError(
+      `--data-dir: naru would overwrite ${inTheWay.map(({ path }) => path).join(', ')} in ${dataDir}; ` +
+        'move those files, or choose another directory',
+    );
+  const file = join(dataDir, OWNERSHIP_FILE);
+  const ownership: Ownership = { kind, preexisting: found.map(({ path }) => path) };
+  return async () => {
+    if (!isClaimed || !existsSync(file)) await writeDurably(file, `${JSON.stringify(ownership, undefined, 2)}\n`);
+  };
+}
+
+/** A kubelet would let its group read its directory, which has the pods' Secrets. The data directory may not prevent that. */
+export async function protectNodeDirs(dataDir: string, processes: readonly ProcessSpec[]): Promise<void> {
+  for (const { args } of processes) {
+    const root = flagValue(args, 'root-dir');
+    if (root?.startsWith(`${dataDir}/`) !== true) continue;
+    await mkdir(root, { recursive: true, mode: 0o700 });
+    await chmod(root, (await stat(root)).mode & ~0o077);
+  }
+}
+
+/**
+ * Whether the path is key material that the user may supply: a CA or service account key pair, or another cluster's whole `pki`.
+ */
+function isKeyToUse(dataDir: string, path: string): boolean {
+  const has = (name: string): boolean => existsSync(join(dataDir, name));
+  if (path.startsWith('pki/') && has('pki/etcd/kv-1.crt')) return true;
+  const [, pair] = /^(pki\/(?:ca|etcd\/ca|front-proxy-ca|sa))\.\w+$/u.exec(path) ?? [];
+  return pair !== undefined && has(`${pair}.key`) && has(pair === 'pki/sa' ? `${pair}.pub` : `${pair}.crt`);
+}
+
+interface FoundEntry {
+  readonly path: string;
+  /** True if the entry is a directory and naru needs a directory at that path. */
+  readonly isUsable: boolean;
+}
+
+/** Lists the existing entries that match the layout. Follows symbolic links, as a write would. */
+async function findEntries(dataDir: string, directory: string, layout: Layout): Promise<readonly FoundEntry[]> {
+  const found: FoundEntry[] = [];
+  for (const name of await readdir(join(dataDir, directory)).catch(() => [])) {
+    const entry = entryOf(layout, name);
+    if (entry === undefined) continue;
+    const path = join(directory, name);
+    const isDirectory = (await stat(join(dataDir, path)).catch(() => undefined))?.isDirectory() === true;
+    found.push({ path, isUsable: isDirectory && entry !== 'file' });
+    if (typeof entry === 'object') found.push(...(await findEntries(dataDir, path, entry)));
+  }
+  return found;
+}
+
+/**
+ * Deletes the files that naru created in a data directory. It is safe to retry, because the files that mark the directory as
+ * naru's are deleted last.
+ * @returns the relative paths that remain, each with the reason unless that is obvious
+ */
+export async function emptyDataDir(dataDir: string, { kind, preexisting }: Ownership): Promise<readonly string[]> {
+  const root = await realpath(dataDir);
+  const last: readonly string[] = [optionsFiles[kind], OWNERSHIP_FILE];
+  const left: string[] = [];
+
+  const remove = async (directory: string, layout: Layout | 'everything'): Promise<void> => {
+    for (const found of await readdir(join(root, directory), { withFileTypes: true })) {
+      const path = join(directory, found.name);
+      if (last.includes(path)) continue;
+      const absolute = join(root, path);
+      const entry = layout === 'everything' ? 'tree' : entryOf(layout, found.name);
+      if (typeof entry === 'object' && found.isDirectory()) await removeFrom(path, entry);
+      else if (isMountPoint(absolute)) left.push(`${label(path, found)} (mount point)`);
+      else if (layout === 'everything') await removeAroundMounts(path);
+      else if (preexisting.includes(path)) left.push(label(path, found));
+      else if (entry === 'file' && (found.isFile() || found.isSocket())) await rm(absolute, { force: true });
+      else if (entry !== undefined && entry !== 'file' && found.isDirectory()) {
+        if (entry === 'tree-with-mounts') unmountBelow(absolute);
+        await removeAroundMounts(path);
+      } else if (path === 'images.tar' && found.isFile() && (await isBuiltInImages(absolute))) await rm(absolute);
+      else left.push(label(path, found));
+    }
+  };
+  /** Deletes naru's entries in a directory, then the directory itself if it is empty and naru created it. */
+  const removeFrom = async (path: string, layout: Layout): Promise<void> => {
+    const before = left.length;
+    const names = await readdir(join(root, path));
+    if (names.length === 0 || names.some((name) => entryOf(layout, name) !== undefined)) await remove(path, layout);
+    else left.push(`${path}/`);
+    if (left.length > before) return;
+    if (isMountPoint(join(root, path))) left.push(`${path}/ (mount point)`);
+    else if (preexisting.includes(path)) left.push(`${path}/`);
+    else await rmdir(join(root, path));
+  };
+  const removeAroundMounts = async (path: string): Promise<void> =>
+    await (mountsAt(join(root, path)).length === 0 ? removeTree(join(root, path)) : remove(path, 'everything'));
+
+  await remove('', layouts[kind]);
+  for (const name of last) await rm(join(root, name), { force: true });
+  return left.toSorted();
+}
+
+const label = (path: string, found: Dirent): string =>
+  found.isSymbolicLink() ? `${path} (symbolic link, not followed)` : `${path}${found.isDirectory() ? '/' : ''}`;
+
+/**
+ * Whether an images.tar is the archive of built-in images that earlier releases wrote, rather than a user's file. The index is at
+ * the start of that archive.
+ */
+async function isBuiltInImages(path: string): Promise<boolean> {
+  await using file = await open(path).catch(() => undefined);
+  const start = (await file?.read({ buffer: Buffer.alloc(4096) }))?.buffer.toString('latin1') ?? '';
+  return start.startsWith('oci-layout') && start.includes('"io.containerd.image.name":"naru.dev/pause:1"');
+}

@@ -1,0 +1,135 @@
+/**
+ * Schemas of cluster.json, node.json, machines.json, docker.json and ownership.json. Unknown fields are ignored, so that files from later releases stay
+ * readable.
+ */
+import { jsonSchema } from '@naru/component/configuration';
+import { containerRuntimes } from '../spec/options.ts';
+
+const { array, boolean, enumOf, integer, named, nonEmptyString, number, object, string, strings } = jsonSchema;
+
+const registries = object(
+  {
+    mirrors: array(object({ registry: nonEmptyString, url: nonEmptyString }, { required: ['registry', 'url'] })),
+    insecure: strings,
+    cas: array(object({ registry: nonEmptyString, pem: nonEmptyString }, { required: ['registry', 'pem'] })),
+    containerdConfig: string,
+  },
+  { additionalProperties: true },
+);
+
+const hostRuntime = object(
+  { socket: nonEmptyString, cniConfDir: nonEmptyString, name: string },
+  { required: ['socket', 'cniConfDir', 'name'], additionalProperties: true },
+);
+
+export const clusterFileSchema = named(
+  'cluster-file',
+  object(
+    {
+      dataDir: nonEmptyString,
+      portBase: integer({ minimum: 0, maximum: 65_535 }),
+      kv: integer({ minimum: 1 }),
+      etcd: object(
+        { servers: strings, ca: nonEmptyString, cert: nonEmptyString, key: nonEmptyString },
+        { required: ['servers'], additionalProperties: true },
+      ),
+      apiservers: integer({ minimum: 0 }),
+      compact: boolean,
+      nodes: integer({ minimum: 0 }),
+      runtime: enumOf(containerRuntimes),
+      listen: string,
+      joinable: boolean,
+      loadBalancerPool: string,
+      egress: boolean,
+      registries,
+      rootless: object(
+        { cgroups: enumOf(['systemd', 'current', 'none'] as const) },
+        { required: ['cgroups'], additionalProperties: true },
+      ),
+      hostRuntime,
+      nodeCapacity: string,
+      legacyTokens: boolean,
+      certificateValidityMs: number,
+      backups: object(
+        { intervalMs: integer({ minimum: 0 }), retention: integer({ minimum: 1 }), dir: nonEmptyString },
+        { additionalProperties: true },
+      ),
+      machine: object(
+        { name: nonEmptyString, address: nonEmptyString, labels: strings, nodeGateway: nonEmptyString },
+        { required: ['name', 'address', 'labels'], additionalProperties: true },
+      ),
+      extraConfig: strings,
+    },
+    { required: ['portBase', 'kv', 'runtime'], additionalProperties: true },
+  ),
+);
+
+const network = object(
+  { podCidr: string, serviceCidr: string, loadBalancerCidr: string, dnsServiceIp: string, nodeCidr: string },
+  { required: ['podCidr', 'serviceCidr', 'loadBalancerCidr', 'dnsServiceIp'], additionalProperties: true },
+);
+
+export const nodeFileSchema = named(
+  'node-file',
+  object(
+    {
+      dataDir: nonEmptyString,
+      server: nonEmptyString,
+      nodeName: nonEmptyString,
+      nodeIp: nonEmptyString,
+      findsIp: boolean,
+      labels: strings,
+      extraConfig: strings,
+      registries,
+      hostRuntime,
+      network,
+    },
+    { required: ['server', 'nodeName', 'nodeIp', 'labels', 'network'], additionalProperties: true },
+  ),
+);
+
+const machine = object(
+  {
+    name: nonEmptyString,
+    address: nonEmptyString,
+    server: nonEmptyString,
+    members: array(
+      object(
+        { name: nonEmptyString, port: integer({ minimum: 0, maximum: 65_534 }) },
+        { required: ['name', 'port'], additionalProperties: true },
+      ),
+    ),
+  },
+  { required: ['name', 'address', 'server', 'members'], additionalProperties: true },
+);
+
+export const machinesFileSchema = named(
+  'machines-file',
+  object(
+    { dataDir: nonEmptyString, self: machine, others: array(machine) },
+    { required: ['self', 'others'], additionalProperties: true },
+  ),
+);
+
+export const dockerFileSchema = named(
+  'docker-file',
+  object(
+    {
+      name: nonEmptyString,
+      dataDir: nonEmptyString,
+      options: object(
+        { portBase: integer({ minimum: 0, maximum: 65_535 }), nodePorts: string, egress: boolean, listen: string },
+        { required: ['portBase', 'nodePorts', 'egress'], additionalProperties: true },
+      ),
+    },
+    { required: ['name', 'dataDir'], additionalProperties: true },
+  ),
+);
+
+export const ownershipFileSchema = named(
+  'ownership-file',
+  object(
+    { kind: enumOf(['cluster', 'joined-node'] as const), preexisting: strings },
+    { required: ['kind', 'preexisting'], additionalProperties: true },
+  ),
+);

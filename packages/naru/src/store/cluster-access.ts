@@ -1,0 +1,75 @@
+import { X509Certificate } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import {
+  DynamicTls,
+  kubeconfigTls,
+  readKubeconfig,
+  silentLogger,
+  systemClock,
+  type TlsFiles,
+  type TlsMaterial,
+} from '@naru/component';
+import { NotRunningError, RefusedError } from '../base/errors.ts';
+import { damagedCredentials, isPair, parses } from '../pki/pem-files.ts';
+import { files } from '../spec/data-dir-layout.ts';
+import type { EtcdOptions } from '../spec/options.ts';
+import { storeTlsFiles } from '../spec/topology.ts';
+import type { MemberEndpoint } from '../store/store-admin.ts';
+
+/** The URLs of a cluster and the directory of its certificates. */
+export interface ClusterEndpoints {
+  readonly server: string;
+  /** Client URLs of the store's members: kv-1, kv-2, … */
+  readonly storeEndpoints: readonly string[];
+  /** Names the members, if they are not numbered in the order of `storeEndpoints`. */
+  readonly allMembers?: readonly { readonly name: string }[];
+  readonly pki: string;
+  /** Set if the cluster uses an external etcd. */
+  readonly etcd?: EtcdOptions | undefined;
+}
+
+/** The store's members. Members of an external etcd are named by their host and port. */
+export function storeMembersOf({ storeEndpoints, allMembers, etcd }: ClusterEndpoints): readonly MemberEndpoint[] {
+  const nameOf = (i: number): string => allMembers?.[i]?.name ?? `kv-${i + 1}`;
+  return storeEndpoints.map((url, i) => ({ name: etcd === undefined ? nameOf(i) : new URL(url).host, url }));
+}
+
+/** @throws RefusedError that names a missing, unreadable or damaged file */
+async function openOwnStoreFiles(paths: TlsFiles): Promise<DynamicTls> {
+  const tls = await DynamicTls.ofFiles(paths).catch((cause: NodeJS.ErrnoException) => {
+    if (cause.code === 'ENOENT') throw damagedCredentials(cause.path ?? '', cause);
+    throw new RefusedError(`failed to read the store's credentials: ${cause.message}`, { cause });
+  });
+  const { ca = '', cert = '', key = '' } = tls.current;
+  if (!parses(() => new X509Certificate(ca))) throw damagedCredentials(paths.ca ?? '');
+  if (!isPair({ cert, key })) throw damagedCredentials(`${paths.cert} or its key`);
+  return tls;
+}
+
+/**
+ * Loads the CLI's TLS credentials: the admin's for the API servers and kubelets, and the API server's client certificate for the
+ * store. Both are reloaded from disk until the signal aborts.
+ */
+export async function watchCredentials(
+  { pki, etcd }: ClusterEndpoints,
+  signal: AbortSignal,
+): Promise<{ readonly cluster: DynamicTls; readonly store: DynamicTls }> {
+  // The admin kubeconfig is in the certificate directory or its parent.
+  const dirs = [pki, dirname(pki)];
+  const kubeconfig = dirs.map((each) => join(each, files.adminKubeconfig)).find((each) => existsSync(each));
+  if (kubeconfig === undefined)
+    throw new NotRunningError(`no cluster found: there is no ${files.adminKubeconfig} in ${dirs.join(' or ')}`);
+  const readAdmin = async (): Promise<TlsMaterial> => await kubeconfigTls(kubeconfig, await readKubeconfig(kubeconfig));
+  const admin = await readAdmin().catch((error: NodeJS.ErrnoException) => {
+    if (error.code === 'EACCES') throw new RefusedError(error.message, { cause: error });
+    return undefined;
+  });
+  if (admin === undefined || !isPair({ cert: '', key: '', ...admin })) throw damagedCredentials(kubeconfig);
+  const cluster = new DynamicTls(admin, readAdmin);
+  const storeFiles = storeTlsFiles(pki, etcd);
+  // The TLS files of an external etcd belong to the user, and `naru up` checks them.
+  const store = etcd === undefined ? await openOwnStoreFiles(storeFiles) : await DynamicTls.ofFiles(storeFiles);
+  for (const each of [cluster, store]) void each.follow({ clock: systemClock, logger: silentLogger() }, signal);
+  return { cluster, store };
+}
