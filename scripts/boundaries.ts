@@ -2,7 +2,7 @@
 // names, and where files may be deleted recursively. Type-only and dynamic imports count like any other.
 import { readFile, readdir } from 'node:fs/promises';
 import { basename, join, posix, relative, sep } from 'node:path';
-import { components } from '../packages/naru/src/supervisor/bundle.ts';
+import { components } from '@naru/bundler';
 import { checkComponentRules } from './component-rules.ts';
 
 /** What each package's src may import of ours. Components never import components. */
@@ -11,6 +11,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   etcd: [],
   'etcd-client': ['etcd', 'component'],
   node: [],
+  bundler: [],
   component: ['api', 'node'],
   cel: ['api'],
   client: ['api', 'component'],
@@ -26,7 +27,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   'metrics-server': ['api', 'client', 'component'],
   dashboard: ['api', 'client', 'component'],
   embedded: ['api', 'client', 'component', 'etcd', 'etcd-client', ...components],
-  naru: ['api', 'client', 'component', 'dashboard', 'embedded', 'etcd', 'etcd-client', 'node'],
+  naru: ['api', 'bundler', 'client', 'component', 'dashboard', 'embedded', 'etcd', 'etcd-client', 'node'],
 };
 
 /** What any package's tests may import as well. `naru` is for `startCluster()`. */
@@ -160,7 +161,7 @@ const purePlan = /^packages\/controller-manager\/src\/[^/]+\/plan(?:\.ts$|\/)/u;
 const impure =
   /\b(async(?!:)|await|Promise|setTimeout|setInterval|Math\.random|Date\.now|performance\.now|process\.)\b|new Date\(\)|from 'node:(?!assert|buffer)|from '(pino|undici|fastify)/u;
 
-/** Where a source lies; its bundle lies elsewhere. Only naru, which makes the bundles, tells the two apart. */
+/** Where a source lies; its bundle lies elsewhere. Only the bundler, which runs from its source, and naru, which tells the two apart, may ask. */
 const ownPlace = /import\.meta\.(dirname|filename)/u;
 
 /** The guard against deleting through a mount or unmounting the host's file systems. Nothing else in a src does either. */
@@ -248,7 +249,7 @@ function checkImports(path: string, source: string): string[] {
       problems.push(...checkLayers(path, target));
     }
   }
-  if (part === 'src' && name !== 'naru' && ownPlace.test(source))
+  if (part === 'src' && name !== 'naru' && name !== 'bundler' && ownPlace.test(source))
     problems.push(`${path}: refer to files with import.meta.resolve('#${name}/…')`);
   return problems;
 }

@@ -1,6 +1,6 @@
 // Every component starts the same way, and takes time, randomness and its configuration from its arguments. A test can therefore run
 // several in one process, on a virtual clock. boundaries.ts applies these rules to each source file.
-import { components } from '../packages/naru/src/supervisor/bundle.ts';
+import { components } from '@naru/bundler';
 
 /** The declaration that each of a component's entry files must contain. */
 const entryFiles: Readonly<Record<string, string>> = {
@@ -10,8 +10,8 @@ const entryFiles: Readonly<Record<string, string>> = {
   'main.ts': 'runMain(',
 };
 
-/** The CLI and the testkit are not components. A `deprecated.ts` adapts released entry points, which have no environment. */
-const exempt = /^(?:naru|testkit)\/|^component\/process\/|\/deprecated\.ts$/u;
+/** The bundler, the CLI and the testkit are not components. A `deprecated.ts` adapts released entry points, which have no environment. */
+const exempt = /^(?:bundler|naru|testkit)\/|^component\/process\/|\/deprecated\.ts$/u;
 
 const processState = /(?<![.\w])process\.(?:argv|env|exit|on|once)\b/u;
 

@@ -4,7 +4,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { componentMain } from '@naru/testkit';
-import { components } from '../packages/naru/src/supervisor/bundle.ts';
+import { components } from '@naru/bundler';
 
 const root = join(import.meta.dirname, '..');
 

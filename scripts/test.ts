@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os';
 import { join, relative, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
-import { makeBundles } from '../packages/naru/src/supervisor/bundle.ts';
+import { makeBundles } from '@naru/bundler';
 import { ensurePrograms, ensureSystemPrograms } from './programs.ts';
 import { runAlone, runTogether, type FileOutput } from './test-process.ts';
 import { allTestFiles, stagesOf, suites, testFileAt, type Suite, type TestFile } from './test-suites.ts';

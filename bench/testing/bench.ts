@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
-import { bundleOf, makeBundles } from '../../packages/naru/src/supervisor/bundle.ts';
+import { bundleOf, makeBundles } from '@naru/bundler';
 import { ensureEtcd } from '../../scripts/programs.ts';
 import { withoutUpstream } from '../../test/interop/upstream-programs.ts';
 import { ApiSystem } from '../apiserver/api-system.ts';

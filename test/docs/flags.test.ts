@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import t from 'tap';
 import { componentMain, runProgram } from '@naru/testkit';
-import { components } from '../../packages/naru/src/supervisor/bundle.ts';
+import { components } from '@naru/bundler';
 import { cliDoc, cliDocPath, flagsDoc, flagsDocPath } from '../../scripts/flags-doc.ts';
 
 /** Flags that envtest and kubeadm pass. */

@@ -7,7 +7,7 @@ import { gzipSync } from 'node:zlib';
 import t from 'tap';
 import { eventually, ProcessCluster } from '@naru/testkit';
 import { portOffsets } from '../../packages/naru/src/spec/placement.ts';
-import { pageDirOf } from '../../packages/naru/src/supervisor/bundle.ts';
+import { pageDirOf } from '@naru/bundler';
 import { dashboardUrlIn, launchBrowser, openPage } from './browser.ts';
 import { act, button, goTo, sees, tourDashboard } from './dashboard-tour.ts';
 

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { runProgram, type Result } from '@naru/testkit';
 import t, { type Test } from 'tap';
-import { bundleOf, makeBundles } from '../../packages/naru/src/supervisor/bundle.ts';
+import { bundleOf, makeBundles } from '@naru/bundler';
 import { pretendPlatform } from './other-platform.ts';
 
 const root = join(import.meta.dirname, '..', '..');

@@ -9,7 +9,7 @@ import { loadKubeconfig, RestClient } from '@naru/client';
 import { startCluster } from '@naru/naru';
 import { eventually } from '@naru/testkit';
 import t from 'tap';
-import { bundleOf, makeBundles } from '../../packages/naru/src/supervisor/bundle.ts';
+import { bundleOf, makeBundles } from '@naru/bundler';
 
 const root = join(import.meta.dirname, '..', '..');
 await makeBundles(root);

@@ -12,7 +12,7 @@ import { ensureImage } from '../../packages/naru/src/backends/docker/image.ts';
 import { ensureNetwork, overlapsCluster } from '../../packages/naru/src/backends/docker/network.ts';
 import { CertificateAuthority } from '../../packages/naru/src/pki/certificate-authority.ts';
 import { containerNetwork } from '../../packages/naru/src/spec/container-network.ts';
-import { makeBundles } from '../../packages/naru/src/supervisor/bundle.ts';
+import { makeBundles } from '@naru/bundler';
 import { onPath } from '../../scripts/programs.ts';
 import { DockerEngine } from '../containers/docker-engine.ts';
 import { dashboardUrlIn } from '../e2e/browser.ts';

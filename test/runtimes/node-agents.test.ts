@@ -10,7 +10,7 @@ import { cidrContains, parseCidr, parseIp, type Node, type Pod } from '@naru/api
 import { readMounts, removeTree, unmountTree } from '@naru/node';
 import { eventually, ProcessCluster, reservePortBase } from '@naru/testkit';
 import { containerNetwork } from '../../packages/naru/src/spec/container-network.ts';
-import { makeBundles } from '../../packages/naru/src/supervisor/bundle.ts';
+import { makeBundles } from '@naru/bundler';
 import { BUSYBOX_IMAGE as image, writeBusyboxImage } from '../containers/busybox-image.ts';
 import { requireContainerd } from '../containers/container-cluster.ts';
 import { isUnshared, rerunUnshared } from '../containers/private-namespaces.ts';

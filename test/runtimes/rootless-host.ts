@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { eventually } from '@naru/testkit';
-import { makeBundles } from '../../packages/naru/src/supervisor/bundle.ts';
+import { makeBundles } from '@naru/bundler';
 import { ensureKubectl } from '../../scripts/programs.ts';
 
 const run = promisify(execFile);

@@ -1,6 +1,6 @@
 // `npm run test:rootless-limits`: resource limits without root, in a virtual machine with cgroup v2.
 import { join } from 'node:path';
-import { makeBundles } from '../../packages/naru/src/supervisor/bundle.ts';
+import { makeBundles } from '@naru/bundler';
 import { ensureRootless, ensureSystemd } from '../../scripts/programs.ts';
 import { runTests } from './virtual-machine.ts';
 

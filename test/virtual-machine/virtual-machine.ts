@@ -12,7 +12,7 @@ import type { Readable } from 'node:stream';
 import { stripVTControlCharacters } from 'node:util';
 import { build, stop } from 'esbuild';
 import t from 'tap';
-import { makeBundles } from '../../packages/naru/src/supervisor/bundle.ts';
+import { makeBundles } from '@naru/bundler';
 import { isMachineLimit } from '../../scripts/machine-limits.ts';
 import { ensureMke2fs, ensureSystemd, ensureVirtualMachine, type VirtualMachine } from '../../scripts/programs.ts';
 import { readTap, type TapReport } from '../../scripts/tap-report.ts';

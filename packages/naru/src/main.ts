@@ -3,7 +3,7 @@
 import { enableCompileCache } from 'node:module';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { bundleOf, hasFreshBundles } from './supervisor/bundle.ts';
+import { bundleOf, hasFreshBundles } from '@naru/bundler';
 
 const root = join(import.meta.dirname, '..', '..', '..');
 process.env['NODE_COMPILE_CACHE'] ??= join(root, '.cache', 'compile');

@@ -4,7 +4,7 @@ import { isSource, root } from '../base/installation.ts';
 import { compileCache } from '../base/user-cache.ts';
 import { namespaceFile } from '../spec/container-network.ts';
 import type { ProcessSpec } from '../spec/topology.ts';
-import { bundleOf, entryOf, makeBundles } from '../supervisor/bundle.ts';
+import { bundleOf, entryOf, makeBundles } from '@naru/bundler';
 
 /**
  * Node flags for the components. A small young generation keeps their heaps small, and single-threaded scavenging uses less CPU.

@@ -8,7 +8,7 @@ import { join, sep } from 'node:path';
 import { RefusedError } from '../../base/errors.ts';
 import { isSource, root } from '../../base/installation.ts';
 import { tar } from '../../host/images/oci-archive.ts';
-import { makeBundles } from '../../supervisor/bundle.ts';
+import { makeBundles } from '@naru/bundler';
 import type { DockerCli } from './docker-cli.ts';
 
 export const INSTALL_DIR = '/opt/naru';

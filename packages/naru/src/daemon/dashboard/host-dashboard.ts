@@ -9,7 +9,7 @@ import { root } from '../../base/installation.ts';
 import { files } from '../../spec/data-dir-layout.ts';
 import type { Topology } from '../../spec/topology.ts';
 import type { StoreObserver } from '../../store/observer/store-observer.ts';
-import { pageDirOf } from '../../supervisor/bundle.ts';
+import { pageDirOf } from '@naru/bundler';
 
 const USER = 'system:dashboard';
 /** The ClusterRole with the dashboard's write permissions, which are bound only in the example's namespace. */

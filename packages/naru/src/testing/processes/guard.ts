@@ -10,7 +10,7 @@ import { commandFile, isSource, root } from '../../base/installation.ts';
 import { killSupervised } from '../../process/process-table.ts';
 import { files } from '../../spec/data-dir-layout.ts';
 import { configurable } from '../../spec/topology.ts';
-import { bundleOf } from '../../supervisor/bundle.ts';
+import { bundleOf } from '@naru/bundler';
 import type { WorkerOptions } from '../worker/backend.ts';
 import { followLogs } from './follow-logs.ts';
 import { reservePortBase } from './port-base.ts';

@@ -1,5 +1,5 @@
 import t, { type Test } from 'tap';
-import { OrderedDisposal, SyncDisposal } from '../src/supervisor/async-disposable-stack.ts';
+import { OrderedDisposal, SyncDisposal } from '../src/async-disposable-stack.ts';
 
 /** What happens, in order, when resources of all kinds are disposed of and two of them fail. */
 async function story(
