@@ -27,7 +27,8 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   'metrics-server': ['api', 'client', 'component'],
   dashboard: ['api', 'client', 'component'],
   embedded: ['api', 'client', 'component', 'etcd', 'etcd-client', ...components],
-  naru: ['api', 'bundler', 'client', 'component', 'dashboard', 'embedded', 'etcd', 'etcd-client', 'node'],
+  testing: ['api', 'client', 'component', 'embedded'],
+  naru: ['api', 'bundler', 'client', 'component', 'dashboard', 'embedded', 'etcd', 'etcd-client', 'node', 'testing'],
 };
 
 /** What any package's tests may import as well. `naru` is for `startCluster()`. */
@@ -124,6 +125,7 @@ const entries: ReadonlySet<string> = new Set([
   '@naru/embedded/in-process-network',
   '@naru/embedded/kubeconfig',
   '@naru/naru/port-base',
+  '@naru/testing/worker',
   ...components.map((name) => `@naru/${name}/program`),
 ]);
 

@@ -1,16 +1,28 @@
 // Makes dist/: a file per component and one for the command, which images and the npm package run, and the types and licence
 // notices of the package. `naru up` makes its own bundles when sources have changed.
 import { execFileSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
-import { writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { existsSync, globSync } from 'node:fs';
+import { readFile, rm, writeFile } from 'node:fs/promises';
+import { dirname, join, relative, sep } from 'node:path';
 import { makeBundles } from '@naru/bundler';
 import { licenceNotices } from './licence-notices.ts';
 
 const root = join(import.meta.dirname, '..');
 const tsc = join(root, 'node_modules', '.bin', 'tsc');
 
+/** Emits the declarations of `naru` and `@naru/testing`. An installed package has no workspaces, so they are linked by relative paths. */
+async function makeTypes(): Promise<void> {
+  const types = join(root, 'dist', 'types');
+  await rm(types, { recursive: true, force: true });
+  execFileSync(tsc, ['-p', join(root, 'scripts', 'tsconfig.types.json')], { stdio: 'inherit' });
+  for (const name of globSync('naru/**/*.d.ts', { cwd: types })) {
+    const file = join(types, name);
+    const testing = relative(dirname(file), join(types, 'testing', 'src', 'index.ts')).replaceAll(sep, '/');
+    await writeFile(file, (await readFile(file, 'utf8')).replaceAll("'@naru/testing'", `'${testing}'`));
+  }
+}
+
 await makeBundles(root);
 await writeFile(join(root, 'dist', 'THIRD-PARTY-NOTICES.txt'), await licenceNotices(root));
 // An installation for production has no compiler, and needs no types.
-if (existsSync(tsc)) execFileSync(tsc, ['-p', join(root, 'scripts', 'tsconfig.types.json')], { stdio: 'inherit' });
+if (existsSync(tsc)) await makeTypes();

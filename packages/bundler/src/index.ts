@@ -32,7 +32,7 @@ const sourceOf = (name: string, file = 'main.ts'): { readonly in: string; readon
 });
 
 /** The worker thread of `startCluster()`. */
-const clusterWorker = { ...sourceOf('naru', join('testing', 'worker', 'cluster-worker.ts')), out: 'cluster-worker' };
+const clusterWorker = { ...sourceOf('naru', join('library', 'cluster-worker.ts')), out: 'cluster-worker' };
 
 /** The bundles with a code cache: the components, the CLI, the API server of `naru envtest --controllers`, the compact process and the worker. */
 const programs = [
@@ -47,9 +47,9 @@ const programs = [
 const modules: { readonly in: string; readonly out: string }[] = [
   { ...sourceOf('component', 'process/run-bundle.ts'), out: 'internal/run-bundle' },
   { ...sourceOf('naru', 'index.ts'), out: 'index' },
-  { ...sourceOf('naru', join('testing', 'worker', 'run-worker-bundle.ts')), out: 'internal/run-worker-bundle' },
+  { ...sourceOf('naru', join('library', 'run-worker-bundle.ts')), out: 'internal/run-worker-bundle' },
   // Not in `internal`, because installation.ts expects its bundle to be directly in `dist`.
-  { ...sourceOf('naru', join('testing', 'processes', 'guard.ts')), out: 'cluster-guard' },
+  { ...sourceOf('naru', join('library', 'guard.ts')), out: 'cluster-guard' },
   // Internal because pods run it, not users.
   { ...sourceOf('kubelet', join('hello', 'main.ts')), out: 'internal/hello' },
   { ...sourceOf('apiserver', join('server', 'negotiation', 'yaml-worker.ts')), out: 'internal/yaml-worker' },

@@ -1,6 +1,6 @@
 // The worker's entry point in a checkout. Runs the bundle if it is up to date, and the sources otherwise, which load much more slowly.
 import { pathToFileURL } from 'node:url';
-import { root } from '../../base/installation.ts';
 import { bundleOf, hasFreshBundles } from '@naru/bundler';
+import { root } from '../base/installation.ts';
 
 await import(hasFreshBundles(root) ? pathToFileURL(bundleOf(root, 'cluster-worker')).href : './cluster-worker.ts');

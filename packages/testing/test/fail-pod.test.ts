@@ -1,6 +1,6 @@
 import t from 'tap';
 import type { Job, Pod } from '@naru/api';
-import { startCluster } from '../src/index.ts';
+import { startCluster } from '@naru/naru';
 
 await using cluster = await startCluster();
 

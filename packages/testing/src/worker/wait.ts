@@ -6,7 +6,7 @@ import { ClusterError } from '../cluster-error.ts';
 import type { ObjectReference, WaitOptions } from '../cluster.ts';
 import type { Callback } from '../messages.ts';
 import { checkOptions, text, type Rule } from '../option-rules.ts';
-import type { CallContext } from './call-context.ts';
+import type { CallContext } from './backend.ts';
 import { describeObject, describeTarget } from './describe-object.ts';
 import { plainJson, resolveReference, type Target } from './objects.ts';
 

@@ -2,8 +2,7 @@
 import { ClusterError } from '../cluster-error.ts';
 import type { Identity, WebhookCertificate } from '../cluster.ts';
 import { checkOptions, text, texts } from '../option-rules.ts';
-import type { User } from './backend.ts';
-import type { CallContext } from './call-context.ts';
+import type { CallContext, User } from './backend.ts';
 
 function userOf(identity: Identity): User {
   const given: { user?: string; groups?: readonly string[] | undefined; serviceAccount?: string } = identity;

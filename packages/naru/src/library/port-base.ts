@@ -1,9 +1,9 @@
 import { createServer, type Server } from 'node:net';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
-import { describePortConflict } from '../../host/port-conflict.ts';
-import { defaultOptions } from '../../spec/options.ts';
-import { LOOPBACK_BLOCKS, PORTS_PER_CLUSTER } from '../../spec/placement.ts';
-import { describeCluster } from '../../spec/topology.ts';
+import { describePortConflict } from '../host/port-conflict.ts';
+import { defaultOptions } from '../spec/options.ts';
+import { LOOPBACK_BLOCKS, PORTS_PER_CLUSTER } from '../spec/placement.ts';
+import { describeCluster } from '../spec/topology.ts';
 
 /** The port bases from here on lie below the NodePorts and the ephemeral ports. Each has its own block of loopback addresses. */
 const FIRST_PORT_BASE = 20_400;

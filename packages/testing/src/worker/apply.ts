@@ -14,7 +14,7 @@ import { messageOf } from '@naru/component/message-of';
 import { ClusterError } from '../cluster-error.ts';
 import type { NamespaceOptions } from '../cluster.ts';
 import { checkOptions, text } from '../option-rules.ts';
-import type { CallContext } from './call-context.ts';
+import type { CallContext } from './backend.ts';
 import { readManifests, type Manifest, type ManifestSource } from './manifests.ts';
 import { chooseNamespace, plainJson } from './objects.ts';
 

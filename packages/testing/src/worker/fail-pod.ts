@@ -3,7 +3,7 @@ import { namespaceOf, pods, type ContainerStatus, type Pod, type Stored } from '
 import { ClusterError } from '../cluster-error.ts';
 import type { FailPodOptions, ObjectReference } from '../cluster.ts';
 import { checkOptions, integer, text } from '../option-rules.ts';
-import type { CallContext } from './call-context.ts';
+import type { CallContext } from './backend.ts';
 import { describeTarget } from './describe-object.ts';
 import type { Target } from './objects.ts';
 import { timeoutRule, waitUntil } from './wait.ts';

@@ -1,10 +1,9 @@
 import { ClusterError } from './cluster-error.ts';
-import type { Cluster, StartClusterOptions } from './cluster.ts';
+import type { Cluster, Snapshot, StartClusterOptions } from './cluster.ts';
 import { KubeconfigFile } from './kubeconfig-file.ts';
 import { cloneableReference, objectMethods } from './object-methods.ts';
 import { boolean, checkOptions, integer, oneOf, texts } from './option-rules.ts';
 import { timeMethods } from './time-methods.ts';
-import { snapshotMethods } from './snapshot-methods.ts';
 import { WorkerConnection } from './worker-connection.ts';
 
 /** The same limit as `naru up --nodes`. */
@@ -29,16 +28,40 @@ function checkStartOptions(options: StartClusterOptions): void {
     throw new ClusterError(`the option "processes" requires Linux, but this host runs ${process.platform}`);
 }
 
-/**
- * Starts a cluster for a test: the store, the API server, the controllers, the scheduler and hollow nodes, in a worker thread.
- * Resolves when the nodes are Ready.
- * @throws ClusterError, or the signal's reason
- */
-export async function startCluster(options: StartClusterOptions = {}): Promise<Cluster> {
+/** The worker keeps nothing of a snapshot. Its data stays in this thread, and is freed with the `Snapshot`. */
+function snapshotMethods(connection: WorkerConnection): Pick<Cluster, 'snapshot' | 'restore'> {
+  const taken = new WeakMap<Snapshot, Uint8Array>();
+  return {
+    async snapshot() {
+      const snapshot: Snapshot = Object.freeze({ [Symbol.toStringTag]: 'Snapshot' as const });
+      taken.set(snapshot, await connection.call('snapshot'));
+      return snapshot;
+    },
+    async restore(snapshot) {
+      const data = taken.get(snapshot);
+      if (data === undefined) throw new ClusterError(whyInvalid(snapshot));
+      await connection.call('restore', data);
+    },
+  };
+}
+
+function whyInvalid(value: unknown): string {
+  switch (Object.prototype.toString.call(value)) {
+    case '[object Snapshot]':
+      return 'the snapshot belongs to another cluster';
+    case '[object Promise]':
+      return 'restore() got a promise; await the result of snapshot()';
+    default:
+      return 'restore() takes a result of snapshot()';
+  }
+}
+
+/** Starts a cluster in a worker thread, whose entry point `workerFile` must call `serve`. */
+export async function startCluster(workerFile: string, options: StartClusterOptions): Promise<Cluster> {
   checkStartOptions(options);
   const { signal, ...rest } = options;
   if (signal?.aborted === true) throw signal.reason;
-  const connection = new WorkerConnection({ ...rest, nodes: rest.nodes ?? 1 });
+  const connection = new WorkerConnection(workerFile, { ...rest, nodes: rest.nodes ?? 1 });
   let file: KubeconfigFile | undefined;
   const stop = async (): Promise<void> => {
     signal?.removeEventListener('abort', onAbort);

@@ -10,12 +10,12 @@ import { loadKubeconfig, RestClient, type RestClientOptions } from '@naru/client
 import { encodeYaml } from '@naru/component/configuration';
 import { runsController, shapeOf } from '@naru/embedded';
 import { kubeconfigOf } from '@naru/embedded/kubeconfig';
-import { CertificateAuthority } from '../../pki/certificate-authority.ts';
-import { nodeName } from '../../spec/topology.ts';
-import { ControlClient } from '../../supervisor/control-client.ts';
-import { ClusterError } from '../cluster-error.ts';
-import type { GuardMessage } from '../processes/guard.ts';
-import type { Backend, ProcessControl, WorkerOptions } from './backend.ts';
+import { ClusterError } from '@naru/testing';
+import type { Backend, ProcessControl, WorkerOptions } from '@naru/testing/worker';
+import { CertificateAuthority } from '../pki/certificate-authority.ts';
+import { nodeName } from '../spec/topology.ts';
+import { ControlClient } from '../supervisor/control-client.ts';
+import type { GuardMessage } from './guard.ts';
 
 const POLL_MS = 50;
 /** The default of `naru up --timeout`. */
@@ -29,7 +29,7 @@ interface Guard extends AsyncDisposable {
 }
 
 function startGuard(options: WorkerOptions): Guard {
-  const program = fileURLToPath(import.meta.resolve('#naru/src/testing/processes/guard.ts'));
+  const program = fileURLToPath(import.meta.resolve('#naru/src/library/guard.ts'));
   // Detached, so that it survives a signal to the test's process group and can clean up.
   const child = spawn(process.execPath, [program, JSON.stringify(options)], {
     stdio: ['pipe', 'pipe', 'inherit'],

@@ -4,7 +4,7 @@ import { listAll } from '@naru/client';
 import { ClusterError } from '../cluster-error.ts';
 import type { DeleteOptions, ListOptions, NamespaceOptions, ObjectReference } from '../cluster.ts';
 import { boolean, checkOptions, checkValue, integer, oneOf, text, type Rule } from '../option-rules.ts';
-import type { CallContext } from './call-context.ts';
+import type { CallContext } from './backend.ts';
 
 export interface Target {
   readonly resource: Resource;

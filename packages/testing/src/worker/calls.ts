@@ -2,15 +2,15 @@
  * The calls that the caller's thread can make, by name. Arguments come from users and must be validated. Arguments and results are
  * copied by structured clone.
  */
+import { deserialize, serialize } from 'node:v8';
+import type { EmbeddedSnapshot } from '@naru/embedded';
 import { checkValue, text } from '../option-rules.ts';
 import { apply } from './apply.ts';
-import { processesOf } from './backend.ts';
-import type { CallContext } from './call-context.ts';
+import { embeddedOf, processesOf, type CallContext } from './backend.ts';
 import { failPod } from './fail-pod.ts';
 import { kubeconfigFor, webhookCertificate } from './identities.ts';
 import { deleteObject, getObject, listObjects } from './objects.ts';
 import { advance, attach, settle, sharedClockOf } from './time.ts';
-import { restore, snapshot } from './snapshots.ts';
 import { waitFor, waitForDeletion } from './wait.ts';
 
 function checkName(name: string): string {
@@ -35,8 +35,10 @@ export const calls = {
   recoverNode: async ({ backend }, name: string) => await backend.startNode(checkName(name)),
   kubeconfigFor,
   webhookCertificate,
-  snapshot,
-  restore,
+  /** Returns one buffer, which is cheap to copy between threads. */
+  snapshot: async ({ backend }): Promise<Uint8Array> => serialize(await embeddedOf(backend, 'snapshot').snapshot()),
+  restore: async ({ backend }, data: Uint8Array) =>
+    await embeddedOf(backend, 'restore').restore(deserialize(data) as EmbeddedSnapshot),
   kill: async ({ backend }, name: string) => [...(await processesOf(backend, 'kill').kill(checkName(name)))],
   restart: async ({ backend }, name: string) => [...(await processesOf(backend, 'restart').restart(checkName(name)))],
 } satisfies Record<string, (context: CallContext, ...args: never[]) => unknown>;

@@ -8,7 +8,7 @@ import { configMaps } from '@naru/api';
 import { loadKubeconfig, RestClient } from '@naru/client';
 import { eventually } from '@naru/testkit';
 import t, { type Test } from 'tap';
-import { ClusterError, startCluster, type ClusterObject, type Identity } from '../src/index.ts';
+import { ClusterError, startCluster, type ClusterObject, type Identity } from '@naru/naru';
 
 await using cluster = await startCluster({ nodes: 2 });
 

@@ -1,8 +1,10 @@
 import { subscribe } from 'node:diagnostics_channel';
 import { isAbsolute } from 'node:path';
 import { compileBundle, type CodeCacheOptions } from '@naru/component/code-cache';
-import { compileCache } from '../../base/user-cache.ts';
-import { STARTED_CHANNEL } from './started-channel.ts';
+import { compileCache } from '../base/user-cache.ts';
+
+/** The diagnostics channel on which the worker tells its launcher that an embedded cluster has started. */
+export const STARTED_CHANNEL = 'naru:cluster:started';
 
 function cacheOptions(): CodeCacheOptions | undefined {
   if (process.env['NODE_DISABLE_COMPILE_CACHE'] !== undefined) return undefined;

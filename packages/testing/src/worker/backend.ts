@@ -1,7 +1,9 @@
-import type { RestClientOptions } from '@naru/client';
+import type { Client, RestClientOptions } from '@naru/client';
 import type { EmbeddedCluster, IssuedCertificate } from '@naru/embedded';
 import { ClusterError } from '../cluster-error.ts';
 import type { StartClusterOptions } from '../cluster.ts';
+import type { Callback } from '../messages.ts';
+import type { Discovery } from './discovery.ts';
 
 /** The validated options of `startCluster()`. */
 export type WorkerOptions = Omit<StartClusterOptions, 'signal' | 'nodes'> & { readonly nodes: number };
@@ -43,6 +45,21 @@ export interface Backend extends AsyncDisposable {
   startNode(name: string): Promise<void>;
   /** Runs alongside each `waitFor` and `waitForDeletion`, to move a frozen clock. A rejection fails the wait. */
   whileWaiting?(wait: PendingWait): Promise<void>;
+}
+
+/** The first argument of every entry of `calls`. */
+export interface CallContext {
+  readonly backend: Backend;
+  /** The administrator's client. */
+  readonly client: Client;
+  readonly discovery: Discovery;
+  /** Aborts when the cluster stops. */
+  readonly signal: AbortSignal;
+  /** Runs a function that the caller's thread has registered. Rejects with a ClusterError if it throws. */
+  readonly invoke: <F extends (...args: never[]) => unknown>(
+    callback: Callback<F>,
+    ...args: Parameters<F>
+  ) => Promise<Awaited<ReturnType<F>>>;
 }
 
 /** @throws ClusterError if the cluster runs as processes */

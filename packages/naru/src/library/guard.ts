@@ -1,18 +1,21 @@
 // Runs `naru up` for a test, in a temporary directory and on free ports. When stdin is closed, which also happens if the test process
 // is killed, it kills the cluster's processes and deletes the directory. Its argument is the options of `startCluster()` as JSON.
 import { spawn } from 'node:child_process';
-import { mkdtemp } from 'node:fs/promises';
+import { createReadStream } from 'node:fs';
+import { mkdtemp, readdir, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import type { Writable } from 'node:stream';
+import { buffer } from 'node:stream/consumers';
+import { setTimeout as delay } from 'node:timers/promises';
+import { bundleOf } from '@naru/bundler';
 import { messageOf } from '@naru/component/message-of';
 import { removeTree, unmountTree } from '@naru/node';
-import { commandFile, isSource, root } from '../../base/installation.ts';
-import { killSupervised } from '../../process/process-table.ts';
-import { files } from '../../spec/data-dir-layout.ts';
-import { configurable } from '../../spec/topology.ts';
-import { bundleOf } from '@naru/bundler';
-import type { WorkerOptions } from '../worker/backend.ts';
-import { followLogs } from './follow-logs.ts';
+import type { WorkerOptions } from '@naru/testing/worker';
+import { commandFile, isSource, root } from '../base/installation.ts';
+import { killSupervised } from '../process/process-table.ts';
+import { files } from '../spec/data-dir-layout.ts';
+import { configurable } from '../spec/topology.ts';
 import { reservePortBase } from './port-base.ts';
 
 /** A line on stdout. */
@@ -20,6 +23,7 @@ export type GuardMessage = { readonly dataDir: string } | { readonly error: stri
 
 /** How much of the supervisor's output is kept for an error message. */
 const OUTPUT_CHARACTERS_MAX = 4000;
+const LOG_POLL_MS = 200;
 
 const report = (message: GuardMessage): boolean => process.stdout.write(`${JSON.stringify(message)}\n`);
 
@@ -30,6 +34,38 @@ function extraConfigOf({ controllers, log = 'silent' }: WorkerOptions): string[]
     ...selection.map((name) => `controller-manager.controllers=${name}`),
     ...(log === 'silent' ? [] : configurable.map((role) => `${role}.log-level=${log}`)),
   ].map((each) => `--extra-config=${each}`);
+}
+
+/** Copies the complete lines of each `.log` file in a directory to `output`, until disposal. */
+function followLogs(directory: string, output: Writable): AsyncDisposable {
+  const offsets = new Map<string, number>();
+  const copy = async (): Promise<void> => {
+    for (const name of await readdir(directory)) {
+      if (!name.endsWith('.log')) continue;
+      const path = join(directory, name);
+      const copied = offsets.get(name) ?? 0;
+      // A shorter file has been rotated.
+      const start = (await stat(path)).size < copied ? 0 : copied;
+      const bytes = await buffer(createReadStream(path, { start }));
+      const length = bytes.lastIndexOf('\n') + 1;
+      output.write(bytes.subarray(0, length));
+      offsets.set(name, start + length);
+    }
+  };
+  const stop = new AbortController();
+  const following = (async () => {
+    while (!stop.signal.aborted) {
+      await delay(LOG_POLL_MS, undefined, { signal: stop.signal }).catch(() => undefined);
+      // The supervisor may not have created the directory yet.
+      await copy().catch(() => undefined);
+    }
+  })();
+  return {
+    async [Symbol.asyncDispose]() {
+      stop.abort();
+      await following;
+    },
+  };
 }
 
 /** Runs the supervisor until `ended` resolves, and then kills it. @throws Error if it exits first */

@@ -1,22 +1,34 @@
-// The worker thread of `startCluster()`. It starts the cluster, and answers the calls of the caller's thread.
 import assert from 'node:assert/strict';
 import { setTimeout as delay } from 'node:timers/promises';
-import { parentPort, workerData, type MessagePort } from 'node:worker_threads';
+import { parentPort, workerData } from 'node:worker_threads';
 import { isStatusError } from '@naru/api';
 import { RestClient } from '@naru/client';
+import { createLogger, systemEnvironment } from '@naru/component';
 import { messageOf } from '@naru/component/message-of';
+import { start } from '@naru/embedded';
 import { ClusterError } from '../cluster-error.ts';
 import type { Failure, FromWorker, Reply, ToWorker } from '../messages.ts';
-import type { WorkerOptions } from './backend.ts';
-import type { CallContext } from './call-context.ts';
+import type { Backend, CallContext, WorkerOptions } from './backend.ts';
 import { calls, type CallName } from './calls.ts';
 import { Discovery } from './discovery.ts';
-import { startEmbedded } from './embedded-backend.ts';
+import { advanceWhileWaiting } from './time.ts';
+
+export type { Backend, ProcessControl, WorkerOptions } from './backend.ts';
 
 /** Longer than the timeout of `naru up`, whose error says more. */
 const START_TIMEOUT_MS = 180_000;
 /** How long a graceful stop may take before the thread is terminated anyway. */
 const STOP_TIMEOUT_MS = 20_000;
+const STDERR = 2;
+
+/** Starts the cluster in this thread. */
+export async function startEmbedded(options: WorkerOptions, signal: AbortSignal): Promise<Backend> {
+  const { nodes, controllers, time, seed, log = 'silent' } = options;
+  const logger = createLogger({ name: 'naru', level: log, fd: STDERR });
+  const embedded = await start({ nodes, controllers, time, seed }, systemEnvironment(logger, signal));
+  if (time !== 'frozen') return { ...embedded, embedded };
+  return { ...embedded, embedded, whileWaiting: async (wait) => await advanceWhileWaiting(embedded, wait) };
+}
 
 function failureOf(error: unknown): Failure {
   if (error instanceof ClusterError) return { message: error.message, status: error.status, cause: error.cause };
@@ -25,7 +37,9 @@ function failureOf(error: unknown): Failure {
   return { message, cause: Object.assign(new Error(message), { stack: (error as Error | undefined)?.stack }) };
 }
 
-function serve(port: MessagePort, options: WorkerOptions): void {
+/** The main function of the worker thread. Starts the cluster, and answers the calls of the caller's thread. */
+export function serve(startBackend: (options: WorkerOptions, signal: AbortSignal) => Promise<Backend>): void {
+  const port = parentPort ?? assert.fail('must run in a worker thread');
   const send = (message: FromWorker): void => port.postMessage(message, []);
   const stop = new AbortController();
   const { signal } = stop;
@@ -44,9 +58,8 @@ function serve(port: MessagePort, options: WorkerOptions): void {
   };
 
   const started = (async (): Promise<CallContext> => {
-    const start = options.processes === true ? (await import('./process-backend.ts')).startProcesses : startEmbedded;
     const timer = setTimeout(() => crash(new Error(`it is not ready after ${START_TIMEOUT_MS} ms`)), START_TIMEOUT_MS);
-    const backend = await start(options, signal).finally(() => clearTimeout(timer));
+    const backend = await startBackend(workerData as WorkerOptions, signal).finally(() => clearTimeout(timer));
     backend.failed.then(crash, crash);
     const client = new RestClient({ ...backend.api, userAgent: 'naru-test' });
     return { backend, client, discovery: new Discovery(client), signal, invoke };
@@ -85,6 +98,3 @@ function serve(port: MessagePort, options: WorkerOptions): void {
     else invocations.get(message.id)?.(message);
   });
 }
-
-assert(parentPort !== null, 'must run in a worker thread');
-serve(parentPort, workerData as WorkerOptions);

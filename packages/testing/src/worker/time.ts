@@ -4,8 +4,7 @@ import type { SettleOptions, TimeParticipant } from '../cluster.ts';
 import type { Callback } from '../messages.ts';
 import { checkOptions } from '../option-rules.ts';
 import { newSharedClock, setSharedClock } from '../shared-clock.ts';
-import { embeddedOf, type Backend, type PendingWait } from './backend.ts';
-import type { CallContext } from './call-context.ts';
+import { embeddedOf, type Backend, type CallContext, type PendingWait } from './backend.ts';
 import { timeoutRule } from './wait.ts';
 
 /** How often a wait looks for new timers of a frozen cluster. */

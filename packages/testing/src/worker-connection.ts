@@ -1,4 +1,3 @@
-import { createRequire } from 'node:module';
 import { Worker } from 'node:worker_threads';
 import { messageOf } from '@naru/component/message-of';
 import { ClusterError } from './cluster-error.ts';
@@ -17,10 +16,8 @@ interface PendingCall {
 const YOUNG_GENERATION_MIB = 12;
 
 /** Starts the worker without the test process's Node flags: `--test`, `--input-type` or a loader would break it or slow it down. */
-function startWorker(options: WorkerOptions): Worker {
+function startWorker(file: string, options: WorkerOptions): Worker {
   const { NODE_OPTIONS: _, ...env } = process.env;
-  // Not import.meta.resolve, which test runners that transform modules do not all provide.
-  const file = createRequire(import.meta.url).resolve('#naru/src/testing/worker/main.ts');
   return new Worker(file, {
     name: 'naru',
     workerData: options,
@@ -43,8 +40,8 @@ export class WorkerConnection {
   /** Why the worker takes no more calls. */
   #closed: Failure | undefined;
 
-  constructor(options: WorkerOptions) {
-    this.#worker = startWorker(options);
+  constructor(file: string, options: WorkerOptions) {
+    this.#worker = startWorker(file, options);
     this.#worker.on('message', (message: FromWorker) => this.#receive(message));
     this.#worker.on('error', (cause) => this.#close({ message: `the cluster has failed: ${messageOf(cause)}`, cause }));
     this.#exited = new Promise((resolve) => {

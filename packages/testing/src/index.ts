@@ -1,0 +1,3 @@
+export type * from './cluster.ts';
+export { ClusterError, type ApiStatus } from './cluster-error.ts';
+export { startCluster } from './start-cluster.ts';
