@@ -37,6 +37,7 @@ export {
   type SharedInformerDependencies,
 } from './shared-informer.ts';
 export { SharedInformerFactory } from './shared-informer-factory.ts';
+export { unlessGone } from './unless-gone.ts';
 export {
   /** @deprecated Import it from `@naru/component`. */
   WorkQueue,

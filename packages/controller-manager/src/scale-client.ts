@@ -1,6 +1,5 @@
 import { parseApiVersion } from '@naru/api';
-import { isUnserved, type Client } from '@naru/client';
-import { unlessGone } from './unless-gone.ts';
+import { isUnserved, unlessGone, type Client } from '@naru/client';
 
 /** autoscaling/v1 Scale. */
 export interface Scale {

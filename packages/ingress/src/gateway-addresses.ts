@@ -3,7 +3,6 @@ import {
   equalJson,
   isBeingDeleted,
   isControlledBy,
-  isNotFound,
   namespaceOf,
   newControllerRef,
   serviceKeyOf,
@@ -14,7 +13,14 @@ import {
   type Service,
   type Stored,
 } from '@naru/api';
-import { newInstanceSlice, updatedSlice, type Client, type Informer, type InformerFactory } from '@naru/client';
+import {
+  newInstanceSlice,
+  unlessGone,
+  updatedSlice,
+  type Client,
+  type Informer,
+  type InformerFactory,
+} from '@naru/client';
 import type { GatewayListeners } from './gateway-listeners.ts';
 import type { ProxyInstances } from './instances.ts';
 import {
@@ -106,11 +112,9 @@ export class GatewayAddresses {
       return undefined;
     }
     for (const { metadata } of owned.slice(ports.length === 0 ? 0 : 1))
-      await client
-        .delete(services, metadata.name, { ...options, body: { preconditions: { uid: metadata.uid } } })
-        .catch((error: unknown) => {
-          if (!isNotFound(error)) throw error;
-        });
+      await unlessGone(
+        client.delete(services, metadata.name, { ...options, body: { preconditions: { uid: metadata.uid } } }),
+      );
     if (planned === undefined || ports.length === 0) return undefined;
     const pending = (message: string): OwnAddress => ({ address: undefined, message });
     if (isBeingDeleted(gateway)) return pending('the Gateway is being deleted');

@@ -3,7 +3,6 @@ import {
   formatTime,
   isAlreadyExists,
   isConflict,
-  isNotFound,
   isStatusError,
   keyOf,
   splitKey,
@@ -11,7 +10,7 @@ import {
   type Resource,
   type Stored,
 } from '@naru/api';
-import { Controller, type Client, type InformerFactory } from '@naru/client';
+import { Controller, unlessGone, type Client, type InformerFactory } from '@naru/client';
 import type { Clock, Logger, Registry } from '@naru/component';
 import type { GatewayAddresses } from './gateway-addresses.ts';
 import type { GatewayRouting } from './gateway-routing.ts';
@@ -176,8 +175,6 @@ export class GatewayController implements AsyncDisposable {
     if (!this.#options.instances.isLeader || equalJson(object.status, status)) return;
     const { namespace } = object.metadata;
     const options = { ...(namespace === undefined ? {} : { namespace }), subresource: 'status', signal };
-    await this.#options.client.update(resource, { ...object, status }, options).catch((error: unknown) => {
-      if (!isNotFound(error)) throw error;
-    });
+    await unlessGone(this.#options.client.update(resource, { ...object, status }, options));
   }
 }

@@ -1,13 +1,5 @@
-import {
-  configMaps,
-  isNotFound,
-  secrets,
-  type ConfigMap,
-  type KubeObject,
-  type Resource,
-  type Secret,
-} from '@naru/api';
-import { SharedInformer, type Client, type Informer } from '@naru/client';
+import { configMaps, secrets, type ConfigMap, type KubeObject, type Resource, type Secret } from '@naru/api';
+import { SharedInformer, unlessGone, type Client, type Informer } from '@naru/client';
 import type { Clock, Logger } from '@naru/component';
 
 interface ObjectCacheOptions {
@@ -76,10 +68,7 @@ export class ObjectCache implements AsyncDisposable {
     if (informer.hasSynced) return cached();
     // Until the watch has synced, a GET avoids waiting and surfaces the server's error.
     const options = { namespace: pod.namespace, ...(signal === undefined ? {} : { signal }) };
-    const found = await this.#options.client.get(resource, name, options).catch((error: unknown) => {
-      if (isNotFound(error)) return undefined;
-      throw error;
-    });
+    const found = await unlessGone(this.#options.client.get(resource, name, options));
     fetched.add(found?.metadata.resourceVersion);
     return found ?? cached();
   }

@@ -1,6 +1,7 @@
 import {
   controllerOf,
   equalJson,
+  isTerminalPhase,
   namespaceOf,
   namespaces,
   nodes,
@@ -102,9 +103,9 @@ export class ClusterState {
     this.pods.addHandlers({
       added,
       updated: (pod, old) => {
-        if (pod.metadata.uid !== old.metadata.uid || isTerminal(pod)) {
+        if (pod.metadata.uid !== old.metadata.uid || isTerminalPhase(pod.status?.phase)) {
           deleted(old);
-          if (!isTerminal(pod)) added(pod);
+          if (!isTerminalPhase(pod.status?.phase)) added(pod);
         } else if (isAssigned(pod) && isAssigned(old)) this.#assignedPodUpdated(pod, old, queue);
         else if (isAssigned(pod)) added(pod);
         else if (responsible(pod) && !this.cache.isPlaced(podUid(pod))) {
@@ -152,7 +153,7 @@ export class ClusterState {
   }
 
   #podAdded(pod: Stored<Pod>, queue: SchedulingQueue, responsible: (pod: Stored<Pod>) => boolean): void {
-    if (isTerminal(pod)) return;
+    if (isTerminalPhase(pod.status?.phase)) return;
     const info = newPodInfo(pod);
     if (isAssigned(pod)) {
       queue.delete(info);
@@ -213,10 +214,6 @@ export class ClusterState {
 
 export function isAssigned(pod: Stored<Pod>): boolean {
   return (pod.spec?.nodeName ?? '') !== '';
-}
-
-function isTerminal({ status }: Stored<Pod>): boolean {
-  return status?.phase === 'Succeeded' || status?.phase === 'Failed';
 }
 
 /** A comparable summary of the Node fields that affect scheduling. */

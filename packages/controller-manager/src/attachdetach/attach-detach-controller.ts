@@ -2,6 +2,7 @@ import {
   csiDrivers,
   equalJson,
   isAlreadyExists,
+  isConditionTrue,
   keyOf,
   nodes,
   persistentVolumeClaims,
@@ -18,12 +19,11 @@ import {
   type Stored,
   type VolumeAttachment,
 } from '@naru/api';
-import type { EventRecorder, Informer } from '@naru/client';
+import { unlessGone, type EventRecorder, type Informer } from '@naru/client';
 import { attachmentNameOf, uniqueVolumeNameOf } from '@naru/node';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { BY_CLAIM, claimIndex, claimKeysOf } from '../persistentvolume/claim-index.ts';
-import { unlessGone } from '../unless-gone.ts';
 import { isPodTerminated, multiAttachMessage, planAttachments } from './plan.ts';
 
 const BY_VOLUME = 'volume';
@@ -102,7 +102,11 @@ export class AttachDetachController extends KeyedLoop {
     this.#nodes.addHandlers({
       updated(node, old) {
         // Ignore heartbeats: only these fields affect detaching.
-        const facts = ({ spec, status }: Node): unknown => [spec?.taints, status?.volumesInUse, isReady(status)];
+        const facts = ({ spec, status }: Node): unknown => [
+          spec?.taints,
+          status?.volumesInUse,
+          isConditionTrue(status?.conditions, 'Ready'),
+        ];
         if (!equalJson(facts(node), facts(old))) enqueueNode(node);
       },
       deleted: enqueueNode,
@@ -244,6 +248,3 @@ export class AttachDetachController extends KeyedLoop {
 const nodesOf = (users: readonly Pod[]): readonly string[] => [
   ...new Set(users.map(({ spec }) => spec?.nodeName ?? '')),
 ];
-
-const isReady = (status: Node['status']): boolean =>
-  status?.conditions?.some((each) => each.type === 'Ready' && each.status === 'True') === true;

@@ -1,5 +1,7 @@
 /** Decides which nodes a volume is attached to and detached from (pkg/controller/volume/attachdetach). */
 import {
+  isConditionTrue,
+  isTerminalPhase,
   wellKnownTaints,
   type Node,
   type PersistentVolume,
@@ -65,15 +67,14 @@ function untilDetached(facts: AttachmentFacts, attachment: Stored<VolumeAttachme
   if (node !== undefined) {
     if (node.status?.volumesInUse?.includes(facts.uniqueName) !== true) return 0;
     if (node.spec?.taints?.some(({ key }) => key === wellKnownTaints.outOfService) === true) return 0;
-    if (node.status.conditions?.some(({ type, status }) => type === 'Ready' && status === 'True') === true)
-      return Infinity;
+    if (isConditionTrue(node.status.conditions, 'Ready')) return Infinity;
   }
   return MAX_WAIT_FOR_UNMOUNT_MS - facts.unwantedMs(attachment);
 }
 
 /** Whether the pod has stopped running for good, so that its volumes can be detached. */
 export function isPodTerminated({ metadata, status }: Pod): boolean {
-  if (status?.phase === 'Succeeded' || status?.phase === 'Failed') return true;
+  if (isTerminalPhase(status?.phase)) return true;
   const runs = status?.containerStatuses?.some(
     ({ state }) => state?.terminated === undefined && state?.waiting === undefined,
   );

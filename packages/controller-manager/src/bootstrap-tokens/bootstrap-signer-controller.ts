@@ -1,6 +1,6 @@
 import { createHmac } from 'node:crypto';
-import { configMaps, isNotFound, secrets, secretTypes, type ConfigMap, type Secret } from '@naru/api';
-import type { Informer } from '@naru/client';
+import { configMaps, secrets, secretTypes, type ConfigMap, type Secret } from '@naru/api';
+import { unlessGone, type Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { planSignatures, tokenOf, type BootstrapToken } from './plan.ts';
@@ -35,11 +35,7 @@ export class BootstrapSignerController extends KeyedLoop {
     const tokens = this.#secrets.list().flatMap((secret) => tokenOf(secret) ?? []);
     const wanted = planSignatures(present, tokens, clock.now(), detachedSignature);
     if (wanted === undefined) return;
-    try {
-      await client.update(configMaps, wanted, { signal });
-    } catch (error) {
-      if (!isNotFound(error)) throw error;
-    }
+    await unlessGone(client.update(configMaps, wanted, { signal }));
   }
 }
 

@@ -2,7 +2,6 @@ import { isDeepStrictEqual } from 'node:util';
 import {
   certificateSigningRequests,
   formatTime,
-  isNotFound,
   nodes,
   signerNames,
   subjectAccessReviews,
@@ -11,7 +10,7 @@ import {
   type Stored,
   type SubjectAccessReview,
 } from '@naru/api';
-import type { Informer } from '@naru/client';
+import { unlessGone, type Informer } from '@naru/client';
 import { parseCertificateRequest } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
@@ -51,11 +50,7 @@ export class CsrApprovingController extends KeyedLoop {
       if (!(await this.#isAuthorized(request, recognition, signal))) continue;
       const condition = { type: 'Approved', reason: 'AutoApproved', message: recognition.message } as const;
       const approved = withCondition(request, condition, formatTime(clock.now()));
-      try {
-        await client.update(certificateSigningRequests, approved, { subresource: 'approval', signal });
-      } catch (error) {
-        if (!isNotFound(error)) throw error;
-      }
+      await unlessGone(client.update(certificateSigningRequests, approved, { subresource: 'approval', signal }));
       return;
     }
     // Retry with backoff, since the permission may be granted later. Serving CSRs are not retried: by default they need manual

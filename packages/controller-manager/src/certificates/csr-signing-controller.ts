@@ -1,11 +1,5 @@
-import {
-  certificateSigningRequests,
-  formatTime,
-  isNotFound,
-  type CertificateSigningRequest,
-  type Stored,
-} from '@naru/api';
-import type { Informer } from '@naru/client';
+import { certificateSigningRequests, formatTime, type CertificateSigningRequest, type Stored } from '@naru/api';
+import { unlessGone, type Informer } from '@naru/client';
 import { CertificateSigner, parseCertificateRequest, realTime, type TlsMaterial } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
@@ -55,11 +49,7 @@ export class CsrSigningController extends KeyedLoop {
       const condition = { type: 'Failed', reason: 'SignerValidationFailure', message: refusal } as const;
       changed = withCondition(request, condition, formatTime(clock.now()));
     }
-    try {
-      await client.update(certificateSigningRequests, changed, { subresource: 'status', signal });
-    } catch (error) {
-      if (!isNotFound(error)) throw error;
-    }
+    await unlessGone(client.update(certificateSigningRequests, changed, { subresource: 'status', signal }));
   }
 
   async #signerOf(signerName: string): Promise<CertificateSigner> {

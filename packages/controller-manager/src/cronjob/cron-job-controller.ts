@@ -15,13 +15,12 @@ import {
   type Named,
   type Stored,
 } from '@naru/api';
-import type { EventRecorder, Informer, ReconcileResult } from '@naru/client';
+import { unlessGone, type EventRecorder, type Informer, type ReconcileResult } from '@naru/client';
 import { messageOf } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { isNamespaceTerminating } from '../namespace/terminating.ts';
 import { controlledBy, controllerIndex } from '../ownership/claim.ts';
-import { unlessGone } from '../unless-gone.ts';
 import { planCronJob, type CronJobStatus } from './plan.ts';
 
 /** Starts the Jobs of CronJobs when they are due. */

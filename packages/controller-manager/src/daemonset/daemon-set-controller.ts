@@ -12,7 +12,7 @@ import {
   type Pod,
   type Stored,
 } from '@naru/api';
-import type { EventRecorder, Informer, ReconcileResult } from '@naru/client';
+import { unlessGone, type EventRecorder, type Informer, type ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { Expectations } from '../expectations.ts';
 import { HASH_LABEL } from '../history/plan.ts';
@@ -22,7 +22,6 @@ import { OwnedPods } from '../ownership/owned-pods.ts';
 import { PodControl } from '../pod/pod-control.ts';
 import { podFromTemplate } from '../pod/plan/pod-from-template.ts';
 import { nextAvailableMs } from '../pod/plan/pod-state.ts';
-import { unlessGone } from '../unless-gone.ts';
 import { FailedPodsBackoff } from './failed-pods-backoff.ts';
 import type { ObservedDaemonSet } from './plan/observed.ts';
 import { targetNodeOf, templateForNode } from './plan/placement.ts';

@@ -3,7 +3,6 @@ import {
   deployments,
   formatTime,
   isAlreadyExists,
-  isNotFound,
   keyOf,
   labelSelectorFrom,
   namespaceOf,
@@ -16,7 +15,7 @@ import {
   type ReplicaSet,
   type Stored,
 } from '@naru/api';
-import type { EventRecorder, Informer, ReconcileResult } from '@naru/client';
+import { unlessGone, type EventRecorder, type Informer, type ReconcileResult } from '@naru/client';
 import { messageOf } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
@@ -127,15 +126,13 @@ export class DeploymentController extends KeyedLoop {
     for (const replicaSet of plan.update) await client.update(replicaSets, replicaSet, { namespace, signal });
     for (const event of plan.events) this.#recorder.event(deployment, { type: 'Normal', ...event });
     for (const { metadata } of plan.remove) {
-      try {
-        await client.delete(replicaSets, metadata.name, {
+      await unlessGone(
+        client.delete(replicaSets, metadata.name, {
           namespace,
           signal,
           body: { preconditions: { uid: metadata.uid } },
-        });
-      } catch (error) {
-        if (!isNotFound(error)) throw error;
-      }
+        }),
+      );
     }
     const { revision, status } = plan;
     if (revision === undefined && status === undefined) return;
@@ -149,11 +146,7 @@ export class DeploymentController extends KeyedLoop {
   async #updateStatus(deployment: Stored<Deployment>, status: DeploymentStatus, signal: AbortSignal): Promise<void> {
     const { namespace } = deployment.metadata;
     const options = { namespace, subresource: 'status', signal };
-    try {
-      await this.context.client.update(deployments, { ...deployment, status }, options);
-    } catch (error) {
-      if (!isNotFound(error)) throw error;
-    }
+    await unlessGone(this.context.client.update(deployments, { ...deployment, status }, options));
   }
 
   /** Creates the ReplicaSet. Returns false if the namespace is terminating, which ends the sync. */

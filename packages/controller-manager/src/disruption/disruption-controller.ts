@@ -22,13 +22,12 @@ import {
   type Selector,
   type StatefulSet,
 } from '@naru/api';
-import type { EventRecorder, Informer, ReconcileResult } from '@naru/client';
+import { unlessGone, type EventRecorder, type Informer, type ReconcileResult } from '@naru/client';
 import { messageOf } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { isPodReady } from '../pod/plan/pod-state.ts';
 import { ScaleClient } from '../scale-client.ts';
-import { unlessGone } from '../unless-gone.ts';
 import { dependsOnScale, planDisruption } from './plan.ts';
 
 interface Scale {

@@ -1,5 +1,6 @@
 /** Computes how many disruptions a PodDisruptionBudget currently allows. */
 import {
+  isTerminalPhase,
   parseTime,
   scaledValueFromIntOrPercent,
   setCondition,
@@ -44,7 +45,7 @@ export function planDisruption(observed: ObservedBudget): DisruptionPlan {
   const currentHealthy = pods.filter(
     (pod) => isPodReady(pod) && !Object.hasOwn(disruptedPods, pod.metadata.name),
   ).length;
-  const counts = expectedCounts(observed, observed.pods.filter(({ status }) => !isEnded(status?.phase)).length);
+  const counts = expectedCounts(observed, observed.pods.filter(({ status }) => !isTerminalPhase(status?.phase)).length);
   const conditionsWith = (condition: {
     readonly observedGeneration?: number;
     readonly status: 'True' | 'False';
@@ -94,10 +95,6 @@ export function planDisruption(observed: ObservedBudget): DisruptionPlan {
       observedGeneration: budget.metadata.generation ?? 0,
     },
   };
-}
-
-function isEnded(phase: string | undefined): boolean {
-  return phase === 'Succeeded' || phase === 'Failed';
 }
 
 function expectedCounts(

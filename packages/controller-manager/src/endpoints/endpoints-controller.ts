@@ -1,7 +1,6 @@
 import {
   endpoints,
   isAlreadyExists,
-  isNotFound,
   keyOf,
   namespaceOf,
   pods,
@@ -14,36 +13,27 @@ import {
   type Service,
   type Stored,
 } from '@naru/api';
-import { Controller, type Informer } from '@naru/client';
-import type { ControllerContext, ControlLoop } from '../controller-context.ts';
+import { unlessGone, type Informer } from '@naru/client';
+import type { ControllerContext } from '../controller-context.ts';
 import { enqueueAffectedServices } from '../endpointslice/service-selection.ts';
 import { TriggerTimes } from '../endpointslice/trigger-times.ts';
+import { KeyedLoop } from '../keyed-loop.ts';
 import { isNamespaceTerminating } from '../namespace/terminating.ts';
 import { planEndpoints } from './plan.ts';
 
 /** Syncs the Endpoints of each Service that has a selector with its pods. */
-export class EndpointsController implements ControlLoop {
-  readonly #context: ControllerContext;
+export class EndpointsController extends KeyedLoop {
   readonly #services: Informer<Service>;
   readonly #pods: Informer<Pod>;
   readonly #endpoints: Informer<Endpoints>;
-  readonly #controller: Controller;
   readonly #triggerTimes = new TriggerTimes();
 
   constructor(context: ControllerContext) {
-    this.#context = context;
+    super(context, { name: 'endpoint', workers: context.options.concurrentSyncs.endpoint });
     this.#services = context.informers.informer(services);
     this.#pods = context.informers.informer(pods);
     this.#endpoints = context.informers.informer(endpoints);
-    this.#controller = new Controller({
-      name: 'endpoint',
-      workers: context.options.concurrentSyncs.endpoint,
-      clock: context.clock,
-      logger: context.logger,
-      registry: context.registry,
-      reconcile: async (key, { signal }) => await this.#reconcile(key, signal),
-    });
-    const { queue } = this.#controller;
+    const { queue } = this;
     enqueueAffectedServices(this.#services, this.#pods, (key) => queue.add(key));
     // Restore Endpoints that another client changed or deleted. `start` handles those of Services deleted during downtime.
     const present = (each: Stored<Endpoints>): void => {
@@ -53,26 +43,20 @@ export class EndpointsController implements ControlLoop {
     this.#endpoints.addHandlers({ updated: present, deleted: present });
   }
 
-  start(signal: AbortSignal): void {
-    for (const each of this.#endpoints.list()) this.#controller.queue.add(keyOf(each));
-    this.#controller.start(signal);
+  override start(signal: AbortSignal): void {
+    for (const each of this.#endpoints.list()) this.queue.add(keyOf(each));
+    super.start(signal);
   }
 
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.#controller[Symbol.asyncDispose]();
-  }
-
-  async #reconcile(key: string, signal: AbortSignal): Promise<void> {
-    const { client } = this.#context;
+  protected async reconcile(key: string, signal: AbortSignal): Promise<void> {
+    const { client } = this.context;
     const { namespace, name } = splitKey(key);
     const service = this.#services.get(namespace, name);
     const present = this.#endpoints.get(namespace, name);
     if (service === undefined) {
       this.#triggerTimes.forget(key);
       if (present === undefined || isLeaderElectionRecord(present)) return;
-      await client.delete(endpoints, name, { namespace, signal }).catch((error: unknown) => {
-        if (!isNotFound(error)) throw error;
-      });
+      await unlessGone(client.delete(endpoints, name, { namespace, signal }));
       return;
     }
     const { selector, type } = service.spec ?? {};

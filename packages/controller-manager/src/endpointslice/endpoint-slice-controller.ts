@@ -3,6 +3,7 @@ import {
   nodes,
   pods,
   selectorFromSet,
+  serviceKeyOf,
   services,
   splitKey,
   wellKnownLabels,
@@ -131,8 +132,4 @@ function isManaged({ metadata }: Stored<EndpointSlice>): boolean {
     metadata.labels?.[wellKnownLabels.endpointSliceManagedBy] === CONTROLLER_NAME &&
     metadata.labels[wellKnownLabels.serviceName] !== undefined
   );
-}
-
-function serviceKeyOf({ metadata }: Stored<EndpointSlice>): string {
-  return `${metadata.namespace}/${metadata.labels?.[wellKnownLabels.serviceName]}`;
 }

@@ -2,6 +2,7 @@ import {
   endpoints,
   endpointSlices,
   keyOf,
+  serviceKeyOf,
   services,
   splitKey,
   wellKnownLabels,
@@ -108,8 +109,4 @@ function isOurs({ metadata }: EndpointSlice): boolean {
     metadata.labels?.[wellKnownLabels.endpointSliceManagedBy] === CONTROLLER_NAME &&
     metadata.labels[wellKnownLabels.serviceName] !== undefined
   );
-}
-
-function serviceKeyOf({ metadata }: EndpointSlice): string {
-  return `${metadata.namespace}/${metadata.labels?.[wellKnownLabels.serviceName]}`;
 }

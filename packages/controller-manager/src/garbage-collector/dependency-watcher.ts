@@ -7,10 +7,9 @@ import {
   type Resource,
   type Stored,
 } from '@naru/api';
-import { SharedInformer, type Informer } from '@naru/client';
+import { SharedInformer, unlessGone, type Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { discover } from '../discovery.ts';
-import { unlessGone } from '../unless-gone.ts';
 
 /** Delay before rediscovery after a CRD or APIService change, to batch changes that arrive together. */
 const REDISCOVER_DELAY_MS = 1000;

@@ -39,27 +39,22 @@ export class GarbageCollector implements ControlLoop {
 
   constructor(context: ControllerContext) {
     this.#context = context;
-    const { clock, logger, options } = context;
+    const { clock, logger, registry, options } = context;
     this.#recorder = context.recorder('garbage-collector-controller');
     this.#watcher = new DependencyWatcher(context, {
       observed: (resource, { metadata }) => this.#enqueue(this.#graph.observe({ resource, metadata })),
       removed: (_resource, { metadata }) => this.#removed(metadata.uid),
       unwatched: (resource) => this.#enqueue(this.#graph.forget(resource)),
     });
+    const shared = { workers: options.concurrentSyncs.garbageCollector, clock, logger, registry };
     this.#attemptToDelete = new Controller({
+      ...shared,
       name: 'garbage_collector_attempt_to_delete',
-      workers: options.concurrentSyncs.garbageCollector,
-      clock,
-      logger,
-      registry: context.registry,
       reconcile: async (uid, { signal }) => await this.#deleteItem(uid, signal),
     });
     this.#attemptToOrphan = new Controller({
+      ...shared,
       name: 'garbage_collector_attempt_to_orphan',
-      workers: options.concurrentSyncs.garbageCollector,
-      clock,
-      logger,
-      registry: context.registry,
       reconcile: async (uid, { signal }) => await this.#orphanItem(uid, signal),
     });
   }

@@ -1,6 +1,7 @@
 /** Plans ControllerRevisions, the pod template history of a DaemonSet or StatefulSet. */
 import {
   derivedName,
+  fnv32a,
   isJsonObject,
   newControllerRef,
   parseTime,
@@ -62,12 +63,6 @@ export function templateOf({ data }: Named<ControllerRevision>): PodTemplateSpec
 export function holdsTemplate(revision: Named<ControllerRevision>, template: PodTemplateSpec): boolean {
   const { creationTimestamp: _, ...metadata } = template.metadata ?? {};
   return sameTemplate(templateOf(revision), { ...template, metadata });
-}
-
-function fnv32a(text: string): number {
-  let hash = 0x811c9dc5;
-  for (const byte of Buffer.from(text, 'utf8')) hash = Math.imul(hash ^ byte, 0x01000193) >>> 0;
-  return hash;
 }
 
 function revisionHash(template: PodTemplateSpec, collisionCount: number | undefined): string {

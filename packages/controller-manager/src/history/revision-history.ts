@@ -8,10 +8,9 @@ import {
   type Resource,
   type Stored,
 } from '@naru/api';
-import type { Client, Informer } from '@naru/client';
+import { unlessGone, type Client, type Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { controlledBy, controllerIndex } from '../ownership/claim.ts';
-import { unlessGone } from '../unless-gone.ts';
 import { holdsTemplate, planHistory, planTruncation, type HistoryPlan, type RevisionOwner } from './plan.ts';
 
 /** Upstream's default revisionHistoryLimit: the number of unused revisions to keep. */

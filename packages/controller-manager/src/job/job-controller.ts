@@ -16,14 +16,13 @@ import {
   type Pod,
   type Stored,
 } from '@naru/api';
-import { listAll, type EventRecorder, type Informer, type ReconcileResult } from '@naru/client';
+import { listAll, unlessGone, type EventRecorder, type Informer, type ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { Expectations } from '../expectations.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { OwnedPods } from '../ownership/owned-pods.ts';
 import { PodControl } from '../pod/pod-control.ts';
 import { isPodReady } from '../pod/plan/pod-state.ts';
-import { unlessGone } from '../unless-gone.ts';
 import { noBackoff, type Backoff } from './plan/backoff.ts';
 import { countPods, uidOf, type JobCount, type ObservedJob } from './plan/counting.ts';
 import { externalManagerOf, isFinished, isSuspended, TRACKING_FINALIZER, type JobStatus } from './plan.ts';

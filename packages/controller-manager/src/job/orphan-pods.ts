@@ -11,10 +11,9 @@ import {
   type Pod,
   type Stored,
 } from '@naru/api';
-import type { Informer, Lister } from '@naru/client';
+import { unlessGone, type Informer, type Lister } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
-import { unlessGone } from '../unless-gone.ts';
 import { externalManagerOf, isFinished, TRACKING_FINALIZER } from './plan.ts';
 
 /**

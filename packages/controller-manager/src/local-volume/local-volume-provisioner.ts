@@ -1,6 +1,6 @@
 import {
+  hasFinalizer,
   isAlreadyExists,
-  isNotFound,
   keyOf,
   LOCAL_PROVISIONER,
   nodes,
@@ -17,11 +17,11 @@ import {
   type StorageClass,
   type Stored,
 } from '@naru/api';
-import type { EventRecorder, Informer } from '@naru/client';
+import { unlessGone, type EventRecorder, type Informer } from '@naru/client';
 import { messageOf } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
-import { unlessGone } from '../unless-gone.ts';
+import { withoutFinalizer } from '../storage-protection/plan.ts';
 import {
   isLocalVolume,
   newLocalVolume,
@@ -176,16 +176,9 @@ export class LocalVolumeProvisioner extends KeyedLoop {
 
   async #removeFinalizer(name: string, signal: AbortSignal): Promise<void> {
     const { client } = this.context;
-    try {
-      const volume = await client.get(persistentVolumes, name, { signal });
-      const { finalizers = [] } = volume.metadata;
-      const others = finalizers.filter((each) => each !== PROVISIONER_FINALIZER);
-      if (others.length === finalizers.length) return;
-      const metadata = { ...volume.metadata, finalizers: others };
-      await client.update(persistentVolumes, { ...volume, metadata }, { signal });
-    } catch (error) {
-      if (!isNotFound(error)) throw error;
-    }
+    const volume = await unlessGone(client.get(persistentVolumes, name, { signal }));
+    if (volume === undefined || !hasFinalizer(volume, PROVISIONER_FINALIZER)) return;
+    await unlessGone(client.update(persistentVolumes, withoutFinalizer(volume, PROVISIONER_FINALIZER), { signal }));
   }
 
   /** A directory has no size limit, so expansion only updates the recorded capacity. */

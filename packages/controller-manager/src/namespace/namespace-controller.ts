@@ -10,7 +10,7 @@ import {
   type Resource,
   type Stored,
 } from '@naru/api';
-import { listAll, type Informer, type ReconcileResult } from '@naru/client';
+import { listAll, unlessGone, type Informer, type ReconcileResult } from '@naru/client';
 import { messageOf } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
@@ -59,13 +59,8 @@ export class NamespaceController extends KeyedLoop {
   protected async reconcile(name: string, signal: AbortSignal): Promise<ReconcileResult> {
     const { client } = this.context;
     if (this.#namespaces.get('', name)?.metadata.deletionTimestamp === undefined) return {};
-    let namespace: Namespace;
-    try {
-      namespace = await client.get(namespaces, name, { signal });
-    } catch (error) {
-      if (isNotFound(error)) return {};
-      throw error;
-    }
+    let namespace: Namespace | undefined = await unlessGone(client.get(namespaces, name, { signal }));
+    if (namespace === undefined) return {};
     if (namespace.metadata.deletionTimestamp === undefined) return {};
     if ((namespace.spec?.finalizers ?? []).length === 0) return {};
     const progress = await this.#deleteContent(name, signal);
@@ -81,11 +76,9 @@ export class NamespaceController extends KeyedLoop {
       return { requeueAfterMs, requeueKind: requeueAfterMs < RECHECK_MS_MAX ? 'retry' : 'periodic' };
     }
     const finalizers = (namespace.spec?.finalizers ?? []).filter((each) => each !== KUBERNETES_FINALIZER);
-    try {
-      await client.update(namespaces, { ...namespace, spec: { finalizers } }, { subresource: 'finalize', signal });
-    } catch (error) {
-      if (!isNotFound(error)) throw error;
-    }
+    await unlessGone(
+      client.update(namespaces, { ...namespace, spec: { finalizers } }, { subresource: 'finalize', signal }),
+    );
     this.#rechecks.delete(name);
     return {};
   }
@@ -126,9 +119,7 @@ export class NamespaceController extends KeyedLoop {
         await client.deleteCollection(resource, { namespace, signal, body });
       else
         for (const { metadata } of pending)
-          await client.delete(resource, metadata.name, { namespace, signal, body }).catch((error: unknown) => {
-            if (!isNotFound(error)) throw error;
-          });
+          await unlessGone(client.delete(resource, metadata.name, { namespace, signal, body }));
     }
     const left = pending.length > 0 ? await list() : present;
     if (left.length === 0) return undefined;

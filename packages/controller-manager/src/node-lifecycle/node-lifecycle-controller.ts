@@ -10,8 +10,9 @@ import {
   type Pod,
   type Stored,
 } from '@naru/api';
-import { Controller, listAll, type EventRecorder, type Informer } from '@naru/client';
-import type { ControllerContext, ControlLoop } from '../controller-context.ts';
+import { listAll, unlessGone, type EventRecorder, type Informer } from '@naru/client';
+import type { ControllerContext } from '../controller-context.ts';
+import { KeyedLoop } from '../keyed-loop.ts';
 import { isPodReady } from '../pod/plan/pod-state.ts';
 import { observeHealth, planConditions, planEvictionRates, zoneOf, type NodeHealth } from './plan.ts';
 import { planLabels } from './plan/labels.ts';
@@ -27,13 +28,11 @@ interface Bucket {
 }
 
 /** Detects nodes that miss their heartbeats, and taints nodes according to their conditions. */
-export class NodeLifecycleController implements ControlLoop {
-  readonly #context: ControllerContext;
+export class NodeLifecycleController extends KeyedLoop {
   readonly #nodes: Informer<Node>;
   readonly #leases: Informer<Lease>;
   readonly #pods: Informer<Pod>;
   readonly #recorder: EventRecorder;
-  readonly #controller: Controller;
   readonly #health = new Map<string, NodeHealth>();
   /** Lease renew times read directly from the API server, by node name. */
   readonly #renewTimes = new Map<string, string>();
@@ -44,22 +43,14 @@ export class NodeLifecycleController implements ControlLoop {
   #monitoring: Promise<void> | undefined;
 
   constructor(context: ControllerContext) {
-    this.#context = context;
+    super(context, { name: 'node_lifecycle_controller', workers: 8 });
     this.#recorder = context.recorder('node-controller');
     this.#nodes = context.informers.informer(nodes);
     this.#leases = context.informers.informer(leases, { namespace: LEASE_NAMESPACE });
     this.#pods = context.informers.informer(pods, { indexers: { [BY_NODE]: ({ spec }) => [spec?.nodeName ?? ''] } });
-    this.#controller = new Controller({
-      name: 'node_lifecycle_controller',
-      workers: 8,
-      clock: context.clock,
-      logger: context.logger,
-      registry: context.registry,
-      reconcile: async (name, { signal }) => await this.#reconcile(name, signal),
-    });
     const enqueue = (node: Stored<Node>): void => {
       this.#observe(node);
-      this.#controller.queue.add(node.metadata.name);
+      this.queue.add(node.metadata.name);
     };
     this.#nodes.addHandlers({
       added: (node) => {
@@ -83,15 +74,15 @@ export class NodeLifecycleController implements ControlLoop {
     this.#leases.addHandlers({ added: renewed, updated: renewed });
   }
 
-  start(signal: AbortSignal): void {
-    this.#controller.start(signal);
+  override start(signal: AbortSignal): void {
+    super.start(signal);
     this.#monitoring = this.#monitor(AbortSignal.any([signal, this.#stop.signal]));
   }
 
-  async [Symbol.asyncDispose](): Promise<void> {
+  override async [Symbol.asyncDispose](): Promise<void> {
     this.#stop.abort(new Error('the node lifecycle controller is disposed'));
     await this.#monitoring;
-    await this.#controller[Symbol.asyncDispose]();
+    await super[Symbol.asyncDispose]();
   }
 
   #recordEvent(node: Node, reason: string, what: string): void {
@@ -103,12 +94,12 @@ export class NodeLifecycleController implements ControlLoop {
     const cached = this.#leases.get(LEASE_NAMESPACE, name)?.spec?.renewTime ?? '';
     const fetched = this.#renewTimes.get(name) ?? '';
     const renewTime = fetched > cached ? fetched : cached;
-    this.#health.set(name, observeHealth(this.#health.get(name), node, renewTime, this.#context.clock.monotonic()));
+    this.#health.set(name, observeHealth(this.#health.get(name), node, renewTime, this.context.clock.monotonic()));
   }
 
   /** Polls node health, because a missed heartbeat produces no watch event. */
   async #monitor(signal: AbortSignal): Promise<void> {
-    const { clock, logger, options } = this.#context;
+    const { clock, logger, options } = this.context;
     while (!signal.aborted) {
       let fetched: Promise<void> | undefined;
       const fetchLeases = async (): Promise<void> => await (fetched ??= this.#fetchLeases(signal));
@@ -125,7 +116,7 @@ export class NodeLifecycleController implements ControlLoop {
   }
 
   async #checkHealth(node: Stored<Node>, fetchLeases: () => Promise<void>, signal: AbortSignal): Promise<void> {
-    const { clock, client, options } = this.#context;
+    const { clock, client, options } = this.context;
     const name = node.metadata.name;
     this.#observe(node);
     const health = this.#health.get(name);
@@ -152,15 +143,15 @@ export class NodeLifecycleController implements ControlLoop {
 
   /** Lists Leases from the API server. If the watch has stalled, the cache makes every node appear to miss heartbeats. */
   async #fetchLeases(signal: AbortSignal): Promise<void> {
-    const { items } = await listAll(this.#context.client, leases, { namespace: LEASE_NAMESPACE, signal });
+    const { items } = await listAll(this.context.client, leases, { namespace: LEASE_NAMESPACE, signal });
     for (const { metadata, spec } of items) this.#renewTimes.set(metadata.name, spec?.renewTime ?? '');
   }
 
   /** Admits unready nodes for NoExecute tainting, as far as each zone's eviction rate allows. */
   #clearForEviction(): void {
-    const nowMs = this.#context.clock.monotonic();
+    const nowMs = this.context.clock.monotonic();
     const all = this.#nodes.list();
-    const rates = planEvictionRates(all, this.#context.options.nodeEvictionRatePerSecond);
+    const rates = planEvictionRates(all, this.context.options.nodeEvictionRatePerSecond);
     for (const node of all) {
       const name = node.metadata.name;
       if (evictionTaintKey(node) === undefined || this.#evict.has(name)) continue;
@@ -173,12 +164,12 @@ export class NodeLifecycleController implements ControlLoop {
       this.#buckets.set(zone, { tokens: granted ? tokens - 1 : tokens, atMs: nowMs });
       if (!granted) continue;
       this.#evict.add(name);
-      this.#controller.queue.add(name);
+      this.queue.add(name);
     }
   }
 
-  async #reconcile(name: string, signal: AbortSignal): Promise<void> {
-    const { clock, client } = this.#context;
+  protected async reconcile(name: string, signal: AbortSignal): Promise<void> {
+    const { clock, client } = this.context;
     const node = this.#nodes.get('', name);
     if (node === undefined) return;
     const ready = findCondition(node.status?.conditions, 'Ready')?.status;
@@ -193,18 +184,14 @@ export class NodeLifecycleController implements ControlLoop {
         metadata: { uid, resourceVersion, ...(labels === undefined ? {} : { labels }) },
         ...(isTainted ? { spec: { taints: taints.length === 0 ? null : taints } } : {}),
       };
-      try {
-        await client.patch(nodes, name, 'merge', patch, { signal });
-      } catch (error) {
-        if (!isNotFound(error)) throw error;
-      }
+      await unlessGone(client.patch(nodes, name, 'merge', patch, { signal }));
     }
     if (ready !== undefined && ready !== 'True') await this.#markPodsNotReady(name, signal);
   }
 
   /** Sets Ready=False on the node's pods, which its kubelet may be unable to do, so that Services stop routing to them. */
   async #markPodsNotReady(node: string, signal: AbortSignal): Promise<void> {
-    const { clock, client } = this.#context;
+    const { clock, client } = this.context;
     for (const pod of this.#pods.byIndex(BY_NODE, node)) {
       if (!isPodReady(pod) || pod.metadata.deletionTimestamp !== undefined) continue;
       const { name, namespace, uid } = pod.metadata;

@@ -1,7 +1,6 @@
 import {
   boundToClaim,
   equalJson,
-  isNotFound,
   keyOf,
   persistentVolumeClaims,
   persistentVolumes,
@@ -16,10 +15,9 @@ import {
   type StorageClass,
   type Stored,
 } from '@naru/api';
-import type { EventNote, EventRecorder, Informer, ReconcileResult } from '@naru/client';
+import { unlessGone, type EventNote, type EventRecorder, type Informer, type ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
-import { unlessGone } from '../unless-gone.ts';
 import { BY_CLAIM, claimIndex } from './claim-index.ts';
 import { planClaim, planVolume, reclaimFailure } from './plan.ts';
 
@@ -298,13 +296,8 @@ export class PersistentVolumeBinderController extends KeyedLoop {
     const cached = this.#claims.get(namespace, name);
     if (cached?.metadata.uid === uid) return cached;
     if (cached === undefined && (status?.phase === 'Released' || status?.phase === 'Failed')) return undefined;
-    try {
-      const claim = await this.context.client.get(persistentVolumeClaims, name, { namespace, signal });
-      return claim.metadata.uid === uid ? claim : undefined;
-    } catch (error) {
-      if (isNotFound(error)) return undefined;
-      throw error;
-    }
+    const claim = await unlessGone(this.context.client.get(persistentVolumeClaims, name, { namespace, signal }));
+    return claim?.metadata.uid === uid ? claim : undefined;
   }
 
   /** Clears a claimRef that this controller set. A volume that the user pre-bound loses only the UID, and stays reserved. */

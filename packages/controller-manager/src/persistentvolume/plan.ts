@@ -4,6 +4,7 @@ import {
   findMatchingVolume,
   hasAccessModes,
   hasVolumeMode,
+  isTerminalPhase,
   isVolumeBoundToClaim,
   storageClassNameOf,
   storageOf,
@@ -92,7 +93,7 @@ function planUnboundClaim(facts: ClaimFacts): ClaimPlan {
 
 function waitingEvent(pods: readonly Pod[]): EventNote {
   const names = pods
-    .filter(({ spec, status }) => (spec?.nodeName ?? '') === '' && !isOver(status?.phase))
+    .filter(({ spec, status }) => (spec?.nodeName ?? '') === '' && !isTerminalPhase(status?.phase))
     .map(({ metadata }) => metadata.name);
   if (names.length === 0)
     return normal('WaitForFirstConsumer', 'waiting for first consumer to be created before binding');
@@ -101,8 +102,6 @@ function waitingEvent(pods: readonly Pod[]): EventNote {
     `waiting for pod${names.length > 1 ? 's' : ''} ${names.join(',')} to be scheduled`,
   );
 }
-
-const isOver = (phase: string | undefined): boolean => phase === 'Succeeded' || phase === 'Failed';
 
 /** Plans an unbound claim that requests a specific volume through `spec.volumeName`. */
 function planClaimOfVolume({ claim, volume: find }: ClaimFacts): ClaimPlan {

@@ -1,5 +1,5 @@
 import { formatTime, isNotFound, keyOf, nodes, pods, type Node, type Pod } from '@naru/api';
-import type { Informer } from '@naru/client';
+import { unlessGone, type Informer } from '@naru/client';
 import type { ControllerContext, ControlLoop } from '../controller-context.ts';
 import { isPodTerminal } from '../pod/plan/pod-state.ts';
 import { planPodGc, type GcCandidate } from './plan.ts';
@@ -77,12 +77,7 @@ export class PodGcController implements ControlLoop {
       const since = this.#missingSince.get(name) ?? nowMs;
       this.#missingSince.set(name, since);
       if (nowMs - since < QUARANTINE_MS) continue;
-      try {
-        await client.get(nodes, name, { signal });
-      } catch (error) {
-        if (!isNotFound(error)) throw error;
-        missing.add(name);
-      }
+      if ((await unlessGone(client.get(nodes, name, { signal }))) === undefined) missing.add(name);
     }
     return missing;
   }

@@ -15,12 +15,11 @@ import {
   type Selector,
   type Stored,
 } from '@naru/api';
-import type { EventRecorder, Informer, ReconcileResult } from '@naru/client';
+import { unlessGone, type EventRecorder, type Informer, type ReconcileResult } from '@naru/client';
 import { messageOf } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { ScaleClient, type Scale } from '../scale-client.ts';
-import { unlessGone } from '../unless-gone.ts';
 import { decide, recordScaleEvent, type Condition, type History } from './plan/behavior.ts';
 import { MetricError, replicasForMetric, type MetricProposal, type MetricStatus } from './metric-replicas.ts';
 import { MetricsReader } from './metrics-reader.ts';

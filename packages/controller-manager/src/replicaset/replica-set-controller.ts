@@ -8,7 +8,7 @@ import {
   type Pod,
   type Stored,
 } from '@naru/api';
-import type { EventRecorder, Informer, ReconcileResult } from '@naru/client';
+import { unlessGone, type EventRecorder, type Informer, type ReconcileResult } from '@naru/client';
 import { messageOf } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { Expectations } from '../expectations.ts';
@@ -18,7 +18,6 @@ import { OwnedPods } from '../ownership/owned-pods.ts';
 import { PodControl } from '../pod/pod-control.ts';
 import { podFromTemplate } from '../pod/plan/pod-from-template.ts';
 import { isPodActive, isPodTerminating } from '../pod/plan/pod-state.ts';
-import { unlessGone } from '../unless-gone.ts';
 import {
   availabilityRequeueMs,
   batchDelayMs,

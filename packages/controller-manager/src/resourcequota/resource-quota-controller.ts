@@ -2,20 +2,20 @@ import {
   addAmounts,
   customResourceDefinitions,
   equalJson,
-  isNotFound,
   keyOf,
   quotaEvaluator,
   quotaUsage,
   resourceQuotas,
   splitKey,
   type KubeObject,
-  type Pod,
   type Quantity,
   type Resource,
   type ResourceQuota,
 } from '@naru/api';
-import { Controller, type Informer, type ReconcileResult } from '@naru/client';
-import type { ControllerContext, ControlLoop } from '../controller-context.ts';
+import { unlessGone, type Informer, type ReconcileResult } from '@naru/client';
+import type { ControllerContext } from '../controller-context.ts';
+import { KeyedLoop } from '../keyed-loop.ts';
+import { isPodTerminal } from '../pod/plan/pod-state.ts';
 import { CountedObjects } from './counted-objects.ts';
 import { countedKinds, lowers, planStatus } from './plan.ts';
 
@@ -27,15 +27,13 @@ const RECOUNT_MS = 3000;
 const DISCOVERY_DELAY_MS = 1000;
 
 /** Recalculates the usage of ResourceQuotas. Between recalculations, quota admission adds newly created objects. */
-export class ResourceQuotaController implements ControlLoop {
-  readonly #context: ControllerContext;
+export class ResourceQuotaController extends KeyedLoop {
   readonly #quotas: Informer<ResourceQuota>;
   readonly #objects: CountedObjects;
-  readonly #controller: Controller;
   #signal: AbortSignal | undefined;
 
   constructor(context: ControllerContext) {
-    this.#context = context;
+    super(context, { name: 'resourcequota_primary', workers: context.options.concurrentSyncs.resourceQuota });
     this.#quotas = context.informers.informer(resourceQuotas);
     this.#objects = new CountedObjects(context, {
       updated: (kind, object, old) => {
@@ -44,15 +42,7 @@ export class ResourceQuotaController implements ControlLoop {
       deleted: (kind, object) => this.#recount(kind, object.metadata.namespace),
       unserved: (kind) => this.#recount(kind),
     });
-    this.#controller = new Controller({
-      name: 'resourcequota_primary',
-      workers: context.options.concurrentSyncs.resourceQuota,
-      clock: context.clock,
-      logger: context.logger,
-      registry: context.registry,
-      reconcile: async (key) => await this.#reconcile(key),
-    });
-    const { queue } = this.#controller;
+    const { queue } = this;
     this.#quotas.addHandlers({
       added: (quota) => queue.add(keyOf(quota)),
       updated: (quota, old) => {
@@ -68,18 +58,18 @@ export class ResourceQuotaController implements ControlLoop {
     context.informers.informer(customResourceDefinitions).addHandlers({ added: defined, updated: defined });
   }
 
-  start(signal: AbortSignal): void {
+  override start(signal: AbortSignal): void {
     this.#signal = signal;
-    this.#controller.start(signal);
+    super.start(signal);
   }
 
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.#controller[Symbol.asyncDispose]();
+  override async [Symbol.asyncDispose](): Promise<void> {
+    await super[Symbol.asyncDispose]();
     await this.#objects[Symbol.asyncDispose]();
   }
 
   #recount(kind: GroupResource, namespace?: string): void {
-    for (const key of this.#counting(kind, namespace)) this.#controller.queue.add(key);
+    for (const key of this.#counting(kind, namespace)) this.queue.add(key);
   }
 
   /** The keys of the quotas that count a resource, in one namespace or in all. */
@@ -96,11 +86,11 @@ export class ResourceQuotaController implements ControlLoop {
     if (kind.group !== '') return false;
     switch (kind.resource) {
       case 'pods':
-        return isFinished(object) && !isFinished(old);
+        return isPodTerminal(object) && !isPodTerminal(old);
       case 'services':
       case 'persistentvolumeclaims': {
         const { usage } = quotaEvaluator(kind);
-        const now = this.#context.clock.now();
+        const now = this.context.clock.now();
         return !equalJson(textsOf(usage(object, now)), textsOf(usage(old, now)));
       }
       default:
@@ -108,14 +98,14 @@ export class ResourceQuotaController implements ControlLoop {
     }
   }
 
-  async #reconcile(key: string): Promise<ReconcileResult> {
+  protected async reconcile(key: string): Promise<ReconcileResult> {
     // Use the controller's signal, because informers outlive the reconcile that starts them.
     const signal = this.#signal;
     if (signal === undefined) return {};
     const { namespace, name } = splitKey(key);
     const quota = this.#quotas.get(namespace, name);
     if (quota === undefined || quota.metadata.deletionTimestamp !== undefined) return {};
-    const { client, clock, options } = this.#context;
+    const { client, clock, options } = this.context;
     const usage = new Map<string, Quantity>();
     for (const kind of countedKinds(quota)) {
       const objects = await this.#objects.list(kind, namespace, signal);
@@ -124,19 +114,12 @@ export class ResourceQuotaController implements ControlLoop {
     const status = planStatus(quota, usage);
     const resync = { requeueAfterMs: options.resourceQuotaSyncPeriodMs, requeueKind: 'periodic' } as const;
     if (status === undefined) return resync;
-    try {
-      await client.update(resourceQuotas, { ...quota, status }, { subresource: 'status', signal });
-    } catch (error) {
-      if (isNotFound(error)) return {};
-      throw error;
-    }
+    const updated = await unlessGone(
+      client.update(resourceQuotas, { ...quota, status }, { subresource: 'status', signal }),
+    );
+    if (updated === undefined) return {};
     return lowers(quota, status) ? { requeueAfterMs: RECOUNT_MS } : resync;
   }
-}
-
-function isFinished(object: KubeObject): boolean {
-  const { phase } = (object as Pod).status ?? {};
-  return phase === 'Failed' || phase === 'Succeeded';
 }
 
 function textsOf(amounts: ReadonlyMap<string, Quantity>): Record<string, string> {

@@ -1,13 +1,12 @@
 import {
   formatIpRange,
-  isNotFound,
   leases,
   LOAD_BALANCER_LEASE,
   LOAD_BALANCER_POOL_ANNOTATION,
   type IpRange,
   type Lease,
 } from '@naru/api';
-import type { Informer } from '@naru/client';
+import { unlessGone, type Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 
 const { namespace, name } = LOAD_BALANCER_LEASE;
@@ -36,10 +35,7 @@ export class PoolLease {
     const options = { namespace, signal };
     const lease = this.#leases?.get(namespace, name);
     const metadata = { name, namespace, annotations: { [LOAD_BALANCER_POOL_ANNOTATION]: this.#pool } };
-    if (this.#leases === undefined)
-      await client.delete(leases, name, options).catch((error: unknown) => {
-        if (!isNotFound(error)) throw error;
-      });
+    if (this.#leases === undefined) await unlessGone(client.delete(leases, name, options));
     else if (lease === undefined)
       await client.create(leases, { apiVersion: 'coordination.k8s.io/v1', kind: 'Lease', metadata }, options);
     else if (!this.#isCurrent(lease)) await client.patch(leases, name, 'merge', { metadata }, options);

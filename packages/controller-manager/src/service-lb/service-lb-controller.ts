@@ -1,5 +1,4 @@
 import {
-  isNotFound,
   keyOf,
   nodes,
   rangesContain,
@@ -11,7 +10,7 @@ import {
   type Service,
   type Stored,
 } from '@naru/api';
-import type { EventRecorder, Informer } from '@naru/client';
+import { unlessGone, type EventRecorder, type Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { balancerAddresses, isOurs, planLoadBalancer } from './plan.ts';
@@ -136,10 +135,8 @@ export class ServiceLbController extends KeyedLoop {
   async #setIngress(service: Stored<Service>, ingress: readonly object[], signal: AbortSignal): Promise<void> {
     const { namespace, name, uid } = service.metadata;
     const patch = { metadata: { uid }, status: { loadBalancer: { ingress: ingress.length === 0 ? null : ingress } } };
-    try {
-      await this.context.client.patch(services, name, 'merge', patch, { namespace, subresource: 'status', signal });
-    } catch (error) {
-      if (!isNotFound(error)) throw error;
-    }
+    await unlessGone(
+      this.context.client.patch(services, name, 'merge', patch, { namespace, subresource: 'status', signal }),
+    );
   }
 }

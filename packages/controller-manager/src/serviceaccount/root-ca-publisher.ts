@@ -8,34 +8,26 @@ import {
   type Namespace,
   type Stored,
 } from '@naru/api';
-import { Controller, type Informer } from '@naru/client';
+import type { Informer } from '@naru/client';
 import type { Cancel, DynamicTls } from '@naru/component';
-import type { ControllerContext, ControlLoop } from '../controller-context.ts';
+import type { ControllerContext } from '../controller-context.ts';
+import { KeyedLoop } from '../keyed-loop.ts';
 import { isNamespaceTerminating } from '../namespace/terminating.ts';
 import { planRootCa, ROOT_CA_CONFIG_MAP } from './plan.ts';
 
 /** Publishes the cluster's CA as the ConfigMap `kube-root-ca.crt` in every namespace. */
-export class RootCaPublisher implements ControlLoop {
-  readonly #context: ControllerContext;
+export class RootCaPublisher extends KeyedLoop {
   readonly #rootCa: DynamicTls;
   readonly #namespaces: Informer<Namespace>;
   readonly #configMaps: Informer<ConfigMap>;
-  readonly #controller: Controller;
   readonly #forgetRootCa: Cancel;
 
   constructor(context: ControllerContext, rootCa: DynamicTls) {
-    this.#context = context;
+    super(context, { name: 'root_ca_cert_publisher' });
     this.#rootCa = rootCa;
     this.#namespaces = context.informers.informer(namespaces);
     this.#configMaps = context.informers.informer(configMaps, { fieldSelector: `metadata.name=${ROOT_CA_CONFIG_MAP}` });
-    this.#controller = new Controller({
-      name: 'root_ca_cert_publisher',
-      clock: context.clock,
-      logger: context.logger,
-      registry: context.registry,
-      reconcile: async (key, { signal }) => await this.#reconcile(key, signal),
-    });
-    const { queue } = this.#controller;
+    const { queue } = this;
     const enqueue = ({ metadata }: Stored<Namespace>): void => queue.add(metadata.name);
     this.#namespaces.addHandlers({ added: enqueue, updated: enqueue });
     const changed = ({ metadata }: ConfigMap): void => {
@@ -47,17 +39,13 @@ export class RootCaPublisher implements ControlLoop {
     });
   }
 
-  start(signal: AbortSignal): void {
-    this.#controller.start(signal);
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
+  override async [Symbol.asyncDispose](): Promise<void> {
     this.#forgetRootCa();
-    await this.#controller[Symbol.asyncDispose]();
+    await super[Symbol.asyncDispose]();
   }
 
-  async #reconcile(namespace: string, signal: AbortSignal): Promise<void> {
-    const { client } = this.#context;
+  protected async reconcile(namespace: string, signal: AbortSignal): Promise<void> {
+    const { client } = this.context;
     const present = this.#configMaps.get(namespace, ROOT_CA_CONFIG_MAP);
     const plan = planRootCa(this.#namespaces.get('', namespace), present, this.#rootCa.current.ca ?? '');
     try {

@@ -11,7 +11,7 @@ import {
   type Secret,
   type ServiceAccount,
 } from '@naru/api';
-import { Controller, type Informer } from '@naru/client';
+import { Controller, unlessGone, type Informer } from '@naru/client';
 import { issueJwt, type Cancel } from '@naru/component';
 import type { ControllerContext, ControlLoop } from '../controller-context.ts';
 import { isNamespaceTerminating } from '../namespace/terminating.ts';
@@ -37,30 +37,21 @@ export class TokensController implements ControlLoop {
     this.#key = key;
     this.#accounts = context.informers.informer(serviceAccounts);
     this.#secrets = context.informers.informer(secrets, { fieldSelector: `type=${secretTypes.serviceAccountToken}` });
-    const { clock, logger, options } = context;
-    const workers = options.concurrentSyncs.serviceAccount;
+    const { clock, logger, registry, options } = context;
+    const shared = { workers: options.concurrentSyncs.serviceAccount, clock, logger, registry };
     this.#secretController = new Controller({
+      ...shared,
       name: 'serviceaccount_tokens_secret',
-      workers,
-      clock,
-      logger,
-      registry: context.registry,
       reconcile: async (key, { signal }) => await this.#reconcileSecret(key, signal),
     });
     this.#accountController = new Controller({
+      ...shared,
       name: 'serviceaccount_tokens_service',
-      workers,
-      clock,
-      logger,
-      registry: context.registry,
       reconcile: async (key, { signal }) => await this.#reconcileAccount(key, signal),
     });
     this.#referenceController = new Controller({
+      ...shared,
       name: 'serviceaccount-token-reference',
-      workers,
-      clock,
-      logger,
-      registry: context.registry,
       reconcile: async (key, { signal }) => await this.#reconcileReference(key, signal),
     });
     const deleted = ({ metadata: { namespace, name, annotations = {} } }: Secret): void => {
@@ -103,24 +94,16 @@ export class TokensController implements ControlLoop {
     if (secret === undefined || secret.metadata.deletionTimestamp !== undefined) return;
     const accountName = secret.metadata.annotations?.[wellKnownAnnotations.serviceAccountName] ?? '';
     let account = this.#accounts.get(namespace, accountName);
-    try {
-      // Confirm a cache miss with the API server: the ServiceAccount may have just been created.
-      account ??= await client.get(serviceAccounts, accountName, { namespace, signal });
-    } catch (error) {
-      if (!isNotFound(error)) throw error;
-    }
+    // Confirm a cache miss with the API server: the ServiceAccount may have just been created.
+    account ??= await unlessGone(client.get(serviceAccounts, accountName, { namespace, signal }));
     const plan = planTokenSecret(secret, account, options.rootCa?.current.ca);
-    try {
-      if (plan.type === 'delete') {
-        const { uid } = secret.metadata;
-        await client.delete(secrets, name, { namespace, signal, body: { preconditions: { uid } } });
-      } else if (plan.type === 'fill') {
-        const { claims } = plan;
-        const filled = claims === undefined ? plan.secret : withToken(plan.secret, await this.#sign(claims));
-        await client.update(secrets, filled, { signal });
-      }
-    } catch (error) {
-      if (!isNotFound(error)) throw error;
+    if (plan.type === 'delete') {
+      const { uid } = secret.metadata;
+      await unlessGone(client.delete(secrets, name, { namespace, signal, body: { preconditions: { uid } } }));
+    } else if (plan.type === 'fill') {
+      const { claims } = plan;
+      const filled = claims === undefined ? plan.secret : withToken(plan.secret, await this.#sign(claims));
+      await unlessGone(client.update(secrets, filled, { signal }));
     }
   }
 
@@ -137,16 +120,12 @@ export class TokensController implements ControlLoop {
     const { client } = this.#context;
     const [namespace, name, accountName, accountUid] = JSON.parse(key) as [string, string, string, string];
     if (this.#secrets.get(namespace, name) !== undefined) return;
-    try {
-      const account = await client.get(serviceAccounts, accountName, { namespace, signal });
-      if (accountUid !== '' && accountUid !== account.metadata.uid) return;
-      const references = account.secrets ?? [];
-      const others = references.filter((each) => each.name !== name);
-      if (others.length < references.length)
-        await client.update(serviceAccounts, { ...account, secrets: others }, { signal });
-    } catch (error) {
-      if (!isNotFound(error)) throw error;
-    }
+    const account = await unlessGone(client.get(serviceAccounts, accountName, { namespace, signal }));
+    if (account === undefined || (accountUid !== '' && accountUid !== account.metadata.uid)) return;
+    const references = account.secrets ?? [];
+    const others = references.filter((each) => each.name !== name);
+    if (others.length < references.length)
+      await unlessGone(client.update(serviceAccounts, { ...account, secrets: others }, { signal }));
   }
 
   /** Ensures that the ServiceAccount has a token Secret and lists it in `secrets`. */

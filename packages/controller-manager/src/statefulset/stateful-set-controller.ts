@@ -17,7 +17,7 @@ import {
   type StatefulSet,
   type Stored,
 } from '@naru/api';
-import type { EventRecorder, Informer, ReconcileResult } from '@naru/client';
+import { unlessGone, type EventRecorder, type Informer, type ReconcileResult } from '@naru/client';
 import { messageOf } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { Expectations } from '../expectations.ts';
@@ -28,7 +28,6 @@ import { isNamespaceTerminating } from '../namespace/terminating.ts';
 import { OwnedPods } from '../ownership/owned-pods.ts';
 import { nextAvailableMs } from '../pod/plan/pod-state.ts';
 import { slowStartBatch } from '../slow-start.ts';
-import { unlessGone } from '../unless-gone.ts';
 import { claimNames, claimsFor, isStale, planClaimOwners } from './plan/claims.ts';
 import { ordinalOf, parsePodName } from './plan/identity.ts';
 import { planActions, type StatefulSetAction } from './plan.ts';

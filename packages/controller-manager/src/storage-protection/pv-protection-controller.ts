@@ -1,5 +1,5 @@
-import { isNotFound, persistentVolumes, wellKnownFinalizers, type PersistentVolume, type Stored } from '@naru/api';
-import type { Informer } from '@naru/client';
+import { persistentVolumes, wellKnownFinalizers, type PersistentVolume, type Stored } from '@naru/api';
+import { unlessGone, type Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { isVolumeBound, planFinalizer, withFinalizer, withoutFinalizer } from './plan.ts';
@@ -23,10 +23,8 @@ export class PvProtectionController extends KeyedLoop {
     if (volume === undefined || step === undefined) return;
     if (step === 'remove-if-unused' && isVolumeBound(volume)) return;
     const change = step === 'add' ? withFinalizer : withoutFinalizer;
-    try {
-      await this.context.client.update(persistentVolumes, change(volume, wellKnownFinalizers.pvProtection), { signal });
-    } catch (error) {
-      if (!isNotFound(error)) throw error;
-    }
+    await unlessGone(
+      this.context.client.update(persistentVolumes, change(volume, wellKnownFinalizers.pvProtection), { signal }),
+    );
   }
 }

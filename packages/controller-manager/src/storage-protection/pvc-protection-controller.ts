@@ -1,5 +1,4 @@
 import {
-  isNotFound,
   keyOf,
   namespaceOf,
   persistentVolumeClaims,
@@ -9,7 +8,7 @@ import {
   type PersistentVolumeClaim,
   type Pod,
 } from '@naru/api';
-import { listAll, type Informer } from '@naru/client';
+import { listAll, unlessGone, type Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { BY_CLAIM, claimIndex, claimKeysOf } from '../persistentvolume/claim-index.ts';
@@ -49,13 +48,11 @@ export class PvcProtectionController extends KeyedLoop {
     if (claim === undefined || step === undefined) return;
     if (step === 'remove-if-unused' && (await this.#isUsed(claim, signal))) return;
     const change = step === 'add' ? withFinalizer : withoutFinalizer;
-    try {
-      await this.context.client.update(persistentVolumeClaims, change(claim, wellKnownFinalizers.pvcProtection), {
+    await unlessGone(
+      this.context.client.update(persistentVolumeClaims, change(claim, wellKnownFinalizers.pvcProtection), {
         signal,
-      });
-    } catch (error) {
-      if (!isNotFound(error)) throw error;
-    }
+      }),
+    );
   }
 
   /** Whether any pod uses the PVC. A negative answer from the cache is confirmed with a live list, as the cache may be stale. */

@@ -1,5 +1,4 @@
 import {
-  isNotFound,
   persistentVolumeClaims,
   persistentVolumes,
   volumeAttributesClasses,
@@ -8,7 +7,7 @@ import {
   type PersistentVolumeClaim,
   type VolumeAttributesClass,
 } from '@naru/api';
-import type { Informer } from '@naru/client';
+import { unlessGone, type Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { attributesClassesOf, planFinalizer, withFinalizer, withoutFinalizer } from './plan.ts';
@@ -44,10 +43,6 @@ export class VacProtectionController extends KeyedLoop {
     const uses = (user: User): boolean => attributesClassesOf(user).includes(name);
     if (step === 'remove-if-unused' && (this.#volumes.list().some(uses) || this.#claims.list().some(uses))) return;
     const change = step === 'add' ? withFinalizer : withoutFinalizer;
-    try {
-      await this.context.client.update(volumeAttributesClasses, change(found, vacProtection), { signal });
-    } catch (error) {
-      if (!isNotFound(error)) throw error;
-    }
+    await unlessGone(this.context.client.update(volumeAttributesClasses, change(found, vacProtection), { signal }));
   }
 }

@@ -1,8 +1,7 @@
 import { nodes, type Node, type Stored } from '@naru/api';
-import type { Informer, ReconcileResult } from '@naru/client';
+import { unlessGone, type Informer, type ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
-import { unlessGone } from '../unless-gone.ts';
 import { ttlSeconds } from './plan.ts';
 
 const TTL = 'node.alpha.kubernetes.io/ttl';

@@ -1,5 +1,5 @@
-import { formatMicroTime, isNotFound, leases, LOAD_BALANCER_LEASE, type IpRange, type Lease } from '@naru/api';
-import type { Client, InformerFactory } from '@naru/client';
+import { formatMicroTime, leases, LOAD_BALANCER_LEASE, type IpRange, type Lease } from '@naru/api';
+import { unlessGone, type Client, type InformerFactory } from '@naru/client';
 import type { Clock } from '@naru/component';
 import {
   HOLDERS_ANNOTATION,
@@ -93,12 +93,7 @@ export class AnnouncerLease {
 
   /** Reads the Lease, because the watch may be behind or broken. */
   async refresh(): Promise<void> {
-    this.#observe(
-      await this.#options.client.get(leases, name, { namespace }).catch((error: unknown) => {
-        if (isNotFound(error)) return undefined;
-        throw error;
-      }),
-    );
+    this.#observe(await unlessGone(this.#options.client.get(leases, name, { namespace })));
   }
 
   #plan(wanted: Iterable<string>): ReturnType<typeof planClaim> {

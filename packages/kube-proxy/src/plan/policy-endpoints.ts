@@ -1,5 +1,12 @@
 /** The addresses that NetworkPolicies can select: those of pods, and of cluster components that are not pods. */
-import { longRunningContainers, namespaceOf, serviceKeyOf, type EndpointSlice, type Pod } from '@naru/api';
+import {
+  isTerminalPhase,
+  longRunningContainers,
+  namespaceOf,
+  serviceKeyOf,
+  type EndpointSlice,
+  type Pod,
+} from '@naru/api';
 import {
   checkedPort,
   checkedProtocol,
@@ -30,7 +37,7 @@ export interface PolicyEndpoint {
 /** Omits hostNetwork pods, to which policies do not apply, and finished pods, whose status keeps an address they have released. */
 export function podEndpoints(pod: Pod): readonly PolicyEndpoint[] {
   const { metadata, spec, status } = pod;
-  if (spec?.hostNetwork === true || status?.phase === 'Succeeded' || status?.phase === 'Failed') return [];
+  if (spec?.hostNetwork === true || isTerminalPhase(status?.phase)) return [];
   const ports = longRunningContainers(spec)
     .flatMap((container) => container.ports ?? [])
     .flatMap(({ name, protocol, containerPort: port }) => portOf({ name, protocol, port }));

@@ -1,11 +1,12 @@
 import {
   isSidecar,
+  isTerminalPhase,
   mayRestartAllContainers,
   type ContainerStatus as ApiContainerStatus,
   type Pod,
   type PodStatus,
 } from '@naru/api';
-import { isTerminalPhase, specOf } from './pod-spec.ts';
+import { specOf } from './pod-spec.ts';
 
 export type PodCondition = NonNullable<PodStatus['conditions']>[number];
 

@@ -1,4 +1,4 @@
-import type { Container, ContainerStatus, Pod, PodSpec, PodStatus } from '@naru/api';
+import { fnv32a, type Container, type ContainerStatus, type Pod, type PodSpec, type PodStatus } from '@naru/api';
 
 export function specOf(pod: Pod): PodSpec {
   return pod.spec ?? { containers: [] };
@@ -18,16 +18,9 @@ export function isInitContainer(pod: Pod, name: string): boolean {
   return specOf(pod).initContainers?.some((each) => each.name === name) === true;
 }
 
-/** 32-bit FNV-1a in hex. */
-function fnv(text: string): string {
-  let hash = 0x811c9dc5;
-  for (const byte of Buffer.from(text)) hash = Math.imul(hash ^ byte, 0x01000193) >>> 0;
-  return hash.toString(16);
-}
-
 /** A hash that changes when the container must be recreated. It covers only the name and the image. */
 export function containerHash(container: Container): string {
-  return fnv(JSON.stringify([container.name, container.image ?? '']));
+  return fnv32a(JSON.stringify([container.name, container.image ?? ''])).toString(16);
 }
 
 /** A pod's termination grace period in seconds, at least 1. `override` can only shorten it. */
@@ -36,9 +29,4 @@ export function gracePeriodSeconds(pod: Pod, override?: number): number {
   if (pod.metadata.deletionTimestamp === undefined) seconds = specOf(pod).terminationGracePeriodSeconds ?? 30;
   if (override !== undefined && override < seconds) seconds = override;
   return Math.max(1, seconds);
-}
-
-/** Succeeded or Failed: the pod will never run again. */
-export function isTerminalPhase(phase: string | undefined): boolean {
-  return phase === 'Succeeded' || phase === 'Failed';
 }

@@ -3,6 +3,7 @@ import {
   formatTime,
   isFinalTermination,
   isSidecar,
+  isTerminalPhase,
   podQosClass,
   type Container,
   type ContainerStatus as ApiContainerStatus,
@@ -18,7 +19,7 @@ import {
   type PodCondition,
   type Verdict,
 } from './pod-conditions.ts';
-import { isTerminalPhase, specOf } from './pod-spec.ts';
+import { specOf } from './pod-spec.ts';
 import { isRestartingAll, restartsWhenLost, lastRestartAllAt, shouldRestart } from './restart-policy.ts';
 import { isRunning, newestContainer, readySandbox, type RuntimePod } from './runtime-pod.ts';
 

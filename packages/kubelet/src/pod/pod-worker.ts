@@ -1,4 +1,4 @@
-import { allContainers, equalJson, parseTime, type Pod, type PodStatus, type Stored } from '@naru/api';
+import { allContainers, equalJson, isTerminalPhase, parseTime, type Pod, type PodStatus, type Stored } from '@naru/api';
 import { backoffMs, messageOf, type Cancel, type Environment, type TimerOptions } from '@naru/component';
 import { StartError } from '../errors.ts';
 import type { Refusal } from '../plan/admit.ts';
@@ -10,7 +10,7 @@ import {
 } from '../plan/compute-pod-actions.ts';
 import type { WaitingReason } from '../plan/container-statuses.ts';
 import { backoffInMessage, CrashLoopBackoff, formatSeconds } from '../plan/crash-loop-backoff.ts';
-import { allContainerStatuses, containerHash, gracePeriodSeconds, isTerminalPhase, specOf } from '../plan/pod-spec.ts';
+import { allContainerStatuses, containerHash, gracePeriodSeconds, specOf } from '../plan/pod-spec.ts';
 import type { PodFailure } from '../plan/pod-status.ts';
 import { isRoutineUpdate } from '../plan/routine-update.ts';
 import { isRunning, readySandbox, type RuntimePod } from '../plan/runtime-pod.ts';

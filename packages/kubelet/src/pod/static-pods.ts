@@ -1,17 +1,8 @@
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import {
-  isMirrorPod,
-  isNotFound,
-  mirrorAnnotation,
-  namespaceOf,
-  pods,
-  type Node,
-  type Pod,
-  type Stored,
-} from '@naru/api';
-import type { Client, Informer } from '@naru/client';
+import { isMirrorPod, mirrorAnnotation, namespaceOf, pods, type Node, type Pod, type Stored } from '@naru/api';
+import { unlessGone, type Client, type Informer } from '@naru/client';
 import { messageOf, type Clock, type Logger } from '@naru/component';
 import { decodeYaml } from '@naru/component/configuration';
 import { mirrorOf, staticPod } from '../plan/static-pod.ts';
@@ -150,9 +141,7 @@ export class StaticPods {
       const { name } = mirror.metadata;
       const namespace = namespaceOf(mirror);
       const body = { gracePeriodSeconds: 0, preconditions: { uid: uidOf(mirror) } };
-      await client.delete(pods, name, { namespace, signal, body }).catch((error: unknown) => {
-        if (!isNotFound(error)) throw error;
-      });
+      await unlessGone(client.delete(pods, name, { namespace, signal, body }));
       mirrors.delete(key);
     }
     const node = nodeOf();

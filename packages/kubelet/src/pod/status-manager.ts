@@ -1,5 +1,5 @@
 import { isNotFound, namespaceOf, pods, type Pod, type PodStatus, type Stored } from '@naru/api';
-import type { Client } from '@naru/client';
+import { unlessGone, type Client } from '@naru/client';
 import { backoffMs, messageOf, type Clock, type Logger } from '@naru/component';
 import { statusPatch } from '../plan/pod-status.ts';
 
@@ -114,11 +114,7 @@ export class StatusManager {
     // Only a finalizer keeps the pod in the API, so another DELETE would change nothing.
     if (finalizers.length > 0 && deletionGracePeriodSeconds === 0) return;
     const body = { gracePeriodSeconds: 0, preconditions: { uid } };
-    try {
-      await client.delete(pods, name, { namespace: namespaceOf(pod), signal, body });
-    } catch (error) {
-      if (!isNotFound(error)) throw error;
-    }
+    await unlessGone(client.delete(pods, name, { namespace: namespaceOf(pod), signal, body }));
   }
 
   forget(podUid: string): void {

@@ -1,5 +1,6 @@
 /** Template hashes and revision annotations of a Deployment's ReplicaSets. */
 import {
+  fnv32a,
   parseTime,
   safeEncodeString,
   wellKnownAnnotations,
@@ -29,13 +30,6 @@ const notCopied: ReadonlySet<string> = new Set([
   MAX_REPLICAS,
   'deprecated.deployment.rollback.to',
 ]);
-
-/** 32-bit FNV-1a. */
-function fnv32a(text: string): number {
-  let hash = 0x811c9dc5;
-  for (const byte of Buffer.from(text, 'utf8')) hash = Math.imul(hash ^ byte, 0x01000193) >>> 0;
-  return hash;
-}
 
 /** The value of the pod-template-hash label. It depends only on the template and the collision count. */
 export function templateHash(template: PodTemplateSpec, collisionCount: number | undefined): string {

@@ -1,8 +1,8 @@
-import { findCondition, parseTime, type Pod } from '@naru/api';
+import { findCondition, isTerminalPhase, parseTime, type Pod } from '@naru/api';
 
 /** Whether the pod's phase is Succeeded or Failed. */
 export function isPodTerminal(pod: Pod): boolean {
-  return pod.status?.phase === 'Succeeded' || pod.status?.phase === 'Failed';
+  return isTerminalPhase(pod.status?.phase);
 }
 
 /** Whether the pod is neither terminal nor being deleted. */

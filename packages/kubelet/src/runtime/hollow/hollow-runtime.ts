@@ -1,10 +1,10 @@
 import { hash } from 'node:crypto';
-import { allContainers, equalJson, namespaceOf, parseTime, type Pod, type Stored } from '@naru/api';
+import { allContainers, equalJson, isTerminalPhase, namespaceOf, parseTime, type Pod, type Stored } from '@naru/api';
 import type { Cancel, Clock } from '@naru/component';
 import { RuntimeError } from '../../errors.ts';
 import { hollowExit, type HollowTermination } from './hollow-life.ts';
 import type { HollowNetwork } from './hollow-network.ts';
-import { allContainerStatuses, containerHash, isTerminalPhase, specOf } from '../../plan/pod-spec.ts';
+import { allContainerStatuses, containerHash, specOf } from '../../plan/pod-spec.ts';
 import {
   annotations,
   labels,

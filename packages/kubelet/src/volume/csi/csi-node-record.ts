@@ -2,14 +2,13 @@ import {
   csiNodes,
   equalJson,
   isConflict,
-  isNotFound,
   nodes,
   semanticDeepEqual,
   type CSINode,
   type Node,
   type Stored,
 } from '@naru/api';
-import { Controller, type Client } from '@naru/client';
+import { Controller, unlessGone, type Client } from '@naru/client';
 import type { Clock, Logger } from '@naru/component';
 import type { CsiNodeInfo } from './csi-driver.ts';
 
@@ -129,10 +128,7 @@ export class CsiNodeRecord {
   async #updateDrivers(node: Stored<Node>, change: (drivers: readonly Driver[]) => Driver[]): Promise<void> {
     const name = this.#nodeName;
     await retryOnConflict(async () => {
-      const present = await this.#client.get(csiNodes, name).catch((error: unknown) => {
-        if (isNotFound(error)) return undefined;
-        throw error;
-      });
+      const present = await unlessGone(this.#client.get(csiNodes, name));
       // The CSINode of a previous Node is taken over, or the garbage collector would delete it. Its entries are outdated.
       const { uid } = node.metadata;
       const isOwned = present?.metadata.ownerReferences?.some((owner) => owner.uid === uid) === true;

@@ -1,17 +1,8 @@
 import { createHash } from 'node:crypto';
 import { mkdirSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import {
-  csiDrivers,
-  formatTime,
-  isNotFound,
-  secrets,
-  volumeAttachments,
-  type CSIDriver,
-  type Pod,
-  type Stored,
-} from '@naru/api';
-import type { Client } from '@naru/client';
+import { csiDrivers, formatTime, secrets, volumeAttachments, type CSIDriver, type Pod, type Stored } from '@naru/api';
+import { unlessGone, type Client } from '@naru/client';
 import { messageOf, type Clock, type Logger } from '@naru/component';
 import { attachmentNameOf, uniqueVolumeNameOf } from '@naru/node';
 import type { ServiceAccountTokens } from '../service-account-token.ts';
@@ -87,7 +78,7 @@ export class CsiPlugin {
   }
 
   async mounter(volume: CsiVolume, options: { readonly signal: AbortSignal }): Promise<Mounter> {
-    const settings = await this.#options.client.get(csiDrivers, volume.driver, options).catch(ignoreNotFound);
+    const settings = await unlessGone(this.#options.client.get(csiDrivers, volume.driver, options));
     return {
       uniqueName: uniqueVolumeNameOf(volume),
       isAttachable: needsAttach(volume, settings),
@@ -176,7 +167,7 @@ export class CsiPlugin {
     await reportInUse();
     const attachment = attachmentNameOf(volume, nodeName);
     for (const end = clock.monotonic() + ATTACH_MS; ; await clock.sleep(ATTACH_POLL_MS, { signal })) {
-      const found = await client.get(volumeAttachments, attachment, { signal }).catch(ignoreNotFound);
+      const found = await unlessGone(client.get(volumeAttachments, attachment, { signal }));
       const { attached = false, attachError, attachmentMetadata = {} } = found?.status ?? {};
       if (found?.metadata.deletionTimestamp === undefined && attached) return attachmentMetadata;
       if (attachError?.message !== undefined) throw new Error(attachError.message);
@@ -336,9 +327,4 @@ function wasUndone(error: unknown, directory: string, mountPoint: string): boole
   } catch {
     return false;
   }
-}
-
-function ignoreNotFound(error: unknown): undefined {
-  if (isNotFound(error)) return undefined;
-  throw error;
 }

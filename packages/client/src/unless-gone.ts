@@ -1,9 +1,9 @@
 import { isNotFound } from '@naru/api';
 
 /** Resolves with the request's result, or with undefined if it fails with NotFound. */
-export async function unlessGone<T>(write: Promise<T>): Promise<T | undefined> {
+export async function unlessGone<T>(request: Promise<T>): Promise<T | undefined> {
   try {
-    return await write;
+    return await request;
   } catch (error) {
     if (isNotFound(error)) return undefined;
     throw error;
