@@ -29,15 +29,7 @@ export class Expectations {
     return this.#clock.monotonic() - expectation.setMs > EXPECTATIONS_TIMEOUT_MS;
   }
 
-  expectCreations(owner: string, count: number): void {
-    this.#byOwner.set(owner, { creations: count, deletions: new Set(), setMs: this.#clock.monotonic() });
-  }
-
   /** Deletions are tracked by key rather than counted, because a terminating object may be observed several times. */
-  expectDeletions(owner: string, keys: readonly string[]): void {
-    this.#byOwner.set(owner, { creations: 0, deletions: new Set(keys), setMs: this.#clock.monotonic() });
-  }
-
   expect(owner: string, creations: number, deletions: readonly string[]): void {
     this.#byOwner.set(owner, { creations, deletions: new Set(deletions), setMs: this.#clock.monotonic() });
   }

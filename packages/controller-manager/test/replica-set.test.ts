@@ -195,12 +195,12 @@ await t.test('expectations are satisfied by observations, or expire', async (t) 
   const clock = new VirtualClock();
   const expectations = new Expectations(clock);
   t.ok(expectations.satisfied('a'));
-  expectations.expectCreations('a', 2);
+  expectations.expect('a', 2, []);
   expectations.creationObserved('a');
   t.notOk(expectations.satisfied('a'));
   expectations.creationObserved('a');
   t.ok(expectations.satisfied('a'));
-  expectations.expectDeletions('a', ['x', 'y']);
+  expectations.expect('a', 0, ['x', 'y']);
   expectations.deletionObserved('a', 'x');
   expectations.deletionObserved('a', 'x');
   t.notOk(expectations.satisfied('a'), 'seen twice is seen once');

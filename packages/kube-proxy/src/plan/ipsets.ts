@@ -13,10 +13,6 @@ export class Ipsets {
     this.#family = family;
   }
 
-  get isUnknown(): boolean {
-    return this.#applied === undefined;
-  }
-
   reset(): void {
     this.#applied = undefined;
   }

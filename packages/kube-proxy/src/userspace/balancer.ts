@@ -19,10 +19,6 @@ export class Balancer {
   #next = 0;
   readonly #affinities = new Map<string, Affinity>();
 
-  get backends(): readonly Backend[] {
-    return this.#backends;
-  }
-
   update(backends: readonly Backend[], affinityMs: number | undefined): void {
     // Resume the round-robin at the backend that was next, or at its successor if it was removed.
     const upcoming = this.#backends[this.#next % Math.max(1, this.#backends.length)];

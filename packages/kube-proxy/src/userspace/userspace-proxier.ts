@@ -61,11 +61,6 @@ export class UserspaceProxier implements ProxyMode, AsyncDisposable {
     this.#options = options;
   }
 
-  /** The number of open listeners. */
-  get openCount(): number {
-    return this.#listeners.values().reduce((sum, { socket }) => sum + (socket === undefined ? 0 : 1), 0);
-  }
-
   /** Whether the address has a socket. After a failed bind, it has none until a retry succeeds. */
   isListening(protocol: string, address: string, port: number): boolean {
     const listener = this.#listeners.get(`${protocol}/${formatHostPort({ host: address, port })}`);

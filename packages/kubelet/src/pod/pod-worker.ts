@@ -135,10 +135,6 @@ export class PodWorker {
     return this.#isGone;
   }
 
-  get isTerminated(): boolean {
-    return this.#isTerminated;
-  }
-
   /** The kubelet's latest status for the pod, which may not have been written to the API yet. */
   get status(): PodStatus {
     return this.#options.reporter.status(this.#pod);

@@ -1,5 +1,5 @@
 import { equalJson, wellKnownLabels, type Node, type ResourceClaim, type Stored } from '@naru/api';
-import { NodeInfo, type GenerationCounter } from '../framework/node-info.ts';
+import { NodeInfo } from '../framework/node-info.ts';
 import type { PodInfo } from '../framework/pod-info.ts';
 import type { PodQuery, Snapshot, TermKind, TermUsage, Topology, VolumeSnapshot } from '../framework/plugin.ts';
 import type { LabelMatcher, Labels } from '../framework/selector.ts';
@@ -31,7 +31,6 @@ interface PlacedPod {
  */
 export class SchedulerCache implements Snapshot {
   readonly #sources: CacheSources;
-  readonly #generation: GenerationCounter = { value: 0 };
   /** Includes placeholders for nodes that have pods but no Node object. */
   readonly #nodes = new Map<string, NodeInfo>();
   readonly #pods = new Map<string, PlacedPod>();
@@ -47,11 +46,6 @@ export class SchedulerCache implements Snapshot {
 
   get volumes(): VolumeSnapshot {
     return this.#sources.volumes;
-  }
-
-  /** Increases whenever a node or its pods change. */
-  get generation(): number {
-    return this.#generation.value;
   }
 
   get nodes(): readonly NodeInfo[] {
@@ -191,7 +185,7 @@ export class SchedulerCache implements Snapshot {
 
   #nodeInfo(name: string): NodeInfo {
     let info = this.#nodes.get(name);
-    if (info === undefined) this.#nodes.set(name, (info = new NodeInfo(name, this.#generation)));
+    if (info === undefined) this.#nodes.set(name, (info = new NodeInfo(name)));
     return info;
   }
 

@@ -3,11 +3,6 @@ import type { HostPort, PodInfo } from './pod-info.ts';
 import { addResources, newResources, resourcesOf, type MutableResources, type Resources } from './resources.ts';
 import type { Labels } from './selector.ts';
 
-/** A counter shared by all nodes, so that each generation identifies one state of one node. */
-export interface GenerationCounter {
-  value: number;
-}
-
 const SHARED_MAX = 256;
 
 /**
@@ -32,10 +27,7 @@ export class NodeInfo {
   readonly pods = new Map<string, PodInfo>();
   readonly requested: MutableResources = newResources();
   readonly nonZeroRequested: MutableResources = newResources();
-  /** Increases whenever the node or its pods change. */
-  generation = 0;
   readonly #usedPorts = new Map<string, number>();
-  readonly #counter: GenerationCounter;
   #node: Stored<Node> | undefined;
   #allocatable: Resources = newResources();
   #unschedulable = false;
@@ -43,10 +35,8 @@ export class NodeInfo {
   #taints: readonly Taint[] = [];
   #images: ReadonlyMap<string, number> = new Map();
 
-  constructor(name: string, counter: GenerationCounter) {
+  constructor(name: string) {
     this.name = name;
-    this.#counter = counter;
-    this.#touch();
   }
 
   /** The Node object; undefined while only the node's pods are known. */
@@ -86,7 +76,6 @@ export class NodeInfo {
         (names ?? []).map((name) => [name, sizeBytes ?? 0] as const),
       ),
     );
-    this.#touch();
   }
 
   addPod(pod: PodInfo): void {
@@ -121,10 +110,5 @@ export class NodeInfo {
       if (users > 0) this.#usedPorts.set(key, users);
       else this.#usedPorts.delete(key);
     }
-    this.#touch();
-  }
-
-  #touch(): void {
-    this.generation = ++this.#counter.value;
   }
 }

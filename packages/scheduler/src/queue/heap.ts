@@ -51,10 +51,6 @@ export class Heap<T> {
     return item;
   }
 
-  values(): Iterable<T> {
-    return this.#items;
-  }
-
   #at(i: number): T {
     const item = this.#items[i];
     assert(item !== undefined, 'heap index out of range');

@@ -147,10 +147,6 @@ export class SchedulingQueue implements Disposable {
     if (queued !== undefined) this.#removeUnschedulable(queued);
   }
 
-  has(info: PodInfo): boolean {
-    return this.#find(podKey(info.pod)) !== undefined;
-  }
-
   /** Removes and returns the next pod to schedule; undefined if the active queue is empty. */
   pop(): QueuedPod | undefined {
     const queued = this.#active.pop();

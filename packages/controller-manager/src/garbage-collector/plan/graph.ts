@@ -90,10 +90,6 @@ export class ObjectGraph {
     return this.#nodes.get(uid);
   }
 
-  nodes(): IterableIterator<GraphNode> {
-    return this.#nodes.values();
-  }
-
   /** Records an added or updated object. */
   observe({ resource, metadata }: ObservedObject): GraphChanges {
     const changes = new Changes();

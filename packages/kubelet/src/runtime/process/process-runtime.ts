@@ -6,7 +6,6 @@ import { messageOf, type Clock, type Logger } from '@naru/component';
 import { removeTree } from '@naru/node';
 import { RuntimeError } from '../../errors.ts';
 import {
-  labels,
   type Attachment,
   type ContainerConfig,
   type ContainerEvent,
@@ -347,9 +346,6 @@ function matches(have: Readonly<Record<string, string>>, { labelSelector }: Labe
   if (labelSelector === undefined) return true;
   return Object.entries(labelSelector).every(([key, value]) => have[key] === value);
 }
-
-/** A filter for all sandboxes or containers of a pod. */
-export const podSelector = (uid: string): LabelFilter => ({ labelSelector: { [labels.podUid]: uid } });
 
 async function run(
   file: string,
