@@ -11,10 +11,10 @@ import {
   secureServingFlags,
 } from '@naru/client';
 import {
-  messageOf,
-  parseFeatureGates,
   DynamicTls,
   invalidArgument,
+  messageOf,
+  parseFeatureGates,
   UsageError,
   type Environment,
   type FlagTable,
@@ -238,8 +238,7 @@ function parseLoadBalancerRange(text: string): IpRange {
 function parseLoadBalancerCidr(text: string): Cidr | undefined {
   if (text === '') return undefined;
   const cidr = parseCidr(text);
-  if (cidr === undefined)
-    throw new UsageError(`invalid argument ${JSON.stringify(text)} for "--load-balancer-cidr" flag: must be a CIDR`);
+  if (cidr === undefined) throw invalidArgument('load-balancer-cidr', text, 'must be a CIDR');
   return cidr;
 }
 

@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { hostname } from 'node:os';
 import { createPrivateKey, type KeyObject } from 'node:crypto';
 import {
@@ -175,8 +176,5 @@ async function runControllers(
     if (signal.aborted) return;
     throw error;
   }
-  await new Promise((resolve) => {
-    if (signal.aborted) resolve(undefined);
-    else signal.addEventListener('abort', resolve, { once: true });
-  });
+  if (!signal.aborted) await once(signal, 'abort');
 }

@@ -1,8 +1,8 @@
 /** The kubelet's flags for cgroups and reserved resources. */
-import { readFileSync } from 'node:fs';
 import { cpus, totalmem } from 'node:os';
 import { parseQuantity, QuantityError, type Quantity } from '@naru/api';
-import { UsageError, type FlagTable, type FlagValues } from '@naru/component';
+import { invalidArgument, UsageError, type FlagTable, type FlagValues } from '@naru/component';
+import { readOrEmpty } from '@naru/node';
 import { reservableResources, type Reserved } from './plan/node-allocatable.ts';
 import { cgroupDrivers, type CgroupDriver, type CgroupPolicy } from './pod/pod-cgroups.ts';
 
@@ -55,9 +55,6 @@ export const cgroupFlags = {
 
 type Values = FlagValues<typeof cgroupFlags>;
 
-const invalid = (flag: keyof Values, value: string, why: string): UsageError =>
-  new UsageError(`invalid argument ${JSON.stringify(value)} for "--${flag}" flag: ${why}`);
-
 function parseAmount(text: string): Quantity | undefined {
   try {
     return parseQuantity(text);
@@ -74,12 +71,12 @@ function parseReserved(values: Values): Reserved {
       const [, name = '', text = ''] = /^\s*([^=\s]+)\s*=\s*(\S+)\s*$/u.exec(each) ?? [];
       const amount = parseAmount(text);
       if (!(reservableResources as readonly string[]).includes(name) || amount === undefined)
-        throw invalid(
+        throw invalidArgument(
           flag,
           each,
           `must be resource=quantity, where resource is one of ${reservableResources.join(', ')}`,
         );
-      if (amount.sign < 0) throw invalid(flag, each, 'must not be negative');
+      if (amount.sign < 0) throw invalidArgument(flag, each, 'must not be negative');
       return [name, amount] as const;
     });
     // Within one flag, the last value of a resource applies.
@@ -92,9 +89,9 @@ function enforcesAllocatable(values: Values, { hasPodCgroups }: { readonly hasPo
   const levels = values['enforce-node-allocatable']?.filter(Boolean);
   if (levels === undefined) return hasPodCgroups;
   const unsupported = levels.find((each) => each !== 'pods' && each !== 'none');
-  if (unsupported !== undefined) throw invalid('enforce-node-allocatable', unsupported, 'must be pods or none');
+  if (unsupported !== undefined) throw invalidArgument('enforce-node-allocatable', unsupported, 'must be pods or none');
   if (levels.includes('none') && levels.length > 1)
-    throw invalid('enforce-node-allocatable', levels.join(), 'none cannot be combined with other values');
+    throw invalidArgument('enforce-node-allocatable', levels.join(), 'none cannot be combined with other values');
   return levels.includes('pods');
 }
 
@@ -122,7 +119,7 @@ export function cgroupOptions(values: Values): { readonly reserved: Reserved; re
  */
 export function checkHost(values: Values, overrides: Readonly<Record<string, string>>): void {
   // The first line of /proc/swaps is a header.
-  if (values['fail-swap-on'] && /\n./u.test(readSwaps()))
+  if (values['fail-swap-on'] && /\n./u.test(readOrEmpty('/proc/swaps')))
     throw new UsageError(
       'running with swap on is not supported, please disable swap or set --fail-swap-on flag to false',
     );
@@ -137,14 +134,5 @@ export function checkHost(values: Values, overrides: Readonly<Record<string, str
       throw new UsageError(
         `--system-reserved and --kube-reserved reserve ${amount} of ${name}, but the node's capacity is ${total}`,
       );
-  }
-}
-
-function readSwaps(): string {
-  try {
-    return readFileSync('/proc/swaps', 'utf8');
-  } catch {
-    // The kernel has no swap support.
-    return '';
   }
 }

@@ -6,6 +6,7 @@ import {
   DynamicTls,
   featureGateFlags,
   formatHostPort,
+  invalidArgument,
   messageOf,
   parseDuration,
   parseHostPort,
@@ -310,12 +311,8 @@ export const flags = {
 
 type Values = FlagValues<typeof flags>;
 
-function invalid(flag: string, value: string, why: string): UsageError {
-  return new UsageError(`invalid argument ${JSON.stringify(value)} for "--${flag}" flag: ${why}`);
-}
-
 function parseIP(flag: string, value: string): string {
-  if (parseIp(value) === undefined) throw invalid(flag, value, 'must be an IP address');
+  if (parseIp(value) === undefined) throw invalidArgument(flag, value, 'must be an IP address');
   return value;
 }
 
@@ -323,7 +320,7 @@ function parseLabels(values: readonly string[] | undefined): Record<string, stri
   return Object.fromEntries(
     (values ?? []).map((each) => {
       const [, key, value] = /^([^=]+)=(.*)$/u.exec(each) ?? [];
-      if (key === undefined || value === undefined) throw invalid('node-labels', each, 'must be key=value');
+      if (key === undefined || value === undefined) throw invalidArgument('node-labels', each, 'must be key=value');
       return [key, value];
     }),
   );
@@ -342,7 +339,8 @@ function parseCapacity(values: readonly string[] | undefined): Record<string, st
   return Object.fromEntries(
     (values ?? []).map((each) => {
       const [, name, quantity = ''] = /^([^=]+)=(.+)$/u.exec(each) ?? [];
-      if (name === undefined || !isAmount(quantity)) throw invalid('node-capacity', each, 'must be resource=quantity');
+      if (name === undefined || !isAmount(quantity))
+        throw invalidArgument('node-capacity', each, 'must be resource=quantity');
       return [name, quantity];
     }),
   );
@@ -354,7 +352,7 @@ function parseTaints(values: readonly string[] | undefined): Taint[] {
   return (values ?? []).map((each) => {
     const [, key, value, effect] = /^([^=:]+)(?:=([^:]*))?:(\w+)$/u.exec(each) ?? [];
     if (key === undefined || effect === undefined || !taintEffects.includes(effect))
-      throw invalid(
+      throw invalidArgument(
         'register-with-taints',
         each,
         `must be key=value:effect, where effect is one of ${taintEffects.join(', ')}`,
@@ -381,7 +379,7 @@ function healthAddress(values: Values): HostPort | undefined {
 function runtimeOptions(values: Values) {
   const endpoint = values['container-runtime-endpoint'];
   if (endpoint !== undefined && !endpoint.startsWith('/') && !endpoint.startsWith('unix:///'))
-    throw invalid('container-runtime-endpoint', endpoint, 'must be unix:///PATH');
+    throw invalidArgument('container-runtime-endpoint', endpoint, 'must be unix:///PATH');
   const runtime = endpoint === undefined ? (values['container-runtime'] as RuntimeName) : ('remote' as const);
   const clusterDNS = (values['cluster-dns'] ?? []).map((each) => {
     const { host, port } = parseHostPort('cluster-dns', each, { defaultPort: DNS_PORT });
@@ -390,7 +388,7 @@ function runtimeOptions(values: Values) {
   const elsewhere = clusterDNS.find(({ port }) => port !== DNS_PORT);
   // resolv.conf cannot specify a nameserver's port.
   if (runtime === 'remote' && elsewhere !== undefined)
-    throw invalid('cluster-dns', formatHostPort(elsewhere), `must use port ${DNS_PORT} with a CRI runtime`);
+    throw invalidArgument('cluster-dns', formatHostPort(elsewhere), `must use port ${DNS_PORT} with a CRI runtime`);
   const rootDir = resolve(values['root-dir']);
   const { reserved, cgroups } = cgroupOptions(values);
   if (values['seccomp-default'] && runtime !== 'remote') throw new UsageError('--seccomp-default needs a CRI runtime');
@@ -414,14 +412,15 @@ function runtimeOptions(values: Values) {
 /** @throws UsageError */
 function parseSysctlPattern(pattern: string): string {
   const problem = sysctlPatternProblem(pattern);
-  if (problem !== undefined) throw invalid('allowed-unsafe-sysctls', pattern, problem);
+  if (problem !== undefined) throw invalidArgument('allowed-unsafe-sysctls', pattern, problem);
   return pattern;
 }
 
 /** @throws UsageError */
 function imageOptions(values: Values) {
   const [high, low] = [values['image-gc-high-threshold'], values['image-gc-low-threshold']];
-  if (low >= high) throw invalid('image-gc-low-threshold', String(low), 'must be below --image-gc-high-threshold');
+  if (low >= high)
+    throw invalidArgument('image-gc-low-threshold', String(low), 'must be below --image-gc-high-threshold');
   return {
     imageGC: {
       highThresholdPercent: high,
@@ -440,20 +439,21 @@ function evictionPolicy(values: Values): EvictionPolicy {
     try {
       return parseThresholds(values[flag] ?? [], graces);
     } catch (error) {
-      throw invalid(flag, (values[flag] ?? []).join(), messageOf(error));
+      throw invalidArgument(flag, (values[flag] ?? []).join(), messageOf(error));
     }
   };
   const graces = new Map(
     (values['eviction-soft-grace-period'] ?? []).map((each) => {
       const [, signal = '', text = ''] = /^([\w.]+)=(.+)$/u.exec(each) ?? [];
       const ms = parseDuration(text);
-      if (ms === undefined) throw invalid('eviction-soft-grace-period', each, 'must be SIGNAL=DURATION');
+      if (ms === undefined) throw invalidArgument('eviction-soft-grace-period', each, 'must be SIGNAL=DURATION');
       return [signal, ms] as const;
     }),
   );
   const soft = parse('eviction-soft', graces);
   const without = soft.find(({ signal }) => !graces.has(signal));
-  if (without !== undefined) throw invalid('eviction-soft', without.signal, 'needs an --eviction-soft-grace-period');
+  if (without !== undefined)
+    throw invalidArgument('eviction-soft', without.signal, 'needs an --eviction-soft-grace-period');
   return {
     thresholds: [...parse('eviction-hard'), ...soft],
     transitionMs: values['eviction-pressure-transition-period'],
@@ -478,7 +478,7 @@ function nodeOptions(values: Values) {
   const nodeIP = parseIP('node-ip', values['node-ip']);
   const podCIDR = values['pod-cidr'] === '' ? undefined : values['pod-cidr'];
   if (podCIDR !== undefined && parseCidr(podCIDR)?.family !== 4)
-    throw invalid('pod-cidr', podCIDR, 'must be an IPv4 CIDR');
+    throw invalidArgument('pod-cidr', podCIDR, 'must be an IPv4 CIDR');
   const runtime = runtimeOptions(values);
   return {
     nodeName: nodeNameOf(values),

@@ -34,6 +34,7 @@ export {
 } from './mounts.ts';
 export { readNetworkPolicyState, writeNetworkPolicyState, type NetworkPolicyState } from './network-policy-state.ts';
 export { allowPortCommand, hasCapability, lowestBindablePort } from './privileges.ts';
+export { readOrEmpty } from './read-or-empty.ts';
 export { removeFolder, removeTree } from './remove-tree.ts';
 export { removeRoutes, setRoute } from './routes.ts';
 export { ensureSlice, hasSystemd, removeCgroupOrSlice, slicePath } from './slices.ts';

@@ -4,20 +4,12 @@
  */
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import {
-  existsSync,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  realpathSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, realpathSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { isWithin, readMounts, type MountEntry } from './mounts.ts';
+import { readOrEmpty } from './read-or-empty.ts';
 
 const run = promisify(execFile);
 
@@ -76,7 +68,8 @@ export async function ensurePropagation(
 export async function restorePropagation(ownerDirectory: string): Promise<void> {
   const directory = recordsDirectory();
   const released = listRecords(directory).filter(({ file }) => {
-    const owner = readOwner(file);
+    // Empty if another node is writing or has just deleted the record.
+    const owner = readOrEmpty(file);
     return owner !== '' && (isWithin(owner, ownerDirectory) || !existsSync(owner));
   });
   for (const { file } of released) rmSync(file, { force: true });
@@ -89,13 +82,4 @@ export async function restorePropagation(ownerDirectory: string): Promise<void> 
     await run('mount', ['--no-canonicalize', type, mount.path]).catch(() => undefined);
   }
   await rmdir(directory).catch(() => undefined);
-}
-
-/** Empty if another node is writing or has just deleted the record. */
-function readOwner(file: string): string {
-  try {
-    return readFileSync(file, 'utf8');
-  } catch {
-    return '';
-  }
 }

@@ -8,7 +8,7 @@ import {
   type NetworkPolicy,
   type Selector,
 } from '@naru/api';
-import { checkedPort, checkedProtocol, checkedRange, type Port, type Protocol } from './checked-values.ts';
+import { checkedPort, checkedProtocol, checkedRange, outermost, type Port, type Protocol } from './checked-values.ts';
 
 export const directions = ['Ingress', 'Egress'] as const;
 export type Direction = (typeof directions)[number];
@@ -113,16 +113,6 @@ function checkCidr(text: string): Cidr {
   const cidr = parseCidr(checkedRange(text) ?? '');
   if (cidr === undefined) throw new Error(`${JSON.stringify(text)} is not a CIDR`);
   return cidr;
-}
-
-/** Drops the ranges that another one covers. */
-function outermost(cidrs: readonly Cidr[]): readonly Cidr[] {
-  const kept: Cidr[] = [];
-  for (const cidr of cidrs.toSorted((a, b) => Number(a.number - b.number) || a.prefixLength - b.prefixLength)) {
-    const last = kept.at(-1);
-    if (last === undefined || !cidrCovers(last, cidr)) kept.push(cidr);
-  }
-  return kept;
 }
 
 function checkPort({ protocol: given, port, endPort }: WirePort): PolicyPort {

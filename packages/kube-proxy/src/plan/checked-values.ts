@@ -2,7 +2,7 @@
  * Addresses, CIDRs, ports and protocols that are safe to put into kernel rules and socket calls. Objects that older releases stored
  * can hold any text or number in these fields. Each function returns undefined for an invalid value.
  */
-import { formatCidr, formatIp, maskedCidr, parseCidr, parseIp, type IpAddress } from '@naru/api';
+import { cidrCovers, formatCidr, formatIp, maskedCidr, parseCidr, parseIp, type Cidr, type IpAddress } from '@naru/api';
 
 declare const checked: unique symbol;
 
@@ -55,4 +55,14 @@ export function checkedPort(number: number | undefined): Port | undefined {
 /** An unset protocol is TCP. */
 export function checkedProtocol(text: string | undefined): Protocol | undefined {
   return protocols.find((each) => each === (text ?? 'TCP'));
+}
+
+/** Drops the ranges that another one covers. */
+export function outermost(cidrs: readonly Cidr[]): readonly Cidr[] {
+  const kept: Cidr[] = [];
+  for (const cidr of cidrs.toSorted((a, b) => Number(a.number - b.number) || a.prefixLength - b.prefixLength)) {
+    const last = kept.at(-1);
+    if (last === undefined || !cidrCovers(last, cidr)) kept.push(cidr);
+  }
+  return kept;
 }

@@ -1,6 +1,6 @@
-import { cidrCovers, formatCidr, parseCidr, type Cidr } from '@naru/api';
+import { formatCidr, parseCidr } from '@naru/api';
 import { formatHostPort } from '@naru/component';
-import type { AddressRange } from './checked-values.ts';
+import { outermost } from './checked-values.ts';
 import type { Backend, IPFamily } from './endpoints.ts';
 import type { ServicePortPlan, TrafficPolicy } from './service-plan.ts';
 
@@ -125,7 +125,9 @@ function addPort({ chains, affinitySets, elements }: Rules, plan: ServicePortPla
   }
   if (plan.sourceRanges !== undefined && plan.loadBalancerIPs.length > 0) {
     const chain = `firewall-${named(base)}`;
-    const allowed = disjoint(plan.sourceRanges).join(', ');
+    // An nftables set rejects overlapping intervals.
+    const ranges = outermost(plan.sourceRanges.flatMap((range) => parseCidr(range) ?? []));
+    const allowed = ranges.map(formatCidr).join(', ');
     chains.set(chain, [allowed === '' ? 'drop' : `${ip} saddr != { ${allowed} } drop`]);
     for (const address of plan.loadBalancerIPs) elements.set(`firewall-ips ${at(address)}`, `goto ${chain}`);
   }
@@ -150,17 +152,4 @@ function spread(
     );
   const choices = backends.map(({ address, port }, i) => `${i} : ${address} . ${port}`);
   return [`meta l4proto ${protocol} dnat ${ip} to numgen random mod ${length} map { ${choices.join(', ')} }`];
-}
-
-/** Drops the CIDRs that are contained in others, because an nftables set rejects overlapping intervals. */
-function disjoint(ranges: readonly AddressRange[]): readonly string[] {
-  const sorted = ranges
-    .flatMap((range) => parseCidr(range) ?? [])
-    .sort((a, b) => Number(a.number - b.number) || a.prefixLength - b.prefixLength);
-  const kept: Cidr[] = [];
-  for (const cidr of sorted) {
-    const last = kept.at(-1);
-    if (last === undefined || !cidrCovers(last, cidr)) kept.push(cidr);
-  }
-  return kept.map(formatCidr);
 }

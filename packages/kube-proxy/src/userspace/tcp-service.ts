@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { createServer, connect, type Server, type Socket } from 'node:net';
 import type { Clock, Logger } from '@naru/component';
 import { admits, type ListenerPlan } from '../plan/listener-plan.ts';
@@ -58,16 +59,8 @@ export class TcpService implements ServiceSocket {
       this.#logger.warn({ servicePort: this.#servicePort }, 'connection limit reached, dropping a new connection'),
     );
     this.#server = server;
-    await new Promise<void>((resolve, reject) => {
-      server.once('error', reject);
-      server.listen({ host: address, port, reusePort, exclusive: true, backlog: BACKLOG }, () => {
-        server.off('error', reject);
-        server.on('error', (error) =>
-          this.#logger.warn({ err: error, servicePort: this.#servicePort }, 'accept failed'),
-        );
-        resolve();
-      });
-    });
+    await once(server.listen({ host: address, port, reusePort, exclusive: true, backlog: BACKLOG }), 'listening');
+    server.on('error', (error) => this.#logger.warn({ err: error, servicePort: this.#servicePort }, 'accept failed'));
     const bound = server.address();
     return typeof bound === 'object' && bound !== null ? bound.port : port;
   }

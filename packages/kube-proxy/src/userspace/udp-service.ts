@@ -1,4 +1,5 @@
 import { createSocket, type RemoteInfo, type Socket } from 'node:dgram';
+import { once } from 'node:events';
 import { formatHostPort, type Cancel, type Clock, type Logger } from '@naru/component';
 import { admits, type ListenerPlan } from '../plan/listener-plan.ts';
 import type { Backend } from '../plan/endpoints.ts';
@@ -55,17 +56,11 @@ export class UdpService implements ServiceSocket {
   async listen({ address, port, reusePort }: SocketAddress): Promise<number> {
     const server = createSocket({ type: typeOf(address), reusePort });
     this.#server = server;
-    await new Promise<void>((resolve, reject) => {
-      server.once('error', reject);
-      server.bind({ address, port, exclusive: true }, () => {
-        server.off('error', reject);
-        server.on('error', (error) =>
-          this.#logger.warn({ err: error, servicePort: this.#servicePort }, 'udp socket error'),
-        );
-        server.on('message', (message, client) => this.#pass(server, message, client));
-        resolve();
-      });
-    });
+    await once(server.bind({ address, port, exclusive: true }), 'listening');
+    server.on('error', (error) =>
+      this.#logger.warn({ err: error, servicePort: this.#servicePort }, 'udp socket error'),
+    );
+    server.on('message', (message, client) => this.#pass(server, message, client));
     return server.address().port;
   }
 

@@ -1,18 +1,13 @@
 import { createHash } from 'node:crypto';
-import { readFileSync, statfsSync } from 'node:fs';
+import { statfsSync } from 'node:fs';
 import { arch, cpus, freemem, hostname, release, totalmem } from 'node:os';
+import { readOrEmpty } from '@naru/node';
 import type { Observation, Observations } from '../plan/eviction.ts';
 import type { Machine } from '../plan/node-status.ts';
 
 const architectures: Readonly<Record<string, string>> = { x64: 'amd64', ia32: '386' };
 
-function readText(path: string): string {
-  try {
-    return readFileSync(path, 'utf8').trim();
-  } catch {
-    return '';
-  }
-}
+const readText = (path: string): string => readOrEmpty(path).trim();
 
 export function readMachine(rootDir: string): Machine {
   const disk = statfsSync(rootDir);

@@ -10,7 +10,6 @@ import {
   type Lease,
   type Node,
   type Stored,
-  type Taint,
 } from '@naru/api';
 import type { Client, EventRecorder, Informer } from '@naru/client';
 import { backoffMs, messageOf, type Clock, type Logger } from '@naru/component';
@@ -34,7 +33,10 @@ export const RENEW_MS = (LEASE_DURATION_SECONDS * 1000) / 4;
 const REPORT_MS = 300_000;
 const retry = { baseMs: 200, factor: 1.5, maxMs: 7000, jitter: 0.1 };
 
-interface NodeAgentOptions {
+interface NodeAgentOptions extends Pick<
+  NodeFacts,
+  'name' | 'nodeIP' | 'labels' | 'taints' | 'maxPods' | 'capacity' | 'reservation' | 'kubeletVersion' | 'port'
+> {
   readonly client: Client;
   /** An informer that watches only this Node. */
   readonly informer: Informer<Node>;
@@ -43,19 +45,9 @@ interface NodeAgentOptions {
   readonly random: () => number;
   readonly logger: Logger;
   readonly signal: AbortSignal;
-  readonly name: string;
-  readonly nodeIP: string;
-  readonly labels: Readonly<Record<string, string>>;
-  readonly taints: readonly Taint[];
-  readonly maxPods: number;
-  readonly capacity: Readonly<Record<string, string>>;
-  readonly reservation?: NonNullable<NodeFacts['reservation']>;
   readonly machine: () => NodeFacts['machine'];
-  readonly kubeletVersion: string;
   /** A function, because the version is known only after the runtime has responded. */
   readonly containerRuntimeVersion: () => string;
-  /** The port of the kubelet API. */
-  readonly port: number;
   readonly statusUpdateMs: number;
   readonly runtimeChecked?: Promise<void> | undefined;
   readonly notReadyReason: () => string | undefined;

@@ -33,6 +33,7 @@ export interface NodeFacts {
   readonly reservation?: Reservation;
   readonly kubeletVersion: string;
   readonly containerRuntimeVersion: string;
+  /** The port of the kubelet API. */
   readonly port: number;
   readonly machine: Machine;
   readonly pressure: Pressure;

@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import type { Clock } from '@naru/component';
 
 /** A termination grace period, which can be shortened while it runs but never extended. */
@@ -25,8 +26,7 @@ export class GracePeriod {
 
   /** Resolves the next time the period is shortened, which may be never. */
   async shortened(): Promise<void> {
-    const { signal } = this.#change;
-    await new Promise<void>((resolve) => signal.addEventListener('abort', () => resolve(), { once: true }));
+    await once(this.#change.signal, 'abort');
   }
 
   /** Waits until `work` settles or the period expires. */

@@ -1,7 +1,8 @@
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Container, Pod, Stored } from '@naru/api';
 import { dottedSysctl } from '@naru/api/rules';
+import { readOrEmpty } from '@naru/node';
 import { dnsConfig, hostsFile, podNames, portMappings, type ClusterNames } from '../plan/pod-network.ts';
 import { specOf } from '../plan/pod-spec.ts';
 import { containerSecurityContext, sandboxSecurityContext } from '../plan/security-context.ts';
@@ -85,19 +86,11 @@ export class LinuxPods {
     const text = hostsFile(pod, {
       names: podNames(pod, this.#options),
       podIPs: [at.podIP],
-      nodeHosts: readText(HOSTS_PATH),
+      nodeHosts: readOrEmpty(HOSTS_PATH),
     });
     const hostPath = join(at.podDir, 'etc-hosts');
     mkdirSync(at.podDir, { recursive: true });
     writeFileSync(hostPath, text, { mode: 0o644 });
     return { containerPath: HOSTS_PATH, hostPath, readonly: false };
-  }
-}
-
-function readText(path: string): string {
-  try {
-    return readFileSync(path, 'utf8');
-  } catch {
-    return '';
   }
 }

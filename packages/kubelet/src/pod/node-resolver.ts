@@ -1,4 +1,4 @@
-import { readFileSync } from 'node:fs';
+import { readOrEmpty } from '@naru/node';
 import { parseResolvConf } from '../plan/pod-network.ts';
 import type { DNSConfig } from '../runtime-service.ts';
 
@@ -8,14 +8,6 @@ const SYSTEMD_STUB = '127.0.0.53';
 const SYSTEMD_RESOLV_CONF = '/run/systemd/resolve/resolv.conf';
 
 const isLoopback = (address: string): boolean => address.startsWith('127.') || address === '::1';
-
-function readOrEmpty(path: string): string {
-  try {
-    return readFileSync(path, 'utf8');
-  } catch {
-    return '';
-  }
-}
 
 /**
  * The node's DNS settings that a pod's are based on. A pod with its own network namespace cannot reach the loopback nameservers of

@@ -1,11 +1,10 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { claimReferencesOf, type Node, type Pod, type Stored, type Volume } from '@naru/api';
-import type { Client, EventRecorder } from '@naru/client';
-import { messageOf, type Clock, type Logger } from '@naru/component';
+import type { EventRecorder } from '@naru/client';
+import { messageOf } from '@naru/component';
 import { removeTree, unmountTree } from '@naru/node';
-import type { CsiDrivers } from './csi/csi-drivers.ts';
-import { CsiPlugin } from './csi/csi-plugin.ts';
+import { CsiPlugin, type CsiPluginOptions } from './csi/csi-plugin.ts';
 import type { LocalVolumes } from './local-volumes.ts';
 import type { DownwardFacts } from '../plan/downward-api.ts';
 import { specOf } from '../plan/pod-spec.ts';
@@ -44,27 +43,15 @@ const ownKindOf = (volume: Volume): OwnKind | undefined => ownKinds.find((kind) 
 const isReconciled = ({ csi, persistentVolumeClaim, ephemeral }: Volume): boolean =>
   (csi ?? persistentVolumeClaim ?? ephemeral) !== undefined;
 
-interface VolumeManagerOptions {
-  readonly rootDir: string;
-  /** Holds a directory per pod, named for its uid. */
-  readonly podsDir: string;
-  readonly nodeName: string;
+interface VolumeManagerOptions extends Omit<CsiPluginOptions, 'actual' | 'tokens'> {
   readonly node: () => Node | undefined;
-  readonly client: Client;
   readonly objects: ObjectCache;
-  readonly drivers: Pick<CsiDrivers, 'get'>;
   readonly localVolumes: Pick<LocalVolumes, 'pathOf'>;
-  /** Whether the runtime isolates containers, so that the kubelet creates mounts and applies fsGroup and file ownership. */
-  readonly isolates: boolean;
   /** Default: a hostPath is used as it is. */
   readonly nodePaths?: NodePaths | undefined;
-  /** Resolves when the Node's status has the current value of `inUse`. */
-  readonly reportInUse: () => Promise<void>;
   /** Called when one of the pod's volumes has been mounted or unmounted in the background. */
   readonly onChange: (podUid: string) => void;
   readonly recorder: Pick<EventRecorder, 'event'>;
-  readonly clock: Clock;
-  readonly logger: Logger;
   readonly signal: AbortSignal;
 }
 

@@ -27,8 +27,9 @@ type Strings = Readonly<Record<string, string>>;
 const ATTACH_MS = 10_000;
 const ATTACH_POLL_MS = 250;
 
-interface CsiPluginOptions {
+export interface CsiPluginOptions {
   readonly rootDir: string;
+  /** Holds a directory per pod, named for its uid. */
   readonly podsDir: string;
   readonly nodeName: string;
   readonly actual: ActualState;
@@ -37,7 +38,7 @@ interface CsiPluginOptions {
   readonly tokens: ServiceAccountTokens;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Whether containers run with the pod's security context, so that fsGroup applies. */
+  /** Whether the runtime isolates containers, so that the kubelet creates mounts and applies fsGroup and file ownership. */
   readonly isolates: boolean;
   /** Resolves when the Node's status lists the volumes in use, which keeps the controller from detaching them. */
   readonly reportInUse: () => Promise<void>;
