@@ -13,6 +13,22 @@ export type Wire<T> = T extends Date
       ? { [K in keyof T]: Wire<T[K]> }
       : T;
 
+type ModelName = keyof typeof models;
+
+/** The JSON form of the client-node model with this name, such as `Model<'V1RoleRef'>`. */
+export type Model<Name extends ModelName> = (typeof models)[Name] extends new () => infer T ? Wire<T> : never;
+
+/** A model before validation: its fields have the right types, but required ones may be missing at any depth. */
+export type Unvalidated<Name extends ModelName> = DeepPartial<Model<Name>>;
+
+type DeepPartial<T> = T extends readonly (infer E)[]
+  ? DeepPartial<E>[]
+  : T extends object
+    ? string extends keyof T
+      ? { [K in keyof T]: DeepPartial<T[K]> }
+      : { [K in keyof T]?: DeepPartial<T[K]> }
+    : T;
+
 /** The JSON form of a built-in kind, with apiVersion, kind and metadata required. */
 export type Typed<T> = Omit<Wire<T>, 'apiVersion' | 'kind' | 'metadata'> & KubeObject;
 

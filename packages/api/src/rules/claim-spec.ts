@@ -1,7 +1,7 @@
 /** Validates the specs of PersistentVolumeClaims and claim templates. */
 import { semanticDeepEqual } from '../equality.ts';
 import { fieldForbidden, fieldInvalid, fieldRequired, type FieldError } from '../field-error.ts';
-import type { LabelSelector, ObjectMeta } from '../object.ts';
+import type { Unvalidated } from '../object.ts';
 import { dnsLabel, dnsSubdomain, labelsOf, optionalOneOf, required } from './field-rules.ts';
 import { validateLabelSelector } from './label-selectors.ts';
 import { validateAnnotations } from './metadata.ts';
@@ -26,24 +26,8 @@ export function positiveQuantity(path: string, amount: string): FieldError[] {
   return errors;
 }
 
-export interface DataSource {
-  apiGroup?: string;
-  kind?: string;
-  name?: string;
-  namespace?: string;
-}
-
-export interface ClaimSpec {
-  accessModes?: string[];
-  resources?: { requests?: Record<string, string> };
-  selector?: LabelSelector;
-  volumeName?: string;
-  storageClassName?: string;
-  volumeMode?: string;
-  volumeAttributesClassName?: string;
-  dataSource?: DataSource;
-  dataSourceRef?: DataSource;
-}
+export type DataSource = Unvalidated<'V1TypedObjectReference'>;
+export type ClaimSpec = Unvalidated<'V1PersistentVolumeClaimSpec'>;
 
 export const storageOf = ({ resources }: ClaimSpec): string | undefined => resources?.requests?.['storage'];
 
@@ -100,13 +84,10 @@ export function validateClaimSpec(path: string, spec: ClaimSpec = {}): FieldErro
 }
 
 /** The claim template of an ephemeral volume. The claim's name and owner are derived from the pod. */
-export interface ClaimTemplate {
-  readonly metadata?: ObjectMeta;
-  readonly spec?: ClaimSpec;
-}
+export type ClaimTemplate = Unvalidated<'V1PersistentVolumeClaimTemplate'>;
 
 /** Validates the metadata of a template that may have only labels and annotations. */
-export function validateTemplateMetadata(path: string, metadata: ObjectMeta = {}): FieldError[] {
+export function validateTemplateMetadata(path: string, metadata: Unvalidated<'V1ObjectMeta'> = {}): FieldError[] {
   const { labels, annotations, ...others } = metadata;
   const fields = Object.entries(others).filter(
     ([, value]) => !semanticDeepEqual(value, '') && !semanticDeepEqual(value, undefined),

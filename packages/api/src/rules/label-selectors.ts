@@ -1,11 +1,14 @@
 import { fieldForbidden, fieldInvalid, fieldRequired, type FieldError } from '../field-error.ts';
 import { labelSelectorFrom } from '../label-selector.ts';
-import type { LabelSelector } from '../object.ts';
+import type { LabelSelector, Unvalidated } from '../object.ts';
 import { isValidLabelValue } from '../validation.ts';
 import { invalidAll, labelName, labelsOf } from './field-rules.ts';
 
 /** Validates a metav1.LabelSelector. */
-export function validateLabelSelector(path: string, selector: LabelSelector | undefined): FieldError[] {
+export function validateLabelSelector(
+  path: string,
+  selector: Unvalidated<'V1LabelSelector'> | undefined,
+): FieldError[] {
   if (selector === undefined) return [];
   return [
     ...labelsOf(`${path}.matchLabels`, selector.matchLabels),

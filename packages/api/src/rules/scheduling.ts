@@ -1,10 +1,13 @@
 /** Validation of scheduling constraints: node selectors, affinity, tolerations, taints and topology spread. */
 import { fieldDuplicate, fieldInvalid, fieldNotSupported, fieldRequired, type FieldError } from '../field-error.ts';
-import type { Affinity, NodeSelectorTerm, PodSpec, Taint, Toleration } from '../object.ts';
+import type { Affinity, PodSpec, Taint, Toleration, Unvalidated } from '../object.ts';
 import { isDns1123Subdomain, isValidLabelValue } from '../validation.ts';
 import { dnsLabel, invalidAll, labelName, optionalOneOf, required } from './field-rules.ts';
 import { validateLabelKeys } from './label-keys.ts';
 import { validateLabelSelector, validateRequirement } from './label-selectors.ts';
+
+type Term = Unvalidated<'V1NodeSelectorTerm'>;
+type Requirement = Unvalidated<'V1NodeSelectorRequirement'>;
 
 const effects = ['NoSchedule', 'PreferNoSchedule', 'NoExecute'];
 
@@ -88,23 +91,17 @@ function validateNodeAffinity(path: string, { nodeAffinity }: Affinity): FieldEr
   return errors;
 }
 
-export function validateNodeSelector(path: string, terms: readonly NodeSelectorTerm[] | undefined): FieldError[] {
+export function validateNodeSelector(path: string, terms: readonly Term[] | undefined): FieldError[] {
   if ((terms ?? []).length === 0)
     return [fieldRequired(`${path}.nodeSelectorTerms`, 'must have at least one node selector term')];
   return (terms ?? []).flatMap((term, i) => validateTerm(`${path}.nodeSelectorTerms[${i}]`, term));
 }
 
-function validateTerm(path: string, { matchExpressions = [], matchFields = [] }: NodeSelectorTerm): FieldError[] {
+function validateTerm(path: string, { matchExpressions = [], matchFields = [] }: Term): FieldError[] {
   return [
     ...matchExpressions.flatMap((each, i) => validateRequirement(`${path}.matchExpressions[${i}]`, each, 'node')),
     ...matchFields.flatMap((each, i) => validateFieldRequirement(`${path}.matchFields[${i}]`, each)),
   ];
-}
-
-interface Requirement {
-  key?: string;
-  operator?: string;
-  values?: string[];
 }
 
 function validateFieldRequirement(path: string, { key = '', operator = '', values = [] }: Requirement): FieldError[] {

@@ -20,6 +20,7 @@ import {
   type Pod,
   type ResourceSlice,
   type UnstructuredObject,
+  type Unvalidated,
   type Volume,
 } from '@naru/api';
 import { parseCertificateRequest } from '@naru/component';
@@ -216,15 +217,7 @@ function restrictClaims({ attributes, node }: Restriction): void {
     );
 }
 
-interface TokenRequestSpec {
-  readonly audiences?: readonly string[];
-  readonly boundObjectRef?: {
-    readonly kind?: string;
-    readonly apiVersion?: string;
-    readonly name?: string;
-    readonly uid?: string;
-  };
-}
+type TokenRequestSpec = Unvalidated<'V1TokenRequestSpec'>;
 
 async function restrictTokens(request: Restriction): Promise<void> {
   const { attributes, node, store } = request;

@@ -1,4 +1,4 @@
-import { newNotFound, type PolicyRule, semanticDeepEqual, type UnstructuredObject } from '@naru/api';
+import { newNotFound, semanticDeepEqual, type Model, type PolicyRule, type UnstructuredObject } from '@naru/api';
 import { decide } from '../authorization/authorizer.ts';
 import type { ObservingAuthorizer } from '../authorization/cluster-authorizer.ts';
 import { compactRules, formatRule, uncoveredRules } from '../authorization/rbac-rules.ts';
@@ -13,10 +13,7 @@ const everything: PolicyRule[] = [
   { verbs: ['*'], nonResourceURLs: ['*'] },
 ];
 
-interface RoleRef {
-  readonly kind: string;
-  readonly name: string;
-}
+type RoleRef = Model<'V1RoleRef'>;
 
 /**
  * Prevents privilege escalation. A user must already hold every permission in a role that they write or bind, unless they have

@@ -1,5 +1,6 @@
 /** Authenticates bearer tokens by sending TokenReviews to a webhook. */
 import { createHash } from 'node:crypto';
+import type { Model } from '@naru/api';
 import { ExpiringCache, type Clock, type Logger } from '@naru/component';
 import { ReviewWebhook, type ReviewWebhookConfig } from '../webhook/review-webhook.ts';
 import type { TokenUser } from './authenticator.ts';
@@ -17,16 +18,7 @@ export interface WebhookTokenOptions {
 /** Size of the cache of TokenReview results. */
 const TOKENS_MAX = 4096;
 
-interface TokenReviewStatus {
-  readonly authenticated?: boolean;
-  readonly user?: {
-    readonly username?: string;
-    readonly uid?: string;
-    readonly groups?: readonly string[];
-    readonly extra?: Readonly<Record<string, readonly string[]>>;
-  };
-  readonly audiences?: readonly string[];
-}
+type TokenReviewStatus = Model<'V1TokenReviewStatus'>;
 
 export class WebhookTokenAuthenticator {
   readonly checksAudiences = true;

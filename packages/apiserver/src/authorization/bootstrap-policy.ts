@@ -1,5 +1,5 @@
 /** The RBAC objects that every cluster starts with: upstream's plugin/pkg/auth/authorizer/rbac/bootstrappolicy as data. */
-import { LOAD_BALANCER_LEASE, signerNames, wellKnownAnnotations, type KubeObject } from '@naru/api';
+import { LOAD_BALANCER_LEASE, signerNames, wellKnownAnnotations, type KubeObject, type Model } from '@naru/api';
 import type { PolicyRule } from './rbac-rules.ts';
 
 const group = 'rbac.authorization.k8s.io';
@@ -603,12 +603,7 @@ const clusterRoleBindings: Readonly<Record<string, readonly Subject[]>> = {
   'system:service-account-issuer-discovery': [groupSubject('system:serviceaccounts')],
 };
 
-interface Subject {
-  readonly kind: string;
-  readonly apiGroup?: string;
-  readonly name: string;
-  readonly namespace?: string;
-}
+type Subject = Model<'RbacV1Subject'>;
 
 function groupSubject(name: string): Subject {
   return { kind: 'Group', apiGroup: group, name };

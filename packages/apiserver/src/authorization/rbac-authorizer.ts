@@ -1,4 +1,4 @@
-import { namespaceOf, type GroupResource, type KubeObject, type Stored } from '@naru/api';
+import { namespaceOf, type GroupResource, type KubeObject, type Model, type Stored } from '@naru/api';
 import type { UserInfo } from '../authentication/authenticator.ts';
 import type { ObjectChange, ObjectObserver } from '../cache/object-observer.ts';
 import type { AuthorizationAttributes, Authorizer, Decision } from './authorizer.ts';
@@ -6,16 +6,8 @@ import { ruleAllows, type PolicyRule } from './rbac-rules.ts';
 
 const group = 'rbac.authorization.k8s.io';
 
-interface Subject {
-  readonly kind: string;
-  readonly name: string;
-  readonly namespace?: string;
-}
-
-interface RoleRef {
-  readonly kind: string;
-  readonly name: string;
-}
+type Subject = Model<'RbacV1Subject'>;
+type RoleRef = Model<'V1RoleRef'>;
 
 /** A RoleBinding, or a ClusterRoleBinding if the namespace is ''. */
 interface Binding {

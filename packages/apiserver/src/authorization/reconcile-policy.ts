@@ -1,15 +1,10 @@
 /** Reconciles default RBAC objects by adding missing rules and subjects (k8s.io/component-helpers/auth/rbac/reconciliation). */
-import { equalJson, wellKnownAnnotations, type KubeObject, type UnstructuredObject } from '@naru/api';
+import { equalJson, wellKnownAnnotations, type KubeObject, type Model, type UnstructuredObject } from '@naru/api';
 import { uncoveredRules, type PolicyRule } from './rbac-rules.ts';
 
 type Role = UnstructuredObject & { rules?: PolicyRule[]; aggregationRule?: { clusterRoleSelectors?: unknown[] } };
 type Binding = UnstructuredObject & { roleRef?: unknown; subjects?: Subject[] };
-interface Subject {
-  readonly apiGroup?: string;
-  readonly kind: string;
-  readonly name: string;
-  readonly namespace?: string;
-}
+type Subject = Model<'RbacV1Subject'>;
 
 export type Reconciliation =
   | { readonly type: 'none' }

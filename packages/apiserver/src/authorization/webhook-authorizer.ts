@@ -1,4 +1,5 @@
 /** Authorizes requests by sending SubjectAccessReviews to a webhook. */
+import type { Unvalidated } from '@naru/api';
 import { CelError, toCel } from '@naru/cel';
 import { ExpiringCache, type Clock, type Logger } from '@naru/component';
 import { conditionsHold, type CompiledCondition } from '../webhook/match-conditions.ts';
@@ -25,11 +26,7 @@ const CACHE_ENTRIES_MAX = 8192;
 /** Reviews whose JSON spec has more characters than this are not cached. */
 const CACHE_KEY_LENGTH_MAX = 10_000;
 
-interface ReviewStatus {
-  readonly allowed?: boolean;
-  readonly denied?: boolean;
-  readonly reason?: string;
-}
+type ReviewStatus = Unvalidated<'V1SubjectAccessReviewStatus'>;
 
 const noOpinion: Verdict = { decision: 'no-opinion', reason: '' };
 

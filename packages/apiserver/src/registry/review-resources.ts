@@ -10,6 +10,7 @@ import {
   subjectAccessReviews,
   tokenReviews,
   type FieldError,
+  type Model,
   type Resource,
   type UnstructuredObject,
 } from '@naru/api';
@@ -26,19 +27,7 @@ interface ReviewOptions {
   readonly authorizer: ObservingAuthorizer;
 }
 
-interface ReviewSpec {
-  readonly user?: string;
-  readonly uid?: string;
-  readonly groups?: readonly string[];
-  readonly extra?: Readonly<Record<string, readonly string[]>>;
-  readonly resourceAttributes?: Readonly<Partial<Record<ResourceAttribute, string>>> & {
-    readonly fieldSelector?: ReviewedSelector;
-    readonly labelSelector?: ReviewedSelector;
-  };
-  readonly nonResourceAttributes?: { readonly path?: string; readonly verb?: string };
-}
-
-type ResourceAttribute = 'namespace' | 'verb' | 'group' | 'version' | 'resource' | 'subresource' | 'name';
+type ReviewSpec = Model<'V1SubjectAccessReviewSpec'>;
 
 /** The virtual resources for authentication and authorization reviews, such as TokenReview and SubjectAccessReview. */
 export function createReviewResources(options: ReviewOptions): readonly VirtualResource[] {

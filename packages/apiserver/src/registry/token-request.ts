@@ -16,6 +16,7 @@ import {
   type Resource,
   type Stored,
   type UnstructuredObject,
+  type Unvalidated,
 } from '@naru/api';
 import type { BoundObject, ServiceAccountTokens } from '../authentication/service-account-tokens.ts';
 import type { StoredObjects } from '../cache/stored-objects.ts';
@@ -28,11 +29,7 @@ interface TokenRequestOptions {
   readonly extendsExpiration?: boolean | undefined;
 }
 
-interface TokenRequestSpec {
-  audiences?: string[];
-  expirationSeconds?: number;
-  boundObjectRef?: { kind?: string; apiVersion?: string; name?: string; uid?: string };
-}
+type TokenRequestSpec = Unvalidated<'V1TokenRequestSpec'>;
 
 const DEFAULT_EXPIRATION_SECONDS = 3600;
 const EXPIRATION_SECONDS_MIN = 600;

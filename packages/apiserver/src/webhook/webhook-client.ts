@@ -1,24 +1,14 @@
 /** Calls webhooks by URL or by Service. A Service's serving certificate must be valid for `NAME.NAMESPACE.svc`. */
 import { once } from 'node:events';
 import { posix } from 'node:path';
-import { parseJson } from '@naru/api';
+import { parseJson, type Model } from '@naru/api';
 import { Agent, request, type Dispatcher } from 'undici';
 import { type VirtualTime } from '@naru/component';
 import type { StoredObjects } from '../cache/stored-objects.ts';
 import { originOf, ServiceResolver, type ServiceResolverOptions } from './service-resolver.ts';
 import { verifyingConnector } from './verifying-connector.ts';
 
-export interface WebhookClientConfig {
-  readonly url?: string;
-  readonly service?: {
-    readonly namespace: string;
-    readonly name: string;
-    readonly path?: string;
-    readonly port?: number;
-  };
-  /** Base64-encoded PEM CA bundle that verifies the webhook. */
-  readonly caBundle?: string;
-}
+export type WebhookClientConfig = Model<'AdmissionregistrationV1WebhookClientConfig'>;
 
 /** Maximum cached connection pools. There is one per CA bundle and server name. */
 const AGENTS_MAX = 64;

@@ -7,6 +7,7 @@ import {
   mutatingAdmissionPolicyBindings,
   StatusError,
   type JsonObject,
+  type Model,
 } from '@naru/api';
 import { CelBudgetError, CelError, fromCel, toCel, withoutMessages } from '@naru/cel';
 import { messageOf } from '@naru/component';
@@ -20,11 +21,7 @@ import { isExempt } from '../webhooks/match-resources.ts';
 import { applications, evaluate, type Application, type PolicyOptions } from './policy-evaluation.ts';
 import { PolicySource, type CompiledPolicy, type PolicySpec } from './policy-source.ts';
 
-interface Mutation {
-  readonly patchType?: string;
-  readonly applyConfiguration?: { readonly expression?: string };
-  readonly jsonPatch?: { readonly expression?: string };
-}
+type Mutation = Model<'V1Mutation'>;
 
 interface MutatingPolicySpec extends PolicySpec {
   readonly reinvocationPolicy?: string;

@@ -6,23 +6,14 @@ import {
   labelSelectorFrom,
   parseApiVersion,
   type KubeObject,
-  type LabelSelector,
+  type Model,
   type Resource,
 } from '@naru/api';
 import { CelError } from '@naru/cel';
 import type { StoredObjects } from '../../cache/stored-objects.ts';
 
-export interface ParamKind {
-  readonly apiVersion?: string;
-  readonly kind?: string;
-}
-
-export interface ParamRef {
-  readonly name?: string;
-  readonly namespace?: string;
-  readonly selector?: LabelSelector;
-  readonly parameterNotFoundAction?: string;
-}
+export type ParamKind = Model<'V1ParamKind'>;
+export type ParamRef = Model<'V1ParamRef'>;
 
 /** Finds the built-in or custom resource of a kind. */
 function resourceOfKind({ apiVersion = '', kind = '' }: ParamKind, store: StoredObjects): Resource | undefined {

@@ -1,5 +1,5 @@
 /** Caches compiled policies with their bindings, and recompiles them when any policy or binding changes. */
-import type { KubeObject, LabelSelector, Resource, Stored } from '@naru/api';
+import type { KubeObject, Model, Resource, Stored } from '@naru/api';
 import { celEnvironment, CelError, type CelProgram, compileCel } from '@naru/cel';
 import type { StoredObjects } from '../../cache/stored-objects.ts';
 import {
@@ -9,15 +9,9 @@ import {
   type MatchCondition,
 } from '../../webhook/match-conditions.ts';
 import type { MatchCriteria, Rule } from '../webhooks/match-resources.ts';
-import type { ParamKind, ParamRef } from './params.ts';
+import type { ParamKind } from './params.ts';
 
-interface MatchResources {
-  readonly namespaceSelector?: LabelSelector;
-  readonly objectSelector?: LabelSelector;
-  readonly resourceRules?: readonly Rule[];
-  readonly excludeResourceRules?: readonly Rule[];
-  readonly matchPolicy?: string;
-}
+type MatchResources = Model<'V1MatchResources'>;
 
 /** Fields common to validating and mutating policies. */
 export interface PolicySpec {
@@ -28,12 +22,7 @@ export interface PolicySpec {
   readonly variables?: readonly { readonly name: string; readonly expression: string }[];
 }
 
-interface BindingSpec {
-  readonly policyName?: string;
-  readonly paramRef?: ParamRef;
-  readonly matchResources?: MatchResources;
-  readonly validationActions?: readonly string[];
-}
+type BindingSpec = Model<'V1ValidatingAdmissionPolicyBindingSpec'>;
 
 /** A compiled expression, or its compilation error. */
 export type Program = CelProgram | CelError;

@@ -2,6 +2,7 @@
  * Type-checks the expressions of a ValidatingAdmissionPolicy against the kinds that it matches
  * (k8s.io/apiserver/pkg/admission/plugin/policy/validating/typechecking.go). The warnings do not affect enforcement.
  */
+import type { Model } from '@naru/api';
 import { celEnvironment, checkTypes, DeclaredTypes, type Environment, type KindSchema } from '@naru/cel';
 import type { ParamKind } from './params.ts';
 import type { ValidatingPolicySpec } from './validating-policies.ts';
@@ -19,10 +20,7 @@ export interface KindFinder {
   ofParam(kind: ParamKind): KnownKind | undefined;
 }
 
-interface ExpressionWarning {
-  readonly fieldRef: string;
-  readonly warning: string;
-}
+type ExpressionWarning = Model<'V1ExpressionWarning'>;
 
 /** Maximum number of kinds that a policy is checked against. Upstream applies this limit per rule. */
 const KINDS_MAX = 10;

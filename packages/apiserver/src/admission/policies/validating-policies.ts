@@ -3,6 +3,7 @@ import {
   statusReasons,
   validatingAdmissionPolicies,
   validatingAdmissionPolicyBindings,
+  type Model,
   type StatusReason,
 } from '@naru/api';
 import { CelBudgetError, CelError } from '@naru/cel';
@@ -13,12 +14,7 @@ import { isExempt } from '../webhooks/match-resources.ts';
 import { applications, evaluate, type Application, type PolicyOptions } from './policy-evaluation.ts';
 import { PolicySource, type CompiledBinding, type CompiledPolicy, type PolicySpec } from './policy-source.ts';
 
-interface Validation {
-  readonly expression: string;
-  readonly message?: string;
-  readonly messageExpression?: string;
-  readonly reason?: string;
-}
+type Validation = Model<'V1Validation'>;
 
 export interface ValidatingPolicySpec extends PolicySpec {
   readonly validations?: readonly Validation[];

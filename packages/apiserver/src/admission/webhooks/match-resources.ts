@@ -2,18 +2,11 @@
  * Matches requests against the rules, scope and selectors of a webhook or policy
  * (k8s.io/apiserver/pkg/admission/plugin/webhook/predicates).
  */
-import { labelSelectorFrom, namespaces, type Labels, type LabelSelector, type Resource } from '@naru/api';
+import { labelSelectorFrom, namespaces, type Labels, type LabelSelector, type Model, type Resource } from '@naru/api';
 import type { StoredObjects } from '../../cache/stored-objects.ts';
 import { isNamespace, objectNameOf, type AdmissionAttributes } from '../../registry/admission.ts';
 
-export interface Rule {
-  readonly apiGroups?: readonly string[];
-  readonly apiVersions?: readonly string[];
-  readonly resources?: readonly string[];
-  readonly operations?: readonly string[];
-  readonly scope?: string;
-  readonly resourceNames?: readonly string[];
-}
+export type Rule = Model<'V1NamedRuleWithOperations'>;
 
 export interface MatchCriteria {
   readonly rules: readonly Rule[];

@@ -5,7 +5,7 @@ import {
   newForbidden,
   newInternalError,
   StatusError,
-  type LabelSelector,
+  type Model,
   type Status,
 } from '@naru/api';
 import { CelError, toCel } from '@naru/cel';
@@ -19,30 +19,12 @@ import {
 import type { StoredObjects } from '../../cache/stored-objects.ts';
 import type { AdmissionAttributes } from '../../registry/admission.ts';
 import { admissionRequestOf } from './admission-request.ts';
-import {
-  compileConditions,
-  conditionsHold,
-  type CompiledCondition,
-  type MatchCondition,
-} from '../../webhook/match-conditions.ts';
-import { matchedResource, type Rule } from './match-resources.ts';
+import { compileConditions, conditionsHold, type CompiledCondition } from '../../webhook/match-conditions.ts';
+import { matchedResource } from './match-resources.ts';
 import { inVersion } from './versioned-attributes.ts';
-import type { WebhookClient, WebhookClientConfig } from '../../webhook/webhook-client.ts';
+import type { WebhookClient } from '../../webhook/webhook-client.ts';
 
-export interface Webhook {
-  readonly name: string;
-  readonly clientConfig: WebhookClientConfig;
-  readonly rules?: readonly Rule[];
-  readonly failurePolicy?: string;
-  readonly matchPolicy?: string;
-  readonly namespaceSelector?: LabelSelector;
-  readonly objectSelector?: LabelSelector;
-  readonly sideEffects: string;
-  readonly timeoutSeconds?: number;
-  readonly admissionReviewVersions: readonly string[];
-  readonly reinvocationPolicy?: string;
-  readonly matchConditions?: readonly MatchCondition[];
-}
+export type Webhook = Model<'V1MutatingWebhook'>;
 
 export interface CompiledWebhook {
   readonly webhook: Webhook;

@@ -1,22 +1,18 @@
+import type {
+  ValidatingAdmissionPolicy,
+  ValidatingAdmissionPolicyBinding,
+  ValidatingWebhookConfiguration,
+} from '@naru/api';
 import type { TableConvertor } from '../strategy.ts';
 import { ageColumn, column, nameColumn, tableOf } from './column.ts';
-import type { Meta } from './created-at.ts';
 
-interface WebhookConfiguration extends Meta {
-  readonly webhooks?: unknown[];
-}
-
-export const webhookConfigurationTable: TableConvertor = tableOf<WebhookConfiguration>([
+export const webhookConfigurationTable: TableConvertor = tableOf<ValidatingWebhookConfiguration>([
   nameColumn(),
   column('Webhooks', ({ webhooks }) => (webhooks ?? []).length, { type: 'integer' }),
   ageColumn(),
 ]);
 
-interface AdmissionPolicy extends Meta {
-  readonly spec?: { validations?: unknown[]; paramKind?: { apiVersion?: string; kind?: string } };
-}
-
-export const validatingAdmissionPolicyTable: TableConvertor = tableOf<AdmissionPolicy>([
+export const validatingAdmissionPolicyTable: TableConvertor = tableOf<ValidatingAdmissionPolicy>([
   nameColumn(),
   column('Validations', ({ spec }) => (spec?.validations ?? []).length, { type: 'integer' }),
   column('ParamKind', ({ spec }) =>
@@ -25,11 +21,7 @@ export const validatingAdmissionPolicyTable: TableConvertor = tableOf<AdmissionP
   ageColumn(),
 ]);
 
-interface AdmissionPolicyBinding extends Meta {
-  readonly spec?: { policyName?: string; paramRef?: { namespace?: string; name?: string } };
-}
-
-export const validatingAdmissionPolicyBindingTable: TableConvertor = tableOf<AdmissionPolicyBinding>([
+export const validatingAdmissionPolicyBindingTable: TableConvertor = tableOf<ValidatingAdmissionPolicyBinding>([
   nameColumn(),
   column('PolicyName', ({ spec }) => spec?.policyName ?? ''),
   column('ParamRef', ({ spec }) => {

@@ -1,9 +1,11 @@
 import {
   formatLabelSelector,
+  type ControllerRevision,
   type DaemonSet,
   type Deployment,
-  type PodTemplateSpec,
+  type PodTemplate,
   type ReplicaSet,
+  type ReplicationController,
   type StatefulSet,
 } from '@naru/api';
 import type { TableConvertor } from '../strategy.ts';
@@ -30,12 +32,6 @@ export const replicaSetTable: TableConvertor = tableOf<ReplicaSet>([
   ...containers<ReplicaSet>(),
   wide('Selector', ({ spec }) => formatLabelSelector(spec?.selector)),
 ]);
-
-interface ReplicationController {
-  readonly metadata: { name?: string; creationTimestamp?: string };
-  readonly spec?: { replicas?: number; selector?: Record<string, string>; template?: PodTemplateSpec };
-  readonly status?: { replicas?: number; readyReplicas?: number };
-}
 
 export const replicationControllerTable: TableConvertor = tableOf<ReplicationController>([
   nameColumn(),
@@ -67,15 +63,6 @@ export const statefulSetTable: TableConvertor = tableOf<StatefulSet>([
   ...containers<StatefulSet>(),
 ]);
 
-interface ControllerRevision {
-  readonly metadata: {
-    name?: string;
-    creationTimestamp?: string;
-    ownerReferences?: { apiVersion: string; kind: string; name: string; controller?: boolean }[];
-  };
-  readonly revision?: number;
-}
-
 export const controllerRevisionTable: TableConvertor = tableOf<ControllerRevision>([
   nameColumn(),
   column('Controller', ({ metadata }) => {
@@ -87,11 +74,6 @@ export const controllerRevisionTable: TableConvertor = tableOf<ControllerRevisio
   column('Revision', ({ revision }) => revision ?? 0),
   ageColumn(),
 ]);
-
-interface PodTemplate {
-  readonly metadata: { name?: string };
-  readonly template?: PodTemplateSpec;
-}
 
 export const podTemplateTable: TableConvertor = tableOf<PodTemplate>([
   nameColumn(),

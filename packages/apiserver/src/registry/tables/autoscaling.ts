@@ -1,31 +1,9 @@
+import type { HorizontalPodAutoscaler, Model } from '@naru/api';
 import type { TableConvertor } from '../strategy.ts';
 import { ageColumn, column, nameColumn, tableOf } from './column.ts';
-import type { Meta } from './created-at.ts';
 
-interface Metric {
-  type: string;
-  resource?: { name: string; target?: Target; current?: Target };
-  containerResource?: { name: string; target?: Target; current?: Target };
-  pods?: { target?: Target; current?: Target };
-  object?: { target?: Target; current?: Target };
-  external?: { target?: Target; current?: Target };
-}
-
-interface Target {
-  averageUtilization?: number;
-  averageValue?: string;
-  value?: string;
-}
-
-interface HorizontalPodAutoscaler extends Meta {
-  readonly spec?: {
-    scaleTargetRef?: { kind: string; name: string };
-    minReplicas?: number;
-    maxReplicas: number;
-    metrics?: Metric[];
-  };
-  readonly status?: { currentReplicas?: number; currentMetrics?: Metric[] };
-}
+type Metric = Model<'V2MetricSpec'> | Model<'V2MetricStatus'>;
+type Target = Model<'V2MetricValueStatus'>;
 
 const METRICS_SHOWN_MAX = 2;
 

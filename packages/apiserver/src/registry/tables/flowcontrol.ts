@@ -1,29 +1,8 @@
+import type { FlowSchema, Model, PriorityLevelConfiguration } from '@naru/api';
 import type { TableConvertor } from '../strategy.ts';
 import { ageColumn, column, nameColumn, tableOf } from './column.ts';
-import type { Meta } from './created-at.ts';
 
-interface FlowSchema extends Meta {
-  readonly spec?: {
-    priorityLevelConfiguration?: { name?: string };
-    matchingPrecedence?: number;
-    distinguisherMethod?: { type?: string };
-  };
-  readonly status?: { conditions?: { type: string; status: string }[] };
-}
-
-interface PriorityLevelConfiguration extends Meta {
-  readonly spec?: {
-    type?: string;
-    limited?: {
-      nominalConcurrencyShares?: number;
-      limitResponse?: { queuing?: { queues?: number; handSize?: number; queueLengthLimit?: number } };
-    };
-  };
-}
-
-const queuingOf = ({
-  spec,
-}: PriorityLevelConfiguration): { queues?: number; handSize?: number; queueLengthLimit?: number } =>
+const queuingOf = ({ spec }: PriorityLevelConfiguration): Model<'V1QueuingConfiguration'> =>
   spec?.limited?.limitResponse?.queuing ?? {};
 
 export const priorityLevelConfigurationTable: TableConvertor = tableOf<PriorityLevelConfiguration>([

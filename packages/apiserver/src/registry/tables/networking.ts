@@ -1,17 +1,15 @@
-import { formatLabelSelector } from '@naru/api';
+import {
+  formatLabelSelector,
+  type Ingress,
+  type IngressClass,
+  type IPAddress,
+  type NetworkPolicy,
+  type ServiceCIDR,
+  type Unvalidated,
+} from '@naru/api';
 import type { TableConvertor } from '../strategy.ts';
 import { firstOf, orNone, SHOWN_MAX } from './cells.ts';
 import { ageColumn, column, nameColumn, tableOf } from './column.ts';
-
-interface Ingress {
-  readonly metadata: { name?: string; creationTimestamp?: string };
-  readonly spec?: {
-    ingressClassName?: string;
-    rules?: { host?: string }[];
-    tls?: unknown[];
-  };
-  readonly status?: { loadBalancer?: { ingress?: { ip?: string; hostname?: string }[] } };
-}
 
 function ingressHosts({ spec }: Ingress): string {
   const hosts = (spec?.rules ?? []).map(({ host }) => host ?? '').filter((host) => host !== '');
@@ -32,11 +30,6 @@ export const ingressTable: TableConvertor = tableOf<Ingress>([
   ageColumn(),
 ]);
 
-interface IngressClass {
-  readonly metadata: { name?: string; creationTimestamp?: string };
-  readonly spec?: { controller?: string; parameters?: { apiGroup?: string; kind: string; name: string } };
-}
-
 export const ingressClassTable: TableConvertor = tableOf<IngressClass>([
   nameColumn(),
   column('Controller', ({ spec }) => spec?.controller ?? ''),
@@ -49,37 +42,23 @@ export const ingressClassTable: TableConvertor = tableOf<IngressClass>([
   ageColumn(),
 ]);
 
-interface NetworkPolicy {
-  readonly metadata: { name?: string; creationTimestamp?: string };
-  readonly spec?: { podSelector?: { matchLabels?: Record<string, string> } };
-}
-
 export const networkPolicyTable: TableConvertor = tableOf<NetworkPolicy>([
   nameColumn(),
   column('Pod-Selector', ({ spec }) => formatLabelSelector(spec?.podSelector)),
   ageColumn(),
 ]);
 
-interface IpAddress {
-  readonly metadata: { name?: string; creationTimestamp?: string };
-  readonly spec?: { parentRef?: { group?: string; resource?: string; namespace?: string; name?: string } };
-}
-
-export const ipAddressTable: TableConvertor = tableOf<IpAddress>([
+export const ipAddressTable: TableConvertor = tableOf<IPAddress>([
   nameColumn(),
   column('ParentRef', ({ spec }) => {
-    const { group = '', resource = '', namespace = '', name = '' } = spec?.parentRef ?? {};
+    const parent: Unvalidated<'V1ParentReference'> = spec?.parentRef ?? {};
+    const { group = '', resource = '', namespace = '', name = '' } = parent;
     return [group === '' ? resource : `${resource}.${group}`, namespace, name].filter((each) => each !== '').join('/');
   }),
   ageColumn(),
 ]);
 
-interface ServiceCidr {
-  readonly metadata: { name?: string; creationTimestamp?: string };
-  readonly spec?: { cidrs?: string[] };
-}
-
-export const serviceCidrTable: TableConvertor = tableOf<ServiceCidr>([
+export const serviceCidrTable: TableConvertor = tableOf<ServiceCIDR>([
   nameColumn(),
   column('CIDRs', ({ spec }) => (spec?.cidrs ?? []).join(',')),
   ageColumn(),

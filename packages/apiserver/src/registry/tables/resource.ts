@@ -1,13 +1,9 @@
+import type { KubeObject, ResourceClaim, ResourceSlice } from '@naru/api';
 import type { TableConvertor } from '../strategy.ts';
 import { ageColumn, column, nameColumn, tableOf } from './column.ts';
-import type { Meta } from './created-at.ts';
 
 /** The table of DeviceClass and ResourceClaimTemplate. */
-export const nameAndAgeTable: TableConvertor = tableOf<Meta>([nameColumn(), ageColumn()]);
-
-interface ResourceClaim extends Meta {
-  readonly status?: { allocation?: unknown; reservedFor?: readonly unknown[] };
-}
+export const nameAndAgeTable: TableConvertor = tableOf<KubeObject>([nameColumn(), ageColumn()]);
 
 function stateOf({ metadata, status = {} }: ResourceClaim): string {
   const isDeleted = metadata.deletionTimestamp !== undefined;
@@ -26,10 +22,6 @@ export const resourceClaimTable: TableConvertor = tableOf<ResourceClaim>([
   column('State', stateOf),
   ageColumn(),
 ]);
-
-interface ResourceSlice extends Meta {
-  readonly spec?: { nodeName?: string; driver?: string; pool?: { name?: string } };
-}
 
 export const resourceSliceTable: TableConvertor = tableOf<ResourceSlice>([
   nameColumn(),

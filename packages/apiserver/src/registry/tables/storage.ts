@@ -1,12 +1,22 @@
-import { storageClassNameOf, volumeAnnotations, type PersistentVolume, type PersistentVolumeClaim } from '@naru/api';
+import {
+  storageClassNameOf,
+  volumeAnnotations,
+  type CSIDriver,
+  type CSINode,
+  type KubeObject,
+  type PersistentVolume,
+  type PersistentVolumeClaim,
+  type StorageClass,
+  type VolumeAttachment,
+  type VolumeAttributesClass,
+} from '@naru/api';
 import type { TableConvertor } from '../strategy.ts';
 import { formatAccessModes, orUnset } from './cells.ts';
 import { ageColumn, column, nameColumn, tableOf, wide, type ColumnOf } from './column.ts';
-import type { Meta } from './created-at.ts';
 
 const classOf = (object: PersistentVolume | PersistentVolumeClaim): string => storageClassNameOf(object) ?? '';
 
-const phaseOf = ({ metadata, status }: Meta & { status?: { phase?: string } }): string =>
+const phaseOf = ({ metadata, status }: KubeObject & { status?: { phase?: string } }): string =>
   metadata.deletionTimestamp === undefined ? (status?.phase ?? '') : 'Terminating';
 
 export const persistentVolumeTable: TableConvertor = tableOf<PersistentVolume>([
@@ -39,13 +49,6 @@ export const persistentVolumeClaimTable: TableConvertor = tableOf<PersistentVolu
   wide('VolumeMode', ({ spec }) => orUnset(spec?.volumeMode)),
 ]);
 
-interface StorageClass extends Meta {
-  readonly provisioner?: string;
-  readonly reclaimPolicy?: string;
-  readonly volumeBindingMode?: string;
-  readonly allowVolumeExpansion?: boolean;
-}
-
 export const storageClassTable: TableConvertor = tableOf<StorageClass>([
   column(
     'Name',
@@ -62,47 +65,25 @@ export const storageClassTable: TableConvertor = tableOf<StorageClass>([
   ageColumn(),
 ]);
 
-interface CsiDriver extends Meta {
-  readonly spec?: {
-    attachRequired?: boolean;
-    podInfoOnMount?: boolean;
-    storageCapacity?: boolean;
-    tokenRequests?: { audience?: string }[];
-    requiresRepublish?: boolean;
-    volumeLifecycleModes?: string[];
-  };
-}
-
-const yesOrNo = (name: string, cell: (driver: CsiDriver) => boolean | undefined): ColumnOf<CsiDriver> =>
+const yesOrNo = (name: string, cell: (driver: CSIDriver) => boolean | undefined): ColumnOf<CSIDriver> =>
   column(name, (driver) => cell(driver) ?? false, { type: 'boolean' });
 
-export const csiDriverTable: TableConvertor = tableOf<CsiDriver>([
+export const csiDriverTable: TableConvertor = tableOf<CSIDriver>([
   nameColumn(),
   column('AttachRequired', ({ spec }) => spec?.attachRequired ?? true, { type: 'boolean' }),
   yesOrNo('PodInfoOnMount', ({ spec }) => spec?.podInfoOnMount),
   yesOrNo('StorageCapacity', ({ spec }) => spec?.storageCapacity),
-  column('TokenRequests', ({ spec }) =>
-    orUnset((spec?.tokenRequests ?? []).map(({ audience = '' }) => audience).join(',')),
-  ),
+  column('TokenRequests', ({ spec }) => orUnset((spec?.tokenRequests ?? []).map(({ audience }) => audience).join(','))),
   yesOrNo('RequiresRepublish', ({ spec }) => spec?.requiresRepublish),
   column('Modes', ({ spec }) => (spec?.volumeLifecycleModes ?? []).join(',') || '<none>'),
   ageColumn(),
 ]);
-
-interface VolumeAttributesClass extends Meta {
-  readonly driverName?: string;
-}
 
 export const volumeAttributesClassTable: TableConvertor = tableOf<VolumeAttributesClass>([
   nameColumn(),
   column('DriverName', ({ driverName }) => driverName ?? ''),
   ageColumn(),
 ]);
-
-interface VolumeAttachment extends Meta {
-  readonly spec?: { attacher?: string; nodeName?: string; source?: { persistentVolumeName?: string } };
-  readonly status?: { attached?: boolean };
-}
 
 export const volumeAttachmentTable: TableConvertor = tableOf<VolumeAttachment>([
   nameColumn(),
@@ -113,11 +94,7 @@ export const volumeAttachmentTable: TableConvertor = tableOf<VolumeAttachment>([
   ageColumn(),
 ]);
 
-interface CsiNode extends Meta {
-  readonly spec?: { drivers?: unknown[] };
-}
-
-export const csiNodeTable: TableConvertor = tableOf<CsiNode>([
+export const csiNodeTable: TableConvertor = tableOf<CSINode>([
   nameColumn(),
   column('Drivers', ({ spec }) => (spec?.drivers ?? []).length, { type: 'integer' }),
   ageColumn(),

@@ -1,4 +1,15 @@
-import type { EndpointSlice, GroupResource, Lease } from '@naru/api';
+import type {
+  APIService,
+  CertificateSigningRequest,
+  EndpointSlice,
+  GroupResource,
+  Lease,
+  PodDisruptionBudget,
+  PriorityClass,
+  ResourceQuota,
+  RoleBinding,
+  RuntimeClass,
+} from '@naru/api';
 import type { TableConvertor } from '../strategy.ts';
 import { firstOf, SHOWN_MAX } from './cells.ts';
 import { ageColumn, column, nameColumn, tableOf, wide } from './column.ts';
@@ -16,7 +27,7 @@ import {
 import { humanDuration } from './duration.ts';
 import { ingressClassTable, ingressTable, ipAddressTable, networkPolicyTable, serviceCidrTable } from './networking.ts';
 import { podTable } from './pod-columns.ts';
-import { createdAtTable, type Meta } from './created-at.ts';
+import { createdAtTable } from './created-at.ts';
 import {
   csiDriverTable,
   csiNodeTable,
@@ -45,19 +56,14 @@ import {
 } from './apps.ts';
 import { cronJobTable, jobTable } from './batch.ts';
 
-interface ApiService extends Meta {
-  readonly spec?: { service?: { namespace?: string; name?: string } };
-  readonly status?: { conditions?: { type: string; status: string; reason?: string }[] };
-}
-
-function apiServiceAvailability({ status }: ApiService): string {
+function apiServiceAvailability({ status }: APIService): string {
   const condition = (status?.conditions ?? []).find((each) => each.type === 'Available');
   if (condition === undefined) return 'Unknown';
   const { status: isAvailable, reason = '' } = condition;
   return isAvailable === 'True' || reason === '' ? isAvailable : `${isAvailable} (${reason})`;
 }
 
-const apiServiceTable: TableConvertor = tableOf<ApiService>([
+const apiServiceTable: TableConvertor = tableOf<APIService>([
   nameColumn(),
   column('Service', ({ spec }) =>
     spec?.service === undefined ? 'Local' : `${spec.service.namespace ?? ''}/${spec.service.name ?? ''}`,
@@ -65,11 +71,6 @@ const apiServiceTable: TableConvertor = tableOf<ApiService>([
   column('Available', apiServiceAvailability),
   ageColumn(),
 ]);
-
-interface CertificateSigningRequest extends Meta {
-  readonly spec?: { signerName?: string; username?: string; expirationSeconds?: number };
-  readonly status?: { certificate?: string; conditions?: { type: string }[] };
-}
 
 function csrCondition({ status }: CertificateSigningRequest): string {
   const has = (type: string): boolean => (status?.conditions ?? []).some((each) => each.type === type);
@@ -116,20 +117,11 @@ const endpointSliceTable: TableConvertor = tableOf<EndpointSlice>([
   ageColumn(),
 ]);
 
-interface RuntimeClass extends Meta {
-  readonly handler?: string;
-}
-
 const runtimeClassTable: TableConvertor = tableOf<RuntimeClass>([
   nameColumn(),
   column('Handler', ({ handler }) => handler ?? ''),
   ageColumn(),
 ]);
-
-interface PodDisruptionBudget extends Meta {
-  readonly spec?: { minAvailable?: number | string; maxUnavailable?: number | string };
-  readonly status?: { disruptionsAllowed?: number };
-}
 
 const pdbTable: TableConvertor = tableOf<PodDisruptionBudget>([
   nameColumn(),
@@ -139,20 +131,15 @@ const pdbTable: TableConvertor = tableOf<PodDisruptionBudget>([
   ageColumn(),
 ]);
 
-interface Binding extends Meta {
-  readonly roleRef?: { kind: string; name: string };
-  readonly subjects?: { kind: string; name: string; namespace?: string }[];
-}
-
 const subjectsOf =
   (wanted: string) =>
-  ({ subjects }: Binding): string =>
+  ({ subjects }: RoleBinding): string =>
     (subjects ?? [])
       .filter(({ kind }) => kind === wanted)
       .map(({ name, namespace }) => (wanted === 'ServiceAccount' ? `${namespace ?? ''}/${name}` : name))
       .join(', ');
 
-const bindingTable: TableConvertor = tableOf<Binding>([
+const bindingTable: TableConvertor = tableOf<RoleBinding>([
   nameColumn(),
   column('Role', ({ roleRef }) => `${roleRef?.kind ?? ''}/${roleRef?.name ?? ''}`),
   ageColumn(),
@@ -160,10 +147,6 @@ const bindingTable: TableConvertor = tableOf<Binding>([
   wide('Groups', subjectsOf('Group')),
   wide('ServiceAccounts', subjectsOf('ServiceAccount')),
 ]);
-
-interface ResourceQuota extends Meta {
-  readonly status?: { hard?: Record<string, string>; used?: Record<string, string> };
-}
 
 function quotaCells({ status }: ResourceQuota, isLimit: boolean): string {
   return Object.keys(status?.hard ?? {})
@@ -179,12 +162,6 @@ const resourceQuotaTable: TableConvertor = tableOf<ResourceQuota>([
   column('Limit', (quota) => quotaCells(quota, true)),
   ageColumn(),
 ]);
-
-interface PriorityClass extends Meta {
-  readonly value?: number;
-  readonly globalDefault?: boolean;
-  readonly preemptionPolicy?: string;
-}
 
 const priorityClassTable: TableConvertor = tableOf<PriorityClass>([
   nameColumn(),

@@ -10,8 +10,8 @@ import {
   isValidPathSegmentName,
   parseApiVersion,
   type FieldError,
-  type LabelSelector,
   type UnstructuredObject,
+  type Unvalidated,
 } from '@naru/api';
 import {
   dnsSubdomain,
@@ -27,36 +27,14 @@ import {
 } from '@naru/api/rules';
 import { celEnvironment, checkTypes, withoutMessages } from '@naru/cel';
 import type { Strategy } from '../../strategy.ts';
-import { webhookRuleErrors, type WebhookRule } from './webhook-rules.ts';
+import { webhookRuleErrors } from './webhook-rules.ts';
 import { statusOf } from '../spec-of.ts';
-import { validateConditions, type Condition } from '../conditions.ts';
+import { validateConditions } from '../conditions.ts';
 import { expressionErrors, validateMatchConditions, webhookVariables, type NamedExpression } from './expressions.ts';
 
-interface MatchResources {
-  matchPolicy?: string;
-  namespaceSelector?: LabelSelector;
-  objectSelector?: LabelSelector;
-  resourceRules?: NamedRule[];
-  excludeResourceRules?: NamedRule[];
-}
-
-type NamedRule = WebhookRule & { resourceNames?: string[] };
-
-interface PolicySpec {
-  paramKind?: { apiVersion?: string; kind?: string };
-  failurePolicy?: string;
-  reinvocationPolicy?: string;
-  matchConstraints?: MatchResources;
-  matchConditions?: NamedExpression[];
-  variables?: NamedExpression[];
-  validations?: { expression?: string; messageExpression?: string; reason?: string }[];
-  auditAnnotations?: { key?: string; valueExpression?: string }[];
-  mutations?: {
-    patchType?: string;
-    applyConfiguration?: { expression?: string };
-    jsonPatch?: { expression?: string };
-  }[];
-}
+type MatchResources = Unvalidated<'V1MatchResources'>;
+type NamedRule = Unvalidated<'V1NamedRuleWithOperations'>;
+type PolicySpec = Unvalidated<'V1ValidatingAdmissionPolicySpec'> & Unvalidated<'V1MutatingAdmissionPolicySpec'>;
 
 const reasons = ['Forbidden', 'Invalid', 'RequestEntityTooLarge'];
 const conditionVariables = [...webhookVariables, 'params'];
@@ -106,10 +84,7 @@ function paramKindErrors({ apiVersion = '', kind = '' }: NonNullable<PolicySpec[
   ];
 }
 
-interface PolicyStatus {
-  conditions: Condition[];
-  typeChecking: { expressionWarnings?: { fieldRef?: string; warning?: string }[] };
-}
+type PolicyStatus = Unvalidated<'V1ValidatingAdmissionPolicyStatus'>;
 
 function fieldRefErrors(path: string, fieldRef: string): FieldError[] {
   if (fieldRef === '') return [fieldRequired(path)];
@@ -271,12 +246,7 @@ function mutationErrors({ mutations = [] }: PolicySpec): FieldError[] {
   });
 }
 
-interface BindingSpec {
-  policyName?: string;
-  validationActions?: string[];
-  matchResources?: MatchResources;
-  paramRef?: { name?: string; selector?: LabelSelector; parameterNotFoundAction?: string };
-}
+type BindingSpec = Unvalidated<'V1ValidatingAdmissionPolicyBindingSpec'>;
 
 function paramRefErrors(reference: NonNullable<BindingSpec['paramRef']>): FieldError[] {
   const { name = '', selector, parameterNotFoundAction: action } = reference;

@@ -1,11 +1,7 @@
 /** Validates a webhook's `clientConfig` (k8s.io/apiserver/pkg/util/webhook/validation.go). */
-import { fieldInvalid, fieldRequired, isDns1123Subdomain, type FieldError } from '@naru/api';
+import { fieldInvalid, fieldRequired, isDns1123Subdomain, type FieldError, type Unvalidated } from '@naru/api';
 
-export interface ClientConfig {
-  readonly url?: string;
-  readonly service?: { name?: string; namespace?: string; path?: string; port?: number };
-  readonly caBundle?: string;
-}
+export type ClientConfig = Unvalidated<'AdmissionregistrationV1WebhookClientConfig'>;
 
 export function clientConfigErrors(path: string, config: ClientConfig): FieldError[] {
   const { url, service } = config;

@@ -3,31 +3,18 @@ import {
   fieldInvalid,
   fieldRequired,
   type FieldError,
-  type LabelSelector,
   type UnstructuredObject,
+  type Unvalidated,
 } from '@naru/api';
 import { dnsSubdomain, optionalOneOf, validateLabelSelector } from '@naru/api/rules';
-import { clientConfigErrors, type ClientConfig } from './webhook-client-config.ts';
-import { reviewVersionErrors, webhookRuleErrors, type WebhookRule } from './webhook-rules.ts';
+import { clientConfigErrors } from './webhook-client-config.ts';
+import { reviewVersionErrors, webhookRuleErrors } from './webhook-rules.ts';
 import type { Strategy } from '../../strategy.ts';
-import { validateMatchConditions, webhookVariables, type NamedExpression } from './expressions.ts';
+import { validateMatchConditions, webhookVariables } from './expressions.ts';
 
 const WEBHOOK_TIMEOUT_SECONDS = 10;
 
-interface Webhook {
-  name?: string;
-  failurePolicy?: string;
-  matchPolicy?: string;
-  namespaceSelector?: LabelSelector;
-  objectSelector?: LabelSelector;
-  sideEffects?: string;
-  timeoutSeconds?: number;
-  reinvocationPolicy?: string;
-  admissionReviewVersions?: string[];
-  clientConfig?: ClientConfig;
-  rules?: WebhookRule[];
-  matchConditions?: NamedExpression[];
-}
+type Webhook = Unvalidated<'V1MutatingWebhook'>;
 
 const webhooksOf = (object: UnstructuredObject): Webhook[] => (object['webhooks'] ?? []) as Webhook[];
 

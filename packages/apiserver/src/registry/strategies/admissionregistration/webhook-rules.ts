@@ -1,14 +1,15 @@
 /** Validates a webhook's rules and review versions (pkg/apis/admissionregistration/validation). */
-import { fieldInvalid, fieldNotSupported, fieldRequired, isDns1035Label, type FieldError } from '@naru/api';
+import {
+  fieldInvalid,
+  fieldNotSupported,
+  fieldRequired,
+  isDns1035Label,
+  type FieldError,
+  type Unvalidated,
+} from '@naru/api';
 import { invalidAll, optionalOneOf } from '@naru/api/rules';
 
-export interface WebhookRule {
-  operations?: string[];
-  apiGroups?: string[];
-  apiVersions?: string[];
-  resources?: string[];
-  scope?: string;
-}
+export type WebhookRule = Unvalidated<'V1RuleWithOperations'>;
 
 const reviewVersions = ['v1', 'v1beta1'];
 const operations = ['*', 'CONNECT', 'CREATE', 'DELETE', 'UPDATE'];

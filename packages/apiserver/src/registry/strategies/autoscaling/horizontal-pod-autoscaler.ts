@@ -1,25 +1,13 @@
-import { fieldInvalid, type FieldError, type UnstructuredObject } from '@naru/api';
+import { fieldInvalid, type FieldError, type UnstructuredObject, type Unvalidated } from '@naru/api';
 import { nonNegative, requiredPathSegment } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
 import { specOf, statusOf } from '../spec-of.ts';
-import {
-  setBehaviorDefaults,
-  validateBehavior,
-  validateMetrics,
-  type Behavior,
-  type MetricSpec,
-} from './metrics-and-behavior.ts';
+import { setBehaviorDefaults, validateBehavior, validateMetrics } from './metrics-and-behavior.ts';
 
-interface HpaSpec {
-  minReplicas: number;
-  maxReplicas: number;
-  scaleTargetRef: { kind?: string; name?: string; apiVersion?: string };
-  metrics: MetricSpec[];
-  behavior: Behavior;
-}
+type HpaSpec = Unvalidated<'V2HorizontalPodAutoscalerSpec'>;
 
 /** The target's apiVersion must include a group, because ReplicationController is the only scalable kind in the core group. */
-function validateTargetVersion({ kind, apiVersion = '' }: HpaSpec['scaleTargetRef']): FieldError[] {
+function validateTargetVersion({ kind, apiVersion = '' }: Unvalidated<'V2CrossVersionObjectReference'>): FieldError[] {
   const path = 'spec.scaleTargetRef.apiVersion';
   if (apiVersion.split('/').length > 2)
     return [fieldInvalid(path, apiVersion, `unexpected GroupVersion string: ${apiVersion}`)];

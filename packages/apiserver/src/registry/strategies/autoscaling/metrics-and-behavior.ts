@@ -7,15 +7,11 @@ import {
   isNegativeErrorMessage,
   parseQuantity,
   type FieldError,
+  type Unvalidated,
 } from '@naru/api';
 import { pathSegment, requiredDnsLabel, requiredPathSegment, validateContainerResourceName } from '@naru/api/rules';
 
-interface MetricTarget {
-  type?: string;
-  value?: string;
-  averageValue?: string;
-  averageUtilization?: number;
-}
+type MetricTarget = Unvalidated<'V2MetricTarget'>;
 
 interface MetricSource {
   name?: string;
@@ -27,18 +23,8 @@ interface MetricSource {
 
 /** The metric source is in the field named after `type`, such as `resource` for the type Resource. */
 export type MetricSpec = { type?: string } & Readonly<Record<string, unknown>>;
-
-interface ScalingRules {
-  stabilizationWindowSeconds?: number;
-  selectPolicy?: string;
-  tolerance?: string;
-  policies?: { type?: string; value?: number; periodSeconds?: number }[];
-}
-
-export interface Behavior {
-  scaleUp?: ScalingRules;
-  scaleDown?: ScalingRules;
-}
+type ScalingRules = Unvalidated<'V2HPAScalingRules'>;
+export type Behavior = Unvalidated<'V2HorizontalPodAutoscalerBehavior'>;
 
 const WINDOW_SECONDS_MAX = 3600;
 const PERIOD_SECONDS_MAX = 1800;

@@ -1,4 +1,4 @@
-import { fieldDuplicate, fieldInvalid, fieldRequired, type FieldError } from '@naru/api';
+import { fieldDuplicate, fieldInvalid, fieldRequired, type FieldError, type Unvalidated } from '@naru/api';
 import { optionalOneOf } from '@naru/api/rules';
 import { keepAllButStatus } from '../../reset-fields.ts';
 import type { Strategy } from '../../strategy.ts';
@@ -12,12 +12,7 @@ import {
   validateSigning,
 } from './request-status.ts';
 
-interface CsrSpec {
-  request: string;
-  signerName: string;
-  usages: string[];
-  expirationSeconds: number;
-}
+type CsrSpec = Unvalidated<'V1CertificateSigningRequestSpec'>;
 
 const CSR_EXPIRATION_SECONDS_MIN = 600;
 

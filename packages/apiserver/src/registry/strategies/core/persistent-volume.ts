@@ -6,8 +6,8 @@ import {
   semanticDeepEqual,
   wellKnownLabels,
   type FieldError,
-  type NodeSelectorTerm,
   type UnstructuredObject,
+  type Unvalidated,
 } from '@naru/api';
 import {
   dnsSubdomain,
@@ -23,19 +23,7 @@ import { setPersistentVolumeDefaults } from './defaults.ts';
 import { keepFields } from '../keep-fields.ts';
 import { sourcesOf, validateSource } from './persistent-volume-sources.ts';
 
-interface VolumeSpec {
-  capacity?: Record<string, string>;
-  accessModes?: string[];
-  persistentVolumeReclaimPolicy?: string;
-  volumeMode?: string;
-  storageClassName?: string;
-  volumeAttributesClassName?: string;
-  claimRef?: object;
-  nodeAffinity?: { required?: { nodeSelectorTerms?: NodeSelectorTerm[] } };
-  hostPath?: { path?: string; type?: string };
-  local?: { path?: string };
-  csi?: { controllerExpandSecretRef?: object };
-}
+type VolumeSpec = Unvalidated<'V1PersistentVolumeSpec'>;
 
 function validatePersistentVolume(object: UnstructuredObject): FieldError[] {
   const spec = (object['spec'] ?? {}) as VolumeSpec;
@@ -108,7 +96,10 @@ const newerTopologyLabels: Readonly<Record<string, string>> = {
 function withNewerLabels({ nodeAffinity }: VolumeSpec): unknown {
   return nodeAffinity?.required?.nodeSelectorTerms?.map(({ matchExpressions = [], ...term }) => ({
     ...term,
-    matchExpressions: matchExpressions.map((each) => ({ ...each, key: newerTopologyLabels[each.key] ?? each.key })),
+    matchExpressions: matchExpressions.map((each) => ({
+      ...each,
+      key: newerTopologyLabels[each.key ?? ''] ?? each.key,
+    })),
   }));
 }
 
@@ -135,10 +126,7 @@ function validatePersistentVolumeUpdate(object: UnstructuredObject, oldObject: U
   return errors;
 }
 
-interface VolumeStatus {
-  phase?: string;
-  lastPhaseTransitionTime?: string;
-}
+type VolumeStatus = Unvalidated<'V1PersistentVolumeStatus'>;
 
 export const persistentVolumeStrategy: Strategy = {
   applyDefaults: setPersistentVolumeDefaults,

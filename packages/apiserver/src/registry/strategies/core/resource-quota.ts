@@ -1,20 +1,10 @@
-import { fieldInvalid, fieldRequired, type FieldError, type UnstructuredObject } from '@naru/api';
+import { fieldInvalid, fieldRequired, type FieldError, type UnstructuredObject, type Unvalidated } from '@naru/api';
 import { immutable, labelName, validateResourceAmount } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
 import { statusOf } from '../spec-of.ts';
 
-interface ScopeRequirement {
-  scopeName?: string;
-  operator?: string;
-  values?: string[];
-}
-
-interface QuotaSpec {
-  hard?: Record<string, string>;
-  scopes?: string[];
-  scopeSelector?: { matchExpressions?: ScopeRequirement[] };
-}
-
+type ScopeRequirement = Unvalidated<'V1ScopedResourceSelectorRequirement'>;
+type QuotaSpec = Unvalidated<'V1ResourceQuotaSpec'>;
 type QuotaStatus = Record<'hard' | 'used', Record<string, string>>;
 
 /** Object-count resources, whose amounts must be integers. */

@@ -9,6 +9,7 @@ import {
   type FlowSchema,
   type PriorityLevelConfiguration,
   type UnstructuredObject,
+  type Unvalidated,
 } from '@naru/api';
 import {
   dnsLabel,
@@ -206,18 +207,7 @@ function subjectErrors(path: string, subject: Subject): FieldError[] {
   return errors;
 }
 
-interface MutableLevelSpec {
-  type?: string;
-  exempt?: { nominalConcurrencyShares?: number; lendablePercent?: number };
-  limited?: {
-    nominalConcurrencyShares?: number;
-    lendablePercent?: number;
-    limitResponse?: {
-      type?: string;
-      queuing?: { queues?: number; handSize?: number; queueLengthLimit?: number };
-    };
-  };
-}
+type MutableLevelSpec = Unvalidated<'V1PriorityLevelConfigurationSpec'>;
 
 export const priorityLevelConfigurationStrategy: Strategy = {
   emptyStatus: {},

@@ -8,6 +8,7 @@ import {
   parseIp,
   type FieldError,
   type UnstructuredObject,
+  type Unvalidated,
 } from '@naru/api';
 import {
   dnsLabel,
@@ -26,23 +27,9 @@ import {
 import type { Strategy } from '../../strategy.ts';
 import { specOf, statusOf } from '../spec-of.ts';
 
-interface Backend {
-  service?: { name?: string; port?: { name?: string; number?: number } };
-  resource?: Reference;
-}
-
-interface Reference {
-  apiGroup?: string;
-  kind?: string;
-  name?: string;
-}
-
-interface IngressSpec {
-  defaultBackend?: Backend;
-  ingressClassName?: string;
-  rules?: { host?: string; http?: { paths?: { path?: string; pathType?: string; backend?: Backend }[] } }[];
-  tls?: { hosts?: string[]; secretName?: string }[];
-}
+type Backend = Unvalidated<'V1IngressBackend'>;
+type Reference = Unvalidated<'V1TypedLocalObjectReference'>;
+type IngressSpec = Unvalidated<'V1IngressSpec'>;
 
 function validateIngress(object: UnstructuredObject): FieldError[] {
   const spec = (object['spec'] ?? {}) as IngressSpec;
@@ -137,14 +124,11 @@ export const ingressStrategy: Strategy = {
   },
 };
 
-interface IngressClassSpec {
-  readonly controller: string;
-  readonly parameters: Reference & { scope?: string; namespace?: string };
-}
+type IngressClassSpec = Unvalidated<'V1IngressClassSpec'>;
 
 const CONTROLLER_BYTES_MAX = 250;
 
-function parameterErrors(parameters: IngressClassSpec['parameters']): FieldError[] {
+function parameterErrors(parameters: Unvalidated<'V1IngressClassParametersReference'>): FieldError[] {
   const path = 'spec.parameters';
   const { scope, namespace } = parameters;
   const errors = [

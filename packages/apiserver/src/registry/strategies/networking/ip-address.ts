@@ -1,11 +1,15 @@
-import { fieldRequired, isValidPathSegmentName, type FieldError, type UnstructuredObject } from '@naru/api';
+import {
+  fieldRequired,
+  isValidPathSegmentName,
+  type FieldError,
+  type UnstructuredObject,
+  type Unvalidated,
+} from '@naru/api';
 import { canonicalIpAddress, dnsSubdomain, immutable, invalidAll } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
 import { specOf } from '../spec-of.ts';
 
-interface IpAddressSpec {
-  parentRef: { group?: string; resource?: string; namespace?: string; name?: string };
-}
+type IpAddressSpec = Unvalidated<'V1IPAddressSpec'>;
 
 /** The name of an IPAddress must be the address in canonical form. */
 function validateIpAddress(object: UnstructuredObject): FieldError[] {

@@ -3,8 +3,8 @@ import {
   fieldInvalid,
   fieldRequired,
   type FieldError,
-  type IntOrString,
   type LabelSelector,
+  type Unvalidated,
 } from '@naru/api';
 import {
   cidr,
@@ -16,17 +16,8 @@ import {
 } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
 
-interface PolicyPort {
-  protocol?: string;
-  port?: IntOrString;
-  endPort?: number;
-}
-
-interface PolicyPeer {
-  podSelector?: LabelSelector;
-  namespaceSelector?: LabelSelector;
-  ipBlock?: { cidr?: string; except?: string[] };
-}
+type PolicyPort = Unvalidated<'V1NetworkPolicyPort'>;
+type PolicyPeer = Unvalidated<'V1NetworkPolicyPeer'>;
 
 interface NetworkPolicySpec {
   podSelector?: LabelSelector;

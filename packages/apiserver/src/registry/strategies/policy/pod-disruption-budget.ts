@@ -1,15 +1,10 @@
-import { fieldInvalid, type FieldError, type IntOrString, type LabelSelector } from '@naru/api';
+import { fieldInvalid, type FieldError, type Unvalidated } from '@naru/api';
 import { intOrPercent, nonNegative, notOver100Percent, optionalOneOf, validateLabelSelector } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
 import { specOf, statusOf } from '../spec-of.ts';
 import { validateConditions, type Condition } from '../conditions.ts';
 
-interface PdbSpec {
-  minAvailable: IntOrString;
-  maxUnavailable: IntOrString;
-  selector: LabelSelector;
-  unhealthyPodEvictionPolicy: string;
-}
+type PdbSpec = Unvalidated<'V1PodDisruptionBudgetSpec'>;
 
 const counts = ['disruptionsAllowed', 'currentHealthy', 'desiredHealthy', 'expectedPods'] as const;
 

@@ -3,25 +3,19 @@ import {
   fieldNotSupported,
   fieldRequired,
   isValidPathSegmentName,
+  semanticDeepEqual,
   type FieldError,
   type PolicyRule,
-  semanticDeepEqual,
   type UnstructuredObject,
+  type Unvalidated,
 } from '@naru/api';
 import { dnsSubdomain, invalidAll, validateLabelSelector } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
 
 const group = 'rbac.authorization.k8s.io';
 
-interface RoleRef {
-  apiGroup?: string;
-  kind?: string;
-  name?: string;
-}
-
-interface Subject extends RoleRef {
-  namespace?: string;
-}
+type RoleRef = Unvalidated<'V1RoleRef'>;
+type Subject = Unvalidated<'RbacV1Subject'>;
 
 function validateRules(object: UnstructuredObject, isNamespaced: boolean): FieldError[] {
   return ((object['rules'] ?? []) as PolicyRule[]).flatMap((rule, i) =>

@@ -1,5 +1,5 @@
 /** Defaults and validates the spec of a ResourceClaim. */
-import { fieldInvalid, fieldNotSupported, fieldRequired, type FieldError } from '@naru/api';
+import { fieldInvalid, fieldNotSupported, fieldRequired, type FieldError, type Unvalidated } from '@naru/api';
 import { dnsLabel, dnsSubdomain, eachOf, labelName, labelValue, oneOf, optionalOneOf } from '@naru/api/rules';
 import {
   boundedList,
@@ -8,43 +8,16 @@ import {
   validateAttributeName,
   validateConfiguration,
   validateSelectors,
-  type DeviceConfiguration,
-  type DeviceSelector,
 } from './device-rules.ts';
 
 const ALTERNATIVES_MAX = 8;
 
-export interface DeviceToleration {
-  key?: string;
-  operator?: string;
-  value?: string;
-  effect?: string;
-}
+export type DeviceToleration = Unvalidated<'V1DeviceToleration'>;
 
 /** The value of `exactly`, or one entry of `firstAvailable`. */
-interface DeviceCriteria {
-  name?: string;
-  deviceClassName?: string;
-  selectors?: DeviceSelector[];
-  allocationMode?: string;
-  count?: number;
-  adminAccess?: boolean;
-  tolerations?: DeviceToleration[];
-}
-
-interface DeviceRequest {
-  name?: string;
-  exactly?: DeviceCriteria;
-  firstAvailable?: DeviceCriteria[];
-}
-
-export interface ClaimSpec {
-  devices?: {
-    config?: (DeviceConfiguration & { requests?: string[] })[];
-    requests?: DeviceRequest[];
-    constraints?: { requests?: string[]; matchAttribute?: string; distinctAttribute?: string }[];
-  };
-}
+type DeviceCriteria = Unvalidated<'V1ExactDeviceRequest'> & Unvalidated<'V1DeviceSubRequest'>;
+type DeviceRequest = Unvalidated<'V1DeviceRequest'>;
+export type ClaimSpec = Unvalidated<'V1ResourceClaimSpec'>;
 
 export function setTolerationDefaults(tolerations: readonly DeviceToleration[] = []): void {
   for (const toleration of tolerations) toleration.operator ||= 'Equal';

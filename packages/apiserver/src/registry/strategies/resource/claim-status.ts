@@ -6,8 +6,8 @@ import {
   formatCidr,
   parseCidr,
   type FieldError,
-  type NodeSelectorTerm,
   type UnstructuredObject,
+  type Unvalidated,
 } from '@naru/api';
 import {
   dnsLabel,
@@ -19,9 +19,9 @@ import {
   required,
   validateNodeSelector,
 } from '@naru/api/rules';
-import { validateConditions, type Condition } from '../conditions.ts';
+import { validateConditions } from '../conditions.ts';
 import { specOf, statusOf } from '../spec-of.ts';
-import { RequestNames, type ClaimSpec, type DeviceToleration } from './claim-spec.ts';
+import { RequestNames, type ClaimSpec } from './claim-spec.ts';
 import {
   boundedList,
   ITEMS_MAX,
@@ -29,8 +29,6 @@ import {
   validateConfiguration,
   validateOpaqueData,
   validatePoolName,
-  type BindingConditions,
-  type DeviceConfiguration,
 } from './device-rules.ts';
 
 const CONSUMERS_MAX = 256;
@@ -47,29 +45,8 @@ interface DeviceId {
   shareID?: string;
 }
 
-interface DeviceStatus extends DeviceId {
-  conditions?: Condition[];
-  data?: unknown;
-  networkData?: { interfaceName?: string; hardwareAddress?: string; ips?: string[] };
-}
-
-interface AllocationResult extends DeviceId, BindingConditions {
-  request?: string;
-  adminAccess?: boolean;
-  tolerations?: DeviceToleration[];
-}
-
-export interface ClaimStatus {
-  allocation?: {
-    devices?: {
-      results?: AllocationResult[];
-      config?: (DeviceConfiguration & { source?: string; requests?: string[] })[];
-    };
-    nodeSelector?: { nodeSelectorTerms?: NodeSelectorTerm[] };
-  };
-  reservedFor?: { resource?: string; name?: string; uid?: string }[];
-  devices?: DeviceStatus[];
-}
+type DeviceStatus = Unvalidated<'V1AllocatedDeviceStatus'>;
+export type ClaimStatus = Unvalidated<'V1ResourceClaimStatus'>;
 
 const keyOf = ({ driver, pool, device, shareID = '' }: DeviceId): string => [driver, pool, device, shareID].join('/');
 const allocatedDevices = ({ allocation }: ClaimStatus): Set<string> =>

@@ -1,19 +1,9 @@
-import { fieldInvalid, isExtendedResource, isQualifiedName } from '@naru/api';
+import { fieldInvalid, isExtendedResource, isQualifiedName, type Unvalidated } from '@naru/api';
 import type { Strategy } from '../../strategy.ts';
 import { specOf } from '../spec-of.ts';
-import {
-  boundedList,
-  validateConfiguration,
-  validateSelectors,
-  type DeviceConfiguration,
-  type DeviceSelector,
-} from './device-rules.ts';
+import { boundedList, validateConfiguration, validateSelectors } from './device-rules.ts';
 
-interface ClassSpec {
-  selectors: DeviceSelector[];
-  config: DeviceConfiguration[];
-  extendedResourceName: string;
-}
+type ClassSpec = Unvalidated<'V1DeviceClassSpec'>;
 
 export const deviceClassStrategy: Strategy = {
   validate(object) {

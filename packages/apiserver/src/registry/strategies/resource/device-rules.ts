@@ -1,5 +1,13 @@
 /** Validators that claims, classes and slices of dynamic resource allocation share. */
-import { fieldInvalid, fieldRequired, fieldTooLong, isCIdentifier, isJsonObject, type FieldError } from '@naru/api';
+import {
+  fieldInvalid,
+  fieldRequired,
+  fieldTooLong,
+  isCIdentifier,
+  isJsonObject,
+  type FieldError,
+  type Unvalidated,
+} from '@naru/api';
 import {
   dnsSubdomain,
   driverName,
@@ -23,13 +31,8 @@ const TEXT_BYTES_MAX = 10 * 1024;
 
 export const taintEffects = ['NoExecute', 'NoSchedule', 'None'];
 
-export interface DeviceSelector {
-  cel?: { expression?: string };
-}
-
-export interface DeviceConfiguration {
-  opaque?: { driver?: string; parameters?: unknown };
-}
+export type DeviceSelector = Unvalidated<'V1DeviceSelector'>;
+export type DeviceConfiguration = Unvalidated<'V1DeviceClassConfiguration'>;
 
 interface ListRules<T> {
   readonly max?: number;

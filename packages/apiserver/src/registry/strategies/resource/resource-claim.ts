@@ -1,5 +1,5 @@
 /** The strategies of ResourceClaim and ResourceClaimTemplate. */
-import { equalJson, fieldInvalid, type FieldError, type ObjectMeta, type UnstructuredObject } from '@naru/api';
+import { equalJson, fieldInvalid, type FieldError, type UnstructuredObject, type Unvalidated } from '@naru/api';
 import { immutableMessage, validateTemplateMetadata } from '@naru/api/rules';
 import { keepAllButStatusAndManagedFields } from '../../reset-fields.ts';
 import type { Strategy } from '../../strategy.ts';
@@ -27,10 +27,7 @@ export const resourceClaimStrategy: Strategy = {
   validateStatusUpdate: validateClaimStatus,
 };
 
-interface TemplateSpec {
-  metadata?: ObjectMeta;
-  spec?: ClaimSpec;
-}
+type TemplateSpec = Unvalidated<'V1ResourceClaimTemplateSpec'>;
 
 export const resourceClaimTemplateStrategy: Strategy = {
   applyDefaults(object) {

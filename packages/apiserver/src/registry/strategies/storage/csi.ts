@@ -6,6 +6,7 @@ import {
   type FieldError,
   type LabelSelector,
   type UnstructuredObject,
+  type Unvalidated,
   type VolumeAttachment,
 } from '@naru/api';
 import {
@@ -26,11 +27,7 @@ import type { Strategy } from '../../strategy.ts';
 import { specOf, statusOf } from '../spec-of.ts';
 import { validateInlineVolumeSpec } from '../core/persistent-volume.ts';
 
-interface AttachmentSpec {
-  readonly attacher?: string;
-  readonly nodeName?: string;
-  readonly source?: { readonly inlineVolumeSpec?: object; readonly persistentVolumeName?: string };
-}
+type AttachmentSpec = Unvalidated<'V1VolumeAttachmentSpec'>;
 
 function validateAttachment(object: UnstructuredObject): FieldError[] {
   const { attacher = '', nodeName = '', source = {} } = (object['spec'] ?? {}) as AttachmentSpec;
@@ -83,18 +80,7 @@ export const volumeAttachmentStrategy: Strategy = {
   validateUpdate: (object, old) => [...validateAttachment(object), ...immutable('spec', object['spec'], old['spec'])],
 };
 
-interface DriverSpec {
-  attachRequired?: boolean;
-  podInfoOnMount?: boolean;
-  storageCapacity?: boolean;
-  fsGroupPolicy?: string;
-  volumeLifecycleModes?: string[];
-  requiresRepublish?: boolean;
-  seLinuxMount?: boolean;
-  tokenRequests?: { audience?: string; expirationSeconds?: number }[];
-  serviceAccountTokenInSecrets?: boolean;
-  nodeAllocatableUpdatePeriodSeconds?: number;
-}
+type DriverSpec = Unvalidated<'V1CSIDriverSpec'>;
 
 const lifecycleModes = ['Persistent', 'Ephemeral'];
 const fsGroupPolicies = ['ReadWriteOnceWithFSType', 'File', 'None'];
@@ -161,12 +147,7 @@ export const csiDriverStrategy: Strategy = {
   ],
 };
 
-interface NodeDriver {
-  readonly name?: string;
-  readonly nodeID?: string;
-  readonly topologyKeys?: readonly string[];
-  readonly allocatable?: { readonly count?: number };
-}
+type NodeDriver = Unvalidated<'V1CSINodeDriver'>;
 
 const NODE_ID_LENGTH_MAX = 256;
 
