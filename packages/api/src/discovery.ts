@@ -54,14 +54,11 @@ export function compareVersions(a: string, b: string): number {
 
 /** The groups of these resources, core included, in upstream's order. */
 export function apiGroupsOf(resources: Iterable<Resource>): ApiGroup[] {
-  const versions = new Map<string, Set<string>>();
-  for (const { group, version } of resources) {
-    const known = versions.get(group);
-    if (known === undefined) versions.set(group, new Set([version]));
-    else known.add(version);
-  }
-  return [...versions]
-    .map(([name, all]) => ({ name, versions: [...all].toSorted(compareVersions) }))
+  return [...Map.groupBy(resources, ({ group }) => group)]
+    .map(([name, all]) => ({
+      name,
+      versions: [...new Set(all.map(({ version }) => version))].toSorted(compareVersions),
+    }))
     .toSorted((a, b) => groupRank(a.name) - groupRank(b.name) || (a.name < b.name ? -1 : 1));
 }
 

@@ -5,7 +5,13 @@
  *     selector    = [ requirement { "," requirement } ]
  *     requirement = [ "!" ] KEY | KEY ( "=" | "==" | "!=" | ">" | "<" ) VALUE | KEY ( "in" | "notin" ) "(" VALUES ")"
  */
-import { type FieldError, fieldInvalid, fieldNotSupported, formatFieldError } from './field-error.ts';
+import {
+  fieldInvalid,
+  fieldNotSupported,
+  formatFieldError,
+  formatFieldErrors,
+  type FieldError,
+} from './field-error.ts';
 import type { LabelSelector } from './object.ts';
 import { newBadRequest } from './status.ts';
 import { isQualifiedName, isValidLabelValue } from './validation.ts';
@@ -149,15 +155,10 @@ function requirementErrors({ key, operator, values }: LabelRequirement): FieldEr
   return errors;
 }
 
-function aggregate(errors: readonly FieldError[]): string {
-  const texts = [...new Set(errors.map(formatFieldError))];
-  return texts.length === 1 ? (texts[0] ?? '') : `[${texts.join(', ')}]`;
-}
-
 /** Validates the requirement and returns it. Throws BadRequest with upstream's message if it is invalid. */
 export function newLabelRequirement(requirement: LabelRequirement): LabelRequirement {
   const errors = requirementErrors(requirement);
-  if (errors.length !== 0) throw newBadRequest(aggregate(errors));
+  if (errors.length !== 0) throw newBadRequest(formatFieldErrors(errors));
   return requirement;
 }
 
@@ -331,7 +332,7 @@ class Parser {
 
 function checked(requirement: LabelRequirement): LabelRequirement {
   const errors = requirementErrors(requirement);
-  if (errors.length !== 0) throw new ParseError(aggregate(errors));
+  if (errors.length !== 0) throw new ParseError(formatFieldErrors(errors));
   return requirement;
 }
 

@@ -1,7 +1,7 @@
 /** Computes a pod's total requests and limits (k8s.io/component-helpers/resource; KEP-753 sidecars, KEP-2837 pod level). */
 import type { Pod, PodSpec } from './object.ts';
 import { isSidecar } from './pod-containers.ts';
-import { parseQuantity, QuantityError, zeroQuantity, type Quantity } from './quantity.ts';
+import { tryParseQuantity, zeroQuantity, type Quantity } from './quantity.ts';
 
 /** Exact quantities by resource name. */
 export type Amounts = ReadonlyMap<string, Quantity>;
@@ -12,12 +12,7 @@ const podLevelResources: ReadonlySet<string> = new Set(['cpu', 'memory']);
 
 /** Parses a quantity. An invalid one, which validation would have rejected, counts as zero. */
 function quantityOf(text: string | number): Quantity {
-  try {
-    return parseQuantity(text);
-  } catch (error) {
-    if (error instanceof QuantityError) return zeroQuantity;
-    throw error;
-  }
+  return tryParseQuantity(text) ?? zeroQuantity;
 }
 
 export function amountsOf(list: ResourceList | undefined): Map<string, Quantity> {

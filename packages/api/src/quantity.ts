@@ -177,6 +177,12 @@ export function parseQuantity(value: string | number): Quantity {
   return new Quantity(parsed.nanos, parsed.format);
 }
 
+/** Parses a quantity; returns undefined if it is invalid. */
+export function tryParseQuantity(value: string | number): Quantity | undefined {
+  const parsed = parseNanos(String(value).trim());
+  return typeof parsed === 'string' ? undefined : new Quantity(parsed.nanos, parsed.format);
+}
+
 export const zeroQuantity = new Quantity(0n);
 
 /** Builds a quantity from whole units. */

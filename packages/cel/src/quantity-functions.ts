@@ -1,18 +1,8 @@
 /** The Kubernetes quantity library: `quantity("1.5Gi").isLessThan(…)`. */
 import type { Environment } from '@marcbachmann/cel-js';
-import { newQuantity, parseQuantity, Quantity, QuantityError } from '@naru/api';
+import { newQuantity, parseQuantity, Quantity, tryParseQuantity } from '@naru/api';
 
 const NANO = 1_000_000_000n;
-
-function isQuantity(text: string): boolean {
-  try {
-    parseQuantity(text);
-    return true;
-  } catch (error) {
-    if (error instanceof QuantityError) return false;
-    throw error;
-  }
-}
 
 function asInteger(quantity: Quantity): bigint {
   if (quantity.nanos % NANO !== 0n) throw new Error('cannot convert value to integer');
@@ -27,7 +17,7 @@ export function registerQuantityFunctions(environment: Environment): void {
   environment
     .registerFunction(`quantity(string): ${type}`, (text: string) => parseQuantity(text))
     .registerFunction(`sign(${type}): int`, (quantity: Quantity) => BigInt(quantity.sign))
-    .registerFunction('isQuantity(string): bool', isQuantity)
+    .registerFunction('isQuantity(string): bool', (text: string) => tryParseQuantity(text) !== undefined)
     .registerOperator(`${type} == ${type}`, (a: Quantity, b: Quantity) => a.equals(b));
   method('sign(): int', (quantity: Quantity) => BigInt(quantity.sign));
   method('isInteger(): bool', (quantity: Quantity) => quantity.nanos % NANO === 0n);

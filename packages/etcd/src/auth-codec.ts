@@ -1,6 +1,7 @@
 /** Server-side codecs for etcd's Auth service messages in protobuf's JSON mapping. */
 import { Buffer } from 'node:buffer';
 import { booleanOf, bytesOf, enumOf, field, objectOf, stringOf } from './json-fields.ts';
+import { bytes, enumeration, list, object } from './json-members.ts';
 import type { AuthPermission, AuthPermissionType, ResponseHeader } from './messages.ts';
 import { encodeHeader } from './response-codec.ts';
 
@@ -97,15 +98,10 @@ export function encodeAuthRoleGetResponse(response: {
   readonly header: ResponseHeader;
   readonly permissions: readonly AuthPermission[];
 }): string {
-  const permissions = response.permissions.map(({ permType, key, rangeEnd }) => {
-    const members = [
-      ...(permType === 'READ' ? [] : [`"permType":"${permType}"`]),
-      ...(key.length === 0 ? [] : [`"key":"${key.toString('base64')}"`]),
-      ...(rangeEnd.length === 0 ? [] : [`"range_end":"${rangeEnd.toString('base64')}"`]),
-    ];
-    return `{${members.join(',')}}`;
-  });
-  return `{"header":${encodeHeader(response.header)}${permissions.length === 0 ? '' : `,"perm":[${permissions.join(',')}]`}}`;
+  const permissions = response.permissions.map(({ permType, key, rangeEnd }) =>
+    object(enumeration('permType', permType, 'READ') + bytes('key', key) + bytes('range_end', rangeEnd)),
+  );
+  return `{"header":${encodeHeader(response.header)}${list('perm', permissions)}}`;
 }
 
 export function encodeAuthStatusResponse(response: {

@@ -1,5 +1,6 @@
 /** Server-side codecs for Maintenance service messages in protobuf's JSON mapping. */
 import { enumOf, field, integerOf, memberIdOf, objectOf } from './json-fields.ts';
+import { enumeration, integer, list, object } from './json-members.ts';
 import type { AlarmAction, AlarmRequest, AlarmResponse, AlarmType } from './messages.ts';
 
 const alarmTypes: readonly [AlarmType, ...AlarmType[]] = ['NONE', 'NOSPACE', 'CORRUPT'];
@@ -15,14 +16,10 @@ export function decodeAlarmRequest(value: unknown): AlarmRequest {
 }
 
 export function encodeAlarmResponse(response: AlarmResponse): string {
-  const alarms = response.alarms.map(({ memberId, alarm }) => {
-    const members = [
-      ...(memberId === 0n ? [] : [`"memberID":"${memberId}"`]),
-      ...(alarm === 'NONE' ? [] : [`"alarm":"${alarm}"`]),
-    ];
-    return `{${members.join(',')}}`;
-  });
-  return alarms.length === 0 ? '{}' : `{"alarms":[${alarms.join(',')}]}`;
+  const alarms = response.alarms.map(({ memberId, alarm }) =>
+    object(integer('memberID', memberId) + enumeration('alarm', alarm, 'NONE')),
+  );
+  return object(list('alarms', alarms));
 }
 
 export function decodeMoveLeaderRequest(value: unknown): { readonly targetId: bigint } {

@@ -15,6 +15,7 @@ import {
   objectOf,
   type JsonObject,
 } from './json-fields.ts';
+import { boolean, bytes, enumeration, integer, list, object } from './json-members.ts';
 import type {
   CompactionRequest,
   Compare,
@@ -46,28 +47,6 @@ export const compareTargets: readonly [CompareTarget['target'], ...CompareTarget
 export const watchFilters: readonly [WatchFilter, ...WatchFilter[]] = ['NOPUT', 'NODELETE'];
 
 const noBytes = Buffer.alloc(0);
-
-/** Encodes a bytes field as `,"name":"base64"`, or omits it if empty. Base64 needs no JSON escaping. */
-function bytes(name: string, value: Buffer | undefined): string {
-  return value === undefined || value.length === 0 ? '' : `,"${name}":"${value.toString('base64')}"`;
-}
-
-function integer(name: string, value: number | bigint | undefined): string {
-  return value === undefined || value === 0 || value === 0n ? '' : `,"${name}":"${value}"`;
-}
-
-function boolean(name: string, value: boolean | undefined): string {
-  return value === true ? `,"${name}":true` : '';
-}
-
-function enumeration(name: string, value: string | undefined, fallback: string): string {
-  return value === undefined || value === fallback ? '' : `,"${name}":"${value}"`;
-}
-
-/** Wraps encoded fields, each with a leading comma, in a JSON object. */
-function object(members: string): string {
-  return `{${members.slice(1)}}`;
-}
 
 export function encodeRangeRequest(request: RangeRequest): string {
   return object(
@@ -209,8 +188,6 @@ function decodeRequestOp(value: unknown): RequestOp {
 }
 
 export function encodeTxnRequest(request: TxnRequest): string {
-  const list = (name: string, items: readonly string[]): string =>
-    items.length === 0 ? '' : `,"${name}":[${items.join(',')}]`;
   return object(
     list('compare', (request.compare ?? []).map(encodeCompare)) +
       list('success', (request.success ?? []).map(encodeRequestOp)) +

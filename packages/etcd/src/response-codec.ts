@@ -17,6 +17,7 @@ import {
   stringsOf,
   type JsonObject,
 } from './json-fields.ts';
+import { boolean, integer, list, object, text } from './json-members.ts';
 import type {
   DeleteRangeResponse,
   KeyValue,
@@ -37,27 +38,6 @@ import type {
 } from './messages.ts';
 
 const noBytes = Buffer.alloc(0);
-
-function integer(name: string, value: number | bigint): string {
-  return value === 0 || value === 0n ? '' : `,"${name}":"${value}"`;
-}
-
-function boolean(name: string, value: boolean): string {
-  return value ? `,"${name}":true` : '';
-}
-
-function text(name: string, value: string): string {
-  return value === '' ? '' : `,"${name}":${JSON.stringify(value)}`;
-}
-
-function list(name: string, items: readonly string[]): string {
-  return items.length === 0 ? '' : `,"${name}":[${items.join(',')}]`;
-}
-
-/** Wraps encoded fields, each with a leading comma, in a JSON object. */
-function object(members: string): string {
-  return `{${members.slice(1)}}`;
-}
 
 /** Omits zero fields, because the headers nested in a txn response have only a revision. */
 export function encodeHeader(header: ResponseHeader): string {

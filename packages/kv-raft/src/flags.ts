@@ -11,6 +11,7 @@ import {
 import { parseAuthToken, readJwtOptions } from './auth-token-flag.ts';
 import { nodeDisk } from './disk/node-disk.ts';
 import { unsyncedDisk } from './disk/unsynced-disk.ts';
+import type { InitialMember } from './driver/membership.ts';
 import type { KvRaftOptions } from './server.ts';
 import type { AutoCompaction } from './server/auto-compactor.ts';
 import { BCRYPT_COST_DEFAULT, BCRYPT_COST_MAX, BCRYPT_COST_MIN } from './server/passwords.ts';
@@ -291,11 +292,6 @@ function parseUrls(flag: keyof Flags, urls: readonly string[]): ParsedUrl[] {
       tls,
     };
   });
-}
-
-interface InitialMember {
-  readonly name: string;
-  readonly peerUrls: readonly string[];
 }
 
 /** Parses --initial-cluster into members. A name is repeated for each of its peer URLs. */

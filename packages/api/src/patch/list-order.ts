@@ -1,6 +1,7 @@
 /** Orders merged lists in a strategic merge patch. Elements in the patch follow its order; the rest keep the server's. */
 import { formatGoValue, isJsonObject } from '../json.ts';
-import { newNoMergeKey, newPlainError } from './patch-errors.ts';
+import { newUnknownError } from '../status.ts';
+import { newNoMergeKey } from './patch-errors.ts';
 
 export type List = unknown[];
 
@@ -74,7 +75,7 @@ export function checkSetElementOrder(patchList: List, order: readonly unknown[],
   let at = 0;
   for (const element of order) if (at < wanted.length && identityOf(element, mergeKey) === wanted[at]) at++;
   if (at < wanted.length)
-    throw newPlainError(
+    throw newUnknownError(
       `The order in patch list:\n${formatGoValue(patchList)}\n doesn't match $setElementOrder list:\n${formatGoValue(order)}\n`,
     );
 }

@@ -9,10 +9,10 @@
  */
 import type { FieldSchema, FieldType } from '../schema.ts';
 import { schemaOf } from '../schemas.ts';
-import { newBadRequest } from '../status.ts';
+import { newBadRequest, newUnknownError } from '../status.ts';
 import { cloneJson, isJsonObject, jsonTypeOf, setOwn, type JsonObject } from '../json.ts';
 import { checkSetElementOrder, enforceOrder, identityOf, positionsOf, type List } from './list-order.ts';
-import { newBadFormat, newBadPatchType, newNoMergeKey, newPlainError } from './patch-errors.ts';
+import { newBadFormat, newBadPatchType, newNoMergeKey } from './patch-errors.ts';
 
 const DIRECTIVE = '$patch';
 const RETAIN_KEYS = '$retainKeys';
@@ -111,7 +111,7 @@ function applySetElementOrder(original: JsonObject, patch: JsonObject, schema: S
 
 function newUnknownField(schema: Schema, key: string): Error {
   const name = schema?.type === 'ref' ? (schemaOf(schema.ref)?.name.split('.').at(-1) ?? '') : 'map';
-  return newPlainError(`unable to find api field in struct ${name} for the json field ${JSON.stringify(key)}`);
+  return newUnknownError(`unable to find api field in struct ${name} for the json field ${JSON.stringify(key)}`);
 }
 
 /** Patches a list of objects, deleting, merging or appending elements by merge key. */
@@ -120,7 +120,7 @@ function mergeObjects(original: List, patch: List, items: FieldType, mergeKey: s
   let replace = false;
   const changes: JsonObject[] = [];
   for (const element of patch) {
-    if (!isJsonObject(element)) throw newPlainError('list element types are not identical');
+    if (!isJsonObject(element)) throw newUnknownError('list element types are not identical');
     if (!Object.hasOwn(element, DIRECTIVE)) {
       changes.push(element);
       continue;
@@ -133,7 +133,7 @@ function mergeObjects(original: List, patch: List, items: FieldType, mergeKey: s
     } else if (directive === 'replace') {
       replace = true;
     } else if (directive === 'merge') {
-      throw newPlainError('merging lists cannot yet be specified in the patch');
+      throw newUnknownError('merging lists cannot yet be specified in the patch');
     } else {
       throw newBadPatchType(directive, element);
     }
@@ -169,7 +169,7 @@ function mergeList(original: List, patch: List, field: FieldSchema | FieldType, 
   }
   if (mergeKey === '' || field.type !== 'array') {
     const name = field.type === 'array' && field.items.type === 'ref' ? field.items.ref : field.type;
-    throw newPlainError(`cannot merge lists without merge key for ${name}`);
+    throw newUnknownError(`cannot merge lists without merge key for ${name}`);
   }
   const merged = mergeObjects(original, patch, field.items, mergeKey);
   const named = patch.filter((each) => isJsonObject(each) && !Object.hasOwn(each, DIRECTIVE));

@@ -13,7 +13,7 @@ import {
   reservedSpec,
   type Amounts,
 } from '../pod-resources.ts';
-import { newQuantity, parseQuantity, QuantityError, zeroQuantity, type Quantity } from '../quantity.ts';
+import { newQuantity, tryParseQuantity, zeroQuantity, type Quantity } from '../quantity.ts';
 import type { Resource } from '../resource.ts';
 import { claimMatchesScope, podMatchesScope, scopesOf, type ScopeRequirement } from './quota-scopes.ts';
 
@@ -239,12 +239,7 @@ const claimEvaluator: QuotaEvaluator = {
 };
 
 function storageOf(list: Readonly<Record<string, string>> | undefined): Quantity | undefined {
-  try {
-    return list?.['storage'] === undefined ? undefined : parseQuantity(list['storage']);
-  } catch (error) {
-    if (error instanceof QuantityError) return undefined;
-    throw error;
-  }
+  return list?.['storage'] === undefined ? undefined : tryParseQuantity(list['storage']);
 }
 
 /** Whether a quota applies to an object: it limits a resource of that kind, and the object matches all of its scopes. */

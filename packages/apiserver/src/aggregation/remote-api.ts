@@ -3,6 +3,7 @@ import { isConditionTrue, type APIService } from '@naru/api';
 import { RenewedConnections, type DynamicTls } from '@naru/component';
 import type { Agent, buildConnector } from 'undici';
 import type { UserInfo } from '../authentication/authenticator.ts';
+import { responseText } from '../webhook/response-text.ts';
 import { remoteServiceOf, type GroupVersion } from './api-services.ts';
 import { aggregatorUser, connectorOf, newAgent, userHeaders } from './remote-client.ts';
 import { originOf, type ServiceResolver } from '../webhook/service-resolver.ts';
@@ -83,16 +84,14 @@ export class RemoteApi {
       headers: { accept, ...userHeaders(user) },
       signal: AbortSignal.timeout(DOCUMENT_TIMEOUT_MS),
     });
-    const chunks: Buffer[] = [];
-    let size = 0;
-    for await (const chunk of answer.body as AsyncIterable<Buffer>) {
-      size += chunk.length;
-      if (size > DOCUMENT_BYTES_MAX) throw new Error(`${path} is larger than ${DOCUMENT_BYTES_MAX} bytes`);
-      chunks.push(chunk);
-    }
+    const text = await responseText(
+      answer.body,
+      DOCUMENT_BYTES_MAX,
+      `${path} is larger than ${DOCUMENT_BYTES_MAX} bytes`,
+    );
     if (answer.statusCode === 404 || answer.statusCode === 406) return undefined;
     if (answer.statusCode !== 200) throw new Error(`${path} returned status ${answer.statusCode}`);
-    return JSON.parse(Buffer.concat(chunks).toString()) as Record<string, unknown>;
+    return JSON.parse(text) as Record<string, unknown>;
   }
 
   /** Fetches the resource list and the OpenAPI documents. @throws Error if the resource list cannot be fetched. */

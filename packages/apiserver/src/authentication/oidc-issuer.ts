@@ -2,6 +2,7 @@
 import { createPublicKey, type JsonWebKey, type KeyObject } from 'node:crypto';
 import { isJwtSignedBy } from '@naru/component';
 import { interceptors, request, type Dispatcher } from 'undici';
+import { responseText } from '../webhook/response-text.ts';
 
 const TIMEOUT_MS = 30_000;
 const RESPONSE_BYTES_MAX = 1024 * 1024;
@@ -21,15 +22,9 @@ export async function fetchText(url: string, agent: Dispatcher, bearerToken = ''
     headers: bearerToken === '' ? {} : { authorization: `Bearer ${bearerToken}` },
     signal: AbortSignal.timeout(TIMEOUT_MS),
   });
-  const chunks: Buffer[] = [];
-  let bytes = 0;
-  for await (const chunk of body as AsyncIterable<Buffer>) {
-    bytes += chunk.length;
-    if (bytes > RESPONSE_BYTES_MAX) throw new Error(`the response from ${url} is too large`);
-    chunks.push(chunk);
-  }
+  const text = await responseText(body, RESPONSE_BYTES_MAX, `the response from ${url} is too large`);
   if (statusCode !== 200) throw new Error(`${url} returned status ${statusCode}`);
-  return Buffer.concat(chunks).toString();
+  return text;
 }
 
 export class OidcIssuer {

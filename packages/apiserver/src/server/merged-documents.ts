@@ -23,8 +23,7 @@ interface Versioned {
 }
 
 function byGroup(remotes: readonly RemoteGroupVersion[]): Map<string, RemoteGroupVersion[]> {
-  const groups = new Map<string, RemoteGroupVersion[]>();
-  for (const remote of remotes) groups.set(remote.group, [...(groups.get(remote.group) ?? []), remote]);
+  const groups = Map.groupBy(remotes, ({ group }) => group);
   for (const versions of groups.values())
     versions.sort((a, b) => b.versionPriority - a.versionPriority || compareVersions(a.version, b.version));
   return groups;

@@ -15,6 +15,7 @@ import {
 } from '@naru/component';
 import { Agent, request } from 'undici';
 import { validateSchema } from '@naru/api';
+import { responseText } from './response-text.ts';
 
 export interface ReviewWebhookConfig {
   readonly server: string;
@@ -134,19 +135,13 @@ export class ReviewWebhook {
       signal: AbortSignal.timeout(this.#timeoutMs),
       dispatcher: this.#connections.current,
     });
-    const chunks: Buffer[] = [];
-    let bytes = 0;
-    for await (const chunk of body as AsyncIterable<Buffer>) {
-      bytes += chunk.length;
-      if (bytes > RESPONSE_BYTES_MAX) throw new Error('the webhook response is too large');
-      chunks.push(chunk);
-    }
+    const text = await responseText(body, RESPONSE_BYTES_MAX, 'the webhook response is too large');
     if (statusCode < 200 || statusCode > 299) {
       const error = new Error(`the webhook returned status ${statusCode}`);
       // Only 5xx and 429 responses are retried.
       throw Object.assign(error, { isFinal: statusCode < 500 && statusCode !== 429 });
     }
-    return JSON.parse(Buffer.concat(chunks).toString()) as Readonly<Record<string, unknown>>;
+    return JSON.parse(text) as Readonly<Record<string, unknown>>;
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -5,6 +5,7 @@ import { parseJson, type Model } from '@naru/api';
 import { Agent, request, type Dispatcher } from 'undici';
 import { type VirtualTime } from '@naru/component';
 import type { StoredObjects } from '../cache/stored-objects.ts';
+import { responseText } from './response-text.ts';
 import { originOf, ServiceResolver, type ServiceResolverOptions } from './service-resolver.ts';
 import { verifyingConnector } from './verifying-connector.ts';
 
@@ -90,7 +91,7 @@ export class WebhookClient {
         aborted,
         this.#follow(new URL(url), { config, target, body: JSON.stringify(body), signal }),
       ]);
-      text = await readText(answer.body);
+      text = await responseText(answer.body, RESPONSE_BYTES_MAX, 'the response is too large');
     } catch (error) {
       throw new Error(`Post ${JSON.stringify(url)}: ${reasonOf(error)}`, { cause: error });
     } finally {
@@ -192,18 +193,6 @@ const serverNameOf = ({ hostname }: URL): string => hostname.replace(/^\[(.*)\]$
 /** Removes repeated and trailing slashes, as upstream's client does. A Go server would redirect such a path. */
 function cleanPath(path: string): string {
   return posix.resolve('/', path);
-}
-
-async function readText(body: AsyncIterable<unknown>): Promise<string> {
-  const chunks: Buffer[] = [];
-  let size = 0;
-  for await (const chunk of body) {
-    const bytes = chunk as Buffer;
-    size += bytes.length;
-    if (size > RESPONSE_BYTES_MAX) throw new Error('the response is too large');
-    chunks.push(bytes);
-  }
-  return Buffer.concat(chunks).toString();
 }
 
 function reasonOf(error: unknown): string {

@@ -2,6 +2,7 @@ import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { SecureContextOptions } from 'node:tls';
 import { Registry } from 'prom-client';
 import { http, https, refusePlainHttp } from '../http/http.ts';
+import { listen } from '../http/listen.ts';
 import { collectProcessMetrics } from '../metrics/process-metrics.ts';
 import { renewServer, type DynamicTls } from '../pki/dynamic-tls.ts';
 import type { Logger } from './logger.ts';
@@ -56,16 +57,8 @@ export class HealthServer implements AsyncDisposable {
 
   /** Binds and logs one `listening` line. Returns the port. */
   async start(): Promise<number> {
-    const { host, logger } = this.#options;
-    await new Promise<void>((resolve, reject) => {
-      this.#server.once('error', reject);
-      const { port, reusePort = false } = this.#options;
-      this.#server.listen({ port, host, reusePort: reusePort && port !== 0 }, resolve);
-    });
-    const address = this.#server.address();
-    const port = typeof address === 'object' && address !== null ? address.port : this.#options.port;
-    logger.info({ host, port, purpose: 'health' }, 'listening');
-    return port;
+    const { host, port, reusePort = false, logger } = this.#options;
+    return await listen(this.#server, { host, port }, { purpose: 'health', logger, reusePort });
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -21,10 +21,6 @@ export class SimpleTokens {
     this.#ttlMs = ttlMs;
   }
 
-  get size(): number {
-    return this.#holders.size;
-  }
-
   assign(token: string, user: string, nowMs: number): void {
     this.#purge(nowMs);
     this.#holders.set(token, { user, deadlineMs: nowMs + this.#ttlMs });

@@ -1,10 +1,18 @@
 import fs from 'node:fs';
-import { mkdir, open, readdir, rename, rm } from 'node:fs/promises';
+import { mkdir, readdir, rename, rm } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
-import { lockDirectory } from '@naru/component';
+import { promisify } from 'node:util';
+import { lockDirectory, syncDirectory } from '@naru/component';
 import type { Disk, DiskFile, OpenOptions } from './disk.ts';
 
 const { O_CREAT, O_DSYNC, O_RDWR, O_TRUNC, O_WRONLY } = fs.constants;
+const close = promisify(fs.close);
+const fdatasync = promisify(fs.fdatasync);
+const fstat = promisify(fs.fstat);
+const ftruncate = promisify(fs.ftruncate);
+const open = promisify(fs.open);
+const read = promisify(fs.read);
+const write = promisify(fs.write);
 
 /** The Disk implementation backed by the real file system. */
 export const nodeDisk: Disk = {
@@ -27,32 +35,16 @@ export const nodeDisk: Disk = {
  * With O_DSYNC, a write and its sync take one trip to the thread pool, so a busy event loop cannot delay the sync. It is used
  * only on Linux, where it gives the same guarantee as fdatasync.
  */
-function openFile(path: string, flags: number, { syncsEachWrite = false }: OpenOptions = {}): Promise<DiskFile> {
+async function openFile(path: string, flags: number, { syncsEachWrite = false }: OpenOptions = {}): Promise<DiskFile> {
   const writesThrough = syncsEachWrite && process.platform === 'linux';
-  return new Promise((done, fail) => {
-    fs.open(path, writesThrough ? flags | O_DSYNC : flags, 0o600, (error, fd) =>
-      error === null ? done(new NodeFile(fd, { writesThrough })) : fail(error),
-    );
-  });
-}
-
-async function syncDirectory(path: string): Promise<void> {
-  const handle = await open(path, 'r');
-  try {
-    await handle.sync();
-  } finally {
-    await handle.close();
-  }
+  return new NodeFile(await open(path, writesThrough ? flags | O_DSYNC : flags, 0o600), { writesThrough });
 }
 
 /** Writes all of `bytes` at `position`. */
 export async function writeWhole(fd: number, bytes: Uint8Array, position: number): Promise<void> {
   for (let total = 0; total < bytes.length;) {
-    total += await new Promise<number>((done, fail) => {
-      fs.write(fd, bytes, total, bytes.length - total, position + total, (error, written) =>
-        error === null ? done(written) : fail(error),
-      );
-    });
+    const { bytesWritten } = await write(fd, bytes, total, bytes.length - total, position + total);
+    total += bytesWritten;
   }
 }
 
@@ -67,22 +59,16 @@ class NodeFile implements DiskFile {
     this.#fd = fd;
   }
 
-  size(): Promise<number> {
-    return new Promise((done, fail) => {
-      fs.fstat(this.#fd, (error, stats) => (error === null ? done(stats.size) : fail(error)));
-    });
+  async size(): Promise<number> {
+    return (await fstat(this.#fd)).size;
   }
 
   async read(target: Uint8Array, position: number): Promise<number> {
     let total = 0;
     while (total < target.length) {
-      const count = await new Promise<number>((done, fail) => {
-        fs.read(this.#fd, target, total, target.length - total, position + total, (error, bytesRead) =>
-          error === null ? done(bytesRead) : fail(error),
-        );
-      });
-      if (count === 0) break;
-      total += count;
+      const { bytesRead } = await read(this.#fd, target, total, target.length - total, position + total);
+      if (bytesRead === 0) break;
+      total += bytesRead;
     }
     return total;
   }
@@ -93,21 +79,15 @@ class NodeFile implements DiskFile {
 
   truncate(size: number): Promise<void> {
     this.#writesThrough = false;
-    return new Promise((done, fail) => {
-      fs.ftruncate(this.#fd, size, (error) => (error === null ? done() : fail(error)));
-    });
+    return ftruncate(this.#fd, size);
   }
 
   datasync(): Promise<void> {
     if (this.#writesThrough) return Promise.resolve();
-    return new Promise((done, fail) => {
-      fs.fdatasync(this.#fd, (error) => (error === null ? done() : fail(error)));
-    });
+    return fdatasync(this.#fd);
   }
 
   close(): Promise<void> {
-    return new Promise((done, fail) => {
-      fs.close(this.#fd, (error) => (error === null || error === undefined ? done() : fail(error)));
-    });
+    return close(this.#fd);
   }
 }

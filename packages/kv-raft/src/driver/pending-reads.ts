@@ -43,10 +43,6 @@ export class PendingReads {
     this.#context = context;
   }
 
-  get waiting(): number {
-    return this.#waiting.length;
-  }
-
   add(signal: AbortSignal): Promise<void> {
     if (signal.aborted) return Promise.reject(new ConsensusError('timeout', { cause: signal.reason }));
     if (this.#size >= READS_PENDING_MAX) return Promise.reject(new ConsensusError('too-many-requests'));

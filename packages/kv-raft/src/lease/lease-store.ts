@@ -13,10 +13,6 @@ export interface Lease {
 export class LeaseStore {
   readonly #leases = new Map<bigint, Lease>();
 
-  get size(): number {
-    return this.#leases.size;
-  }
-
   get(id: bigint): Lease | undefined {
     return this.#leases.get(id);
   }

@@ -84,11 +84,6 @@ export class PeerStream {
     return this.#isOpen ? this.#openedAt : undefined;
   }
 
-  /** Bytes buffered for sending. */
-  get queuedBytes(): number {
-    return this.#request?.writableLength ?? 0;
-  }
-
   /** @returns whether the messages were queued; false if the stream is not open or its buffer is full */
   send(messages: readonly Message[]): boolean {
     const request = this.#request;

@@ -94,10 +94,6 @@ export class Progress {
     return this.#inflights.length >= this.#bounds.messagesMax || this.#inflightBytes >= this.#bounds.bytesMax;
   }
 
-  get inflightCount(): number {
-    return this.#inflights.length;
-  }
-
   /** Records a sent append: pauses probing, or advances `next` and the in-flight window. */
   sent(entries: readonly Entry[]): void {
     const last = entries.at(-1);

@@ -51,10 +51,6 @@ export class Tracker {
     return isVoter(this.config, id);
   }
 
-  get isSingleVoter(): boolean {
-    return this.config.voters.size === 1 && this.config.votersOutgoing.size === 0;
-  }
-
   committedIndex(): number {
     const committed = reachedByQuorum(this.config, (id) => this.progress.get(id)?.match ?? 0);
     return Number.isFinite(committed) ? committed : 0;

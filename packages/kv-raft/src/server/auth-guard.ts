@@ -76,11 +76,6 @@ export class AuthGuard {
     await this.check(credentials, ({ auth }, info) => auth.refuseAdmin(info));
   }
 
-  /** @throws EtcdError unless the caller is an authenticated user */
-  async checkUser(credentials: Credentials | undefined): Promise<void> {
-    await this.check(credentials, ({ auth }, info) => auth.refuseUnauthenticated(info));
-  }
-
   /** Authenticates a simple token. The token ends in the index of the entry that issued it, which a lagging member waits for. */
   async #simple(token: string): Promise<AuthInfo | undefined> {
     const index = Number(/^[^.]+\.(\d{1,15})$/u.exec(token)?.[1] ?? Number.NaN);

@@ -29,10 +29,6 @@ export class Quota {
     this.#memberId = options.memberId;
   }
 
-  get exhausted(): boolean {
-    return this.#machine.alarms.some((each) => each.alarm === 'NOSPACE');
-  }
-
   /** @throws EtcdError noSpace */
   async check(operation: Operation): Promise<void> {
     if (this.#machine.store.sizeBytes + costOf(operation) <= this.bytesMax) return;

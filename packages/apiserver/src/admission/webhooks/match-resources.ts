@@ -3,6 +3,7 @@
  * (k8s.io/apiserver/pkg/admission/plugin/webhook/predicates).
  */
 import { labelSelectorFrom, namespaces, type Labels, type LabelSelector, type Model, type Resource } from '@naru/api';
+import { isEmptySelector } from '@naru/api/rules';
 import type { StoredObjects } from '../../cache/stored-objects.ts';
 import { isNamespace, objectNameOf, type AdmissionAttributes } from '../../registry/admission.ts';
 
@@ -81,19 +82,12 @@ function matchesResource(pattern: string, resource: string, subresource: string)
   return wantedSub === '*' || wantedSub === subresource;
 }
 
-function isEmpty(selector: LabelSelector | undefined): boolean {
-  return (
-    selector === undefined ||
-    (Object.keys(selector.matchLabels ?? {}).length === 0 && (selector.matchExpressions ?? []).length === 0)
-  );
-}
-
 function matchesNamespace(
   selector: LabelSelector | undefined,
   { resource, namespace, object, oldObject }: AdmissionAttributes,
   store: StoredObjects,
 ): boolean {
-  if (isEmpty(selector)) return true;
+  if (isEmptySelector(selector)) return true;
   let labels: Labels | undefined;
   if (isNamespace(resource)) labels = (object ?? oldObject)?.metadata.labels;
   else if (namespace === '') return true;
@@ -102,7 +96,7 @@ function matchesNamespace(
 }
 
 function matchesObject(selector: LabelSelector | undefined, { object, oldObject }: AdmissionAttributes): boolean {
-  if (isEmpty(selector)) return true;
+  if (isEmptySelector(selector)) return true;
   const compiled = labelSelectorFrom(selector);
   return [object, oldObject].some((each) => each?.metadata !== undefined && compiled.matches(each.metadata.labels));
 }

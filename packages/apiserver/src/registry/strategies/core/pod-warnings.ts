@@ -1,14 +1,7 @@
 /**
  * Warnings for pod and pod template settings that are valid but probably unintended (k8s.io/kubernetes/pkg/api/pod/warnings.go).
  */
-import {
-  parseQuantity,
-  QuantityError,
-  wellKnownLabels,
-  type Container,
-  type PodSpec,
-  type PodTemplateSpec,
-} from '@naru/api';
+import { tryParseQuantity, wellKnownLabels, type Container, type PodSpec, type PodTemplateSpec } from '@naru/api';
 import { appArmorPrefix } from '@naru/api/rules';
 
 const deprecatedLabels: Readonly<Record<string, string>> = {
@@ -248,12 +241,7 @@ function fractionalBytes(path: string, amounts: Readonly<Record<string, string>>
 const NANOS_PER_UNIT = 1_000_000_000n;
 
 function isFractional(amount: string): boolean {
-  try {
-    return parseQuantity(amount).nanos % NANOS_PER_UNIT !== 0n;
-  } catch (error) {
-    if (error instanceof QuantityError) return false;
-    throw error;
-  }
+  return (tryParseQuantity(amount)?.nanos ?? 0n) % NANOS_PER_UNIT !== 0n;
 }
 
 function portWarnings(containers: readonly Place[]): string[] {
