@@ -1,13 +1,9 @@
 /** `matchLabelKeys` and `mismatchLabelKeys` of pod affinity terms and topology spread constraints. */
 import { fieldForbidden, fieldInvalid, type FieldError } from '../field-error.ts';
-import type { LabelSelector, Pod } from '../object.ts';
+import type { Model, Pod } from '../object.ts';
 import { labelName } from './field-rules.ts';
 
-interface KeyedSelector {
-  labelSelector?: LabelSelector;
-  matchLabelKeys?: string[];
-  mismatchLabelKeys?: string[];
-}
+type KeyedSelector = Pick<Model<'V1PodAffinityTerm'>, 'labelSelector' | 'matchLabelKeys' | 'mismatchLabelKeys'>;
 
 /** Adds a requirement to the selector for each key that the new pod has a label for. */
 export function mergeLabelKeys({ metadata: { labels = {} }, spec }: Pod): void {

@@ -1,6 +1,6 @@
 /** Validation of the security contexts of pods and containers. */
 import { fieldInvalid, fieldRequired, fieldTooLong, type FieldError } from '../field-error.ts';
-import type { Container, PodSpec } from '../object.ts';
+import type { Container, Model, PodSpec } from '../object.ts';
 import { optionalOneOf } from './field-rules.ts';
 import { descendingPath } from './file-paths.ts';
 import { validateWindowsOptions } from './pod-os.ts';
@@ -11,10 +11,7 @@ const APP_ARMOR_PROFILE_BYTES_MAX = 4095;
 const profileTypes = ['Localhost', 'RuntimeDefault', 'Unconfined'];
 
 /** A seccomp or AppArmor profile. */
-export interface SecurityProfile {
-  type: string;
-  localhostProfile?: string;
-}
+export type SecurityProfile = Model<'V1SeccompProfile'>;
 
 function validateId(path: string, value: number | undefined): FieldError[] {
   return value !== undefined && (value < 0 || value > ID_MAX)

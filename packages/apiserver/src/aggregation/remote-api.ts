@@ -1,5 +1,5 @@
 /** The client for one group version of an extension API server. It fetches the discovery and OpenAPI documents. */
-import { isConditionTrue, type APIService } from '@naru/api';
+import { isConditionTrue, type APIService, type Unvalidated } from '@naru/api';
 import { RenewedConnections, type DynamicTls } from '@naru/component';
 import type { Agent, buildConnector } from 'undici';
 import type { UserInfo } from '../authentication/authenticator.ts';
@@ -114,17 +114,7 @@ export class RemoteApi {
   }
 }
 
-interface LegacyResource {
-  readonly name: string;
-  readonly singularName?: string;
-  readonly namespaced?: boolean;
-  readonly group?: string;
-  readonly version?: string;
-  readonly kind: string;
-  readonly verbs?: readonly string[];
-  readonly shortNames?: readonly string[];
-  readonly categories?: readonly string[];
-}
+type LegacyResource = Unvalidated<'V1APIResource'> & { readonly name: string; readonly kind: string };
 
 /** Converts an APIResourceList to aggregated discovery format, which nests subresources under their resource. */
 function aggregatedResources(list: readonly LegacyResource[], { group, version }: GroupVersion): object[] {

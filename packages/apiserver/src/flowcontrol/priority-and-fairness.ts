@@ -8,6 +8,7 @@ import {
   priorityLevelConfigurations,
   type FlowSchema,
   type KubeObject,
+  type Model,
   type PriorityLevelConfiguration,
   type Stored,
 } from '@naru/api';
@@ -282,11 +283,7 @@ function isExempt({ spec }: PriorityLevelConfiguration): boolean {
   return spec?.type === 'Exempt';
 }
 
-interface Queuing {
-  readonly queues: number;
-  readonly handSize: number;
-  readonly queueLengthLimit: number;
-}
+type Queuing = Required<Model<'V1QueuingConfiguration'>>;
 
 /** Returns a level's queuing settings with defaults, or undefined if it does not queue requests. */
 function queuingOf({ spec }: PriorityLevelConfiguration): Queuing | undefined {

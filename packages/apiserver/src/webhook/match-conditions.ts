@@ -1,3 +1,4 @@
+import type { Model } from '@naru/api';
 import {
   CelBudgetError,
   celEnvironment,
@@ -9,10 +10,7 @@ import {
 } from '@naru/cel';
 /** `matchConditions` of webhooks and policies. */
 
-export interface MatchCondition {
-  readonly name: string;
-  readonly expression: string;
-}
+export type MatchCondition = Model<'V1MatchCondition'>;
 
 export interface CompiledCondition {
   readonly name: string;

@@ -19,14 +19,10 @@ import { applyMutatedObject } from '../webhooks/mutated-object.ts';
 import { applyVersionedMutation } from '../webhooks/versioned-attributes.ts';
 import { isExempt } from '../webhooks/match-resources.ts';
 import { applications, evaluate, type Application, type PolicyOptions } from './policy-evaluation.ts';
-import { PolicySource, type CompiledPolicy, type PolicySpec } from './policy-source.ts';
+import { PolicySource, type CompiledPolicy } from './policy-source.ts';
 
 type Mutation = Model<'V1Mutation'>;
-
-interface MutatingPolicySpec extends PolicySpec {
-  readonly reinvocationPolicy?: string;
-  readonly mutations?: readonly Mutation[];
-}
+type MutatingPolicySpec = Model<'V1MutatingAdmissionPolicySpec'>;
 
 /** Admission plugin that applies MutatingAdmissionPolicies. */
 export function mutatingPolicies({ authorizer }: PolicyOptions): DynamicMutation {

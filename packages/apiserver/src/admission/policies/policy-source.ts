@@ -2,26 +2,13 @@
 import type { KubeObject, Model, Resource, Stored } from '@naru/api';
 import { celEnvironment, CelError, type CelProgram, compileCel } from '@naru/cel';
 import type { StoredObjects } from '../../cache/stored-objects.ts';
-import {
-  compileConditions,
-  conditionVariables,
-  type CompiledCondition,
-  type MatchCondition,
-} from '../../webhook/match-conditions.ts';
+import { compileConditions, conditionVariables, type CompiledCondition } from '../../webhook/match-conditions.ts';
 import type { MatchCriteria, Rule } from '../webhooks/match-resources.ts';
-import type { ParamKind } from './params.ts';
 
 type MatchResources = Model<'V1MatchResources'>;
 
 /** Fields common to validating and mutating policies. */
-export interface PolicySpec {
-  readonly paramKind?: ParamKind;
-  readonly matchConstraints?: MatchResources;
-  readonly matchConditions?: readonly MatchCondition[];
-  readonly failurePolicy?: string;
-  readonly variables?: readonly { readonly name: string; readonly expression: string }[];
-}
-
+export type PolicySpec = Omit<Model<'V1ValidatingAdmissionPolicySpec'>, 'validations' | 'auditAnnotations'>;
 type BindingSpec = Model<'V1ValidatingAdmissionPolicyBindingSpec'>;
 
 /** A compiled expression, or its compilation error. */

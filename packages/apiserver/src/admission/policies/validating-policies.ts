@@ -12,14 +12,10 @@ import { isReview, type AdmissionAttributes, type AdmissionPlugin } from '../../
 import { refuse } from '../refusal.ts';
 import { isExempt } from '../webhooks/match-resources.ts';
 import { applications, evaluate, type Application, type PolicyOptions } from './policy-evaluation.ts';
-import { PolicySource, type CompiledBinding, type CompiledPolicy, type PolicySpec } from './policy-source.ts';
+import { PolicySource, type CompiledBinding, type CompiledPolicy } from './policy-source.ts';
 
 type Validation = Model<'V1Validation'>;
-
-export interface ValidatingPolicySpec extends PolicySpec {
-  readonly validations?: readonly Validation[];
-  readonly auditAnnotations?: readonly { readonly key: string; readonly valueExpression: string }[];
-}
+export type ValidatingPolicySpec = Model<'V1ValidatingAdmissionPolicySpec'>;
 
 interface Failure {
   readonly policy: string;

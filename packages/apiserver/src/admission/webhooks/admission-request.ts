@@ -1,16 +1,10 @@
 /** Builds the AdmissionRequest that is sent to webhooks and exposed to CEL expressions. */
-import { apiVersionOf, type Resource, type UnstructuredObject } from '@naru/api';
+import { apiVersionOf, type GroupVersionKind, type Resource, type UnstructuredObject } from '@naru/api';
 import { objectNameOf, type AdmissionAttributes } from '../../registry/admission.ts';
 
 interface AdmissionRequest {
   readonly uid: string;
   readonly [field: string]: unknown;
-}
-
-interface SubresourceKind {
-  readonly group: string;
-  readonly version: string;
-  readonly kind: string;
 }
 
 export function admissionRequestOf(attributes: AdmissionAttributes, uid: string): AdmissionRequest {
@@ -50,7 +44,7 @@ export function admissionRequestOf(attributes: AdmissionAttributes, uid: string)
   };
 }
 
-function kindOf(resource: Resource, subresource: string): SubresourceKind {
+function kindOf(resource: Resource, subresource: string): GroupVersionKind {
   const definition = resource.subresources.find((each) => each.name === subresource);
   return {
     group: definition?.group ?? resource.group,
@@ -59,7 +53,7 @@ function kindOf(resource: Resource, subresource: string): SubresourceKind {
   };
 }
 
-function ofKind(object: UnstructuredObject | undefined, kind: SubresourceKind): UnstructuredObject | null {
+function ofKind(object: UnstructuredObject | undefined, kind: GroupVersionKind): UnstructuredObject | null {
   if (object === undefined) return null;
   return { ...object, apiVersion: apiVersionOf(kind), kind: kind.kind };
 }

@@ -1,11 +1,7 @@
 /** Validates the fields of a custom resource that its scale subresource reads, whatever its schema says about them. */
-import { fieldInvalid, formatGoValue, goTypeName, isJsonObject, type FieldError } from '@naru/api';
+import { fieldInvalid, formatGoValue, goTypeName, isJsonObject, type FieldError, type Model } from '@naru/api';
 
-export interface ScalePaths {
-  readonly specReplicasPath: string;
-  readonly statusReplicasPath: string;
-  readonly labelSelectorPath?: string;
-}
+export type ScalePaths = Model<'V1CustomResourceSubresourceScale'>;
 
 const REPLICAS_MAX = 2 ** 31 - 1;
 

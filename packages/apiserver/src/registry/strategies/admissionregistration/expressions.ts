@@ -1,14 +1,11 @@
 /** Validates the CEL expressions of admission policies and webhooks. */
-import { fieldInvalid, fieldRequired, type FieldError } from '@naru/api';
+import { fieldInvalid, fieldRequired, type FieldError, type Unvalidated } from '@naru/api';
 import { duplicates, eachOf, labelName, maxItems } from '@naru/api/rules';
 import { celEnvironment, CelError, compileCel, withoutMessages } from '@naru/cel';
 
 const MATCH_CONDITIONS_MAX = 64;
 
-export interface NamedExpression {
-  name?: string;
-  expression?: string;
-}
+export type NamedExpression = Unvalidated<'V1MatchCondition'>;
 
 export const webhookVariables = ['object', 'oldObject', 'request', 'authorizer', 'namespaceObject'];
 

@@ -5,6 +5,7 @@ import {
   type DaemonSet,
   type Deployment,
   type Job,
+  type Model,
   type PodSpec,
   type PodTemplateSpec,
   type ReplicaSet,
@@ -35,11 +36,7 @@ function specWithTemplate<T extends Workload>(object: T): NonNullable<T['spec']>
 
 /** Only ReplicationController defaults both its labels and its selector to the labels of its pod template. */
 export function setReplicationControllerDefaults(object: UnstructuredObject): void {
-  const spec = (object['spec'] ??= {}) as {
-    replicas?: number;
-    selector?: Record<string, string>;
-    template?: PodTemplateSpec;
-  };
+  const spec = (object['spec'] ??= {}) as Model<'V1ReplicationControllerSpec'>;
   setTemplateDefaults(spec.template);
   const labels = spec.template?.metadata?.labels;
   if (labels !== undefined && Object.keys(labels).length > 0) {

@@ -9,6 +9,7 @@ import {
   type Deployment,
   type FieldError,
   type IntOrString,
+  type Model,
   type PodTemplateSpec,
   type ReplicaSet,
   type StatefulSet,
@@ -91,12 +92,8 @@ function validateReplicaSet(object: UnstructuredObject): FieldError[] {
 }
 
 function validateReplicationController(object: UnstructuredObject): FieldError[] {
-  const { replicas, selector, template, minReadySeconds } = (object['spec'] ?? {}) as {
-    replicas?: number;
-    minReadySeconds?: number;
-    selector?: Record<string, string>;
-    template?: PodTemplateSpec;
-  };
+  const { replicas, selector, template, minReadySeconds } = (object['spec'] ??
+    {}) as Model<'V1ReplicationControllerSpec'>;
   const errors = [...nonNegative('spec.replicas', replicas), ...nonNegative('spec.minReadySeconds', minReadySeconds)];
   if (Object.keys(selector ?? {}).length === 0) errors.push(fieldRequired('spec.selector'));
   if (template === undefined) return [...errors, fieldRequired('spec.template')];

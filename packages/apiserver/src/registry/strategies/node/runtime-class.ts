@@ -1,4 +1,4 @@
-import type { FieldError, Toleration, UnstructuredObject } from '@naru/api';
+import type { FieldError, Model, UnstructuredObject } from '@naru/api';
 import {
   dnsLabel,
   duplicates,
@@ -9,11 +9,7 @@ import {
 } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
 
-type RuntimeClass = UnstructuredObject & {
-  readonly handler?: string;
-  readonly overhead?: { readonly podFixed?: Record<string, string> };
-  readonly scheduling?: { readonly nodeSelector?: Record<string, string>; readonly tolerations?: Toleration[] };
-};
+type RuntimeClass = UnstructuredObject & Partial<Pick<Model<'V1RuntimeClass'>, 'handler' | 'overhead' | 'scheduling'>>;
 
 function validateRuntimeClass(object: UnstructuredObject): FieldError[] {
   const { handler = '', overhead, scheduling } = object as RuntimeClass;
