@@ -34,9 +34,6 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
 /** What any package's tests may import as well. `naru` is for `startCluster()`. */
 const testsMayImport = ['testkit', 'naru', 'api', 'etcd', 'etcd-client', 'component', 'client', 'node'];
 
-/** The packages whose src may still have import cycles. */
-const mayHaveCycles: ReadonlySet<string> = new Set(['naru']);
-
 /**
  * The layers of a package's src, lowest first. A layer is the path of a folder or file, and imports only from itself and the layers
  * before it. Files directly in src that are not listed wire the layers: they may import any, and no layer may import them.
@@ -85,6 +82,27 @@ const layers: Readonly<Record<string, readonly string[]>> = {
     'metrics.ts',
     'basic-auth',
     'proxy',
+  ],
+  naru: [
+    'base',
+    'spec',
+    'state',
+    'process',
+    'host',
+    'pki',
+    'store',
+    'supervisor',
+    'backups',
+    'membership',
+    'daemon',
+    'backends/backend.ts',
+    'backends/operations',
+    'backends/local',
+    'backends/compose',
+    'backends/docker',
+    'backends/open-backend.ts',
+    'cli',
+    'library',
   ],
   kubelet: [
     'errors.ts',
@@ -154,14 +172,16 @@ const purePaths: readonly string[] = [
   'packages/dashboard/src/model',
   'packages/kubelet/src/plan',
   'packages/kubelet/src/runtime/hollow/hollow-life.ts',
+  'packages/naru/src/spec',
   'packages/testkit/src/linearizability',
 ];
 /** Reads the generated schemas, two files of its own package, at first use: everything else of packages/api is pure. */
 const impureByDesign: ReadonlySet<string> = new Set(['packages/api/src/schemas.ts']);
 /** Every controller's `plan.ts`, and its `plan/` where that is several files. */
 const purePlan = /^packages\/controller-manager\/src\/[^/]+\/plan(?:\.ts$|\/)/u;
+/** Of Node's modules, pure code may use assert, buffer and path, `createHash`, and the tests for IP addresses. */
 const impure =
-  /\b(async(?!:)|await|Promise|setTimeout|setInterval|Math\.random|Date\.now|performance\.now|process\.)\b|new Date\(\)|from 'node:(?!assert|buffer)|from '(pino|undici|fastify)/u;
+  /\b(async(?!:)|await|Promise|setTimeout|setInterval|Math\.random|Date\.now|performance\.now|process\.)\b|new Date\(\)|(?<!\{ (?:createHash|(?:isIP, )?isIPv4) \} )from 'node:(?!assert|buffer|path)|from '(pino|undici|fastify)/u;
 
 /** Where a source lies; its bundle lies elsewhere. Only the bundler, which runs from its source, and naru, which tells the two apart, may ask. */
 const ownPlace = /import\.meta\.(dirname|filename)/u;
@@ -283,7 +303,7 @@ export async function checkBoundaries(root: string): Promise<string[]> {
       problems.push(...checkImports(path, source), ...checkPure(path, source), ...checkDeletion(path, source));
       problems.push(...checkComponentRules(path, stripProse(source)));
       const [, name] = srcPrefix.exec(path) ?? [];
-      if (name === undefined || mayHaveCycles.has(name)) continue;
+      if (name === undefined) continue;
       const specifiers = importsOf(source).filter((each) => each.startsWith('.'));
       imports.set(path, new Set(specifiers.map((each) => targetOf(path, each))));
     }

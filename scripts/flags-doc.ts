@@ -53,7 +53,7 @@ see [flags.md](flags.md). ${GENERATED}
 ${section('Commands, exit status and environment', overview)}
 ## Flag syntax
 
-Arguments come before flags: \`naru logs kv-1 -f\`. A flag is written \`--name value\` or \`--name=value\`.
+Arguments and flags may come in any order. A flag is written \`--name value\` or \`--name=value\`.
 
 | Type       | Syntax                                                                   |
 | ---------- | ------------------------------------------------------------------------ |

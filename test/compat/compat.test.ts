@@ -7,7 +7,8 @@ import t, { type Test } from 'tap';
 import { loadKubeconfig } from '@naru/client';
 import { eventually, ProcessCluster, reservePortBase, runProgram } from '@naru/testkit';
 import { protobufRoundTrip } from '../../packages/apiserver/test/protobuf-round-trip.ts';
-import { LOOPBACK_BLOCKS, PORTS_PER_CLUSTER } from '../../packages/naru/src/spec/placement.ts';
+import { LOOPBACK_BLOCKS } from '../../packages/naru/src/spec/placement.ts';
+import { PORTS_PER_CLUSTER } from '../../packages/naru/src/spec/ports.ts';
 
 const naru = join(import.meta.dirname, '..', '..', 'packages', 'naru', 'src', 'main.ts');
 const objects = join(import.meta.dirname, 'objects.yaml');

@@ -54,7 +54,10 @@ await t.test('a restore returns the cluster to the state of its backup', async (
   t.equal(readFileSync(forEtcd).toString('hex', 16, 20), 'edda0ced', "bbolt's magic number");
   t.ok(readFileSync(forEtcd).includes('/registry/configmaps/default/before'));
   await create('after');
-  await t.rejects(cluster.naru('restore', file), /the cluster is running; stop it with `naru down` first/u);
+  await t.rejects(
+    cluster.naru('restore', file),
+    /the cluster is running; stop it with `.*naru\S* down --data-dir \S+` first/u,
+  );
   await cluster.naru('down');
   const broken = join(outside, 'broken.db');
   writeFileSync(broken, 'no backup');

@@ -5,9 +5,9 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import t from 'tap';
-import { eventually, ProcessCluster } from '@naru/testkit';
-import { portOffsets } from '../../packages/naru/src/spec/placement.ts';
 import { pageDirOf } from '@naru/bundler';
+import { eventually, ProcessCluster } from '@naru/testkit';
+import { portOffsets } from '../../packages/naru/src/spec/ports.ts';
 import { dashboardUrlIn, launchBrowser, openPage } from './browser.ts';
 import { act, button, goTo, sees, tourDashboard } from './dashboard-tour.ts';
 

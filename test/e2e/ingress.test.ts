@@ -5,7 +5,7 @@ import { defaultOptions, describeCluster } from '@naru/naru';
 import { lowestBindablePort } from '@naru/node';
 import { eventually, ProcessCluster } from '@naru/testkit';
 import { request } from 'undici';
-import { portOffsets } from '../../packages/naru/src/spec/placement.ts';
+import { portOffsets } from '../../packages/naru/src/spec/ports.ts';
 import {
   answersHello,
   apply,

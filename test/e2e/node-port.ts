@@ -1,4 +1,5 @@
-import { LOOPBACK_BLOCKS, PORTS_PER_CLUSTER } from '../../packages/naru/src/spec/placement.ts';
+import { LOOPBACK_BLOCKS } from '../../packages/naru/src/spec/placement.ts';
+import { PORTS_PER_CLUSTER } from '../../packages/naru/src/spec/ports.ts';
 
 /**
  * A NodePort that belongs to a reserved port base, since all clusters serve NodePorts on 127.0.0.1. It lies below the examples'

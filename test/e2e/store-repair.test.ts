@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { eventually, ProcessCluster } from '@naru/testkit';
 import { Agent, request } from 'undici';
-import { portOffsets } from '../../packages/naru/src/spec/placement.ts';
+import { portOffsets } from '../../packages/naru/src/spec/ports.ts';
 import { allRunning, leaderOf, processes, storeMembers, wholeStore } from './cluster-status.ts';
 
 const patiently = { deadlineMs: 120_000 } as const;

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { eventually, ProcessCluster } from '@naru/testkit';
 import { processStartTime } from '../../packages/naru/src/process/process-table.ts';
-import { portOffsets } from '../../packages/naru/src/spec/placement.ts';
+import { portOffsets } from '../../packages/naru/src/spec/ports.ts';
 import { describeCluster } from '../../packages/naru/src/spec/topology.ts';
 import { resolveOptions } from '../../packages/naru/src/state/saved-options.ts';
 import { ControlClient } from '../../packages/naru/src/supervisor/control-client.ts';

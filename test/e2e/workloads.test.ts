@@ -5,7 +5,7 @@ import type { Service } from '@naru/api';
 import { eventually, ProcessCluster } from '@naru/testkit';
 import { request } from 'undici';
 import { definitionOf, gatewayResources } from '../../packages/ingress/test/gateway-fixtures.ts';
-import { portOffsets } from '../../packages/naru/src/spec/placement.ts';
+import { portOffsets } from '../../packages/naru/src/spec/ports.ts';
 import { allRunning } from './cluster-status.ts';
 import { publishedUrls } from './hello-ingress.ts';
 import { underTraffic } from './steady-requests.ts';

@@ -6,7 +6,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import t, { type Test } from 'tap';
 import { eventually, ProcessCluster, RealEtcdCluster, runProgram } from '@naru/testkit';
 import { Agent, request } from 'undici';
-import { findCluster } from '../../packages/naru/src/state/find-cluster.ts';
+import { savedCluster } from '../../packages/naru/src/state/saved-options.ts';
 
 const CONFIG_MAPS = '/api/v1/namespaces/default/configmaps';
 const WRITES_MAX = 20_000;
@@ -58,7 +58,7 @@ async function applicationServes(): Promise<void> {
 type Etcdctl = (...args: readonly string[]) => Promise<string>;
 
 async function ownStore(...args: readonly string[]): Promise<string> {
-  const { storeEndpoints } = await findCluster(cluster.dataDir);
+  const { storeEndpoints } = await savedCluster(cluster.dataDir);
   const pair = inDataDir('pki', 'apiserver-etcd-client');
   const tls = [`--cacert=${inDataDir('pki', 'etcd', 'ca.crt')}`, `--cert=${pair}.crt`, `--key=${pair}.key`];
   return (await runProgram('etcdctl', [`--endpoints=${storeEndpoints.join()}`, ...tls, ...args])).stdout;

@@ -3,8 +3,8 @@ import { execFile } from 'node:child_process';
 import { readdir, readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { eventually, type ProcessCluster } from '@naru/testkit';
-import { releaseMachine } from '../../packages/naru/src/host/container-machine.ts';
-import { containerNetwork } from '../../packages/naru/src/spec/container-network.ts';
+import { openNodeHost } from '../../packages/naru/src/host/open-node-host.ts';
+import { savedCluster } from '../../packages/naru/src/state/saved-options.ts';
 
 const run = promisify(execFile);
 
@@ -30,7 +30,7 @@ async function processes(cluster: ProcessCluster): Promise<readonly number[]> {
 }
 
 /** Simulates a power loss and a boot: no process stops gracefully, and only files remain. */
-export async function reboot(cluster: ProcessCluster, nodes: number): Promise<void> {
+export async function reboot(cluster: ProcessCluster): Promise<void> {
   await eventually(async () => {
     const pids = await processes(cluster);
     for (const pid of pids) process.kill(pid, 'SIGKILL');
@@ -41,6 +41,9 @@ export async function reboot(cluster: ProcessCluster, nodes: number): Promise<vo
     (path) => path.startsWith(cluster.dataDir) || path.startsWith(`/run/naru-${cluster.portBase}/`),
   );
   for (const path of ours.toReversed()) await run('umount', ['--lazy', path]);
-  await releaseMachine(containerNetwork({ portBase: cluster.portBase, nodes }), cluster);
+  await openNodeHost((await savedCluster(cluster.dataDir)).nodes, {
+    env: process.env,
+    print: () => undefined,
+  }).release();
   await cluster.up();
 }

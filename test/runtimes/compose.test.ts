@@ -264,7 +264,7 @@ await t.test(
     await tickets.hasAll(t, 'after the database was deleted by force');
     await killComponents(cluster);
     await tickets.hasAll(t, 'after kubelets and the controller-manager were killed');
-    await reboot(cluster, 2);
+    await reboot(cluster);
     await tickets.hasAll(t, 'after the machine was restarted');
   },
 );

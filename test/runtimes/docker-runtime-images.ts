@@ -1,8 +1,8 @@
 /** The images that the test of `--runtime docker` needs. They are built from Debian's packages, without Docker Hub. */
 import { copyFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { DockerCli } from '../../packages/naru/src/backends/docker/docker-cli.ts';
 import { baseRecipe } from '../../packages/naru/src/backends/docker/image.ts';
+import { DockerCli } from '../../packages/naru/src/host/docker-cli.ts';
 import type { DockerEngine } from '../containers/docker-engine.ts';
 import { runBuild } from '../containers/image-build.ts';
 import { cachedArchive } from '../containers/image-cache.ts';

@@ -235,7 +235,7 @@ const faults: readonly (readonly [string, () => Promise<unknown>])[] = [
       await cluster.up();
     },
   ],
-  ['the machine is restarted', async () => await reboot(cluster, NODES)],
+  ['the machine is restarted', async () => await reboot(cluster)],
 ];
 for (const [name, fault] of faults)
   await t.test(`writes continue after ${name}`, async (t) => {

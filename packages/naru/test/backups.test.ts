@@ -15,10 +15,6 @@ import { backupName, describeBackups, expiredBackups } from '../src/backups/back
 import { openBackupRecord, readBackupRecord, saveBackupRecord } from '../src/backups/backup-record.ts';
 import { followSchedule } from '../src/backups/backup-schedule.ts';
 import { readKeys } from '../src/backups/cluster-keys.ts';
-import { backupCommand, restoreCommand } from '../src/commands/backup.ts';
-import type { Command } from '../src/commands/command.ts';
-import { resetCommand } from '../src/commands/reset.ts';
-import { upCommand } from '../src/commands/up.ts';
 import { networksOf } from '../src/host/host-addresses.ts';
 import { tar } from '../src/host/images/oci-archive.ts';
 import { ensureClusterPki } from '../src/pki/cluster-pki.ts';
@@ -34,8 +30,8 @@ await using store = await startStore();
 const put = { key: btoa('/registry/kept'), value: btoa('the value') };
 await fetch(`${store.clientUrl}/v3/kv/put`, { method: 'POST', body: JSON.stringify(put) });
 
-const run = async (command: Command, dataDir: string, ...args: readonly string[]): Promise<string> =>
-  await runCommand(command, [...args, `--data-dir=${dataDir}`], { cwd: home, env: process.env });
+const run = async (command: string, dataDir: string, ...args: readonly string[]): Promise<string> =>
+  await runCommand([command, ...args, `--data-dir=${dataDir}`], { cwd: home, env: process.env });
 
 async function createCluster(name: string, options: Partial<ClusterOptions>): Promise<string> {
   const dataDir = join(home, name);
@@ -77,7 +73,7 @@ await writeFile(join(home, 'my keys.yaml'), 'encryption keys');
 await writeFile(join(source, 'policy.yaml'), 'audit policy');
 await writeFile(join(source, 'audit.log'), 'requests');
 const full = join(home, 'full.tar');
-await run(backupCommand, source, full, '--full');
+await run('backup', source, full, '--full');
 
 await t.test('tar and sha256sum read a full backup, and it restores after they have repacked it', async (t) => {
   t.equal(statSync(full).mode & 0o777, 0o600);
@@ -93,7 +89,7 @@ await t.test('tar and sha256sum read a full backup, and it restores after they h
 
 await t.test('a joined machine restores as a first machine, with copies of the files that it names', async (t) => {
   const dataDir = join(home, 'restored');
-  t.match(await run(restoreCommand, dataDir, full), /not the objects in etcd.*--listen \S+ does not apply/su);
+  t.match(await run('restore', dataDir, full), /not the objects in etcd.*--listen \S+ does not apply/su);
   const options = await resolveOptions(dataDir, {});
   t.match(options, { portBase: 7440, etcd, backups: { retention: 2 } });
   t.same([options.machine, options.listen], [undefined, undefined]);
@@ -104,17 +100,18 @@ await t.test('a joined machine restores as a first machine, with copies of the f
   t.same([log, ca], ['audit.log', join(dataDir, 'pki', 'ca.crt')]);
   for (const file of [encryption, join(dataDir, 'pki', 'sa.key')]) t.equal(statSync(file).mode & 0o777, 0o600);
 
-  await t.rejects(run(restoreCommand, dataDir, full), /this cluster uses an external etcd/u);
-  await run(restoreCommand, dataDir, full, '--to-kv-raft');
-  t.same(await resolveOptions(dataDir, {}), { ...options, etcd: undefined });
+  await t.rejects(run('restore', dataDir, full), /this cluster uses an external etcd/u);
+  await run('restore', dataDir, full, '--to-kv-raft');
+  const { etcd: _, ...withoutEtcd } = options;
+  t.same(await resolveOptions(dataDir, {}), withoutEtcd);
   t.ok(contentOf(dataDir).some((each) => each.startsWith('kv-1/member/snap/')));
-  await run(resetCommand, dataDir);
+  await run('reset', dataDir);
   t.notOk(existsSync(dataDir));
 });
 
 await t.test('in place, a joined machine gets a store of its own, and the keys that it has lost', async (t) => {
   const dataDir = join(home, 'joined');
-  await run(restoreCommand, dataDir, full);
+  await run('restore', dataDir, full);
   await saveOptions({ ...defaultOptions, kv: 1, nodes: 1, runtime: 'containerd', machine, dataDir });
   const listed = (host: string, name: string) => ({
     name: host,
@@ -129,10 +126,10 @@ await t.test('in place, a joined machine gets a store of its own, and the keys t
 
   const before = contentOf(dataDir);
   await writeFile(join(home, 'broken.db'), 'no backup');
-  await t.rejects(run(restoreCommand, dataDir, 'broken.db'), /no data was changed/u);
+  await t.rejects(run('restore', dataDir, 'broken.db'), /no data was changed/u);
   t.same(contentOf(dataDir), before);
 
-  t.match(await run(restoreCommand, dataDir, full), /my keys\.yaml has changed.*only control-plane machine/su);
+  t.match(await run('restore', dataDir, full), /my keys\.yaml has changed.*only control-plane machine/su);
   const { machines, ...options } = await resolveOptions(dataDir, {});
   t.equal(machines, undefined);
   t.match(options, { machine, portBase: defaultOptions.portBase });
@@ -143,18 +140,18 @@ await t.test('in place, a joined machine gets a store of its own, and the keys t
 await t.test("another cluster's keys are replaced only on request, and then all of them", async (t) => {
   const dataDir = await createCluster('other', {});
   const before = contentOf(dataDir);
-  await t.rejects(run(restoreCommand, dataDir, full), /belongs to another cluster.*--replace-keys/su);
-  await t.rejects(run(restoreCommand, dataDir, full, '--replace-keys'), /needs --port-base 7440/u);
-  await t.rejects(run(restoreCommand, dataDir, 'broken.db', '--replace-keys'), /requires a full backup/u);
+  await t.rejects(run('restore', dataDir, full), /belongs to another cluster.*--replace-keys/su);
+  await t.rejects(run('restore', dataDir, full, '--replace-keys'), /needs --port-base 7440/u);
+  await t.rejects(run('restore', dataDir, 'broken.db', '--replace-keys'), /requires a full backup/u);
   t.same(contentOf(dataDir), before);
 
   await saveOptions({ ...defaultOptions, kv: 1, portBase: 7440, dataDir });
   const oldKey = readFileSync(join(dataDir, 'pki', 'etcd', 'ca.key'));
-  await run(restoreCommand, dataDir, full, '--replace-keys');
+  await run('restore', dataDir, full, '--replace-keys');
   t.same(await keysOf(dataDir), await keysOf(source));
   t.same(readFileSync(join(dataDir, 'pki', 'etcd', 'ca.key.before-restore')), oldKey);
   t.match((await resolveOptions(dataDir, {})).extraConfig?.[0], /restored-files/u);
-  await run(resetCommand, dataDir);
+  await run('reset', dataDir);
   t.notOk(existsSync(dataDir));
 });
 
@@ -184,9 +181,9 @@ await t.test('a damaged archive changes nothing', async (t) => {
   const dataDir = join(home, 'untouched');
   for (const [archive, message] of cases) {
     await writeFile(join(home, 'damaged.tar'), archive);
-    await t.rejects(run(restoreCommand, dataDir, 'damaged.tar'), message);
+    await t.rejects(run('restore', dataDir, 'damaged.tar'), message);
   }
-  await t.rejects(run(restoreCommand, dataDir, home), /failed to read/u);
+  await t.rejects(run('restore', dataDir, home), /failed to read/u);
   t.same(
     [dataDir, join(home, 'escaped')].filter((each) => existsSync(each)),
     [],
@@ -207,14 +204,14 @@ await t.test('only a verified backup prunes, and only the backups of its own dat
     [join(source, 'pki', 'sa.key'), /sa\.key is missing or damaged/u],
   ] as const) {
     await rename(file, `${file}.away`);
-    await t.rejects(run(backupCommand, source, '--rotate'), message);
+    await t.rejects(run('backup', source, '--rotate'), message);
     await rename(`${file}.away`, file);
   }
   t.same(readdirSync(dir), before);
 
   await mkdir(join(dir, `.unfinished-${id}-99999999`));
   await rm(join(source, 'policy.yaml'));
-  t.match(await run(backupCommand, source, '--rotate'), /warning: the backup lacks the file of --audit-policy-file/u);
+  t.match(await run('backup', source, '--rotate'), /warning: the backup lacks the file of --audit-policy-file/u);
   const file = (await readBackupRecord(source))?.lastSuccess?.file ?? '';
   t.same(readdirSync(dir).toSorted(), [...foreign, own[1] ?? '', basename(file)].toSorted());
   t.same(expiredBackups([...own, basename(file)], own[0] ?? '', 1), [own[1]], 'even if the clock was set back');
@@ -245,10 +242,10 @@ await t.test('a store without quorum, a full disk or an unusable snapshot yields
     content: /failed its verification: not a kv-raft or etcd snapshot/u,
   })) {
     trouble = name;
-    await t.rejects(run(backupCommand, dataDir, '--rotate'), message);
+    await t.rejects(run('backup', dataDir, '--rotate'), message);
     t.same(readdirSync(dir), [good]);
   }
-  t.match(await run(resetCommand, dataDir), `deleted ${dataDir}\nkept the backups in ${dir}`);
+  t.match(await run('reset', dataDir), `deleted ${dataDir}\nkept the backups in ${dir}`);
 });
 
 interface Uptime {
@@ -302,16 +299,16 @@ await t.test('the schedule survives restarts, retries failures, and never runs d
 
 await t.test('invalid flags are refused', async (t) => {
   const dataDir = join(home, 'none');
-  await t.rejects(run(upCommand, dataDir, '--backup-interval=12'), /add a unit/u);
-  await t.rejects(run(upCommand, dataDir, '--backup-interval=-1h'), /--backup-interval/u);
-  await t.rejects(run(upCommand, dataDir, '--backup-retention=0'), /--backup-retention/u);
-  await t.rejects(run(backupCommand, source, '--rotate', 'file'), /cannot be used with FILE/u);
+  await t.rejects(run('up', dataDir, '--backup-interval=12'), /add a unit/u);
+  await t.rejects(run('up', dataDir, '--backup-interval=-1h'), /--backup-interval/u);
+  await t.rejects(run('up', dataDir, '--backup-retention=0'), /--backup-retention/u);
+  await t.rejects(run('backup', source, '--rotate', 'file'), /cannot be used with FILE/u);
   for (const [args, message] of [
     [['--format', 'tar', 'file'], /must be one of native, etcd/u],
     [['file', '--disable-auth'], /requires --format etcd/u],
     [['--format', 'etcd'], /usage: naru backup/u],
   ] as const)
-    await t.rejects(run(backupCommand, source, ...args), { name: 'UsageError', message });
-  await t.rejects(run(backupCommand, dataDir, '--rotate'), /no cluster found/u);
+    await t.rejects(run('backup', source, ...args), { name: 'UsageError', message });
+  await t.rejects(run('backup', dataDir, '--rotate'), /no cluster found/u);
   t.notOk(existsSync(dataDir));
 });

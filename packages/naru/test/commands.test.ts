@@ -5,11 +5,6 @@ import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { reservePortBase } from '@naru/testkit';
 import { formatTable } from '../src/base/terminal.ts';
-import type { Command } from '../src/commands/command.ts';
-import { joinCommand } from '../src/commands/join.ts';
-import { memberCommand } from '../src/commands/member.ts';
-import { tokenCommand } from '../src/commands/token.ts';
-import { upCommand } from '../src/commands/up.ts';
 import { ensureClusterPki } from '../src/pki/cluster-pki.ts';
 import { pkiOptions } from '../src/pki/pki-options.ts';
 import { defaultOptions } from '../src/spec/options.ts';
@@ -22,8 +17,8 @@ const options = { ...defaultOptions, portBase: ports.portBase };
 const [server, otherServer] = [`https://127.0.0.1:${ports.portBase}`, `https://127.0.0.1:${ports.portBase + 1}`];
 
 function refusalsIn(t: Test, cwd: string, error: object = {}) {
-  return async (command: Command, line: string, message: RegExp): Promise<void> => {
-    const run = runCommand(command, line.split(' '), { cwd, env: { PATH: '/nowhere' } });
+  return async (command: string, line: string, message: RegExp): Promise<void> => {
+    const run = runCommand([command, ...line.split(' ')], { cwd, env: { PATH: '/nowhere' } });
     await t.rejects(run, { ...error, message }, line);
   };
 }
@@ -34,28 +29,24 @@ await t.test('up refuses invalid flags and unmet requirements before it creates 
   t.teardown(async () => await rm(cwd, { recursive: true }));
   const refused = refusalsIn(t, cwd);
   await refused(
-    upCommand,
+    'up',
     '--runtime=containerd --nodes=251',
     /^--nodes 251: --runtime containerd supports at most 250 nodes$/u,
   );
-  await refused(upCommand, '--egress', /^--egress requires --runtime containerd/u);
-  await refused(
-    upCommand,
-    '--runtime=containerd',
-    /^this host does not meet the requirements of --runtime containerd:/u,
-  );
-  await refused(upCommand, '--listen=example.org', /must be an IPv4 address/u);
+  await refused('up', '--egress', /^--egress requires --runtime containerd/u);
+  await refused('up', '--runtime=containerd', /^this host does not meet the requirements of --runtime containerd:/u);
+  await refused('up', '--listen=example.org', /must be an IPv4 address/u);
   t.same(await readdir(cwd), []);
 });
 
 await t.test('token and join refuse invalid arguments and unmet requirements before they create a file', async (t) => {
   const cwd = t.testdir();
   const refused = refusalsIn(t, cwd);
-  await refused(tokenCommand, 'create', /--runtime containerd --listen ADDRESS`$/u);
-  await refused(tokenCommand, 'list', /no cluster found in/u);
-  await refused(tokenCommand, 'delete', /^usage: /u);
-  await refused(joinCommand, '--detach', /^usage: /u);
-  await refused(joinCommand, `${server} --token=a.b`, /^this host does not meet the requirements of `naru join`:/u);
+  await refused('token', 'create', /--runtime containerd --listen ADDRESS`$/u);
+  await refused('token', 'list', /no cluster found in/u);
+  await refused('token', 'delete', /^usage: /u);
+  await refused('join', '--detach', /^usage: /u);
+  await refused('join', `${server} --token=a.b`, /^this host does not meet the requirements of `naru join`:/u);
   t.same(await readdir(cwd), []);
 });
 
@@ -63,12 +54,12 @@ await t.test('a data directory holds either a cluster or one joined node', async
   const cwd = t.testdir();
   const refused = refusalsIn(t, cwd);
   await saveOptions({ ...options, dataDir: join(cwd, 'cluster') });
-  await refused(joinCommand, `${server} --data-dir=cluster`, /already contains a cluster/u);
+  await refused('join', `${server} --data-dir=cluster`, /already contains a cluster/u);
   const network = { podCidr: '', serviceCidr: '', loadBalancerCidr: '', nodeCidr: '', dnsServiceIp: '' };
   const node = { nodeName: 'a', nodeIp: '192.0.2.2', labels: [], network };
   await saveJoinOptions({ ...node, dataDir: join(cwd, 'node'), server });
-  await refused(joinCommand, `${otherServer} --data-dir=node`, new RegExp(`has already joined ${server};`, 'u'));
-  await refused(upCommand, '--data-dir=node', /belongs to a node that joined a cluster on another host/u);
+  await refused('join', `${otherServer} --data-dir=node`, new RegExp(`has already joined ${server};`, 'u'));
+  await refused('up', '--data-dir=node', /belongs to a node that joined a cluster on another host/u);
 });
 
 await t.test('member replace needs the name of a member', async (t) => {
@@ -77,8 +68,8 @@ await t.test('member replace needs the name of a member', async (t) => {
   await saveOptions(saved);
   await ensureClusterPki(pkiOptions(describeCluster(saved)));
   const refused = refusalsIn(t, cwd, { name: 'UsageError' });
-  await refused(memberCommand, 'replace', /^usage: /u);
-  await refused(memberCommand, 'replace kv-4', /^unknown store member kv-4; the members are kv-1, kv-2 and kv-3$/u);
+  await refused('member', 'replace', /^usage: /u);
+  await refused('member', 'replace kv-4', /^unknown store member kv-4; the members are kv-1, kv-2 and kv-3$/u);
 });
 
 await t.test('tables are aligned', async (t) => {

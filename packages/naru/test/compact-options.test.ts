@@ -1,6 +1,6 @@
 import t from 'tap';
-import { compactConflict } from '../src/spec/options.ts';
 import { describeCluster } from '../src/spec/topology.ts';
+import { compactConflict } from '../src/spec/validate-options.ts';
 import { resolveOptions, saveOptions } from '../src/state/saved-options.ts';
 
 await t.test('--compact implies one store member and one API server, and is saved', async (t) => {

@@ -7,13 +7,14 @@ import { decodeYaml } from '@naru/component/configuration';
 import { forwardedPorts } from '../src/backends/compose/front-service.ts';
 import { SOCKET_DIR } from '../src/backends/compose/image-socket.ts';
 import { HEALTH_FILE, JOIN_FILE } from '../src/backends/compose/service-files.ts';
-import { followStopLimits } from '../src/base/stop-limits.ts';
+import { followStopLimits } from '../src/base/terminal.ts';
 import { componentEnvironment } from '../src/process/component-command.ts';
 import { describeCompose, nodeNames, type ComposeNodes } from '../src/spec/compose-cluster.ts';
 import { files } from '../src/spec/data-dir-layout.ts';
 import { defaultOptions } from '../src/spec/options.ts';
-import { portOffsets } from '../src/spec/placement.ts';
-import { describeCluster, type ProcessSpec, type Topology } from '../src/spec/topology.ts';
+import { portOffsets } from '../src/spec/ports.ts';
+import type { ProcessSpec } from '../src/spec/process-spec.ts';
+import { describeCluster, type Topology } from '../src/spec/topology.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
 

@@ -25,8 +25,10 @@ import { ensureClusterPki } from '../src/pki/cluster-pki.ts';
 import { pkiOptions } from '../src/pki/pki-options.ts';
 import { decodeMachines, encodeMachines, type Machine } from '../src/spec/machines.ts';
 import { defaultOptions, type ClusterOptions } from '../src/spec/options.ts';
+import { flagValue } from '../src/spec/process-spec.ts';
 import { remoteMembers } from '../src/spec/store-members.ts';
-import { describeCluster, flagValue } from '../src/spec/topology.ts';
+import { describeCluster } from '../src/spec/topology.ts';
+import { validateOptions } from '../src/spec/validate-options.ts';
 import { forgetMachines, resolveOptions, saveMachineList, saveOptions } from '../src/state/saved-options.ts';
 import type { StoreState } from '../src/store/store-admin.ts';
 
@@ -222,8 +224,12 @@ await t.test('an invitation opens only with its key, and insists on the same con
 await t.test('a machine does not start with options or keys that would part it from the others', async (t) => {
   const options = { ...optionsIn(t.testdir()), machines: listOf(machinesOf(1, 1, 1)) };
   await ensureClusterPki(pkiOptions(describeCluster(options)));
-  t.throws(() => checkMachine({ ...options, listen: '192.0.2.9' }), /--listen cannot be changed/u);
-  t.throws(() => checkMachine({ ...options, etcd: { servers: ['https://192.0.2.9:2379'] } }), /--etcd-servers: /u);
+  const given = { kv: false, endpoint: false, registryFlag: undefined };
+  t.throws(() => validateOptions({ ...options, listen: '192.0.2.9' }, given), /--listen cannot be changed/u);
+  t.throws(
+    () => validateOptions({ ...options, etcd: { servers: ['https://192.0.2.9:2379'] } }, given),
+    /--etcd-servers: /u,
+  );
   for (const name of ['ca.crt', 'ca.key']) rmSync(join(options.dataDir, 'pki', 'etcd', name));
   t.throws(() => checkMachine(options), /etcd.ca.key is missing; copy it/u);
 });

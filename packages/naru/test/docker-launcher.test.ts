@@ -2,37 +2,18 @@
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { Readable } from 'node:stream';
 import t, { type Test } from 'tap';
 import { saveRecord } from '../src/backends/docker/cluster-record.ts';
 import { capabilities, defaultNodePorts, publishFlags } from '../src/backends/docker/container-spec.ts';
-import { runInDocker } from '../src/backends/docker/docker-commands.ts';
 import { collectHostFiles } from '../src/backends/docker/host-files.ts';
 import { missingForDocker } from '../src/backends/docker/requirements.ts';
 import { root } from '../src/base/installation.ts';
-import type { CommandContext } from '../src/base/terminal.ts';
-import { backupCommand } from '../src/commands/backup.ts';
-import type { Command } from '../src/commands/command.ts';
-import { joinCommand } from '../src/commands/join.ts';
-import { loadCommand } from '../src/commands/load.ts';
-import { resetCommand } from '../src/commands/reset.ts';
-import { statusCommand } from '../src/commands/status.ts';
-import { tokenCommand } from '../src/commands/token.ts';
-import { upCommand } from '../src/commands/up.ts';
 import { imageArchitecture } from '../src/host/images/built-in-images.ts';
 import { imageArchive } from '../src/host/images/oci-archive.ts';
 import { defaultOptions } from '../src/spec/options.ts';
 import { saveOptions } from '../src/state/saved-options.ts';
+import { runCommand } from './run-command.ts';
 
-const commands: Readonly<Record<string, Command>> = {
-  up: upCommand,
-  status: statusCommand,
-  reset: resetCommand,
-  backup: backupCommand,
-  load: loadCommand,
-  token: tokenCommand,
-  join: joinCommand,
-};
 const NAME = 'naru-0123abcd';
 const options = { portBase: 6440, nodePorts: '30080-30089', egress: true };
 
@@ -44,25 +25,7 @@ async function host(t: Test, script?: string) {
       mode: 0o755,
     });
   const env = { PATH: join(cwd, 'bin') };
-  const naru = async (line: string): Promise<string> => {
-    const [name = '', ...argv] = line.split(' ');
-    const command = commands[name] as Command;
-    const lines: string[] = [];
-    const print = (each: string): void => void lines.push(each);
-    const { signal } = new AbortController();
-    const context: CommandContext = {
-      argv,
-      signal,
-      env,
-      cwd,
-      stdin: Readable.from([]),
-      stdout: process.stdout,
-      print,
-      remark: print,
-    };
-    if ((await runInDocker(name, command, context)) === undefined) await command.run(context);
-    return lines.join('\n');
-  };
+  const naru = async (line: string): Promise<string> => await runCommand(line.split(' '), { cwd, env });
   const dataDir = join(cwd, '.naru');
   const create = async (dir = dataDir): Promise<void> => await saveRecord(dir, { name: NAME, dataDir, options });
   return { cwd, dataDir, env, naru, create };
@@ -115,7 +78,7 @@ await t.test("another cluster's directory and the user's files are not overwritt
   await create();
   await t.rejects(naru('up --runtime process'), /created with --runtime docker/u);
   await t.rejects(naru('up --port-base 7000'), /created with --port-base 6440/u);
-  await t.rejects(naru('join'), /runs in Docker/u);
+  await t.rejects(naru('join https://127.0.0.1:1'), /runs in Docker/u);
   await t.rejects(naru('token create'), /other hosts cannot join/u);
   await writeFile(join(dataDir, 'docker.json'), JSON.stringify({ name: 'postgres', dataDir }));
   await t.rejects(naru('reset'), /docker\.json: name: must be naru-.*\nCorrect the file/u);

@@ -1,7 +1,7 @@
 import { chmod } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
-import { doctorCommand } from '#naru/src/commands/doctor.ts';
+import { runNaru } from './run-command.ts';
 
 const directory = t.testdir({
   empty: {},
@@ -14,12 +14,9 @@ for (const program of ['working/docker', 'denied/docker', 'old/containerd'])
 
 /** Runs `naru doctor` with one directory on the PATH. @returns its exit status and output */
 async function doctor(bin: string, ...argv: readonly string[]): Promise<string> {
-  const lines: string[] = [];
-  const print = (line: string): void => void lines.push(line);
-  const { stdin, stdout } = process;
-  const context = { argv, env: { PATH: join(directory, bin) }, cwd: directory, stdin, stdout, print, remark: print };
-  const status = await doctorCommand.run({ ...context, signal: new AbortController().signal });
-  return `${status} ${lines.join('\n')}`;
+  const given = { env: { PATH: join(directory, bin) }, cwd: directory };
+  const { status, output } = await runNaru(['doctor', ...argv], given);
+  return `${status} ${output.trimEnd()}`;
 }
 
 await t.test('each runtime is listed with its start command or its remedies', async (t) => {

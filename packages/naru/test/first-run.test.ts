@@ -5,7 +5,9 @@ import { join } from 'node:path';
 import t from 'tap';
 import { runProgram } from '@naru/testkit';
 import { commandFile, imageClusterCommand, invocation, root } from '../src/base/installation.ts';
-import { runtimeNotice } from '../src/commands/runtime-notice.ts';
+import { runtimeNotice } from '../src/daemon/start-banner.ts';
+import { specOf } from '../src/spec/cluster-spec.ts';
+import { defaultOptions } from '../src/spec/options.ts';
 
 const folder = await mkdtemp(join(tmpdir(), 'naru-first-run-'));
 t.teardown(async () => await rm(folder, { recursive: true }));
@@ -34,7 +36,10 @@ await t.test('npx is suggested only where it finds this naru, and never with sud
 
 await t.test('the banner names the runtime, and low ports only where they cannot be bound', (t) => {
   const notice = (runtime: 'process' | 'hollow' | 'containerd', lowestPort: number): string =>
-    runtimeNotice({ runtime }, { lowestPort, imageCommand: 'COMMAND' }).join('\n');
+    runtimeNotice(specOf({ ...defaultOptions, dataDir: folder, runtime }), {
+      lowestPort,
+      imageCommand: 'COMMAND',
+    }).join('\n');
   t.match(notice('process', 1024), /^Runtime: process\..*run: COMMAND\n.*below 1024 .*port_start=53$/su);
   t.match(notice('process', 53), /run: COMMAND$/u);
   t.match(notice('hollow', 1024), /^Runtime: hollow\..*run: COMMAND$/su);

@@ -2,7 +2,8 @@ import t from 'tap';
 import { parseCidr, type Cidr } from '@naru/api';
 import { withCheckedPool } from '../src/spec/load-balancer-pool.ts';
 import { defaultOptions, type ClusterOptions } from '../src/spec/options.ts';
-import { describeCluster, flagValue } from '../src/spec/topology.ts';
+import { flagValue } from '../src/spec/process-spec.ts';
+import { describeCluster } from '../src/spec/topology.ts';
 
 const base: ClusterOptions = { ...defaultOptions, dataDir: '/data', runtime: 'containerd', listen: '192.0.2.10' };
 const networksOf = (address: string): readonly Cidr[] =>

@@ -5,12 +5,12 @@ import { buffer } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { gzipSync, zstdCompressSync } from 'node:zlib';
 import t, { type Test } from 'tap';
-import { loadCommand } from '../src/commands/load.ts';
 import { imageArchitecture } from '../src/host/images/built-in-images.ts';
 import { ImageArchive } from '../src/host/images/image-archive.ts';
 import { imageArchive } from '../src/host/images/oci-archive.ts';
 import { defaultOptions } from '../src/spec/options.ts';
 import { saveOptions } from '../src/state/saved-options.ts';
+import { runCommand } from './run-command.ts';
 
 const architecture = imageArchitecture();
 const oci = (name: string, arch = architecture): Buffer =>
@@ -29,18 +29,8 @@ async function dockerArchive(t: Test, RepoTags: readonly string[] | null, arch =
 async function load(t: Test, input: Buffer): Promise<string> {
   const dataDir = t.testdir();
   await saveOptions({ ...defaultOptions, dataDir, runtime: 'containerd', nodes: 0 });
-  const remarks: string[] = [];
-  await loadCommand.run({
-    argv: ['-', `--data-dir=${dataDir}`],
-    signal: new AbortController().signal,
-    env: {},
-    cwd: dataDir,
-    stdin: Readable.from([input]),
-    stdout: process.stdout,
-    print: () => undefined,
-    remark: (line) => remarks.push(line),
-  });
-  return remarks.join('\n');
+  const stdin = (): Readable => Readable.from([input]);
+  return await runCommand(['load', '-', '--data-dir=.'], { cwd: dataDir, stdin, print: () => undefined });
 }
 
 await t.test('a stream, compressed or not, can be read by several nodes and leaves no file', async (t) => {

@@ -21,7 +21,8 @@ import {
 } from '../src/daemon/monitoring/scrape-access.ts';
 import { metricsUrlOf } from '../src/daemon/monitoring/targets.ts';
 import { defaultOptions } from '../src/spec/options.ts';
-import { describeCluster, flagValue } from '../src/spec/topology.ts';
+import { flagValue } from '../src/spec/process-spec.ts';
+import { describeCluster } from '../src/spec/topology.ts';
 
 const logger = silentLogger();
 const ca = await TestAuthority.create('cluster');

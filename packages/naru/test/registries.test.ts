@@ -2,8 +2,8 @@ import t from 'tap';
 import { parseFlags } from '@naru/component';
 import { parse } from 'smol-toml';
 import { CertificateAuthority } from '#naru/src/pki/certificate-authority.ts';
+import { parseRegistryFlags, registryFlags } from '../src/cli/registry-flags.ts';
 import { withDropIn } from '../src/host/containerd/containerd-drop-in.ts';
-import { parseRegistryFlags, registryFlags } from '../src/host/registries/registry-flags.ts';
 import { hostsFiles, loopbackPorts } from '../src/host/registries/registry-hosts.ts';
 import type { RegistryOptions } from '../src/spec/options.ts';
 

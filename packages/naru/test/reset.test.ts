@@ -2,11 +2,7 @@
 import { existsSync, globSync } from 'node:fs';
 import { chmod, cp, mkdir, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { Readable } from 'node:stream';
 import t from 'tap';
-import type { Command } from '../src/commands/command.ts';
-import { resetCommand } from '../src/commands/reset.ts';
-import { upCommand } from '../src/commands/up.ts';
 import { builtInImages } from '../src/host/images/built-in-images.ts';
 import { ensureClusterPki } from '../src/pki/cluster-pki.ts';
 import { certificateSubjects } from '../src/pki/pki-options.ts';
@@ -14,22 +10,12 @@ import { defaultOptions } from '../src/spec/options.ts';
 import { describeCluster } from '../src/spec/topology.ts';
 import { claimDataDir } from '../src/state/data-dir.ts';
 import { saveJoinOptions, saveOptions } from '../src/state/saved-options.ts';
+import { runCommand } from './run-command.ts';
 
 /** @returns what it printed, with `D` for the data directory */
-async function run(command: Command, dataDir: string, cwd = '/'): Promise<readonly string[]> {
-  const lines: string[] = [];
-  const print = (line: string): void => void lines.push(line.replace(dataDir, 'D').trim());
-  await command.run({
-    argv: [`--data-dir=${dataDir}`],
-    signal: AbortSignal.abort(),
-    env: {},
-    cwd,
-    stdin: Readable.from([]),
-    stdout: process.stdout,
-    print,
-    remark: print,
-  });
-  return lines;
+async function run(command: string, dataDir: string, cwd = '/'): Promise<readonly string[]> {
+  const output = await runCommand([command, `--data-dir=${dataDir}`], { cwd, signal: AbortSignal.abort() });
+  return output.split('\n').map((line) => line.replace(dataDir, 'D').trim());
 }
 
 async function write(dir: string, ...paths: readonly string[]): Promise<void> {
@@ -88,9 +74,9 @@ await t.test('the directory of an earlier release is deleted completely, read-on
   const dataDir = join(t.testdir(), 'data');
   await writeCluster(dataDir);
   await chmod(join(dataDir, 'node-1/pods/uid/volumes/cache'), 0o555);
-  t.strictSame(await run(resetCommand, dataDir), ['deleted D']);
+  t.strictSame(await run('reset', dataDir), ['deleted D']);
   t.notOk(existsSync(dataDir));
-  t.strictSame(await run(resetCommand, dataDir), ['nothing to delete: no cluster found in D']);
+  t.strictSame(await run('reset', dataDir), ['nothing to delete: no cluster found in D']);
 });
 
 await t.test("the user's files stay, and are listed", async (t) => {
@@ -108,7 +94,7 @@ await t.test("the user's files stay, and are listed", async (t) => {
     'store/orders.csv',
   ];
   await write(dataDir, ...own);
-  t.strictSame(await run(resetCommand, dataDir), [
+  t.strictSame(await run('reset', dataDir), [
     "deleted naru's files in D; kept these, which naru did not create:",
     'backup.db',
     'containerd-1/certs.d/',
@@ -134,7 +120,7 @@ await t.test("what was there first stays, even under one of naru's names", async
   await claimAndWriteCluster(dataDir);
   // A second start does not take the cluster's files for the user's.
   await claimAndWriteCluster(dataDir);
-  await run(resetCommand, dataDir);
+  await run('reset', dataDir);
   t.strictSame(filesIn(dataDir), ['node-2/local-volumes/mine', 'pki/ca.crt', 'pki/ca.key']);
   t.strictSame(await readFile(join(dataDir, 'pki/ca.key')), await readFile(join(first, 'pki/ca.key')));
   t.ok(existsSync(join(dataDir, 'logs')));
@@ -144,7 +130,7 @@ await t.test('up names the files that it would overwrite, and writes nothing', a
   const dataDir = t.testdir();
   const own = ['admin.kubeconfig', 'logs/supervisor.log', 'pki/ca.key', 'processes.json', 'store'];
   await write(dataDir, ...own, 'thesis.txt');
-  await t.rejects(run(upCommand, dataDir), { message: `naru would overwrite ${own.join(', ')} in` });
+  await t.rejects(run('up', dataDir), { message: `naru would overwrite ${own.join(', ')} in` });
   t.strictSame(filesIn(dataDir), [...own, 'thesis.txt']);
 });
 
@@ -169,7 +155,7 @@ await t.test(
     await symlink(disk, join(real, 'kv-3'));
     await symlink(disk, join(real, 'node-1/local-volumes'));
     await symlink(disk, join(real, 'node-1/pods/uid/volumes/claim'));
-    t.strictSame((await run(resetCommand, link)).slice(1), [
+    t.strictSame((await run('reset', link)).slice(1), [
       'kv-3 (symbolic link, not followed)',
       'node-1/local-volumes (symbolic link, not followed)',
     ]);
@@ -177,7 +163,7 @@ await t.test(
     await rm(real, { recursive: true });
     for (const [dataDir, cwd] of [[link, '/'] as const, [real, real] as const]) {
       await writeCluster(real);
-      t.strictSame(await run(resetCommand, dataDir, cwd), ['deleted everything in D; kept the empty directory']);
+      t.strictSame(await run('reset', dataDir, cwd), ['deleted everything in D; kept the empty directory']);
       t.strictSame(globSync('*', { cwd: link }), []);
       t.ok(existsSync(link));
     }
@@ -197,7 +183,7 @@ await t.test("a joined node's files are deleted, and the user's stay", async (t)
   const own = ['admin.kubeconfig', 'node/package.json', 'pki/ca.key'];
   await write(dataDir, ...own, 'pki/ca.crt', 'kubelet.kubeconfig', 'bootstrap.kubeconfig', 'kube-proxy.kubeconfig');
   await write(dataDir, 'node/pki/kubelet.crt', 'containerd/root/content', 'logs/kubelet.log');
-  await run(resetCommand, dataDir);
+  await run('reset', dataDir);
   t.strictSame(filesIn(dataDir), own);
 });
 
@@ -205,6 +191,6 @@ await t.test("a directory with another program's cluster.json is not touched", a
   const dataDir = t.testdir();
   const own = ['admin.pem', 'cluster.json', 'pki/ca.key'];
   await write(dataDir, ...own);
-  t.strictSame(await run(resetCommand, dataDir), ['nothing to delete: no cluster found in D']);
+  t.strictSame(await run('reset', dataDir), ['nothing to delete: no cluster found in D']);
   t.strictSame(filesIn(dataDir), own);
 });

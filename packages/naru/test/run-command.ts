@@ -1,16 +1,22 @@
-import { Readable } from 'node:stream';
-import type { CommandContext } from '../src/base/terminal.ts';
-import type { Command } from '../src/commands/command.ts';
+import { Readable, Writable } from 'node:stream';
+import { dispatch, type Terminal } from '../src/cli/dispatch.ts';
 
-/** Runs a command in this process, by default with an empty environment. @returns its stdout and stderr */
-export async function runCommand(
-  command: Command,
-  argv: readonly string[],
-  { cwd, env = {} }: Pick<CommandContext, 'cwd'> & Partial<Pick<CommandContext, 'env'>>,
-): Promise<string> {
-  const lines: string[] = [];
-  const print = (line: string): void => void lines.push(line);
+type Given = Pick<Terminal, 'cwd'> & Partial<Terminal>;
+
+/** Runs `naru ARGV…` in this process, by default with an empty environment. `output` is its stdout and stderr. */
+export async function runNaru(argv: readonly string[], given: Given): Promise<{ status: number; output: string }> {
+  let output = '';
+  const print = (line: string): void => void (output += `${line}\n`);
+  const stdout = new Writable({ write: (chunk: Buffer, _, done) => done(void (output += chunk.toString())) });
   const { signal } = new AbortController();
-  await command.run({ argv, signal, env, cwd, stdin: Readable.from([]), stdout: process.stdout, print, remark: print });
-  return lines.join('\n');
+  const terminal = { signal, env: {}, stdin: () => Readable.from([]), stdout, print, remark: print };
+  const status = await dispatch(argv, { ...terminal, ...given });
+  return { status, output };
+}
+
+/** @returns the output without its last line break @throws unless the exit status is 0 */
+export async function runCommand(argv: readonly string[], given: Given): Promise<string> {
+  const { status, output } = await runNaru(argv, given);
+  if (status !== 0) throw new Error(`exit status ${status}: ${output}`);
+  return output.replace(/\n$/u, '');
 }

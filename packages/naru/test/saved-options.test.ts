@@ -2,16 +2,13 @@
 import { readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
-import { extraConfigFlag, givenExtraConfig, mergeExtraConfig } from '../src/spec/extra-config.ts';
+import { givenExtraConfig, mergeExtraConfig } from '../src/spec/extra-config.ts';
 import { optionChanges } from '../src/spec/option-changes.ts';
 import { defaultOptions } from '../src/spec/options.ts';
 import { resolveOptions, saveOptions } from '../src/state/saved-options.ts';
 
 const parse = (...values: readonly string[]): readonly string[] | undefined =>
-  givenExtraConfig(
-    extraConfigFlag,
-    values.map((each) => `--extra-config=${each}`),
-  );
+  givenExtraConfig(values.map((value) => ({ name: 'extra-config', value })));
 
 await t.test('--extra-config splits only at the commas that start another setting', async (t) => {
   const periods = 'kubelet.eviction-soft-grace-period=memory.available=1m,nodefs.available=1m';
@@ -78,4 +75,13 @@ await t.test('each option that a start changes or drops is reported, but not the
     '--extra-config kv.b: 1,2 -> (not set)',
     "--extra-config kv.c: (not set) -> ''",
   ]);
+});
+
+await t.test('unchanged options keep their text, so that a start needs no write', async (t) => {
+  const dataDir = t.testdir();
+  const file = join(dataDir, 'cluster.json');
+  await saveOptions({ dataDir, egress: false, ...defaultOptions });
+  const text = await readFile(file, 'utf8');
+  await saveOptions(await resolveOptions(dataDir, { nodes: defaultOptions.nodes }));
+  t.equal(await readFile(file, 'utf8'), text);
 });

@@ -12,7 +12,8 @@ import { awaitServer } from '../src/membership/joining/server-outage.ts';
 import { knownServers, saveServers, ServerTracker } from '../src/membership/joining/server-tracker.ts';
 import { encodeMachines } from '../src/spec/machines.ts';
 import { defaultOptions } from '../src/spec/options.ts';
-import { describeCluster, flagValue } from '../src/spec/topology.ts';
+import { flagValue } from '../src/spec/process-spec.ts';
+import { describeCluster } from '../src/spec/topology.ts';
 
 const listOf = (...servers: readonly string[]): Readonly<Record<string, string>> =>
   encodeMachines(servers.map((server, i) => ({ name: `m${i}`, address: `192.0.2.${i + 1}`, server, members: [] })));

@@ -2,16 +2,11 @@
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { Writable } from 'node:stream';
 import t, { type Test } from 'tap';
 import { unprivileged } from '@naru/testkit';
-import type { Command } from '#naru/src/commands/command.ts';
-import { downCommand } from '#naru/src/commands/control.ts';
-import { resetCommand } from '#naru/src/commands/reset.ts';
-import { serviceCommand } from '#naru/src/commands/service.ts';
-import { runInDocker } from '../src/backends/docker/docker-commands.ts';
 import { notifyReady } from '../src/host/systemd/notify.ts';
 import { startsDataDir, unitName } from '../src/host/systemd/unit-file.ts';
+import { runCommand } from './run-command.ts';
 
 /** Records the commands that change something. A unit is active until it is stopped. */
 const systemctl = `#!/bin/sh
@@ -48,15 +43,7 @@ function setUp(t: Test) {
   write('calls', '');
   write('data/cluster.json', JSON.stringify(cluster));
   const env: NodeJS.ProcessEnv = { HOME: home, PATH: join(home, 'bin') };
-  const run = async (command: Command, ...argv: readonly string[]): Promise<string> => {
-    let output = '';
-    const print = (line: string): void => void (output += `${line}\n`);
-    const stdout = new Writable({ write: (chunk: Buffer, _, done) => done(void (output += chunk.toString())) });
-    const { signal } = new AbortController();
-    const context = { argv, env, cwd: home, stdin: process.stdin, stdout, print, remark: print, signal };
-    t.equal((await runInDocker('service', command, context)) ?? (await command.run(context)), 0);
-    return output;
-  };
+  const run = async (...argv: readonly string[]): Promise<string> => `${await runCommand(argv, { env, cwd: home })}\n`;
   const unitOf = (dir: string): string => join('.config/systemd/user', unitName(join(home, dir)));
   return {
     home,
@@ -64,7 +51,7 @@ function setUp(t: Test) {
     write,
     run,
     unitOf,
-    service: async (action: string, dir = 'data') => await run(serviceCommand, action, `--data-dir=${dir}`),
+    service: async (action: string, dir = 'data') => await run('service', action, `--data-dir=${dir}`),
     read: (path: string): string => readFileSync(join(home, path), 'utf8'),
     exists: (path: string): boolean => existsSync(join(home, path)),
     /** The calls of systemctl since the last time, without the unit's name. */
@@ -126,17 +113,17 @@ await t.test('down cancels the restart of a failed supervisor, and keeps the uni
   const { service, run, exists, unitOf, calls } = setUp(t);
   await service('install');
   calls();
-  t.equal(await run(downCommand, '--data-dir=data'), 'stopped\n');
+  t.equal(await run('down', '--data-dir=data'), 'stopped\n');
   t.equal(calls(), 'stop');
   t.ok(exists(unitOf('data')));
-  await t.rejects(run(downCommand, '--data-dir=data'), /no cluster is running/u);
+  await t.rejects(run('down', '--data-dir=data'), /no cluster is running/u);
 });
 
 await t.test('reset removes the unit, even if systemd is unreachable', async (t) => {
   const { service, run, write, exists, unitOf } = setUp(t);
   await service('install');
   write('bin/systemctl', '#!/bin/sh\necho Failed to connect to bus >&2; exit 1\n');
-  t.match(await run(resetCommand, '--data-dir=data'), /warning: .*Failed to connect to bus/u);
+  t.match(await run('reset', '--data-dir=data'), /warning: .*Failed to connect to bus/u);
   t.notOk(exists(unitOf('data')));
   t.notOk(exists('data'));
 });
@@ -149,7 +136,7 @@ await t.test('a unit that the user wrote is never changed, and does not get a co
   rmSync(join(home, '.config/systemd/user/own.service'));
   write(unitOf('data'), '[Service]\n');
   await t.rejects(service('install'), /exists, and naru does not manage it/u);
-  await run(resetCommand, '--data-dir=data');
+  await run('reset', '--data-dir=data');
   t.equal(read(unitOf('data')), '[Service]\n');
   t.equal(calls(), '');
   t.notOk(startsDataDir('ExecStart=/bin/naru up --data-dir=/srv/a2', '/srv/a'));
@@ -172,7 +159,7 @@ await t.test('install refuses what a unit cannot run, and writes nothing', async
     'line\nbreak': /control character/u,
   }))
     await t.rejects(service('install', dir), message, dir.trim());
-  await t.rejects(run(serviceCommand, 'install', 'data'), { name: 'UsageError' });
+  await t.rejects(run('service', 'install', 'data'), { name: 'UsageError' });
   write('bin/systemctl', '#!/bin/sh\necho System has not been booted with systemd >&2; exit 1\n');
   await t.rejects(service('install'), /systemd is not available: .*not been booted/u);
   write('bin/systemctl', '#!/bin/sh\n');

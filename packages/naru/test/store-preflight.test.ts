@@ -3,8 +3,7 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { freePort, reservePortBase, startStore } from '@naru/testkit';
-import { openStoreRecord } from '../src/commands/store-preflight.ts';
-import { upCommand } from '../src/commands/up.ts';
+import { openStoreRecord } from '../src/backends/local/store-preflight.ts';
 import { defaultOptions } from '../src/spec/options.ts';
 import { describeCluster, type Topology } from '../src/spec/topology.ts';
 import { saveOptions } from '../src/state/saved-options.ts';
@@ -32,7 +31,7 @@ async function stoppedCluster(
 }
 
 const up = async ({ options }: Topology, ...flags: readonly string[]): Promise<string> =>
-  await runCommand(upCommand, ['--data-dir=.', ...flags], { cwd: options.dataDir });
+  await runCommand(['up', '--data-dir=.', ...flags], { cwd: options.dataDir });
 
 for (const hasRecord of [true, false]) {
   const variant = `${hasRecord ? 'with' : 'without'} a store record`;

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import type { Member } from '@naru/etcd';
 import { eventually } from '@naru/testkit';
-import { parseEtcdFlags } from '../src/store/etcd-flags.ts';
+import { parseEtcdFlags } from '../src/cli/start-flags.ts';
 import { prepareMember } from '../src/store/member-launch.ts';
 import { findObstacle } from '../src/store/replacement-plan.ts';
 import type { StoreState } from '../src/store/store-admin.ts';

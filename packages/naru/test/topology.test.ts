@@ -4,7 +4,8 @@ import t from 'tap';
 import { reservePortBase } from '@naru/testkit';
 import { describePortConflict } from '../src/host/port-conflict.ts';
 import type { ClusterOptions } from '../src/spec/options.ts';
-import { describeCluster, parseExtraConfig } from '../src/spec/topology.ts';
+import { parseExtraConfig } from '../src/spec/process-spec.ts';
+import { describeCluster } from '../src/spec/topology.ts';
 import { resolveOptions, saveOptions } from '../src/state/saved-options.ts';
 
 const options: ClusterOptions = {

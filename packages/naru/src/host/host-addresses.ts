@@ -1,6 +1,6 @@
 import { networkInterfaces } from 'node:os';
 import { formatIp, parseCidr, type Cidr } from '@naru/api';
-import { ANY_ADDRESS } from '../spec/placement.ts';
+import { ANY_ADDRESS } from '../spec/ports.ts';
 
 /** The host's external IPv4 addresses, with their prefix lengths. `listen` selects one of them, or all if it is 0.0.0.0. */
 export function networksOf(listen: string): readonly Cidr[] {

@@ -5,17 +5,19 @@
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { promisify } from 'node:util';
-import { removeCgroupOrSlice, removeRoutes, removeTree, restorePropagation, setRoute, unmountTree } from '@naru/node';
-import { findLeftovers } from '../process/process-table.ts';
+import { removeRoutes, setRoute } from '@naru/node';
+import type { HostContext } from '../base/terminal.ts';
+import { componentCommand } from '../process/component-command.ts';
 import type { HostNode } from '../spec/host-node.ts';
 import { ContainerRuntimes, requireContainers } from './containerd/container-runtimes.ts';
 import { killStrayContainers } from './containerd/stray-containers.ts';
-import { claimMachine, isFromEarlierRelease, ownsMachine } from './machine-claim.ts';
+import { claimMachine, isFromEarlierRelease, ownsMachine, refuseOtherOwner } from './machine-claim.ts';
 import { addRules, removeRules, type Rule } from './network/firewall.ts';
 import { enableSysctl, FORWARDING, restoreSysctls } from './network/kernel-settings.ts';
 import { serviceRanges } from './network/machine-network.ts';
 import { markRoutes } from './network/unmarked-routes.ts';
-import { prepareHostRuntime } from './remote-runtime/node-resources.ts';
+import { containerdTarget, releasedAtExit, releaseResources, removeRunFolder, type NodeHost } from './node-host.ts';
+import { importerOf, prepareHostRuntime } from './remote-runtime/node-resources.ts';
 
 const run = promisify(execFile);
 const BRIDGED = 'net.bridge.bridge-nf-call-iptables';
@@ -32,76 +34,55 @@ function rulesOf({ bridge, options: { network } }: HostNode): readonly Rule[] {
   ];
 }
 
-export class JoinedMachine implements AsyncDisposable {
-  readonly #node: HostNode;
-  readonly #runtimes: ContainerRuntimes | undefined;
-  readonly #kubeProxy: readonly string[];
-
-  private constructor(node: HostNode, runtimes: ContainerRuntimes | undefined, kubeProxy: readonly string[]) {
-    this.#node = node;
-    this.#runtimes = runtimes;
-    this.#kubeProxy = kubeProxy;
-  }
-
-  /**
-   * Sets up routing to the cluster's other nodes, and prepares the container runtime.
-   * @throws UsageError that lists all unmet host requirements
-   */
-  static async prepare(
-    node: HostNode,
-    options: {
-      /** The address of the control-plane host, which is the gateway to its container nodes. Undefined on that host. */
-      readonly gateway?: string | undefined;
-      /** The command that runs kube-proxy. It is run with --cleanup to remove kube-proxy's rules. */
-      readonly kubeProxy: readonly string[];
-      readonly env: NodeJS.ProcessEnv;
-      readonly print: (line: string) => void;
-    },
-  ): Promise<JoinedMachine> {
-    const { gateway, kubeProxy, env, print } = options;
-    const { runFolder, localInterface } = node;
-    const { network, nodeIp, dataDir, hostRuntime } = node.options;
-    const plugins = hostRuntime === undefined ? requireContainers(env, '`naru join`') : '';
-    if (ownsMachine({ runFolder, dataDir })) await markRoutesOfEarlierRelease(node);
-    await claimMachine({ runFolder, dataDir }, async () => await removeAll(node, kubeProxy));
-    await enableSysctl(FORWARDING, runFolder);
-    await run('modprobe', ['br_netfilter']).catch(() => undefined);
-    // Service replies between pods on one node cross only the bridge, and must pass through netfilter to have their DNAT
-    // reversed.
-    await enableSysctl(BRIDGED, runFolder);
-    // NetworkPolicies must also see IPv6 between pods, which have link-local addresses.
-    await enableSysctl('net.bridge.bridge-nf-call-ip6tables', runFolder);
-    if (localInterface !== undefined) await createInterface(localInterface);
-    if (network.nodeCidr !== undefined && gateway !== undefined)
-      await setRoute({ cidr: network.nodeCidr, via: gateway });
-    // Route the Service ranges locally, so that packets for them never leave the host.
-    for (const cidr of serviceRanges(network)) await setRoute({ cidr, src: nodeIp });
-    await addRules(rulesOf(node), node.bridge);
-    if (hostRuntime !== undefined) {
-      await prepareHostRuntime(hostRuntime, node, print);
-      return new JoinedMachine(node, undefined, kubeProxy);
-    }
-    const runtimes = await ContainerRuntimes.prepare([node], { plugins, registries: node.options.registries, print });
-    return new JoinedMachine(node, runtimes, kubeProxy);
-  }
-
-  /** Keeps the resources while supervised processes run, which a supervisor that failed to take over has left. */
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.#runtimes?.[Symbol.asyncDispose]();
-    if ((await findLeftovers(this.#node.options.dataDir)).length === 0)
-      await releaseJoinedMachine(this.#node, this.#kubeProxy);
-  }
+async function prepareNetwork(node: HostNode): Promise<void> {
+  const { runFolder, localInterface, gateway } = node;
+  const { network, nodeIp } = node.options;
+  await enableSysctl(FORWARDING, runFolder);
+  await run('modprobe', ['br_netfilter']).catch(() => undefined);
+  // Service replies between pods on one node cross only the bridge, and must pass through netfilter to have their DNAT reversed.
+  await enableSysctl(BRIDGED, runFolder);
+  // NetworkPolicies must also see IPv6 between pods, which have link-local addresses.
+  await enableSysctl('net.bridge.bridge-nf-call-ip6tables', runFolder);
+  if (localInterface !== undefined) await createInterface(localInterface);
+  if (network.nodeCidr !== undefined && gateway !== undefined) await setRoute({ cidr: network.nodeCidr, via: gateway });
+  // Route the Service ranges locally, so that packets for them never leave the host.
+  for (const cidr of serviceRanges(network)) await setRoute({ cidr, src: nodeIp });
+  await addRules(rulesOf(node), node.bridge);
 }
 
-/**
- * Removes the node's containers, routes, firewall rules, cgroup and run directory, but keeps its images. Does nothing if another
- * data directory owns them.
- * @returns whether there was something to remove
- */
-export async function releaseJoinedMachine(node: HostNode, kubeProxy: readonly string[]): Promise<boolean> {
-  if (!ownsMachine({ runFolder: node.runFolder, dataDir: node.options.dataDir })) return false;
-  await removeAll(node, kubeProxy);
-  return true;
+export function hostNodeHost(node: HostNode, { env, print }: HostContext): NodeHost {
+  const { name, runFolder } = node;
+  const { dataDir, hostRuntime, registries } = node.options;
+  const claimant = { runFolder, dataDir };
+  const remover = async (): Promise<() => Promise<void>> => {
+    const kubeProxy = (await componentCommand(print))('kube-proxy');
+    return async () => await removeAll(node, kubeProxy);
+  };
+  return {
+    check() {
+      if (hostRuntime === undefined) requireContainers(env, '`naru join`');
+      refuseOtherOwner(claimant);
+    },
+    async prepare() {
+      const plugins = hostRuntime === undefined ? requireContainers(env, '`naru join`') : undefined;
+      const remove = await remover();
+      if (ownsMachine(claimant)) await markRoutesOfEarlierRelease(node);
+      await claimMachine(claimant, remove);
+      await prepareNetwork(node);
+      if (hostRuntime !== undefined) await prepareHostRuntime(hostRuntime, node, print);
+      const runtimes = plugins && (await ContainerRuntimes.prepare([node], { plugins, registries, print }));
+      // Only now: a failure above must not kill the pods that an earlier supervisor has left running.
+      const resources = releasedAtExit(claimant, remove);
+      if (runtimes) resources.use(runtimes);
+      return resources;
+    },
+    release: async () => await releaseResources(claimant, await remover()),
+    async imageTargets() {
+      if (hostRuntime !== undefined) return [{ name, load: importerOf(hostRuntime) }];
+      refuseOtherOwner(claimant);
+      return await Promise.resolve([containerdTarget(name, runFolder)]);
+    },
+  };
 }
 
 /** Creates a bridge without ports, because not every kernel has the dummy driver. */
@@ -131,10 +112,7 @@ async function removeAll(node: HostNode, kubeProxy: readonly string[]): Promise<
   if (node.localInterface !== undefined) await run('ip', ['link', 'del', node.localInterface.name]).catch(ignore);
   await removeHostPortChains();
   await restoreSysctls(runFolder);
-  await removeCgroupOrSlice(cgroup);
-  await restorePropagation(options.dataDir);
-  await unmountTree(runFolder);
-  await removeTree(runFolder);
+  await removeRunFolder({ runFolder, dataDir: options.dataDir }, cgroup);
 }
 
 /** Removes the iptables chains that the CNI portmap plugin leaves behind after the last hostPort is gone. */

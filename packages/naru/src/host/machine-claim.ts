@@ -10,7 +10,8 @@ import { RefusedError } from '../base/errors.ts';
 import { shellWord } from '../base/shell.ts';
 import { containerNetwork } from '../spec/container-network.ts';
 import { files } from '../spec/data-dir-layout.ts';
-import { runFolderOf, type JoinOptions } from '../spec/joined-node.ts';
+import { runFolderOf } from '../spec/host-node.ts';
+import type { JoinOptions } from '../spec/joined-node.ts';
 import type { ClusterOptions } from '../spec/options.ts';
 
 /** Stored in the run directory, which is created first and removed last. Earlier releases did not write it. */

@@ -2,8 +2,8 @@
 import { createServer } from 'node:net';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import { RefusedError } from '../base/errors.ts';
-import { ANY_ADDRESS } from '../spec/placement.ts';
-import type { ProcessSpec } from '../spec/topology.ts';
+import { ANY_ADDRESS } from '../spec/ports.ts';
+import type { ProcessSpec } from '../spec/process-spec.ts';
 import { addressesOf } from './host-addresses.ts';
 
 interface Listener {

@@ -2,6 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { UsageError } from '@naru/component';
 import { cgroupControllers, hasCapability } from '@naru/node';
 import { findProgram, hasProgram, withSystemPath } from '../base/programs.ts';
 import { isInUserNamespace, missingForUser } from './user-requirements.ts';
@@ -104,14 +105,20 @@ export function missingRequirements(env: NodeJS.ProcessEnv): readonly string[] {
 }
 
 /** The unmet additional requirement of `--egress`, if any, with its remedy. Nodes need nftables to redirect DNS queries. */
-export function missingForEgress(env: NodeJS.ProcessEnv): string | undefined {
+export function missingForEgress(env: NodeJS.ProcessEnv): readonly string[] {
   // Without root, `missingRequirements` lists nft together with the other programs.
   return process.getuid?.() !== 0 || hasProgram('nft', env['PATH'] ?? '')
-    ? undefined
-    : 'missing nft: sudo apt-get install nftables';
+    ? []
+    : ['missing nft: sudo apt-get install nftables'];
 }
 
 /** Whether this process may lower oom_score_adj. That needs CAP_SYS_RESOURCE in the host's user namespace, even for root. */
 export function mayLowerOomScore(): boolean {
   return hasCapability('SYS_RESOURCE') && !isInUserNamespace();
+}
+
+/** @throws UsageError that lists the unmet requirements of `what`, if there are any */
+export function refuseMissing(what: string, missing: readonly string[]): void {
+  if (missing.length > 0)
+    throw new UsageError(`this host does not meet the requirements of ${what}:\n  ${missing.join('\n  ')}`);
 }

@@ -15,7 +15,7 @@ import type { WorkerOptions } from '@naru/testing/worker';
 import { commandFile, isSource, root } from '../base/installation.ts';
 import { killSupervised } from '../process/process-table.ts';
 import { files } from '../spec/data-dir-layout.ts';
-import { configurable } from '../spec/topology.ts';
+import { configurable } from '../spec/process-spec.ts';
 import { reservePortBase } from './port-base.ts';
 
 /** A line on stdout. */

@@ -9,11 +9,11 @@ import { isNotFound, serviceAccounts } from '@naru/api';
 import { loadKubeconfig, RestClient, type RestClientOptions } from '@naru/client';
 import { encodeYaml } from '@naru/component/configuration';
 import { runsController, shapeOf } from '@naru/embedded';
+import { nodeName } from '@naru/embedded/cluster-defaults';
 import { kubeconfigOf } from '@naru/embedded/kubeconfig';
 import { ClusterError } from '@naru/testing';
 import type { Backend, ProcessControl, WorkerOptions } from '@naru/testing/worker';
 import { CertificateAuthority } from '../pki/certificate-authority.ts';
-import { nodeName } from '../spec/topology.ts';
 import { ControlClient } from '../supervisor/control-client.ts';
 import type { GuardMessage } from './guard.ts';
 

@@ -1,6 +1,7 @@
 import { hostname } from 'node:os';
+import { nodeName } from '@naru/embedded/cluster-defaults';
 import { addressesOf } from '../host/host-addresses.ts';
-import { nodeName, type Topology } from '../spec/topology.ts';
+import type { Topology } from '../spec/topology.ts';
 import type { ClusterPkiOptions } from './cluster-pki.ts';
 
 /** The certificates and kubeconfigs that the processes of `naru up` need on this machine. */

@@ -1,10 +1,10 @@
 /** The command lines and environment of component processes. */
+import { bundleOf, entryOf, makeBundles } from '@naru/bundler';
 import { messageOf } from '@naru/component/message-of';
 import { isSource, root } from '../base/installation.ts';
 import { compileCache } from '../base/user-cache.ts';
 import { namespaceFile } from '../spec/container-network.ts';
-import type { ProcessSpec } from '../spec/topology.ts';
-import { bundleOf, entryOf, makeBundles } from '@naru/bundler';
+import type { ProcessSpec } from '../spec/process-spec.ts';
 
 /**
  * Node flags for the components. A small young generation keeps their heaps small, and single-threaded scavenging uses less CPU.

@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { backoffMs, type Logger } from '@naru/component';
-import type { ProcessSpec } from '../spec/topology.ts';
+import type { ProcessSpec } from '../spec/process-spec.ts';
 import { logSize, readLastError } from '../state/log-files.ts';
 import type { CompactProcess } from './compact-process.ts';
 import { adoptedHandle, childHandle, spawnLogged, terminate, type ProcessHandle } from './process-handle.ts';

@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process';
 import { closeSync } from 'node:fs';
 import { openLog } from '@naru/component';
-import type { ProcessSpec } from '../spec/topology.ts';
+import type { ProcessSpec } from '../spec/process-spec.ts';
 import { processCommand, type ComponentCommand } from './component-command.ts';
 
 /**

@@ -2,7 +2,7 @@
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { text } from 'node:stream/consumers';
-import type { ProcessSpec } from '../spec/topology.ts';
+import type { ProcessSpec } from '../spec/process-spec.ts';
 import type { ManagedProcess, Replacement } from './managed-process.ts';
 import { migrateConnections, sharedPortCheck } from './shared-port.ts';
 

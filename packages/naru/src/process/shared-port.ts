@@ -1,7 +1,7 @@
 /** Support for processes that share listening ports through SO_REUSEPORT: API servers, and a process and its replacement. */
 import { readFile, writeFile } from 'node:fs/promises';
 import { listeningSockets } from '@naru/node';
-import type { ProcessSpec } from '../spec/topology.ts';
+import type { ProcessSpec } from '../spec/process-spec.ts';
 import type { ManagedProcess } from './managed-process.ts';
 
 /** Per process on the port. The chance that no check reaches a given process is below e^-12. */

@@ -1,9 +1,11 @@
 /** The placement of the cluster in docker-compose.yml. The services' flags come from `topology.ts`. */
-import { LOOPBACK } from '@naru/embedded/cluster-defaults';
+import { LOOPBACK, nodeName } from '@naru/embedded/cluster-defaults';
 import { containerNetwork } from './container-network.ts';
 import { defaultOptions } from './options.ts';
-import { ANY_ADDRESS, loopbackNetwork, portOffsets, routedNetwork, type Placement } from './placement.ts';
-import { describePlacement, nodeName, type ProcessSpec, type Topology } from './topology.ts';
+import { loopbackNetwork, routedNetwork, type Placement } from './placement.ts';
+import { ANY_ADDRESS, portOffsets } from './ports.ts';
+import type { ProcessSpec } from './process-spec.ts';
+import { describePlacement, type Topology } from './topology.ts';
 
 /** Whether the nodes run images (docker-compose.yml) or processes (docker-compose.processes.yml). */
 export type ComposeNodes = 'images' | 'processes';
@@ -42,16 +44,20 @@ function composePlacement({ dataDir, nodes, address, env = {} }: ComposeSettings
     apiserverPort,
     server: `https://${LOOPBACK}:${apiserverPort}`,
     componentServer: `https://${FRONT_SERVICE}:${apiserverPort}`,
-    members: Array.from({ length: kv }, (_, i) => `kv-${i + 1}`).map((name) => ({
-      name,
-      clientUrl: `https://${name}:2379`,
-      peerUrl: `https://${name}:2380`,
-      listenClientUrl: `https://${ANY_ADDRESS}:2379`,
-      listenPeerUrl: `https://${ANY_ADDRESS}:2380`,
-      metricsUrl: `http://${LOOPBACK}:${KV_METRICS_PORT}`,
-    })),
+    place: { kind: 'compose' } as const,
+    store: {
+      kind: 'built-in',
+      remoteMembers: [],
+      members: Array.from({ length: kv }, (_, i) => `kv-${i + 1}`).map((name) => ({
+        name,
+        clientUrl: `https://${name}:2379`,
+        peerUrl: `https://${name}:2380`,
+        listenClientUrl: `https://${ANY_ADDRESS}:2379`,
+        listenPeerUrl: `https://${ANY_ADDRESS}:2380`,
+        metricsUrl: `http://${LOOPBACK}:${KV_METRICS_PORT}`,
+      })),
+    } as const,
     recordDir: '/store',
-    containers: undefined,
     publishedNodePorts: `${publishedNodePorts.first}-${publishedNodePorts.last}`,
     publishedIngressPorts: {
       http: Number(env['NARU_HTTP_PORT'] ?? portBase + portOffsets.ingressHttp),
@@ -65,6 +71,7 @@ function composePlacement({ dataDir, nodes, address, env = {} }: ComposeSettings
       ...common,
       ...routedNetwork(containerNetwork({ portBase, nodes: 0 })),
       options: { ...options, nodes: 0, runtime: 'containerd' },
+      nodes: { kind: 'joined' },
       expectsJoinedNodes: true,
       ingressAddress: address,
       bindAddresses: { ...bindAddresses, health: ANY_ADDRESS },
@@ -76,6 +83,7 @@ function composePlacement({ dataDir, nodes, address, env = {} }: ComposeSettings
     ...common,
     ...network,
     options: { ...options, nodes: nodeNames.length, runtime: 'process' },
+    nodes: { kind: 'process' },
     expectsJoinedNodes: false,
     podResolver: network.dnsServiceIp,
     bindAddresses: { ...bindAddresses, health: LOOPBACK },

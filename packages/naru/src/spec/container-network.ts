@@ -5,6 +5,7 @@
  * Each node is a network namespace. A bridge in a separate namespace connects the nodes and the host, which therefore reaches
  * nodes and pods directly. By default the nodes have no route to any other network.
  */
+import { PORTS_PER_CLUSTER } from './ports.ts';
 
 export interface ContainerNode {
   readonly name: string;
@@ -50,7 +51,6 @@ export const resolvConfOf = ({ runFolder }: ContainerNetwork): string => `${runF
 /** The number of disjoint address blocks, and so of clusters that can share a host. */
 const BLOCKS = 62;
 const DEFAULT_BLOCK = 64;
-const PORTS_PER_CLUSTER = 100;
 /** Nodes share one /24, whose last two addresses belong to the host. */
 export const CONTAINER_NODES_MAX = 250;
 

@@ -91,3 +91,8 @@ export const files = {
   /** Marks the volume of a Compose cluster, and records whether its nodes run images or processes. */
   composeNodes: 'compose-nodes',
 } as const;
+
+export const optionsFiles = { cluster: files.cluster, 'joined-node': files.joinedNode } as const;
+
+/** The command that starts what a data directory holds. */
+export const startCommands = { cluster: ['up', '--existing'], 'joined-node': ['join'] } as const;

@@ -1,6 +1,7 @@
 /** The values of --extra-config: `COMPONENT.FLAG=VALUE` sets a component's flag, and `COMPONENT.FLAG-` removes a saved one. Pure. */
-import { givenFlags, invalidArgument, type FlagTable } from '@naru/component';
-import { configurable, parseExtraConfig } from './topology.ts';
+import { invalidArgument, type FlagTable } from '@naru/component';
+import type { Flag } from '../base/command-line.ts';
+import { configurable, parseExtraConfig } from './process-spec.ts';
 
 const NAME = String.raw`(?:${configurable.join('|')})\.[a-z][a-z\d-]*`;
 const REMOVAL = new RegExp(`^${NAME}-$`, 'u');
@@ -16,12 +17,14 @@ export const extraConfigFlag = {
   },
 } as const satisfies FlagTable;
 
-/** The settings of a command line, with '' for an empty value. `table` has the command's flags. @throws UsageError */
-export function givenExtraConfig(table: FlagTable, argv: readonly string[]): readonly string[] | undefined {
-  const settings = givenFlags(table, argv)
-    .get('extra-config')
-    ?.flatMap((text) => (/^,*$/u.test(text) ? [''] : text.split(separator).filter((each) => each !== '')));
-  const invalid = settings?.find((each) => each !== '' && !REMOVAL.test(each) && parseExtraConfig(each) === undefined);
+/** The settings of a command line, with '' for an empty value. @throws UsageError */
+export function givenExtraConfig(flags: readonly Flag[]): readonly string[] | undefined {
+  const texts = flags.filter(({ name }) => name === 'extra-config').map(({ value }) => value);
+  if (texts.length === 0) return undefined;
+  const settings = texts.flatMap((text) =>
+    /^,*$/u.test(text) ? [''] : text.split(separator).filter((each) => each !== ''),
+  );
+  const invalid = settings.find((each) => each !== '' && !REMOVAL.test(each) && parseExtraConfig(each) === undefined);
   if (invalid !== undefined)
     throw invalidArgument('extra-config', invalid, 'must be COMPONENT.FLAG=VALUE, or COMPONENT.FLAG- to remove it');
   return settings;

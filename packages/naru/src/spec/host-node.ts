@@ -1,10 +1,11 @@
 /** A node that is the host itself, in the host's network namespace. Pure. */
 import { join } from 'node:path';
+import { nodeName } from '@naru/embedded/cluster-defaults';
 import { containerNetwork } from './container-network.ts';
 import type { HostRuntime } from './host-runtime.ts';
-import type { JoinedMachineOptions, RegistryOptions } from './options.ts';
+import type { ClusterOptions, RegistryOptions } from './options.ts';
 
-export const POD_BRIDGE = 'naru0';
+const POD_BRIDGE = 'naru0';
 
 export interface HostNode {
   readonly options: {
@@ -15,35 +16,36 @@ export interface HostNode {
     /** Default: naru starts its own containerd. */
     readonly hostRuntime?: HostRuntime | undefined;
   };
+  readonly name: string;
   /** The name of the bridge interface for the node's pods. */
   readonly bridge: string;
   /** The directory in which naru's own containerd stores images and containers. */
   readonly containerdDir: string;
   readonly runFolder: string;
   readonly cgroup: string;
+  /** The address of the control-plane host, which is the gateway to its container nodes. */
+  readonly gateway?: string | undefined;
   /** On the control plane's host: an interface to create for the addresses of the node and the ingress. */
   readonly localInterface?: { readonly name: string; readonly addresses: readonly string[] };
 }
 
 export type LocalHostNode = HostNode & { readonly options: { readonly network: { readonly nodeCidr: string } } };
 
-/** The run directory and the cgroup of a node that has joined from this host. */
-export const resourcesOf = (nodeName: string): Pick<HostNode, 'runFolder' | 'cgroup'> => ({
-  runFolder: `/run/naru-${nodeName}`,
-  cgroup: `/naru-${nodeName}`,
+export const runFolderOf = (nodeName: string): string => `/run/naru-${nodeName}`;
+
+/** The host resources of a node that has joined from this host. */
+export const resourcesOf = (name: string): Pick<HostNode, 'name' | 'bridge' | 'runFolder' | 'cgroup'> => ({
+  name,
+  bridge: POD_BRIDGE,
+  runFolder: runFolderOf(name),
+  cgroup: `/naru-${name}`,
 });
 
 /**
  * The node of a joined control-plane machine, or of `naru up --container-runtime-endpoint`. The latter has an address of its own, so
  * it survives a change of the host's network.
  */
-export function describeHostNode(options: {
-  readonly dataDir: string;
-  readonly portBase: number;
-  readonly hostRuntime?: HostRuntime | undefined;
-  readonly registries?: RegistryOptions | undefined;
-  readonly machine?: JoinedMachineOptions | undefined;
-}): LocalHostNode {
+export function describeHostNode(options: ClusterOptions): LocalHostNode {
   const { dataDir, portBase, hostRuntime, registries, machine } = options;
   const { hostInterface, hostAddress, ingressAddress, runFolder, cgroup, ...ranges } = containerNetwork({
     portBase,
@@ -54,12 +56,14 @@ export function describeHostNode(options: {
   if (machine !== undefined)
     return {
       options: { dataDir, nodeIp: machine.address, network, hostRuntime, registries },
-      bridge: POD_BRIDGE,
       containerdDir: join(dataDir, 'containerd-1'),
+      // A machine that has replaced the first one may have its address.
+      gateway: machine.nodeGateway === machine.address ? undefined : machine.nodeGateway,
       ...resourcesOf(machine.name),
     };
   return {
     options: { dataDir, nodeIp: hostAddress, network, hostRuntime },
+    name: nodeName(1),
     bridge: POD_BRIDGE,
     containerdDir: join(dataDir, 'containerd'),
     runFolder,

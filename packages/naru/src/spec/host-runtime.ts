@@ -42,15 +42,6 @@ export function loadCommandOf({ name }: HostRuntime, file: string): string | und
   return Object.hasOwn(loadCommands, name) ? `${loadCommands[name]} ${file}` : undefined;
 }
 
-/** The lines of the start banner. */
-export function hostRuntimeNotice(runtime: HostRuntime, runFolder: string): readonly string[] {
-  const command = runtime.name === 'containerd' ? undefined : loadCommandOf(runtime, builtInImagesOf(runFolder));
-  return [
-    `Runtime: the host's ${runtime.name}, at ${runtime.socket}.`,
-    ...(command === undefined ? [] : [`The examples need the image naru.dev/hello. To load it: ${command}`]),
-  ];
-}
-
 /** The pod sandbox image. It is built locally, so that nodes need no registry. */
 export const pauseImageName = 'naru.dev/pause:1';
 

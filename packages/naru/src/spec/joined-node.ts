@@ -1,19 +1,12 @@
 /** Derives the processes of a joined node from its join options. Pure. */
 import { join } from 'node:path';
+import type { MachineSpec, Nodes } from './cluster-spec.ts';
 import { files } from './data-dir-layout.ts';
-import { POD_BRIDGE, resourcesOf, type ClusterNetwork, type HostNode } from './host-node.ts';
+import { resourcesOf, type ClusterNetwork } from './host-node.ts';
 import type { HostRuntime } from './host-runtime.ts';
+import { hostNodeSettings, nodeProcesses } from './node-processes.ts';
 import type { RegistryOptions } from './options.ts';
-import {
-  configure,
-  hostNodeFlags,
-  KUBE_PROXY_HEALTH_PORT,
-  KUBELET_HEALTH_PORT,
-  KUBELET_PORT,
-  toArgs,
-  withApiServers,
-  type ProcessSpec,
-} from './topology.ts';
+import { configure, withApiServers } from './process-spec.ts';
 
 export interface JoinOptions {
   /** An absolute path. Holds the node's credentials, logs, images and pods. */
@@ -34,9 +27,9 @@ export interface JoinOptions {
   readonly network: ClusterNetwork;
 }
 
-export interface JoinedNode extends HostNode {
+export interface JoinedNode extends MachineSpec {
   readonly options: JoinOptions;
-  readonly processes: readonly ProcessSpec[];
+  readonly nodes: Extract<Nodes, { kind: 'host' }>;
 }
 
 export const identityFiles = {
@@ -46,69 +39,30 @@ export const identityFiles = {
   authority: join(files.pki, 'ca.crt'),
 } as const;
 
-export const runFolderOf = (nodeName: string): string => resourcesOf(nodeName).runFolder;
-
 export function describeJoinedNode(options: JoinOptions): JoinedNode {
-  const { dataDir, nodeName, nodeIp, labels, hostRuntime } = options;
-  const place = {
-    bridge: POD_BRIDGE,
-    containerdDir: join(dataDir, 'containerd'),
-    ...resourcesOf(nodeName),
-  };
-  const ofContainers = hostNodeFlags({ ...place, options });
+  const { dataDir, nodeName, nodeIp, labels, extraConfig = [] } = options;
+  const node = { options, ...resourcesOf(nodeName), containerdDir: join(dataDir, 'containerd') };
+  const settings = hostNodeSettings(node);
   const kubelet = {
-    kubeconfig: join(dataDir, identityFiles.kubelet),
     'bootstrap-kubeconfig': join(dataDir, identityFiles.bootstrap),
     'rotate-certificates': 'true',
     'rotate-server-certificates': 'true',
     'client-ca-file': join(dataDir, identityFiles.authority),
-    'hostname-override': nodeName,
-    'node-ip': nodeIp,
-    ...(labels.length === 0 ? {} : { 'node-labels': labels.join(',') }),
     'root-dir': join(dataDir, 'node'),
-    ...ofContainers.kubelet,
-    port: String(KUBELET_PORT),
-    'authentication-token-webhook': 'true',
-    'authorization-mode': 'Webhook',
-    'healthz-bind-address': `127.0.0.1:${KUBELET_HEALTH_PORT}`,
+    ...settings.kubelet,
   };
-  const kubeProxy = {
-    kubeconfig: join(dataDir, identityFiles.kubeProxy),
-    'hostname-override': nodeName,
-    'node-ip': nodeIp,
-    'healthz-bind-address': `127.0.0.1:${KUBE_PROXY_HEALTH_PORT}`,
-    ...ofContainers.kubeProxy,
-  };
-  const processes: readonly ProcessSpec[] = [
-    {
-      name: 'containerd',
-      role: 'containerd',
-      node: nodeName,
-      package: 'containerd',
-      args: ['--config', join(place.containerdDir, 'config.toml')],
-      healthUrl: `unix:${join(place.runFolder, 'containerd.sock')}`,
-    },
-    {
-      name: 'kubelet',
-      role: 'kubelet',
-      node: nodeName,
-      package: 'kubelet',
-      args: toArgs(kubelet),
-      healthUrl: `http://127.0.0.1:${KUBELET_HEALTH_PORT}/healthz`,
-    },
-    {
-      name: 'kube-proxy',
-      role: 'kube-proxy',
-      node: nodeName,
-      package: 'kube-proxy',
-      args: toArgs(kubeProxy),
-      healthUrl: `http://127.0.0.1:${KUBE_PROXY_HEALTH_PORT}/livez`,
-    },
-  ];
-  const needed = processes.filter(({ role }) => role !== 'containerd' || hostRuntime === undefined);
+  const processes = nodeProcesses({
+    ...settings,
+    kubelet,
+    node: nodeName,
+    suffix: '',
+    dataDir,
+    address: nodeIp,
+    labels,
+  });
   return {
     options,
-    ...place,
-    processes: needed.map((spec) => configure(withApiServers(spec, dataDir), options.extraConfig ?? [])),
+    nodes: { kind: 'host', node },
+    processes: processes.map((spec) => configure(withApiServers(spec, dataDir), extraConfig)),
   };
 }

@@ -12,8 +12,9 @@ import {
   type Cidr,
 } from '@naru/api';
 import { invalidArgument, UsageError } from '@naru/component';
+import { specOf } from './cluster-spec.ts';
 import type { ClusterOptions } from './options.ts';
-import { ANY_ADDRESS } from './placement.ts';
+import { ANY_ADDRESS } from './ports.ts';
 
 const FLAG = 'load-balancer-pool';
 export const POOL_NEEDS_CONTAINER_NODES = `--${FLAG} requires --runtime containerd or --container-runtime-endpoint, as root`;
@@ -27,9 +28,10 @@ export function withCheckedPool(
   options: ClusterOptions,
   networksOf: (address: string) => readonly Cidr[],
 ): ClusterOptions {
-  const { loadBalancerPool = '', runtime, rootless, launcher, machine, machines, listen = machine?.address } = options;
+  const { place, nodes } = specOf(options);
+  const { loadBalancerPool = '', machine, machines, listen = machine?.address } = options;
   if (loadBalancerPool === '') return { ...options, loadBalancerPool: undefined };
-  if ((runtime !== 'containerd' && runtime !== 'remote') || rootless !== undefined || launcher !== undefined)
+  if (place.kind !== 'local' || !['containerd', 'host'].includes(nodes.kind))
     throw new UsageError(POOL_NEEDS_CONTAINER_NODES);
   if (listen === undefined || listen === ANY_ADDRESS)
     throw new UsageError(`--${FLAG} requires --listen with this host's address on the pool's network`);

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { settingName } from './extra-config.ts';
 import type { JoinOptions } from './joined-node.ts';
-import type { ClusterOptions } from './options.ts';
+import { optionTable, type ClusterOptions } from './options.ts';
 
 type Options = Partial<ClusterOptions & JoinOptions>;
 type Value = string | number | boolean | readonly string[] | undefined;
@@ -15,28 +15,25 @@ const digest = (text: string): string => `sha256:${createHash('sha256').update(t
 function byFlag(options: Options): ReadonlyMap<string, string> {
   const { etcd, registries = {}, backups, hostRuntime, extraConfig = [] } = options;
   const values: Readonly<Record<string, Value>> = {
-    nodes: options.nodes,
-    compact: options.compact,
-    apiservers: options.apiservers,
+    ...Object.fromEntries(
+      optionTable.map(({ flag, option, type }) => [
+        flag,
+        type === 'duration' ? seconds(options[option] as number) : options[option],
+      ]),
+    ),
     'etcd-servers': etcd?.servers,
     'etcd-cafile': etcd?.ca,
     'etcd-certfile': etcd?.cert,
     'etcd-keyfile': etcd?.key,
     'container-runtime-endpoint': hostRuntime?.socket,
     'cni-conf-dir': hostRuntime?.cniConfDir,
-    listen: options.listen,
-    'load-balancer-pool': options.loadBalancerPool,
-    egress: options.egress,
     'registry-mirror': registries.mirrors?.map(({ registry, url }) => `${registry}=${url}`),
     'insecure-registry': registries.insecure,
     'registry-ca': registries.cas?.map(({ registry, pem }) => `${registry}=${digest(pem)}`),
     'containerd-config': registries.containerdConfig && digest(registries.containerdConfig),
-    'node-capacity': options.nodeCapacity,
-    'legacy-tokens': options.legacyTokens,
     'backup-interval': seconds(backups?.intervalMs),
     'backup-retention': backups?.retention,
     'backup-dir': backups?.dir,
-    'certificate-validity-period': seconds(options.certificateValidityMs),
     'node-name': options.nodeName,
     'node-ip': options.nodeIp,
     'node-labels': options.labels,

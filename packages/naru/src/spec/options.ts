@@ -1,4 +1,6 @@
-/** The options of a cluster, as cluster.json has them. Pure. The published declarations include this file. */
+/** The options of a cluster, as cluster.json has them, and their flags. Pure. The published declarations include this file. */
+import type { FlagDefinition } from '@naru/component';
+import { isIPv4 } from 'node:net';
 import { join } from 'node:path';
 import type { LauncherSettings } from '../base/launcher-settings.ts';
 import type { HostRuntime } from './host-runtime.ts';
@@ -121,10 +123,101 @@ export function backupSettings({
   return { intervalMs, retention, dir };
 }
 
-/** Names the option that rules out a compact cluster, if there is one. */
-export function compactConflict({ kv, apiservers, etcd, machine, machines }: ClusterOptions): string | undefined {
-  if (etcd !== undefined) return 'an external etcd (--etcd-servers)';
-  if (machine !== undefined || machines !== undefined) return 'a control plane that is open to other machines';
-  if (kv !== 1) return `${kv} store members (--kv, which is fixed when the cluster is created)`;
-  return apiservers === 1 ? undefined : `${apiservers} API servers (--apiservers)`;
+interface OptionFlag {
+  /** A list is saved with commas. */
+  readonly option: keyof ChosenOptions;
+  /** The option cannot be changed after the cluster is created. */
+  readonly isFixed?: true;
+  /** A machine that joins the control plane copies the option. */
+  readonly isShared?: true;
+  /** @returns what is wrong with a text, or with an element of a list */
+  readonly check?: (value: string) => string | undefined;
 }
+
+/** The flags of `naru up` that set one option each. Parsing, saving and the report of changes derive from this table. */
+export const optionFlags = {
+  nodes: { option: 'nodes', type: 'integer', min: 0, max: 500, description: 'Number of nodes. (default 2)' },
+  compact: {
+    option: 'compact',
+    type: 'boolean',
+    description:
+      'Run one store member, one API server and the other components in one process, to save memory and CPU.',
+  },
+  kv: {
+    option: 'kv',
+    isFixed: true,
+    type: 'integer',
+    min: 1,
+    max: 9,
+    description: 'Number of store members, 1 to 9. (default 3)',
+  },
+  apiservers: {
+    option: 'apiservers',
+    type: 'integer',
+    min: 1,
+    max: 16,
+    description: 'Number of API servers. They share one port. (default 2)',
+  },
+  'port-base': {
+    option: 'portBase',
+    isFixed: true,
+    isShared: true,
+    type: 'integer',
+    min: 1024,
+    max: 65_000,
+    description: "First port of the cluster's port range. The API server listens on this port + 3. (default 6440)",
+  },
+  runtime: {
+    option: 'runtime',
+    isFixed: true,
+    type: 'string',
+    values: [...containerRuntimes, 'docker'],
+    description:
+      'Pod runtime: process (host processes), hollow (simulated pods), containerd, docker (the cluster in one container), or remote, which --container-runtime-endpoint implies. (default process)',
+  },
+  listen: {
+    option: 'listen',
+    check: (value) => (isIPv4(value) ? undefined : 'must be an IPv4 address'),
+    type: 'string',
+    description:
+      'IPv4 address on which to serve the API, the ingress and NodePorts in addition to localhost; 0.0.0.0 for all interfaces.',
+  },
+  'load-balancer-pool': {
+    option: 'loadBalancerPool',
+    isShared: true,
+    type: 'list',
+    description:
+      'Unused addresses on the network of --listen for LoadBalancer Services, as CIDRs or FIRST-LAST. One node announces each address.',
+  },
+  egress: {
+    option: 'egress',
+    type: 'boolean',
+    description:
+      'Allow container nodes and their pods to reach external networks through NAT. Required to pull images. (default true with --runtime docker)',
+  },
+  'node-capacity': {
+    option: 'nodeCapacity',
+    type: 'list',
+    description: 'Capacity that each node reports, for example cpu=4,memory=8Gi,pods=110.',
+  },
+  'legacy-tokens': {
+    option: 'legacyTokens',
+    isShared: true,
+    type: 'boolean',
+    description: 'Create a token Secret for each ServiceAccount, as Kubernetes did before 1.24.',
+  },
+  'certificate-validity-period': {
+    option: 'certificateValidityMs',
+    isShared: true,
+    type: 'duration',
+    min: 30_000,
+    description: 'Validity period of all certificates except the CAs. (default 8760h)',
+  },
+} as const satisfies Record<string, FlagDefinition & OptionFlag>;
+
+export const optionTable: readonly (OptionFlag & { readonly flag: string; readonly type: string })[] = Object.entries(
+  optionFlags,
+).map(([flag, definition]) => ({ flag, ...definition }));
+
+/** The options that a command line gives. An empty text removes an option. */
+export type ChosenOptions = { readonly [K in keyof Omit<ClusterOptions, 'dataDir'>]?: ClusterOptions[K] | undefined };

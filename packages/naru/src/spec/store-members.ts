@@ -1,6 +1,8 @@
 /** The names and URLs of the built-in store's members. Pure. */
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import type { ListedMember, Machine } from './machines.ts';
+import type { ClusterOptions } from './options.ts';
+import { portOffsets } from './ports.ts';
 
 export interface StoreMember {
   readonly name: string;
@@ -41,4 +43,10 @@ export function exposedMembers({ address, members }: Machine): readonly StoreMem
       listenPeerUrl: `${local.peerUrl},${exposed.peerUrl}`,
     };
   });
+}
+
+/** The store members with which a cluster starts. */
+export function initialMembers({ etcd, kv, portBase }: ClusterOptions): readonly ListedMember[] {
+  const member = (i: number): ListedMember => ({ name: `kv-${i + 1}`, port: portBase + portOffsets.kv + 2 * i });
+  return Array.from({ length: etcd === undefined ? kv : 0 }, (_, i) => member(i));
 }

@@ -7,16 +7,14 @@ import { chmod, mkdir, open, readdir, realpath, rm, rmdir, stat } from 'node:fs/
 import { join } from 'node:path';
 import { UsageError, writeDurably } from '@naru/component';
 import { isMountPoint, mountsAt, removeTree, unmountBelow } from '@naru/node';
-import { entryOf, files, layouts, type DataDirKind, type Layout } from '../spec/data-dir-layout.ts';
-import { flagValue, type ProcessSpec } from '../spec/topology.ts';
+import { entryOf, files, layouts, optionsFiles, type DataDirKind, type Layout } from '../spec/data-dir-layout.ts';
+import { flagValue, type ProcessSpec } from '../spec/process-spec.ts';
 import { ownershipFileSchema } from './options-file-schema.ts';
 import { readOptionsFile } from './options-file.ts';
-import { lastGoodJoinOptions, lastGoodOptions } from './saved-options.ts';
+import { kindOf, lastGoodJoinOptions, lastGoodOptions } from './saved-options.ts';
 
 /** Written before any other file and deleted after all others. Earlier releases did not write it. */
 const OWNERSHIP_FILE = 'ownership.json';
-const optionsFiles = { cluster: files.cluster, 'joined-node': files.joinedNode } as const;
-
 interface Ownership {
   readonly kind: DataDirKind;
   /** Relative paths that match naru's layout but existed before its first start. */
@@ -166,4 +164,22 @@ async function isBuiltInImages(path: string): Promise<boolean> {
   await using file = await open(path).catch(() => undefined);
   const start = (await file?.read({ buffer: Buffer.alloc(4096) }))?.buffer.toString('latin1') ?? '';
   return start.startsWith('oci-layout') && start.includes('"io.containerd.image.name":"naru.dev/pause:1"');
+}
+
+/** @throws UsageError if the directory, or the cluster in it, belongs to another user */
+export async function refuseOtherUser(dataDir: string): Promise<void> {
+  const kind = kindOf(dataDir);
+  // Other users usually cannot see the files in a data directory.
+  const path =
+    kind === undefined
+      ? await readdir(dataDir).then(
+          () => undefined,
+          () => dataDir,
+        )
+      : join(dataDir, optionsFiles[kind]);
+  const { uid } = (path === undefined ? undefined : await stat(path).catch(() => undefined)) ?? {};
+  if (uid === undefined || uid === process.geteuid?.()) return;
+  throw new UsageError(
+    `${dataDir} belongs to ${uid === 0 ? 'root: use sudo' : `user ${uid}: run this command as that user`}`,
+  );
 }

@@ -2,15 +2,15 @@ import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { UsageError } from '@naru/component';
-import { files } from '../spec/data-dir-layout.ts';
+import type { MachineSpec } from '../spec/cluster-spec.ts';
+import { files, optionsFiles, type DataDirKind } from '../spec/data-dir-layout.ts';
 import { mergeExtraConfig } from '../spec/extra-config.ts';
-import type { JoinOptions } from '../spec/joined-node.ts';
+import { describeJoinedNode, type JoinOptions } from '../spec/joined-node.ts';
 import type { MachineList } from '../spec/machines.ts';
-import { defaultOptions, type ClusterOptions } from '../spec/options.ts';
+import { defaultOptions, optionTable, type ChosenOptions, type ClusterOptions } from '../spec/options.ts';
+import { describeCluster, type Topology } from '../spec/topology.ts';
 import { clusterFileSchema, machinesFileSchema, nodeFileSchema } from './options-file-schema.ts';
 import { lastGoodOf, readLastGood, readOptionsFile, writeOptionsFile } from './options-file.ts';
-
-type Chosen = { readonly [K in keyof Omit<ClusterOptions, 'dataDir'>]?: ClusterOptions[K] | undefined };
 
 const REMEDY = 'delete it and run `naru up` with the flags that the cluster was created with';
 
@@ -19,22 +19,20 @@ const REMEDY = 'delete it and run `naru up` with the flags that the cluster was 
  * @throws UsageError if cluster.json is invalid, the directory holds a joined node, or a flag changes an option that is fixed
  * when the cluster is created
  */
-export async function resolveOptions(dataDir: string, chosen: Chosen): Promise<ClusterOptions> {
+export async function resolveOptions(dataDir: string, chosen: ChosenOptions): Promise<ClusterOptions> {
   if (existsSync(join(dataDir, files.joinedNode)))
     throw new UsageError(
       `--data-dir: ${dataDir} belongs to a node that joined a cluster on another host; run this command on the control-plane host`,
     );
-  const made = await readOptionsFile(join(dataDir, files.cluster), clusterFileSchema, REMEDY);
+  const made: ChosenOptions | undefined = await readOptionsFile(
+    join(dataDir, files.cluster),
+    clusterFileSchema,
+    REMEDY,
+  );
   const options = merge(dataDir, chosen, made);
-  for (const [flag, key] of [
-    ['port-base', 'portBase'] as const,
-    ['kv', 'kv'] as const,
-    ['runtime', 'runtime'] as const,
-  ]) {
-    if (made !== undefined && made[key] !== options[key])
-      throw new UsageError(
-        `--${flag} cannot be changed: the cluster in ${dataDir} was created with --${flag} ${made[key]}; choose another --data-dir, or delete the cluster with \`naru reset\``,
-      );
+  for (const { flag, option, isFixed } of optionTable) {
+    if (isFixed && made !== undefined && made[option] !== options[option])
+      throw fixedOptionError(dataDir, flag, made[option] as string);
   }
   return { ...options, machines: await readMachineList(dataDir) };
 }
@@ -48,36 +46,50 @@ export async function lastGoodOptions(dataDir: string): Promise<ClusterOptions |
   return made === undefined ? undefined : { ...merge(dataDir, {}, made), machines: await lastGoodMachineList(dataDir) };
 }
 
-function merge(dataDir: string, chosen: Chosen, made: Chosen | undefined): ClusterOptions {
-  const registries = { ...made?.registries, ...chosen.registries };
-  const backups = { ...made?.backups, ...chosen.backups };
-  const replicas = chosen.compact === true ? 1 : undefined;
-  // An empty value removes an option.
-  const listen = (chosen.listen ?? made?.listen) || undefined;
-  return {
-    // Keeps the options of later releases.
+export const fixedOptionError = (dataDir: string, flag: string, value: string | number): UsageError =>
+  new UsageError(
+    `--${flag} cannot be changed: the cluster in ${dataDir} was created with --${flag} ${value}; choose another --data-dir, or delete the cluster with \`naru reset\``,
+  );
+
+/** Keeps the options of later releases too. */
+function merge(dataDir: string, chosen: ChosenOptions, made: ChosenOptions = {}): ClusterOptions {
+  const combine = <T extends object>(saved?: T, given?: T): T | undefined =>
+    Object.keys({ ...saved, ...given }).length === 0 ? undefined : ({ ...saved, ...given } as T);
+  const given = Object.entries(chosen).filter(([, value]) => value !== undefined);
+  const options = {
+    // Unchanged options keep their order, so that the file needs no write, which could fail on a full disk.
+    ...Object.fromEntries(['dataDir', ...Object.keys(made)].map((name) => [name, undefined])),
+    ...defaultOptions,
+    ...(chosen.runtime === 'remote' ? { nodes: 1 } : {}),
     ...made,
+    ...(chosen.compact === true ? { kv: made.kv ?? 1, apiservers: 1 } : {}),
+    ...Object.fromEntries(given.map(([name, value]) => [name, value === '' ? undefined : value])),
     dataDir,
-    portBase: chosen.portBase ?? made?.portBase ?? defaultOptions.portBase,
-    kv: chosen.kv ?? made?.kv ?? replicas ?? defaultOptions.kv,
-    etcd: chosen.etcd ?? made?.etcd,
-    apiservers: chosen.apiservers ?? replicas ?? made?.apiservers ?? defaultOptions.apiservers,
-    compact: chosen.compact ?? made?.compact,
-    nodes: chosen.nodes ?? made?.nodes ?? (chosen.runtime === 'remote' ? 1 : defaultOptions.nodes),
-    runtime: chosen.runtime ?? made?.runtime ?? defaultOptions.runtime,
-    listen,
-    joinable: listen === undefined ? undefined : (chosen.joinable ?? made?.joinable),
-    loadBalancerPool: chosen.loadBalancerPool ?? made?.loadBalancerPool,
-    egress: chosen.egress ?? made?.egress,
-    registries: Object.keys(registries).length === 0 ? undefined : registries,
-    backups: Object.keys(backups).length === 0 ? undefined : backups,
-    nodeCapacity: (chosen.nodeCapacity ?? made?.nodeCapacity) || undefined,
-    legacyTokens: chosen.legacyTokens ?? made?.legacyTokens,
-    certificateValidityMs: chosen.certificateValidityMs ?? made?.certificateValidityMs,
-    extraConfig: mergeExtraConfig(made?.extraConfig, chosen.extraConfig),
+    registries: combine(made.registries, chosen.registries),
+    backups: combine(made.backups, chosen.backups),
+    extraConfig: mergeExtraConfig(made.extraConfig, chosen.extraConfig),
     launcher: chosen.launcher,
-  };
+  } as ClusterOptions;
+  return options.listen ? options : { ...options, listen: undefined, joinable: undefined };
 }
+
+/** The topology of the cluster that `naru up` has saved. @throws UsageError if its options cannot be resolved */
+export const savedCluster = async (dataDir: string): Promise<Topology> =>
+  describeCluster(await resolveOptions(dataDir, {}));
+
+/** What runs from a data directory, even if its options are damaged; undefined if it has none. */
+export async function lastGoodMachine(dataDir: string): Promise<MachineSpec | undefined> {
+  const joined = await lastGoodJoinOptions(dataDir);
+  if (joined !== undefined) return describeJoinedNode(joined);
+  const options = await lastGoodOptions(dataDir);
+  if (options !== undefined) return describeCluster(options);
+  // Only the process table identifies the processes then.
+  return kindOf(dataDir) && { options: { dataDir }, nodes: { kind: 'process' }, processes: [] };
+}
+
+/** What a data directory holds, judging by the name of its options file. */
+export const kindOf = (dataDir: string): DataDirKind | undefined =>
+  (['joined-node', 'cluster'] as const).find((kind) => existsSync(join(dataDir, optionsFiles[kind])));
 
 export async function saveOptions({ machines: _savedApart, ...options }: ClusterOptions): Promise<void> {
   await writeOptionsFile(join(options.dataDir, files.cluster), options);
@@ -92,10 +104,7 @@ export async function readJoinOptions(dataDir: string): Promise<JoinOptions | un
   return options === undefined ? undefined : { ...options, dataDir };
 }
 
-/**
- * Reads the options for `down` and `reset`, falling back to the last good copy if node.json is damaged. Undefined if neither is
- * usable.
- */
+/** Like `readJoinOptions`, but falls back to the last good copy. */
 export async function lastGoodJoinOptions(dataDir: string): Promise<JoinOptions | undefined> {
   const options = await readLastGood(join(dataDir, files.joinedNode), nodeFileSchema);
   return options === undefined ? undefined : { ...options, dataDir };

@@ -5,7 +5,8 @@ import { prefixRangeEnd } from '@naru/etcd';
 import { checkEndpoint, EtcdClient, type EndpointProblem } from '@naru/etcd-client';
 import { RefusedError } from '../base/errors.ts';
 import type { EtcdOptions } from '../spec/options.ts';
-import { flagValue, type Topology } from '../spec/topology.ts';
+import { flagValue } from '../spec/process-spec.ts';
+import type { Topology } from '../spec/topology.ts';
 
 /** Endpoint problems that can resolve without a configuration change. */
 const transient: readonly EndpointProblem['cause'][] = ['unreachable', 'unavailable', 'learner'];

@@ -3,7 +3,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { open, rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { flagValue, overrideFlags, toArgs, type ProcessSpec } from '../spec/topology.ts';
+import { flagValue, overrideFlags, toArgs, type ProcessSpec } from '../spec/process-spec.ts';
 import type { Replacement, StoreRecord } from './store-record.ts';
 
 const POLL_MS = 200;

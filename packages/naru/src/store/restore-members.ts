@@ -7,7 +7,8 @@ import { removeTree } from '@naru/node';
 import { RefusedError } from '../base/errors.ts';
 import type { CommandContext } from '../base/terminal.ts';
 import type { Placement } from '../spec/placement.ts';
-import { flagValue, type ProcessSpec, type Topology } from '../spec/topology.ts';
+import { flagValue, type ProcessSpec } from '../spec/process-spec.ts';
+import type { Topology } from '../spec/topology.ts';
 import { bumpFlags, runOffline } from './offline-command.ts';
 import { recordRestored } from './store-record.ts';
 

@@ -12,6 +12,7 @@ import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { writeDurably } from '@naru/component';
 import type { Placement } from '../spec/placement.ts';
+import type { Topology } from '../spec/topology.ts';
 
 export interface Replacement {
   /** The request time, formatted for use in file names. It identifies the replacement. */
@@ -115,7 +116,7 @@ export class StoreRecord {
 }
 
 /** Updates the record after a restore: every member has data, and unfinished replacements are obsolete. */
-export async function recordRestored(placement: Placement): Promise<void> {
+export async function recordRestored(placement: Pick<Topology, 'recordDir' | 'members'>): Promise<void> {
   const record = new StoreRecord(placement);
   await record.setState('existing');
   for (const { name } of placement.members) {

@@ -1,10 +1,10 @@
 /** Backs up a running or stopped store. */
-import { createReadStream } from 'node:fs';
-import { mkdtemp, open, rename, rm, writeFile } from 'node:fs/promises';
+import { createReadStream, existsSync } from 'node:fs';
+import { mkdtemp, open, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join, relative, resolve } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import { syncDirectory } from '@naru/component';
+import { syncDirectory, UsageError } from '@naru/component';
 import { removeTree } from '@naru/node';
 import { Agent } from 'undici';
 import { NotRunningError, RefusedError } from '../base/errors.ts';
@@ -142,4 +142,13 @@ export async function takeBackup(options: SnapshotOptions, context: CommandConte
     await dispatcher.destroy();
     stop.abort();
   }
+}
+
+export async function printSize(file: string, { print }: CommandContext): Promise<void> {
+  print(`${file}: ${((await stat(file)).size / 2 ** 20).toFixed(1)} MiB`);
+}
+
+/** @throws UsageError */
+export function requireBackupFile(file: string): void {
+  if (!existsSync(file)) throw new UsageError(`backup file ${file} does not exist`);
 }

@@ -5,11 +5,13 @@ import { isAbsolute } from 'node:path';
 import { promisify } from 'node:util';
 import { silentLogger, UsageError } from '@naru/component';
 import { RefusedError } from '../base/errors.ts';
-import { componentEnvironment, type ComponentCommand } from '../process/component-command.ts';
+import type { CommandContext } from '../base/terminal.ts';
+import { componentCommand, componentEnvironment } from '../process/component-command.ts';
 import { ManagedProcess } from '../process/managed-process.ts';
 import { STOP_GRACE_MS } from '../process/process-handle.ts';
 import { settingName } from '../spec/extra-config.ts';
-import { describeCluster, parseExtraConfig, type ProcessSpec, type Topology } from '../spec/topology.ts';
+import { parseExtraConfig, type ProcessSpec } from '../spec/process-spec.ts';
+import { describeCluster, type Topology } from '../spec/topology.ts';
 import { lastErrorIn, logFileOf, prepareLogs } from '../state/log-files.ts';
 import { hasLog } from '../store/member-launch.ts';
 
@@ -18,18 +20,13 @@ const NAMED_KEYS_MAX = 3;
 /** The settings that decide which stored objects the API server finds and can decrypt. */
 const STORAGE_SETTING = /^apiserver\.(?:encryption-provider-config|etcd-prefix|etcd-servers)=/u;
 
-interface Runner {
-  readonly dataDir: string;
-  readonly command: ComponentCommand;
-  readonly env: NodeJS.ProcessEnv;
-}
+type Runner = Pick<CommandContext, 'dataDir' | 'env' | 'print'>;
 
 /** Runs a component to its end. @returns its output @throws UsageError if it rejects its arguments, or RefusedError */
-async function run({ dataDir, command, env }: Runner, component: string, args: readonly string[]): Promise<string> {
-  const [program, ...first] = command(component);
+async function run({ dataDir, env }: Runner, [program = '', ...args]: readonly string[]): Promise<string> {
   const options = { cwd: dataDir, env: componentEnvironment(env), maxBuffer: Infinity };
   try {
-    return (await promisify(execFile)(program, [...first, ...args], options)).stdout;
+    return (await promisify(execFile)(program, args, options)).stdout;
   } catch (cause) {
     const {
       code,
@@ -51,6 +48,8 @@ export async function checkComponentFlags(
   settings: readonly string[],
   runner: Runner,
 ): Promise<void> {
+  if (settings.length === 0) return;
+  const command = await componentCommand(runner.print);
   const byRole = Map.groupBy(settings, (each) => parseExtraConfig(each)?.role);
   const check = async ({ role, package: component, args }: ProcessSpec): Promise<void> => {
     const chosen = new Set(byRole.get(role)?.map((each) => `--${each.slice(role.length + 1)}`));
@@ -59,15 +58,16 @@ export async function checkComponentFlags(
       !chosen.has(arg) && isAbsolute(value) && !existsSync(value);
     const checked =
       role === 'apiserver' ? [...args.filter((each) => !isPending(each)), '--check-config'] : [...args, '--help'];
-    await run(runner, component, checked);
+    await run(runner, [...command(component), ...checked]);
   };
   const specs = [...byRole.keys()].flatMap((role) => processes.findLast((each) => each.role === role) ?? []);
   await Promise.all(specs.map(check));
 }
 
 /** Starts the local store members that have data, until the result is disposed. */
-async function startMembers({ processes }: Topology, { dataDir, command, env }: Runner): Promise<AsyncDisposable> {
+async function startMembers({ processes }: Topology, { dataDir, env, print }: Runner): Promise<AsyncDisposable> {
   await prepareLogs(dataDir, []);
+  const command = await componentCommand(print);
   const members = new AsyncDisposableStack();
   for (const spec of processes.filter((each) => each.role === 'kv' && hasLog(each))) {
     const member = new ManagedProcess({
@@ -102,10 +102,11 @@ export async function refuseUnreadableData(
   );
   if (changed.size === 0 || (etcd === undefined && !processes.some((each) => each.role === 'kv' && hasLog(each))))
     return;
+  const apiserver = (await componentCommand(runner.print))('apiserver');
   const readable = async (extraConfig: readonly string[] | undefined): Promise<ReadonlySet<string>> => {
     const spec = describeCluster({ ...options, extraConfig }).processes.find(({ role }) => role === 'apiserver');
-    const args = [...(spec?.args ?? []), '--list-readable-keys', '--log-level=fatal'];
-    return new Set((await run(runner, 'apiserver', args)).split('\n'));
+    const args = [...apiserver, ...(spec?.args ?? []), '--list-readable-keys', '--log-level=fatal'];
+    return new Set((await run(runner, args)).split('\n'));
   };
   await using _members = await startMembers(topology, runner);
   const what = `--extra-config: the change of ${[...changed].join(' and ')}`;

@@ -2,7 +2,7 @@ import { connect, type NetConnectOpts } from 'node:net';
 import { wellKnownTaints, type Node as NodeObject, type Stored } from '@naru/api';
 import { messageOf, RenewedConnections } from '@naru/component';
 import { Agent, request } from 'undici';
-import type { ProcessSpec } from '../spec/topology.ts';
+import type { ProcessSpec } from '../spec/process-spec.ts';
 import { storeMembersOf, watchCredentials, type ClusterEndpoints } from '../store/cluster-access.ts';
 import { StoreAdmin } from '../store/store-admin.ts';
 import type { StoreStatus } from '../store/store-status.ts';

@@ -13,7 +13,7 @@ import { carriesTraffic, overlapProcess, replaceProcess } from '../process/repla
 import { sharedPortArgs } from '../process/shared-port.ts';
 import { files } from '../spec/data-dir-layout.ts';
 import { settingName } from '../spec/extra-config.ts';
-import type { ProcessSpec } from '../spec/topology.ts';
+import type { ProcessSpec } from '../spec/process-spec.ts';
 import { releaseReserve, reserveSpace } from '../state/disk-space.ts';
 import { boundLog, logFileOf, prepareLogs, SUPERVISOR_LOG } from '../state/log-files.ts';
 import { leaderOf, quorumOf, type StoreStatus } from '../store/store-status.ts';
@@ -111,6 +111,7 @@ export class Supervisor implements AsyncDisposable {
   #probe: Probe | undefined;
   readonly #notices: string[] = [];
   #readyNodes: readonly string[] = [];
+  #diagnosis: readonly string[] = [];
   #readySeconds: number | undefined;
   #tableWrite: Promise<void> = Promise.resolve();
   /** Whether a write of the process table is queued but has not read the processes' state yet. */
@@ -238,9 +239,12 @@ export class Supervisor implements AsyncDisposable {
   async diagnose(): Promise<readonly string[]> {
     const all = [...this.#processes.values()];
     const isFailing = all.some(({ state }) => ['starting', 'exited', 'waiting'].includes(state));
-    if (this.#stop.signal.aborted || (!isFailing && this.#readySeconds !== undefined)) return [];
+    // A start that has failed stops the processes, possibly before the command that waits for it asks.
+    if (this.#stop.signal.aborted) return this.#readySeconds === undefined ? this.#diagnosis : [];
+    if (!isFailing && this.#readySeconds !== undefined) return [];
     const findings = await Promise.all(all.map(async (each) => await this.#examine(each, { isFailing })));
-    return explain(this.status().processes, findings.flat(), new Date());
+    if (this.#stop.signal.aborted) return this.#diagnosis;
+    return (this.#diagnosis = explain(this.status().processes, findings.flat(), new Date()));
   }
 
   /** With `isFailing`, some process is not running, which explains why the nodes are not Ready. */

@@ -1,15 +1,17 @@
 /** Runs a Compose service that consists of one component. */
 import { spawn } from 'node:child_process';
 import { randomInt } from 'node:crypto';
+import { once } from 'node:events';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
-import type { CommandContext } from '../../base/terminal.ts';
-import { componentCommand, componentEnvironment } from '../../process/component-command.ts';
+import { followStopLimits, type CommandContext } from '../../base/terminal.ts';
+import { componentCommand, componentEnvironment, type ComponentCommand } from '../../process/component-command.ts';
+import { NodeCleanup } from '../../process/node-cleanup.ts';
 import { KV_METRICS_PORT } from '../../spec/compose-cluster.ts';
-import { overrideFlags, type ProcessSpec, type Topology } from '../../spec/topology.ts';
+import { overrideFlags, type ProcessSpec } from '../../spec/process-spec.ts';
+import type { Topology } from '../../spec/topology.ts';
 import { prepareMember } from '../../store/member-launch.ts';
 import { refuseInterruptedRestore } from '../../store/restore-members.ts';
 import { StoreRecord } from '../../store/store-record.ts';
-import { runKubelet } from './kubelet-service.ts';
 import { declareHealthCheck, waitForFiles } from './service-files.ts';
 
 /** These roles connect to pods, so their containers also run a kube-proxy, as a control-plane node does. */
@@ -57,16 +59,21 @@ async function memberArgs(
 }
 
 /**
- * Waits for the files from the `pki` service, then execs the component. A kubelet runs as a child process instead. `context.argv`
- * holds additional flags.
+ * Waits for the files from the `pki` service, then execs the component. A kubelet runs as a child process instead. `flags`
+ * are added to its own.
  */
-export async function runComponent(topology: Topology, spec: ProcessSpec, context: CommandContext): Promise<number> {
+export async function runComponent(
+  topology: Topology,
+  spec: ProcessSpec,
+  flags: readonly string[],
+  context: CommandContext,
+): Promise<number> {
   const proxy = proxyBeside(topology, spec);
   const values = [...spec.args, ...(proxy?.args ?? [])].map((each) => each.slice(each.indexOf('=') + 1));
   const needed = values.filter((each) => each.startsWith(`${topology.pki}/`));
   const healthFlags = await prepareHealthCheck(topology, spec);
   if (!(await waitForFiles(needed, context))) return 0;
-  const given = [...spec.args, ...healthFlags, ...context.argv];
+  const given = [...spec.args, ...healthFlags, ...flags];
   const args = spec.role === 'kv' ? await memberArgs(topology, { ...spec, args: given }, context) : given;
   if (args === undefined) return 0;
   const command = await componentCommand(context.print);
@@ -79,4 +86,22 @@ export async function runComponent(topology: Topology, spec: ProcessSpec, contex
   const argv = [...command(spec.package), ...args];
   if (process.execve === undefined) throw new Error('Compose services require Linux');
   return process.execve(process.execPath, argv, env);
+}
+
+/** The pods of the process runtime die with the kubelet's container, so they are stopped gracefully first. @returns the exit status */
+async function runKubelet(spec: ProcessSpec, command: ComponentCommand, context: CommandContext): Promise<number> {
+  const { signal, print } = context;
+  const env = componentEnvironment(context.env);
+  const cleanup = new NodeCleanup({ command, env, print });
+  followStopLimits(context, (graceMs) => cleanup.shorten(graceMs));
+  if (signal.aborted) return 0;
+  const [program, ...first] = command(spec.package);
+  const kubelet = spawn(program, [...first, ...spec.args], { env, stdio: 'inherit' });
+  signal.addEventListener('abort', () => kubelet.kill('SIGTERM'), { once: true });
+  const [code] = (await once(kubelet, 'exit')) as [number | null];
+  // After a crash, skip the cleanup so that the engine restarts the container immediately.
+  if (!signal.aborted) return code ?? 1;
+  const errors = await cleanup.run(spec);
+  for (const error of errors) context.remark(error);
+  return errors.length === 0 ? 0 : 1;
 }

@@ -4,7 +4,9 @@ import { cachedLookup } from '@naru/component';
 import type { ControlPlane, ProcessAction, ProcessState, ProcessView } from '@naru/dashboard';
 import { actionsIn } from '../../daemon/dashboard/supervised-processes.ts';
 import { nodeNames } from '../../spec/compose-cluster.ts';
-import { KUBELET_PORT, type ProcessSpec, type Topology } from '../../spec/topology.ts';
+import { KUBELET_PORT } from '../../spec/ports.ts';
+import type { ProcessSpec } from '../../spec/process-spec.ts';
+import type { Topology } from '../../spec/topology.ts';
 import { acceptsConnections, type HealthProbe } from '../../supervisor/health.ts';
 
 /** Each service is checked at most this often. */

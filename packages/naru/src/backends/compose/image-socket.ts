@@ -9,14 +9,12 @@ import { basename, join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { messageOf } from '@naru/component/message-of';
 import { Client } from 'undici';
+import type { ImageTarget } from '../../host/node-host.ts';
 
 export const SOCKET_DIR = '/sockets';
 const SUFFIX = '.sock';
 
-/** Imports a tar archive. @returns the names of its images */
-export type ImportImages = (archive: Readable) => Promise<readonly string[]>;
-
-export async function serveImageSocket(dir: string, node: string, load: ImportImages): Promise<AsyncDisposable> {
+export async function serveImageSocket(dir: string, node: string, load: ImageTarget['load']): Promise<AsyncDisposable> {
   const path = join(dir, `${node}${SUFFIX}`);
   // Archives can be many gigabytes, so requests have no time limit.
   const server = createServer({ requestTimeout: 0 }, (request, response) => {

@@ -2,17 +2,16 @@
 import { createWriteStream } from 'node:fs';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import { parseFlags, UsageError } from '@naru/component';
 import { isArchive, readArchive, type Configuration } from '../../backups/backup-archive.ts';
 import { differingKeys, installKeys, otherClusterError, readKeys } from '../../backups/cluster-keys.ts';
 import { takeFullBackup } from '../../backups/full-backup.ts';
 import { RefusedError } from '../../base/errors.ts';
 import type { CommandContext } from '../../base/terminal.ts';
-import { disableAuthFlag, formatFlags, parseFormat, refuseTerminal } from '../../commands/backup.ts';
 import type { Topology } from '../../spec/topology.ts';
 import { KEPT, restoreMembers, type MemberPaths } from '../../store/restore-members.ts';
 import { takeBackup, withTemporaryFile } from '../../store/take-backup.ts';
 import { acceptsConnections } from '../../supervisor/health.ts';
+import type { BackupRequest, RestoreRequest } from '../backend.ts';
 
 const volumeOf = ({ name }: { readonly name: string }): string => join('/members', name);
 
@@ -22,12 +21,13 @@ function pathsOf(member: { readonly name: string }): MemberPaths {
 }
 
 /** Writes a backup of the running or stopped cluster to stdout. */
-export async function runBackup(topology: Topology, context: CommandContext): Promise<number> {
-  const values = parseFlags(formatFlags, context.argv);
-  const forEtcd = parseFormat(values);
-  refuseTerminal(context);
+export async function runBackup(
+  topology: Topology,
+  { isFull, forEtcd }: BackupRequest,
+  context: CommandContext,
+): Promise<number> {
   const stopped = { dataDirs: topology.members.map(volumeOf) };
-  await (values.full ? takeFullBackup : takeBackup)({ topology, file: undefined, stopped, forEtcd }, context);
+  await (isFull ? takeFullBackup : takeBackup)({ topology, file: undefined, stopped, forEtcd }, context);
   return 0;
 }
 
@@ -43,17 +43,18 @@ async function checkKeys({ pki }: Topology, { keys }: Configuration): Promise<vo
 }
 
 /** Restores the backup on stdin. */
-export async function runRestore(topology: Topology, context: CommandContext): Promise<number> {
-  const hasFile = context.argv[0]?.startsWith('-') === false;
-  if (hasFile || (context.stdin as { readonly isTTY?: boolean }).isTTY === true)
-    throw new UsageError('usage: docker compose run --rm -T restore [--disable-auth] < FILE');
-  const flags = [`--disable-auth=${parseFlags(disableAuthFlag, context.argv)['disable-auth']}`];
+export async function runRestore(
+  topology: Topology,
+  { disableAuth }: Pick<RestoreRequest, 'disableAuth'>,
+  context: CommandContext,
+): Promise<number> {
+  const flags = [`--disable-auth=${disableAuth}`];
   for (const { name, clientUrl } of topology.members)
     if (await acceptsConnections({ host: name, port: Number(new URL(clientUrl).port) }))
       throw new RefusedError(`${name} is running; stop the cluster with \`docker compose down\` first`);
   await withTemporaryFile(context, async (snapshot) => {
     const input = `${snapshot}.input`;
-    await pipeline(context.stdin, createWriteStream(input, { mode: 0o600 }));
+    await pipeline(context.stdin(), createWriteStream(input, { mode: 0o600 }));
     if (!(await isArchive(input))) return await restoreMembers({ file: input, topology, pathsOf, flags }, context);
     const backup = await readArchive(input, snapshot);
     await checkKeys(topology, backup);

@@ -2,7 +2,7 @@
 import { UsageError } from '@naru/component';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import { addressBlockOf } from '../../spec/container-network.ts';
-import { ANY_ADDRESS, portOffsets } from '../../spec/placement.ts';
+import { ANY_ADDRESS, portOffsets } from '../../spec/ports.ts';
 import type { LaunchOptions } from './cluster-record.ts';
 
 /** Where the cluster's volume is mounted. */

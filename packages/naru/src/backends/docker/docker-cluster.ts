@@ -6,13 +6,13 @@ import type { Readable } from 'node:stream';
 import { writeDurably } from '@naru/component';
 import { NotRunningError, RefusedError } from '../../base/errors.ts';
 import { LAUNCHER_VARIABLE, type LauncherSettings } from '../../base/launcher-settings.ts';
-import { commandLine, type CommandContext } from '../../base/terminal.ts';
+import { commandLine, onEachSignal, type CommandContext } from '../../base/terminal.ts';
 import { exampleFileFrom } from '../../daemon/dashboard/host-dashboard.ts';
+import { DockerCli, type DockerProcess } from '../../host/docker-cli.ts';
 import { addressesOf } from '../../host/host-addresses.ts';
 import { files } from '../../spec/data-dir-layout.ts';
 import { credentialFiles, type ClusterRecord, type LaunchOptions } from './cluster-record.ts';
 import { INNER_DATA_DIR, VOLUME_DIR } from './container-spec.ts';
-import { DockerCli, type DockerProcess } from './docker-cli.ts';
 import { ensureImage } from './image.ts';
 
 export interface ContainerInfo {
@@ -41,9 +41,9 @@ export class DockerCluster {
   readonly record: ClusterRecord;
   readonly #context: CommandContext;
 
-  constructor(dataDir: string, record: ClusterRecord, context: CommandContext) {
+  constructor(record: ClusterRecord, context: CommandContext) {
     this.docker = new DockerCli(context.env);
-    this.dataDir = dataDir;
+    this.dataDir = context.dataDir;
     this.record = record;
     this.#context = context;
   }
@@ -71,17 +71,13 @@ export class DockerCluster {
     if ((await this.docker.inspect('volume', this.name)) === undefined)
       throw new RefusedError(
         `the Docker engine has no volume ${this.name}, which holds the cluster of ${this.dataDir}; ` +
-          `select the cluster's engine with \`docker context use\` or DOCKER_HOST, or start over with \`${this.commandLine('reset')}\``,
+          `select the cluster's engine with \`docker context use\` or DOCKER_HOST, or start over with \`naru reset\``,
       );
-  }
-
-  commandLine(command: string): string {
-    return commandLine(command, this.dataDir, this.#context);
   }
 
   /** The flags of `docker create` and `docker run` that every container with the cluster's volume needs. */
   volumeFlags(options: LaunchOptions | undefined): readonly string[] {
-    const [before = '', after = ''] = this.commandLine('\0').split('\0');
+    const [before = '', after = ''] = commandLine('\0', this.#context).split('\0');
     const settings: LauncherSettings = {
       nodePorts: options?.nodePorts ?? '',
       hosts: [hostname(), ...addressesOf(options?.listen)],
@@ -130,11 +126,4 @@ export class DockerCluster {
     const flags = ['--rm', '--interactive', '--network=none', '--log-driver=none'];
     return ['run', ...flags, ...this.volumeFlags(this.record.options), image];
   }
-}
-
-/** Calls `act` for the first and the second Ctrl-C, even if they have already happened. */
-export function onEachSignal({ signal, secondSignal }: CommandContext, act: () => void): void {
-  for (const each of [signal, secondSignal])
-    if (each?.aborted === true) act();
-    else each?.addEventListener('abort', act, { once: true });
 }

@@ -2,9 +2,9 @@
 import { readFile } from 'node:fs/promises';
 import { posix, resolve } from 'node:path';
 import { UsageError } from '@naru/component';
+import type { Flag } from '../../base/command-line.ts';
 import { tar } from '../../host/images/oci-archive.ts';
 import { parsePathSetting } from '../../spec/extra-config.ts';
-import type { Flag } from './command-line.ts';
 import { VOLUME_DIR } from './container-spec.ts';
 
 const COPIES_DIR = 'host-files';

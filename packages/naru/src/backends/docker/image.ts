@@ -7,9 +7,9 @@ import { globSync, readFileSync, statSync } from 'node:fs';
 import { join, sep } from 'node:path';
 import { RefusedError } from '../../base/errors.ts';
 import { isSource, root } from '../../base/installation.ts';
+import type { DockerCli } from '../../host/docker-cli.ts';
 import { tar } from '../../host/images/oci-archive.ts';
 import { makeBundles } from '@naru/bundler';
-import type { DockerCli } from './docker-cli.ts';
 
 export const INSTALL_DIR = '/opt/naru';
 /** Entries of the package that no program reads. */

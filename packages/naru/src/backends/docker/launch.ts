@@ -3,17 +3,19 @@ import { mkdir, realpath } from 'node:fs/promises';
 import { createInterface } from 'node:readline';
 import { UsageError } from '@naru/component';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
+import { formatFlags } from '../../base/command-line.ts';
 import { RefusedError } from '../../base/errors.ts';
-import type { CommandContext } from '../../base/terminal.ts';
-import { backgroundLines, exampleCommands } from '../../commands/start-banner.ts';
-import { parseUpFlags, type UpFlags } from '../../commands/up.ts';
-import { SECOND_CTRL_C } from '../../daemon/supervise.ts';
+import { commandLine, onEachSignal, SECOND_CTRL_C, type CommandContext } from '../../base/terminal.ts';
+import { backgroundLines, exampleCommands } from '../../daemon/start-banner.ts';
+import { eachLine } from '../../host/docker-cli.ts';
 import { missingAddress } from '../../host/port-conflict.ts';
+import { refuseMissing } from '../../host/requirements.ts';
 import { POOL_NEEDS_CONTAINER_NODES } from '../../spec/load-balancer-pool.ts';
 import { defaultOptions } from '../../spec/options.ts';
-import { ANY_ADDRESS, portOffsets } from '../../spec/placement.ts';
+import { ANY_ADDRESS, portOffsets } from '../../spec/ports.ts';
+import { fixedOptionError } from '../../state/saved-options.ts';
+import type { UpRequest } from '../backend.ts';
 import { hasRecord, saveRecord, type LaunchOptions } from './cluster-record.ts';
-import { formatFlags, type CommandLine } from './command-line.ts';
 import {
   checkNodePorts,
   DATA_DIR_LABEL,
@@ -22,8 +24,7 @@ import {
   publishFlags,
   VOLUME_DIR,
 } from './container-spec.ts';
-import { eachLine } from './docker-cli.ts';
-import { innerCommand, onEachSignal, type DockerCluster } from './docker-cluster.ts';
+import { innerCommand, type DockerCluster } from './docker-cluster.ts';
 import { collectHostFiles, type HostFiles } from './host-files.ts';
 import { ensureImage, INSTALL_DIR } from './image.ts';
 import { ensureNetwork } from './network.ts';
@@ -48,21 +49,18 @@ const HOST_NAME = 'host.docker.internal';
 const STOP_TIMEOUT_SECONDS = 150;
 
 /** @throws UsageError if a flag is invalid, or changes an option that is fixed when the cluster is created */
-function resolveLaunchOptions({ record, dataDir }: DockerCluster, values: UpFlags): LaunchOptions {
+function resolveLaunchOptions({ record, dataDir }: DockerCluster, { chosen, nodePorts }: UpRequest): LaunchOptions {
   const saved = record.options;
-  const fixed = (flag: string, value: string | number): UsageError =>
-    new UsageError(
-      `--${flag} cannot be changed: the cluster in ${dataDir} was created with --${flag} ${value}; choose another --data-dir, or delete the cluster with \`naru reset\``,
-    );
-  if ((values.runtime ?? 'docker') !== 'docker') throw fixed('runtime', 'docker');
-  if (values['load-balancer-pool'] !== undefined) throw new UsageError(POOL_NEEDS_CONTAINER_NODES);
-  const portBase = values['port-base'] ?? saved?.portBase ?? defaultOptions.portBase;
-  if (saved !== undefined && portBase !== saved.portBase) throw fixed('port-base', saved.portBase);
-  const listen = (values.listen ?? saved?.listen) || undefined;
+  if (((chosen.runtime as string | undefined) ?? 'docker') !== 'docker')
+    throw fixedOptionError(dataDir, 'runtime', 'docker');
+  if (chosen.loadBalancerPool !== undefined) throw new UsageError(POOL_NEEDS_CONTAINER_NODES);
+  const portBase = chosen.portBase ?? saved?.portBase ?? defaultOptions.portBase;
+  if (saved !== undefined && portBase !== saved.portBase) throw fixedOptionError(dataDir, 'port-base', saved.portBase);
+  const listen = (chosen.listen ?? saved?.listen) || undefined;
   const options = {
     portBase,
-    nodePorts: values['node-ports'] ?? saved?.nodePorts ?? defaultNodePorts(portBase),
-    egress: values.egress ?? saved?.egress ?? true,
+    nodePorts: nodePorts ?? saved?.nodePorts ?? defaultNodePorts(portBase),
+    egress: chosen.egress ?? saved?.egress ?? true,
     ...(listen === undefined ? {} : { listen }),
   };
   checkNodePorts(options);
@@ -145,12 +143,17 @@ async function startContainer({ docker, name }: DockerCluster, { listen }: Launc
   });
 }
 
-function readyLines(cluster: DockerCluster, options: LaunchOptions, seconds: number): readonly string[] {
+function readyLines(
+  cluster: DockerCluster,
+  options: LaunchOptions,
+  seconds: number,
+  context: CommandContext,
+): readonly string[] {
   const { portBase, nodePorts, egress } = options;
   const server = `https://${LOOPBACK}:${portBase + portOffsets.apiserver}`;
   const images = egress ? 'Nodes pull images from registries; `naru load IMAGE` adds' : '`naru load IMAGE` adds';
   return [
-    ...exampleCommands({ dataDir: cluster.dataDir, server, seconds, last: cluster.commandLine('kill kv-leader') }),
+    ...exampleCommands({ dataDir: cluster.dataDir, server, seconds, last: commandLine('kill kv-leader', context) }),
     `Runtime: docker, in the container ${cluster.name}. ${images} a local image.`,
     `Ingresses are at http://${LOOPBACK}:${portBase + portOffsets.ingressHttp}, and NodePorts ${nodePorts} at ${LOOPBACK}.`,
     '',
@@ -182,22 +185,20 @@ async function follow(
   return (await cluster.container()) === undefined ? 0 : Number(await docker.output(['wait', name]));
 }
 
-export async function launch(cluster: DockerCluster, line: CommandLine, context: CommandContext): Promise<number> {
+export async function launch(cluster: DockerCluster, request: UpRequest, context: CommandContext): Promise<number> {
   const { docker, dataDir, name, record } = cluster;
-  const values = parseUpFlags(context.argv);
-  if (values.existing && !hasRecord(dataDir)) throw new UsageError(`--existing: no cluster found in ${dataDir}`);
-  const options = resolveLaunchOptions(cluster, values);
+  const { line } = context;
+  if (request.existing && !hasRecord(dataDir)) throw new UsageError(`--existing: no cluster found in ${dataDir}`);
+  const options = resolveLaunchOptions(cluster, request);
   const hostFiles = await collectHostFiles(line.flags, context.cwd);
-  const missing = await missingForDocker(context.env);
-  if (missing.length > 0)
-    throw new UsageError(`this host does not meet the requirements of --runtime docker:\n  ${missing.join('\n  ')}`);
+  refuseMissing('--runtime docker', await missingForDocker(context.env));
   if (await cluster.isRunning()) {
-    context.print(`a cluster is already running in ${dataDir}; see \`${cluster.commandLine('status')}\``);
+    context.print(`a cluster is already running in ${dataDir}; see \`${commandLine('status', context)}\``);
     if (formatFlags(line.flags, ['data-dir', 'detach', 'existing', 'runtime', 'timeout']).length > 0)
       context.remark(
-        `options take effect only at a start; run \`${cluster.commandLine('down')}\` first to change them`,
+        `options take effect only at a start; run \`${commandLine('down', context)}\` first to change them`,
       );
-    return values.detach ? 0 : 1;
+    return request.detach ? 0 : 1;
   }
   if (record.options !== undefined) await cluster.requireVolume();
   const image = await ensureImage(docker, context.print);
@@ -213,14 +214,14 @@ export async function launch(cluster: DockerCluster, line: CommandLine, context:
     await saveRecord(dataDir, { ...located, options });
     await cluster.copyCredentials();
     // Only now, so that the engine does not keep restarting a cluster that cannot start.
-    if (values.detach) await docker.output(['update', '--restart=unless-stopped', name]);
+    if (request.detach) await docker.output(['update', '--restart=unless-stopped', name]);
     isReady = true;
-    const text = values['when-ready']?.trimEnd();
+    const text = request.whenReady?.trimEnd();
     const seconds = (performance.now() - startedAt) / 1000;
-    for (const each of text === undefined ? readyLines(cluster, options, seconds) : [text]) context.print(each);
-    if (values.detach)
-      for (const each of backgroundLines((command) => cluster.commandLine(command))) context.print(each);
-    return !values.detach;
+    for (const each of text === undefined ? readyLines(cluster, options, seconds, context) : [text])
+      context.print(each);
+    if (request.detach) for (const each of backgroundLines(context)) context.print(each);
+    return !request.detach;
   });
-  return values.detach && !isReady && status === 0 ? 1 : status;
+  return request.detach && !isReady && status === 0 ? 1 : status;
 }

@@ -1,8 +1,8 @@
 /** The Docker network of a cluster's container. It has one of its own, so that other containers cannot reach it. */
 import { cidrContains, parseCidr } from '@naru/api';
 import { RefusedError } from '../../base/errors.ts';
+import type { DockerCli } from '../../host/docker-cli.ts';
 import { containerNetwork } from '../../spec/container-network.ts';
-import type { DockerCli } from './docker-cli.ts';
 
 const ATTEMPTS_MAX = 8;
 

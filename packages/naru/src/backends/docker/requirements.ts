@@ -1,4 +1,4 @@
-import { DockerCli } from './docker-cli.ts';
+import { DockerCli } from '../../host/docker-cli.ts';
 
 /** The fields of `docker info` that naru reads. */
 export interface EngineInfo {

@@ -3,8 +3,9 @@ import { join } from 'node:path';
 import type { TlsFiles } from '@naru/component';
 import { identityFiles, type JoinedNode } from '../../spec/joined-node.ts';
 import { backupSettings } from '../../spec/options.ts';
-import { portOffsets } from '../../spec/placement.ts';
-import { flagValue, storeTlsFiles, type ProcessSpec, type Topology } from '../../spec/topology.ts';
+import { portOffsets } from '../../spec/ports.ts';
+import { flagValue, type ProcessSpec } from '../../spec/process-spec.ts';
+import { storeTlsFiles, type Topology } from '../../spec/topology.ts';
 
 export interface MonitoredMachine {
   readonly dataDir: string;

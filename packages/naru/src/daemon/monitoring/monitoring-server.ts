@@ -17,7 +17,7 @@ import {
   type Logger,
 } from '@naru/component';
 import type { ProcessStatus } from '../../process/managed-process.ts';
-import type { ProcessSpec } from '../../spec/topology.ts';
+import type { ProcessSpec } from '../../spec/process-spec.ts';
 import type { MonitoredMachine } from './monitored-machine.ts';
 import { ReviewClient } from './review-client.ts';
 import { ScrapeAccess, type Decision } from './scrape-access.ts';

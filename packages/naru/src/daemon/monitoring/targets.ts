@@ -1,5 +1,5 @@
 /** The scrape targets of a machine. Pure. */
-import { flagValue, type ProcessSpec, type Role } from '../../spec/topology.ts';
+import { flagValue, type ProcessSpec, type Role } from '../../spec/process-spec.ts';
 
 /** The `job` label of each role, as the usual dashboards and rules for Kubernetes and etcd expect it. */
 const jobs = {

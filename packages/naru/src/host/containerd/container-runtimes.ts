@@ -6,13 +6,13 @@ import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { UsageError, writeDurably } from '@naru/component';
+import { writeDurably } from '@naru/component';
 import { locateImage } from '@naru/node';
 import { containerdSocket } from '../../spec/host-runtime.ts';
 import type { RegistryOptions } from '../../spec/options.ts';
 import { builtInImages } from '../images/built-in-images.ts';
 import { prepareHostsDirectory } from '../registries/hosts-directory.ts';
-import { findCniPluginDir, mayLowerOomScore, missingAsRoot } from '../requirements.ts';
+import { findCniPluginDir, mayLowerOomScore, missingAsRoot, refuseMissing } from '../requirements.ts';
 import { writeCniConfig } from './cni-config.ts';
 import { containerdConfig } from './containerd-config.ts';
 import { withDropIn } from './containerd-drop-in.ts';
@@ -64,11 +64,8 @@ export async function importImagesAt(socket: string, archive: string | Readable)
  * @throws UsageError that lists all unmet requirements
  */
 export function requireContainers(env: NodeJS.ProcessEnv, wish: string): string {
-  const missing = missingAsRoot(env);
-  const plugins = findCniPluginDir();
-  if (missing.length > 0 || plugins === undefined)
-    throw new UsageError(`this host does not meet the requirements of ${wish}:\n  ${missing.join('\n  ')}`);
-  return plugins;
+  refuseMissing(wish, missingAsRoot(env));
+  return findCniPluginDir() ?? '';
 }
 
 interface RuntimeDirs {

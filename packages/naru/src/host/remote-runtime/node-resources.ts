@@ -4,9 +4,10 @@ import { rm, writeFile } from 'node:fs/promises';
 import { Readable } from 'node:stream';
 import { removeTree } from '@naru/node';
 import { RefusedError } from '../../base/errors.ts';
+import type { HostContext } from '../../base/terminal.ts';
 import { componentCommand, componentEnvironment } from '../../process/component-command.ts';
 import { NodeCleanup } from '../../process/node-cleanup.ts';
-import type { HostNode } from '../../spec/host-node.ts';
+import type { MachineSpec } from '../../spec/cluster-spec.ts';
 import {
   builtInImagesOf,
   cniConfigOf,
@@ -15,18 +16,17 @@ import {
   ownerOf,
   type HostRuntime,
 } from '../../spec/host-runtime.ts';
-import type { ProcessSpec } from '../../spec/topology.ts';
 import { importImagesAt } from '../containerd/container-runtimes.ts';
 import { cniTemplate } from '../containerd/containerd-config.ts';
 import { builtInImages } from '../images/built-in-images.ts';
 import { claimMachine, refuseOtherOwner, type Claimant } from '../machine-claim.ts';
-import { readRuntimeReport, type Console } from './runtime-report.ts';
+import { readRuntimeReport } from './runtime-report.ts';
 
 /** Writes the CNI template, which the kubelet completes with the pod CIDR, and provides the built-in images. */
 export async function prepareHostRuntime(
   runtime: HostRuntime,
   { runFolder, bridge }: { readonly runFolder: string; readonly bridge: string },
-  print: Console['print'],
+  print: HostContext['print'],
 ): Promise<void> {
   // The allocated addresses are in the run directory too, so a reboot frees them.
   await writeFile(cniTemplateOf(runFolder), cniTemplate(runFolder, bridge));
@@ -64,10 +64,10 @@ function hasOtherOwner(claimant: Claimant): boolean {
  * @returns a message for each part that remains
  */
 export async function removeFromHostRuntime(
-  installation: { readonly hostNode?: HostNode; readonly processes: readonly ProcessSpec[] } | undefined,
-  console: Console,
+  { nodes, processes }: MachineSpec,
+  context: HostContext,
 ): Promise<readonly string[]> {
-  const { hostNode, processes = [] } = installation ?? {};
+  const hostNode = nodes.kind === 'host' ? nodes.node : undefined;
   const runtime = hostNode?.options.hostRuntime;
   const kubelet = processes.find(({ role }) => role === 'kubelet');
   if (hostNode === undefined || runtime === undefined || kubelet === undefined) return [];
@@ -76,9 +76,9 @@ export async function removeFromHostRuntime(
   // A running node with the same name, such as the original of a copied data directory, owns the pods.
   if (hasOtherOwner(claimant)) return [];
   const removePods = async (): Promise<readonly string[]> => {
-    await readRuntimeReport({ socket: runtime.socket, runFolder }, console);
-    const command = await componentCommand(console.print);
-    const cleanup = new NodeCleanup({ command, env: componentEnvironment(console.env), print: () => undefined });
+    await readRuntimeReport({ socket: runtime.socket, runFolder }, context);
+    const command = await componentCommand(context.print);
+    const cleanup = new NodeCleanup({ command, env: componentEnvironment(context.env), print: () => undefined });
     cleanup.shorten(0);
     return await cleanup.run({ ...kubelet, args: [...kubelet.args, '--cleanup-remove-pods'] });
   };

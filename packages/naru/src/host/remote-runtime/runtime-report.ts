@@ -1,6 +1,7 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { UsageError } from '@naru/component';
+import type { HostContext } from '../../base/terminal.ts';
 import { componentCommand, componentEnvironment } from '../../process/component-command.ts';
 import { ownerOf } from '../../spec/host-runtime.ts';
 
@@ -13,15 +14,10 @@ export interface RuntimeReport {
   readonly cniBinDirs?: readonly string[];
 }
 
-export interface Console {
-  readonly env: NodeJS.ProcessEnv;
-  readonly print: (line: string) => void;
-}
-
 /** Asks the runtime through the kubelet, which has the CRI client. @throws UsageError if the runtime cannot be used */
 export async function readRuntimeReport(
   { socket, runFolder }: { readonly socket: string; readonly runFolder: string },
-  { env, print }: Console,
+  { env, print }: HostContext,
 ): Promise<RuntimeReport> {
   const [program, ...first] = (await componentCommand(print))('kubelet');
   const flags = [

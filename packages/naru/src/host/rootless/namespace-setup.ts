@@ -8,6 +8,7 @@ import { EventRecorder, loadKubeconfig, RestClient } from '@naru/client';
 import type { Logger } from '@naru/component';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import { findLeftovers } from '../../process/process-table.ts';
+import { containerNetwork } from '../../spec/container-network.ts';
 import { files } from '../../spec/data-dir-layout.ts';
 import type { Topology } from '../../spec/topology.ts';
 import { loopbackPorts } from '../registries/registry-hosts.ts';
@@ -71,12 +72,12 @@ table ip naru-host-loopback {
 
 /** Returns undefined for a cluster that runs as root. Otherwise, ports stay published on the host until the result is disposed. */
 export async function prepareNamespaces(topology: Topology, logger: Logger): Promise<AsyncDisposable | undefined> {
-  const { containers, options } = topology;
-  if (options.rootless === undefined || containers === undefined) return undefined;
-  for (const path of [...nodePaths, containers.runFolder])
+  const { place, options } = topology;
+  if (place.kind !== 'rootless') return undefined;
+  for (const path of [...nodePaths, containerNetwork(options).runFolder])
     if ((await lstat(path).catch(() => undefined))?.isSymbolicLink() === true) await unlink(path);
   const isUpgrade = (await findLeftovers(options.dataDir)).length > 0;
-  if (options.rootless.cgroups !== 'none' && !isUpgrade) await mountDelegatedCgroup();
+  if (place.cgroups !== 'none' && !isUpgrade) await mountDelegatedCgroup();
   await run('nft', [hostLoopbackRules(loopbackPorts(options.registries ?? {}))]);
   return new PortPublisher({
     host: new RootlessKitPorts(join(stateDirOf(options.dataDir), 'api.sock')),

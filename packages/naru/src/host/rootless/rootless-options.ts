@@ -5,17 +5,16 @@ import { access, constants, readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { UsageError } from '@naru/component';
+import type { Place } from '../../spec/cluster-spec.ts';
 import { files } from '../../spec/data-dir-layout.ts';
 import type { ClusterOptions } from '../../spec/options.ts';
-import { missingRequirements, requiredControllers } from '../requirements.ts';
+import { requiredControllers } from '../requirements.ts';
 import { isInNamespaces } from './namespace-processes.ts';
 
-type CgroupSource = NonNullable<ClusterOptions['rootless']>['cgroups'];
+type CgroupSource = Extract<Place, { kind: 'rootless' }>['cgroups'];
 
 export const CGROUP_ROOT = '/sys/fs/cgroup';
 const DELEGATE_FILE = '/etc/systemd/system/user@.service.d/delegate.conf';
-/** A socket's path has at most 107 bytes. RootlessKit's and the kubelets' sockets are in the data directory. */
-const DATA_DIR_BYTES_MAX = 70;
 const SYSTEMD_TIMEOUT_MS = 30_000;
 
 /** Runs the command that follows in a new scope, whose cgroup the user's systemd instance delegates to it. */
@@ -57,25 +56,9 @@ export async function missingForLimits(env: NodeJS.ProcessEnv): Promise<string |
   return `CPU and memory limits are not enforced without ${remedy}`;
 }
 
-function refuseUnsupported({ dataDir, listen, etcd }: ClusterOptions): void {
-  if (Buffer.byteLength(dataDir) > DATA_DIR_BYTES_MAX)
-    throw new UsageError(
-      `--data-dir: ${dataDir} is too long for the sockets in it; choose a path of at most ${DATA_DIR_BYTES_MAX} bytes`,
-    );
-  if (listen !== undefined)
-    throw new UsageError(
-      '--listen with --runtime containerd requires root; without root, ports are served on 127.0.0.1 only',
-    );
-  const local = etcd?.servers.find((each) => /^(?:localhost|127\..*|\[::1\])$/u.test(new URL(each).hostname));
-  if (local !== undefined)
-    throw new UsageError(
-      `--etcd-servers: without root, a cluster with --runtime containerd cannot reach ${local}; use another address of this host`,
-    );
-}
-
 /**
  * Sets `rootless` in the options of `naru up`, if a user other than root starts container nodes.
- * @throws UsageError if the host or the options do not allow that, or if the cluster was created in the other mode
+ * @throws UsageError if the cluster was created in the other mode
  */
 export async function withRootless(options: ClusterOptions, env: NodeJS.ProcessEnv): Promise<ClusterOptions> {
   if (options.runtime !== 'containerd' || isInNamespaces(env)) return options;
@@ -85,14 +68,7 @@ export async function withRootless(options: ClusterOptions, env: NodeJS.ProcessE
     throw new UsageError(
       `the cluster in ${options.dataDir} was created ${isRoot ? 'without root; start it as its owner' : 'by root; start it with sudo'}, or choose another --data-dir`,
     );
-  if (isRoot) return options;
-  refuseUnsupported(options);
-  const missing = missingRequirements(env);
-  if (missing.length > 0)
-    throw new UsageError(
-      `this host does not meet the requirements of --runtime containerd:\n  ${missing.join('\n  ')}`,
-    );
-  return { ...options, rootless: { cgroups: await findCgroupSource(env) } };
+  return isRoot ? options : { ...options, rootless: { cgroups: await findCgroupSource(env) } };
 }
 
 /** Whether the cluster runs without root, and this process is outside its namespaces. */

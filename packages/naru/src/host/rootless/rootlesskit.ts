@@ -8,8 +8,8 @@ import { removeTree } from '@naru/node';
 import { RefusedError } from '../../base/errors.ts';
 import { commandFile } from '../../base/installation.ts';
 import { withSystemPath } from '../../base/programs.ts';
-import type { CommandContext } from '../../base/terminal.ts';
-import { portOffsets } from '../../spec/placement.ts';
+import { onEachSignal, type CommandContext } from '../../base/terminal.ts';
+import { portOffsets } from '../../spec/ports.ts';
 import type { Topology } from '../../spec/topology.ts';
 import { loopbackPorts } from '../registries/registry-hosts.ts';
 import { findClusterProcesses, killProcesses, markerOf, namespaceOf } from './namespace-processes.ts';
@@ -70,8 +70,9 @@ export async function prepareLauncher(topology: Topology, env: NodeJS.ProcessEnv
 export async function runLaunched(
   launcher: readonly string[],
   args: readonly string[],
-  { env, cwd, signal, secondSignal }: CommandContext,
+  context: CommandContext,
 ): Promise<number> {
+  const { env, cwd } = context;
   const [program = '', ...rest] = [...launcher, process.execPath, commandFile, ...args];
   // In a new session, because Ctrl-C would otherwise stop slirp4netns before the pods have terminated.
   const child = spawn(program, rest, {
@@ -80,15 +81,14 @@ export async function runLaunched(
     env: withSystemPath(env),
     cwd,
   });
-  for (const each of [signal, secondSignal])
-    if (each?.aborted === true) child.kill('SIGTERM');
-    else each?.addEventListener('abort', () => child.kill('SIGTERM'), { once: true });
+  onEachSignal(context, () => child.kill('SIGTERM'));
   const [code] = (await once(child, 'exit')) as [number | null];
   return code ?? 1;
 }
 
 /** Runs `naru reset` where it may delete the files of images and volumes, which belong to the user's subordinate IDs. */
-export async function resetInUserNamespace(dataDir: string, context: CommandContext): Promise<void> {
+export async function resetInUserNamespace(context: CommandContext): Promise<void> {
+  const { dataDir } = context;
   const status = await runLaunched(
     ['rootlesskit', 'env', markerOf(dataDir, 'node')],
     ['reset', `--data-dir=${dataDir}`],
@@ -102,10 +102,10 @@ export async function resetInUserNamespace(dataDir: string, context: CommandCont
  * @returns an error message for each remaining process; undefined if there was none to stop
  */
 export async function stopNamespaces(
-  dataDir: string,
   graceMs: number | undefined,
   context: CommandContext,
 ): Promise<readonly string[] | undefined> {
+  const { dataDir } = context;
   const found = await findClusterProcesses(dataDir);
   // The oldest process is a member of the control plane, if one is left, and so not in a node's network namespace.
   const pid = found.find(({ kind }) => kind === 'node')?.pid;

@@ -10,8 +10,9 @@ import { keyFiles } from '../../backups/cluster-keys.ts';
 import { RefusedError } from '../../base/errors.ts';
 import { damagedCredentials, readPem } from '../../pki/pem-files.ts';
 import { mergeExtraConfig, parseConfigurationSetting, settingName } from '../../spec/extra-config.ts';
-import type { ClusterOptions } from '../../spec/options.ts';
-import { forwardsDns, parseExtraConfig, type Topology } from '../../spec/topology.ts';
+import { optionTable, type ClusterOptions } from '../../spec/options.ts';
+import { parseExtraConfig } from '../../spec/process-spec.ts';
+import { forwardsDns, type Topology } from '../../spec/topology.ts';
 
 /** Where a joined machine keeps the TLS files of an external etcd, relative to `pki`. */
 export const etcdFiles = {
@@ -23,10 +24,7 @@ export const etcdFiles = {
 export interface Invitation {
   /** File contents by path, relative to `pki`. */
   readonly files: Readonly<Record<string, string>>;
-  readonly options: Pick<
-    ClusterOptions,
-    'portBase' | 'loadBalancerPool' | 'backups' | 'egress' | 'legacyTokens' | 'certificateValidityMs' | 'extraConfig'
-  >;
+  readonly options: Pick<ClusterOptions, 'portBase'> & Partial<ClusterOptions>;
   readonly etcdServers?: readonly string[] | undefined;
   /** The SHA-256 of the file that each `--extra-config` value names, by that value. */
   readonly configFiles: Readonly<Record<string, string>>;
@@ -45,7 +43,8 @@ async function digestOf(value: string): Promise<string | undefined> {
 
 /** @throws RefusedError if a key is missing */
 export async function collectInvitation({ pki, options }: Topology): Promise<Invitation> {
-  const { portBase, loadBalancerPool, legacyTokens, certificateValidityMs, etcd } = options;
+  const { portBase, etcd } = options;
+  const shared = optionTable.filter((each) => each.isShared).map(({ option }) => [option, options[option]]);
   const sources = [
     ...keyFiles.map((name) => [name, join(pki, name)] as const),
     ...(['ca', 'cert', 'key'] as const).map((kind) => [etcdFiles[kind], etcd?.[kind]] as const),
@@ -68,12 +67,10 @@ export async function collectInvitation({ pki, options }: Topology): Promise<Inv
   return {
     files,
     options: {
+      ...(Object.fromEntries(shared) as Partial<ClusterOptions>),
       portBase,
-      loadBalancerPool,
       backups,
       egress: forwardsDns(options),
-      legacyTokens,
-      certificateValidityMs,
       extraConfig,
     },
     etcdServers: etcd?.servers,

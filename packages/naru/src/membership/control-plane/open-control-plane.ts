@@ -6,8 +6,9 @@ import type { RestClient } from '@naru/client';
 import { UsageError } from '@naru/component';
 import { RefusedError } from '../../base/errors.ts';
 import { MACHINES } from '../../spec/machines.ts';
-import { initialMembers } from '../../spec/placement.ts';
+import { initialMembers } from '../../spec/store-members.ts';
 import { describeCluster, type Topology } from '../../spec/topology.ts';
+import { loopbackServerOf } from '../../spec/validate-options.ts';
 import { saveMachineList } from '../../state/saved-options.ts';
 import { listNames } from '../../store/store-advice.ts';
 import { HealthProbe } from '../../supervisor/health.ts';
@@ -18,8 +19,6 @@ import { MachineRegistry } from './machine-registry.ts';
 
 const EXPOSE_TIMEOUT_MS = 120_000;
 const POLL_MS = 250;
-
-const isLocal = (url: string): boolean => /^(localhost|127\.[\d.]+|\[::1\])$/u.test(new URL(url).hostname);
 
 /** Lists this machine as the control plane's only one. The supervisor then moves its store members to `address`. */
 async function listFirstMachine(topology: Topology, address: string, client: RestClient): Promise<Topology> {
@@ -41,13 +40,13 @@ async function listFirstMachine(topology: Topology, address: string, client: Res
 
 /** Makes the store reachable from other machines, and waits until it is. @throws UsageError or RefusedError */
 export async function openControlPlane(before: Topology, address: string, client: RestClient): Promise<void> {
-  if (before.options.rootless !== undefined || before.options.launcher !== undefined)
+  if (before.place.kind !== 'local')
     throw new UsageError('--control-plane requires a cluster that runs as root in the network of its host');
   if (before.options.compact === true)
     throw new UsageError(
       '--control-plane requires separate processes; run `naru down`, then `naru up --compact=false`',
     );
-  const local = before.etcd?.servers.find(isLocal);
+  const local = loopbackServerOf(before.etcd);
   if (local !== undefined)
     throw new UsageError(`other machines cannot reach etcd at ${local}; restart the cluster with other --etcd-servers`);
   const topology = before.options.machines === undefined ? await listFirstMachine(before, address, client) : before;

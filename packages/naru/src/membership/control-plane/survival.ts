@@ -1,7 +1,7 @@
 /** Reports the control plane's machines, and how many of them may fail. */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Topology } from '../../spec/topology.ts';
-import { findCluster } from '../../state/find-cluster.ts';
+import { savedCluster } from '../../state/saved-options.ts';
 import { HealthProbe } from '../../supervisor/health.ts';
 import { hasSurplus, storeTolerance } from './plan.ts';
 
@@ -39,7 +39,7 @@ const POLL_MS = 500;
  */
 export async function awaitMembership(dataDir: string, signal: AbortSignal): Promise<readonly string[]> {
   for (const deadline = performance.now() + TIMEOUT_MS; ; await delay(POLL_MS)) {
-    const topology = await findCluster(dataDir);
+    const topology = await savedCluster(dataDir);
     await using probe = await HealthProbe.open(topology);
     const others = topology.options.machines?.others ?? [];
     const isSettled =

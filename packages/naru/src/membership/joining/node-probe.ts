@@ -1,6 +1,6 @@
 import { nodes } from '@naru/api';
 import type { JoinedNode } from '../../spec/joined-node.ts';
-import type { ProcessSpec } from '../../spec/topology.ts';
+import type { ProcessSpec } from '../../spec/process-spec.ts';
 import { healthCheckFailure, passesHealthCheck } from '../../supervisor/health.ts';
 import type { Probe } from '../../supervisor/supervisor.ts';
 import type { NodeClient } from './node-client.ts';

@@ -91,3 +91,12 @@ export class StoreReport {
     return hasChanged ? members : undefined;
   }
 }
+
+/** Returns a callback that prints a timestamped line whenever the store's state changes. */
+export function printStore(print: (line: string) => void): (view: StoreView) => void {
+  const report = new StoreReport();
+  return (view) => {
+    const text = report.next(view);
+    if (text !== undefined) print(`${new Date().toLocaleTimeString('en-GB')} ${text}`);
+  };
+}

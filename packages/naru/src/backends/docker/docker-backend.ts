@@ -1,0 +1,145 @@
+/** A cluster in Docker. Most commands are passed on to naru in the container, which may be of another release. */
+import { UsageError } from '@naru/component';
+import { formatFlags } from '../../base/command-line.ts';
+import { RefusedError } from '../../base/errors.ts';
+import type { CommandContext } from '../../base/terminal.ts';
+import { eachLine, type DockerProcess } from '../../host/docker-cli.ts';
+import { imageSource } from '../../host/images/image-source.ts';
+import { SUPERVISOR_LOG } from '../../state/log-files.ts';
+import { printSize, requireBackupFile, writeWhole } from '../../store/take-backup.ts';
+import { unsupported, type Backend } from '../backend.ts';
+import { findOriginal, hasRecord, newRecord, readRecord, removeRecord } from './cluster-record.ts';
+import { DockerCluster, innerCommand } from './docker-cluster.ts';
+import { launch } from './launch.ts';
+import { removeNetwork } from './network.ts';
+
+const SNAPSHOT_FILE = '/tmp/snapshot';
+
+/** Relays the output of a process. `rewrite` replaces the container's names in its errors with the user's. @returns its exit status */
+async function relay(
+  { child, exited }: DockerProcess,
+  { stdout, remark }: CommandContext,
+  rewrite = (line: string): string => line,
+): Promise<number> {
+  child.stdout.pipe(stdout, { end: false });
+  eachLine(child.stderr, (line) => remark(rewrite(line)));
+  return await exited;
+}
+
+/** The user's command for naru in the container, optionally with other positional arguments. */
+const inner = ({ line }: CommandContext, words = line.words): readonly string[] =>
+  innerCommand([line.name, ...words, ...formatFlags(line.flags, ['data-dir'])]);
+
+async function down(cluster: DockerCluster, context: CommandContext): Promise<void> {
+  const { docker, name } = cluster;
+  await cluster.requireRunning();
+  await docker.output(['update', '--restart=no', name]);
+  // The container exits with its supervisor and takes this process along, so only its progress lines count.
+  const { child, exited } = await cluster.start(inner(context));
+  eachLine(child.stdout, (line) => line === 'stopped' || context.print(line));
+  eachLine(child.stderr, (line) => line.startsWith('naru: no cluster') || context.remark(line));
+  await exited;
+  // The supervisor may have been too early in its start to get the request.
+  await docker.output(['stop', name]);
+  context.print('stopped');
+}
+
+/** @param original the directory that this one is a copy of, which keeps the cluster */
+async function reset(cluster: DockerCluster, original: string | undefined, context: CommandContext): Promise<void> {
+  const { docker, name, dataDir, record } = cluster;
+  if (original === undefined) {
+    if ((await cluster.container()) !== undefined) await docker.output(['rm', '--force', name]);
+    await removeNetwork(docker, name);
+    if ((await docker.inspect('volume', name)) !== undefined) {
+      await docker.output(['volume', 'rm', name]);
+      context.print(`deleted the volume ${name}, including any scheduled backups`);
+    } else if (record.options !== undefined) context.remark(`warning: this Docker engine has no volume ${name}`);
+  } else context.print(`kept the cluster, which belongs to ${original}`);
+  context.print(await removeRecord(dataDir, context.cwd));
+}
+
+/** Fails at its end if the snapshot is incomplete. */
+async function* snapshotOf(cluster: DockerCluster, context: CommandContext): AsyncGenerator<Buffer> {
+  const { child, exited } = await cluster.start(inner(context, ['-']));
+  eachLine(child.stderr, context.remark);
+  yield* child.stdout as AsyncIterable<Buffer>;
+  const result = await exited;
+  if (result !== 0) throw new (result === 2 ? UsageError : RefusedError)('no backup was written');
+}
+
+async function restore(cluster: DockerCluster, file: string, context: CommandContext): Promise<number> {
+  requireBackupFile(file);
+  if (await cluster.isRunning()) throw new RefusedError('the cluster is running; stop it with `naru down` first');
+  const command = ['sh', '-c', `cat > ${SNAPSHOT_FILE} && exec "$@"`, 'sh', ...inner(context, [SNAPSHOT_FILE])];
+  const started = await cluster.start(command, file);
+  return await relay(started, context, (line) => line.replaceAll(SNAPSHOT_FILE, () => file)).catch((cause: Error) => {
+    throw new RefusedError(`failed to read ${file}: ${cause.message}`, { cause });
+  });
+}
+
+async function load(cluster: DockerCluster, images: readonly string[], context: CommandContext): Promise<number> {
+  await cluster.requireRunning();
+  for (const word of images) {
+    const failed = `failed to load ${word === '-' ? 'stdin' : word}`;
+    try {
+      const started = await cluster.start(inner(context, ['-']), await imageSource(word, context));
+      const result = await relay(started, context, (each) => each.replace('failed to load stdin', () => failed));
+      if (result !== 0) return result;
+    } catch (cause) {
+      throw new RefusedError(`${failed}: ${(cause as Error).message}`, { cause });
+    }
+  }
+  return 0;
+}
+
+/** @throws RefusedError if the data directory is a copy, which only `naru reset` accepts */
+export async function dockerBackend(context: CommandContext): Promise<Backend> {
+  const { dataDir, signal } = context;
+  const record = hasRecord(dataDir) ? await readRecord(dataDir) : newRecord(dataDir);
+  const original = await findOriginal(dataDir, record);
+  if (original !== undefined && context.line.name !== 'reset')
+    throw new RefusedError(
+      `${dataDir} is a copy of ${original}, and has none of the cluster's data; use that directory, and its backups for a copy of the data`,
+    );
+  const cluster = new DockerCluster(record, context);
+  const because = (reason: string) => unsupported(`the cluster in ${dataDir} runs in Docker: ${reason}`);
+  /** In a temporary container if the cluster is stopped. */
+  const run = async (): Promise<number> => await relay(await cluster.start(inner(context)), context);
+  const passOn = async (): Promise<number> => await cluster.requireRunning().then(run);
+  return {
+    up: async (request) => await launch(cluster, request, context),
+    down: async () => await down(cluster, context),
+    reset: async () => await reset(cluster, original, context),
+    status: async () => (await passOn()) || (await cluster.copyCredentials()),
+    async logs(name, { follows }) {
+      if (name !== SUPERVISOR_LOG) return await run();
+      const started = cluster.docker.start(['logs', `--follow=${follows}`, cluster.name]);
+      signal.addEventListener('abort', () => started.child.kill(), { once: true });
+      const result = await relay(started, context);
+      return signal.aborted ? 0 : result;
+    },
+    async backup({ file }) {
+      if (file === undefined) return await run();
+      await writeWhole(file, snapshotOf(cluster, context));
+      return await printSize(file, context);
+    },
+    restore: async ({ file }) => await restore(cluster, file, context),
+    load: async (images) => await load(cluster, images, context),
+    watch: async ({ healthAddress }) =>
+      await (healthAddress === undefined ? passOn : because('--healthz-bind-address is not supported'))(),
+    dashboard: passOn,
+    leader: passOn,
+    member: passOn,
+    rotateBackups: passOn,
+    listTokens: passOn,
+    deleteToken: passOn,
+    control: passOn,
+    createToken: because('other hosts cannot join it'),
+    upgrade: because(
+      'its image contains naru, so run `naru down` and then `naru up` to upgrade it, which restarts the pods',
+    ),
+    join: because('choose another --data-dir for the node'),
+    unit: because('it needs no unit, because the Docker engine restarts a cluster that was started with --detach'),
+    pki: because('it issues its own certificates'),
+  };
+}

@@ -1,0 +1,218 @@
+/** `naru join`, as a node or as a control-plane machine. */
+import { existsSync } from 'node:fs';
+import { hostname } from 'node:os';
+import { join } from 'node:path';
+import { UsageError } from '@naru/component';
+import { formatFlags } from '../../base/command-line.ts';
+import { commandLine, type CommandContext } from '../../base/terminal.ts';
+import { superviseInBackground } from '../../daemon/background.ts';
+import { superviseNode, waitsOutOutage } from '../../daemon/node-daemon.ts';
+import { hostRuntimeNotice } from '../../daemon/start-banner.ts';
+import { requireContainers } from '../../host/containerd/container-runtimes.ts';
+import { refuseOtherOwner } from '../../host/machine-claim.ts';
+import { openNodeHost } from '../../host/open-node-host.ts';
+import {
+  checkHostRuntime,
+  chooseHostRuntime,
+  type HostRuntimeChoice,
+} from '../../host/remote-runtime/runtime-checks.ts';
+import { joinControlPlane } from '../../membership/control-plane/join-control-plane.ts';
+import { awaitMembership } from '../../membership/control-plane/survival.ts';
+import { discover } from '../../membership/joining/discovery.ts';
+import { checkIdentityFiles } from '../../membership/joining/identity-check.ts';
+import { NodeClient } from '../../membership/joining/node-client.ts';
+import { awaitServer } from '../../membership/joining/server-outage.ts';
+import { knownServers, ServerTracker } from '../../membership/joining/server-tracker.ts';
+import { addressOf, sourceAddressFor } from '../../membership/joining/source-address.ts';
+import { files } from '../../spec/data-dir-layout.ts';
+import { mergeExtraConfig } from '../../spec/extra-config.ts';
+import { runFolderOf } from '../../spec/host-node.ts';
+import { describeJoinedNode, type JoinOptions } from '../../spec/joined-node.ts';
+import { optionChanges } from '../../spec/option-changes.ts';
+import { claimDataDir } from '../../state/data-dir.ts';
+import { readJoinOptions, resolveOptions, saveJoinOptions } from '../../state/saved-options.ts';
+import { lockDataDir, lockStopped } from '../../supervisor/data-dir-lock.ts';
+import type { JoinRequest } from '../backend.ts';
+import { clearForStart, commitOptions, isTakingOver, reportRunning } from './start.ts';
+import { up } from './up.ts';
+
+const nodeNameOf = ({ nodeName }: JoinRequest, before?: JoinOptions): string =>
+  (nodeName ?? before?.nodeName ?? hostname()).toLowerCase();
+
+/** The source address of the route to the first known API server that has one; otherwise the node's previous address. */
+async function detectNodeIp({ dataDir, server, nodeIp }: JoinOptions): Promise<string> {
+  for (const each of [server, ...(await knownServers(dataDir))]) {
+    const found = await addressOf(each)
+      .then(sourceAddressFor)
+      .catch(() => undefined);
+    if (found !== undefined) return found;
+  }
+  return nodeIp;
+}
+
+/** Joins the cluster with a bootstrap token, and saves the node's credentials. A node that joins again keeps its options. */
+async function bootstrap(
+  request: JoinRequest,
+  before: JoinOptions | undefined,
+  context: CommandContext,
+): Promise<JoinOptions> {
+  const { server = '', token, caHash } = request;
+  const { dataDir } = context;
+  if (token === undefined || caHash === undefined) throw new UsageError('required flags: --token and --ca-hash');
+  const recordClaim = await claimDataDir(dataDir, 'joined-node');
+  await awaitServer(server, request.timeoutMs, context);
+  const cluster = await discover({ server, token, caHash }, dataDir);
+  await recordClaim();
+  const defaults = { nodeIp: await sourceAddressFor(await addressOf(server)), findsIp: true, labels: [] };
+  const registries = { ...before?.registries, ...cluster.registries };
+  return {
+    ...defaults,
+    ...before,
+    dataDir,
+    server,
+    nodeName: nodeNameOf(request, before),
+    network: cluster.network,
+    registries,
+  };
+}
+
+const withChosen = (before: JoinOptions, { chosen }: JoinRequest): JoinOptions => ({
+  ...before,
+  ...chosen,
+  extraConfig: mergeExtraConfig(before.extraConfig, chosen.extraConfig),
+  registries: { ...before.registries, ...chosen.registries },
+});
+
+/** @returns the host's runtime, if the node uses one @throws UsageError */
+function chooseRuntime(
+  request: JoinRequest,
+  before: JoinOptions | undefined,
+  context: CommandContext,
+): HostRuntimeChoice | undefined {
+  const choice = chooseHostRuntime(request.hostRuntime, before?.hostRuntime);
+  if (choice === undefined) requireContainers(context.env, '`naru join`');
+  else if (before !== undefined && before.hostRuntime === undefined)
+    throw new UsageError(
+      `--container-runtime-endpoint: the node in ${context.dataDir} has its own containerd; run \`naru reset\`, then join again`,
+    );
+  return choice;
+}
+
+/** The options of this start. @throws UsageError or RefusedError */
+async function resolveStart(
+  request: JoinRequest,
+  before: JoinOptions | undefined,
+  choice: HostRuntimeChoice | undefined,
+  context: CommandContext,
+): Promise<JoinOptions> {
+  const again = request.server === undefined ? before : undefined;
+  const runFolder = runFolderOf(again?.nodeName ?? nodeNameOf(request, before));
+  const hostRuntime = choice && (await checkHostRuntime(choice, runFolder, context));
+  if (again !== undefined) await checkIdentityFiles(again);
+  const options = { ...withChosen(again ?? (await bootstrap(request, before, context)), request), hostRuntime };
+  // The host's address may have changed since the last start.
+  return options.findsIp === true ? { ...options, nodeIp: await detectNodeIp(options) } : options;
+}
+
+async function joinAsNode(
+  request: JoinRequest,
+  before: JoinOptions | undefined,
+  context: CommandContext,
+): Promise<number> {
+  const { server, timeoutMs } = request;
+  const { dataDir, print } = context;
+  if (request.certificateKey !== undefined) throw new UsageError('--certificate-key requires --control-plane');
+  if (
+    before !== undefined &&
+    server !== undefined &&
+    ![before.server, ...(await knownServers(dataDir))].includes(server)
+  )
+    throw new UsageError(
+      `--data-dir: the node in ${dataDir} has already joined ${before.server}; run \`naru reset\` before joining another cluster`,
+    );
+  const choice = chooseRuntime(request, before, context);
+  await using lock = await lockDataDir(dataDir);
+  if (lock === undefined)
+    return await reportRunning(
+      'node',
+      request,
+      before ? optionChanges(before, withChosen(before, request)) : [],
+      context,
+    );
+  const machine = describeJoinedNode(await resolveStart(request, before, choice, context));
+  const { options, nodes } = machine;
+  await commitOptions(machine, { before, save: saveJoinOptions }, context);
+  openNodeHost(nodes, context).check();
+  const address = options.findsIp === true ? undefined : options.nodeIp;
+  if (
+    !(await isTakingOver(request, context)) &&
+    !(await clearForStart(machine, { address: ['node-ip', address], portBase: 0 }, context))
+  )
+    return 1;
+  print(`joining ${options.server} as ${options.nodeName} (${options.nodeIp})`);
+  for (const line of hostRuntimeNotice(nodes.node) ?? []) print(line);
+  if (!request.detach) return await superviseNode(machine, timeoutMs, context);
+  // The supervisor is another process, and takes the lock itself.
+  await lock[Symbol.asyncDispose]();
+  await using client = new NodeClient(dataDir);
+  await using tracker = new ServerTracker({ client });
+  const keepsWaiting = waitsOutOutage(tracker, options, context);
+  if ((await superviseInBackground({ machine, timeoutMs, keepsWaiting }, context)) === undefined) return 1;
+  print(`${options.nodeName} has joined ${options.server}. To stop the node: ${commandLine('down', context)}`);
+  return 0;
+}
+
+/** Writes the data directory of a new control-plane machine. */
+async function enterControlPlane(request: JoinRequest, context: CommandContext): Promise<void> {
+  const { server = '', token, caHash, certificateKey } = request;
+  const { labels = [], extraConfig, nodeIp, registries } = request.chosen;
+  const { dataDir } = context;
+  if (token === undefined || caHash === undefined || certificateKey === undefined)
+    throw new UsageError('required flags: --token, --ca-hash and --certificate-key');
+  const choice = chooseRuntime(request, undefined, context);
+  await using _lock = await lockStopped(dataDir);
+  const name = nodeNameOf(request);
+  refuseOtherOwner({ runFolder: runFolderOf(name), dataDir });
+  await awaitServer(server, request.timeoutMs, context);
+  const machine = { name, address: nodeIp ?? (await sourceAddressFor(await addressOf(server))), labels };
+  const hostRuntime = choice && (await checkHostRuntime(choice, runFolderOf(name), context));
+  await joinControlPlane({
+    dataDir,
+    server,
+    token,
+    caHash,
+    certificateKey,
+    extraConfig,
+    machine,
+    registries,
+    hostRuntime,
+  });
+}
+
+/** The flags that also apply to a control-plane machine that has already joined. */
+const startFlags = ['data-dir', 'detach', 'timeout', 'adopt', 'control-plane'];
+
+/** @throws UsageError unless the command only starts a control-plane machine that has joined */
+async function checkRestart({ server }: JoinRequest, { dataDir, line }: CommandContext): Promise<void> {
+  const { machine } = await resolveOptions(dataDir, {});
+  if (machine === undefined)
+    throw new UsageError(`--data-dir: ${dataDir} already contains a cluster; choose another directory`);
+  if (server !== undefined || formatFlags(line.flags, startFlags).length > 0)
+    throw new UsageError(
+      `${machine.name} has already joined the control plane; start it, and change its options, with \`naru up\``,
+    );
+}
+
+export async function joinMachine(request: JoinRequest, context: CommandContext): Promise<number> {
+  const { dataDir } = context;
+  const before = await readJoinOptions(dataDir);
+  const isFirst = !existsSync(join(dataDir, files.cluster));
+  if (request.controlPlane && before !== undefined)
+    throw new UsageError(`--control-plane: ${dataDir} holds a node that has joined; run \`naru reset\` first`);
+  if (isFirst && !request.controlPlane) return await joinAsNode(request, before, context);
+  await (isFirst ? enterControlPlane : checkRestart)(request, context);
+  const status = await up({ ...request, chosen: {}, hostRuntime: {}, existing: true }, context);
+  if (status === 0 && isFirst && request.detach)
+    for (const line of await awaitMembership(dataDir, context.signal)) context.print(line);
+  return status;
+}

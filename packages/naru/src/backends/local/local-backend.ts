@@ -1,0 +1,67 @@
+/** A cluster or a joined node whose supervisor runs on this host. */
+import { rotateBackups } from '../../backups/rotate-backups.ts';
+import { NotRunningError } from '../../base/errors.ts';
+import type { CommandContext } from '../../base/terminal.ts';
+import { openNodeHost } from '../../host/open-node-host.ts';
+import { describeJoinedNode } from '../../spec/joined-node.ts';
+import type { Topology } from '../../spec/topology.ts';
+import { kindOf, readJoinOptions, savedCluster } from '../../state/saved-options.ts';
+import { printSize } from '../../store/take-backup.ts';
+import { ControlClient } from '../../supervisor/control-client.ts';
+import type { Backend } from '../backend.ts';
+import { commonMethods } from '../operations/common-methods.ts';
+import { loadImages } from '../operations/load-images.ts';
+import { createToken, ownCluster } from '../operations/tokens.ts';
+import { down } from './down.ts';
+import { joinMachine } from './join.ts';
+import { logs } from './logs.ts';
+import { reset } from './reset.ts';
+import { memberDirsOf, restore } from './restore.ts';
+import { status } from './status.ts';
+import { unitActions } from './unit.ts';
+import { up } from './up.ts';
+import { upgradeMachine } from './upgrade.ts';
+
+const pastTense = { kill: 'killed', pause: 'paused', resume: 'resumed', restart: 'restarted' } as const;
+
+export function localBackend(context: CommandContext): Backend {
+  const { dataDir, print } = context;
+  const supervisor = new ControlClient(dataDir);
+  const topology = async (): Promise<Topology> => await savedCluster(dataDir);
+  const access = {
+    topology,
+    requireRunning: async () => await supervisor.status(),
+    dashboardUrl: async () => (await supervisor.status()).dashboardUrl,
+    stopped: (cluster: Topology) =>
+      cluster.store.kind === 'etcd'
+        ? { advice: 'etcd must be running for a backup' }
+        : { dataDirs: memberDirsOf(cluster) },
+  };
+  return {
+    ...commonMethods(access, context),
+    up: async (request) => await up(request, context),
+    join: async (request) => await joinMachine(request, context),
+    down: async (graceMs) => await down(graceMs, context),
+    upgrade: async (request) => await upgradeMachine(request, context),
+    reset: async () => await reset(context),
+    unit: async (action, timeoutMs) => await unitActions[action](context, timeoutMs),
+    status: async () => await status(context),
+    logs: async (name, options) => await logs(name, options, context),
+    async rotateBackups() {
+      const cluster = await topology();
+      if (kindOf(dataDir) === undefined) throw new NotRunningError(`no cluster found in ${dataDir}`);
+      await printSize(await rotateBackups(cluster, context), context);
+    },
+    restore: async (request) => await restore(request, context),
+    async load(images) {
+      const joined = await readJoinOptions(dataDir);
+      const { nodes } = joined ? describeJoinedNode(joined) : await topology();
+      return await loadImages(images, await openNodeHost(nodes, context).imageTargets(), context);
+    },
+    createToken: async (request) => await createToken(ownCluster(await topology()), request, context),
+    async control(action, name) {
+      const names = await supervisor.act(action, name);
+      print(names.length === 0 ? 'nothing to do' : `${pastTense[action]} ${names.join(', ')}`);
+    },
+  };
+}

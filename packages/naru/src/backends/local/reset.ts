@@ -1,0 +1,106 @@
+import { lstat, realpath, rmdir } from 'node:fs/promises';
+import { join, relative } from 'node:path';
+import { UsageError } from '@naru/component';
+import { listBackups } from '../../backups/rotate-backups.ts';
+import { describeFailure, RefusedError } from '../../base/errors.ts';
+import { shellWord } from '../../base/shell.ts';
+import { commandLine, type CommandContext } from '../../base/terminal.ts';
+import { openNodeHost } from '../../host/open-node-host.ts';
+import { removeFromHostRuntime } from '../../host/remote-runtime/node-resources.ts';
+import { findClusterProcesses, isInNamespaces } from '../../host/rootless/namespace-processes.ts';
+import { resetInUserNamespace } from '../../host/rootless/rootlesskit.ts';
+import { findUnit } from '../../host/systemd/installed-unit.ts';
+import { leaveControlPlane } from '../../membership/control-plane/leave-control-plane.ts';
+import { backupSettings, type BackupOptions } from '../../spec/options.ts';
+import { emptyDataDir, readOwnership } from '../../state/data-dir.ts';
+import { lastGoodMachine, lastGoodOptions } from '../../state/saved-options.ts';
+import { lockStopped } from '../../supervisor/data-dir-lock.ts';
+import { stopMachine, stopUnit } from './down.ts';
+
+const LISTED_MAX = 20;
+const POD_GRACE_MS = 2000;
+
+/** Removes the empty data directory, unless it is a symbolic link, a mount point or the working directory. */
+async function removeIfUnused(dataDir: string, cwd: string): Promise<boolean> {
+  if ((await lstat(dataDir)).isSymbolicLink() || (await realpath(dataDir)) === (await realpath(cwd))) return false;
+  return await rmdir(dataDir).then(
+    () => true,
+    () => false,
+  );
+}
+
+/** Without its data, a unit is skipped at boot, so a failure to remove it does not fail the reset. */
+async function removeUnit({ dataDir, env, print, remark }: CommandContext): Promise<void> {
+  const unit = await findUnit(dataDir, env);
+  await unit?.remove().then(
+    () => print(`removed ${unit.file}`),
+    (error: Error) => remark(`warning: ${error.message}`),
+  );
+}
+
+/** The scheduled backups in the default directory and in --backup-dir. */
+async function findBackups(
+  dataDir: string,
+  backups: BackupOptions | undefined,
+): Promise<readonly { readonly dir: string; readonly names: readonly string[] }[]> {
+  const dirs = new Set([backupSettings({ dataDir }).dir, backupSettings({ dataDir, backups }).dir]);
+  const found = await Promise.all(Array.from(dirs, async (dir) => ({ dir, names: await listBackups(dir) })));
+  return found.filter(({ names }) => names.length > 0);
+}
+
+async function releaseHost(context: CommandContext): Promise<void> {
+  const machine = await lastGoodMachine(context.dataDir);
+  if (machine === undefined) return;
+  await openNodeHost(machine.nodes, context).release();
+  for (const error of await removeFromHostRuntime(machine, context)) context.remark(error);
+}
+
+async function deleteMachine(context: CommandContext): Promise<void> {
+  const { dataDir } = context;
+  const ownership = await readOwnership(dataDir);
+  if (ownership === undefined) {
+    await stopUnit(context);
+    await removeUnit(context);
+    return context.print(`nothing to delete: no cluster found in ${dataDir}`);
+  }
+  await leaveControlPlane(dataDir, context);
+  // In a user namespace, this command only deletes: the one that started it has stopped the cluster, and holds the lock.
+  const isInner = isInNamespaces(context.env);
+  if (!isInner) {
+    for (const error of (await stopMachine(POD_GRACE_MS, { ...context, print: () => undefined })) ?? [])
+      context.remark(error);
+    await removeUnit(context);
+  }
+  await using _lock = isInner ? undefined : await lockStopped(dataDir);
+  const { etcd, rootless, backups } = (await lastGoodOptions(dataDir)) ?? {};
+  if (rootless === undefined) await releaseHost(context);
+  else if (process.getuid?.() !== 0) return await resetInUserNamespace(context);
+  else if (!isInner && (await findClusterProcesses(dataDir)).length > 0)
+    throw new Error('the cluster is still running');
+  const remaining = await emptyDataDir(dataDir, ownership);
+  const kept = await findBackups(dataDir, backups);
+  const left = remaining.filter((path) => !kept.some(({ dir }) => path.startsWith(`${relative(dataDir, dir)}/`)));
+  if (left.length > 0) {
+    context.print(`deleted naru's files in ${dataDir}; kept these, which naru did not create:`);
+    for (const path of left.slice(0, LISTED_MAX)) context.print(`  ${path}`);
+    if (left.length > LISTED_MAX) context.print(`  and ${left.length - LISTED_MAX} more`);
+  } else if (remaining.length > 0) context.print(`deleted the cluster in ${dataDir}`);
+  else if (await removeIfUnused(dataDir, context.cwd)) context.print(`deleted ${dataDir}`);
+  else context.print(`deleted everything in ${dataDir}; kept the empty directory`);
+  for (const { dir, names } of kept)
+    context.print(
+      `kept the backups in ${dir}; they contain the cluster's keys and Secrets. To restore the latest:\n` +
+        `  ${commandLine(`restore ${shellWord(join(dir, names.at(-1) ?? ''))}`, context)}`,
+    );
+  if (etcd !== undefined) context.print(`the cluster's objects remain in etcd (${etcd.servers.join(', ')})`);
+}
+
+export async function reset(context: CommandContext): Promise<void> {
+  await deleteMachine(context).catch((cause: Error) => {
+    if (cause instanceof UsageError) throw cause;
+    throw new RefusedError(
+      `reset is incomplete: ${describeFailure(cause).trim()}\nFix the cause and run \`naru reset\` again.`,
+      { cause },
+    );
+  });
+}

@@ -1,0 +1,99 @@
+/** `naru status` for the processes of a supervisor. */
+import { readFile } from 'node:fs/promises';
+import { describeBackups } from '../../backups/backup-plan.ts';
+import { readBackupRecord } from '../../backups/backup-record.ts';
+import { NotRunningError } from '../../base/errors.ts';
+import { commandLine, formatTable, withCommands, type CommandContext } from '../../base/terminal.ts';
+import { describeCauses } from '../../daemon/progress.ts';
+import { describeSurvival } from '../../membership/control-plane/survival.ts';
+import { earliestExpiry } from '../../pki/certificate-expiry.ts';
+import type { ProcessStatus } from '../../process/managed-process.ts';
+import { findLeftovers } from '../../process/process-table.ts';
+import { startCommands } from '../../spec/data-dir-layout.ts';
+import { backupSettings } from '../../spec/options.ts';
+import type { Topology } from '../../spec/topology.ts';
+import { describeFullDisk } from '../../state/disk-space.ts';
+import { kindOf, readJoinOptions, savedCluster } from '../../state/saved-options.ts';
+import { storeMembersOf } from '../../store/cluster-access.ts';
+import type { StoreStatus } from '../../store/store-status.ts';
+import { ControlClient } from '../../supervisor/control-client.ts';
+import { describeLockHolder, findLockHolder } from '../../supervisor/data-dir-lock.ts';
+import { HealthProbe } from '../../supervisor/health.ts';
+import { storeAdvice, storeColumn } from '../operations/store-state.ts';
+
+/** How long the supervisor may take to answer. */
+const ANSWER_WAIT_MS = 20_000;
+
+/** Resident memory in MiB, from /proc. */
+async function residentMiB(pid: number | undefined): Promise<number | undefined> {
+  if (pid === undefined) return undefined;
+  const status = await readFile(`/proc/${pid}/status`, 'utf8').catch(() => '');
+  const kib = /^VmRSS:\s+(\d+) kB$/mu.exec(status)?.[1];
+  return kib === undefined ? undefined : Number(kib) / 1024;
+}
+
+async function supervisedRows(
+  processes: readonly ProcessStatus[],
+  topology: Topology | undefined,
+  members: readonly StoreStatus[],
+): Promise<readonly (readonly string[])[]> {
+  const row = async ({ name, role, pid, state, restarts }: ProcessStatus): Promise<readonly string[]> => {
+    // Components that share a process show its memory once.
+    const memory = processes.find((each) => each.pid === pid)?.name === name ? await residentMiB(pid) : undefined;
+    const mib = memory === undefined ? '-' : `${memory.toFixed(0)} MiB`;
+    return [name, role, String(pid ?? '-'), state, String(restarts), mib, storeColumn(members, name)];
+  };
+  const isLocal = (name: string): boolean => processes.some((each) => each.name === name);
+  const all = topology === undefined ? [] : storeMembersOf(topology);
+  const external = all
+    .filter(({ name }) => !isLocal(name))
+    .map(({ name }) => {
+      const store = storeColumn(members, name);
+      return [
+        name,
+        topology?.etcd === undefined ? 'kv' : 'etcd',
+        '-',
+        store === '' ? 'unavailable' : 'running',
+        '-',
+        '-',
+        store,
+      ];
+    });
+  const header = ['NAME', 'ROLE', 'PID', 'STATE', 'RESTARTS', 'MEMORY', 'STORE'];
+  return [header, ...external, ...(await Promise.all(processes.map(row)))];
+}
+
+/** @throws NotRunningError, with what is known about the cause, unless the supervisor answers */
+async function askSupervisor(context: CommandContext): Promise<readonly ProcessStatus[]> {
+  const { dataDir } = context;
+  try {
+    return (await new ControlClient(dataDir).status(ANSWER_WAIT_MS)).processes;
+  } catch (cause) {
+    const pid = await findLockHolder(dataDir);
+    if (pid !== undefined) throw new NotRunningError(describeLockHolder(dataDir, pid), { cause });
+    if (!(cause instanceof NotRunningError)) throw cause;
+    const { length } = await findLeftovers(dataDir);
+    const start = commandLine(startCommands[kindOf(dataDir) ?? 'cluster'][0], context);
+    const left = `the supervisor has exited, but ${length} of its processes still run; \`${start}\` restarts them, and \`naru down\` stops them`;
+    const lines = [cause.message, length === 0 ? undefined : left, await describeFullDisk(dataDir)];
+    throw new NotRunningError(lines.filter((each) => each !== undefined).join('\n'), { cause });
+  }
+}
+
+export async function status(context: CommandContext): Promise<void> {
+  const { dataDir, print, remark } = context;
+  const joined = await readJoinOptions(dataDir);
+  const processes = await askSupervisor(context);
+  // A joined node has no store, and its kubelet renews its certificates itself.
+  const topology = joined ? undefined : await savedCluster(dataDir);
+  await using probe = topology && (await HealthProbe.open(topology));
+  const members = (await probe?.storeStatus()) ?? [];
+  for (const line of formatTable(await supervisedRows(processes, topology, members))) print(line);
+  for (const line of await describeCauses(context)) remark(line);
+  if (topology === undefined || probe === undefined) return;
+  for (const text of storeAdvice(topology, members, context)) remark(text);
+  for (const text of await describeSurvival(topology, probe)) remark(withCommands(text, context));
+  for (const text of describeBackups(await readBackupRecord(dataDir), backupSettings(topology.options), Date.now()))
+    remark(text);
+  remark(`earliest certificate expiry: ${await earliestExpiry(topology.pki, dataDir)}`);
+}

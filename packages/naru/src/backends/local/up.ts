@@ -1,0 +1,134 @@
+/** `naru up` on this host. */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { UsageError } from '@naru/component';
+import { unsupportedSystem } from '../../base/installation.ts';
+import { launcherSettings } from '../../base/launcher-settings.ts';
+import type { CommandContext } from '../../base/terminal.ts';
+import { superviseInBackground } from '../../daemon/background.ts';
+import { superviseCluster, supervisedCluster } from '../../daemon/cluster-daemon.ts';
+import { backgroundLines, printReady } from '../../daemon/start-banner.ts';
+import { networksOf } from '../../host/host-addresses.ts';
+import { refuseOtherOwner } from '../../host/machine-claim.ts';
+import { openNodeHost } from '../../host/open-node-host.ts';
+import { checkHostRuntime, chooseHostRuntime } from '../../host/remote-runtime/runtime-checks.ts';
+import { missingForEgress, refuseMissing } from '../../host/requirements.ts';
+import { isOutsideNamespaces, withRootless } from '../../host/rootless/rootless-options.ts';
+import { fixedPorts, prepareLauncher, runLaunched, stopNamespaces } from '../../host/rootless/rootlesskit.ts';
+import { checkMachine } from '../../membership/control-plane/check-machine.ts';
+import { ensureClusterPki } from '../../pki/cluster-pki.ts';
+import { pkiOptions } from '../../pki/pki-options.ts';
+import { files, startCommands } from '../../spec/data-dir-layout.ts';
+import { describeHostNode } from '../../spec/host-node.ts';
+import { withCheckedPool } from '../../spec/load-balancer-pool.ts';
+import { optionChanges } from '../../spec/option-changes.ts';
+import type { ClusterOptions } from '../../spec/options.ts';
+import { describeCluster, type Topology } from '../../spec/topology.ts';
+import { validateOptions } from '../../spec/validate-options.ts';
+import { claimDataDir } from '../../state/data-dir.ts';
+import { resolveOptions, saveOptions } from '../../state/saved-options.ts';
+import { refuseUnreadableData } from '../../supervisor/check-config.ts';
+import { lockDataDir } from '../../supervisor/data-dir-lock.ts';
+import type { UpRequest } from '../backend.ts';
+import { clearForStart, commitOptions, isTakingOver, reportRunning, type Needs } from './start.ts';
+import { checkStore, openStoreRecord } from './store-preflight.ts';
+
+/** The options of this start: the saved ones and the flags, validated. @throws UsageError or RefusedError */
+async function resolveStart(
+  { chosen, readOthers, hostRuntime }: UpRequest,
+  { dataDir, env }: CommandContext,
+): Promise<ClusterOptions> {
+  const options = await withRootless(
+    await resolveOptions(dataDir, { ...chosen, ...(await readOthers?.()), launcher: launcherSettings(env) }),
+    env,
+  );
+  const endpoint = chooseHostRuntime(hostRuntime, options.hostRuntime) !== undefined;
+  validateOptions(options, { kv: chosen.kv !== undefined, endpoint, registryFlag: hostRuntime.registryFlag });
+  checkMachine(options);
+  // A saved pool is not checked again, so that the cluster also starts while its network is down.
+  return (chosen.loadBalancerPool ?? chosen.listen) === undefined ? options : withCheckedPool(options, networksOf);
+}
+
+/** Contacts the host's runtime, if the cluster uses one. */
+async function withHostRuntime(
+  options: ClusterOptions,
+  request: UpRequest,
+  context: CommandContext,
+): Promise<ClusterOptions> {
+  const choice = chooseHostRuntime(request.hostRuntime, options.hostRuntime);
+  if (choice === undefined) return options;
+  const { runFolder } = describeHostNode(options);
+  refuseOtherOwner({ runFolder, dataDir: context.dataDir });
+  return { ...options, hostRuntime: await checkHostRuntime(choice, runFolder, context) };
+}
+
+/**
+ * Starts the supervisor of a cluster that is prepared.
+ * @param launcher the words that run it in new namespaces, if it needs them
+ */
+async function start(
+  topology: Topology,
+  { detach, timeoutMs, whenReady }: UpRequest,
+  launcher: readonly string[] | undefined,
+  context: CommandContext,
+): Promise<number> {
+  if (launcher !== undefined && !detach) {
+    const flags = [`--data-dir=${context.dataDir}`, `--timeout=${timeoutMs}ms`];
+    if (whenReady !== undefined) flags.push(`--when-ready=${whenReady}`);
+    return await runLaunched(launcher, [...startCommands.cluster, ...flags], context);
+  }
+  const what = topology.options.compact === true ? 'a compact cluster' : `${topology.processes.length} processes`;
+  context.print(`starting ${what} (API server: ${topology.server})`);
+  if (!detach) return await superviseCluster(topology, { timeoutMs, whenReady }, context);
+  const status = await superviseInBackground(supervisedCluster(topology, timeoutMs, context), context, launcher);
+  if (status === undefined) return 1;
+  printReady(topology, status, whenReady, context);
+  for (const line of backgroundLines(context)) context.print(line);
+  return 0;
+}
+
+export async function up(request: UpRequest, context: CommandContext): Promise<number> {
+  const { dataDir, env, print } = context;
+  const unsupported = unsupportedSystem(process.platform);
+  if (unsupported !== undefined) {
+    print(unsupported);
+    return 1;
+  }
+  if (request.nodePorts !== undefined) throw new UsageError('--node-ports requires --runtime docker');
+  const exists = (): boolean => existsSync(join(dataDir, files.cluster));
+  if (request.existing && !exists()) throw new UsageError(`--existing: no cluster found in ${dataDir}`);
+  await using lock = await lockDataDir(dataDir);
+  const before = exists() ? await resolveOptions(dataDir, {}) : undefined;
+  const options = await resolveStart(request, context);
+  if (lock === undefined)
+    return await reportRunning('cluster', request, optionChanges(before ?? options, options), context);
+
+  const topology = describeCluster(await withHostRuntime(options, request, context));
+  // Before the options are saved: the runtime of a data directory cannot be changed afterwards.
+  if (options.egress === true) refuseMissing('--egress', missingForEgress(env));
+  openNodeHost(topology.nodes, context).check();
+  const recordClaim = await claimDataDir(dataDir, 'cluster');
+  const needsNamespaces = isOutsideNamespaces(options, env);
+  // New namespaces cannot adopt the pods that a killed supervisor has left.
+  const errors = needsNamespaces && before !== undefined ? await stopNamespaces(undefined, context) : undefined;
+  if (errors !== undefined) print(['stopped what was left over from a previous run', ...errors].join('\n  '));
+  const takesOver = await isTakingOver(request, context);
+  const otherPorts = needsNamespaces ? fixedPorts(topology) : [];
+  const needs: Needs = { address: ['listen', options.listen], portBase: options.portBase, otherPorts };
+  if (!takesOver && !(await clearForStart(topology, needs, context))) return 1;
+  await checkStore(topology, context);
+
+  await recordClaim();
+  if (!existsSync(join(dataDir, files.adminPem))) print('generating certificates');
+  await ensureClusterPki({ ...pkiOptions(topology), print });
+  const check = async (): Promise<void> => {
+    if (before !== undefined && request.force !== true && !takesOver)
+      await refuseUnreadableData(topology, before.extraConfig ?? [], context);
+  };
+  await commitOptions(topology, { before, check, save: saveOptions }, context);
+  await openStoreRecord(topology);
+  const launcher = needsNamespaces ? await prepareLauncher(topology, env) : undefined;
+  // The supervisor is another process, and takes the lock itself.
+  if (launcher !== undefined || request.detach) await lock[Symbol.asyncDispose]();
+  return await start(topology, request, launcher, context);
+}

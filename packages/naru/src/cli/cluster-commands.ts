@@ -1,0 +1,291 @@
+/** The commands that start, stop and show a cluster. */
+import { invalidArgument, UsageError, type FlagTable } from '@naru/component';
+import { valueOf } from '../base/command-line.ts';
+import { extraConfigFlag, givenExtraConfig } from '../spec/extra-config.ts';
+import { optionFlags, optionTable, type ChosenOptions } from '../spec/options.ts';
+import type { ControlAction } from '../supervisor/control-server.ts';
+import { command, dataDirFlag, type Command } from './command.ts';
+import { parseRegistryFlags, registryFlags } from './registry-flags.ts';
+import {
+  adoptFlag,
+  etcdFlags,
+  hostRuntimeFlags,
+  parseEtcdFlags,
+  parseHostRuntimeFlags,
+  parseScheduleFlags,
+  parseStartFlags,
+  scheduleFlags,
+} from './start-flags.ts';
+
+const upFlags = {
+  ...dataDirFlag,
+  detach: {
+    type: 'boolean',
+    default: false,
+    description: 'Run in the background, and return when the cluster is ready.',
+  },
+  existing: {
+    type: 'boolean',
+    default: false,
+    description: 'Fail instead of creating a cluster if the data directory has none.',
+  },
+  ...optionFlags,
+  ...etcdFlags,
+  ...hostRuntimeFlags,
+  'node-ports': {
+    type: 'string',
+    description:
+      'With --runtime docker, the NodePorts to publish, as FIRST-LAST. (default ten ports; 30080-30089 for the default --port-base)',
+  },
+  ...registryFlags,
+  ...scheduleFlags,
+  ...extraConfigFlag,
+  force: {
+    type: 'boolean',
+    default: false,
+    description: 'Apply a change of --extra-config even if it makes stored objects unreadable.',
+  },
+  'when-ready': {
+    type: 'string',
+    description: 'Text to print when the cluster is ready, instead of the example commands.',
+  },
+  ...adoptFlag,
+  timeout: {
+    type: 'duration',
+    default: 120_000,
+    description: 'How long to wait for the cluster to become ready; 0 for no limit.',
+  },
+} as const satisfies FlagTable;
+
+export const upCommand = command({
+  summary: 'Create a cluster, or start an existing one',
+  details: `The command supervises the cluster's processes and restarts any that exit. Ctrl-C stops the cluster
+gracefully; a second Ctrl-C kills the pods. The admin kubeconfig is admin.kubeconfig in the data directory.
+
+Cluster options are saved in cluster.json in the data directory, and apply to later starts until a flag
+overrides them; an empty value removes one. --port-base, --kv and --runtime are fixed when the cluster is created.
+
+The components of --extra-config are kv, apiserver, controller-manager, scheduler, cluster-dns, ingress,
+metrics-server, kubelet and kube-proxy.
+
+Examples:
+  naru up --detach --nodes 3
+  naru up --compact --nodes 1                                          # for a small machine or CI
+  naru up --data-dir ~/naru-2 --port-base 6540                         # a second cluster
+  naru up --runtime docker                                             # run images, in a Docker container
+  sudo naru up --runtime containerd --egress --data-dir /var/lib/naru  # pull and run images`,
+  usage: 'naru up [flags]',
+  flags: upFlags,
+  stopsPods: true,
+  async run({ values, context: { cwd, line }, backend }) {
+    const byFlag: Readonly<Record<string, unknown>> = values;
+    const plain = optionTable.map(({ flag, option, check }) => {
+      const value = byFlag[flag];
+      for (const each of [value].flat()) {
+        const problem = typeof each === 'string' && each !== '' ? check?.(each) : undefined;
+        if (problem !== undefined) throw invalidArgument(flag, each as string, problem);
+      }
+      return [option, Array.isArray(value) ? value.join() : value];
+    });
+    const hostRuntime = parseHostRuntimeFlags(values, cwd);
+    const chosen = Object.fromEntries(plain) as ChosenOptions;
+    const readOthers = async (): Promise<ChosenOptions> => ({
+      ...(values.runtime === undefined && hostRuntime.endpoint !== undefined ? { runtime: 'remote' } : {}),
+      etcd: parseEtcdFlags(values, cwd),
+      registries: await parseRegistryFlags(values, cwd),
+      backups: parseScheduleFlags(values, cwd),
+      extraConfig: givenExtraConfig(line.flags),
+    });
+    const { existing, force, 'when-ready': whenReady, 'node-ports': nodePorts } = values;
+    return await (
+      await backend()
+    ).up({ ...parseStartFlags(values), chosen, readOthers, hostRuntime, existing, force, whenReady, nodePorts });
+  },
+});
+
+const downFlags = {
+  ...dataDirFlag,
+  'grace-period': {
+    type: 'duration',
+    min: 0,
+    description: "Maximum time for pods to terminate; 0 kills them immediately. (default each pod's own grace period)",
+  },
+} as const satisfies FlagTable;
+
+export const downCommand = command({
+  summary: 'Stop a cluster or a joined node, and keep its data',
+  details: `Pods are terminated gracefully before the control plane stops. The Pod objects are kept: at the next start,
+containers restart according to their restartPolicy.
+
+To shorten a shutdown in progress, run this command again with --grace-period.`,
+  usage: 'naru down [flags]',
+  flags: downFlags,
+  stopsPods: true,
+  run: async ({ values, backend }) => await (await backend()).down(values['grace-period']),
+});
+
+const upgradeFlags = {
+  ...dataDirFlag,
+  force: {
+    type: 'boolean',
+    default: false,
+    description: 'Restart store members even if the store loses its quorum because another member is down.',
+  },
+  timeout: {
+    type: 'duration',
+    default: 120_000,
+    min: 1000,
+    description: 'How long to wait for each process to become healthy.',
+  },
+} as const satisfies FlagTable;
+
+export const upgradeCommand = command({
+  summary: "Restart this machine's processes with the installed version, and keep the pods running",
+  details: `The command first checks that the new version accepts the saved --extra-config.
+
+The supervisor is replaced next. Then the store members, the API servers, the controllers and the nodes'
+processes restart one at a time, each after the previous one is healthy. The command stops at the first
+process that does not become healthy, and can be run again. Finally, the supervisor restarts once more to
+reap the old processes.
+
+Run it on one machine at a time: on the control-plane machines first, then on the workers.`,
+  usage: 'naru upgrade [flags]',
+  flags: upgradeFlags,
+  run: async ({ values, backend }) =>
+    await (await backend()).upgrade({ force: values.force, timeoutMs: values.timeout }),
+});
+
+export const resetCommand = command({
+  summary: 'Stop a cluster or a joined node, and delete its data',
+  details: `Deletes the store's data, certificates, logs, images, local volumes and systemd unit without confirmation.
+Scheduled backups and files that naru did not create are kept, and so are objects in an external etcd
+and the images in a runtime of the host. A running control-plane machine first leaves the control plane.
+With --runtime docker, the backups are deleted with the cluster's volume.`,
+  usage: 'naru reset [flags]',
+  flags: dataDirFlag,
+  run: async ({ backend }) => await (await backend()).reset(),
+});
+
+const installFlags = {
+  ...dataDirFlag,
+  timeout: {
+    type: 'duration',
+    default: 120_000,
+    description: 'How long `install` waits for readiness. The unit itself has no limit.',
+  },
+} as const satisfies FlagTable;
+
+export const unitActionNames = ['install', 'uninstall', 'print'] as const;
+
+export const serviceCommand = command({
+  summary: 'Start a cluster or a joined node at boot, as a systemd unit',
+  details: `  install    Write and enable the unit, and start it unless the cluster is already running
+  uninstall  Stop the unit and remove it; the data is kept
+  print      Print the unit without installing it
+
+The unit is a system unit for root, and a user unit for other users. With a unit, \`naru up --detach\`,
+\`naru join --detach\` and \`naru down\` start and stop it, and \`naru reset\` removes it.
+
+Any other NAME is a service in docker-compose.yml, such as kv-1 or apiserver, or \`node\` for a node: the
+command is the entrypoint of its container. Flags, and those in the environment variable FLAGS, are then
+passed on to the component.`,
+  usage: 'naru service install|uninstall|print|NAME [flags]',
+  flags: installFlags,
+  words: [1, 1],
+  async run({ words, values, context, backend, usageError }) {
+    const action = unitActionNames.find((each) => each === words[0]);
+    if (action === undefined) throw usageError();
+    if (action !== 'install' && valueOf(context.line, 'timeout') !== undefined)
+      throw new UsageError('--timeout applies only to `naru service install`');
+    return await (await backend()).unit(action, values.timeout);
+  },
+});
+
+export const statusCommand = command({
+  summary: 'Show the state of each process and store member',
+  details: `The table goes to stdout; the causes of failures, warnings, the number of machine failures that the cluster survives, the last backup
+and the earliest certificate expiry go to stderr.
+
+States:
+  starting     Started, but has not passed its health check yet
+  running      Has passed its health check
+  waiting      A store member that has no data and waits to be replaced
+  exited       Exited unexpectedly; the supervisor restarts it with backoff
+  paused       Paused by \`naru pause\`
+  killed       Killed by \`naru kill\`
+  stopped      Stopped for a restart or a shutdown
+  unavailable  A Compose service, or a store member on another machine, that does not respond
+  not ready    A Compose node that responds, but is not Ready
+  unknown      A Compose node that the API server does not report`,
+  usage: 'naru status [flags]',
+  flags: dataDirFlag,
+  run: async ({ backend }) => await (await backend()).status(),
+});
+
+const logsFlags = {
+  ...dataDirFlag,
+  follow: { type: 'boolean', default: false, description: 'Stream new log lines.' },
+  f: { type: 'boolean', default: false, description: 'Shorthand for --follow: -f.' },
+} as const satisfies FlagTable;
+
+export const logsCommand = command({
+  summary: 'Print the log of a cluster process',
+  details: `NAME is a process listed by \`naru status\`, such as kv-1 or kubelet-2, or \`supervisor\` for a cluster
+that was started with --detach. \`compact\` has the crashes of a compact cluster's shared process.
+For the logs of pods, use \`kubectl logs\`.`,
+  usage: 'naru logs NAME [flags]',
+  flags: logsFlags,
+  words: [1, 1],
+  async run({ words: [name = ''], values, backend, usageError }) {
+    if (name.includes('/')) throw usageError();
+    return await (await backend()).logs(name, { follows: values.follow || values.f });
+  },
+});
+
+export const dashboardCommand = command({
+  summary: "Print the dashboard's URL",
+  details: 'The URL contains a secret token, which changes each time the cluster starts.',
+  usage: 'naru dashboard [flags]',
+  flags: dataDirFlag,
+  run: async ({ backend }) => await (await backend()).dashboard(),
+});
+
+const NAME_FORMS = `NAME is one of:
+  PROCESS    A process listed by \`naru status\`, such as kv-2, apiserver-1 or scheduler
+  NODE       A node, such as node-2: its kubelet, its kube-proxy and, on a container node, its containerd
+  kv-leader  The store member that is currently the leader
+  compact    The shared process of a compact cluster. A single component in it can only be restarted`;
+
+function actionCommand(
+  action: ControlAction,
+  { summary, details }: { readonly summary: string; readonly details: string },
+): Command {
+  return {
+    summary,
+    details: `${details}\n\n${NAME_FORMS}`,
+    usage: `naru ${action} NAME [flags]`,
+    flags: dataDirFlag,
+    words: [1, 1],
+    run: async ({ words: [name = ''], backend }) => await (await backend()).control(action, name),
+  };
+}
+
+export const killCommand = actionCommand('kill', {
+  summary: 'Kill a process or a node with SIGKILL',
+  details: 'It stays down until `naru restart`. Killing a node also kills its pods.',
+});
+
+export const pauseCommand = actionCommand('pause', {
+  summary: 'Pause a process or a node with SIGSTOP',
+  details: 'It stays paused until `naru resume`. The pods of a paused node keep running.',
+});
+
+export const resumeCommand = actionCommand('resume', {
+  summary: 'Resume a paused process or node with SIGCONT',
+  details: 'Processes that are not paused are not affected.',
+});
+
+export const restartCommand = actionCommand('restart', {
+  summary: 'Restart a process or a node',
+  details: 'A running process is stopped gracefully first. A killed process is started again.',
+});

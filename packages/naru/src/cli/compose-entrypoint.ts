@@ -1,0 +1,142 @@
+/** `naru service NAME`: the entrypoint of each Compose service. */
+import { existsSync } from 'node:fs';
+import { readFile, writeFile } from 'node:fs/promises';
+import { hostname } from 'node:os';
+import { join, resolve } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { parseFlags, UsageError, writeDurably } from '@naru/component';
+import { LOOPBACK } from '@naru/embedded/cluster-defaults';
+import { runComponent } from '../backends/compose/component-service.ts';
+import { readComposeNodes } from '../backends/compose/compose-backend.ts';
+import { runFront } from '../backends/compose/front-service.ts';
+import { serveImageSocket, SOCKET_DIR } from '../backends/compose/image-socket.ts';
+import { runBackup, runRestore } from '../backends/compose/restore-service.ts';
+import { declareHealthCheck, JOIN_FILE, waitForFiles } from '../backends/compose/service-files.ts';
+import type { CommandContext } from '../base/terminal.ts';
+import { importImages } from '../host/containerd/container-runtimes.ts';
+import { addressesOf } from '../host/host-addresses.ts';
+import { describeCompose, FRONT_SERVICE } from '../spec/compose-cluster.ts';
+import { runFolderOf } from '../spec/host-node.ts';
+import { ANY_ADDRESS, KUBELET_HEALTH_PORT } from '../spec/ports.ts';
+import { toArgs } from '../spec/process-spec.ts';
+import { EVICTION_HARD, nodeLabels, type Topology } from '../spec/topology.ts';
+import { readJoinOptions } from '../state/saved-options.ts';
+import { StoreRecord } from '../store/store-record.ts';
+import { serviceCommand } from './cluster-commands.ts';
+import { joinCommand } from './node-commands.ts';
+import { disableAuthFlag, parseBackup, snapshotFlags } from './store-commands.ts';
+
+interface Service {
+  /** The flags of the service's command, and those in FLAGS. */
+  readonly flags: readonly string[];
+  readonly context: CommandContext;
+  /** Runs another naru command. */
+  readonly naru: (argv: readonly string[], output?: Partial<CommandContext>) => Promise<number>;
+}
+
+/** Where docker-compose.yml mounts the volume `pki`. */
+const DATA_DIR = '/naru';
+
+async function runPki(topology: Topology, { flags: given, context, naru }: Service): Promise<number> {
+  const { apiserverPort, kubernetesServiceIp, options } = topology;
+  // Create the store record first: the members start as soon as the certificates exist.
+  await new StoreRecord(topology).initialize({ isNew: !existsSync(join(topology.pki, 'ca.crt')) });
+  // With process nodes the advertised address is fixed and pods may connect to it, so the certificate must cover it.
+  const advertised = options.runtime === 'process' ? [topology.advertiseAddress ?? LOOPBACK] : [];
+  const flags = toArgs({
+    'data-dir': DATA_DIR,
+    server: topology.componentServer,
+    'admin-server': `https://${LOOPBACK}:${context.env['NARU_API_PORT'] ?? apiserverPort}`,
+    hosts: [FRONT_SERVICE, 'apiserver', 'localhost', LOOPBACK, kubernetesServiceIp, ...advertised].join(','),
+    kv: String(options.kv),
+    'node-addresses': topology.nodeAddresses.join(','),
+    'keep-renewed': 'true',
+  });
+  return await naru(['pki', ...flags, ...given]);
+}
+
+const RETRY_MS = 200;
+
+const TOKEN_TIMEOUT_MS = 300_000;
+
+const RESOLV_CONF = '/run/resolv.conf';
+
+/** Creates a bootstrap token for the nodes, retrying until the API server is up. */
+async function runToken(topology: Topology, { flags: given, context, naru }: Service): Promise<number> {
+  const flags = toArgs({
+    'data-dir': topology.options.dataDir,
+    server: topology.componentServer,
+    'cluster-cidr': topology.podCidr,
+    'service-cluster-ip-range': topology.serviceCidr,
+    'load-balancer-cidr': topology.loadBalancerCidr,
+  });
+  const argv = ['token', 'create', ...flags, ...given];
+  const deadline = performance.now() + TOKEN_TIMEOUT_MS;
+  let failure: unknown;
+  while (!context.signal.aborted && performance.now() < deadline)
+    try {
+      const lines: string[] = [];
+      await naru(argv, { print: (line) => lines.push(line), remark: () => undefined });
+      await writeDurably(JOIN_FILE, `${lines.join('\n')}\n`);
+      return 0;
+    } catch (error) {
+      failure = error;
+      await delay(RETRY_MS, undefined, { signal: context.signal }).catch(() => undefined);
+    }
+  context.remark(`failed to create a join token: ${String(failure)}; see \`docker compose logs apiserver\``);
+  return 1;
+}
+
+/** Runs `naru join` in a container prepared by scripts/node.sh. The flags are those of that command, including `--node-name`. */
+async function runNode(dnsServiceIp: string, { flags, context, naru }: Service): Promise<number> {
+  const values = parseFlags(joinCommand.flags, flags);
+  const name = (values['node-name'] ?? hostname()).toLowerCase();
+  await declareHealthCheck(`http://${LOOPBACK}:${KUBELET_HEALTH_PORT}/healthz`);
+  // Pods cannot reach Docker's resolver; the cluster's DNS forwards to it.
+  await writeFile(RESOLV_CONF, `nameserver ${dnsServiceIp}\n`);
+  // A node that has joined needs no token.
+  const hasJoined = (await readJoinOptions(resolve(context.cwd, values['data-dir']))) !== undefined;
+  if (!hasJoined && !(await waitForFiles([JOIN_FILE], context))) return 0;
+  const credentials = hasJoined ? [] : (await readFile(JOIN_FILE, 'utf8')).trim().split(' ').slice(2);
+  const [number] = /\d+$/u.exec(name) ?? [];
+  const defaults = toArgs({
+    ...(values['node-labels'] === undefined && number !== undefined
+      ? { 'node-labels': nodeLabels(Number(number)).join() }
+      : {}),
+    'extra-config': [`kubelet.eviction-hard=${EVICTION_HARD}`, `kubelet.resolv-conf=${RESOLV_CONF}`].join(','),
+  });
+  await using _images = await serveImageSocket(
+    SOCKET_DIR,
+    name,
+    async (archive) => await importImages(runFolderOf(name), archive),
+  );
+  // The empty value drops the saved flags, so that FLAGS alone decides.
+  return await naru(['join', ...credentials, '--extra-config=', ...defaults, ...flags]);
+}
+
+/** @throws UsageError if `name` is no service */
+export async function runComposeService(name: string, service: Service): Promise<number> {
+  const { flags, context } = service;
+  // Node containers do not mount the control plane's volume.
+  const nodes = name === 'node' ? 'images' : await readComposeNodes(DATA_DIR);
+  if (nodes === undefined)
+    throw new UsageError(
+      `${DATA_DIR} is not the volume of a compose cluster; start it with \`docker compose up\`\nusage: ${serviceCommand.usage}`,
+    );
+  const [address = LOOPBACK] = addressesOf(ANY_ADDRESS);
+  const topology = describeCompose({ dataDir: DATA_DIR, nodes, address, env: context.env });
+  if (name === 'node') return await runNode(topology.dnsServiceIp, service);
+  if (name === 'pki') return await runPki(topology, service);
+  if (name === 'token') return await runToken(topology, service);
+  if (name === 'backup')
+    return await runBackup(topology, parseBackup('-', parseFlags(snapshotFlags, flags), context), context);
+  if (name === 'restore') {
+    if (flags[0]?.startsWith('-') === false || (context.stdin() as { readonly isTTY?: boolean }).isTTY === true)
+      throw new UsageError('usage: docker compose run --rm -T restore [--disable-auth] < FILE');
+    return await runRestore(topology, { disableAuth: parseFlags(disableAuthFlag, flags)['disable-auth'] }, context);
+  }
+  if (name === FRONT_SERVICE) return await runFront(topology, context);
+  const spec = topology.processes.find((each) => each.name === name);
+  if (spec === undefined) throw new UsageError(`unknown service ${name} for a cluster whose nodes run ${nodes}`);
+  return await runComponent(topology, spec, flags, context);
+}

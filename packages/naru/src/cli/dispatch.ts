@@ -1,0 +1,129 @@
+/** The table of commands, their help, and the step from a command line to a call. */
+import { resolve } from 'node:path';
+import { helpText, parseFlags, UsageError } from '@naru/component';
+import { openBackend } from '../backends/open-backend.ts';
+import { formatFlags, splitCommandLine, valueOf } from '../base/command-line.ts';
+import { DEFAULT_DATA_DIR, type CommandContext } from '../base/terminal.ts';
+import {
+  dashboardCommand,
+  downCommand,
+  killCommand,
+  logsCommand,
+  pauseCommand,
+  resetCommand,
+  restartCommand,
+  resumeCommand,
+  serviceCommand,
+  statusCommand,
+  unitActionNames,
+  upCommand,
+  upgradeCommand,
+} from './cluster-commands.ts';
+import type { Command } from './command.ts';
+import { runComposeService } from './compose-entrypoint.ts';
+import { doctorCommand } from './doctor-command.ts';
+import { envtestCommand } from './envtest-command.ts';
+import { joinCommand, loadCommand, tokenCommand } from './node-commands.ts';
+import { pkiCommand } from './pki-command.ts';
+import { backupCommand, leaderCommand, memberCommand, restoreCommand, watchCommand } from './store-commands.ts';
+
+/** The commands, under the headings of `naru --help`. */
+const groups: Readonly<Record<string, Readonly<Record<string, Command>>>> = {
+  Cluster: {
+    up: upCommand,
+    down: downCommand,
+    upgrade: upgradeCommand,
+    reset: resetCommand,
+    service: serviceCommand,
+    status: statusCommand,
+    logs: logsCommand,
+    dashboard: dashboardCommand,
+    doctor: doctorCommand,
+  },
+  Store: {
+    leader: leaderCommand,
+    watch: watchCommand,
+    member: memberCommand,
+    backup: backupCommand,
+    restore: restoreCommand,
+  },
+  Node: { load: loadCommand, token: tokenCommand, join: joinCommand },
+  'Fault injection': { kill: killCommand, pause: pauseCommand, resume: resumeCommand, restart: restartCommand },
+  Testing: { envtest: envtestCommand },
+  Advanced: { pki: pkiCommand },
+};
+
+export const commands = new Map(Object.values(groups).flatMap((group) => Object.entries(group)));
+
+export function usage(): string {
+  const sections = Object.entries(groups).map(([heading, group]) => {
+    const lines = Object.entries(group).map(([name, { summary }]) => `  ${name.padEnd(9)} ${summary}`);
+    return `${heading} commands:\n${lines.join('\n')}`;
+  });
+  return `naru runs a Kubernetes-compatible cluster on this host.
+
+Usage: naru COMMAND [flags]
+
+${sections.join('\n\n')}
+
+Commands select a cluster with --data-dir (default .naru in the current directory).
+
+Exit status:
+  0    Success
+  1    The command failed, or the cluster is not running
+  2    Invalid arguments or configuration
+  130  Aborted by a repeated Ctrl-C
+
+Environment:
+  NARU_STOP_TIMEOUT   Seconds that a service manager allows between SIGTERM and SIGKILL. After a signal,
+                      pod grace periods are cut to this time minus 30 s, but not below half of it.
+  NODE_COMPILE_CACHE  Directory of the components' compile cache (default $XDG_CACHE_HOME/naru/compile or
+                      ~/.cache/naru/compile; .cache/compile in a checkout).
+
+Run \`naru COMMAND --help\` for more about a command, and \`naru --version\` for the version.
+`;
+}
+
+export function commandHelp({ usage: synopsis, summary, details, flags }: Command): string {
+  const description = details === undefined ? `${summary}.` : `${summary}.\n\n${details}`;
+  return helpText(synopsis.replace(' [flags]', ''), description, flags);
+}
+
+/** A command's context before its arguments are parsed. */
+export type Terminal = Omit<CommandContext, 'line' | 'dataDir'>;
+
+/**
+ * Runs `naru ARGV…`.
+ * @param onContext receives the context before the command runs
+ * @returns the exit status
+ */
+export async function dispatch(
+  [name = '', ...argv]: readonly string[],
+  terminal: Terminal,
+  onContext?: (context: CommandContext) => void,
+): Promise<number> {
+  const definition = commands.get(name);
+  if (definition === undefined)
+    throw new UsageError(`unknown command: ${name}\nRun \`naru --help\` for a list of commands.`);
+  const line = { ...splitCommandLine(definition.flags, argv), name };
+  const dataDir = resolve(terminal.cwd, valueOf(line, 'data-dir') ?? DEFAULT_DATA_DIR);
+  const context = { ...terminal, line, dataDir };
+  onContext?.(context);
+  // A Compose service takes the flags of its component.
+  const [service = '', ...flags] = argv;
+  if (name === 'service' && /^[^-]/u.test(service) && !unitActionNames.some((each) => each === service)) {
+    flags.push(...(terminal.env['FLAGS'] ?? '').split(/\s+/u).filter((each) => each !== ''));
+    const naru = async (args: readonly string[], output = {}): Promise<number> =>
+      await dispatch(args, { ...terminal, ...output });
+    return await runComposeService(service, { flags, context, naru });
+  }
+  const { words } = line;
+  const values = parseFlags(definition.flags, formatFlags(line.flags));
+  const usageError = (): UsageError => new UsageError(`usage: ${definition.usage}`);
+  const [min, max] = definition.words ?? [0, 0];
+  if (words.length > max) throw new UsageError(`unexpected argument: ${words[max]}\n${usageError().message}`);
+  if (words.length < min) throw usageError();
+  return (
+    (await definition.run({ words, values, context, usageError, backend: async () => await openBackend(context) })) ?? 0
+  );
+}

@@ -1,0 +1,63 @@
+import type { FlagTable } from '@naru/component';
+import { allowPortCommand, lowestBindablePort } from '@naru/node';
+import { missingForDocker } from '../backends/docker/requirements.ts';
+import { invocation } from '../base/installation.ts';
+import { missingForEgress, missingRequirements, NOT_LINUX } from '../host/requirements.ts';
+import { missingForLimits } from '../host/rootless/rootless-options.ts';
+import { DNS_PORT } from '../spec/ports.ts';
+import { command, type Call } from './command.ts';
+
+const runtimes = ['process', 'hollow', 'containerd', 'docker'] as const;
+type Runtime = (typeof runtimes)[number];
+
+const doctorFlags = {
+  runtime: { type: 'string', values: runtimes, description: 'Check only this runtime.' },
+} as const satisfies FlagTable;
+
+interface Diagnosis {
+  /** The flags of `naru up` that select the runtime. */
+  readonly flags: string;
+  /** Unmet requirements, each with its remedy. */
+  readonly missing: readonly string[];
+  /** Limits of a runtime that works. */
+  readonly notes: readonly string[];
+}
+
+function processNotes(): readonly string[] {
+  const lowest = lowestBindablePort();
+  return [
+    'pods are host processes; images such as nginx do not run',
+    ...(lowest > DNS_PORT ? [`Service ports below ${lowest} refuse connections: ${allowPortCommand(DNS_PORT)}`] : []),
+  ];
+}
+
+async function diagnose(runtime: Runtime, env: NodeJS.ProcessEnv): Promise<Diagnosis> {
+  const flags = `--runtime ${runtime}`;
+  if (runtime === 'docker') return { flags, missing: await missingForDocker(env), notes: [] };
+  if (process.platform !== 'linux') return { flags, missing: [NOT_LINUX], notes: [] };
+  if (runtime === 'process') return { flags, missing: [], notes: processNotes() };
+  if (runtime === 'hollow') return { flags, missing: [], notes: ['pods are simulated'] };
+  const missing = [...missingRequirements(env), ...missingForEgress(env)];
+  return { flags: `${flags} --egress`, missing, notes: [(await missingForLimits(env)) ?? []].flat() };
+}
+
+async function doctor({ values: { runtime: chosen }, context }: Call<typeof doctorFlags>): Promise<number> {
+  let isAnyAvailable = false;
+  for (const runtime of runtimes.filter((each) => each === (chosen ?? each))) {
+    const { flags, missing, notes } = await diagnose(runtime, context.env);
+    const isAvailable = missing.length === 0;
+    isAnyAvailable ||= isAvailable;
+    context.print(`${runtime}: ${isAvailable ? `available (${invocation(context)} up ${flags})` : 'not available'}`);
+    for (const line of isAvailable ? notes : missing) context.print(`  - ${line}`);
+  }
+  return isAnyAvailable ? 0 : 1;
+}
+
+export const doctorCommand = command({
+  summary: 'Check which runtimes work on this host',
+  details: `For each runtime, the command prints how to start it or how to meet its requirements. It checks for the
+current user, and changes nothing. The exit status is 1 if none of the checked runtimes is available.`,
+  usage: 'naru doctor [flags]',
+  flags: doctorFlags,
+  run: doctor,
+});

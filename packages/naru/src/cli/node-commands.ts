@@ -1,0 +1,182 @@
+/** The commands that add nodes and give them images. */
+import { isIPv4 } from 'node:net';
+import { formatIp, maskedCidr, parseCidr } from '@naru/api';
+import { invalidArgument, UsageError, type FlagTable, type FlagValues } from '@naru/component';
+import type { Backend } from '../backends/backend.ts';
+import { createToken, deleteToken, listTokens, type JoinableCluster } from '../backends/operations/tokens.ts';
+import { extraConfigFlag, givenExtraConfig } from '../spec/extra-config.ts';
+import { kindOf } from '../state/saved-options.ts';
+import { command, dataDirFlag } from './command.ts';
+import { parseRegistryFlags, registryFlags } from './registry-flags.ts';
+import { adoptFlag, hostRuntimeFlags, parseHostRuntimeFlags, parseStartFlags } from './start-flags.ts';
+
+export const loadCommand = command({
+  summary: 'Load Docker images or image archives into all container nodes',
+  details: `IMAGE is the name of an image in the local Docker engine; a file of that name takes precedence.
+FILE is a tar archive from \`docker save\` or in OCI layout, optionally compressed with gzip or zstd.
+With - as FILE, the archive is read from stdin. Load images separately on each joined host.
+
+Examples:
+  naru load my-app:1
+  docker save my-app:1 | naru load -`,
+  usage: 'naru load (IMAGE | FILE)... [flags]',
+  flags: dataDirFlag,
+  words: [1, Infinity],
+  run: async ({ words, backend }) => await (await backend()).load(words),
+});
+
+const tokenFlags = {
+  ...dataDirFlag,
+  'control-plane': {
+    type: 'boolean',
+    default: false,
+    description: 'Create a token for `naru join --control-plane`. Its holder gets the keys of the CAs.',
+  },
+  ttl: {
+    type: 'duration',
+    min: 1000,
+    description: 'Time until a new token expires. (default 24h; 1h with --control-plane)',
+  },
+  server: {
+    type: 'string',
+    description:
+      'URL of the API server, for a cluster not started by `naru up`. `create` then requires the three CIDR flags.',
+  },
+  'cluster-cidr': { type: 'string', description: 'CIDR of pod IPs. Only with --server.' },
+  'service-cluster-ip-range': { type: 'string', description: 'CIDR of Service cluster IPs. Only with --server.' },
+  'load-balancer-cidr': { type: 'string', description: 'CIDR of LoadBalancer Service IPs. Only with --server.' },
+} as const satisfies FlagTable;
+
+/** By convention, the DNS Service has the tenth address of the Service CIDR. */
+const DNS_ADDRESS = 10n;
+
+/** Describes a cluster that was not started by `naru up`, from the flags. @throws UsageError */
+function otherCluster(dataDir: string, server: string, values: FlagValues<typeof tokenFlags>): JoinableCluster {
+  const range = (flag: 'cluster-cidr' | 'service-cluster-ip-range' | 'load-balancer-cidr') => {
+    const text = values[flag];
+    const cidr = parseCidr(text ?? '');
+    if (text === undefined || cidr === undefined) throw new UsageError(`--server requires --${flag} with a valid CIDR`);
+    return { text, cidr };
+  };
+  const services = range('service-cluster-ip-range');
+  const { family, number } = maskedCidr(services.cidr);
+  return {
+    server,
+    pki: dataDir,
+    network: {
+      podCidr: range('cluster-cidr').text,
+      serviceCidr: services.text,
+      loadBalancerCidr: range('load-balancer-cidr').text,
+      dnsServiceIp: formatIp({ family, number: number + DNS_ADDRESS }),
+    },
+    open: async () => await Promise.resolve(),
+  };
+}
+
+export const tokenCommand = command({
+  summary: 'Manage the bootstrap tokens used by `naru join`',
+  details: `Subcommands:
+  create     Create a token, and print the \`naru join\` command that uses it
+  list       List the tokens and their expiry times
+  delete ID  Delete a token; ID is the whole token or the part before the dot
+
+\`create\` requires a cluster started with --listen, and with --runtime containerd or --container-runtime-endpoint.
+The first token with --control-plane restarts the store members, one at a time, so that other machines can reach them.`,
+  usage: 'naru token (create | list | delete ID) [flags]',
+  flags: tokenFlags,
+  words: [1, 2],
+  async run({ words: [action, token], values, context, backend, usageError }) {
+    const { server, 'control-plane': controlPlane, ttl: ttlMs } = values;
+    if (!(token === undefined ? ['create', 'list'] : ['delete']).includes(action ?? '')) throw usageError();
+    if (controlPlane && (action !== 'create' || server !== undefined))
+      throw new UsageError(
+        '--control-plane is only valid for `naru token create` on a cluster that naru runs, without --server',
+      );
+    const tokens: Pick<Backend, 'createToken' | 'listTokens' | 'deleteToken'> =
+      server === undefined
+        ? await backend()
+        : {
+            createToken: async (request) =>
+              await createToken(otherCluster(context.dataDir, server, values), request, context),
+            listTokens: async () => await listTokens(context, server),
+            deleteToken: async (each) => await deleteToken(each, context, server),
+          };
+    if (token !== undefined) return await tokens.deleteToken(token);
+    return await (action === 'list' ? tokens.listTokens() : tokens.createToken({ controlPlane, ttlMs }));
+  },
+});
+
+const joinFlags = {
+  ...dataDirFlag,
+  token: { type: 'string', description: 'Bootstrap token, as printed by `naru token create`.' },
+  'ca-hash': {
+    type: 'string',
+    description: "Hash of the cluster CA's public key, as sha256:HEX. It authenticates the API server.",
+  },
+  'control-plane': {
+    type: 'boolean',
+    default: false,
+    description: 'Also run a store member, an API server and the other control-plane components on this host.',
+  },
+  'certificate-key': {
+    type: 'string',
+    description:
+      "With --control-plane, the key that decrypts the cluster's keys, as printed by `naru token create --control-plane`.",
+  },
+  'node-name': { type: 'string', description: 'Name of the Node. (default the hostname)' },
+  'node-ip': {
+    type: 'string',
+    description: 'IPv4 address of the node. (default the source address of the route to SERVER)',
+  },
+  'node-labels': { type: 'list', description: 'Labels of the Node, as KEY=VALUE.' },
+  ...hostRuntimeFlags,
+  ...registryFlags,
+  ...extraConfigFlag,
+  detach: { type: 'boolean', default: false, description: 'Run in the background, and return when the node is ready.' },
+  ...adoptFlag,
+  timeout: {
+    type: 'duration',
+    default: 120_000,
+    description:
+      'How long to wait for the node to become ready; 0 for no limit. A node that has joined keeps running after that if no API server answers.',
+  },
+} as const satisfies FlagTable;
+
+export const joinCommand = command({
+  summary: 'Join this host to a cluster as a node, or as a control-plane machine',
+  details: `SERVER is the URL of the API server. Run \`naru token create\` on the control-plane host to get the full
+command. The node runs containers, so it requires root and the CNI plugins. It starts its own containerd,
+with runc, unless --container-runtime-endpoint names a runtime that the host already runs.
+With --control-plane, the host is a node and also part of the control plane.
+Without SERVER, the command starts the machine that has already joined from this data directory.`,
+  usage: 'naru join [SERVER] [flags]',
+  flags: joinFlags,
+  stopsPods: true,
+  words: [0, 1],
+  async run({ words: [server], values, context: { cwd, dataDir, line }, backend, usageError }) {
+    const { token, 'ca-hash': caHash, 'node-name': nodeName, 'node-ip': nodeIp, 'node-labels': labels } = values;
+    const cluster = await backend();
+    if (server === undefined && kindOf(dataDir) === undefined) throw usageError();
+    if (server !== undefined && !(/^https:\/\/[^/]+$/u.test(server) && URL.canParse(server)))
+      throw new UsageError(`invalid server URL ${JSON.stringify(server)}: must be https://ADDRESS:PORT`);
+    if (nodeIp && !isIPv4(nodeIp)) throw invalidArgument('node-ip', nodeIp, 'must be an IPv4 address');
+    const chosen = {
+      ...(nodeIp === undefined ? {} : nodeIp === '' ? { findsIp: true } : { nodeIp, findsIp: false }),
+      ...(labels === undefined ? {} : { labels }),
+      extraConfig: givenExtraConfig(line.flags),
+      registries: await parseRegistryFlags(values, cwd),
+    };
+    const role = { controlPlane: values['control-plane'], certificateKey: values['certificate-key'] };
+    const hostRuntime = parseHostRuntimeFlags(values, cwd);
+    return await cluster.join({
+      ...parseStartFlags(values),
+      ...role,
+      server,
+      token,
+      caHash,
+      nodeName,
+      chosen,
+      hostRuntime,
+    });
+  },
+});

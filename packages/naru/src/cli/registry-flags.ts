@@ -1,0 +1,96 @@
+/** The flags that configure how the nodes' containerd reaches registries. */
+import { X509Certificate } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
+import { resolve } from 'node:path';
+import { UsageError, type FlagTable, type FlagValues } from '@naru/component';
+import { parseDropIn } from '../host/containerd/containerd-drop-in.ts';
+import type { RegistryOptions } from '../spec/options.ts';
+
+export const registryFlags = {
+  'registry-mirror': {
+    type: 'list',
+    description: 'Mirrors to try before a registry, as REGISTRY=URL, for example docker.io=https://mirror.example.com.',
+  },
+  'insecure-registry': {
+    type: 'list',
+    description: 'Registries to use over plain HTTP or unverified TLS, as HOST[:PORT], for example localhost:5000.',
+  },
+  'registry-ca': { type: 'list', description: 'CA certificates of registries and mirrors, as HOST[:PORT]=FILE.' },
+  'containerd-config': { type: 'string', description: "TOML file to merge into each node's containerd configuration." },
+} as const satisfies FlagTable;
+
+type RegistryFlag = keyof typeof registryFlags;
+
+const invalid = (flag: RegistryFlag, value: string, problem: string): UsageError =>
+  new UsageError(`invalid argument ${JSON.stringify(value)} for "--${flag}" flag: ${problem}`);
+
+/** Whether `text` is a registry's name as an image reference has it. */
+function isRegistry(text: string): boolean {
+  return /^[a-z\d](?:[a-z\d.-]*[a-z\d])?(?::[1-9]\d*)?$/u.test(text) && URL.canParse(`https://${text}`);
+}
+
+function split(value: string): readonly [string, string] {
+  const at = value.indexOf('=');
+  return at === -1 ? ['', ''] : [value.slice(0, at), value.slice(at + 1)];
+}
+
+function parseMirror(value: string): NonNullable<RegistryOptions['mirrors']>[number] {
+  const [registry, text] = split(value);
+  const url = URL.parse(text);
+  if (!isRegistry(registry) || url === null || !/^https?:$/u.test(url.protocol))
+    throw invalid('registry-mirror', value, 'must be REGISTRY=URL, as in docker.io=https://mirror.example.com');
+  if (url.href !== url.origin + url.pathname)
+    throw invalid('registry-mirror', value, 'the URL must have no credentials, query or fragment');
+  return { registry, url: url.href.replace(/\/+$/u, '') };
+}
+
+function parseInsecure(value: string): string {
+  if (!isRegistry(value)) throw invalid('insecure-registry', value, 'must be HOST or HOST:PORT, without a scheme');
+  return value;
+}
+
+async function readFlagFile(flag: RegistryFlag, value: string, path: string): Promise<string> {
+  return await readFile(path, 'utf8').catch((error: Error) => {
+    throw invalid(flag, value, error.message);
+  });
+}
+
+async function readCa(value: string, cwd: string): Promise<NonNullable<RegistryOptions['cas']>[number]> {
+  const [registry, file] = split(value);
+  if (!isRegistry(registry) || file === '') throw invalid('registry-ca', value, 'must be HOST[:PORT]=FILE');
+  const text = await readFlagFile('registry-ca', value, resolve(cwd, file));
+  // Only the certificates are kept: the file may also hold a key, and joining nodes can read these options.
+  const blocks = text.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/gu) ?? [text];
+  try {
+    return { registry, pem: blocks.map((each) => new X509Certificate(each).toString()).join('') };
+  } catch {
+    throw invalid('registry-ca', value, 'the file must contain PEM certificates');
+  }
+}
+
+async function readDropIn(file: string, cwd: string): Promise<string> {
+  if (file === '') return '';
+  const text = await readFlagFile('containerd-config', file, resolve(cwd, file));
+  parseDropIn(text, file);
+  return text;
+}
+
+/** The options that the given flags set, with the contents of their files. An empty value clears an option. @throws UsageError */
+export async function parseRegistryFlags(
+  values: FlagValues<typeof registryFlags>,
+  cwd: string,
+): Promise<RegistryOptions> {
+  const { 'registry-mirror': mirrors, 'insecure-registry': insecure, 'registry-ca': cas } = values;
+  const dropIn = values['containerd-config'];
+  return {
+    ...(mirrors === undefined ? {} : { mirrors: mirrors.map(parseMirror) }),
+    ...(insecure === undefined ? {} : { insecure: insecure.map(parseInsecure) }),
+    ...(cas === undefined ? {} : { cas: await Promise.all(cas.map(async (each) => await readCa(each, cwd))) }),
+    ...(dropIn === undefined ? {} : { containerdConfig: await readDropIn(dropIn, cwd) }),
+  };
+}
+
+/** The first registry flag that is set, for errors. */
+export function givenRegistryFlag(values: FlagValues<typeof registryFlags>): string | undefined {
+  return (Object.keys(registryFlags) as RegistryFlag[]).find((flag) => (values[flag]?.length ?? 0) > 0);
+}

@@ -1,0 +1,199 @@
+/** The commands for the store and its backups. */
+import { resolve } from 'node:path';
+import { UsageError, type FlagTable, type FlagValues } from '@naru/component';
+import type { BackupRequest } from '../backends/backend.ts';
+import type { CommandContext } from '../base/terminal.ts';
+import { followCluster } from '../daemon/follow-cluster.ts';
+import { memberHealthUrl } from '../spec/topology.ts';
+import { command, dataDirFlag } from './command.ts';
+
+export const leaderCommand = command({
+  summary: "Print the name of the store's leader",
+  details: `Waits up to 5 s for a leader election, and exits with status 1 if the store still has no leader.`,
+  usage: 'naru leader [flags]',
+  flags: dataDirFlag,
+  run: async ({ backend }) => await (await backend()).leader(),
+});
+
+const watchFlags = {
+  ...dataDirFlag,
+  output: {
+    type: 'string',
+    values: ['words', 'json'],
+    default: 'words',
+    description: 'Output format: words (plain text) or json. Each change is one line.',
+  },
+  server: {
+    type: 'string',
+    description: 'URL of the API server, for a cluster not started by `naru up` or Compose. Requires --endpoints.',
+  },
+  endpoints: {
+    type: 'list',
+    default: [],
+    description: 'Client URLs of the store members, in the order kv-1, kv-2 and so on. Requires --server.',
+  },
+  'pki-dir': { type: 'string', description: 'Directory of the certificates. Only with --server. (default --data-dir)' },
+  nodes: {
+    type: 'integer',
+    min: 0,
+    max: 500,
+    default: 0,
+    description: 'Number of Ready nodes to wait for. Only with --server.',
+  },
+  'healthz-bind-address': {
+    type: 'string',
+    description: 'HOST:PORT on which to serve /readyz, which succeeds once the cluster has become ready.',
+  },
+  'when-ready': { type: 'string', description: 'Text to print when the cluster has become ready.' },
+} as const satisfies FlagTable;
+
+export const watchCommand = command({
+  summary: "Watch the store's leader elections, member failures and write availability",
+  details: `Prints one line for each change until interrupted. During a failure or an election, the command writes the
+Lease kube-system/naru-watch through the API, and reports the longest gap between successful writes.`,
+  usage: 'naru watch [flags]',
+  flags: watchFlags,
+  async run({ values, context, backend }) {
+    const { server, endpoints: storeEndpoints } = values;
+    if ((server === undefined) !== (storeEndpoints.length === 0))
+      throw new UsageError('--server and --endpoints must be given together');
+    const options = {
+      healthAddress: values['healthz-bind-address'],
+      whenReady: values['when-ready'],
+      json: values.output === 'json',
+    };
+    if (server === undefined) return await (await backend()).watch(options);
+    const processes = [
+      ...storeEndpoints.map(
+        (url, i) => ({ name: `kv-${i + 1}`, role: 'kv', healthUrl: memberHealthUrl(url) }) as const,
+      ),
+      { name: 'the API', role: 'apiserver', healthUrl: `${server}/readyz` } as const,
+    ];
+    const endpoints = { server, storeEndpoints, pki: resolve(context.cwd, values['pki-dir'] ?? context.dataDir) };
+    return await followCluster(endpoints, context, { ...options, waitFor: { processes, nodes: values.nodes } });
+  },
+});
+
+const memberFlags = {
+  ...dataDirFlag,
+  timeout: { type: 'duration', default: 120_000, description: 'How long `replace` and `remove` wait for the store.' },
+} as const satisfies FlagTable;
+
+export const memberCommand = command({
+  summary: 'List, replace or remove store members',
+  details: `Subcommands:
+  list             Show each member's ID, role, peer URL and state
+  replace NAME...  Replace members, such as kv-2, whose data is lost or damaged
+  remove NAME...   Remove control-plane machines, by the name of the machine or of its member
+
+A replacement removes the member, adds an empty learner in its place, and promotes the learner when it has
+caught up. It requires a quorum, and all other members must be healthy. A removal is refused if the
+healthy members that remain would not be a quorum. Both work from any control-plane machine.`,
+  usage: 'naru member (list | replace NAME... | remove NAME...) [flags]',
+  flags: memberFlags,
+  words: [1, Infinity],
+  async run({ words: [word, ...names], values, backend, usageError }) {
+    const action = (names.length === 0 ? (['list'] as const) : (['replace', 'remove'] as const)).find(
+      (each) => each === word,
+    );
+    if (action === undefined) throw usageError();
+    return await (await backend()).member({ action, names: [...new Set(names)], timeoutMs: values.timeout });
+  },
+});
+
+export const disableAuthFlag = {
+  'disable-auth': {
+    type: 'boolean',
+    default: false,
+    description: "Turn off the store's user authentication in the result. kv-raft and etcd hash passwords differently.",
+  },
+} as const satisfies FlagTable;
+
+export const snapshotFlags = {
+  full: {
+    type: 'boolean',
+    default: false,
+    description:
+      "Write a tar archive that also has the cluster's keys and options, and so restores on an empty machine.",
+  },
+  format: {
+    type: 'string',
+    default: 'native',
+    values: ['native', 'etcd'],
+    description: "Snapshot format: native, or etcd for etcd's `snapshot restore` (with a bumped revision).",
+  },
+  ...disableAuthFlag,
+} as const satisfies FlagTable;
+
+const backupFlags = {
+  ...snapshotFlags,
+  rotate: {
+    type: 'boolean',
+    default: false,
+    description: 'Instead of FILE, take the next scheduled backup now: write it, verify it, and prune older ones.',
+  },
+  ...dataDirFlag,
+} as const satisfies FlagTable;
+
+const restoreFlags = {
+  'to-kv-raft': {
+    type: 'boolean',
+    default: false,
+    description: 'Migrate a cluster from an external etcd to the built-in store.',
+  },
+  'replace-keys': {
+    type: 'boolean',
+    default: false,
+    description: 'Replace the keys and options of another cluster in the data directory with those of a full backup.',
+  },
+  ...disableAuthFlag,
+  ...dataDirFlag,
+} as const satisfies FlagTable;
+
+/** @param name the file, or - for stdout @throws UsageError */
+export function parseBackup(
+  name: string | undefined,
+  values: FlagValues<typeof snapshotFlags>,
+  context: CommandContext,
+): BackupRequest {
+  const { full: isFull, format, 'disable-auth': disableAuth } = values;
+  if (disableAuth && format !== 'etcd') throw new UsageError('--disable-auth requires --format etcd');
+  if (name === '-' && context.stdout.isTTY === true)
+    throw new UsageError(
+      'refusing to write a backup to a terminal; redirect stdout to a file (with `docker compose`, also pass -T)',
+    );
+  const file = name === undefined || name === '-' ? undefined : resolve(context.cwd, name);
+  return { isFull, file, forEtcd: format === 'etcd' ? { disableAuth } : undefined };
+}
+
+export const backupCommand = command({
+  summary: 'Save the store, or the whole cluster, to a file',
+  details: `The cluster may be running or stopped. With - as FILE, the backup is written to stdout.
+It contains all API objects, including Secrets, but not the contents of volumes. Without --full, it is a
+plain snapshot of the store. A running cluster also takes full backups on a schedule; see \`naru up --help\`.`,
+  usage: 'naru backup FILE [flags]',
+  flags: backupFlags,
+  words: [0, 1],
+  async run({ words: [name], values, context, backend, usageError }) {
+    if (name === undefined && !values.rotate) throw usageError();
+    if (values.rotate && (name !== undefined || values.format === 'etcd'))
+      throw new UsageError('--rotate cannot be used with FILE or --format');
+    const request = parseBackup(name, values, context);
+    return await (values.rotate ? (await backend()).rotateBackups() : (await backend()).backup(request));
+  },
+});
+
+export const restoreCommand = command({
+  summary: 'Restore a cluster from a backup',
+  details: `The cluster must be stopped. FILE is a full backup, or a snapshot from \`naru backup\` or from etcd.
+A full backup also restores the keys and options, so the data directory may be empty.
+The previous data is kept in the data directory as kv-*.before-restore.`,
+  usage: 'naru restore FILE [flags]',
+  flags: restoreFlags,
+  words: [1, 1],
+  async run({ words: [name = ''], values, context, backend }) {
+    const file = resolve(context.cwd, name);
+    const { 'to-kv-raft': toKvRaft, 'replace-keys': replacesKeys, 'disable-auth': disableAuth } = values;
+    return await (await backend()).restore({ file, toKvRaft, replacesKeys, disableAuth });
+  },
+});

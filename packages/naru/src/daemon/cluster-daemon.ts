@@ -1,0 +1,137 @@
+/** The supervisor's process on a control-plane machine: the processes, and the services that run beside them. */
+import { createLogger } from '@naru/component';
+import { LOOPBACK } from '@naru/embedded/cluster-defaults';
+import { scheduleBackups } from '../backups/backup-schedule.ts';
+import { commandLine, withCommands, type CommandContext } from '../base/terminal.ts';
+import { openNodeHost } from '../host/open-node-host.ts';
+import { prepareNamespaces } from '../host/rootless/namespace-setup.ts';
+import { MachineFollower } from '../membership/control-plane/machine-follower.ts';
+import { ensureClusterPki, keepRenewed } from '../pki/cluster-pki.ts';
+import { pkiOptions } from '../pki/pki-options.ts';
+import { ANY_ADDRESS, portOffsets } from '../spec/ports.ts';
+import type { Topology } from '../spec/topology.ts';
+import { storeMembersOf } from '../store/cluster-access.ts';
+import { prepareMember } from '../store/member-launch.ts';
+import { StoreObserver } from '../store/observer/store-observer.ts';
+import { printStore, type StoreView } from '../store/observer/store-view.ts';
+import type { StoreAdmin } from '../store/store-admin.ts';
+import { describeFailedQuorum, storeCommands, type StoreCommands } from '../store/store-advice.ts';
+import { StoreKeeper } from '../store/store-keeper.ts';
+import { StoreRecord } from '../store/store-record.ts';
+import type { ReadyServices } from '../supervisor/control-server.ts';
+import { HealthProbe } from '../supervisor/health.ts';
+import type { ClusterStatus, Supervisor } from '../supervisor/supervisor.ts';
+import { exampleFileFrom, hostDashboard } from './dashboard/host-dashboard.ts';
+import { supervisedProcesses } from './dashboard/supervised-processes.ts';
+import { monitoredControlPlane } from './monitoring/monitored-machine.ts';
+import type { Supervised } from './progress.ts';
+import { printReady } from './start-banner.ts';
+import { supervise, type SupervisedStore } from './supervise.ts';
+
+export function supervisedCluster(topology: Topology, timeoutMs: number, context: CommandContext): Supervised {
+  const supervised = { machine: topology, timeoutMs };
+  if ((topology.options.machines?.others.length ?? 0) === 0)
+    return { ...supervised, noQuorumAdvice: describeFailedQuorum(storeCommands(topology, context)) };
+  // After a power failure, the first machine to start must still run when the second one does.
+  const keepsWaiting = async (): Promise<boolean> => {
+    const down = commandLine('down', context);
+    context.print(`this machine keeps running, since the others may need it for a quorum. To stop it: ${down}`);
+    return await Promise.resolve(true);
+  };
+  return { ...supervised, keepsWaiting };
+}
+
+/** Starts the store observer, the dashboard and the backups. The observer's lines follow the output of `announce`. */
+async function observe(
+  follower: MachineFollower,
+  supervisor: Supervisor,
+  context: CommandContext,
+  announce: (dashboardUrl: string) => void,
+): Promise<ReadyServices> {
+  const { topology } = follower;
+  const { portBase, launcher } = topology.options;
+  await using cleanup = new AsyncDisposableStack();
+  let print = (_view: StoreView): void => undefined;
+  const observer = cleanup.use(await StoreObserver.start(topology, (view) => print(view)));
+  cleanup.use(follower.subscribe(async (now) => await observer.setMembers(storeMembersOf(now))));
+  const dashboard = await hostDashboard(topology, {
+    observer,
+    ...supervisedProcesses(supervisor, (command) => commandLine(command, context)),
+    // Docker forwards a published port to the container's own address.
+    listen: { host: launcher === undefined ? LOOPBACK : ANY_ADDRESS, port: portBase + portOffsets.dashboard },
+    ingressPort: portBase + portOffsets.ingressHttp,
+    exampleFile: launcher?.exampleFile ?? exampleFileFrom(context.cwd),
+  });
+  announce(cleanup.use(dashboard).url);
+  print = printStore(context.print);
+  print(observer.view);
+  cleanup.use(scheduleBackups(topology.options, context));
+  const owned = cleanup.move();
+  return { dashboardUrl: dashboard.url, [Symbol.asyncDispose]: async () => await owned.disposeAsync() };
+}
+
+export async function superviseCluster(
+  topology: Topology,
+  { timeoutMs, whenReady }: { readonly timeoutMs: number; readonly whenReady: string | undefined },
+  context: CommandContext,
+): Promise<number> {
+  const stop = new AbortController();
+  context.signal.addEventListener('abort', () => stop.abort(), { once: true });
+  const logger = createLogger({ name: 'naru', level: 'warn' });
+  await using follower = new MachineFollower(topology, (line) => context.print(withCommands(line, context)));
+  follower.subscribe(async (now) => await ensureClusterPki(pkiOptions(now)));
+  const renewal = keepRenewed(() => ({ ...pkiOptions(follower.topology), print: context.print }), {
+    logger,
+    signal: stop.signal,
+  });
+  await using _renewal = {
+    async [Symbol.asyncDispose]() {
+      stop.abort();
+      await renewal;
+    },
+  };
+  await using _namespaces = await prepareNamespaces(topology, logger);
+  await using _nodes = await openNodeHost(topology.nodes, context).prepare();
+  await using probe = await HealthProbe.open(topology);
+  const onReady = async (status: ClusterStatus, supervisor: Supervisor): Promise<ReadyServices> =>
+    await observe(follower, supervisor, context, (dashboardUrl) => {
+      printReady(follower.topology, { ...status, dashboardUrl }, whenReady, context);
+      context.print('Ctrl-C stops the cluster; its data is kept for the next start.');
+    });
+  await follower.start(probe.store, stop.signal);
+  const store = supervisedStore(follower, probe.store, storeCommands(topology, context));
+  const supervised = { ...supervisedCluster(topology, timeoutMs, context), monitored: monitoredControlPlane(topology) };
+  return await supervise({ ...supervised, probe, logger, store, onReady }, context, stop);
+}
+
+/** Connects the supervisor to this machine's store members, as the list of machines changes; undefined if it has none. */
+function supervisedStore(
+  follower: MachineFollower,
+  admin: StoreAdmin,
+  commands: StoreCommands,
+): SupervisedStore | undefined {
+  const { topology } = follower;
+  if (topology.members.length === 0) return undefined;
+  const record = new StoreRecord(topology);
+  return {
+    hasRemoteMembers: topology.allMembers.length > topology.members.length,
+    prepare: (spec) =>
+      spec.role === 'kv' ? async (options) => await prepareMember(follower.current(spec), record, options) : undefined,
+    keeper(ports) {
+      follower.manage(ports);
+      return new StoreKeeper({
+        ...ports,
+        get members() {
+          return follower.topology.members;
+        },
+        get remoteMembers() {
+          return follower.topology.remoteMembers;
+        },
+        mayJoin: (name) => follower.isListed(name),
+        record,
+        admin,
+        commands,
+      });
+    },
+  };
+}

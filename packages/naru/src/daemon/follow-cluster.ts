@@ -1,0 +1,130 @@
+/** Observes a cluster from outside its supervisor: `naru watch`, and the wait until a Compose cluster can run pods. */
+import { setTimeout as delay } from 'node:timers/promises';
+import { HealthServer, parseHostPort, silentLogger } from '@naru/component';
+import type { CommandContext } from '../base/terminal.ts';
+import type { ProcessSpec } from '../spec/process-spec.ts';
+import type { ClusterEndpoints } from '../store/cluster-access.ts';
+import { StoreObserver } from '../store/observer/store-observer.ts';
+import { printStore, type StoreView } from '../store/observer/store-view.ts';
+import { quorumOf } from '../store/store-status.ts';
+import { HealthProbe } from '../supervisor/health.ts';
+import { MEMBER_GRACE_MS } from '../supervisor/supervisor.ts';
+
+export interface Readiness {
+  readonly processes: readonly Pick<ProcessSpec, 'name' | 'role' | 'healthUrl'>[];
+  readonly nodes: number;
+  /** Called if the cluster is ready except for a minority of store members. */
+  readonly onDegraded?: (down: readonly string[]) => void;
+}
+
+/** Minimum delay before a "waiting for" message is printed. */
+const REPORT_AFTER_MS = 5_000;
+const POLL_MS = 250;
+
+interface Missing {
+  /** The unready parts that the cluster needs in order to serve. */
+  readonly required: readonly string[];
+  /** Store members that are down while the others have a quorum. */
+  readonly members: readonly string[];
+}
+
+/** Checks the store and the API server first, since everything else depends on them. */
+async function findMissing(endpoints: ClusterEndpoints, { processes, nodes }: Readiness): Promise<Missing> {
+  await using probe = await HealthProbe.open(endpoints);
+  const unhealthy = async (group: Readiness['processes']): Promise<readonly string[]> => {
+    const healthy = await Promise.all(group.map(async (each) => await probe.isHealthy(each)));
+    return [...new Set(group.filter((_, i) => healthy[i] !== true).map(({ name }) => name))];
+  };
+  const store = processes.filter(({ role }) => role === 'kv');
+  const [members, api] = await Promise.all([
+    unhealthy(store),
+    unhealthy(processes.filter(({ role }) => role === 'apiserver')),
+  ]);
+  if (store.length - members.length < quorumOf(store.length)) return { required: [...members, ...api], members: [] };
+  if (api.length > 0) return { required: api, members };
+  const others = await unhealthy(processes.filter(({ role }) => role !== 'kv' && role !== 'apiserver'));
+  return { required: others.length > 0 ? others : await missingNodes(probe, nodes), members };
+}
+
+async function missingNodes(probe: HealthProbe, nodes: number): Promise<readonly string[]> {
+  const ready = (await probe.nodeStates()).filter(({ state }) => state === 'running').length;
+  if (ready < nodes) return [`${nodes - ready} of ${nodes} nodes`];
+  return nodes === 0 || (await probe.admitsPods()) ? [] : ['the default ServiceAccount'];
+}
+
+async function waitUntilReady(
+  endpoints: ClusterEndpoints,
+  readiness: Readiness,
+  { print, signal }: { readonly print: (line: string) => void; readonly signal: AbortSignal },
+): Promise<void> {
+  let since = performance.now();
+  let said = '';
+  let servingSince: number | undefined;
+  while (!signal.aborted) {
+    // The certificates may not exist yet.
+    const { required, members } = await findMissing(endpoints, readiness).catch(() => ({
+      required: ['the certificates'],
+      members: [],
+    }));
+    if (required.length === 0) {
+      if (members.length === 0) return;
+      servingSince ??= performance.now();
+      if (performance.now() - servingSince > MEMBER_GRACE_MS) return readiness.onDegraded?.(members);
+    }
+    const text = `waiting for ${[...members, ...required].join(', ')}`;
+    if (performance.now() - since > REPORT_AFTER_MS && text !== said) {
+      print(text);
+      said = text;
+      since = performance.now();
+    }
+    await delay(POLL_MS, undefined, { signal }).catch(() => undefined);
+  }
+}
+
+function healthServer(address: string | undefined, isReady: () => boolean): HealthServer | undefined {
+  if (address === undefined) return undefined;
+  const cluster = (): void => {
+    if (!isReady()) throw new Error('not ready');
+  };
+  return new HealthServer({
+    ...parseHostPort('healthz-bind-address', address),
+    liveChecks: {},
+    readyChecks: { cluster },
+    logger: silentLogger(),
+  });
+}
+
+export interface WatchOptions {
+  /** HOST:PORT of the health server. */
+  readonly healthAddress: string | undefined;
+  readonly whenReady: string | undefined;
+  readonly json?: boolean;
+}
+
+interface FollowOptions extends WatchOptions {
+  /** The readiness conditions to wait for first. By default the cluster is assumed to be running. */
+  readonly waitFor?: Readiness;
+  /** Starts what shares the observer, before the cluster is reported as ready. */
+  readonly onObserver?: (observer: StoreObserver) => Promise<AsyncDisposable>;
+}
+
+/** Reports the state of the store until the signal aborts. @returns the exit status */
+export async function followCluster(
+  endpoints: ClusterEndpoints,
+  context: CommandContext,
+  { waitFor, healthAddress, whenReady, json = false, onObserver }: FollowOptions,
+): Promise<number> {
+  let ready = false;
+  await using health = healthServer(healthAddress, () => ready);
+  await health?.start();
+  if (waitFor !== undefined) await waitUntilReady(endpoints, waitFor, context);
+  if (context.signal.aborted) return 0;
+  const print = json ? (view: StoreView) => context.print(JSON.stringify(view)) : printStore(context.print);
+  await using observer = await StoreObserver.start(endpoints, print);
+  await using _shared = await onObserver?.(observer);
+  ready = true;
+  if (whenReady !== undefined) context.print(whenReady.trimEnd());
+  if (!context.signal.aborted)
+    await new Promise((done) => context.signal.addEventListener('abort', done, { once: true }));
+  return 0;
+}

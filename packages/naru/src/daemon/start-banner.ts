@@ -1,0 +1,140 @@
+/** The lines that `naru up` prints when the cluster is ready, whatever its runtime. */
+import { join } from 'node:path';
+import { allowPortCommand, lowestBindablePort } from '@naru/node';
+import { imageClusterCommand, root } from '../base/installation.ts';
+import { pathWord } from '../base/shell.ts';
+import { commandLine, type CommandContext } from '../base/terminal.ts';
+import { isNotifying } from '../host/systemd/notify.ts';
+import type { ClusterSpec, Place } from '../spec/cluster-spec.ts';
+import { files } from '../spec/data-dir-layout.ts';
+import type { HostNode } from '../spec/host-node.ts';
+import { builtInImagesOf, loadCommandOf } from '../spec/host-runtime.ts';
+import { DNS_PORT } from '../spec/ports.ts';
+import type { Topology } from '../spec/topology.ts';
+import { describeDegraded, storeCommands } from '../store/store-advice.ts';
+import type { ClusterStatus } from '../supervisor/supervisor.ts';
+import { dashboardLine } from './dashboard/host-dashboard.ts';
+
+interface ReadyCluster {
+  readonly dataDir: string;
+  readonly server: string;
+  /** How long the start took. */
+  readonly seconds: number | undefined;
+  /** A naru command to try. */
+  readonly last: string;
+}
+
+export function exampleCommands({ dataDir, server, seconds, last }: ReadyCluster): readonly string[] {
+  const pem = pathWord(join(dataDir, files.adminPem));
+  const kubeconfig = join(dataDir, files.adminKubeconfig);
+  return [
+    `ready in ${seconds?.toFixed(1)} s. In another terminal:`,
+    '',
+    `  curl --cacert ${pem} --cert ${pem} ${server}/api/v1/nodes`,
+    process.platform === 'win32'
+      ? `  $env:KUBECONFIG = '${kubeconfig.replaceAll("'", "''")}'`
+      : `  export KUBECONFIG=${pathWord(kubeconfig)}`,
+    `  kubectl apply -f ${pathWord(join(root, 'examples', 'hello.yaml'))}`,
+    `  ${last}`,
+    '',
+  ];
+}
+
+export function backgroundLines(context: CommandContext): readonly string[] {
+  return [
+    'The cluster is running in the background.',
+    `  To watch the store: ${commandLine('watch', context)}`,
+    `  To stop the cluster: ${commandLine('down', context)}`,
+  ];
+}
+
+/** The port of kube-dns, the lowest among the built-in Services. */
+
+function lowPortNotice(lowestPort: number): readonly string[] {
+  if (lowestPort <= DNS_PORT) return [];
+  return [
+    '',
+    `Service ports below ${lowestPort} refuse connections, because binding them requires root. Higher ports, NodePorts and Ingresses work;`,
+    'pods reach the API at $KUBERNETES_SERVICE_HOST:$KUBERNETES_SERVICE_PORT and DNS at $NARU_DNS.',
+    `To allow low ports for all users of this host: ${allowPortCommand(DNS_PORT)}`,
+  ];
+}
+
+/** Undefined if the node has a containerd of its own. */
+export function hostRuntimeNotice({
+  options: { hostRuntime: runtime },
+  runFolder,
+}: HostNode): readonly string[] | undefined {
+  if (runtime === undefined) return undefined;
+  const command = runtime.name === 'containerd' ? undefined : loadCommandOf(runtime, builtInImagesOf(runFolder));
+  return [
+    `Runtime: the host's ${runtime.name}, at ${runtime.socket}.`,
+    ...(command === undefined ? [] : [`The examples need the image naru.dev/hello. To load it: ${command}`]),
+  ];
+}
+
+function rootlessNotice(place: Place): readonly string[] {
+  if (place.kind !== 'rootless') return [];
+  const network =
+    'Without root, this host reaches pods only through the ingress and NodePorts on localhost, or kubectl port-forward.';
+  if (place.cgroups !== 'none') return [network];
+  return [
+    network,
+    'CPU and memory limits are not enforced, and pod usage is not measured; `naru doctor` shows the remedy.',
+  ];
+}
+
+/**
+ * The lines that name the runtime and its limits on this machine.
+ * @param host the lowest port that the cluster may bind, and the command that starts a cluster whose nodes run images
+ */
+export function runtimeNotice(
+  { nodes, place, options }: ClusterSpec,
+  host: { readonly lowestPort: number; readonly imageCommand: string },
+): readonly string[] {
+  const forImages = `To run images, stop this cluster and run: ${host.imageCommand}`;
+  const pulls = 'Runtime: containerd. Nodes pull images from registries.';
+  switch (nodes.kind) {
+    case 'hollow':
+      return ['Runtime: hollow. Pods are reported as Running, but nothing is executed.', forImages];
+    case 'process':
+      return [
+        'Runtime: process. Pods run as host processes, without isolation; images such as nginx do not run.',
+        forImages,
+        ...lowPortNotice(host.lowestPort),
+      ];
+    case 'host':
+      return hostRuntimeNotice(nodes.node) ?? [pulls];
+    default: {
+      const imports =
+        'Runtime: containerd. Import images with `naru load`, or restart with --egress to pull from registries.';
+      return [options.egress === true ? pulls : imports, ...rootlessNotice(place)];
+    }
+  }
+}
+
+/** @param whenReady replaces the example commands */
+export function printReady(
+  topology: Topology,
+  status: ClusterStatus,
+  whenReady: string | undefined,
+  context: CommandContext,
+): void {
+  const { dataDir, print } = context;
+  const { members, allMembers, server } = topology;
+  const down = status.processes
+    .filter(({ role, state }) => role === 'kv' && state !== 'running')
+    .map(({ name }) => name);
+  if (down.length > 0) print(describeDegraded(down, allMembers.length, storeCommands(topology, context)));
+  // Keep the dashboard's token out of the journal, which other users may be able to read.
+  if (status.dashboardUrl !== undefined && !isNotifying(context.env)) print(dashboardLine(status.dashboardUrl));
+  if (whenReady !== undefined) return print(whenReady.trimEnd());
+  const mayKillLeader = members.length > 0 && members.length === allMembers.length && topology.options.compact !== true;
+  const last = commandLine(mayKillLeader ? 'kill kv-leader' : 'status', context);
+  const notice = runtimeNotice(topology, {
+    lowestPort: lowestBindablePort(),
+    imageCommand: imageClusterCommand(context),
+  });
+  for (const line of [...exampleCommands({ dataDir, server, seconds: status.readySeconds, last }), ...notice, ''])
+    print(line);
+}

@@ -1,0 +1,60 @@
+import type { HostContext } from '../base/terminal.ts';
+import type { ContainerNodes } from '../spec/cluster-spec.ts';
+import { containerdDirOf } from '../spec/node-processes.ts';
+import { portOffsets } from '../spec/ports.ts';
+import { ContainerRuntimes, requireContainers } from './containerd/container-runtimes.ts';
+import { killStrayContainers } from './containerd/stray-containers.ts';
+import { claimMachine, isFromEarlierRelease, ownsMachine, refuseOtherOwner } from './machine-claim.ts';
+import { createNetwork, removeNetwork, serviceRanges } from './network/machine-network.ts';
+import { markRoutes } from './network/unmarked-routes.ts';
+import { containerdTarget, releasedAtExit, releaseResources, removeRunFolder, type NodeHost } from './node-host.ts';
+import { relayLoopback } from './registries/loopback-relay.ts';
+import { loopbackPorts } from './registries/registry-hosts.ts';
+import { missingRequirements, refuseMissing } from './requirements.ts';
+import { clusterRoot } from './rootless/namespace-processes.ts';
+
+/** The host resources of container nodes. */
+export function containerNodesHost({ network, options }: ContainerNodes, { env, print }: HostContext): NodeHost {
+  const { dataDir, portBase, listen, rootless, registries = {} } = options;
+  const claimant = { runFolder: network.runFolder, dataDir };
+  const markRoutesOfEarlierRelease = async (): Promise<void> => {
+    if (isFromEarlierRelease(network))
+      await markRoutes({ localCidrs: serviceRanges(network), podCidr: network.podCidr, address: listen });
+  };
+  const removeAll = async (): Promise<void> => {
+    await killStrayContainers(network);
+    await markRoutesOfEarlierRelease();
+    await removeNetwork(network);
+    await removeRunFolder(claimant, network.cgroup);
+  };
+  return {
+    check() {
+      refuseMissing('--runtime containerd', missingRequirements(env));
+      if (rootless === undefined) refuseOtherOwner(claimant);
+    },
+    async prepare() {
+      const plugins = requireContainers(env, '--runtime containerd');
+      if (ownsMachine(claimant)) await markRoutesOfEarlierRelease();
+      await claimMachine(claimant, removeAll);
+      await using resources = releasedAtExit(claimant, removeAll);
+      await createNetwork(network, {
+        dns: { host: network.hostAddress, port: portBase + portOffsets.clusterDns },
+        hasEgress: options.egress === true,
+        machines: options.joinable === true ? listen : undefined,
+        poolHost: options.loadBalancerPool === undefined ? undefined : listen,
+      });
+      const nodes = network.nodes.map((node, i) => ({ ...node, containerdDir: containerdDirOf(dataDir, i + 1) }));
+      const namespaces = nodes.map(({ namespace }) => namespace);
+      resources.use(await relayLoopback(namespaces, loopbackPorts(registries), env));
+      const disableCgroup = rootless?.cgroups === 'none';
+      resources.use(await ContainerRuntimes.prepare(nodes, { plugins, registries, disableCgroup, print }));
+      return resources.move();
+    },
+    release: async () => await releaseResources(claimant, removeAll),
+    async imageTargets() {
+      const root = rootless === undefined ? '' : await clusterRoot(dataDir);
+      if (root === '') refuseOtherOwner(claimant);
+      return network.nodes.map(({ name, runFolder }) => containerdTarget(name, root + runFolder));
+    },
+  };
+}

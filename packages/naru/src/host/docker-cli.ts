@@ -1,0 +1,89 @@
+/** Runs the `docker` command, which knows the user's engine, contexts and credentials on every platform. */
+import { spawn, type ChildProcessWithoutNullStreams } from 'node:child_process';
+import { createInterface } from 'node:readline';
+import { Readable } from 'node:stream';
+import { text } from 'node:stream/consumers';
+import { RefusedError } from '../base/errors.ts';
+
+/** A running `docker` command. The caller must read both output streams. */
+export interface DockerProcess {
+  readonly child: ChildProcessWithoutNullStreams;
+  /** Resolves with the exit status once the output has ended. Rejects if `docker` cannot be run, or if reading the input fails. */
+  readonly exited: Promise<number>;
+}
+
+interface StartOptions {
+  /** Default: no input. With `open`, the caller writes to `child.stdin`. */
+  readonly input?: Readable | Buffer | 'open';
+  /** Keeps the terminal's Ctrl-C from reaching the command. */
+  readonly ignoresCtrlC?: boolean;
+}
+
+/** Calls `use` with each line of a stream. */
+export function eachLine(stream: Readable, use: (line: string) => void): void {
+  createInterface({ input: stream }).on('line', use);
+}
+
+export class DockerCli {
+  readonly #env: NodeJS.ProcessEnv;
+
+  constructor(env: NodeJS.ProcessEnv) {
+    this.#env = env;
+  }
+
+  start(args: readonly string[], { input = Buffer.alloc(0), ignoresCtrlC = false }: StartOptions = {}): DockerProcess {
+    const child = spawn('docker', args, { env: this.#env, detached: ignoresCtrlC, windowsHide: true });
+    // A command that exits without reading its input reports the reason itself.
+    child.stdin.on('error', () => undefined);
+    const exited = new Promise<number>((resolve, reject) => {
+      child.once('error', (cause: NodeJS.ErrnoException) => {
+        const problem = cause.code === 'ENOENT' ? 'docker is not installed' : `failed to run docker: ${cause.message}`;
+        reject(new RefusedError(problem, { cause }));
+      });
+      child.once('close', (code) => resolve(code ?? 1));
+      if (input instanceof Readable) {
+        input.once('error', (error) => {
+          reject(error);
+          child.kill();
+        });
+        child.once('close', () => input.destroy());
+        input.pipe(child.stdin);
+      } else if (input !== 'open') child.stdin.end(input);
+    });
+    return { child, exited };
+  }
+
+  /** @returns the command's stdout @throws RefusedError with Docker's message */
+  async output(args: readonly string[], input?: Buffer): Promise<string> {
+    return await text(this.#read(args, input));
+  }
+
+  /** The command's stdout. The stream fails with Docker's message if the command does. */
+  stream(args: readonly string[]): Readable {
+    return Readable.from(this.#read(args), { objectMode: false });
+  }
+
+  /**
+   * Describes a container, image, network or volume; undefined if it does not exist.
+   * @throws RefusedError if the engine does not answer
+   */
+  async inspect<T>(type: 'container' | 'image' | 'network' | 'volume', name: string): Promise<T | undefined> {
+    try {
+      return (JSON.parse(await this.output([type, 'inspect', name])) as readonly T[])[0];
+    } catch (error) {
+      const isMissing = /no such (?:container|image|network|volume|object)|network \S+ not found/iu;
+      if (isMissing.test((error as Error).message)) return undefined;
+      throw error;
+    }
+  }
+
+  async *#read(args: readonly string[], input: Buffer = Buffer.alloc(0)): AsyncGenerator<Buffer> {
+    const { child, exited } = this.start(args, { input });
+    const result = Promise.all([exited, text(child.stderr)]);
+    // It is awaited only after the output has been read.
+    result.catch(() => undefined);
+    yield* child.stdout as AsyncIterable<Buffer>;
+    const [status, message] = await result;
+    if (status !== 0) throw new RefusedError(`docker ${args[0]}: ${message.trim() || `exit status ${status}`}`);
+  }
+}

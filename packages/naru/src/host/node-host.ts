@@ -1,0 +1,54 @@
+/** What the nodes of a data directory need from this host. */
+import type { Readable } from 'node:stream';
+import { removeCgroupOrSlice, removeTree, restorePropagation, unmountTree } from '@naru/node';
+import { findLeftovers } from '../process/process-table.ts';
+import { importImages } from './containerd/container-runtimes.ts';
+import { ownsMachine, type Claimant } from './machine-claim.ts';
+
+export interface ImageTarget {
+  readonly name: string;
+  /** Imports a tar archive. @returns the names of its images */
+  readonly load: (archive: Readable) => Promise<readonly string[]>;
+}
+
+export interface NodeHost {
+  /** @throws UsageError if the host does not meet the requirements; RefusedError if another data directory owns the resources */
+  check(): void;
+  /** Sets up the network and the runtimes. Disposal releases them, unless a supervisor that failed to take over has left processes. */
+  prepare(): Promise<AsyncDisposable | undefined>;
+  /**
+   * Removes the containers, network, cgroups and run directory, but keeps the images. Does nothing if another data directory owns them.
+   * @returns whether there was something to remove
+   */
+  release(): Promise<boolean>;
+  /** The nodes for `naru load`. @throws UsageError or RefusedError if they cannot load images */
+  imageTargets(): Promise<readonly ImageTarget[]>;
+}
+
+export const containerdTarget = (name: string, runFolder: string): ImageTarget => ({
+  name,
+  load: async (archive) => await importImages(runFolder, archive),
+});
+
+/** A stack whose disposal releases the resources, unless a supervised process is left. */
+export function releasedAtExit(claimant: Claimant, removeAll: () => Promise<void>): AsyncDisposableStack {
+  const resources = new AsyncDisposableStack();
+  resources.defer(async () => {
+    if ((await findLeftovers(claimant.dataDir)).length === 0) await releaseResources(claimant, removeAll);
+  });
+  return resources;
+}
+
+export async function releaseResources(claimant: Claimant, removeAll: () => Promise<void>): Promise<boolean> {
+  if (!ownsMachine(claimant)) return false;
+  await removeAll();
+  return true;
+}
+
+/** The last step of a release. */
+export async function removeRunFolder({ runFolder, dataDir }: Claimant, cgroup: string): Promise<void> {
+  await removeCgroupOrSlice(cgroup);
+  await restorePropagation(dataDir);
+  await unmountTree(runFolder);
+  await removeTree(runFolder);
+}

@@ -1,0 +1,128 @@
+import { join } from 'node:path';
+import { LOOPBACK } from '@naru/embedded/cluster-defaults';
+import type { ContainerNode } from './container-network.ts';
+import type { ClusterNetwork, HostNode } from './host-node.ts';
+import { cniConfigFile, containerdSocket, hostRuntimeKubeletFlags, pauseImageName } from './host-runtime.ts';
+import { KUBE_PROXY_HEALTH_PORT, KUBELET_HEALTH_PORT, KUBELET_PORT } from './ports.ts';
+import { toArgs, type ProcessSpec, type Role } from './process-spec.ts';
+
+/**
+ * The kubelet and kube-proxy flags of a container node, local or joined. Without `pulls`, image garbage collection is disabled,
+ * because deleted images could not be pulled again.
+ */
+export function containerNodeFlags(
+  {
+    runFolder,
+    cgroup,
+    bridge,
+    containerdDir,
+  }: Pick<ContainerNode, 'runFolder' | 'cgroup' | 'bridge'> & { readonly containerdDir: string },
+  { dnsServiceIp, podCidr }: Pick<ClusterNetwork, 'dnsServiceIp' | 'podCidr'>,
+  { pulls }: { readonly pulls: boolean },
+) {
+  const policyState = { 'network-policy-state-file': join(runFolder, 'network-policy-state.json') };
+  return {
+    kubelet: {
+      'container-runtime-endpoint': `unix://${containerdSocket(runFolder)}`,
+      'cgroup-root': cgroup,
+      'cni-config-file': cniConfigFile(containerdDir),
+      'cluster-dns': dnsServiceIp,
+      ...(pulls ? {} : { 'image-gc-high-threshold': '100' }),
+      'keep-imported-images': 'true',
+      // These are the flags' defaults. A file in the kubelet's --config has others.
+      'cluster-domain': 'cluster.local',
+      'fail-swap-on': 'false',
+      'pod-infra-container-image': pauseImageName,
+      ...policyState,
+    },
+    kubeProxy: {
+      'route-pods': 'true',
+      'proxy-mode': 'auto',
+      'network-policies': 'enforce',
+      'pod-bridge-interface': bridge,
+      ...policyState,
+      'cluster-cidr': podCidr,
+    },
+  };
+}
+
+/** The settings of a node that is the host itself. It uses the host's network, so it can pull images. */
+export function hostNodeSettings(node: HostNode): RuntimeSettings {
+  const { network, hostRuntime } = node.options;
+  const { kubelet, kubeProxy } = containerNodeFlags(node, network, { pulls: true });
+  return {
+    kubelet: { ...kubelet, ...(hostRuntime && hostRuntimeKubeletFlags(hostRuntime, node.runFolder)) },
+    kubeProxy: { ...kubeProxy, 'announce-load-balancers': 'true' },
+    containerd: hostRuntime === undefined ? node : undefined,
+    // The standard health ports reveal another kubelet or kube-proxy on this host, whose rules would conflict.
+    healthAddress: LOOPBACK,
+  };
+}
+
+/** The directory in which a node's containerd stores images and containers. */
+export const containerdDirOf = (dataDir: string, i: number): string => join(dataDir, `containerd-${i}`);
+
+type Flags = Readonly<Record<string, string>>;
+
+/** What a node's runtime adds to its processes. */
+export interface RuntimeSettings {
+  readonly kubelet: Flags;
+  readonly kubeProxy: Flags;
+  /** Set if the node has a containerd of its own. */
+  readonly containerd?: Pick<HostNode, 'containerdDir' | 'runFolder'> | undefined;
+  readonly networkNamespace?: string;
+  /** Default: the node's address. */
+  readonly healthAddress?: string;
+}
+
+interface NodeSettings extends RuntimeSettings {
+  readonly node: string;
+  /** Appended to the role to name a process. */
+  readonly suffix: string;
+  readonly dataDir: string;
+  readonly address: string;
+  readonly labels: readonly string[];
+}
+
+export function nodeProcesses(settings: NodeSettings): readonly ProcessSpec[] {
+  const { node, suffix, dataDir, address, labels, containerd, networkNamespace, healthAddress = address } = settings;
+  const spec = (role: Role, args: readonly string[], healthUrl: string): ProcessSpec => ({
+    name: `${role}${suffix}`,
+    role,
+    node,
+    ...(networkNamespace === undefined ? {} : { networkNamespace }),
+    package: role,
+    args,
+    healthUrl,
+  });
+  const [kubeletHealth, proxyHealth] = [
+    `${healthAddress}:${KUBELET_HEALTH_PORT}`,
+    `${healthAddress}:${KUBE_PROXY_HEALTH_PORT}`,
+  ];
+  const identity = { 'hostname-override': node, 'node-ip': address };
+  const kubelet = {
+    kubeconfig: join(dataDir, `kubelet${suffix}.kubeconfig`),
+    ...identity,
+    ...(labels.length === 0 ? {} : { 'node-labels': labels.join(',') }),
+    port: String(KUBELET_PORT),
+    'authentication-token-webhook': 'true',
+    'authorization-mode': 'Webhook',
+    'healthz-bind-address': kubeletHealth,
+    ...settings.kubelet,
+  };
+  const proxy = {
+    kubeconfig: join(dataDir, 'kube-proxy.kubeconfig'),
+    ...identity,
+    'healthz-bind-address': proxyHealth,
+  };
+  return [
+    containerd &&
+      spec(
+        'containerd',
+        ['--config', join(containerd.containerdDir, 'config.toml')],
+        `unix:${containerdSocket(containerd.runFolder)}`,
+      ),
+    spec('kubelet', toArgs(kubelet), `http://${kubeletHealth}/healthz`),
+    spec('kube-proxy', toArgs({ ...proxy, ...settings.kubeProxy }), `http://${proxyHealth}/livez`),
+  ].filter((each) => each !== undefined);
+}

@@ -1,0 +1,92 @@
+/** A supervised process, and operations on its flags. Pure. */
+import { join } from 'node:path';
+import { files } from './data-dir-layout.ts';
+
+export type Role =
+  | 'kv'
+  | 'apiserver'
+  | 'controller-manager'
+  | 'scheduler'
+  | 'cluster-dns'
+  | 'ingress'
+  | 'metrics-server'
+  | 'containerd'
+  | 'kubelet'
+  | 'kube-proxy';
+
+/** The specification of a supervised process. */
+export interface ProcessSpec {
+  readonly name: string;
+  readonly role: Role;
+  /** Name of the node that the process belongs to, for kubelets and kube-proxies. */
+  readonly node?: string;
+  /** The component's directory under packages/, or the name of a host program such as containerd. */
+  readonly package: string;
+  readonly args: readonly string[];
+  /** The network namespace to run in. Default: the host's. */
+  readonly networkNamespace?: string;
+  /** Set if the component runs in the compact process. */
+  readonly compact?: true;
+  /**
+   * The health check URL, which returns 200 when the process is healthy. HTTPS checks use the cluster's or the store's
+   * certificates. `unix:PATH` checks only that the socket accepts connections.
+   */
+  readonly healthUrl: string;
+}
+
+export function toArgs(flags: Readonly<Record<string, string>>): string[] {
+  return Object.entries(flags).map(([name, value]) => `--${name}=${value}`);
+}
+
+/** The value of a flag that is written as `--NAME=VALUE`. The last occurrence wins. */
+export function flagValue(args: readonly string[], name: string): string | undefined {
+  return args.findLast((each) => each.startsWith(`--${name}=`))?.slice(name.length + 3);
+}
+
+/** Appends `--NAME=VALUE` flags and removes earlier ones with the same names, because repeating a list flag would extend it. */
+export function overrideFlags(args: readonly string[], overrides: readonly string[]): readonly string[] {
+  const nameOf = (arg: string): string | undefined => /^--([^=]+)=/u.exec(arg)?.[1];
+  const names = new Set(overrides.map(nameOf));
+  return [...args.filter((each) => !names.has(nameOf(each))), ...overrides];
+}
+
+/** The roles that --extra-config accepts. */
+export const configurable: readonly string[] = [
+  'kv',
+  'apiserver',
+  'controller-manager',
+  'scheduler',
+  'cluster-dns',
+  'ingress',
+  'metrics-server',
+  'kubelet',
+  'kube-proxy',
+] satisfies Role[];
+
+/** Parses `ROLE.FLAG=VALUE`; undefined if the syntax or the role is invalid. */
+export function parseExtraConfig(text: string): { readonly role: string; readonly flag: string } | undefined {
+  const [, role = '', flag = ''] = /^([a-z-]+)\.([a-z][a-z0-9-]*)=/u.exec(text) ?? [];
+  return configurable.includes(role) ? { role, flag } : undefined;
+}
+
+/** Applies the --extra-config flags for a process's role, overriding its defaults. */
+export function configure(spec: ProcessSpec, extraConfig: readonly string[]): ProcessSpec {
+  // Never reconfigure the host's kube-proxy: in another proxy mode it would change the host's firewall, including other programs'
+  // rules.
+  if (spec.role === 'kube-proxy' && spec.node === undefined) return spec;
+  const chosen = extraConfig.filter((each) => parseExtraConfig(each)?.role === spec.role);
+  if (chosen.length === 0) return spec;
+  return {
+    ...spec,
+    args: overrideFlags(
+      spec.args,
+      chosen.map((each) => `--${each.slice(spec.role.length + 1)}`),
+    ),
+  };
+}
+
+/** Lets a client of the API fail over to the servers of other machines. */
+export function withApiServers(spec: ProcessSpec, dataDir: string): ProcessSpec {
+  if (flagValue(spec.args, 'kubeconfig') === undefined) return spec;
+  return { ...spec, args: [...spec.args, `--api-servers-file=${join(dataDir, files.apiServers)}`] };
+}

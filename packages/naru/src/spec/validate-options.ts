@@ -1,0 +1,106 @@
+/** The rules for the options of a start. Pure. */
+import { UsageError } from '@naru/component';
+import { CONTAINER_NODES_MAX } from './container-network.ts';
+import type { ClusterOptions, EtcdOptions } from './options.ts';
+import { ANY_ADDRESS } from './ports.ts';
+
+/** A socket's path has at most 107 bytes. RootlessKit's and the kubelets' sockets are in the data directory. */
+const ROOTLESS_DATA_DIR_BYTES_MAX = 70;
+
+/** What the command line has said, beyond the options. */
+interface Given {
+  readonly kv: boolean;
+  /** Whether --container-runtime-endpoint is given or saved. */
+  readonly endpoint: boolean;
+  /** The first registry flag. */
+  readonly registryFlag: string | undefined;
+}
+
+/** A rule's message if it is broken. */
+type Problem = string | false | undefined;
+
+/** The first of etcd's URLs that only this host's network namespace reaches. */
+export const loopbackServerOf = (etcd: EtcdOptions | undefined): string | undefined =>
+  etcd?.servers.find((each) => /^(?:localhost|127\..*|\[::1\])$/u.test(new URL(each).hostname));
+
+/** Names the option that rules out a compact cluster, if there is one. */
+export function compactConflict({ kv, apiservers, etcd, machine, machines }: ClusterOptions): string | undefined {
+  if (etcd !== undefined) return 'an external etcd (--etcd-servers)';
+  if (machine !== undefined || machines !== undefined) return 'a control plane that is open to other machines';
+  if (kv !== 1) return `${kv} store members (--kv, which is fixed when the cluster is created)`;
+  return apiservers === 1 ? undefined : `${apiservers} API servers (--apiservers)`;
+}
+
+function storeProblems(options: ClusterOptions, given: Given): readonly Problem[] {
+  const conflict = options.compact === true && compactConflict(options);
+  const hasMembers = (options.machines?.self.members.length ?? 0) > 0;
+  const withEtcd = [
+    given.kv && '--kv cannot be used with an external etcd (--etcd-servers)',
+    hasMembers &&
+      '--etcd-servers: this control plane is open to other machines; first back it up and restore it, which makes it one machine again',
+  ];
+  return [
+    conflict && `a compact cluster (--compact) cannot have ${conflict}`,
+    ...(options.etcd === undefined ? [] : withEtcd),
+  ];
+}
+
+function nodeProblems(
+  { runtime, nodes, egress }: ClusterOptions,
+  { endpoint, registryFlag }: Given,
+): readonly Problem[] {
+  const unusedEndpoint = endpoint && `--container-runtime-endpoint cannot be used with --runtime ${runtime}`;
+  const withoutContainerd = [
+    egress === true && "--egress requires --runtime containerd; the other runtimes already use the host's network",
+    registryFlag && `--${registryFlag} requires a runtime that runs images; see \`naru doctor\``,
+  ];
+  const byRuntime = {
+    containerd: [
+      nodes > CONTAINER_NODES_MAX &&
+        `--nodes ${nodes}: --runtime containerd supports at most ${CONTAINER_NODES_MAX} nodes`,
+      unusedEndpoint,
+    ],
+    remote: [
+      ...withoutContainerd,
+      !endpoint && '--runtime remote requires --container-runtime-endpoint',
+      nodes !== 1 &&
+        `--nodes ${nodes}: with --container-runtime-endpoint, this host is the only node; add others with \`naru join\``,
+    ],
+    process: [...withoutContainerd, unusedEndpoint],
+    hollow: [...withoutContainerd, unusedEndpoint],
+  };
+  return byRuntime[runtime];
+}
+
+function machineProblems({ machine, machines, nodes, listen }: ClusterOptions): readonly Problem[] {
+  const address = machines?.self.address ?? machine?.address;
+  return [
+    machine && nodes !== 1 && `--nodes ${nodes}: a machine that has joined is one node; add others with \`naru join\``,
+    address &&
+      listen !== address &&
+      listen !== ANY_ADDRESS &&
+      `--listen cannot be changed: the control plane knows this machine as ${address}`,
+  ];
+}
+
+function rootlessProblems({ dataDir, listen, etcd }: ClusterOptions): readonly Problem[] {
+  const local = loopbackServerOf(etcd);
+  return [
+    Buffer.byteLength(dataDir) > ROOTLESS_DATA_DIR_BYTES_MAX &&
+      `--data-dir: ${dataDir} is too long for the sockets in it; choose a path of at most ${ROOTLESS_DATA_DIR_BYTES_MAX} bytes`,
+    listen && '--listen with --runtime containerd requires root; without root, ports are served on 127.0.0.1 only',
+    local &&
+      `--etcd-servers: without root, a cluster with --runtime containerd cannot reach ${local}; use another address of this host`,
+  ];
+}
+
+/** @throws UsageError for the first rule that the options break */
+export function validateOptions(options: ClusterOptions, given: Given): void {
+  const problem = [
+    ...storeProblems(options, given),
+    ...machineProblems(options),
+    ...nodeProblems(options, given),
+    ...(options.rootless === undefined ? [] : rootlessProblems(options)),
+  ].find((each) => typeof each === 'string');
+  if (problem !== undefined) throw new UsageError(problem);
+}
