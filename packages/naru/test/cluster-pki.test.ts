@@ -9,6 +9,9 @@ import { caCertHash } from '../src/membership/joining/discovery.ts';
 import { CertificateAuthority } from '../src/pki/certificate-authority.ts';
 import { certificateExpiries, earliestExpiry } from '../src/pki/certificate-expiry.ts';
 import { ensureClusterPki, keepRenewed, type ClusterPkiOptions } from '../src/pki/cluster-pki.ts';
+import { pkiOptions } from '../src/pki/pki-options.ts';
+import { defaultOptions } from '../src/spec/options.ts';
+import { describeCluster } from '../src/spec/topology.ts';
 
 const HOUR_MS = 3_600_000;
 
@@ -114,6 +117,19 @@ await t.test('a certificate is reissued if its names have changed or its key doe
   t.not(await read('etcd/kv-1.crt'), member, 'a crash between writing the certificate and its key is repaired');
   await ensureClusterPki({ ...pki, apiserverHosts: [...pki.apiserverHosts, 'naru.example.com'] });
   t.ok(new X509Certificate(await read('apiserver.crt')).checkHost('naru.example.com'));
+});
+
+await t.test("--tls-san adds names to an existing cluster's API server certificate", async (t) => {
+  const dataDir = t.testdir();
+  const issue = async (tlsSans?: string): Promise<X509Certificate> => {
+    await ensureClusterPki(pkiOptions(describeCluster({ ...defaultOptions, dataDir, tlsSans })));
+    return new X509Certificate(await readFile(join(dataDir, 'pki', 'apiserver.crt')));
+  };
+  t.notOk((await issue()).checkHost('api.a.example'));
+  const names = '*.a.example,203.0.113.7';
+  const certificate = await issue(names);
+  t.ok(certificate.checkHost('api.a.example') && certificate.checkIP('203.0.113.7'));
+  t.equal((await issue(names)).serialNumber, certificate.serialNumber, 'and it is issued only once');
 });
 
 await t.test('replacing a CA, directly or through a bundle, reissues its certificates', async (t) => {

@@ -36,6 +36,7 @@ await t.test('up refuses invalid flags and unmet requirements before it creates 
   await refused('up', '--egress', /^--egress requires --runtime containerd/u);
   await refused('up', '--runtime=containerd', /^this host does not meet the requirements of --runtime containerd:/u);
   await refused('up', '--listen=example.org', /must be an IPv4 address/u);
+  await refused('up', '--tls-san=*.a.example,::1,https://b.example', /"https:\/\/b\.example" for "--tls-san"/u);
   t.same(await readdir(cwd), []);
 });
 

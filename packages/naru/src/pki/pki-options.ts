@@ -21,6 +21,7 @@ export function pkiOptions(topology: Topology): ClusterPkiOptions {
         topology.kubernetesServiceIp,
         ...(topology.advertiseAddress === undefined ? [] : [topology.advertiseAddress]),
         ...addressesOf(options.listen),
+        ...(options.tlsSans?.split(',').filter((each) => each !== '') ?? []),
         ...(options.launcher?.hosts ?? []),
       ],
       kv: options.kv,

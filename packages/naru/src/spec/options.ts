@@ -1,7 +1,8 @@
 /** The options of a cluster, as cluster.json has them, and their flags. Pure. The published declarations include this file. */
-import type { FlagDefinition } from '@naru/component';
-import { isIPv4 } from 'node:net';
+import { isIP, isIPv4 } from 'node:net';
 import { join } from 'node:path';
+import { isDns1123Subdomain, isWildcardDns1123Subdomain } from '@naru/api';
+import type { FlagDefinition } from '@naru/component';
 import type { LauncherSettings } from '../base/launcher-settings.ts';
 import type { HostRuntime } from './host-runtime.ts';
 import type { MachineList } from './machines.ts';
@@ -66,6 +67,8 @@ export interface ClusterOptions {
   readonly runtime: ContainerRuntime;
   /** An additional host address on which the API, the ingress and NodePorts are served; 0.0.0.0 for all addresses. */
   readonly listen?: string | undefined;
+  /** More names and addresses for the API server's certificate, separated by commas. */
+  readonly tlsSans?: string | undefined;
   /** Whether hosts on the network of the `listen` address may join as nodes. */
   readonly joinable?: boolean | undefined;
   /** LAN addresses for LoadBalancer Services: ranges, separated by commas, each a CIDR or `FIRST-LAST`. */
@@ -122,6 +125,10 @@ export function backupSettings({
   } = backups;
   return { intervalMs, retention, dir };
 }
+
+/** kubeadm's rule for a name in a certificate. */
+const isCertificateName = (value: string): boolean =>
+  isIP(value) !== 0 || [isDns1123Subdomain, isWildcardDns1123Subdomain].some((rule) => rule(value).length === 0);
 
 interface OptionFlag {
   /** A list is saved with commas. */
@@ -181,6 +188,13 @@ export const optionFlags = {
     type: 'string',
     description:
       'IPv4 address on which to serve the API, the ingress and NodePorts in addition to localhost; 0.0.0.0 for all interfaces.',
+  },
+  'tls-san': {
+    option: 'tlsSans',
+    isShared: true,
+    type: 'list',
+    check: (value) => (isCertificateName(value) ? undefined : 'must be a lowercase DNS name or an IP address'),
+    description: "More DNS names and IP addresses for the API server's certificate, such as those of a load balancer.",
   },
   'load-balancer-pool': {
     option: 'loadBalancerPool',

@@ -38,6 +38,7 @@ export const clusterFileSchema = named(
       nodes: integer({ minimum: 0 }),
       runtime: enumOf(containerRuntimes),
       listen: string,
+      tlsSans: string,
       joinable: boolean,
       loadBalancerPool: string,
       egress: boolean,
