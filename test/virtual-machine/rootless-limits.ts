@@ -1,12 +1,9 @@
 // `npm run test:rootless-limits`: resource limits without root, in a virtual machine with cgroup v2.
-import { join } from 'node:path';
-import { makeBundles } from '@naru/bundler';
 import { ensureRootless, ensureSystemd } from '../../scripts/programs.ts';
 import { runTests } from './virtual-machine.ts';
 
 await ensureRootless();
 await ensureSystemd();
-await makeBundles(join(import.meta.dirname, '..', '..'));
 await runTests({
   tests: ['rootless-limits-guest.ts'],
   args: process.argv.length > 2 ? process.argv.slice(2) : ['systemd', 'current'],

@@ -271,7 +271,7 @@ export async function runTests({ tests, programs = [], args = [], prepare = '', 
     const commands = tests.map((each) =>
       testCommand([process.execPath, '--enable-source-maps', join(folder, bundleName(each)), ...args]),
     );
-    const script = [guestEnvironment(), prepare, ...commands, 'echo o > /proc/sysrq-trigger', 'sleep 60'].join('\n');
+    const script = [guestEnvironment(), prepare, ...commands, `${machine.busybox} poweroff -f`].join('\n');
     const { results } = await boot(machine, folder, { init: init === 'systemd' ? underSystemd(script) : script });
     for (const [i, name] of tests.entries()) await checkResult(name, results[i]);
   });
