@@ -143,10 +143,10 @@ await t.test('a change that a component rejects, or that makes data unreadable, 
 });
 
 await t.test('a component that cannot start is named at once, with its error and the remedy', async (t) => {
-  const { code, stdout } = await up('--timeout=10m', '--extra-config=scheduler.config=/absent');
+  const { code, output } = await up('--timeout=10m', '--extra-config=scheduler.config=/absent');
   t.equal(code, 1);
   t.match(
-    stdout,
+    output,
     /scheduler exited \(exit status 2\); its last error: .*\/absent[^]*--extra-config scheduler.config-\n/u,
   );
 });
