@@ -124,6 +124,7 @@ await t.test('up --detach points the unit at this installation, and starts it', 
   t.match(status, { supervisorPid: Number(read('pid')), readyNodes: 2 });
   await eventually(() => read('notifications').includes('READY=1'));
   t.match(read('journal'), /ready in /u);
+  t.notMatch(read('journal'), /terminal|Ctrl-C/u);
   t.notMatch(read('journal'), /#token=/u, "the dashboard's token is not in the journal");
   for (const { name, pid } of status.processes)
     t.notMatch(readFileSync(`/proc/${pid}/environ`, 'utf8'), 'NOTIFY_SOCKET', `${name} cannot notify systemd`);
@@ -132,7 +133,7 @@ await t.test('up --detach points the unit at this installation, and starts it', 
 });
 
 await t.test('a unit whose cluster is not ready keeps waiting, and does not report readiness', async (t) => {
-  const output = await naru('up', '--detach', '--timeout=1s', '--extra-config=scheduler.unknown-flag=1');
+  const output = await naru('up', '--detach', '--timeout=1s', '--extra-config=scheduler.config=/absent');
   t.match(output, /^1 [^]*not ready after [^]*systemd keeps trying/u);
   await eventually(async () => {
     const { processes } = await control.status();

@@ -5,6 +5,7 @@ import { scheduleBackups } from '../backups/backup-schedule.ts';
 import { commandLine, withCommands, type CommandContext } from '../base/terminal.ts';
 import { openNodeHost } from '../host/open-node-host.ts';
 import { prepareNamespaces } from '../host/rootless/namespace-setup.ts';
+import { isNotifying } from '../host/systemd/notify.ts';
 import { MachineFollower } from '../membership/control-plane/machine-follower.ts';
 import { ensureClusterPki, keepRenewed } from '../pki/cluster-pki.ts';
 import { pkiOptions } from '../pki/pki-options.ts';
@@ -96,7 +97,7 @@ export async function superviseCluster(
   const onReady = async (status: ClusterStatus, supervisor: Supervisor): Promise<ReadyServices> =>
     await observe(follower, supervisor, context, (dashboardUrl) => {
       printReady(follower.topology, { ...status, dashboardUrl }, whenReady, context);
-      context.print('Ctrl-C stops the cluster; its data is kept for the next start.');
+      if (!isNotifying(context.env)) context.print('Ctrl-C stops the cluster; its data is kept for the next start.');
     });
   await follower.start(probe.store, stop.signal);
   const store = supervisedStore(follower, probe.store, storeCommands(topology, context));

@@ -2,6 +2,7 @@
 import { createLogger } from '@naru/component';
 import { commandLine, type CommandContext } from '../base/terminal.ts';
 import { hostNodeHost } from '../host/host-machine.ts';
+import { isNotifying } from '../host/systemd/notify.ts';
 import { NodeClient } from '../membership/joining/node-client.ts';
 import { NodeProbe } from '../membership/joining/node-probe.ts';
 import { knownServers, ServerTracker } from '../membership/joining/server-tracker.ts';
@@ -52,9 +53,8 @@ export async function superviseNode(machine: JoinedNode, timeoutMs: number, cont
   await using tracker = new ServerTracker({ client, save: { dataDir, logger } });
   const keepsWaiting = waitsOutOutage(tracker, options, context);
   const onReady = async (): Promise<undefined> => {
-    context.print(
-      `${nodeName} has joined ${server}. Ctrl-C stops the node; \`${commandLine('join', context)}\` starts it again.`,
-    );
+    const hint = ` Ctrl-C stops the node; \`${commandLine('join', context)}\` starts it again.`;
+    context.print(`${nodeName} has joined ${server}.${isNotifying(context.env) ? '' : hint}`);
     return await Promise.resolve(undefined);
   };
   const monitored = monitoredWorker(machine);

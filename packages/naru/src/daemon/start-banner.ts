@@ -129,6 +129,7 @@ export function printReady(
   // Keep the dashboard's token out of the journal, which other users may be able to read.
   if (status.dashboardUrl !== undefined && !isNotifying(context.env)) print(dashboardLine(status.dashboardUrl));
   if (whenReady !== undefined) return print(whenReady.trimEnd());
+  if (isNotifying(context.env)) return print(`ready in ${status.readySeconds?.toFixed(1)} s`);
   const mayKillLeader = members.length > 0 && members.length === allMembers.length && topology.options.compact !== true;
   const last = commandLine(mayKillLeader ? 'kill kv-leader' : 'status', context);
   const notice = runtimeNotice(topology, {
