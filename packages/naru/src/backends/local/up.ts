@@ -38,13 +38,15 @@ async function resolveStart(
   { chosen, readOthers, hostRuntime }: UpRequest,
   { dataDir, env }: CommandContext,
 ): Promise<ClusterOptions> {
-  const options = await withRootless(
-    await resolveOptions(dataDir, { ...chosen, ...(await readOthers?.()), launcher: launcherSettings(env) }),
-    env,
-  );
+  const requested = await resolveOptions(dataDir, {
+    ...chosen,
+    ...(await readOthers?.()),
+    launcher: launcherSettings(env),
+  });
+  checkMachine(requested);
+  const options = await withRootless(requested, env);
   const endpoint = chooseHostRuntime(hostRuntime, options.hostRuntime) !== undefined;
   validateOptions(options, { kv: chosen.kv !== undefined, endpoint, registryFlag: hostRuntime.registryFlag });
-  checkMachine(options);
   // A saved pool is not checked again, so that the cluster also starts while its network is down.
   return (chosen.loadBalancerPool ?? chosen.listen) === undefined ? options : withCheckedPool(options, networksOf);
 }
