@@ -7,7 +7,7 @@ import { decodeYaml } from '@naru/component/configuration';
 import { forwardedPorts } from '../src/backends/compose/front-service.ts';
 import { SOCKET_DIR } from '../src/backends/compose/image-socket.ts';
 import { HEALTH_FILE, JOIN_FILE } from '../src/backends/compose/service-files.ts';
-import { followStopLimits } from '../src/base/terminal.ts';
+import { followStopLimits } from '../src/base/stop-signals.ts';
 import { componentEnvironment } from '../src/process/component-command.ts';
 import { describeCompose, nodeNames, type ComposeNodes } from '../src/spec/compose-cluster.ts';
 import { files } from '../src/spec/data-dir-layout.ts';

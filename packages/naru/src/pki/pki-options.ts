@@ -34,7 +34,7 @@ export function pkiOptions(topology: Topology): ClusterPkiOptions {
   };
 }
 
-export const localHosts = ['localhost', '127.0.0.1', '::1'] as const;
+const localHosts = ['localhost', '127.0.0.1', '::1'] as const;
 const serviceNames = [
   'kubernetes',
   'kubernetes.default',

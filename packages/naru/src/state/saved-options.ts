@@ -124,7 +124,7 @@ export async function readMachineList(dataDir: string): Promise<MachineList | un
 }
 
 /** Like `readMachineList`, but falls back to the last good copy. */
-export async function lastGoodMachineList(dataDir: string): Promise<MachineList | undefined> {
+async function lastGoodMachineList(dataDir: string): Promise<MachineList | undefined> {
   const saved = await readLastGood(join(dataDir, files.machines), machinesFileSchema);
   return saved && { self: saved.self, others: saved.others };
 }

@@ -8,7 +8,12 @@ import type { Replacement, StoreRecord } from './store-record.ts';
 
 const POLL_MS = 200;
 
-const memberDirOf = (args: readonly string[]): string => join(flagValue(args, 'data-dir') ?? '', 'member');
+export const memberDataDir = (args: readonly string[]): string => flagValue(args, 'data-dir') ?? '';
+
+export const memberDataDirs = (processes: readonly ProcessSpec[]): readonly string[] =>
+  processes.filter(({ role }) => role === 'kv').map(({ args }) => memberDataDir(args));
+
+const memberDirOf = (args: readonly string[]): string => join(memberDataDir(args), 'member');
 
 /** Whether the member's directory has a Raft log. An unreadable directory counts as one, so that the member reports the error. */
 export function hasLog({ args }: Pick<ProcessSpec, 'args'>): boolean {

@@ -6,6 +6,7 @@ import { openNodeHost } from '../../host/open-node-host.ts';
 import { describeJoinedNode } from '../../spec/joined-node.ts';
 import type { Topology } from '../../spec/topology.ts';
 import { kindOf, readJoinOptions, savedCluster } from '../../state/saved-options.ts';
+import { memberDataDirs } from '../../store/member-launch.ts';
 import { printSize } from '../../store/take-backup.ts';
 import { ControlClient } from '../../supervisor/control-client.ts';
 import type { Backend } from '../backend.ts';
@@ -16,7 +17,7 @@ import { down } from './down.ts';
 import { joinMachine } from './join.ts';
 import { logs } from './logs.ts';
 import { reset } from './reset.ts';
-import { memberDirsOf, restore } from './restore.ts';
+import { restore } from './restore.ts';
 import { status } from './status.ts';
 import { unitActions } from './unit.ts';
 import { up } from './up.ts';
@@ -35,7 +36,7 @@ export function localBackend(context: CommandContext): Backend {
     stopped: (cluster: Topology) =>
       cluster.store.kind === 'etcd'
         ? { advice: 'etcd must be running for a backup' }
-        : { dataDirs: memberDirsOf(cluster) },
+        : { dataDirs: memberDataDirs(cluster.processes) },
   };
   return {
     ...commonMethods(access, context),

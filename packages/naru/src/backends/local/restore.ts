@@ -6,22 +6,18 @@ import { isArchive, readArchive } from '../../backups/backup-archive.ts';
 import { planRestore, type RestorePlan } from '../../backups/restore-plan.ts';
 import { RefusedError } from '../../base/errors.ts';
 import { commandLine, type CommandContext } from '../../base/terminal.ts';
-import { flagValue, type ProcessSpec } from '../../spec/process-spec.ts';
+import type { ProcessSpec } from '../../spec/process-spec.ts';
 import { describeCluster, type Topology } from '../../spec/topology.ts';
 import { claimDataDir } from '../../state/data-dir.ts';
 import { forgetMachines, savedCluster, saveOptions } from '../../state/saved-options.ts';
+import { memberDataDir, memberDataDirs } from '../../store/member-launch.ts';
 import { KEPT, restoreMembers, type MemberPaths } from '../../store/restore-members.ts';
 import { requireBackupFile, withTemporaryFile } from '../../store/take-backup.ts';
 import { lockStopped } from '../../supervisor/data-dir-lock.ts';
 import type { RestoreRequest } from '../backend.ts';
 
-const dataDirOf = ({ args }: ProcessSpec): string => flagValue(args, 'data-dir') ?? '';
-
-export const memberDirsOf = ({ processes }: Topology): readonly string[] =>
-  processes.filter(({ role }) => role === 'kv').map(dataDirOf);
-
 function pathsOf(member: ProcessSpec): MemberPaths {
-  const current = dataDirOf(member);
+  const current = memberDataDir(member.args);
   return { current, staging: `${current}.restoring`, staged: `${current}.restoring` };
 }
 
@@ -50,7 +46,7 @@ async function install({ snapshot, before, plan, request }: Restore, context: Co
     await forgetMachines(dataDir);
     if (plan?.adoptsOptions === true || etcd !== undefined) await saveOptions(topology.options);
   };
-  const retired = memberDirsOf(before);
+  const retired = memberDataDirs(before.processes);
   const hadData = retired.some((each) => existsSync(each));
   if (keepsEtcd) {
     await prepare();
