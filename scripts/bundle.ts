@@ -20,6 +20,10 @@ async function makeTypes(): Promise<void> {
     const testing = relative(dirname(file), join(types, 'testing', 'src', 'index.ts')).replaceAll(sep, '/');
     await writeFile(file, (await readFile(file, 'utf8')).replaceAll("'@naru/testing'", `'${testing}'`));
   }
+  // Like the code, the declarations are CommonJS, which both kinds of module can import.
+  await writeFile(join(types, 'package.json'), '{ "type": "commonjs" }\n');
+  for (const entry of ['index.d.cts', 'index.d.mts'])
+    await writeFile(join(root, 'dist', entry), "export * from './types/naru/src/index.js';\n");
 }
 
 await makeBundles(root);

@@ -15,6 +15,12 @@ const ISOLATE = `mount -t tmpfs none /proc; mount -t tmpfs none /sys
 ip link set lo up; ip address flush dev lo; ip address add 127.0.0.1/32 dev lo
 exec "$@"`;
 
+/** Each is installed into a CommonJS project of its own, below the operator's. */
+const JEST_VERSIONS = ['29.7.0', '30.5.2'];
+/** The oldest Node that the package supports. */
+const OLD_NODE = { name: `node-linux-${process.arch}`, version: '22.19.0' };
+const TYPES_CHECKER = '@arethetypeswrong/cli@0.18.5';
+
 /** A user with a new home, a temporary directory and a project. */
 class UserProject {
   readonly #directory: string;
@@ -51,6 +57,24 @@ class UserProject {
   }
 }
 
+/** Writes the README's example as a test for each runner, and a project for each version of Jest. */
+async function writeRunnerFiles(project: string): Promise<void> {
+  const [load, ...lines] = (await codeOf('README.md', 'js')).split('\n');
+  const example = `'the example', async () => {${lines.join('\n')}}`;
+  const files = {
+    'readme.node.mjs': `${load} import { test } from 'node:test'; test(${example});`,
+    'readme.vitest.test.ts': `${load} import { test } from 'vitest'; test(${example}, ${TIMEOUT_MS});`,
+    'jest/readme.test.js': `const { startCluster } = require('naru'); test(${example}, ${TIMEOUT_MS});`,
+  };
+  for (const [name, text] of Object.entries(files)) await writeFile(join(project, name), text);
+  for (const jest of JEST_VERSIONS) {
+    const directory = join(project, `jest-${jest}`);
+    await cp(join(project, 'jest'), directory, { recursive: true });
+    await cp(join(project, 'manifests'), join(directory, 'manifests'), { recursive: true });
+    await writeFile(join(directory, 'package.json'), JSON.stringify({ devDependencies: { jest } }));
+  }
+}
+
 async function install(directory: string, tarball: string, env: NodeJS.ProcessEnv): Promise<UserProject> {
   const user = new UserProject(directory, env);
   for (const each of ['bin', 'home', 'npm-tmp', 'tmp', 'project']) await mkdir(user.path(each));
@@ -59,10 +83,18 @@ async function install(directory: string, tarball: string, env: NodeJS.ProcessEn
   await copyFile(tarball, user.path('naru.tgz'));
   await cp(join(import.meta.dirname, 'installed-library'), user.path('project'), { recursive: true });
   await writeFile(user.path('project', 'web.test.mjs'), await codeOf('docs/testing.md', 'js'));
+  await writeRunnerFiles(user.path('project'));
   if (isRoot) await runProgram('chown', ['-R', `${NOBODY}:${NOBODY}`, directory]);
   await user.run(['tar', '-xzf', '../naru.tgz', '--strip-components=3', 'package/examples/operator']);
   const registry = (await runProgram('npm', ['config', 'get', 'registry'], { env })).stdout.trim();
-  await user.run(['npm', 'install', '--save-dev', '--no-audit', `--registry=${registry}`, '../naru.tgz']);
+  const installs = [
+    ['--save-dev', '../naru.tgz', TYPES_CHECKER],
+    ['--prefix=old-node', `${OLD_NODE.name}@${OLD_NODE.version}`],
+    ...JEST_VERSIONS.map((each) => [`--prefix=jest-${each}`]),
+  ];
+  await Promise.all(
+    installs.map(async (args) => await user.run(['npm', 'install', '--no-audit', `--registry=${registry}`, ...args])),
+  );
   return user;
 }
 
@@ -82,8 +114,9 @@ export async function testInstalledLibrary(
     t.match(stdout, `# pass ${tests}\n# fail 0\n# cancelled 0\n# skipped 0\n`);
   };
 
-  await t.test('the first example of the guide passes, with empty caches', async (t) => {
+  await t.test('the first example of the guide passes with empty caches, and so does that of the README', async (t) => {
     await passes(t, 'web.test.mjs', 1);
+    await passes(t, 'readme.node.mjs', 1);
   });
 
   await t.test("the operator's tests pass under node:test, and a cluster works under its fake timers", async (t) => {
@@ -93,9 +126,35 @@ export async function testInstalledLibrary(
 
   for (const pool of ['forks', 'threads'])
     await t.test(`the same under vitest, with the ${pool} pool`, async (t) => {
-      const { stdout } = await user.run(['npm', 'run', 'test:vitest', '--', `--pool=${pool}`, 'fake-timers']);
-      t.match(stdout, `Tests  ${count + 1} passed (${count + 1})`);
+      const { stdout } = await user.run(['npm', 'run', 'test:vitest', '--', `--pool=${pool}`, '.vitest.']);
+      t.match(stdout, `Tests  ${count + 3} passed (${count + 3})`);
     });
+
+  await t.test(
+    "vitest's vmThreads pool gets values of its own realm, and `await using` works there on Node 22",
+    async (t) => {
+      const node = join('old-node', 'node_modules', OLD_NODE.name, 'bin', 'node');
+      const vitest = ['node_modules/.bin/vitest', 'run', '--pool=vmThreads', 'values.vitest', 'readme.vitest'];
+      t.match((await user.run([node, ...vitest])).stdout, 'Tests  2 passed (2)');
+    },
+  );
+
+  for (const version of JEST_VERSIONS)
+    await t.test(
+      `Jest ${version} needs no configuration, gets values of its own realm, and finds no open handle`,
+      async (t) => {
+        const jest = ['env', `--chdir=jest-${version}`, 'node_modules/.bin/jest', '--detectOpenHandles', '--json'];
+        const { numPassedTests, openHandles } = JSON.parse((await user.run(jest)).stdout) as Record<string, unknown>;
+        t.strictSame({ numPassedTests, openHandles }, { numPassedTests: 2, openHandles: [] });
+      },
+    );
+
+  await t.test('the code and its types resolve in every module mode of TypeScript', async (t) => {
+    t.match(
+      (await user.run(['node_modules/.bin/attw', '--no-definitely-typed', '../naru.tgz'])).stdout,
+      'No problems found',
+    );
+  });
 
   await t.test('the operator runs as a separate process', async (t) => {
     t.equal((await user.node(t, ['operator-process.mjs'])).stdout, '2 ready\n');

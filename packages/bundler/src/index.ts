@@ -46,7 +46,6 @@ const programs = [
 /** The entry points of the ES module bundles. `out` is the output path without `.mjs`. */
 const modules: { readonly in: string; readonly out: string }[] = [
   { ...sourceOf('component', 'process/run-bundle.ts'), out: 'internal/run-bundle' },
-  { ...sourceOf('naru', 'index.ts'), out: 'index' },
   { ...sourceOf('naru', join('library', 'run-worker-bundle.ts')), out: 'internal/run-worker-bundle' },
   // Not in `internal`, because installation.ts expects its bundle to be directly in `dist`.
   { ...sourceOf('naru', join('library', 'guard.ts')), out: 'cluster-guard' },
@@ -55,6 +54,15 @@ const modules: { readonly in: string; readonly out: string }[] = [
   { ...sourceOf('apiserver', join('server', 'negotiation', 'yaml-worker.ts')), out: 'internal/yaml-worker' },
   { ...sourceOf('ingress', join('basic-auth', 'password-worker.ts')), out: 'internal/password-worker' },
 ];
+
+/**
+ * The package's entry point. It is CommonJS, because Jest loads nothing else by default. The ES module only re-exports it, so that
+ * a process that uses both has one `ClusterError`.
+ */
+const packageEntry = { ...sourceOf('naru', 'index.ts'), out: 'index' };
+
+/** Node 22 defines these symbols only in its main realm, and Vitest's vm pools do not pass them on. */
+const disposeSymbols = `for (const name of ['dispose', 'asyncDispose']) Symbol[name] ??= Symbol.for('nodejs.' + name);`;
 
 /** Libraries that are loaded with `require` at first use. */
 const libraries = ['@grpc/grpc-js', 'protobufjs', 'yaml'].map((name) => ({
@@ -98,8 +106,8 @@ export const pageDirOf = (root: string): string => join(distDirOf(root), 'dashbo
 const inputsOf = (root: string): string => join(distDirOf(root), 'inputs.json');
 const outputsOf = (root: string): string[] => [
   ...programs.flatMap(({ out }) => [bundleOf(root, out), join(distDirOf(root), 'internal', `${out}.cjs`)]),
-  ...modules.map(({ out }) => bundleOf(root, out)),
-  ...libraries.map(({ out }) => join(distDirOf(root), `${out}.cjs`)),
+  ...[packageEntry, ...modules].map(({ out }) => bundleOf(root, out)),
+  ...[packageEntry, ...libraries].map(({ out }) => join(distDirOf(root), `${out}.cjs`)),
   ...pageFiles.map(({ out }) => join(pageDirOf(root), out)),
 ];
 
@@ -219,6 +227,14 @@ export async function makeBundles(root: string, onStart?: () => void): Promise<v
       }),
       build({
         ...common,
+        entryPoints: [packageEntry],
+        outExtension: { '.js': '.cjs' },
+        format: 'cjs',
+        define: { 'import.meta.filename': '__filename' },
+        footer: { js: disposeSymbols },
+      }),
+      build({
+        ...common,
         entryPoints: libraries,
         // Only grpc-js's channelz and ORCA services load it, and they are unused.
         external: ['@grpc/proto-loader'],
@@ -254,6 +270,7 @@ export async function makeBundles(root: string, onStart?: () => void): Promise<v
       const name = basename(path, '.cjs');
       if (programs.some(({ out }) => out === name)) await replaceFile(bundleOf(root, name), launcher(name, contents));
     }
+    await replaceFile(bundleOf(root, packageEntry.out), `export * from './${packageEntry.out}.cjs';\n`);
     // An input that changed during the build may be missing from the bundles, so do not mark them as fresh.
     if (times.every(([, ms = 0]) => ms < startedMs))
       await replaceFile(inputsOf(root), JSON.stringify(Object.fromEntries(times)));

@@ -1,4 +1,5 @@
 /** The messages between the caller's thread and a cluster's worker thread. All values are copied by structured clone. */
+import { messageOf } from '@naru/component/message-of';
 import type { ApiStatus } from './cluster-error.ts';
 
 /** A handle with which the worker calls a function in the caller's thread. */
@@ -13,6 +14,11 @@ export interface Failure {
   readonly status?: ApiStatus | undefined;
   /** The original error, if it is unexpected or a callback threw it. */
   readonly cause?: unknown;
+}
+
+/** Keeps only the message and the stack of a thrown value, since its other properties may not be cloneable. */
+export function plainError(error: unknown): Error {
+  return Object.assign(new Error(messageOf(error)), { stack: (error as Partial<Error> | undefined)?.stack });
 }
 
 export type Reply =

@@ -1,4 +1,5 @@
 /** The methods of a cluster that read and write objects. They turn their arguments into values that can be sent to the worker. */
+import { TextDecoder } from 'node:util';
 import type { Cluster, Manifests, ObjectReference, WaitOptions } from './cluster.ts';
 import { checkValue } from './option-rules.ts';
 import type { WorkerConnection } from './worker-connection.ts';

@@ -1,7 +1,8 @@
+import { types } from 'node:util';
 import { Worker } from 'node:worker_threads';
 import { messageOf } from '@naru/component/message-of';
 import { ClusterError } from './cluster-error.ts';
-import type { Callback, Failure, FromWorker, ToWorker } from './messages.ts';
+import { plainError, type Callback, type Failure, type FromWorker, type ToWorker } from './messages.ts';
 import type { CallArguments, CallName, CallResult } from './worker/calls.ts';
 import type { WorkerOptions } from './worker/backend.ts';
 
@@ -28,6 +29,17 @@ function startWorker(file: string, options: WorkerOptions): Worker {
 }
 
 /**
+ * Copies objects, arrays and errors into this module's realm. Node creates messages in the main realm, but Jest and Vitest's vm
+ * pools run a test and this module in another, where they would fail `instanceof` and `toStrictEqual`.
+ */
+function inOwnRealm(value: unknown): unknown {
+  if (typeof value !== 'object' || value === null || value instanceof Object || ArrayBuffer.isView(value)) return value;
+  if (Array.isArray(value)) return Array.from(value, inOwnRealm);
+  if (types.isNativeError(value)) return plainError(value);
+  return Object.fromEntries(Object.entries(value).map(([key, each]) => [key, inOwnRealm(each)]));
+}
+
+/**
  * The caller's end of the channel to a cluster's worker thread. It uses no timers, so fake timers do not affect it. The worker
  * keeps the process alive only while a call is pending.
  */
@@ -42,8 +54,10 @@ export class WorkerConnection {
 
   constructor(file: string, options: WorkerOptions) {
     this.#worker = startWorker(file, options);
-    this.#worker.on('message', (message: FromWorker) => this.#receive(message));
-    this.#worker.on('error', (cause) => this.#close({ message: `the cluster has failed: ${messageOf(cause)}`, cause }));
+    this.#worker.on('message', (message) => this.#receive(inOwnRealm(message) as FromWorker));
+    this.#worker.on('error', (error) =>
+      this.#close({ message: `the cluster has failed: ${messageOf(error)}`, cause: inOwnRealm(error) }),
+    );
     this.#exited = new Promise((resolve) => {
       this.#worker.once('exit', (code) => {
         this.#close({ message: `the cluster has failed: its thread exited with code ${code}` });
@@ -122,10 +136,8 @@ export class WorkerConnection {
       if (callback === undefined) throw new Error('the callback has been released');
       this.#send({ type: 'result', id, value: await callback(...(args as never[])) });
     } catch (error) {
-      // Send only the text, since the error may hold values that cannot be cloned.
-      const message = messageOf(error);
-      const cause = Object.assign(new Error(message), { stack: (error as Partial<Error> | undefined)?.stack });
-      this.#send({ type: 'failure', id, failure: { message, cause } });
+      const cause = plainError(error);
+      this.#send({ type: 'failure', id, failure: { message: cause.message, cause } });
     }
   }
 }

@@ -8,5 +8,5 @@ import { startCluster as start, type Cluster, type StartClusterOptions } from '@
  */
 export async function startCluster(options: StartClusterOptions = {}): Promise<Cluster> {
   // Not import.meta.resolve, which test runners that transform modules do not all provide.
-  return await start(createRequire(import.meta.url).resolve('#naru/src/library/worker-main.ts'), options);
+  return await start(createRequire(import.meta.filename).resolve('#naru/src/library/worker-main.ts'), options);
 }

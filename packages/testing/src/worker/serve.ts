@@ -4,10 +4,9 @@ import { parentPort, workerData } from 'node:worker_threads';
 import { isStatusError } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { createLogger, systemEnvironment } from '@naru/component';
-import { messageOf } from '@naru/component/message-of';
 import { start } from '@naru/embedded';
 import { ClusterError } from '../cluster-error.ts';
-import type { Failure, FromWorker, Reply, ToWorker } from '../messages.ts';
+import { plainError, type Failure, type FromWorker, type Reply, type ToWorker } from '../messages.ts';
 import type { Backend, CallContext, WorkerOptions } from './backend.ts';
 import { calls, type CallName } from './calls.ts';
 import { Discovery } from './discovery.ts';
@@ -33,8 +32,8 @@ export async function startEmbedded(options: WorkerOptions, signal: AbortSignal)
 function failureOf(error: unknown): Failure {
   if (error instanceof ClusterError) return { message: error.message, status: error.status, cause: error.cause };
   if (isStatusError(error)) return { message: error.message, status: error.status };
-  const message = messageOf(error);
-  return { message, cause: Object.assign(new Error(message), { stack: (error as Error | undefined)?.stack }) };
+  const cause = plainError(error);
+  return { message: cause.message, cause };
 }
 
 /** The main function of the worker thread. Starts the cluster, and answers the calls of the caller's thread. */
