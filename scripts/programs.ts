@@ -406,6 +406,12 @@ export async function ensureKubernetes(): Promise<string | undefined> {
   return prefix === undefined ? undefined : join(prefix, 'bin');
 }
 
+/** The kubectl of the same release. @returns its path, or undefined as `ensureConda` */
+export async function ensureUpstreamKubectl(): Promise<string | undefined> {
+  const prefix = await ensureConda(['kubernetes-client=1.34.3']);
+  return prefix === undefined ? undefined : join(prefix, 'bin', 'kubectl');
+}
+
 /** client-go and the libraries that its clients and informers import, as Debian's `golang-NAME-dev`. */
 const goLibraries =
   `k8s-client-go k8s-api k8s-apimachinery k8s-klog k8s-utils k8s-sigs-json k8s-sigs-yaml k8s-sigs-structured-merge-diff

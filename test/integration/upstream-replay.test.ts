@@ -4,6 +4,7 @@ import { replay } from '../interop/comparison.ts';
 import { admissionComparison } from '../interop/differential/admission-comparison.ts';
 import { celTypesComparison } from '../interop/differential/cel-types-comparison.ts';
 import { crdStorageComparison } from '../interop/differential/crd-storage-comparison.ts';
+import { manifestsComparison } from '../interop/differential/manifests-comparison.ts';
 import { ingressComparison } from '../interop/ingress/ingress-comparison.ts';
 import { formatRecording, parseRecording } from '../interop/recording.ts';
 
@@ -17,6 +18,10 @@ await t.test('custom resources are converted and stored as recorded from kube-ap
 
 await t.test('CRD rules are type-checked as recorded from kube-apiserver 1.34', async (t) => {
   await replay(t, celTypesComparison);
+});
+
+await t.test("a test cluster's apply() reads manifests as recorded from kubectl 1.34", async (t) => {
+  await replay(t, manifestsComparison);
 });
 
 await t.test(

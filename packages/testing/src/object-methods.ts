@@ -1,5 +1,4 @@
 /** The methods of a cluster that read and write objects. They turn their arguments into values that can be sent to the worker. */
-import { TextDecoder } from 'node:util';
 import type { Cluster, Manifests, ObjectReference, WaitOptions } from './cluster.ts';
 import { checkValue } from './option-rules.ts';
 import type { WorkerConnection } from './worker-connection.ts';
@@ -12,8 +11,8 @@ function sourcesOf(manifests: Manifests): ManifestSource[] {
     accepts: (value) => (typeof value === 'string' && value !== '') || (typeof value === 'object' && value !== null),
   });
   if (typeof manifests === 'string') return [manifests];
-  // The contents of a file. The line break marks them as text.
-  if (ArrayBuffer.isView(manifests)) return [`${new TextDecoder().decode(manifests as Uint8Array)}\n`];
+  if (ArrayBuffer.isView(manifests))
+    return [new Uint8Array(manifests.buffer, manifests.byteOffset, manifests.byteLength)];
   // Not instanceof, since a test environment such as jsdom has its own URL class.
   if ('href' in manifests && typeof manifests.href === 'string') return [manifests.href];
   return [{ json: JSON.stringify(manifests) }];

@@ -92,6 +92,7 @@ await t.test('apply reads files, directories, globs, URLs, text, objects and Lis
     [pathToFileURL(join(dir, 'sub [1]')), 'd'],
     [pathToFileURL(join(dir, 'b.json')).href, 'b'],
     [await readFile(join(dir, 'a.yaml')), 'a1 a2'],
+    [Buffer.from(`\ufeff${configMapText('wide')}`, 'utf16le'), 'wide'],
     [`\n${configMapText('e')}---\n${configMapText('f')}`.replaceAll('\n', '\n    '), 'e f'],
     ['{ apiVersion: v1, kind: ConfigMap, metadata: { name: g } }', 'g'],
     [JSON.stringify(configMap('h')), 'h'],
@@ -143,6 +144,19 @@ await t.test('apply is repeatable, generates names, and accepts an object that w
   const created = await cluster.apply([generated, generated]);
   t.strictSame(namesOf(await cluster.list('cm', { labelSelector: 'made=here' })), namesOf(created).toSorted());
   t.strictSame(await cluster.get(created[0] ?? ''), created[0]);
+});
+
+await t.test('blank fields of a reference count as absent', async (t) => {
+  const stored = await cluster.get('cm/twice');
+  for (const blank of [null, '']) {
+    const reference = {
+      apiVersion: blank,
+      kind: 'ConfigMap',
+      metadata: { name: 'twice', namespace: blank, uid: blank },
+    };
+    t.strictSame(await cluster.get(reference as never), stored);
+    await t.rejects(cluster.waitForDeletion(reference as never, { timeout: 200 }), { message: /^timed out/u });
+  }
 });
 
 await t.test('apply creates Namespaces and CRDs before the objects that need them', async (t) => {

@@ -15,7 +15,7 @@ import { ClusterError } from '../cluster-error.ts';
 import type { NamespaceOptions } from '../cluster.ts';
 import { checkOptions, text } from '../option-rules.ts';
 import type { CallContext } from './backend.ts';
-import { readManifests, type Manifest, type ManifestSource } from './manifests.ts';
+import { isBlank, readManifests, type Manifest, type ManifestSource } from './manifests.ts';
 import { chooseNamespace, plainJson } from './objects.ts';
 
 const FIELD_MANAGER = 'naru-test';
@@ -33,7 +33,7 @@ async function naming<T>({ file, object }: Manifest, action: () => Promise<T>): 
     return await action();
   } catch (error) {
     const { name, generateName } = object.metadata;
-    const subject = `${object.kind}/${name ?? generateName}${file === undefined ? '' : ` from ${file}`}`;
+    const subject = `${object.kind}/${isBlank(name) ? generateName : name}${file === undefined ? '' : ` from ${file}`}`;
     const status = isStatusError(error) ? error.status : undefined;
     throw new ClusterError(`failed to apply ${subject}: ${messageOf(error)}`, { status });
   }
@@ -49,7 +49,7 @@ async function write(
   const { managedFields: _, namespace: own, ...metadata } = object.metadata;
   const namespace = chooseNamespace(resource, own, options);
   const body = { ...object, metadata: { ...metadata, namespace } };
-  if (metadata.name === undefined) {
+  if (isBlank(metadata.name)) {
     const path = `${pathOf(resource, { namespace })}?fieldManager=${FIELD_MANAGER}&fieldValidation=Strict`;
     return (await client.raw('POST', path, { body })) as Stored;
   }

@@ -7,8 +7,8 @@ import { decodeText, decodeYaml } from '@naru/component/configuration';
 import { messageOf } from '@naru/component/message-of';
 import { ClusterError } from '../cluster-error.ts';
 
-/** A path, glob, URL or manifest text; or an object that the caller's thread has serialized. */
-export type ManifestSource = string | { readonly json: string };
+/** A path, glob, URL or manifest text; the contents of a file; or an object that the caller's thread has serialized. */
+export type ManifestSource = string | Uint8Array | { readonly json: string };
 
 export interface Manifest {
   readonly object: KubeObject;
@@ -20,6 +20,11 @@ const MANIFEST_FILE = /\.(?:json|ya?ml)$/u;
 const GLOB_CHARACTER = /[*?[{(]/u;
 /** A line break or a key with its value, as opposed to a path or a glob such as `{a,b}.yaml`. */
 const MANIFEST_TEXT = /\n|: |":/u;
+/** The tokens that show where a JSON object, array or null ends. A string may contain any of the others. */
+const JSON_TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\]]|null/gu;
+
+/** Keeps only the line breaks, so that an error in the text that follows names the right line. */
+const blankOut = (text: string): string => text.replaceAll(/[^\n]/gu, '');
 
 /** Removes the indentation that all lines share, so that `---` separates the documents of an indented template literal. */
 function dedent(text: string): string {
@@ -28,24 +33,46 @@ function dedent(text: string): string {
   return width === Infinity ? text : text.replaceAll(new RegExp(`^[ \\t]{0,${width}}`, 'gmu'), '');
 }
 
-function decodeDocuments(text: string): unknown[] {
-  if (/^\s*[{[]/u.test(text)) {
+/** The JSON values in a row at the start of a text, and the offset at which they end. */
+function leadingJson(text: string): { readonly values: unknown[]; readonly end: number } {
+  const values: unknown[] = [];
+  let [end, depth] = [0, 0];
+  for (const { 0: token, index } of /^\s*[{[]/u.test(text) ? text.matchAll(JSON_TOKEN) : []) {
+    if (token === '{' || token === '[') depth++;
+    if (token === '}' || token === ']') depth--;
+    if (depth > 0 || token.startsWith('"')) continue;
     try {
-      return [parseJson(text)];
+      values.push(parseJson(text.slice(end, index + token.length)));
     } catch {
-      // It may be YAML in flow style.
+      break;
     }
+    end = index + token.length;
   }
-  const documents = text.split(/(?<=^|\n)(?=---(?:\s|$))/u);
+  return { values, end };
+}
+
+function decodeYamlDocuments(text: string): unknown[] {
+  // Unlike YAML, kubectl needs no space between a separator and a comment.
+  const documents = text.split(/(?<=^|\n)(?=---(?:[\s#]|$))/u).map((each) => each.replace(/^---#/u, '--- #'));
   return documents.map((document, index) => {
     try {
       return decodeYaml(document, { integerOf }).value;
     } catch {
-      // Fail again with the earlier documents as blank lines, so that the error names the line in the whole text.
-      return decodeYaml(documents.slice(0, index).join('').replaceAll(/[^\n]/gu, '') + document).value;
+      return decodeYaml(blankOut(documents.slice(0, index).join('')) + document).value;
     }
   });
 }
+
+/** As in kubectl, YAML may follow one JSON value, but several of them make the whole text JSON. */
+function decodeDocuments(text: string): unknown[] {
+  const { values, end } = leadingJson(text);
+  if (text.slice(end).trim() === '') return values;
+  const rest = blankOut(text.slice(0, end)) + text.slice(end);
+  return [...values, ...(values.length > 1 ? [parseJson(rest)] : decodeYamlDocuments(rest))];
+}
+
+/** Whether a string field is unset for kubectl. A template renders a missing value as null or ''. */
+export const isBlank = (value: unknown): value is undefined | null | '' => (value ?? '') === '';
 
 /** The objects of a document: none if it is empty, and the items if it is a List or an array. */
 function objectsOf(value: unknown): KubeObject[] {
@@ -56,10 +83,12 @@ function objectsOf(value: unknown): KubeObject[] {
   if (typeof kind === 'string' && kind.endsWith('List') && items !== undefined) {
     // The items of a typed list, such as a PodList, need not repeat their type.
     const type = kind === 'List' ? {} : { apiVersion, kind: kind.slice(0, -'List'.length) };
-    return [items].flat().flatMap((item) => objectsOf(isJsonObject(item) ? Object.assign({}, type, item) : item));
+    const typed = (item: Readonly<Record<string, unknown>>): object =>
+      isBlank(item['apiVersion']) && isBlank(item['kind']) ? { ...item, ...type } : { ...type, ...item };
+    return [items].flat().flatMap((item) => objectsOf(isJsonObject(item) ? typed(item) : item));
   }
   const { name, generateName } = isJsonObject(metadata) ? metadata : {};
-  const required = { apiVersion, kind, 'metadata.name': name ?? generateName };
+  const required = { apiVersion, kind, 'metadata.name': isBlank(name) ? generateName : name };
   for (const [field, each] of Object.entries(required))
     if (typeof each !== 'string' || each === '')
       throw new Error(
@@ -106,8 +135,10 @@ async function findFiles(source: string): Promise<string[]> {
 export async function readManifests(sources: readonly ManifestSource[]): Promise<Manifest[]> {
   const manifests: Manifest[][] = [];
   for (const source of sources) {
-    if (typeof source !== 'string') manifests.push(await decodeManifests(undefined, () => source.json));
-    else if (MANIFEST_TEXT.test(source)) manifests.push(await decodeManifests(undefined, () => dedent(source)));
+    if (typeof source === 'object' && 'json' in source)
+      manifests.push(await decodeManifests(undefined, () => source.json));
+    else if (typeof source === 'object' || MANIFEST_TEXT.test(source))
+      manifests.push(await decodeManifests(undefined, () => dedent(decodeText(Buffer.from(source)))));
     else
       for (const file of await findFiles(source))
         manifests.push(await decodeManifests(file, async () => decodeText(await readFile(file))));

@@ -5,6 +5,7 @@ import { ClusterError } from '../cluster-error.ts';
 import type { DeleteOptions, ListOptions, NamespaceOptions, ObjectReference } from '../cluster.ts';
 import { boolean, checkOptions, checkValue, integer, oneOf, text, type Rule } from '../option-rules.ts';
 import type { CallContext } from './backend.ts';
+import { isBlank } from './manifests.ts';
 
 export interface Target {
   readonly resource: Resource;
@@ -33,7 +34,7 @@ export function chooseNamespace(
   { namespace }: NamespaceOptions,
 ): string | undefined {
   if (!namespaced) return undefined;
-  if (own === undefined || own === '') return namespace ?? 'default';
+  if (isBlank(own)) return namespace ?? 'default';
   if (namespace === undefined || namespace === own) return own;
   throw new ClusterError(`the object's namespace "${own}" does not match the option's namespace "${namespace}"`);
 }
@@ -51,8 +52,13 @@ export async function resolveReference(
     return { resource, name, namespace: chooseNamespace(resource, undefined, options) };
   }
   const { apiVersion, kind = '', metadata: { name = '', namespace, uid } = {} } = reference;
-  const resource = await (apiVersion === undefined ? discovery.byName(kind) : discovery.byKind(apiVersion, kind));
-  return { resource, name, uid, namespace: chooseNamespace(resource, namespace, options) };
+  const resource = await (isBlank(apiVersion) ? discovery.byName(kind) : discovery.byKind(apiVersion, kind));
+  return {
+    resource,
+    name,
+    uid: isBlank(uid) ? undefined : uid,
+    namespace: chooseNamespace(resource, namespace, options),
+  };
 }
 
 /** Replaces each LargeInteger, which structured clone would turn into a Number object, with the nearest number. */

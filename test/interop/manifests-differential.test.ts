@@ -1,0 +1,8 @@
+import t from 'tap';
+import { compareLive } from './comparison.ts';
+import { manifestsComparison } from './differential/manifests-comparison.ts';
+import { withoutUpstream as skip } from './upstream-programs.ts';
+
+await t.test("a test cluster's apply() reads manifests as kubectl 1.34 does", { skip }, async (t) => {
+  await compareLive(t, manifestsComparison);
+});
