@@ -53,13 +53,15 @@ see [flags.md](flags.md). ${GENERATED}
 ${section('Commands, exit status and environment', overview)}
 ## Flag syntax
 
-Arguments and flags may come in any order. A flag is written \`--name value\` or \`--name=value\`.
+Arguments and flags may come in any order. A flag is written \`--name value\` or \`--name=value\`, and \`_\` may stand for
+\`-\` in its name. \`--\` ends the flags.
 
-| Type       | Syntax                                                                   |
-| ---------- | ------------------------------------------------------------------------ |
-| \`boolean\`  | \`--name\`, \`--name=true\` or \`--name=false\`                                |
-| \`duration\` | A Go duration, such as \`300ms\` or \`1m30s\`; a bare number is milliseconds |
-| \`list\`     | Comma-separated values; repeating the flag adds to the list              |
+| Type       | Syntax                                                                                               |
+| ---------- | ---------------------------------------------------------------------------------------------------- |
+| \`boolean\`  | \`--name\`, \`--name=true\` or \`--name=false\`; also Go's other spellings, such as \`True\`, \`t\` and \`0\`    |
+| \`integer\`  | Decimal even with a leading zero, or with the prefix \`0x\`, \`0o\` or \`0b\`; \`_\` may separate the digits |
+| \`duration\` | A Go duration, such as \`300ms\` or \`1m30s\`; a bare number is milliseconds                             |
+| \`list\`     | Comma-separated values, each of which may be in double quotes; repeating the flag adds to the list   |
 
 ${sections.join('\n')}`;
 }

@@ -144,6 +144,7 @@ await t.test('kubectl is the one on the PATH, or a message', async (t) => {
 await t.test("the launchers answer envtest's probes, and name a flag that they do not support", async (t) => {
   const [plain, controllers] = [await assetsOf([]), await assetsOf(['--controllers'])];
   t.match((await runProgram(join(plain, 'etcd'), ['--help'])).stdout, /^\s*--unsafe-no-fsync\b/mu);
+  t.match((await runProgram(join(plain, 'etcd'), ['--version'])).stdout, /^etcd Version: 3\.\d+\.\d+\n/u);
   const refusal = async (assets: string, flag: string): Promise<string> => {
     const args = ['--etcd-servers=http://127.0.0.1:0', '--bind-address=127.0.0.1', '--secure-port=0', flag];
     const { code, stderr } = await runProgram(join(assets, 'kube-apiserver'), args, { allowFailure: true });
@@ -151,6 +152,8 @@ await t.test("the launchers answer envtest's probes, and name a flag that they d
   };
   for (const assets of [plain, controllers]) {
     t.notMatch((await runProgram(join(assets, 'kube-apiserver'), ['--help'])).stdout, /^\s*--insecure-port\b/mu);
+    const version = await runProgram(join(assets, 'kube-apiserver'), ['--allow_privileged=true', '--version']);
+    t.match(version.stdout, /^Kubernetes v1\.\d+\.\d+\S*\n$/u);
     t.match(await refusal(assets, '--enable-admission-plugins=AlwaysDeny'), /^2 .*"AlwaysDeny" is not supported\n$/u);
   }
   t.match(await refusal(plain, '--audit-log-format=legacy'), /^2 .*--audit-log-format.*must be one of json\n$/u);

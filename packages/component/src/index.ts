@@ -58,9 +58,10 @@ export {
   helpText,
   parseDuration,
   parseFlags,
+  splitCommandLine,
   UsageError,
 } from './process/flags.ts';
-export type { FlagDefinition, FlagTable, FlagValues, GivenFlags } from './process/flags.ts';
+export type { CommandLine, Flag, FlagDefinition, FlagTable, FlagValues, GivenFlags } from './process/flags.ts';
 export { HealthServer, type HealthCheck, type HealthServerOptions } from './process/health-server.ts';
 export { formatHostPort, parseHostPort, type HostPort } from './process/host-port.ts';
 export { openLog } from './process/log-destination.ts';

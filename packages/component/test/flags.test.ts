@@ -34,11 +34,37 @@ await t.test('flags are given with a value after = or a blank, with one dash or 
   t.equal(parseFlags(table, ['--wait=250']).wait, 250, 'a bare number is milliseconds');
 });
 
+await t.test("flags take the spellings of pflag and of Go's flag package", async (t) => {
+  const more = {
+    ...table,
+    'cert-dir': table.name,
+    v: table.count,
+    size: { type: 'integer', description: '' },
+  } as const;
+  const cases: readonly (readonly [readonly string[], object])[] = [
+    [['--cert_dir', 'a_b'], { 'cert-dir': 'a_b' }],
+    [['--cert-dir=a', '--cert_dir=b'], { 'cert-dir': 'b' }],
+    [['-v2'], { v: 2 }],
+    [['--name', '--', '--verbose', '--'], { name: '--', verbose: true }],
+    [['--size=1_000'], { size: 1000 }],
+    [['--size=0xf_f'], { size: 255 }],
+    [['--urls="a,""b",c,"",d"e', '--urls="f'], { urls: ['a,"b', 'c', 'd"e', '"f'] }],
+    ...['t', 'T', 'True', 'TRUE'].map((each) => [[`--verbose=${each}`], { verbose: true }] as const),
+    ...['f', 'F', 'False', 'FALSE'].map((each) => [['--verbose', `--verbose=${each}`], { verbose: false }] as const),
+  ];
+  for (const [argv, values] of cases)
+    t.strictSame(parseFlags(more, argv), { ...parseFlags(more, []), ...values }, argv.join(' '));
+  t.throws(() => parseFlags(table, ['--auto_tls'], { unsupported: ['auto-tls'] }), /flag --auto_tls is not supported/u);
+});
+
 await t.test('a bad flag is a usage error that names it', async (t) => {
   const cases: readonly (readonly [readonly string[], RegExp])[] = [
     [['--nope'], /unknown flag: --nope/u],
     [['--toString=1'], /unknown flag: --toString/u],
     [['word'], /unexpected argument: word/u],
+    [['--no_pe', 'word'], /unknown flag: --no_pe/u],
+    [['--', '--verbose'], /unexpected argument: --verbose/u],
+    [['--count=1_'], /"--count" flag: must be an integer/u],
     [['--name'], /flag needs an argument: --name/u],
     [['--count=x'], /invalid argument "x" for "--count" flag: must be an integer/u],
     [['--count='], /"--count" flag: must be an integer/u],

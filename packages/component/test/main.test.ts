@@ -83,3 +83,19 @@ await t.test('--help reports an invalid flag that precedes it', async (t) => {
   t.match(valid.output, 'Usage: ');
   t.match(invalid.output, 'invalid argument "loud" for "--log-level" flag');
 });
+
+await t.test('--version and --help are flags like any other', async (t) => {
+  const cases: readonly (readonly [string, number, RegExp])[] = [
+    ['--log_level=warn --version', 0, /^Kubernetes v1\.\d+\.0\+naru\.\S+\n$/u],
+    ['--version=raw', 0, /^version\.Info\{Major:"1", Minor:"\d+", GitVersion:"v1\./u],
+    ['--version --port=x', 2, /invalid argument "x" for "--port" flag/u],
+    ['--version --help=T', 0, /^Usage: [^]*--version boolean/mu],
+    ['--log-level --help', 2, /invalid argument "--help" for "--log-level" flag/u],
+    ['--version=false --help=false --fail', 1, /broken on purpose/u],
+  ];
+  const runs = cases.map(([args, code, output]) => ({ args, code, output, run: start(...args.split(' ')) }));
+  for (const { args, code, output, run } of runs) {
+    t.equal(await run.exit, code, args);
+    t.match(run.output, output);
+  }
+});

@@ -19,7 +19,7 @@ await t.test('--extra-config splits only at the commas that start another settin
     'kv.name-',
     'kv.log-level-',
   ]);
-  for (const wrong of ['nobody.x=1', 'kubelet.max-pods', 'nobody.x-'])
+  for (const wrong of ['nobody.x=1', 'kubelet.max-pods', 'nobody.x-', 'kubelet.version=true', 'kv.help=true'])
     t.throws(() => parse(periods, wrong), { message: `"${wrong}"` });
 });
 

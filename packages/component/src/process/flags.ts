@@ -2,8 +2,7 @@ import { parseGoDurationMs as parseDuration } from '@naru/api/go-duration';
 
 /**
  * Each component has one flag table, which drives argv parsing, `--help` and docs/flags.md. Names, syntax and defaults follow
- * upstream: `--name value` or `--name=value`, with one dash or two. Booleans take no value or `=true|false`. Lists are
- * comma-separated and may be repeated.
+ * upstream. The syntax is the union of pflag's, which Kubernetes uses, and that of Go's flag package, which etcd uses.
  */
 export type FlagDefinition =
   | (FlagBase & { readonly type: 'string'; readonly default?: string; readonly values?: readonly string[] })
@@ -11,7 +10,7 @@ export type FlagDefinition =
   | (FlagBase & { readonly type: 'boolean'; readonly default?: boolean })
   /** A Go duration (`300ms`, `1m30s`), or plain milliseconds as some etcd flags take. The parsed value is in milliseconds. */
   | (FlagBase & { readonly type: 'duration'; readonly default?: number; readonly min?: number })
-  /** Repeatable. Each value is split at `separator`, by default at every comma. */
+  /** Repeatable. Each value is split at `separator`, by default at every comma outside a quoted item. */
   | (FlagBase & { readonly type: 'list'; readonly default?: readonly string[]; readonly separator?: RegExp });
 
 interface FlagBase {
@@ -56,6 +55,51 @@ export function parseFlags<const T extends FlagTable>(
   return flagValues(table, givenFlags(table, argv, options));
 }
 
+export interface Flag {
+  readonly name: string;
+  readonly value: string;
+}
+
+export interface CommandLine {
+  readonly words: readonly string[];
+  readonly flags: readonly Flag[];
+}
+
+const definitionOf = (table: FlagTable, name: string): FlagDefinition | undefined =>
+  Object.hasOwn(table, name) ? table[name] : undefined;
+
+/** The name and the attached value of an argument, or undefined if it is not a flag. */
+function readFlag(table: FlagTable, argument: string): readonly [name: string, value: string | undefined] | undefined {
+  // A shorthand with a number, such as `-v2`, needs no `=`.
+  const [, typed, value] = /^-([a-z])(\d+)$/u.exec(argument) ?? /^--?([^=]+)(?:=(.*))?$/su.exec(argument) ?? [];
+  if (typed === undefined) return undefined;
+  const name = typed.replaceAll('_', '-');
+  return [definitionOf(table, name) === undefined ? typed : name, value];
+}
+
+/**
+ * Splits arguments into words and flags: `--name value` or `--name=value`, with one dash or two, and with `_` for `-` in the name.
+ * A boolean or unknown flag takes a value only after `=`. Everything after `--` is a word.
+ * @throws UsageError if a flag lacks its value
+ */
+export function splitCommandLine(table: FlagTable, argv: readonly string[]): CommandLine {
+  const words: string[] = [];
+  const flags: Flag[] = [];
+  const rest = argv.values();
+  for (const argument of rest) {
+    if (argument === '--') return { words: [...words, ...rest], flags };
+    const [name, attached] = readFlag(table, argument) ?? [];
+    if (name === undefined) words.push(argument);
+    else {
+      const takesValue = (definitionOf(table, name)?.type ?? 'boolean') !== 'boolean';
+      const value = attached ?? (takesValue ? rest.next().value : 'true');
+      if (value === undefined) throw new UsageError(`flag needs an argument: --${name}`);
+      flags.push({ name, value });
+    }
+  }
+  return { words, flags };
+}
+
 /** The flags of a command line: the text of each occurrence, by flag name. */
 export type GivenFlags = ReadonlyMap<string, readonly string[]>;
 
@@ -65,23 +109,24 @@ export function givenFlags(
   argv: readonly string[],
   options: { readonly unsupported?: readonly string[] } = {},
 ): GivenFlags {
+  return groupFlags(table, splitCommandLine(table, argv), options.unsupported);
+}
+
+/** @throws UsageError for an unknown flag, or else for a word */
+export function groupFlags(
+  table: FlagTable,
+  { words, flags }: CommandLine,
+  unsupported: readonly string[] = [],
+): GivenFlags {
   const given = new Map<string, string[]>();
-  for (let i = 0; i < argv.length; i++) {
-    const argument = argv[i] ?? '';
-    const match = /^--?([^=]+)(?:=(.*))?$/su.exec(argument);
-    if (match === null) throw new UsageError(`unexpected argument: ${argument}`);
-    const [, name = '', inline] = match;
-    const flag = Object.hasOwn(table, name) ? table[name] : undefined;
-    if (flag === undefined && options.unsupported?.includes(name) === true)
-      throw new UsageError(`flag --${name} is not supported`);
-    if (flag === undefined) throw new UsageError(`unknown flag: --${name}`);
-    let value = inline;
-    if (value === undefined) {
-      if (flag.type === 'boolean') value = 'true';
-      else if ((value = argv[++i]) === undefined) throw new UsageError(`flag needs an argument: --${name}`);
-    }
+  for (const { name, value } of flags) {
+    if (definitionOf(table, name) === undefined)
+      throw new UsageError(
+        unsupported.includes(name.replaceAll('_', '-')) ? `flag --${name} is not supported` : `unknown flag: --${name}`,
+      );
     given.set(name, [...(given.get(name) ?? []), value]);
   }
+  if (words.length > 0) throw new UsageError(`unexpected argument: ${words[0]}`);
   return given;
 }
 
@@ -94,6 +139,12 @@ export function flagValues<const T extends FlagTable>(table: T, given: GivenFlag
     values[name] = texts === undefined ? flag.default : parseValue(name, flag, texts);
   }
   return values as FlagValues<T>;
+}
+
+/** Splits at commas. As in CSV, an item in double quotes may contain commas and doubled quotes. */
+function itemsOf(text: string): string[] {
+  const items = text.matchAll(/"((?:[^"]|"")*)"(?=,|$)|[^,]+/gu);
+  return Array.from(items, ([item, quoted]) => quoted?.replaceAll('""', '"') ?? item);
 }
 
 function parseValue(
@@ -110,11 +161,11 @@ function parseValue(
         throw invalid(`must be one of ${flag.values.join(', ')}`);
       return text;
     case 'boolean':
-      if (text === 'true' || text === '1') return true;
-      if (text === 'false' || text === '0') return false;
+      if (/^(?:1|t|T|true|True|TRUE)$/u.test(text)) return true;
+      if (/^(?:0|f|F|false|False|FALSE)$/u.test(text)) return false;
       throw invalid('must be true or false');
     case 'integer': {
-      const value = Number(text);
+      const value = Number(text.replaceAll(/(?<=[\da-f])_(?=[\da-f])/giu, ''));
       if (text.trim() === '' || !Number.isSafeInteger(value)) throw invalid('must be an integer');
       if (flag.min !== undefined && value < flag.min) throw invalid(`must be at least ${flag.min}`);
       if (flag.max !== undefined && value > flag.max) throw invalid(`must be at most ${flag.max}`);
@@ -127,7 +178,9 @@ function parseValue(
       return value;
     }
     case 'list':
-      return texts.flatMap((each) => each.split(flag.separator ?? ',')).filter((each) => each !== '');
+      return texts
+        .flatMap((each) => (flag.separator === undefined ? itemsOf(each) : each.split(flag.separator)))
+        .filter((each) => each !== '');
     default:
       return flag satisfies never;
   }

@@ -1,3 +1,4 @@
+import { gitVersion, kubernetesRelease } from '../version.ts';
 import { collectStartupGarbage } from './collect-garbage.ts';
 import { systemEnvironment, type Environment } from './environment.ts';
 import { createLogger, logLevels, type Logger, type LogLevel } from './logger.ts';
@@ -5,7 +6,9 @@ import { setV8Flags } from './v8-flags.ts';
 import {
   flagValues,
   givenFlags,
+  groupFlags,
   helpText,
+  splitCommandLine,
   UsageError,
   type FlagTable,
   type FlagValues,
@@ -28,6 +31,8 @@ export interface MainOptions<T extends FlagTable> {
   /** The process's name in logs and `--help`, such as `kube-scheduler`. */
   readonly name: string;
   readonly description: string;
+  /** The output of `--version`. Default: that of a Kubernetes component. */
+  readonly version?: string;
   readonly flags: T;
   /** Flags of the upstream program that are not implemented. */
   readonly unsupported?: readonly string[];
@@ -56,15 +61,44 @@ export function parseProgramFlags<const T extends FlagTable>(
   argv: readonly string[],
 ): { readonly values: FlagValues<T & typeof logFlags>; readonly given: GivenFlags; readonly level: LogLevel } {
   const table = { ...flags, ...logFlags };
-  const given = givenFlags(table, argv, { unsupported });
+  // A program also runs with `--version=false`.
+  const given = givenFlags({ ...table, ...queryFlags }, argv, { unsupported });
   const values = flagValues<T & typeof logFlags>(table, given);
   return { values, given, level: (values as { readonly 'log-level': LogLevel })['log-level'] };
 }
 
-/** As upstream, `--help` reports an invalid flag that precedes it, but no missing one. @throws UsageError */
-function checkFlags(table: FlagTable, argv: readonly string[], unsupported: readonly string[] = []): void {
-  const given = givenFlags(table, argv, { unsupported });
-  flagValues(Object.fromEntries(Object.entries(table).filter(([name]) => given.has(name))), given);
+/** `runMain` answers these instead of starting the component. `--help` lists only the first. */
+const queryFlags = {
+  version: { type: 'boolean', description: 'Print the version and exit.' },
+  help: { type: 'boolean', description: '' },
+  h: { type: 'boolean', description: '' },
+} as const satisfies FlagTable;
+
+/**
+ * The output of `--help` or `--version`, or undefined if neither is set. As upstream, they report an invalid flag, but no missing
+ * one. `--help` ignores words, and the flags that follow it.
+ * @throws UsageError
+ */
+function answerQuery<T extends FlagTable>(options: MainOptions<T>, argv: readonly string[]): string | undefined {
+  const { name, description, unsupported } = options;
+  const table = { ...options.flags, ...logFlags, ...queryFlags };
+  const line = splitCommandLine(table, argv);
+  const helpAt = line.flags.findIndex((flag) => ['help', 'h'].includes(flag.name) && flag.value === 'true');
+  const given = new Map(
+    groupFlags(table, helpAt === -1 ? line : { words: [], flags: line.flags.slice(0, helpAt + 1) }, unsupported),
+  );
+  const isRaw = given.get('version')?.at(-1) === 'raw';
+  if (isRaw) given.set('version', ['true']);
+  const { help, h, version } = flagValues(
+    Object.fromEntries(Object.entries(table).filter(([flag]) => given.has(flag))),
+    given,
+  ) as Partial<FlagValues<typeof queryFlags>>;
+  if (help === true || h === true)
+    return helpText(name, description, { ...options.flags, ...logFlags, version: queryFlags.version }, unsupported);
+  if (version !== true) return undefined;
+  const { major, minor } = kubernetesRelease;
+  const raw = `version.Info{Major:"${major}", Minor:"${minor}", GitVersion:"${gitVersion}"}`;
+  return `${options.version ?? (isRaw ? raw : `Kubernetes ${gitVersion}`)}\n`;
 }
 
 /** How long a graceful shutdown may take before the process exits with an error. */
@@ -77,7 +111,6 @@ const SHUTDOWN_TIMEOUT_MS = 20_000;
  */
 export async function runMain<const T extends FlagTable>(options: MainOptions<T>): Promise<void> {
   setV8Flags();
-  const table = { ...options.flags, ...logFlags };
   const argv = process.argv.slice(2);
   const logger = (level: LogLevel): Logger => createLogger({ name: options.name, level });
   let log = logger('info');
@@ -92,15 +125,11 @@ export async function runMain<const T extends FlagTable>(options: MainOptions<T>
   process.on('uncaughtException', die);
   process.on('unhandledRejection', die);
 
-  const helpAt = argv.findIndex((each) => each === '--help' || each === '-h');
-  if (helpAt !== -1) {
-    try {
-      checkFlags(table, argv.slice(0, helpAt), options.unsupported);
-    } catch (error) {
-      die(error);
-    }
-    process.stdout.write(helpText(options.name, options.description, table, options.unsupported));
-    return;
+  try {
+    const answer = answerQuery(options, argv);
+    if (answer !== undefined) return void process.stdout.write(answer);
+  } catch (error) {
+    die(error);
   }
 
   const stop = new AbortController();

@@ -1,7 +1,7 @@
 /** A command's context: its output, and the command lines that it suggests to the user. */
 import { resolve } from 'node:path';
 import type { Readable, Writable } from 'node:stream';
-import type { CommandLine } from './command-line.ts';
+import type { CommandLine } from '@naru/component';
 import { invocation } from './installation.ts';
 import { launcherSettings } from './launcher-settings.ts';
 import { completeCommands, pathWord } from './shell.ts';

@@ -1,8 +1,8 @@
 /** The table of commands, their help, and the step from a command line to a call. */
 import { resolve } from 'node:path';
-import { helpText, parseFlags, UsageError } from '@naru/component';
+import { helpText, parseFlags, splitCommandLine, UsageError } from '@naru/component';
 import { openBackend } from '../backends/open-backend.ts';
-import { formatFlags, splitCommandLine, valueOf } from '../base/command-line.ts';
+import { formatFlags, valueOf } from '../base/command-line.ts';
 import { DEFAULT_DATA_DIR, type CommandContext } from '../base/terminal.ts';
 import {
   dashboardCommand,

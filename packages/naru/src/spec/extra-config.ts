@@ -1,6 +1,5 @@
 /** The values of --extra-config: `COMPONENT.FLAG=VALUE` sets a component's flag, and `COMPONENT.FLAG-` removes a saved one. Pure. */
-import { invalidArgument, type FlagTable } from '@naru/component';
-import type { Flag } from '../base/command-line.ts';
+import { invalidArgument, type Flag, type FlagTable } from '@naru/component';
 import { configurable, parseExtraConfig } from './process-spec.ts';
 
 const NAME = String.raw`(?:${configurable.join('|')})\.[a-z][a-z\d-]*`;
@@ -27,6 +26,8 @@ export function givenExtraConfig(flags: readonly Flag[]): readonly string[] | un
   const invalid = settings.find((each) => each !== '' && !REMOVAL.test(each) && parseExtraConfig(each) === undefined);
   if (invalid !== undefined)
     throw invalidArgument('extra-config', invalid, 'must be COMPONENT.FLAG=VALUE, or COMPONENT.FLAG- to remove it');
+  const query = settings.find((each) => /^(?:h|help|version)$/u.test(parseExtraConfig(each)?.flag ?? ''));
+  if (query !== undefined) throw invalidArgument('extra-config', query, 'the component would exit instead of running');
   return settings;
 }
 

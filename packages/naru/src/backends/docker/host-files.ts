@@ -1,8 +1,7 @@
 /** The flags of `naru up` that name files on the host, which the cluster's container cannot see. */
 import { readFile } from 'node:fs/promises';
 import { posix, resolve } from 'node:path';
-import { UsageError } from '@naru/component';
-import type { Flag } from '../../base/command-line.ts';
+import { UsageError, type Flag } from '@naru/component';
 import { tar } from '../../host/images/oci-archive.ts';
 import { parsePathSetting } from '../../spec/extra-config.ts';
 import { VOLUME_DIR } from './container-spec.ts';
