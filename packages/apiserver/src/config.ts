@@ -17,6 +17,8 @@ export interface ApiserverConfig<Tls = DynamicTls> {
   readonly etcdServers: readonly string[];
   /** A file of URLs that replaces `etcdServers` while it exists. */
   readonly etcdServersFile?: string | undefined;
+  /** The cluster ID of the only store to use. */
+  readonly etcdClusterId?: bigint | undefined;
   readonly etcdTls: Tls | undefined;
   /** Opens the connections to a store in the same thread. Default: TCP to `etcdServers`. */
   readonly etcdConnect?: Connect | undefined;

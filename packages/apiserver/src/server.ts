@@ -147,6 +147,7 @@ export class KubeApiserver implements Component {
     const { etcdServers, etcdTls, etcdConnect } = config;
     this.#client = new EtcdClient({
       endpoints: etcdServers,
+      clusterId: config.etcdClusterId,
       tls: etcdTls,
       connect: etcdConnect,
       waitForReadyMs: etcdConnect === undefined ? STORE_RESTART_MS : 0,

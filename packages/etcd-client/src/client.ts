@@ -24,7 +24,7 @@ import type {
   WatchCreateRequest,
 } from '@naru/etcd';
 import type { EtcdTls } from './check-endpoint.ts';
-import { Endpoints, type Endpoint, type MemberState } from './endpoints.ts';
+import { clusterIdOf, Endpoints, STATUS_PATH, type Endpoint, type MemberState } from './endpoints.ts';
 import { post, type PostResponse } from './post.ts';
 import { withResponseLimit } from './response-limit.ts';
 import { TXN_PATH, TxnBatcher } from './txn-batcher.ts';
@@ -35,6 +35,8 @@ export interface EtcdClientOptions {
   /** The members' client URLs, such as `https://127.0.0.1:2379`. */
   readonly endpoints: readonly string[];
   readonly tls?: EtcdTls | undefined;
+  /** The cluster ID of the only store to use. Default: the first store that responds, until a restore replaces it. */
+  readonly clusterId?: bigint | undefined;
   /** Opens connections to a store in this thread: plain HTTP, without request timeouts. Default: TCP to the endpoints. */
   readonly connect?: Connect | undefined;
   /** Maximum connections per endpoint for unary requests. Each watch stream has its own connection. Default 64. */
@@ -108,6 +110,7 @@ export class EtcdClient implements AsyncDisposable {
         tls: options.tls,
         connect: options.connect,
         connectionsMax: options.connectionsMax ?? CONNECTIONS_MAX,
+        clusterId: options.clusterId,
       },
       options.random ?? Math.random,
     );
@@ -195,7 +198,7 @@ export class EtcdClient implements AsyncDisposable {
 
   /** Returns the status of the first member that responds. */
   async status(options: CallOptions = {}): Promise<StatusResponse> {
-    return etcd.decodeStatusResponse(await this.#call('/v3/maintenance/status', '{}', 'read', options));
+    return etcd.decodeStatusResponse(await this.#call(STATUS_PATH, '{}', 'read', options));
   }
 
   async memberList(options: CallOptions = {}): Promise<MemberListResponse> {
@@ -243,7 +246,11 @@ export class EtcdClient implements AsyncDisposable {
     options.signal?.throwIfAborted();
     let last: unknown;
     for (const endpoint of this.#endpoints.order()) {
+      let isWriteSent = false;
       try {
+        if (effect === 'write' && this.#endpoints.needsConfirmation(endpoint))
+          await this.#send(endpoint, STATUS_PATH, '{}', { signal: options.signal });
+        isWriteSent = effect === 'write';
         return await this.#send(endpoint, path, body, options);
       } catch (error) {
         if (options.signal?.aborted === true) throw options.signal.reason;
@@ -252,11 +259,11 @@ export class EtcdClient implements AsyncDisposable {
           // A partitioned member would return these errors indefinitely, so move to the next endpoint.
           if (error.code === 'noLeader' || (lost && error.code !== 'leaderChanged'))
             this.#endpoints.markFailed(endpoint);
-          if (effect === 'write' && lost)
+          if (isWriteSent && lost)
             throw new EtcdError('unknownFate', { message: unknownFateMessage(error.message), cause: error });
           if (!lost && error.code !== 'noLeader') throw error;
-          if (effect === 'write') throw error;
-        } else if (!isNotConnected(error) && effect === 'write') {
+          if (isWriteSent) throw error;
+        } else if (!isNotConnected(error) && isWriteSent) {
           this.#endpoints.markFailed(endpoint);
           throw new EtcdError('unknownFate', { message: unknownFateMessage(messageOf(error)), cause: error });
         }
@@ -277,7 +284,10 @@ export class EtcdClient implements AsyncDisposable {
       ? this.#batcherOf(endpoint).send(body)
       : this.#post(endpoint, path, body, options));
     await this.#barrier.wait();
-    return parseResponse(response.body.toString(), response.statusCode);
+    const value = parseResponse(response.body.toString(), response.statusCode);
+    const clusterId = clusterIdOf(value);
+    if (!this.#endpoints.isConfirmed(endpoint, clusterId)) await this.#endpoints.confirm(endpoint, clusterId);
+    return value;
   }
 
   #batcherOf(endpoint: Endpoint): TxnBatcher {

@@ -5,6 +5,8 @@ import { StreamDispatcher } from '@naru/component/stream-dispatcher';
 import { EtcdError } from '@naru/etcd';
 import { checkEndpoint, type EtcdTls } from './check-endpoint.ts';
 import { HangDetector } from './hang-detector.ts';
+import { StoreIdentity } from './store-identity.ts';
+import { OtherStore } from './wire-error.ts';
 
 /** How long a TCP and TLS handshake may take before the next endpoint is tried. */
 const CONNECT_TIMEOUT_MS = 2000;
@@ -16,6 +18,8 @@ const PROBE_HEAD_START_MS = 200;
 const PROBE_GRACE_MS = 1000;
 /** Minimum interval between checks of whether the preferred endpoint works again. */
 const RETURN_INTERVAL_MS = 5000;
+
+export const STATUS_PATH = '/v3/maintenance/status';
 
 export type MemberState = 'serving' | 'learner' | 'leaderless' | 'unreachable';
 
@@ -36,6 +40,12 @@ interface EndpointsOptions {
   readonly connect?: Connect | undefined;
   /** Maximum pooled connections per endpoint. */
   readonly connectionsMax: number;
+  readonly clusterId?: bigint | undefined;
+}
+
+/** The cluster ID in a parsed response; 0 if it has none. */
+export function clusterIdOf(response: unknown): bigint {
+  return BigInt((response as { readonly header?: { readonly cluster_id?: string } } | null)?.header?.cluster_id ?? 0);
 }
 
 /**
@@ -54,12 +64,17 @@ export class Endpoints implements AsyncDisposable {
   #preferred: Endpoint | undefined;
   /** The earliest time of the next check of the preferred endpoint. */
   #returnAtMs = 0;
+  readonly #identity: StoreIdentity;
+  /** The endpoint that has answered for the client's store since the last failover. */
+  #confirmed: Endpoint | undefined;
+  #survey: Promise<void> | undefined;
   readonly #disposed = new AbortController();
 
   constructor(options: EndpointsOptions, random: () => number) {
     this.#tls = DynamicTls.of(options.tls ?? {});
     this.#connect = options.connect;
     this.#connectionsMax = options.connectionsMax;
+    this.#identity = new StoreIdentity(options.clusterId);
     this.#all = this.#endpointsOf(options.urls);
     this.#current = this.#at(Math.floor(random() * this.#all.length));
   }
@@ -80,7 +95,8 @@ export class Endpoints implements AsyncDisposable {
     this.#all = this.#endpointsOf(urls);
     this.#preferred = prefersFirst ? this.#at(0) : undefined;
     this.#returnAtMs = 0;
-    if (!this.#all.includes(this.#current)) this.#current = this.#at(0);
+    const isUnused = prefersFirst && this.#confirmed === undefined && this.#current.watches.size === 0;
+    if (isUnused || !this.#all.includes(this.#current)) this.#current = this.#at(0);
     // A stream decides when it opens whether it pings its member.
     if (this.spansHosts && !spansHosts)
       for (const fail of this.#current.watches) fail(new Error('the store now has members on other hosts'));
@@ -169,29 +185,59 @@ export class Endpoints implements AsyncDisposable {
     return this.#all.map(async ({ url }) => await this.#stateOf(url));
   }
 
-  /** Probes a member's status over a new connection, because all pooled connections may be busy. */
+  /** A member of another store counts as unreachable. */
   async #stateOf(url: string): Promise<MemberState> {
+    const { state, clusterId = 0n } = await this.#probe(url);
+    return (await this.#isOwnStore(url, clusterId)) ? state : 'unreachable';
+  }
+
+  /** Probes a member's status over a new connection, because all pooled connections may be busy. */
+  async #probe(url: string): Promise<{ readonly state: MemberState; readonly clusterId?: bigint | undefined }> {
     const client = this.newClient(url);
     try {
-      const signal = AbortSignal.timeout(PROBE_TIMEOUT_MS);
-      const { statusCode, body } = await client.request({
-        method: 'POST',
-        path: '/v3/maintenance/status',
-        body: '{}',
-        signal,
-      });
-      if (statusCode !== 200) return 'serving';
-      const { leader = '0', isLearner } = (await body.json()) as {
-        readonly leader?: string;
-        readonly isLearner?: boolean;
-      };
-      if (leader === '0') return 'leaderless';
-      return isLearner === true ? 'learner' : 'serving';
+      const signal = AbortSignal.any([AbortSignal.timeout(PROBE_TIMEOUT_MS), this.#disposed.signal]);
+      const { statusCode, body } = await client.request({ method: 'POST', path: STATUS_PATH, body: '{}', signal });
+      if (statusCode !== 200) return { state: 'serving' };
+      const status = (await body.json()) as { readonly leader?: string; readonly isLearner?: boolean };
+      const state = (status.leader ?? '0') === '0' ? 'leaderless' : status.isLearner === true ? 'learner' : 'serving';
+      return { state, clusterId: clusterIdOf(status) || undefined };
     } catch {
-      return 'unreachable';
+      return { state: 'unreachable' };
     } finally {
       await client.destroy();
     }
+  }
+
+  /** Whether a write could reach another store at this endpoint, so that a read has to go first. */
+  needsConfirmation(endpoint: Endpoint): boolean {
+    const { id, mayChange } = this.#identity;
+    return endpoint !== this.#confirmed && id !== undefined && (this.#all.length > 1 || !mayChange);
+  }
+
+  /** Whether a response needs no `confirm`, as almost none does. */
+  isConfirmed(endpoint: Endpoint, clusterId: bigint): boolean {
+    return endpoint === this.#confirmed && clusterId === this.#identity.id;
+  }
+
+  /** Checks the cluster ID of a response. @throws OtherStore */
+  async confirm(endpoint: Endpoint, clusterId: bigint): Promise<void> {
+    const { id: before } = this.#identity;
+    if (!(await this.#isOwnStore(endpoint.url, clusterId))) throw new OtherStore(endpoint.url, clusterId, before);
+    if (endpoint === this.#current) this.#confirmed = endpoint;
+    // Learn which endpoints are members, because a later restore may bring back only one of them.
+    if (before === undefined && clusterId !== 0n && this.#all.length > 1) void Promise.all(this.states());
+  }
+
+  async #isOwnStore(url: string, clusterId: bigint): Promise<boolean> {
+    if (this.#identity.accepts(url, clusterId)) return true;
+    if (!this.#identity.mayChange) return false;
+    await (this.#survey ??= this.#reconsider().finally(() => (this.#survey = undefined)));
+    return this.#identity.accepts(url, clusterId);
+  }
+
+  async #reconsider(): Promise<void> {
+    const ids = this.#all.map(async ({ url }) => [url, (await this.#probe(url)).clusterId] as const);
+    this.#identity.reconsider(new Map(await Promise.all(ids)), this.#preferred?.url);
   }
 
   /** Yields each endpoint once, in failover order. Each step starts at the current endpoint, which may have changed meanwhile. */
@@ -215,11 +261,13 @@ export class Endpoints implements AsyncDisposable {
     const problem = await checkEndpoint(preferred.url, { tls: this.#tls, signal: this.#disposed.signal }).catch(
       () => 'disposed',
     );
-    if (problem === undefined && preferred === this.#preferred) this.#use(preferred);
+    const serves = problem === undefined && (await this.#stateOf(preferred.url)) === 'serving';
+    if (serves && preferred === this.#preferred) this.#use(preferred);
   }
 
   /** Fails over from this endpoint to the next, unless another call already has. */
   markFailed(endpoint: Endpoint): void {
+    if (this.#confirmed === endpoint) this.#confirmed = undefined;
     if (this.#current === endpoint) this.#use(this.#at(this.#all.indexOf(endpoint) + 1));
   }
 
@@ -228,6 +276,7 @@ export class Endpoints implements AsyncDisposable {
     const before = this.#current;
     if (endpoint === before || !this.#all.includes(endpoint)) return;
     this.#current = endpoint;
+    this.#confirmed = undefined;
     if (before === this.#preferred) this.#returnAtMs = performance.now() + RETURN_INTERVAL_MS;
     for (const fail of before.watches) fail(new Error(`the client moved to ${endpoint.url}`));
   }

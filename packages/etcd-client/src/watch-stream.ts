@@ -86,12 +86,15 @@ export class WatchStream implements AsyncIterable<WatchResponse>, Disposable {
     let keepAlive: NodeJS.Timeout | undefined;
     try {
       if (this.#abort.signal.aborted) return;
-      const response = await this.#open();
+      const { endpoint, response } = await this.#open();
       keepAlive = this.#startKeepAlive();
       for await (const line of linesOf(response.body, (reading) => this.#onReading(reading))) {
         const message = JSON.parse(line.toString()) as { readonly result?: unknown };
         if (message.result === undefined) throw errorOf(message, response.statusCode);
-        yield decodeWatchResponse(message.result);
+        const decoded = decodeWatchResponse(message.result);
+        const { clusterId } = decoded.header;
+        if (!this.#endpoints.isConfirmed(endpoint, clusterId)) await this.#endpoints.confirm(endpoint, clusterId);
+        yield decoded;
       }
       if (!this.#abort.signal.aborted) throw new Error('the server closed the stream');
     } catch (error) {
@@ -138,7 +141,7 @@ export class WatchStream implements AsyncIterable<WatchResponse>, Disposable {
     if (this.#upload.writable) this.#upload.write(line);
   }
 
-  async #open(): Promise<Dispatcher.ResponseData> {
+  async #open(): Promise<{ readonly endpoint: Endpoint; readonly response: Dispatcher.ResponseData }> {
     let last: unknown;
     for (const endpoint of this.#endpoints.order()) {
       const client = this.#endpoints.newClient(endpoint.url);
@@ -166,7 +169,7 @@ export class WatchStream implements AsyncIterable<WatchResponse>, Disposable {
         }
         this.#unsent = undefined;
         this.#stopAwaiting();
-        return response;
+        return { endpoint, response };
       } catch (error) {
         await this.#disconnect();
         if (this.#abort.signal.aborted) throw error;

@@ -28,6 +28,15 @@ export class EndpointRefusal extends Error {
 /** The server does not serve the request's path as JSON. */
 export class MissingRoute extends EndpointRefusal {}
 
+/** A response came from another store than the client's. The request has been processed there. */
+export class OtherStore extends Error {
+  override readonly name = 'OtherStore';
+
+  constructor(url: string, found: bigint, own: bigint | undefined) {
+    super(`${url} belongs to another store (cluster ID ${found.toString(16)}, not ${own?.toString(16)})`);
+  }
+}
+
 /** Returns an EndpointRefusal if the response is from a learner, or from a port without a JSON gateway. */
 export function refusalOf(body: Buffer | string, statusCode: number): EndpointRefusal | undefined {
   if (statusCode < 400) return undefined;
