@@ -131,6 +131,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
 const entries: ReadonlySet<string> = new Set([
   '@naru/api/go-duration',
   '@naru/api/rules',
+  '@naru/apiserver/encryption',
   '@naru/component/code-cache',
   '@naru/component/configuration',
   '@naru/component/http2',
@@ -142,6 +143,8 @@ const entries: ReadonlySet<string> = new Set([
   '@naru/embedded/compact-messages',
   '@naru/embedded/in-process-network',
   '@naru/embedded/kubeconfig',
+  '@naru/embedded/stored-data',
+  '@naru/kv-raft/snapshot-files',
   '@naru/naru/port-base',
   '@naru/testing/worker',
   ...components.map((name) => `@naru/${name}/program`),

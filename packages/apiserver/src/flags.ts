@@ -7,6 +7,7 @@ import {
   DynamicTls,
   parseBindAddress,
   parseFeatureGates,
+  invalidArgument,
   tlsPolicyFlags,
   tlsPolicyOf,
   UsageError,
@@ -35,6 +36,7 @@ import { authorizationWebhookFlags, readAuthorizationWebhook } from './authoriza
 import { defaultEnabledGates, type ApiserverConfig } from './config.ts';
 import { ignoredRuntimeConfig } from './runtime-config.ts';
 import { parseEncryptionConfig } from './storage/encryption/encryption-config.ts';
+import { normalizePrefix } from './storage/keys.ts';
 import { parseCidr } from '@naru/api';
 
 const noEffect = 'Accepted for compatibility; has no effect.';
@@ -60,6 +62,11 @@ export const apiserverFlags = {
     type: 'string',
     description:
       'File with client URLs of the store, one per line, which is reloaded when it changes. While it exists, it replaces --etcd-servers, and its first URL is preferred.',
+  },
+  'etcd-cluster-id': {
+    type: 'string',
+    description:
+      'Cluster ID of the only store to use, in hexadecimal. By default, the server keeps to the first store that responds, until a restore replaces it.',
   },
   'etcd-cafile': { type: 'string', description: "CA bundle that verifies the store's serving certificate." },
   'etcd-certfile': { type: 'string', description: 'Client certificate for the store.' },
@@ -386,13 +393,14 @@ export async function toOptions(flags: ApiserverFlags): Promise<ApiserverConfig>
   const requestHeader = await readRequestHeader(flags);
   const authenticationConfig = await readAuthenticationConfig(flags);
   const admissionFile = flags[ADMISSION_CONFIG];
-  const etcdPrefix = `/${flags['etcd-prefix'].replaceAll(/^\/+|\/+$/gu, '')}`;
+  const etcdPrefix = normalizePrefix(flags['etcd-prefix']);
   const encryption = await readConfiguration(flags, 'encryption-provider-config', (text) =>
     parseEncryptionConfig(text, etcdPrefix),
   );
   return {
     etcdServers: flags['etcd-servers'],
     etcdServersFile: flags['etcd-servers-file'],
+    etcdClusterId: clusterIdOf(flags['etcd-cluster-id']),
     etcdTls,
     etcdPrefix,
     encryption,
@@ -615,4 +623,11 @@ function allowedLoopbackCidrsOf({ 'allowed-loopback-cidrs': cidrs }: ApiserverFl
   const invalid = cidrs.find((text) => parseCidr(text) === undefined);
   if (invalid !== undefined) throw new UsageError(`allowed-loopback-cidrs: ${JSON.stringify(invalid)} is not a CIDR`);
   return cidrs;
+}
+
+function clusterIdOf(text = ''): bigint | undefined {
+  if (text === '') return undefined;
+  if (!/^[\da-f]{1,16}$/iu.test(text))
+    throw invalidArgument('etcd-cluster-id', text, 'must be up to 16 hexadecimal digits');
+  return BigInt(`0x${text}`);
 }

@@ -3,8 +3,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import t, { type Test } from 'tap';
-import { EtcdClient } from '@naru/etcd-client';
-import { StoreIdentity } from '../src/store-identity.ts';
+import { EtcdClient, StoreIdentity } from '@naru/etcd-client';
 
 const key = Buffer.from('k');
 const [OLD, NEW] = [10n, 11n];

@@ -32,3 +32,6 @@ export function prefixEnd(prefix: string): string {
   const last = prefix.charCodeAt(prefix.length - 1);
   return prefix.slice(0, -1) + String.fromCharCode(last + 1);
 }
+
+/** A value of `--etcd-prefix` with one leading slash and no trailing one. */
+export const normalizePrefix = (text: string): string => `/${text.replaceAll(/^\/+|\/+$/gu, '')}`;

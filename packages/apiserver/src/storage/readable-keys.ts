@@ -1,6 +1,5 @@
 import type { EtcdClient } from '@naru/etcd-client';
-import type { Encryption } from './encryption/encryption-config.ts';
-import { isEncrypted } from './encryption/transformers.ts';
+import { isReadable, type Encryption } from './encryption/encryption-config.ts';
 import { prefixEnd } from './keys.ts';
 
 /** A page stays below the client's response limit even if every value has the maximum size. */
@@ -13,18 +12,11 @@ export async function* readableKeys(
 ): AsyncGenerator<readonly string[]> {
   const prefix = `${etcdPrefix}/`;
   const rangeEnd = Buffer.from(prefixEnd(prefix));
-  const isReadable = (key: string, value: Buffer): boolean => {
-    try {
-      return !isEncrypted(encryption?.open(key, value) ?? value);
-    } catch {
-      return false;
-    }
-  };
   for (let from: Buffer | undefined = Buffer.from(prefix); from !== undefined;) {
     const page = await client.range({ key: from, rangeEnd, limit: PAGE_KEYS });
     const last: Buffer | undefined = page.more ? page.kvs.at(-1)?.key : undefined;
     yield page.kvs.flatMap(({ key, value }) =>
-      isReadable(String(key), value) ? String(key).slice(prefix.length) : [],
+      isReadable(encryption, String(key), value) ? String(key).slice(prefix.length) : [],
     );
     from = last && Buffer.concat([last, Buffer.of(0)]);
   }

@@ -6,6 +6,7 @@ import { dirname } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { AuthStore } from '../auth/auth-store.ts';
 import { nodeDisk } from '../disk/node-disk.ts';
+import { NO_END } from '../mvcc/operation.ts';
 import type { VersionArchive } from '../mvcc/version-archive.ts';
 import { readSnapshot } from '../state-machine/snapshot-stream.ts';
 import { encodeBackup, hasChecksum, openBackup, verifyChecksum, type BackupSource } from './backup-file.ts';
@@ -13,7 +14,7 @@ import { isBolt, type BoltSource } from './bolt-reader.ts';
 import { writeBolt } from './bolt-writer.ts';
 import { exportEtcd } from './etcd-export.ts';
 import { importEtcd } from './etcd-import.ts';
-import { snapshotOf, type StoreState } from './store-state.ts';
+import { scratchArchive, snapshotOf, type StoreState } from './store-state.ts';
 
 const READ_BYTES = 64 << 10;
 
@@ -59,6 +60,15 @@ export async function readSnapshotFile(
     await verifyChecksum(source);
   }
   return await importEtcd(source, options);
+}
+
+/** Calls `visit` with each current key and value of a snapshot. @throws Error if the file is in neither format or is corrupt */
+export async function visitSnapshotFile(path: string, visit: (key: string, value: Buffer) => void): Promise<void> {
+  using archive = scratchArchive();
+  const { store } = await readSnapshotFile(path, { skipHashCheck: false, keepHistory: false, archive });
+  store.visit({ key: '\0', end: NO_END }, store.revision, ({ key, value }) =>
+    visit(Buffer.from(key, 'latin1').toString(), Buffer.from(value, 'latin1')),
+  );
 }
 
 /** Writes the state and its history in the format that `etcdctl snapshot save` receives from a member. */

@@ -37,6 +37,9 @@ interface Rule {
   readonly transformers: readonly ValueTransformer[];
 }
 
+/** For each `RESOURCE.GROUP` of a configuration, wildcards included: the IDs of its transformers. The first one writes. */
+export type EncryptionKeys = readonly { readonly resource: string; readonly keys: readonly string[] }[];
+
 /** Encrypts and decrypts stored values. A value's storage key determines its resource, and thus its providers. */
 export class Encryption {
   readonly #rules: readonly Rule[];
@@ -84,6 +87,15 @@ export class Encryption {
     return !value.subarray(0, prefix.length).equals(prefix);
   }
 
+  keys(): EncryptionKeys {
+    return this.#rules
+      .flatMap(({ patterns }) => patterns.map(parsePattern))
+      .map((each) => ({
+        resource: `${each.resource}.${each.group}`,
+        keys: this.#transformersOf(each)?.map(({ id }) => id) ?? [],
+      }));
+  }
+
   #transformersAt(key: string): readonly ValueTransformer[] | undefined {
     if (!key.startsWith(`${this.#etcdPrefix}/`)) return undefined;
     const first = key.indexOf('/', this.#etcdPrefix.length + 1);
@@ -117,6 +129,15 @@ export class Encryption {
     const group = own === '' && resource === 'events' ? EVENTS_GROUP : own;
     const names = new Set([group === '' ? resource : `${resource}.${group}`, `*.${group}`, '*.*']);
     return this.#rules.find(({ patterns }) => patterns.some((each) => names.has(each)))?.transformers ?? [identity];
+  }
+}
+
+/** Whether a server with this configuration, or without one, can read a stored value. */
+export function isReadable(encryption: Encryption | undefined, key: string, value: Buffer): boolean {
+  try {
+    return !isEncrypted(encryption?.open(key, value) ?? value);
+  } catch {
+    return false;
   }
 }
 

@@ -7,7 +7,7 @@
  *     aesgcm    = NONCE(12) ciphertext TAG(16); the storage key is additional authenticated data
  *     secretbox = NONCE(24) box (XSalsa20, Poly1305)
  */
-import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
+import { createCipheriv, createDecipheriv, createHmac, randomBytes } from 'node:crypto';
 import nacl from 'tweetnacl';
 
 const ENCRYPTED_PREFIX = Buffer.from('k8s:enc:');
@@ -18,17 +18,23 @@ const GCM_TAG_BYTES = 16;
 /** Encrypts and decrypts with one key of one provider. The `key` argument is the value's storage key. */
 export interface ValueTransformer {
   readonly prefix: Buffer;
+  /** `PROVIDER:NAME:FINGERPRINT`, or `identity`. Transformers with the same one read each other's values. It reveals no secret. */
+  readonly id: string;
   seal(value: Buffer, key: string): Buffer;
   /** @throws Error if this transformer cannot decrypt the value. */
   open(sealed: Buffer, key: string): Buffer;
 }
 
-const prefixOf = (provider: string, name: string): Buffer => Buffer.from(`k8s:enc:${provider}:v1:${name}:`);
+function named(provider: string, name: string, secret: Buffer): Pick<ValueTransformer, 'prefix' | 'id'> {
+  const fingerprint = createHmac('sha256', secret).update('key fingerprint').digest('hex').slice(0, 12);
+  return { prefix: Buffer.from(`k8s:enc:${provider}:v1:${name}:`), id: `${provider}:${name}:${fingerprint}` };
+}
+
 const algorithmOf = (secret: Buffer, mode: 'cbc' | 'gcm'): string => `aes-${secret.length * 8}-${mode}`;
 
 export function aescbc(name: string, secret: Buffer): ValueTransformer {
   return {
-    prefix: prefixOf('aescbc', name),
+    ...named('aescbc', name, secret),
     seal(value) {
       const iv = randomBytes(BLOCK_BYTES);
       const cipher = createCipheriv(algorithmOf(secret, 'cbc'), secret, iv);
@@ -45,7 +51,7 @@ export function aescbc(name: string, secret: Buffer): ValueTransformer {
 export function aesgcm(name: string, secret: Buffer): ValueTransformer {
   const algorithm = algorithmOf(secret, 'gcm') as 'aes-256-gcm';
   return {
-    prefix: prefixOf('aesgcm', name),
+    ...named('aesgcm', name, secret),
     seal(value, key) {
       const nonce = randomBytes(GCM_NONCE_BYTES);
       const cipher = createCipheriv(algorithm, secret, nonce);
@@ -67,7 +73,7 @@ export function aesgcm(name: string, secret: Buffer): ValueTransformer {
 export function secretbox(name: string, secret: Buffer): ValueTransformer {
   const { nonceLength } = nacl.secretbox;
   return {
-    prefix: prefixOf('secretbox', name),
+    ...named('secretbox', name, secret),
     seal(value) {
       const nonce = randomBytes(nonceLength);
       return Buffer.concat([nonce, nacl.secretbox(value, nonce, secret)]);
@@ -87,6 +93,7 @@ export function isEncrypted(value: Buffer): boolean {
 /** The identity provider, which stores values unencrypted. */
 export const identity: ValueTransformer = {
   prefix: Buffer.alloc(0),
+  id: 'identity',
   seal: (value) => value,
   open(value) {
     if (isEncrypted(value)) throw new Error('identity transformer tried to read encrypted data');
