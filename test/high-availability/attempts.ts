@@ -3,8 +3,13 @@
 export type Target =
   | { readonly kind: 'http'; readonly url: string }
   | { readonly kind: 'dns'; readonly server: string; readonly name: string; readonly address: string }
-  /** Creates ConfigMaps. */
-  | { readonly kind: 'write'; readonly kubeconfig: string; readonly context: string; readonly namespace: string };
+  /** `write` creates ConfigMaps. `secret` creates Secrets, and reads all of them. */
+  | {
+      readonly kind: 'write' | 'secret';
+      readonly kubeconfig: string;
+      readonly context: string;
+      readonly namespace: string;
+    };
 
 export interface Attempt {
   readonly target: string;

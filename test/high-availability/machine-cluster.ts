@@ -113,10 +113,13 @@ export class MachineCluster implements AsyncDisposable {
   }
 
   /** Writes through the contexts of these machines, in a copy of the first one's kubeconfig. */
-  async writesTo(machines: readonly string[]): Promise<Readonly<Record<string, Target>>> {
+  async writesTo(
+    machines: readonly string[],
+    kind: 'write' | 'secret' = 'write',
+  ): Promise<Readonly<Record<string, Target>>> {
     const kubeconfig = join(this.folder, 'client.kubeconfig');
     await copyFile(this.kubeconfigOf(machines[0] ?? ''), kubeconfig);
-    const target = { kind: 'write', kubeconfig, namespace: WRITES_NAMESPACE } as const;
+    const target = { kind, kubeconfig, namespace: WRITES_NAMESPACE };
     return Object.fromEntries(machines.map((each) => [`API on ${each}`, { ...target, context: `naru-${each}` }]));
   }
 

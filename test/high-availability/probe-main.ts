@@ -9,8 +9,8 @@ import { text } from 'node:stream/consumers';
 import { loadKubeconfig } from '@naru/client';
 import { nowMs, type Attempt, type Target } from './attempts.ts';
 
-const intervalsMs = { write: 250, dns: 100, http: 100 } as const;
-const timeoutsMs = { write: 10_000, dns: 2000, http: 3000 } as const;
+const intervalsMs = { write: 250, secret: 1000, dns: 100, http: 100 } as const;
+const timeoutsMs = { write: 10_000, secret: 30_000, dns: 2000, http: 3000 } as const;
 
 async function bodyOf(sent: ClientRequest, status: number): Promise<string> {
   const [response] = (await once(sent, 'response')) as [IncomingMessage];
@@ -35,15 +35,21 @@ async function senderOf(target: Target): Promise<() => Promise<string>> {
         if (addresses.join() !== target.address) throw new Error(`wrong answer: ${addresses.join()}`);
         return target.address;
       };
+    case 'secret':
     case 'write': {
       const { server, tls } = await loadKubeconfig(target.kubeconfig, { context: target.context });
       const agent = new Agent({ ...tls, keepAlive: true });
       const options = { agent, method: 'POST', headers: { 'content-type': 'application/json' } };
       return async () => {
         const name = randomUUID();
-        const url = `${server}/api/v1/namespaces/${target.namespace}/configmaps`;
-        const sent = request(url, { ...options, signal: AbortSignal.timeout(timeout) });
-        await bodyOf(sent.end(JSON.stringify({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name } })), 201);
+        const kind = target.kind === 'write' ? 'ConfigMap' : 'Secret';
+        const url = `${server}/api/v1/namespaces/${target.namespace}/${kind.toLowerCase()}s`;
+        const signal = AbortSignal.timeout(timeout);
+        await bodyOf(
+          request(url, { ...options, signal }).end(JSON.stringify({ apiVersion: 'v1', kind, metadata: { name } })),
+          201,
+        );
+        if (kind === 'Secret') await bodyOf(request(url, { agent, signal }).end(), 200);
         return name;
       };
     }

@@ -1,5 +1,5 @@
 // Full and scheduled backups, on a single store and on files. With a supervisor: test/e2e/backup.test.ts.
-import { createHash } from 'node:crypto';
+import { createCipheriv, createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { existsSync, globSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { mkdir, rename, rm, writeFile } from 'node:fs/promises';
@@ -7,6 +7,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { basename, join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
+import { createServer as createTlsServer } from 'node:tls';
 import t from 'tap';
 import { systemClock } from '@naru/component';
 import { runProgram, startStore } from '@naru/testkit';
@@ -19,6 +20,7 @@ import { networksOf } from '../src/host/host-addresses.ts';
 import { tar } from '../src/host/images/oci-archive.ts';
 import { ensureClusterPki } from '../src/pki/cluster-pki.ts';
 import { backupSettings, defaultOptions, type BackupOptions, type ClusterOptions } from '../src/spec/options.ts';
+import { readAgreement } from '../src/state/agreement-file.ts';
 import { resolveOptions, saveMachineList, saveOptions } from '../src/state/saved-options.ts';
 import { runCommand } from './run-command.ts';
 
@@ -119,7 +121,7 @@ await t.test('in place, a joined machine gets a store of its own, and the keys t
     server: `https://${host}:6443`,
     members: [{ name, port: 6450 }],
   });
-  await saveMachineList(dataDir, { self: listed(address, 'kv-4'), others: [listed('192.0.2.1', 'kv-1')] });
+  await saveMachineList(dataDir, { self: listed(address, 'kv-4'), others: [listed('127.0.0.2', 'kv-1')] });
   await mkdir(join(dataDir, 'kv-4', 'member'), { recursive: true });
   await rm(join(dataDir, 'pki', 'sa.key'));
   await writeFile(join(dataDir, 'pki', 'ca.crt'), 'damaged');
@@ -215,6 +217,71 @@ await t.test('only a verified backup prunes, and only the backups of its own dat
   const file = (await readBackupRecord(source))?.lastSuccess?.file ?? '';
   t.same(readdirSync(dir).toSorted(), [...foreign, own[1] ?? '', basename(file)].toSorted());
   t.same(expiredBackups([...own, basename(file)], own[0] ?? '', 1), [own[1]], 'even if the clock was set back');
+});
+
+await t.test('a backup that lacks an encryption key says so, and displaces no good one', async (t) => {
+  await using own = await startStore();
+  const [file, secret] = [join(home, 'encryption.json'), Buffer.alloc(16, 1)];
+  const configure = async (key: Buffer): Promise<void> => {
+    const providers = [{ aesgcm: { keys: [{ name: 'key1', secret: key.toString('base64') }] } }];
+    const config = { apiVersion: 'apiserver.config.k8s.io/v1', kind: 'EncryptionConfiguration' };
+    await writeFile(file, JSON.stringify({ ...config, resources: [{ resources: ['secrets'], providers }] }));
+  };
+  const [key, nonce] = ['/registry/secrets/default/db', Buffer.alloc(12)];
+  const cipher = createCipheriv('aes-128-gcm', secret, nonce).setAAD(Buffer.from(key));
+  const sealed = [
+    Buffer.from('k8s:enc:aesgcm:v1:key1:'),
+    nonce,
+    cipher.update('{}'),
+    cipher.final(),
+    cipher.getAuthTag(),
+  ];
+  const body = JSON.stringify({ key: btoa(key), value: Buffer.concat(sealed).toString('base64') });
+  await fetch(`${own.clientUrl}/v3/kv/put`, { method: 'POST', body });
+  const options = { etcd: { servers: [own.clientUrl] }, backups: { retention: 1 } };
+  const dataDir = await createCluster('encrypted', {
+    ...options,
+    extraConfig: [`apiserver.encryption-provider-config=${file}`],
+  });
+  const [archive, scheduled] = [join(home, 'encrypted.tar'), join(dataDir, 'backups')];
+  await configure(secret);
+  await run('backup', dataDir, archive, '--full');
+  await run('backup', dataDir, '--rotate');
+  const [good, goodNames, record] = [readFileSync(archive), readdirSync(scheduled), await readBackupRecord(dataDir)];
+
+  const lacks =
+    /lacks the encryption key of 1 object, such as secrets\/default\/db, so it was written to \S+\.incomplete/u;
+  await configure(Buffer.alloc(16, 2));
+  await t.rejects(run('backup', dataDir, archive, '--full'), lacks, 'another secret under the same name');
+  await t.rejects(run('backup', dataDir, '--rotate'), lacks);
+  await t.rejects(run('backup', await createCluster('unencrypted', options), archive, '--full'), lacks);
+  t.ok(readFileSync(archive).equals(good));
+  t.same(readdirSync(scheduled).toSorted(), [...goodNames, `naru-${record?.id}.tar.incomplete`].toSorted());
+  t.same(await readBackupRecord(dataDir), record);
+  await t.resolves(readArchive(`${archive}.incomplete`, join(home, 'incomplete.db')));
+
+  await configure(secret);
+  await run('backup', dataDir, '--rotate');
+  t.match(readdirSync(scheduled).join(), /^[^,]+\.tar$/u);
+});
+
+await t.test('a restore on an empty machine is refused while a machine of the backup serves', async (t) => {
+  const dataDir = await createCluster('serving', { etcd });
+  const [cert, key] = ['crt', 'key'].map((each) => readFileSync(join(dataDir, 'pki', `apiserver.${each}`)));
+  const server = createTlsServer({ cert, key }, (socket) => socket.destroy()).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  t.teardown(() => server.close());
+  const url = `https://localhost:${(server.address() as AddressInfo).port}`;
+  await saveMachineList(dataDir, { self: { name: 'm1', address, server: url, members: [] }, others: [] });
+  await run('backup', dataDir, 'serving.tar', '--full');
+
+  const empty = join(home, 'drill');
+  await t.rejects(run('restore', empty, 'serving.tar', '--to-kv-raft'), /m1 \S+ still serves this cluster/u);
+  t.notOk(existsSync(join(empty, 'pki')));
+  await run('restore', empty, 'serving.tar', '--to-kv-raft', '--force');
+  t.match(await readAgreement(empty), { store: { id: /^[\da-f]{8,}$/u }, former: { machines: [{ name: 'm1' }] } });
+  server.close();
+  await t.resolves(run('restore', empty, 'serving.tar'));
 });
 
 await t.test('a store without quorum, a full disk or an unusable snapshot yields no scheduled backup', async (t) => {

@@ -56,6 +56,7 @@ function stateOf(machines: readonly Machine[], { down = [] as string[], learners
     .map(({ name, id, isLearner }) => ({
       member: name,
       id,
+      clusterId: 1n,
       isLearner,
       hasLeader,
       leader: false,

@@ -37,7 +37,7 @@ class ModelStore {
     const hasLeader = 2 * voters(up) > voters(this.members);
     const statuses = up.map(({ name, id, isLearner }): StoreStatus => {
       const alarms = this.corrupt.has(name) ? (['CORRUPT'] as const) : [];
-      return { member: name, id, isLearner, hasLeader, leader: false, term: 1, revision: 1, alarms };
+      return { member: name, id, clusterId: 1n, isLearner, hasLeader, leader: false, term: 1, revision: 1, alarms };
     });
     return { statuses, members: hasLeader ? this.members : undefined };
   }
@@ -141,6 +141,59 @@ for (const { name } of managed(3))
     );
     t.match(printed.at(-1), new RegExp(`replaced automatically only once[^]*member replace ${name}$`, 'u'));
   });
+
+await t.test(
+  "a joining member waits for another machine's learner, and removes it only if it stays silent",
+  async (t) => {
+    const [voter, abandoned, joining] = managed(3);
+    if (voter === undefined || abandoned === undefined || joining === undefined) return t.fail();
+    const store = new ModelStore(1);
+    const keeperOf = (own: typeof voter, mayJoin = (): boolean => true) => {
+      const record = new StoreRecord({ recordDir: join(t.testdirName, own.name) });
+      const remoteMembers = managed(3).filter(({ name }) => name !== own.name);
+      const restart = async (name: string): Promise<void> => {
+        await record.clearEmpty(name);
+        if (own === joining || store.changes.length > 1) await store.start(name);
+      };
+      const ports = { admin: store, commands: composeCommands, print: () => undefined, restart, mayJoin };
+      const keeper = new StoreKeeper({ members: [own], remoteMembers, record, ...ports });
+      const run = async (fromMs: number, toMs: number): Promise<void> => {
+        for (let nowMs = fromMs; nowMs < toMs; nowMs += 1000) await keeper.reconcile(nowMs);
+      };
+      return { record, run };
+    };
+    t.testdir();
+    let isListed = true;
+    const [first, second] = [keeperOf(abandoned, () => isListed), keeperOf(joining)];
+    await first.record.markEmpty(abandoned.name);
+    await first.run(0, 5000);
+    const interrupted = await first.record.replacement(abandoned.name);
+    t.ok(interrupted?.initialCluster);
+
+    await second.record.markEmpty(joining.name);
+    await second.run(0, 10_000);
+    t.strictSame(store.changes, ['add']);
+    t.match((await second.record.replacement(joining.name))?.waitingFor, /learner kv-2 .*`naru member remove kv-2`/u);
+    await second.run(10_000, 25_000);
+    t.strictSame(store.changes, ['add', 'remove', 'add', 'promote']);
+
+    isListed = false;
+    await first.run(30_000, 35_000);
+    t.equal(store.changes.length, 4, 'a machine that is no longer listed does not add itself again');
+    isListed = true;
+    await first.run(35_000, 36_000);
+    t.equal((await first.record.replacement(abandoned.name))?.initialCluster, undefined, 'it begins anew');
+    await first.run(36_000, 45_000);
+    return t.same(
+      store.members.map(({ name, isLearner }) => [name, isLearner]),
+      [
+        ['kv-1', false],
+        ['kv-3', false],
+        ['kv-2', false],
+      ],
+    );
+  },
+);
 
 await t.test('the bootstrap is recorded once the store has a leader', async (t) => {
   const store = new ModelStore(3, ['kv-2', 'kv-3']);

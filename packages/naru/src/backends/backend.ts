@@ -47,6 +47,7 @@ export interface RestoreRequest {
   readonly file: string;
   readonly toKvRaft: boolean;
   readonly replacesKeys: boolean;
+  readonly force: boolean;
   readonly disableAuth: boolean;
 }
 

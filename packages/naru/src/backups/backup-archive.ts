@@ -1,7 +1,8 @@
 /**
  * The format of a full backup: a tar archive of regular files with mode 0600.
  *
- *   backup.json      { version: 1, files: [PATH…] }; PATH is the original location of files/N/…, counted from 1
+ *   backup.json      { version: 1, files: [PATH…], machines }; PATH is the original location of files/N/…, counted from 1,
+ *                    and `machines`, if present, is the data of the ConfigMap that lists the control plane's machines
  *   cluster.json     the cluster's options; absent for a Compose cluster
  *   pki/…            the CAs and the service account key
  *   files/N/NAME     the files that the options name
@@ -14,6 +15,7 @@ import { open, stat, writeFile } from 'node:fs/promises';
 import { basename } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { RefusedError } from '../base/errors.ts';
+import { decodeMachines, encodeMachines, type Machine } from '../spec/machines.ts';
 import { keyFiles, unusableKey, type ClusterKeys } from './cluster-keys.ts';
 
 const VERSION = 1;
@@ -37,11 +39,14 @@ export interface Configuration {
   readonly options: string | undefined;
   readonly keys: ClusterKeys;
   readonly files: readonly NamedFile[];
+  /** The control plane's machines; none if it has not been opened to others. */
+  readonly machines?: readonly Machine[] | undefined;
 }
 
 interface Manifest {
   readonly version?: number;
   readonly files: readonly string[];
+  readonly machines?: Readonly<Record<string, string>> | undefined;
 }
 
 /** The relative path of the copy of a named file. */
@@ -68,10 +73,14 @@ async function* hashed(
 
 /** Streams the archive of a configuration and a snapshot file. */
 export async function* encodeArchive(
-  { options, keys, files }: Configuration,
+  { options, keys, files, machines }: Configuration,
   snapshot: string,
 ): AsyncGenerator<Buffer> {
-  const manifest: Manifest = { version: VERSION, files: files.map(({ path }) => path) };
+  const manifest: Manifest = {
+    version: VERSION,
+    files: files.map(({ path }) => path),
+    machines: machines && encodeMachines(machines),
+  };
   const small = new Map<string, Buffer>([[MANIFEST, Buffer.from(`${JSON.stringify(manifest, undefined, 2)}\n`)]]);
   if (options !== undefined) small.set(OPTIONS, Buffer.from(options));
   for (const [name, text] of keys) small.set(`pki/${name}`, Buffer.from(text));
@@ -150,7 +159,7 @@ function decode({ small, sums }: Awaited<ReturnType<typeof readEntries>>): Confi
     if (!sums.has(name)) throw new Error(`${name} is missing`);
     if (name !== CHECKSUMS && sums.get(name) !== expected.get(name)) throw new Error(`checksum mismatch in ${name}`);
   }
-  const { version, files } = JSON.parse(required(MANIFEST).toString()) as Manifest;
+  const { version, files, machines } = JSON.parse(required(MANIFEST).toString()) as Manifest;
   if (version !== VERSION)
     throw new Error(`it has format version ${version}; restore it with the release that wrote it`);
   const keys = new Map(
@@ -161,6 +170,7 @@ function decode({ small, sums }: Awaited<ReturnType<typeof readEntries>>): Confi
   return {
     options: small.get(OPTIONS)?.toString(),
     keys,
+    ...(machines && { machines: decodeMachines(machines) }),
     files: files.map((path, i) => ({ path, data: required(`files/${copyPathOf(path, i)}`) })),
   };
 }

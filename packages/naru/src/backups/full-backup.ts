@@ -9,6 +9,7 @@ import type { Topology } from '../spec/topology.ts';
 import { takeBackup, withTemporaryFile, writeWhole, type SnapshotOptions } from '../store/take-backup.ts';
 import { encodeArchive, type Configuration } from './backup-archive.ts';
 import { readKeys, unusableKey } from './cluster-keys.ts';
+import { describeMissingKeys } from './missing-keys.ts';
 import { readOptionFiles } from './option-files.ts';
 
 async function readConfiguration({ options, pki }: Topology, { remark }: CommandContext): Promise<Configuration> {
@@ -23,16 +24,35 @@ async function readConfiguration({ options, pki }: Topology, { remark }: Command
   // The options of a Compose cluster are in its Compose files.
   const hasOptions = existsSync(join(options.dataDir, files.cluster));
   const saved = { ...options, machines: undefined, launcher: undefined };
-  return { options: hasOptions ? `${JSON.stringify(saved, undefined, 2)}\n` : undefined, keys, files: named };
+  const machines = options.machines && [options.machines.self, ...options.machines.others];
+  return { options: hasOptions ? `${JSON.stringify(saved, undefined, 2)}\n` : undefined, keys, files: named, machines };
 }
 
-/** @throws RefusedError */
-export async function takeFullBackup(options: SnapshotOptions, context: CommandContext): Promise<void> {
+/**
+ * A backup that lacks a key may still be the only one, so it is written too, but never in the place of a good one.
+ * @param options.incompleteFile where to write such a backup. Default: beside `file`
+ * @throws RefusedError, also after it has written such a backup
+ */
+export async function takeFullBackup(
+  options: SnapshotOptions & { readonly incompleteFile?: string },
+  context: CommandContext,
+): Promise<void> {
+  const { topology, file, incompleteFile = `${file}.incomplete` } = options;
   await withTemporaryFile(context, async (snapshot) => {
     await takeBackup({ ...options, file: snapshot }, context);
     // After the snapshot, so that the encryption keys include those of all its objects.
-    const archive = encodeArchive(await readConfiguration(options.topology, context), snapshot);
-    if (options.file === undefined) await pipeline(archive, context.stdout, { end: false });
-    else await writeWhole(options.file, archive);
+    const configuration = await readConfiguration(topology, context);
+    const missing = await describeMissingKeys(snapshot, topology, configuration.files);
+    const archive = encodeArchive(configuration, snapshot);
+    if (file === undefined) await pipeline(archive, context.stdout, { end: false });
+    else await writeWhole(missing === undefined ? file : incompleteFile, archive);
+    if (missing === undefined) return;
+    // A backup of a Compose cluster never has the files that FLAGS names.
+    if (configuration.options === undefined)
+      return context.remark(`warning: ${missing}; keep a copy of the encryption configuration with it`);
+    throw new RefusedError(
+      `${missing}${file === undefined ? '' : `, so it was written to ${incompleteFile}`}. ` +
+        "Add the key to this machine's encryption configuration, or delete those objects",
+    );
   });
 }

@@ -2,12 +2,10 @@
 import { readFile, stat } from 'node:fs/promises';
 import { relative, resolve } from 'node:path';
 import { entryOf, layouts, type Entry } from '../spec/data-dir-layout.ts';
-import { parseConfigurationSetting, parsePathSetting } from '../spec/extra-config.ts';
+import { ENCRYPTION_FLAG, parseConfigurationSetting, parsePathSetting } from '../spec/extra-config.ts';
 import type { ClusterOptions } from '../spec/options.ts';
 import type { NamedFile } from './backup-archive.ts';
 
-/** Without this file, the backup's Secrets are unreadable. */
-const ESSENTIAL = 'encryption-provider-config';
 const FILE_BYTES_MAX = 4 << 20;
 
 /** Whether naru writes the file itself at each start. */
@@ -47,7 +45,7 @@ export async function readOptionFiles(
   const files = new Map<string, Buffer>();
   for (const { flag, path } of namedPaths(options)) {
     const data = await readRegularFile(resolve(options.dataDir, path)).catch(({ message }: Error) =>
-      skip(`the file of --${flag}: ${message}`, { isEssential: flag === ESSENTIAL }),
+      skip(`the file of --${flag}: ${message}`, { isEssential: flag === ENCRYPTION_FLAG }),
     );
     if (data !== undefined) files.set(path, data);
   }

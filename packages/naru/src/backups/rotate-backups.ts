@@ -55,7 +55,11 @@ async function createWorkDir(dir: string, id: string): Promise<string> {
   return workDir;
 }
 
-async function writeVerified(topology: Topology, file: string, workDir: string, outer: CommandContext): Promise<void> {
+async function writeVerified(
+  topology: Topology,
+  { file, incompleteFile, workDir }: Readonly<Record<'file' | 'incompleteFile' | 'workDir', string>>,
+  outer: CommandContext,
+): Promise<void> {
   // The default temporary directory is often in memory, and `requireSpace` has not checked it.
   const context = { ...outer, env: { ...outer.env, TMPDIR: workDir } };
   const archive = join(workDir, 'backup.tar');
@@ -64,6 +68,7 @@ async function writeVerified(topology: Topology, file: string, workDir: string, 
     {
       topology,
       file: archive,
+      incompleteFile,
       stopped: { advice: 'a scheduled backup needs a running store' },
       forEtcd: undefined,
       // Stale or corrupt backups would replace the good ones, one by one.
@@ -86,14 +91,16 @@ export async function rotateBackups(topology: Topology, context: CommandContext)
     const { id, sinceMs } = await openBackupRecord(dataDir, timeMs);
     const name = backupName({ timeMs, host: hostname(), id });
     const file = join(dir, name);
+    const incompleteFile = join(dir, `naru-${id}.tar.incomplete`);
     const workDir = await createWorkDir(dir, id);
     try {
-      await writeVerified(topology, file, workDir, context);
+      await writeVerified(topology, { file, incompleteFile, workDir }, context);
     } finally {
       await removeTree(workDir);
     }
     await saveBackupRecord(dataDir, { id, sinceMs, lastSuccess: { timeMs, file, bytes: (await stat(file)).size } });
     for (const each of expiredBackups(await readdir(dir), name, retention)) await rm(join(dir, each), { force: true });
+    await rm(incompleteFile, { force: true });
     return file;
   } catch (cause) {
     if ((cause as NodeJS.ErrnoException).syscall === undefined) throw cause;

@@ -43,7 +43,8 @@ const upFlags = {
   force: {
     type: 'boolean',
     default: false,
-    description: 'Apply a change of --extra-config even if it makes stored objects unreadable.',
+    description:
+      'Apply a change of --extra-config even if it makes stored objects unreadable, here or on another control-plane machine, and forget what those machines have reported.',
   },
   'when-ready': {
     type: 'string',

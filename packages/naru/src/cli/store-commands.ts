@@ -146,6 +146,12 @@ const restoreFlags = {
     default: false,
     description: 'Replace the keys and options of another cluster in the data directory with those of a full backup.',
   },
+  force: {
+    type: 'boolean',
+    default: false,
+    description:
+      "Restore even if other control-plane machines still serve the cluster. If this is one of the cluster's machines, they stop.",
+  },
   ...disableAuthFlag,
   ...dataDirFlag,
 } as const satisfies FlagTable;
@@ -185,7 +191,8 @@ plain snapshot of the store. A running cluster also takes full backups on a sche
 
 export const restoreCommand = command({
   summary: 'Restore a cluster from a backup',
-  details: `The cluster must be stopped. FILE is a full backup, or a snapshot from \`naru backup\` or from etcd.
+  details: `The cluster must be stopped, on all its control-plane machines.
+FILE is a full backup, or a snapshot from \`naru backup\` or from etcd.
 A full backup also restores the keys and options, so the data directory may be empty.
 The previous data is kept in the data directory as kv-*.before-restore.`,
   usage: 'naru restore FILE [flags]',
@@ -193,7 +200,7 @@ The previous data is kept in the data directory as kv-*.before-restore.`,
   words: [1, 1],
   async run({ words: [name = ''], values, context, backend }) {
     const file = resolve(context.cwd, name);
-    const { 'to-kv-raft': toKvRaft, 'replace-keys': replacesKeys, 'disable-auth': disableAuth } = values;
-    return await (await backend()).restore({ file, toKvRaft, replacesKeys, disableAuth });
+    const { 'to-kv-raft': toKvRaft, 'replace-keys': replacesKeys, 'disable-auth': disableAuth, force } = values;
+    return await (await backend()).restore({ file, toKvRaft, replacesKeys, disableAuth, force });
   },
 });

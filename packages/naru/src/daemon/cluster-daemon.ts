@@ -6,6 +6,7 @@ import { commandLine, withCommands, type CommandContext } from '../base/terminal
 import { openNodeHost } from '../host/open-node-host.ts';
 import { prepareNamespaces } from '../host/rootless/namespace-setup.ts';
 import { isNotifying } from '../host/systemd/notify.ts';
+import { MachineAgreement } from '../membership/control-plane/machine-agreement.ts';
 import { MachineFollower } from '../membership/control-plane/machine-follower.ts';
 import { ensureClusterPki, keepRenewed } from '../pki/cluster-pki.ts';
 import { pkiOptions } from '../pki/pki-options.ts';
@@ -99,10 +100,13 @@ export async function superviseCluster(
       printReady(follower.topology, { ...status, dashboardUrl }, whenReady, context);
       if (!isNotifying(context.env)) context.print('Ctrl-C stops the cluster; its data is kept for the next start.');
     });
-  await follower.start(probe.store, stop.signal);
+  const agreement = topology.expectsJoinedNodes
+    ? await MachineAgreement.open(() => follower.topology, probe)
+    : undefined;
+  if (agreement !== undefined) await follower.start(probe.store, (list) => agreement.noteList(list), stop.signal);
   const store = supervisedStore(follower, probe.store, storeCommands(topology, context));
   const supervised = { ...supervisedCluster(topology, timeoutMs, context), monitored: monitoredControlPlane(topology) };
-  return await supervise({ ...supervised, probe, logger, store, onReady }, context, stop);
+  return await supervise({ ...supervised, probe, logger, store, agreement, onReady }, context, stop);
 }
 
 /** Connects the supervisor to this machine's store members, as the list of machines changes; undefined if it has none. */

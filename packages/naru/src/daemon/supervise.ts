@@ -4,10 +4,12 @@ import { access } from 'node:fs/promises';
 import { join } from 'node:path';
 import { collectStartupGarbage, createLogger, type Logger } from '@naru/component';
 import { formatFlags } from '../base/command-line.ts';
+import { RefusedError } from '../base/errors.ts';
 import { commandFile } from '../base/installation.ts';
 import { followStopLimits, SECOND_CTRL_C } from '../base/stop-signals.ts';
-import type { CommandContext } from '../base/terminal.ts';
+import { withCommands, type CommandContext } from '../base/terminal.ts';
 import { notifyReady } from '../host/systemd/notify.ts';
+import type { MachineAgreement } from '../membership/control-plane/machine-agreement.ts';
 import { componentCommand, componentEnvironment } from '../process/component-command.ts';
 import type { Prepare } from '../process/managed-process.ts';
 import { findLeftovers, killLeftovers } from '../process/process-table.ts';
@@ -18,7 +20,7 @@ import { kindOf } from '../state/saved-options.ts';
 import type { StoreKeeper, StoreKeeperOptions } from '../store/store-keeper.ts';
 import { ControlServer, type ReadyServices } from '../supervisor/control-server.ts';
 import { isAfterHandover, reapCompactCluster } from '../supervisor/handover.ts';
-import { Supervisor, type ClusterStatus, type Probe } from '../supervisor/supervisor.ts';
+import { Supervisor, type AgreementStatus, type ClusterStatus, type Probe } from '../supervisor/supervisor.ts';
 import type { MonitoredMachine } from './monitoring/monitored-machine.ts';
 import { MonitoringServer } from './monitoring/monitoring-server.ts';
 import { showProgress, type Supervised } from './progress.ts';
@@ -38,6 +40,8 @@ interface SupervisedHere extends Supervised {
   readonly logger: Logger;
   /** Set if the cluster uses the built-in store. */
   readonly store?: SupervisedStore | undefined;
+  /** Set if the control plane may have other machines. */
+  readonly agreement?: MachineAgreement | undefined;
   /** Called once all processes are ready. The result is disposed before they are stopped. */
   readonly onReady: (status: ClusterStatus, supervisor: Supervisor) => Promise<ReadyServices | undefined>;
 }
@@ -81,9 +85,11 @@ export async function supervise(
   context: CommandContext,
   stop: AbortController,
 ): Promise<number> {
-  const { machine, logger, store } = options;
+  const { machine, logger, store, agreement } = options;
   const { dataDir, print } = context;
-  const supervisor = await newSupervisor({ machine, logger, prepare: store?.prepare }, context);
+  const prepare = (spec: ProcessSpec): Prepare | undefined =>
+    (spec.role === 'apiserver' ? agreement : store)?.prepare(spec);
+  const supervisor = await newSupervisor({ machine, logger, prepare }, context);
   // The control server outlives the processes, because `naru down` uses it to follow and shorten the shutdown.
   await using control = new ControlServer({ supervisor, dataDir, env: context.env, onStop: () => stop.abort() });
   await using _processes = supervisor;
@@ -108,6 +114,7 @@ export async function supervise(
   if (context.signal.aborted && context.stdout.isTTY === true) print(SECOND_CTRL_C);
   const errors = await supervisor.stop();
   for (const error of errors) context.remark(error);
+  if (supervisor.agreement?.action === 'refuse') throw new RefusedError(supervisor.agreement.findings[0]?.text);
   return errors.length === 0 ? status : 1;
 }
 
@@ -121,17 +128,41 @@ function withoutFailure(options: SupervisedHere): SupervisedHere {
   return { ...options, timeoutMs: Number.POSITIVE_INFINITY, onReady };
 }
 
+/** Prints each new finding about the other machines, and stops this one if it must not serve. */
+function followAgreement(
+  agreement: MachineAgreement,
+  { supervisor, stop, context }: Pick<Parts, 'supervisor' | 'stop' | 'context'>,
+): AsyncDisposable {
+  const end = new AbortController();
+  const onVerdict = (verdict: AgreementStatus): void => {
+    const known = supervisor.agreement?.findings.map(({ text }) => text) ?? [];
+    supervisor.agreement = verdict;
+    for (const { action, text } of verdict.findings.filter((each) => !known.includes(each.text)))
+      context.print(withCommands(action === 'warn' ? `warning: ${text}` : text, context));
+    if (verdict.action !== 'refuse') return;
+    // An ordinary stop serves the API until the pods are gone, and this store's writes would be lost.
+    for (const { name, role } of supervisor.status().processes) if (role === 'apiserver') void supervisor.remove(name);
+    stop.abort();
+  };
+  const following = agreement.follow(onVerdict, AbortSignal.any([stop.signal, end.signal]));
+  return {
+    async [Symbol.asyncDispose]() {
+      end.abort();
+      await following;
+    },
+  };
+}
+
+interface Parts {
+  readonly context: CommandContext;
+  readonly supervisor: Supervisor;
+  readonly control: ControlServer;
+  readonly stop: AbortController;
+}
+
 /** Starts the processes and waits for a stop request or the startup timeout. @returns the exit status */
-async function serve(
-  options: SupervisedHere,
-  parts: {
-    readonly context: CommandContext;
-    readonly supervisor: Supervisor;
-    readonly control: ControlServer;
-    readonly stop: AbortController;
-  },
-): Promise<number> {
-  const { probe, store, onReady } = options;
+async function serve(options: SupervisedHere, parts: Parts): Promise<number> {
+  const { probe, store, agreement, onReady } = options;
   const { supervisor, control, stop, context } = parts;
   const { dataDir, print } = context;
   const optionsFile = optionsFiles[kindOf(dataDir) ?? 'cluster'];
@@ -158,8 +189,10 @@ async function serve(
   await using _monitoring = await MonitoringServer.start({
     machine: options.monitored,
     statuses: () => supervisor.status().processes,
+    report: agreement && (() => agreement.report),
     logger: options.logger,
   });
+  await using _agreement = agreement && followAgreement(agreement, parts);
   control.setServices('starting');
   await control.start();
   const { signal } = stop;

@@ -1,5 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { backoffMs, type Logger } from '@naru/component';
+import { RefusedError } from '../base/errors.ts';
 import type { ProcessSpec } from '../spec/process-spec.ts';
 import { logSize, readLastError } from '../state/log-files.ts';
 import type { CompactProcess } from './compact-process.ts';
@@ -21,13 +22,15 @@ export interface ProcessStatus {
   readonly state: ProcessState;
   readonly restarts: number;
   readonly exit?: string;
+  /** In the state `waiting`: why, as words that follow the process's name. */
+  readonly reason?: string;
   readonly startedAt?: string;
 }
 
-/** A hook that runs before each start, and calls `onWait` if it delays the start. @returns arguments that replace the spec's */
+/** A hook that runs before each start, and calls `onWait` while it delays the start. @returns arguments that replace the spec's */
 export type Prepare = (options: {
   readonly signal: AbortSignal;
-  readonly onWait: () => void;
+  readonly onWait: (reason: string) => void;
 }) => Promise<readonly string[]>;
 
 interface ManagedProcessOptions {
@@ -74,6 +77,7 @@ export class ManagedProcess {
   #failures = 0;
   #startedAt = 0;
   #exit: string | undefined;
+  #reason = '';
   #retry = new AbortController();
   /** The size of the log when the process was last started on request, or became healthy. */
   #logOffset = 0;
@@ -110,6 +114,7 @@ export class ManagedProcess {
       state: this.#state,
       restarts: this.#restarts,
       ...(this.#exit === undefined ? {} : { exit: this.#exit }),
+      ...(this.#state === 'waiting' ? { reason: this.#reason } : {}),
       ...(this.#startedAt === 0 ? {} : { startedAt: new Date(this.#startedAt).toISOString() }),
     };
   }
@@ -148,8 +153,9 @@ export class ManagedProcess {
   async #prepareAndSpawn(prepare: Prepare, signal: AbortSignal): Promise<void> {
     this.#startedAt = Date.now();
     this.#setState('starting');
-    const onWait = (): void => {
-      if (!signal.aborted) this.#setState('waiting');
+    const onWait = (reason: string): void => {
+      this.#reason = reason;
+      if (!signal.aborted && this.#state !== 'waiting') this.#setState('waiting');
     };
     try {
       const args = await prepare({ signal, onWait });
@@ -212,22 +218,27 @@ export class ManagedProcess {
       }
       if (signal.aborted || this.#state === 'exited') return this.#exit ?? this.#state;
     }
-    return this.#state === 'waiting' ? 'no data' : 'timed out';
+    return this.#state === 'waiting' ? `it ${this.#reason}` : 'timed out';
   }
 
   /**
    * Restarts without downtime: starts a new process with `extraArgs`, and stops the old one once the new one is ready. If it does not
    * become ready, the old one stays.
    * @returns the failure, if any
+   * @throws RefusedError if the new process would have to wait
    */
   async overlap(
     { isReady, timeoutMs, graceMs }: Replacement,
     extraArgs: readonly string[] = [],
   ): Promise<string | undefined> {
+    const onWait = (reason: string): never => {
+      throw new RefusedError(`${this.spec.name} keeps running, because its successor ${reason}`);
+    };
+    const args = (await this.#options.prepare?.({ signal: this.#retry.signal, onWait })) ?? this.spec.args;
     const former = this.#child;
     if (former === undefined || this.#other !== undefined)
       return former === undefined ? this.#state : 'already restarting';
-    const successor = this.#spawn([...this.spec.args, ...extraArgs]);
+    const successor = this.#spawn([...args, ...extraArgs]);
     this.#setOther(successor);
     let failure: string | undefined;
     void successor.exited.then((exit) => (failure ??= exit));

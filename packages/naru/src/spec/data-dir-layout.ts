@@ -47,7 +47,7 @@ export const layouts = {
     store: { 'state|restoring|kv-\\d+\\.(empty|prepared|replacement)': 'file' },
     'kv-\\d+(\\.(before-restore|interrupted-restore|restoring))?': { 'member(\\.restoring|\\.replaced-\\w+)?': 'tree' },
     'rootlesskit-state|restored-files': 'tree',
-    'backups\\.json': 'file',
+    '(agreement|backups)\\.json': 'file',
     // The finished backups are not listed, so they survive a reset.
     backups: { '\\.unfinished-[\\da-f]+-\\d+': 'tree' },
     'node-\\d+': kubeletRoot,
@@ -84,6 +84,7 @@ export const files = {
   cluster: 'cluster.json',
   joinedNode: 'node.json',
   machines: 'machines.json',
+  agreement: 'agreement.json',
   /** The URLs of the API servers on all machines, one per line. */
   apiServers: 'api-servers',
   /** The client URLs of the store on all machines, one per line. */

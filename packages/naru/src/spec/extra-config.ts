@@ -63,3 +63,19 @@ export function parseConfigurationSetting(setting: string): ReturnType<typeof pa
   const parsed = parsePathSetting(setting);
   return parsed === undefined || NOT_CONFIGURATION.test(parsed.flag) ? undefined : parsed;
 }
+
+export const ENCRYPTION_FLAG = 'encryption-provider-config';
+
+/** Whether a setting is for a component of the control plane, rather than for a node's. A joining machine copies those. */
+export const isForControlPlane = (setting: string): boolean => !/^(?:kubelet|kube-proxy)\./u.test(setting);
+
+/** The flags for a machine's own addresses, certificates and logging. */
+const PER_MACHINE = /address(?:es)?$|-urls$|^(?:v|log-.*|tls-(?:cert|private-key)-file|etcd-(?:cert|key)file)$/u;
+
+/** Whether a setting must be the same on all control-plane machines. Encryption has a rule of its own. */
+export function mustAgree(setting: string): boolean {
+  const flag = settingName(setting).replace(/^[^.]*\./u, '');
+  return (
+    isForControlPlane(setting) && flag !== ENCRYPTION_FLAG && !PER_MACHINE.test(flag) && !NOT_CONFIGURATION.test(flag)
+  );
+}

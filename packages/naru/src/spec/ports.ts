@@ -23,8 +23,6 @@ export const ANY_ADDRESS = '0.0.0.0';
 /** Clusters whose port bases differ by a multiple of 100 below 6,200 get different blocks of 127.0.0.0/8. */
 export const PORTS_PER_CLUSTER = 100;
 
-/** The processes of a node, whether it starts with the cluster or has joined it. Pure. */
-
 export const KUBELET_PORT = 10_250;
 
 export const KUBE_PROXY_HEALTH_PORT = 10_256;
@@ -32,3 +30,6 @@ export const KUBE_PROXY_HEALTH_PORT = 10_256;
 export const KUBELET_HEALTH_PORT = 10_248;
 
 export const DNS_PORT = 53;
+
+/** Where a control-plane machine publishes its report, on the monitoring port. */
+export const REPORT_PATH = '/machine';

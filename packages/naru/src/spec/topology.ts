@@ -28,7 +28,15 @@ import {
 import type { ClusterOptions, EtcdOptions } from './options.ts';
 import { machinePlacement, type Placement } from './placement.ts';
 import { ANY_ADDRESS, KUBE_PROXY_HEALTH_PORT, KUBELET_HEALTH_PORT, KUBELET_PORT, portOffsets } from './ports.ts';
-import { configure, overrideFlags, toArgs, withApiServers, type ProcessSpec, type Role } from './process-spec.ts';
+import {
+  configure,
+  flagValue,
+  overrideFlags,
+  toArgs,
+  withApiServers,
+  type ProcessSpec,
+  type Role,
+} from './process-spec.ts';
 import type { StoreMember } from './store-members.ts';
 
 interface StoreEndpoints {
@@ -116,6 +124,10 @@ function inCompactProcess(spec: ProcessSpec): ProcessSpec {
   if (spec.role === 'containerd' || spec.networkNamespace !== undefined) return spec;
   return { ...spec, compact: true, args: overrideFlags(spec.args, toArgs(compactFlags[spec.role] ?? {})) };
 }
+
+/** The value with which the API servers get a flag; undefined if it is unset or empty. */
+export const apiserverFlag = ({ processes }: Pick<Topology, 'processes'>, name: string): string | undefined =>
+  flagValue(processes.find(({ role }) => role === 'apiserver')?.args ?? [], name) || undefined;
 
 /** The TLS files with which the API servers and the CLI authenticate to the store. */
 export function storeTlsFiles(pki: string, etcd: EtcdOptions | undefined): Omit<EtcdOptions, 'servers'> {

@@ -1,5 +1,5 @@
 /**
- * Schemas of cluster.json, node.json, machines.json, docker.json and ownership.json. Unknown fields are ignored, so that files from later releases stay
+ * Schemas of cluster.json, node.json, machines.json, agreement.json, docker.json and ownership.json. Unknown fields are ignored, so that files from later releases stay
  * readable.
  */
 import { jsonSchema } from '@naru/component/configuration';
@@ -109,6 +109,35 @@ export const machinesFileSchema = named(
   object(
     { dataDir: nonEmptyString, self: machine, others: array(machine) },
     { required: ['self', 'others'], additionalProperties: true },
+  ),
+);
+
+/** An object whose fields are all required. */
+const record = <P extends Parameters<typeof object>[0]>(properties: P) =>
+  object<P, keyof P & string>(properties, { required: Object.keys(properties), additionalProperties: true });
+
+const encryptionKeys = array(record({ resource: string, keys: strings }));
+const marks = {
+  store: record({ id: { ...string, pattern: '^([0-9a-f]{1,16}|etcd)$' }, revision: number }),
+  list: record({ version: number, addresses: strings }),
+};
+const report = object(
+  { ...marks, settings: array(record({ name: string, fingerprint: string })), encryption: array(encryptionKeys) },
+  { additionalProperties: true },
+);
+
+export const machineReportSchema = named('machine-report', report);
+
+export const agreementFileSchema = named(
+  'agreement-file',
+  object(
+    {
+      ...marks,
+      served: array(record({ name: string, keys: encryptionKeys })),
+      peers: array(record({ address: string, report })),
+      former: record({ untilMs: number, machines: array(machine) }),
+    },
+    { additionalProperties: true },
   ),
 );
 

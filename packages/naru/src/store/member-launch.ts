@@ -39,11 +39,11 @@ async function setAside(memberDir: string, { requestedAt }: Replacement): Promis
 export async function prepareMember(
   member: Pick<ProcessSpec, 'name' | 'args'>,
   record: StoreRecord,
-  { signal, onWait }: { readonly signal: AbortSignal; readonly onWait: () => void },
+  { signal, onWait }: { readonly signal: AbortSignal; readonly onWait: (reason: string) => void },
 ): Promise<readonly string[]> {
   const { name, args } = member;
   try {
-    for (let isFirst = true; ; isFirst = false) {
+    for (;;) {
       const replacement = await record.replacement(name);
       const state = await record.state();
       signal.throwIfAborted();
@@ -59,7 +59,8 @@ export async function prepareMember(
       }
       if (state === 'new' || hasLog(member)) return overrideFlags(args, toArgs({ 'initial-cluster-state': state }));
       await record.markEmpty(name);
-      if (isFirst) onWait();
+      const { waitingFor } = replacement ?? {};
+      onWait(waitingFor === undefined ? 'has no data' : `waits to join the store: ${waitingFor}`);
       await delay(POLL_MS, undefined, { signal });
     }
   } finally {

@@ -21,6 +21,9 @@ export function bumpFlags(): readonly string[] {
 interface Outcome {
   /** The data source that `kv-raft backup` read. */
   readonly source?: string;
+  /** The cluster ID, in hexadecimal, and the revision of the store that `kv-raft restore` created. */
+  readonly cluster?: string;
+  readonly revision?: number;
   readonly warnings: readonly string[];
 }
 

@@ -6,6 +6,7 @@ import { syncDirectory, writeDurably } from '@naru/component';
 import { removeTree } from '@naru/node';
 import { RefusedError } from '../base/errors.ts';
 import type { CommandContext } from '../base/terminal.ts';
+import type { StoreMark } from '../spec/agreement.ts';
 import type { Placement } from '../spec/placement.ts';
 import { flagValue, type ProcessSpec } from '../spec/process-spec.ts';
 import type { Topology } from '../spec/topology.ts';
@@ -35,7 +36,7 @@ interface RestoreOptions {
   /** Runs when the backup has proved usable, before anything is replaced. */
   readonly prepare?: () => Promise<void>;
   /** The last step: if it does not complete, the restore counts as interrupted. */
-  readonly finish?: () => Promise<void>;
+  readonly finish?: (store: StoreMark) => Promise<void>;
 }
 
 /** A marker file that exists while the members' directories are being swapped. */
@@ -60,7 +61,8 @@ export async function restoreMembers(options: RestoreOptions, context: CommandCo
   const paths = members.map(pathsOf);
   const previous = [...new Set([...paths.map(({ current }) => current), ...(options.retired ?? [])])];
   try {
-    for (const warning of await stage(members, options, context)) context.remark(`warning: ${warning}`);
+    const { store, warnings } = await stage(members, options, context);
+    for (const warning of warnings) context.remark(`warning: ${warning}`);
     await options.prepare?.();
     const marker = markerOf(topology);
     if (!existsSync(marker)) {
@@ -82,7 +84,7 @@ export async function restoreMembers(options: RestoreOptions, context: CommandCo
       await syncParent(current);
     }
     await recordRestored(topology);
-    await options.finish?.();
+    await options.finish?.(store);
     await rm(marker);
     await syncParent(marker);
   } finally {
@@ -90,14 +92,15 @@ export async function restoreMembers(options: RestoreOptions, context: CommandCo
   }
 }
 
-/** Restores the backup into each member's staging directory. @returns kv-raft's warnings */
+/** Restores the backup into each member's staging directory. @returns the new store, and kv-raft's warnings */
 async function stage(
   members: readonly ProcessSpec[],
   { file, pathsOf, flags }: RestoreOptions,
   context: CommandContext,
-): Promise<ReadonlySet<string>> {
+): Promise<{ readonly store: StoreMark; readonly warnings: ReadonlySet<string> }> {
   const shared = [`--initial-cluster-token=restored-${Date.now()}`, ...bumpFlags(), '--mark-compacted', ...flags];
   const warnings = new Set<string>();
+  let store = { id: '0', revision: 0 };
   for (const member of members) {
     const { staging } = pathsOf(member);
     const own = ['name', 'initial-cluster', 'initial-advertise-peer-urls'].map(
@@ -110,6 +113,7 @@ async function stage(
       },
     );
     for (const warning of outcome.warnings) warnings.add(warning);
+    store = { id: outcome.cluster ?? store.id, revision: outcome.revision ?? store.revision };
   }
-  return warnings;
+  return { store, warnings };
 }

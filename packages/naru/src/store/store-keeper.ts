@@ -14,6 +14,8 @@ const BUSY_POLL_MS = 200;
 const ALARM_POLL_MS = 5000;
 /** Other members are briefly down during cluster startup, so a blocked replacement is reported only after this long. */
 const REPORT_OBSTACLE_AFTER_MS = 10_000;
+/** How long another machine's learner may stay silent before it loses its place. That machine adds it again when it returns. */
+const LEARNER_SILENCE_MS = 15_000;
 
 export interface StoreKeeperOptions {
   /** The members on this machine. Read at each pass, like `remoteMembers`, so it may be a getter. */
@@ -37,6 +39,7 @@ export class StoreKeeper implements AsyncDisposable {
   /** The last message printed for each topic, used to suppress repeats. */
   readonly #said = new Map<string, string | undefined>();
   #emptySinceMs: number | undefined;
+  #silentLearner: { readonly id: bigint; readonly sinceMs: number } | undefined;
   #alarmsCheckedMs = performance.now();
   #isBusy = true;
   #loop: Promise<void> | undefined;
@@ -81,7 +84,7 @@ export class StoreKeeper implements AsyncDisposable {
       const state = await admin.state();
       for (const [i, member] of members.entries()) {
         const replacement = replacements[i];
-        if (replacement !== undefined) await this.#advance(member, replacement, state);
+        if (replacement !== undefined) await this.#advance(member, replacement, state, nowMs);
       }
       const obstacle = empty.length === 0 ? undefined : await this.#replaceEmpty(empty, state);
       if (obstacle !== undefined && !isPatient) this.#say('empty', obstacle);
@@ -143,18 +146,23 @@ export class StoreKeeper implements AsyncDisposable {
     return undefined;
   }
 
-  async #advance(member: ManagedMember, replacement: Replacement, state: StoreState): Promise<void> {
+  async #advance(member: ManagedMember, replacement: Replacement, state: StoreState, nowMs: number): Promise<void> {
     const { record } = this.#options;
     // Errors are expected here: the store rejects a membership change until all voters have been connected for five seconds, and
     // a promotion until the learner has caught up.
-    const waitingFor = await this.#step(member, replacement, state).catch((error: Error) => error.message);
+    const waitingFor = await this.#step(member, replacement, state, nowMs).catch((error: Error) => error.message);
     const now = await record.replacement(member.name);
     if (now?.requestedAt === replacement.requestedAt && now.waitingFor !== waitingFor)
       await record.updateReplacement(member.name, { ...now, waitingFor });
   }
 
   /** Performs the next step of a replacement. @returns the reason why it is waiting, if it is */
-  async #step(member: ManagedMember, replacement: Replacement, state: StoreState): Promise<string | undefined> {
+  async #step(
+    member: ManagedMember,
+    replacement: Replacement,
+    state: StoreState,
+    nowMs: number,
+  ): Promise<string | undefined> {
     const { record, admin, restart, print } = this.#options;
     const { name, peerUrl } = member;
     if (state.members === undefined) return 'the store has no quorum';
@@ -164,9 +172,16 @@ export class StoreKeeper implements AsyncDisposable {
       case 'promote':
         await admin.change(state, step.type, step.id);
         return undefined;
-      case 'add':
-        await admin.addLearner(state, peerUrl);
+      case 'add': {
+        if (this.#allMembers.length > this.#options.members.length && this.#options.mayJoin?.(name) === false)
+          return `the control plane's list of machines has not confirmed ${name}`;
+        const obstacle = await this.#clearLearner(state, nowMs);
+        if (obstacle !== undefined) return obstacle;
+        // The store has dropped an earlier learner, whose files must be set aside like those of any other former member.
+        if (replacement.initialCluster === undefined) await admin.addLearner(state, peerUrl);
+        else await record.requestReplacement(name, undefined);
         return undefined;
+      }
       case 'start':
         await record.updateReplacement(name, { ...replacement, initialCluster: step.initialCluster });
         await restart(name);
@@ -180,6 +195,23 @@ export class StoreKeeper implements AsyncDisposable {
       default:
         return step satisfies never;
     }
+  }
+
+  /** The store admits one learner at a time. Removes another machine's that stays silent. @returns why to wait, if there is one */
+  async #clearLearner(state: StoreState, nowMs: number): Promise<string | undefined> {
+    const { admin, print, members, remoteMembers = [] } = this.#options;
+    const learner = state.members?.find((entry) => entry.isLearner && !members.some((each) => entryOf(each, [entry])));
+    if (learner === undefined || remoteMembers.length === 0) return undefined;
+    const { id } = learner;
+    const listed = remoteMembers.find((each) => entryOf(each, [learner]))?.name;
+    const isSilent = listed !== undefined && !state.statuses.some((each) => each.id === id);
+    if (!isSilent || this.#silentLearner?.id !== id) this.#silentLearner = { id, sinceMs: nowMs };
+    const name = listed ?? id.toString(16);
+    if (nowMs - this.#silentLearner.sinceMs < LEARNER_SILENCE_MS)
+      return `the learner ${name} (${learner.peerUrls.join()}) has to catch up first; \`naru member remove ${name}\` removes it`;
+    await admin.change(state, 'remove', id);
+    print(`removed the learner ${name} from the store, because it does not respond`);
+    return undefined;
   }
 
   #say(topic: string, text: string | undefined): void {

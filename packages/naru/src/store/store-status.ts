@@ -4,6 +4,7 @@ import type { StatusResponse } from '@naru/etcd';
 export interface StoreStatus {
   readonly member: string;
   readonly id: bigint;
+  readonly clusterId: bigint;
   readonly leader: boolean;
   readonly hasLeader: boolean;
   readonly isLearner: boolean;
@@ -19,8 +20,8 @@ export function storeStatusOf(member: string, { header, leader, isLearner, error
     return alarm !== undefined && id === String(header.memberId) ? [alarm] : [];
   });
   const hasLeader = leader !== 0n;
-  const { memberId: id, raftTerm: term, revision } = header;
-  return { member, id, leader: hasLeader && leader === id, hasLeader, isLearner, term, revision, alarms };
+  const { memberId: id, clusterId, raftTerm: term, revision } = header;
+  return { member, id, clusterId, leader: hasLeader && leader === id, hasLeader, isLearner, term, revision, alarms };
 }
 
 /** The name of the leader with the highest term. A partitioned member may still claim leadership in an older term. */

@@ -33,8 +33,8 @@ function blockerOf(own: ProcessStatus, all: readonly ProcessStatus[], failing: R
   );
 }
 
-function stateOf({ name, state, exit }: ProcessStatus, { check }: Finding): string {
-  if (state === 'waiting') return 'has no data';
+function stateOf({ name, state, exit, reason = 'has no data' }: ProcessStatus, { check }: Finding): string {
+  if (state === 'waiting') return reason;
   if (state === 'paused') return `is paused; \`naru resume ${name}\` continues it`;
   if (state === 'killed' || state === 'stopped') return `was ${state}; \`naru restart ${name}\` starts it`;
   if (state === 'exited' || (state === 'starting' && exit !== undefined)) return `exited (${exit})`;
@@ -65,5 +65,6 @@ export function explain(all: readonly ProcessStatus[], findings: readonly Findin
   const { name, settings = [] } = first.found;
   const removals = settings.map((each) => `${each}-`).join();
   if (settings.length > 0) lines.push(`To remove its saved flags, start with --extra-config ${shellWord(removals)}`);
-  return [...lines, `The first cause is ${name}; see \`naru logs ${name}\`.`];
+  // A process that waits has not started, so its log has nothing to add.
+  return first.own.state === 'waiting' ? lines : [...lines, `The first cause is ${name}; see \`naru logs ${name}\`.`];
 }

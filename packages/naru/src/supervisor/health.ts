@@ -20,6 +20,7 @@ export class HealthProbe implements AsyncDisposable {
   readonly #endpoints: ClusterEndpoints;
   readonly #cluster: RenewedConnections<Agent>;
   readonly #store: RenewedConnections<Agent>;
+  readonly #peers: RenewedConnections<Agent>;
   readonly #stop: AbortController;
 
   private constructor(
@@ -35,6 +36,7 @@ export class HealthProbe implements AsyncDisposable {
       (connect) => new Agent({ ...options, pipelining: 0, allowH2: false, connect }),
     );
     this.#store = new RenewedConnections(store, (connect) => new Agent({ ...options, connect }));
+    this.#peers = new RenewedConnections(cluster, (connect) => new Agent({ ...options, connect }));
     this.store = new StoreAdmin(storeMembersOf(endpoints), () => this.#store.current);
     this.#stop = stop;
   }
@@ -62,14 +64,16 @@ export class HealthProbe implements AsyncDisposable {
     return await this.store.statuses();
   }
 
+  /** Gets a URL as the admin, by default over a connection that stays open. @throws Error if there is no response */
+  async fetch(url: string, dispatcher = this.#peers.current): Promise<{ statusCode: number; text: string }> {
+    const { statusCode, body } = await request(url, { dispatcher, signal: AbortSignal.timeout(HEALTH_TIMEOUT_MS) });
+    return { statusCode, text: await body.text() };
+  }
+
   async #get(path: string): Promise<string> {
-    const { statusCode, body } = await request(`${this.#endpoints.server}/api/v1/${path}`, {
-      dispatcher: this.#cluster.current,
-      signal: AbortSignal.timeout(HEALTH_TIMEOUT_MS),
-    });
-    const answer = await body.text();
+    const { statusCode, text } = await this.fetch(`${this.#endpoints.server}/api/v1/${path}`, this.#cluster.current);
     if (statusCode !== 200) throw new Error(`${path}: ${statusCode}`);
-    return answer;
+    return text;
   }
 
   async #succeeds(path: string): Promise<boolean> {
@@ -110,7 +114,7 @@ export class HealthProbe implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#stop.abort();
-    await Promise.all([this.#cluster[Symbol.asyncDispose](), this.#store[Symbol.asyncDispose]()]);
+    await Promise.all([this.#cluster, this.#store, this.#peers].map(async (each) => await each[Symbol.asyncDispose]()));
   }
 }
 

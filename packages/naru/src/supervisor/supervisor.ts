@@ -11,6 +11,7 @@ import { adoptedHandle, STOP_GRACE_MS, terminate } from '../process/process-hand
 import { processStartTime, writeProcessTable, type ProcessRecord } from '../process/process-table.ts';
 import { carriesTraffic, overlapProcess, replaceProcess } from '../process/replace-process.ts';
 import { sharedPortArgs } from '../process/shared-port.ts';
+import type { Verdict } from '../spec/agreement.ts';
 import { files } from '../spec/data-dir-layout.ts';
 import { settingName } from '../spec/extra-config.ts';
 import type { ProcessSpec } from '../spec/process-spec.ts';
@@ -56,6 +57,11 @@ export interface StoreGrace {
   readonly deadlineMs: number;
 }
 
+export interface AgreementStatus extends Verdict {
+  /** The addresses of the machines whose supervisor does not respond. */
+  readonly silent: readonly string[];
+}
+
 export interface ClusterStatus {
   readonly supervisorPid: number;
   /** The supervisor's version. Releases without a handover do not report it. */
@@ -69,6 +75,8 @@ export interface ClusterStatus {
   readonly processes: readonly ProcessStatus[];
   /** Messages about the store that the supervisor printed before the cluster was ready. */
   readonly notices?: readonly string[];
+  /** The latest comparison with the other control-plane machines. */
+  readonly agreement?: AgreementStatus | undefined;
   /** Includes the dashboard's token. Set once the cluster is ready. */
   readonly dashboardUrl?: string;
   /** Set once the cluster is being stopped. */
@@ -104,6 +112,8 @@ const stopOrder: readonly (readonly ProcessSpec['role'][])[] = [
 
 /** Runs a cluster's processes on this machine. */
 export class Supervisor implements AsyncDisposable {
+  /** Shown in the status. */
+  agreement: AgreementStatus | undefined;
   readonly #options: SupervisorOptions;
   readonly #processes: Map<string, ManagedProcess>;
   readonly #compact: CompactProcess;
@@ -275,6 +285,7 @@ export class Supervisor implements AsyncDisposable {
       readyNodes: this.#readyNodes.length,
       processes: [...this.#processes.values()].map((each) => each.status()),
       notices: this.#notices,
+      agreement: this.agreement,
       ...(this.#stop.signal.aborted ? { stopping: true } : {}),
     };
   }

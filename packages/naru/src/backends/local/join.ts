@@ -18,17 +18,19 @@ import {
 } from '../../host/remote-runtime/runtime-checks.ts';
 import { joinControlPlane } from '../../membership/control-plane/join-control-plane.ts';
 import { awaitMembership } from '../../membership/control-plane/survival.ts';
-import { discover } from '../../membership/joining/discovery.ts';
+import { caCertHash, discover } from '../../membership/joining/discovery.ts';
 import { checkIdentityFiles } from '../../membership/joining/identity-check.ts';
 import { NodeClient } from '../../membership/joining/node-client.ts';
 import { awaitServer } from '../../membership/joining/server-outage.ts';
 import { knownServers, ServerTracker } from '../../membership/joining/server-tracker.ts';
 import { addressOf, sourceAddressFor } from '../../membership/joining/source-address.ts';
+import { readPem } from '../../pki/pem-files.ts';
 import { files } from '../../spec/data-dir-layout.ts';
 import { mergeExtraConfig } from '../../spec/extra-config.ts';
 import { runFolderOf } from '../../spec/host-node.ts';
 import { describeJoinedNode, type JoinOptions } from '../../spec/joined-node.ts';
 import { optionChanges } from '../../spec/option-changes.ts';
+import type { ClusterOptions } from '../../spec/options.ts';
 import { claimDataDir } from '../../state/data-dir.ts';
 import { readJoinOptions, resolveOptions, saveJoinOptions } from '../../state/saved-options.ts';
 import { lockDataDir, lockStopped } from '../../supervisor/data-dir-lock.ts';
@@ -192,15 +194,29 @@ async function enterControlPlane(request: JoinRequest, context: CommandContext):
 /** The flags that also apply to a control-plane machine that has already joined. */
 const startFlags = ['data-dir', 'detach', 'timeout', 'adopt', 'control-plane'];
 
-/** @throws UsageError unless the command only starts a control-plane machine that has joined */
-async function checkRestart({ server }: JoinRequest, { dataDir, line }: CommandContext): Promise<void> {
-  const { machine } = await resolveOptions(dataDir, {});
+/** Whether the request names the cluster and the machine that the data directory already has. */
+async function isSameJoin(request: JoinRequest, { dataDir, machine }: ClusterOptions): Promise<boolean> {
+  const { caHash, controlPlane, nodeName, chosen } = request;
+  const ca = await readPem(join(dataDir, files.pki, 'ca.crt'));
+  const isSameMachine =
+    (nodeName?.toLowerCase() ?? machine?.name) === machine?.name &&
+    (chosen.nodeIp ?? machine?.address) === machine?.address;
+  return controlPlane && isSameMachine && ca !== undefined && caHash === caCertHash(ca);
+}
+
+/** @throws UsageError unless the command starts a control-plane machine that has joined, or repeats its join */
+async function checkRestart(request: JoinRequest, { dataDir, line, print }: CommandContext): Promise<void> {
+  const options = await resolveOptions(dataDir, {});
+  const { machine } = options;
   if (machine === undefined)
     throw new UsageError(`--data-dir: ${dataDir} already contains a cluster; choose another directory`);
-  if (server !== undefined || formatFlags(line.flags, startFlags).length > 0)
+  if (request.server === undefined && formatFlags(line.flags, startFlags).length === 0) return;
+  // After a restore, the machine has a control plane of its own.
+  if (options.machines === undefined || !(await isSameJoin(request, options)))
     throw new UsageError(
       `${machine.name} has already joined the control plane; start it, and change its options, with \`naru up\``,
     );
+  print(`continuing the join of ${machine.name} with its saved options; \`naru up\` changes them`);
 }
 
 export async function joinMachine(request: JoinRequest, context: CommandContext): Promise<number> {
@@ -212,7 +228,7 @@ export async function joinMachine(request: JoinRequest, context: CommandContext)
   if (isFirst && !request.controlPlane) return await joinAsNode(request, before, context);
   await (isFirst ? enterControlPlane : checkRestart)(request, context);
   const status = await up({ ...request, chosen: {}, hostRuntime: {}, existing: true }, context);
-  if (status === 0 && isFirst && request.detach)
+  if (status === 0 && request.server !== undefined && request.detach)
     for (const line of await awaitMembership(dataDir, context.signal)) context.print(line);
   return status;
 }

@@ -2,16 +2,26 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { UsageError } from '@naru/component';
-import { isArchive, readArchive } from '../../backups/backup-archive.ts';
-import { planRestore, type RestorePlan } from '../../backups/restore-plan.ts';
+import { isArchive, readArchive, type Configuration } from '../../backups/backup-archive.ts';
+import { readKeys } from '../../backups/cluster-keys.ts';
+import { planRestore } from '../../backups/restore-plan.ts';
 import { RefusedError } from '../../base/errors.ts';
 import { commandLine, type CommandContext } from '../../base/terminal.ts';
+import {
+  otherMachines,
+  recordSupersession,
+  refuseWhileServed,
+} from '../../membership/control-plane/supersede-store.ts';
+import { machinesToAsk, type StoreMark } from '../../spec/agreement.ts';
+import type { Machine } from '../../spec/machines.ts';
 import type { ProcessSpec } from '../../spec/process-spec.ts';
 import { describeCluster, type Topology } from '../../spec/topology.ts';
+import { readAgreement } from '../../state/agreement-file.ts';
 import { claimDataDir } from '../../state/data-dir.ts';
 import { forgetMachines, savedCluster, saveOptions } from '../../state/saved-options.ts';
 import { memberDataDir, memberDataDirs } from '../../store/member-launch.ts';
 import { KEPT, restoreMembers, type MemberPaths } from '../../store/restore-members.ts';
+import { listNames } from '../../store/store-advice.ts';
 import { requireBackupFile, withTemporaryFile } from '../../store/take-backup.ts';
 import { lockStopped } from '../../supervisor/data-dir-lock.ts';
 import type { RestoreRequest } from '../backend.ts';
@@ -26,11 +36,25 @@ interface Restore {
   /** The cluster before the restore. */
   readonly before: Topology;
   /** Undefined for a plain snapshot. */
-  readonly plan: RestorePlan | undefined;
+  readonly backup: Configuration | undefined;
   readonly request: RestoreRequest;
 }
 
-async function install({ snapshot, before, plan, request }: Restore, context: CommandContext): Promise<void> {
+/** The other machines of the store that is replaced. @throws RefusedError while one of them serves it */
+async function formerMachines({ before, backup, request }: Restore): Promise<readonly Machine[]> {
+  const { dataDir, machines } = before.options;
+  // An earlier restore, perhaps an interrupted one, has forgotten the list.
+  const known = machinesToAsk({ machines, record: await readAgreement(dataDir) });
+  const former = otherMachines([...(backup?.machines ?? []), ...known]);
+  const keys = [...(await readKeys(before.pki)), ...(backup?.keys ?? [])];
+  const authorities = keys.filter(([name]) => name.endsWith('.crt')).map(([, pem]) => pem);
+  if (!request.force) await refuseWhileServed(former, authorities);
+  return former;
+}
+
+async function install(restoring: Restore, context: CommandContext): Promise<void> {
+  const { snapshot, before, backup, request } = restoring;
+  const plan = backup && (await planRestore(backup, { dataDir: context.dataDir, replacesKeys: request.replacesKeys }));
   const { options } = plan ?? before;
   const { dataDir, etcd } = options;
   const keepsEtcd = etcd !== undefined && !request.toKvRaft;
@@ -38,11 +62,13 @@ async function install({ snapshot, before, plan, request }: Restore, context: Co
     throw new RefusedError(
       "this cluster uses an external etcd; restore it with etcd's `snapshot restore`, or pass --to-kv-raft to migrate to the built-in store",
     );
+  const former = await formerMachines(restoring);
   // The restored store has members on this machine only.
   const topology = describeCluster({ ...options, machines: undefined, etcd: keepsEtcd ? etcd : undefined });
   const prepare = await claimDataDir(dataDir, 'cluster');
-  const finish = async (): Promise<void> => {
+  const finish = async (store?: StoreMark): Promise<void> => {
     await plan?.install();
+    await recordSupersession(dataDir, store, former);
     await forgetMachines(dataDir);
     if (plan?.adoptsOptions === true || etcd !== undefined) await saveOptions(topology.options);
   };
@@ -63,8 +89,10 @@ async function install({ snapshot, before, plan, request }: Restore, context: Co
     if (etcd !== undefined) context.print('The cluster now uses the built-in store. The data in etcd was not changed.');
   }
   for (const note of plan?.notes ?? []) context.remark(note);
-  if ((before.options.machines?.others.length ?? 0) > 0)
-    context.remark('This is now the only control-plane machine. Run `naru reset` on the others, and join them again.');
+  if (former.length > 0)
+    context.remark(
+      `This is now the only control-plane machine. Run \`naru reset\` on ${listNames(former.map(({ name }) => name))}, and join again.`,
+    );
 }
 
 export async function restore(request: RestoreRequest, context: CommandContext): Promise<void> {
@@ -75,9 +103,8 @@ export async function restore(request: RestoreRequest, context: CommandContext):
   await using _lock = await lockStopped(dataDir);
   if (await isArchive(file))
     await withTemporaryFile(context, async (snapshot) => {
-      const plan = await planRestore(await readArchive(file, snapshot), { dataDir, replacesKeys });
-      await install({ snapshot, before, plan, request }, context);
+      await install({ snapshot, before, backup: await readArchive(file, snapshot), request }, context);
     });
   else if (replacesKeys) throw new UsageError(`--replace-keys requires a full backup, and ${file} is not one`);
-  else await install({ snapshot: file, before, plan: undefined, request }, context);
+  else await install({ snapshot: file, before, backup: undefined, request }, context);
 }

@@ -5,6 +5,7 @@ import { readBackupRecord } from '../../backups/backup-record.ts';
 import { NotRunningError } from '../../base/errors.ts';
 import { commandLine, formatTable, withCommands, type CommandContext } from '../../base/terminal.ts';
 import { describeCauses } from '../../daemon/progress.ts';
+import { savedRefusal } from '../../membership/control-plane/machine-agreement.ts';
 import { describeSurvival } from '../../membership/control-plane/survival.ts';
 import { earliestExpiry } from '../../pki/certificate-expiry.ts';
 import type { ProcessStatus } from '../../process/managed-process.ts';
@@ -13,12 +14,13 @@ import { startCommands } from '../../spec/data-dir-layout.ts';
 import { backupSettings } from '../../spec/options.ts';
 import type { Topology } from '../../spec/topology.ts';
 import { describeFullDisk } from '../../state/disk-space.ts';
-import { kindOf, readJoinOptions, savedCluster } from '../../state/saved-options.ts';
+import { kindOf, lastGoodOptions, readJoinOptions, savedCluster } from '../../state/saved-options.ts';
 import { storeMembersOf } from '../../store/cluster-access.ts';
 import type { StoreStatus } from '../../store/store-status.ts';
 import { ControlClient } from '../../supervisor/control-client.ts';
 import { describeLockHolder, findLockHolder } from '../../supervisor/data-dir-lock.ts';
 import { HealthProbe } from '../../supervisor/health.ts';
+import type { ClusterStatus } from '../../supervisor/supervisor.ts';
 import { storeAdvice, storeColumn } from '../operations/store-state.ts';
 
 /** How long the supervisor may take to answer. */
@@ -64,10 +66,10 @@ async function supervisedRows(
 }
 
 /** @throws NotRunningError, with what is known about the cause, unless the supervisor answers */
-async function askSupervisor(context: CommandContext): Promise<readonly ProcessStatus[]> {
+async function askSupervisor(context: CommandContext): Promise<ClusterStatus> {
   const { dataDir } = context;
   try {
-    return (await new ControlClient(dataDir).status(ANSWER_WAIT_MS)).processes;
+    return await new ControlClient(dataDir).status(ANSWER_WAIT_MS);
   } catch (cause) {
     const pid = await findLockHolder(dataDir);
     if (pid !== undefined) throw new NotRunningError(describeLockHolder(dataDir, pid), { cause });
@@ -75,7 +77,9 @@ async function askSupervisor(context: CommandContext): Promise<readonly ProcessS
     const { length } = await findLeftovers(dataDir);
     const start = commandLine(startCommands[kindOf(dataDir) ?? 'cluster'][0], context);
     const left = `the supervisor has exited, but ${length} of its processes still run; \`${start}\` restarts them, and \`naru down\` stops them`;
-    const lines = [cause.message, length === 0 ? undefined : left, await describeFullDisk(dataDir)];
+    const options = await lastGoodOptions(dataDir);
+    const refusal = options && (await savedRefusal(options));
+    const lines = [cause.message, length === 0 ? undefined : left, refusal, await describeFullDisk(dataDir)];
     throw new NotRunningError(lines.filter((each) => each !== undefined).join('\n'), { cause });
   }
 }
@@ -83,16 +87,25 @@ async function askSupervisor(context: CommandContext): Promise<readonly ProcessS
 export async function status(context: CommandContext): Promise<void> {
   const { dataDir, print, remark } = context;
   const joined = await readJoinOptions(dataDir);
-  const processes = await askSupervisor(context);
+  const { processes, agreement } = await askSupervisor(context);
   // A joined node has no store, and its kubelet renews its certificates itself.
   const topology = joined ? undefined : await savedCluster(dataDir);
   await using probe = topology && (await HealthProbe.open(topology));
-  const members = (await probe?.storeStatus()) ?? [];
-  for (const line of formatTable(await supervisedRows(processes, topology, members))) print(line);
+  // The membership needs a quorum, which only a control plane of several machines reports on.
+  const asksMembers = topology?.options.machines !== undefined && topology.etcd === undefined;
+  const state = asksMembers ? await probe?.store.state() : undefined;
+  const statuses = state?.statuses ?? (await probe?.storeStatus()) ?? [];
+  for (const line of formatTable(await supervisedRows(processes, topology, statuses))) print(line);
   for (const line of await describeCauses(context)) remark(line);
   if (topology === undefined || probe === undefined) return;
-  for (const text of storeAdvice(topology, members, context)) remark(text);
-  for (const text of await describeSurvival(topology, probe)) remark(withCommands(text, context));
+  for (const text of storeAdvice(topology, { statuses, members: state?.members }, context)) remark(text);
+  const { findings = [], silent } = agreement ?? {};
+  const survival = findings.some(({ isDisagreement }) => isDisagreement)
+    ? ["the control plane's machines disagree"]
+    : await describeSurvival(topology, probe, { state, silent });
+  const unsaid = findings.filter(({ text }) => !processes.some(({ reason }) => reason?.includes(text)));
+  for (const text of [...unsaid.map((each) => `warning: ${each.text}`), ...survival])
+    remark(withCommands(text, context));
   for (const text of describeBackups(await readBackupRecord(dataDir), backupSettings(topology.options), Date.now()))
     remark(text);
   remark(`earliest certificate expiry: ${await earliestExpiry(topology.pki, dataDir)}`);

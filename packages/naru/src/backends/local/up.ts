@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { UsageError } from '@naru/component';
 import { unsupportedSystem } from '../../base/installation.ts';
 import { launcherSettings } from '../../base/launcher-settings.ts';
-import type { CommandContext } from '../../base/terminal.ts';
+import { withCommands, type CommandContext } from '../../base/terminal.ts';
 import { superviseInBackground } from '../../daemon/background.ts';
 import { superviseCluster, supervisedCluster } from '../../daemon/cluster-daemon.ts';
 import { backgroundLines, printReady } from '../../daemon/start-banner.ts';
@@ -16,6 +16,7 @@ import { missingForEgress, refuseMissing } from '../../host/requirements.ts';
 import { isOutsideNamespaces, withRootless } from '../../host/rootless/rootless-options.ts';
 import { fixedPorts, prepareLauncher, runLaunched, stopNamespaces } from '../../host/rootless/rootlesskit.ts';
 import { checkMachine } from '../../membership/control-plane/check-machine.ts';
+import { checkAgreement } from '../../membership/control-plane/machine-agreement.ts';
 import { ensureClusterPki } from '../../pki/cluster-pki.ts';
 import { pkiOptions } from '../../pki/pki-options.ts';
 import { files, startCommands } from '../../spec/data-dir-layout.ts';
@@ -124,8 +125,11 @@ export async function up(request: UpRequest, context: CommandContext): Promise<n
   if (!existsSync(join(dataDir, files.adminPem))) print('generating certificates');
   await ensureClusterPki({ ...pkiOptions(topology), print });
   const check = async (): Promise<void> => {
-    if (before !== undefined && request.force !== true && !takesOver)
-      await refuseUnreadableData(topology, before.extraConfig ?? [], context);
+    if (before === undefined || takesOver) return;
+    const warnings = await checkAgreement(topology, request.force === true);
+    // A supervisor in the foreground prints them itself.
+    for (const text of request.detach ? warnings : []) context.remark(withCommands(`warning: ${text}`, context));
+    if (request.force !== true) await refuseUnreadableData(topology, before.extraConfig ?? [], context);
   };
   await commitOptions(topology, { before, check, save: saveOptions }, context);
   await openStoreRecord(topology);

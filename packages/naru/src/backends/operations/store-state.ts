@@ -2,7 +2,10 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { RefusedError } from '../../base/errors.ts';
 import type { CommandContext } from '../../base/terminal.ts';
+import type { StoreMember } from '../../spec/store-members.ts';
 import type { Topology } from '../../spec/topology.ts';
+import { entryOf } from '../../store/replacement-plan.ts';
+import type { StoreState } from '../../store/store-admin.ts';
 import { describeCorruption, describeDegraded, storeCommands } from '../../store/store-advice.ts';
 import { describeStatus, leaderOf, quorumOf, type StoreStatus } from '../../store/store-status.ts';
 import { HealthProbe } from '../../supervisor/health.ts';
@@ -19,13 +22,17 @@ export function storeColumn(members: readonly StoreStatus[], name: string): stri
 /** Warnings, with repair commands, if the built-in store is degraded or corrupt. */
 export function storeAdvice(
   topology: Topology,
-  members: readonly StoreStatus[],
+  { statuses: members, members: entries }: StoreState,
   context: CommandContext,
 ): readonly string[] {
-  const total = topology.allMembers.length;
+  // The member of a machine that is still joining is not down.
+  const isJoining = (member: StoreMember): boolean =>
+    topology.remoteMembers.length > 0 && entries !== undefined && entryOf(member, entries)?.isLearner !== false;
+  const expected = topology.allMembers.filter((each) => !isJoining(each));
+  const total = expected.length;
   if (total === 0) return [];
   const commands = storeCommands(topology, context);
-  const down = topology.allMembers.map(({ name }) => name).filter((name) => storeColumn(members, name) === '');
+  const down = expected.map(({ name }) => name).filter((name) => storeColumn(members, name) === '');
   const isDegraded = down.length > 0 && members.length >= quorumOf(total);
   return [
     isDegraded ? describeDegraded(down, total, commands) : undefined,

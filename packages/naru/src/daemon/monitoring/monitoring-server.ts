@@ -17,6 +17,7 @@ import {
   type Logger,
 } from '@naru/component';
 import type { ProcessStatus } from '../../process/managed-process.ts';
+import { REPORT_PATH } from '../../spec/ports.ts';
 import type { ProcessSpec } from '../../spec/process-spec.ts';
 import type { MonitoredMachine } from './monitored-machine.ts';
 import { ReviewClient } from './review-client.ts';
@@ -28,6 +29,8 @@ interface MonitoringOptions {
   readonly machine: MonitoredMachine;
   /** The supervised processes. A process of `machine` that is missing here has been removed. */
   readonly statuses: () => readonly ProcessStatus[];
+  /** What a control-plane machine tells its peers. */
+  readonly report?: (() => object) | undefined;
   readonly logger: Logger;
 }
 
@@ -143,6 +146,8 @@ export class MonitoringServer implements AsyncDisposable {
   async #route(request: IncomingMessage, response: ServerResponse): Promise<void> {
     if (request.method !== 'GET' && request.method !== 'HEAD') return sendText(response, 405, 'method not allowed');
     const [path = ''] = (request.url ?? '').split('?', 1);
+    const report = path === REPORT_PATH ? this.#options.report?.() : undefined;
+    if (report !== undefined) return send(response, 200, 'application/json', `${JSON.stringify(report)}\n`);
     const statuses = this.#options.statuses();
     if (path === '/metrics') {
       const registry = await this.#metrics.collect(statuses, (request.socket as TLSSocket).getPeerX509Certificate());

@@ -9,9 +9,13 @@ import { UsageError } from '@naru/component';
 import { keyFiles } from '../../backups/cluster-keys.ts';
 import { RefusedError } from '../../base/errors.ts';
 import { damagedCredentials, readPem } from '../../pki/pem-files.ts';
-import { mergeExtraConfig, parseConfigurationSetting, settingName } from '../../spec/extra-config.ts';
+import {
+  isForControlPlane,
+  mergeExtraConfig,
+  parseConfigurationSetting,
+  settingName,
+} from '../../spec/extra-config.ts';
 import { optionTable, type ClusterOptions } from '../../spec/options.ts';
-import { parseExtraConfig } from '../../spec/process-spec.ts';
 import { forwardsDns, type Topology } from '../../spec/topology.ts';
 
 /** Where a joined machine keeps the TLS files of an external etcd, relative to `pki`. */
@@ -29,9 +33,6 @@ export interface Invitation {
   /** The SHA-256 of the file that each `--extra-config` value names, by that value. */
   readonly configFiles: Readonly<Record<string, string>>;
 }
-
-/** The roles that must be configured alike on every machine. */
-const isShared = (value: string): boolean => !['kubelet', 'kube-proxy'].includes(parseExtraConfig(value)?.role ?? '');
 
 /** The SHA-256 of the configuration file that an `--extra-config` value names by an absolute path. */
 async function digestOf(value: string): Promise<string | undefined> {
@@ -56,7 +57,7 @@ export async function collectInvitation({ pki, options }: Topology): Promise<Inv
     if (text === undefined) throw damagedCredentials(path);
     files[name] = text;
   }
-  const extraConfig = options.extraConfig?.filter(isShared);
+  const extraConfig = options.extraConfig?.filter(isForControlPlane);
   // Not the directory, which may not exist on another machine.
   const backups = options.backups && { ...options.backups, dir: undefined };
   const configFiles: Record<string, string> = {};

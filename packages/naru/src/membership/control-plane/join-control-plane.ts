@@ -9,12 +9,14 @@ import { addressesOf } from '../../host/host-addresses.ts';
 import { describePortConflict } from '../../host/port-conflict.ts';
 import { CertificateAuthority } from '../../pki/certificate-authority.ts';
 import { writePrivate, writePublic } from '../../pki/pem-files.ts';
+import type { ListMark } from '../../spec/agreement.ts';
 import { files } from '../../spec/data-dir-layout.ts';
 import type { MachineList } from '../../spec/machines.ts';
 import type { ClusterOptions, JoinedMachineOptions } from '../../spec/options.ts';
 import { ANY_ADDRESS } from '../../spec/ports.ts';
 import { initialMembers } from '../../spec/store-members.ts';
 import { describeCluster } from '../../spec/topology.ts';
+import { saveAgreement } from '../../state/agreement-file.ts';
 import { claimDataDir } from '../../state/data-dir.ts';
 import { saveMachineList, saveOptions } from '../../state/saved-options.ts';
 import { StoreRecord } from '../../store/store-record.ts';
@@ -88,7 +90,7 @@ async function register(
   { server, machine: { name, address } }: ControlPlaneJoin,
   options: ClusterOptions,
   keys: Invitation['files'],
-): Promise<MachineList> {
+): Promise<readonly [MachineList, ListMark]> {
   const ca = await CertificateAuthority.load({ cert: keys['ca.crt'] ?? '', key: keys['ca.key'] ?? '' });
   const request = { commonName: 'admin', organizations: ['system:masters'], usages: ['client'] } as const;
   const pair = await ca.issue(request, Date.now(), JOIN_CERTIFICATE_MS);
@@ -101,9 +103,10 @@ async function register(
     );
   const joining = { name, address, server: `https://${address}:${describeCluster(options).apiserverPort}` };
   const port = initialMembers(options)[0]?.port;
-  const all = await new MachineRegistry(client).update((machines) => withJoined(machines, joining, port));
+  const registry = new MachineRegistry(client);
+  const all = await registry.update((machines) => withJoined(machines, joining, port));
   const self = all.find((each) => each.address === address) ?? { ...joining, members: [] };
-  return { self, others: all.filter((each) => each !== self) };
+  return [{ self, others: all.filter((each) => each !== self) }, registry.markOf(all)];
 }
 
 /** Prepares the data directory, which `naru up` can then start. @throws UsageError or RefusedError, before any change */
@@ -119,7 +122,7 @@ export async function joinControlPlane(request: ControlPlaneJoin): Promise<void>
   const topology = describeCluster(options);
   const taken = await describePortConflict(topology.processes, undefined);
   if (taken !== undefined) throw new RefusedError(taken);
-  const machines = await register(request, options, invitation.files);
+  const [machines, list] = await register(request, options, invitation.files);
   await recordClaim();
   for (const name of [...keyFiles, ...Object.values(etcdFiles)]) {
     const text = invitation.files[name];
@@ -128,6 +131,7 @@ export async function joinControlPlane(request: ControlPlaneJoin): Promise<void>
   // The member then never bootstraps a store of its own.
   if (options.etcd === undefined) await new StoreRecord(topology).setState('existing');
   await saveMachineList(dataDir, machines);
+  await saveAgreement(dataDir, { list, served: [] });
   // Last, so that an interrupted join can be repeated.
   await saveOptions(options);
 }

@@ -7,6 +7,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import type { RestClient } from '@naru/client';
 import { writeDurably } from '@naru/component';
+import type { ListMark } from '../../spec/agreement.ts';
 import { files } from '../../spec/data-dir-layout.ts';
 import type { ListedMember, Machine, MachineList } from '../../spec/machines.ts';
 import type { ProcessSpec } from '../../spec/process-spec.ts';
@@ -21,7 +22,6 @@ import { adminClient } from '../admin-client.ts';
 import { MachineRegistry } from './machine-registry.ts';
 import { surplusMember, without, withReplacement } from './plan.ts';
 import { removeFromStore } from './remove-members.ts';
-import { REMOVED } from './survival.ts';
 
 const POLL_MS = 1000;
 /** Failures are normal while the API starts or a leader is elected, so only lasting ones are reported. */
@@ -48,6 +48,7 @@ export class MachineFollower implements AsyncDisposable {
   #topology: Topology;
   #processes: MemberProcesses | undefined;
   #client: RestClient | undefined;
+  #onList: ((list: ListMark) => void) | undefined;
   #isExposed = false;
   #isRemoved = false;
   #mayHaveStaleList = true;
@@ -75,9 +76,9 @@ export class MachineFollower implements AsyncDisposable {
     return { [Symbol.dispose]: () => void this.#listeners.delete(listener) };
   }
 
-  /** Follows the list until `signal` aborts, and keeps the endpoints of `admin` current. */
-  async start(admin: StoreAdmin, signal: AbortSignal): Promise<void> {
-    if (!this.#topology.expectsJoinedNodes) return;
+  /** Follows the list until `signal` aborts, and keeps the endpoints of `admin` current. `onList` receives each list that is read. */
+  async start(admin: StoreAdmin, onList: (list: ListMark) => void, signal: AbortSignal): Promise<void> {
+    this.#onList = onList;
     this.subscribe(async (topology) => await Promise.resolve(admin.setEndpoints(storeMembersOf(topology))));
     await this.#writeServers();
     this.#loop = this.#run(admin, AbortSignal.any([signal, this.#stop.signal]));
@@ -137,7 +138,7 @@ export class MachineFollower implements AsyncDisposable {
     const own = listed.find(({ address }) => address === before.self.address);
     const list = { self: before.self, others: listed.filter((each) => each !== own) };
     await this.#adopt(list);
-    if (own === undefined && !this.#isRemoved) this.#print(REMOVED);
+    this.#onList?.(registry.markOf(listed));
     this.#isRemoved = own === undefined;
     this.#listedMembers = own?.members ?? [];
     if (this.#processes !== undefined) await this.#changeMembers(list, own, { admin, registry, ...this.#processes });

@@ -1,5 +1,6 @@
 import { configMaps, isStatusError, type ConfigMap } from '@naru/api';
 import type { RestClient } from '@naru/client';
+import type { ListMark } from '../../spec/agreement.ts';
 import { decodeMachines, encodeMachines, MACHINES, type Machine } from '../../spec/machines.ts';
 
 const ATTEMPTS_MAX = 10;
@@ -7,6 +8,7 @@ const ATTEMPTS_MAX = 10;
 /** Reads and changes the ConfigMap that lists the control plane's machines. */
 export class MachineRegistry {
   readonly #client: RestClient;
+  #version = 0;
 
   constructor(client: RestClient) {
     this.#client = client;
@@ -15,7 +17,13 @@ export class MachineRegistry {
   /** Undefined if the ConfigMap does not exist. */
   async read(): Promise<readonly Machine[] | undefined> {
     const found = await this.#get();
+    this.#version = Number(found?.metadata.resourceVersion ?? 0);
     return found && decodeMachines(found.data);
+  }
+
+  /** Identifies the list that `read` or `update` has just returned. */
+  markOf(machines: readonly Machine[]): ListMark {
+    return { version: this.#version, addresses: machines.map(({ address }) => address) };
   }
 
   /** Applies `change` to the latest list, and again after a concurrent update. @returns the new list */
@@ -26,13 +34,14 @@ export class MachineRegistry {
       const machines = change(decodeMachines(found?.data));
       const data = encodeMachines(machines);
       try {
-        await (found === undefined
+        const { metadata } = await (found === undefined
           ? this.#client.create(
               configMaps,
               { apiVersion: 'v1', kind: 'ConfigMap', metadata: MACHINES, data },
               { namespace },
             )
           : this.#client.update(configMaps, { ...found, data }, { namespace }));
+        this.#version = Number(metadata.resourceVersion);
         return machines;
       } catch (error) {
         const isRace = isStatusError(error) && ['Conflict', 'AlreadyExists'].includes(error.reason);

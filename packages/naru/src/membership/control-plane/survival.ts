@@ -1,24 +1,32 @@
 /** Reports the control plane's machines, and how many of them may fail. */
 import { setTimeout as delay } from 'node:timers/promises';
+import { remoteMembers } from '../../spec/store-members.ts';
 import type { Topology } from '../../spec/topology.ts';
 import { savedCluster } from '../../state/saved-options.ts';
+import { entryOf } from '../../store/replacement-plan.ts';
+import type { StoreState } from '../../store/store-admin.ts';
 import { HealthProbe } from '../../supervisor/health.ts';
+import { reportPortOf } from './observe-peers.ts';
 import { hasSurplus, storeTolerance } from './plan.ts';
-
-export const REMOVED = 'this machine has been removed from the control plane; run `naru reset` on it';
 
 const survives = (failures: number, machines: number): string =>
   `the control plane survives the failure of ${failures} of ${machines} machine${machines === 1 ? '' : 's'}`;
 
-/** One line for each machine whose API server does not respond, then the number of machine failures that the cluster survives. */
-export async function describeSurvival({ options, etcd }: Topology, probe: HealthProbe): Promise<readonly string[]> {
+/**
+ * One line for each machine whose API server does not respond, then the number of machine failures that the cluster survives.
+ * @param state undefined with an external etcd
+ * @param silent the addresses of the machines that give no report
+ */
+export async function describeSurvival(
+  { options }: Topology,
+  probe: HealthProbe,
+  { state, silent = [] }: { readonly state: StoreState | undefined; readonly silent?: readonly string[] | undefined },
+): Promise<readonly string[]> {
   if (options.machines === undefined) return [survives(0, 1)];
-  if (etcd === undefined && options.machines.self.members.length === 0) return [REMOVED];
   const machines = [options.machines.self, ...options.machines.others];
-  const [state, ...answers] = await Promise.all([
-    etcd === undefined ? probe.store.state() : undefined,
-    ...machines.map(async ({ server }) => await probe.isHealthy({ role: 'apiserver', healthUrl: `${server}/readyz` })),
-  ]);
+  const answers = await Promise.all(
+    machines.map(async ({ server }) => await probe.isHealthy({ role: 'apiserver', healthUrl: `${server}/readyz` })),
+  );
   const down = machines.filter((_, i) => answers[i] !== true);
   const spare = Math.max(0, machines.length - down.length - 1);
   const summary =
@@ -27,7 +35,15 @@ export async function describeSurvival({ options, etcd }: Topology, probe: Healt
       : state.members === undefined
         ? 'the store has no quorum'
         : survives(Math.min(spare, storeTolerance(machines, state)), machines.length);
-  return [...down.map(({ name, address }) => `the API server of machine ${name} (${address}) is not ready`), summary];
+  const blocked = machines.filter((each) => !down.includes(each) && silent.includes(each.address));
+  return [
+    ...down.map(({ name, address }) => `the API server of machine ${name} (${address}) is not ready`),
+    ...blocked.map(
+      (each) =>
+        `warning: port ${reportPortOf(each)} of machine ${each.name} does not respond, so its settings are not compared`,
+    ),
+    summary,
+  ];
 }
 
 const TIMEOUT_MS = 60_000;
@@ -41,11 +57,16 @@ export async function awaitMembership(dataDir: string, signal: AbortSignal): Pro
   for (const deadline = performance.now() + TIMEOUT_MS; ; await delay(POLL_MS)) {
     const topology = await savedCluster(dataDir);
     await using probe = await HealthProbe.open(topology);
-    const others = topology.options.machines?.others ?? [];
+    const state = topology.etcd === undefined ? await probe.store.state() : undefined;
+    // A machine that has abandoned its join has no member.
+    const others = (topology.options.machines?.others ?? []).filter((machine) =>
+      remoteMembers(machine).some((each) => entryOf(each, state?.members) !== undefined),
+    );
     const isSettled =
-      topology.etcd !== undefined ||
+      state === undefined ||
       (!others.some((machine) => hasSurplus(machine, others.length)) &&
-        (await probe.store.state()).members?.length === topology.allMembers.length);
-    if (isSettled || signal.aborted || performance.now() > deadline) return await describeSurvival(topology, probe);
+        state.members?.every((entry) => topology.allMembers.some((each) => entryOf(each, [entry]))) === true);
+    if (isSettled || signal.aborted || performance.now() > deadline)
+      return await describeSurvival(topology, probe, { state });
   }
 }

@@ -1,0 +1,45 @@
+/** Fingerprints of the settings that must be the same on all control-plane machines. */
+import { createHmac } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
+import { keyFiles } from '../../backups/cluster-keys.ts';
+import type { MachineReport } from '../../spec/agreement.ts';
+import type { EncryptionKeys } from '../../spec/encryption-keys.ts';
+import { ENCRYPTION_FLAG, mustAgree, parseConfigurationSetting, settingName } from '../../spec/extra-config.ts';
+import { optionTable } from '../../spec/options.ts';
+import { apiserverFlag, type Topology } from '../../spec/topology.ts';
+
+/**
+ * A file counts by its content, wherever it is. The fingerprints are keyed with the CA's key, so that nobody can test guesses of a
+ * value, such as a token.
+ */
+export async function fingerprintSettings({ options, pki }: Topology): Promise<MachineReport['settings']> {
+  const read = async (path: string): Promise<string> =>
+    (await readFile(resolve(options.dataDir, path), 'utf8').catch(() => '')).trim();
+  const values: (readonly [name: string, value: string])[] = [];
+  for (const { flag, option } of optionTable.filter(({ isShared }) => isShared)) {
+    const value = options[option] as string | number | boolean | undefined;
+    if (value !== undefined && value !== false) values.push([`--${flag}`, String(value).split(',').toSorted().join()]);
+  }
+  for (const setting of options.extraConfig?.filter(mustAgree) ?? []) {
+    const path = parseConfigurationSetting(setting)?.path;
+    values.push([`--extra-config ${settingName(setting)}`, path === undefined ? setting : await read(path)]);
+  }
+  for (const name of keyFiles.filter((each) => each.endsWith('.key')))
+    values.push([`pki/${name}`, await read(join(pki, name))]);
+  const key = await read(join(pki, 'ca.key'));
+  return Array.from(
+    Map.groupBy(values, ([name]) => name),
+    ([name, all]) => ({ name, fingerprint: createHmac('sha256', key).update(JSON.stringify(all)).digest('base64url') }),
+  );
+}
+
+/** The keys with which an API server would start now; undefined if it would reject its file. */
+export async function readEncryptionKeys(topology: Topology): Promise<EncryptionKeys | undefined> {
+  const path = apiserverFlag(topology, ENCRYPTION_FLAG);
+  if (path === undefined) return [];
+  const { encryptionKeysOf } = await import('@naru/embedded/stored-data');
+  return await readFile(resolve(topology.options.dataDir, path), 'utf8')
+    .then(encryptionKeysOf)
+    .catch(() => undefined);
+}

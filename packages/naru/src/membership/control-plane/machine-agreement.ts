@@ -1,0 +1,180 @@
+/** Runs the decision of `spec/agreement.ts` for one machine, and keeps its record and its report. */
+import { setTimeout as delay } from 'node:timers/promises';
+import { aborted } from 'node:util';
+import { RefusedError } from '../../base/errors.ts';
+import type { Prepare } from '../../process/managed-process.ts';
+import {
+  decide,
+  forced,
+  learn,
+  machinesToAsk,
+  withServed,
+  type AgreementRecord,
+  type ListMark,
+  type MachineReport,
+  type Verdict,
+} from '../../spec/agreement.ts';
+import type { EncryptionKeys } from '../../spec/encryption-keys.ts';
+import type { ClusterOptions } from '../../spec/options.ts';
+import { toArgs, type ProcessSpec } from '../../spec/process-spec.ts';
+import type { Topology } from '../../spec/topology.ts';
+import { readAgreement, saveAgreement } from '../../state/agreement-file.ts';
+import { HealthProbe } from '../../supervisor/health.ts';
+import type { AgreementStatus } from '../../supervisor/supervisor.ts';
+import { fingerprintSettings, readEncryptionKeys } from './fingerprints.ts';
+import { observePeers, type PeerProbe } from './observe-peers.ts';
+
+const POLL_MS = 2000;
+/** While the machine waits. */
+const BUSY_POLL_MS = 250;
+
+const SERVE = { action: 'serve', findings: [], silent: [] } as const;
+
+export class MachineAgreement {
+  readonly #topology: () => Topology;
+  readonly #probe: PeerProbe;
+  #record: AgreementRecord;
+  /** The record as the file has it. */
+  #saved: string;
+  #saving = Promise.resolve();
+  #settings: MachineReport['settings'];
+  /** The keys of the API servers that are about to start. They are published first, so that two machines cannot miss each other's. */
+  readonly #starting = new Map<string, EncryptionKeys>();
+  /** The keys of an API server that an earlier release started. */
+  #assumed: EncryptionKeys = [];
+
+  private constructor(topology: () => Topology, probe: PeerProbe, record: AgreementRecord) {
+    this.#topology = topology;
+    this.#probe = probe;
+    this.#record = record;
+    this.#saved = JSON.stringify(record);
+  }
+
+  static async open(topology: () => Topology, probe: PeerProbe): Promise<MachineAgreement> {
+    const agreement = new MachineAgreement(topology, probe, await readAgreement(topology().options.dataDir));
+    agreement.#assumed = (await readEncryptionKeys(topology())) ?? [];
+    return agreement;
+  }
+
+  get report(): MachineReport {
+    const { store, list, served } = this.#record;
+    const encryption = this.#apiservers.map(
+      (name) => this.#starting.get(name) ?? served?.find((each) => each.name === name)?.keys ?? this.#assumed,
+    );
+    const isListed = this.#topology().options.machines !== undefined;
+    return { store, list: isListed ? list : undefined, settings: this.#settings, encryption };
+  }
+
+  get #apiservers(): readonly string[] {
+    return this.#topology().processes.flatMap(({ role, name }) => (role === 'apiserver' ? name : []));
+  }
+
+  /** Records the list of machines that this machine has read from its API server. */
+  noteList(list: ListMark): void {
+    this.#record = { ...this.#record, list };
+  }
+
+  /** Asks the peers, and decides. */
+  async check({ isStarting = false } = {}): Promise<AgreementStatus> {
+    const topology = this.#topology();
+    const { machines } = topology.options;
+    const peers = machinesToAsk({ machines, record: this.#record });
+    if (machines === undefined && peers.length === 0) return SERVE;
+    this.#settings = await fingerprintSettings(topology);
+    const observation = await observePeers(topology, peers, this.#probe);
+    const record = learn({ machines, record: this.#record, observation }, Date.now());
+    const verdict = decide({ machines, record, observation, own: this.report, isStarting });
+    this.#record = record;
+    await this.#save();
+    return { ...verdict, silent: observation.silent };
+  }
+
+  /** The decision for a machine that is about to start. With `isForced`, it begins from `forced`. */
+  async checkStart(isForced: boolean): Promise<Verdict> {
+    if (isForced) this.#record = forced(this.#record);
+    for (const name of this.#apiservers) await this.#announce(name);
+    return await this.check({ isStarting: true });
+  }
+
+  /** Holds back each start of an API server until the machine may serve, and keeps the server to the machine's store. */
+  prepare({ name, args }: ProcessSpec): Prepare {
+    return async ({ signal, onWait }) => {
+      const stopped = aborted(signal, this).then(() => undefined);
+      try {
+        for (; ; await delay(BUSY_POLL_MS, undefined, { signal })) {
+          await this.#announce(name);
+          const verdict = await Promise.race([this.check(), stopped]);
+          signal.throwIfAborted();
+          const obstacle = verdict?.findings.find(({ action }) => action !== 'warn');
+          if (obstacle === undefined) break;
+          onWait(`does not start: ${obstacle.text}`);
+        }
+        const keys = this.#starting.get(name);
+        if (keys !== undefined) this.#record = withServed(this.#record, { name, keys }, this.#apiservers);
+      } finally {
+        this.#starting.delete(name);
+      }
+      const { options, etcd } = this.#topology();
+      const id = this.#record.store?.id;
+      if (options.machines === undefined) return args;
+      await this.#save();
+      return etcd !== undefined || id === undefined ? args : [...args, ...toArgs({ 'etcd-cluster-id': id })];
+    };
+  }
+
+  /** Repeats the decision until the signal aborts. It never rejects. */
+  async follow(onVerdict: (verdict: AgreementStatus) => void, signal: AbortSignal): Promise<void> {
+    const stopped = aborted(signal, this).then(() => undefined);
+    while (!signal.aborted) {
+      const verdict = await Promise.race([this.check(), stopped]);
+      if (verdict !== undefined) onVerdict(verdict);
+      const pauseMs = verdict?.action === 'wait' ? BUSY_POLL_MS : POLL_MS;
+      await delay(pauseMs, undefined, { signal }).catch(() => undefined);
+    }
+    await this.#saving;
+  }
+
+  async #announce(name: string): Promise<void> {
+    const keys = await readEncryptionKeys(this.#topology());
+    if (keys !== undefined) this.#starting.set(name, keys);
+  }
+
+  /** A write that fails, as on a full disk, is repeated at the next check. */
+  async #save(): Promise<void> {
+    await (this.#saving = this.#saving.then(async () => {
+      const record = this.#record;
+      if (JSON.stringify(record) === this.#saved) return;
+      await saveAgreement(this.#topology().options.dataDir, record).then(
+        () => (this.#saved = JSON.stringify(record)),
+        () => undefined,
+      );
+    }));
+  }
+}
+
+/**
+ * The decision before `naru up` saves its options or starts anything.
+ * @returns the warnings
+ * @throws RefusedError
+ */
+export async function checkAgreement(topology: Topology, isForced: boolean): Promise<readonly string[]> {
+  if (!topology.expectsJoinedNodes) return [];
+  await using probe = await HealthProbe.open(topology);
+  const { findings } = await (await MachineAgreement.open(() => topology, probe)).checkStart(isForced);
+  const refusal = findings.find(({ action }) => action === 'refuse');
+  if (refusal !== undefined) throw new RefusedError(refusal.text);
+  return findings.filter(({ action }) => action === 'warn').map(({ text }) => text);
+}
+
+/** Why a stopped machine would refuse to start, as far as its record tells. */
+export async function savedRefusal({ machines, dataDir }: ClusterOptions): Promise<string | undefined> {
+  const observation = { answers: new Map(), hasLeader: false };
+  const { findings } = decide({
+    machines,
+    record: await readAgreement(dataDir),
+    observation,
+    own: {},
+    isStarting: true,
+  });
+  return findings.find(({ action }) => action === 'refuse')?.text;
+}
