@@ -16,7 +16,7 @@ import type { Row, Target } from '../row.ts';
 import type { Figures } from './test-process.ts';
 
 const root = join(import.meta.dirname, '..', '..');
-const names = ['start', 'restore', 'day'];
+const names = ['start', 'restore', 'day', 'idle'];
 
 const usage = `usage: npm run bench -- testing [--quick] [--only NAME[,NAME…]]
 
@@ -88,6 +88,13 @@ const measurements: Readonly<Record<string, (dir: string, rounds: number) => Pro
   async day(dir, rounds) {
     const ours = (await medians(dir, 'day', rounds))('day');
     return [{ work: 'a virtual day with an hourly CronJob', unit: 'ms', ours, must: below(5000), aim: below(1000) }];
+  },
+  async idle(dir, rounds) {
+    const of = await medians(dir, 'idle', rounds);
+    return [
+      { work: 'an advance of 30 idle days', unit: 'ms', ours: of('median') },
+      { work: '  the first after a rollout', unit: 'ms', ours: of('first') },
+    ];
   },
 };
 

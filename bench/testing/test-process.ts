@@ -10,6 +10,7 @@ const NODES = 2;
 const CHANGES_PER_TYPE = 25;
 const RESTORES = 7;
 const HOURS = 24;
+const IDLE_ADVANCES = 21;
 
 const template = (app: string, spec: object = {}, annotations: object = {}): object => ({
   metadata: { labels: { app }, annotations },
@@ -42,6 +43,10 @@ async function timeOf(work: () => Promise<void>): Promise<number> {
   return performance.now() - startMs;
 }
 
+function firstAndMedian(times: readonly number[]): Figures {
+  return { first: times[0] ?? Number.NaN, median: times.toSorted((a, b) => a - b)[times.length >>> 1] ?? Number.NaN };
+}
+
 async function measureRestore(cluster: Naru.Cluster): Promise<Figures> {
   await runTenPods(cluster);
   await cluster.apply([...configMaps('updated', 'old'), ...configMaps('deleted', 'old')]);
@@ -55,7 +60,7 @@ async function measureRestore(cluster: Naru.Cluster): Promise<Figures> {
     const after = (await cluster.list('ConfigMap')).map(({ metadata, data }) => [metadata.uid, data]);
     assert.deepEqual(after, before);
   }
-  return { first: times[0] ?? Number.NaN, median: times.toSorted((a, b) => a - b)[RESTORES >>> 1] ?? Number.NaN };
+  return firstAndMedian(times);
 }
 
 async function measureDay(cluster: Naru.Cluster): Promise<Figures> {
@@ -74,13 +79,26 @@ async function measureDay(cluster: Naru.Cluster): Promise<Figures> {
   return { day };
 }
 
-const [entryUrl = '', measurement] = process.argv.slice(2);
+async function measureIdle(cluster: Naru.Cluster): Promise<Figures> {
+  await runTenPods(cluster);
+  const times: number[] = [];
+  for (let round = 0; round < IDLE_ADVANCES; round++)
+    times.push(await timeOf(async () => await cluster.advance('30d')));
+  return firstAndMedian(times);
+}
+
+const measurements: Readonly<Record<string, (cluster: Naru.Cluster) => Promise<Figures>>> = {
+  restore: measureRestore,
+  day: measureDay,
+  idle: measureIdle,
+};
+
+const [entryUrl = '', measurement = ''] = process.argv.slice(2);
 const startMs = performance.now();
 const { startCluster } = (await import(entryUrl)) as typeof Naru;
 await using cluster = await startCluster({ nodes: NODES });
 const start = performance.now() - startMs;
 await cluster.settle();
 const resident = process.memoryUsage.rss() / 2 ** 20;
-const more =
-  measurement === 'restore' ? await measureRestore(cluster) : measurement === 'day' ? await measureDay(cluster) : {};
+const more = await measurements[measurement]?.(cluster);
 process.stdout.write(JSON.stringify({ start, resident, ...more }));
