@@ -12,10 +12,10 @@ import { scenarios } from '../../packages/scheduler/test/scenarios.ts';
 
 // The parts of an embedded cluster, because each scenario creates its objects before the scheduler starts.
 const environment = testEnvironment();
-await using time = new ClusterTime({ time: 'frozen', seed: 1 }, environment, new OperationQueue());
+using time = new ClusterTime({ time: 'frozen', seed: 1 }, environment, new OperationQueue());
 await using components = await startComponents({ nodes: 0, controllers: [], time }, environment);
 await using client = new RestClient(components.api);
-await time.start(client, () => false);
+await time.start(() => false);
 await components.scheduler.stop();
 await ScenarioCluster.prepare(client);
 

@@ -104,6 +104,50 @@ await t.test('a wait moves frozen time only as far as it must, and at most by it
   await cluster.waitFor('Job/longer', hasSucceeded, { timeout: '1h' });
 });
 
+await t.test('a wait stops for periodic work, but leaves the time to a program that may still act', async (t) => {
+  const awaitDevice = async (name: string, timeout: string): Promise<number> => {
+    await cluster.advance('10m');
+    const startMs = cluster.clock.now();
+    const node = await core.readNode({ name: 'node-1' });
+    const limits = { [`example.com/${name}`]: '1' };
+    Object.assign(node.status?.capacity ?? {}, limits);
+    await core.replaceNodeStatus({ name: 'node-1', body: node });
+    const containers = [{ name: 'main', image: 'app', resources: { limits } }];
+    const spec = { activeDeadlineSeconds: 600, template: { spec: { restartPolicy: 'Never', containers } } };
+    await cluster.apply({ apiVersion: 'batch/v1', kind: 'Job', metadata: { name }, spec });
+    await cluster.waitFor(`Job/${name}`, hasSucceeded, { timeout });
+    return cluster.clock.now() - startMs;
+  };
+  // The kubelet's next status update makes the device allocatable, and the pod then runs for a second.
+  for (const timeout of ['30s', '1h']) {
+    const movedMs = await awaitDevice(`gpu-${timeout}`, timeout);
+    t.ok(movedMs > 1000 && movedMs <= 15_000, `with a timeout of ${timeout}, after ${movedMs} ms`);
+  }
+
+  const path = `/api/v1/namespaces/${namespace}/configmaps`;
+  const informer = makeInformer(config, path, async () => await core.listNamespacedConfigMap({ namespace }));
+  t.teardown(async () => await informer.stop());
+  await informer.start();
+  await cluster.apply(configMap('request'));
+  await eventually(() => informer.get('request', namespace) !== undefined);
+  const startMs = cluster.clock.now();
+  const waited = cluster.waitFor('ConfigMap/response', () => true);
+  // The steps of the wait take turns with these.
+  for (let round = 0; round < 10; round++) await cluster.settle();
+  await core.createNamespacedConfigMap({ namespace, body: configMap('response') });
+  await waited;
+  t.equal(cluster.clock.now(), startMs);
+});
+
+await t.test('a wait moves frozen time to the expiry of an Event', async (t) => {
+  const startMs = cluster.clock.now();
+  const involvedObject = { kind: 'Pod', name: 'any', namespace };
+  await cluster.apply({ apiVersion: 'v1', kind: 'Event', metadata: { name: 'note' }, involvedObject });
+  await cluster.waitForDeletion('Event/note', { timeout: '3h' });
+  const minutes = (cluster.clock.now() - startMs) / 60_000;
+  t.ok(minutes >= 60 && minutes <= 61, `after ${minutes} minutes`);
+});
+
 await t.test('an attached program acts at the exact times of its timers, and is waited for', async (t) => {
   const startMs = await align(1000);
   const timers = [startMs + 90_000, startMs + HOUR_MS, startMs + 3 * HOUR_MS];

@@ -12,7 +12,7 @@ import {
 /** The result of a reconcile. `requeueAfterMs` schedules another one, for work that depends on time. */
 export interface ReconcileResult {
   readonly requeueAfterMs?: number | undefined;
-  /** Set it to `periodic` if the requeues can go on for ever in an idle cluster. */
+  /** Set it to `periodic` if the requeues can go on for ever in an idle cluster, and only a change to an object gives them work. */
   readonly requeueKind?: TimerKind | undefined;
 }
 

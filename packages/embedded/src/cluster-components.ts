@@ -40,7 +40,7 @@ export async function startComponents(
   const adminToken = credentials.newToken(admin);
   const tokens = newClientTokens(credentials, options.nodes);
 
-  const kv = stack.use(await startInMemory(environmentOf('kv')));
+  const kv = stack.use(await startInMemory(environmentOf('kv'), (writes) => options.time.stored(writes)));
   const network = stack.use(new InProcessNetwork());
   const store = { endpoints: [STORE_URL], connect: network.connectTo(kv), random: environment.random };
   const apiserver = stack.use(

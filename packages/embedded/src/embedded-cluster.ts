@@ -63,7 +63,7 @@ export async function start(options: EmbeddedOptions, environment: Environment):
   const client = stack.use(new RestClient(api));
   const snapshots = stack.use(new Snapshots({ components, operations, time, clock: environment.clock }));
   stack.use(operations);
-  stack.defer(async () => await time.stop());
+  stack.defer(() => time.stop());
   await Promise.race([untilUsable(client, shape, environment.signal), failed]);
 
   const server = `https://${LOOPBACK}:${components.apiserver.port}`;
@@ -76,7 +76,7 @@ export async function start(options: EmbeddedOptions, environment: Environment):
     return kubelet;
   };
   const kubeconfig = kubeconfigFor(admin);
-  await time.start(client, (name) => kubelets.get(name)?.current !== undefined);
+  await time.start((name) => kubelets.get(name)?.current !== undefined);
   const changeNode = async (change: () => Promise<void>): Promise<void> =>
     await operations.run(async () => await change().finally(() => time.nodeChanged()));
   const running = stack.move();

@@ -2,10 +2,13 @@ import type { Environment } from '@naru/component';
 import { flags, QUOTA_BACKEND_BYTES_DEFAULT } from './flags.ts';
 import { quotaWithinHeap } from './heap-quota.ts';
 import { SingleMemberConsensus } from './single-member-consensus.ts';
-import { Server } from './store-server.ts';
+import { Server, type ServerOptions } from './store-server.ts';
 
 /** Starts a store of one member with the default limits. It has no files and no port; clients connect through `accept`. */
-export async function startInMemory({ clock, logger }: Environment): Promise<Server> {
+export async function startInMemory(
+  { clock, logger }: Environment,
+  onChanged?: ServerOptions['onChanged'],
+): Promise<Server> {
   return await Server.start({
     listenClient: [],
     listenMetrics: [],
@@ -15,6 +18,7 @@ export async function startInMemory({ clock, logger }: Environment): Promise<Ser
     requestBytesMax: flags['max-request-bytes'].default,
     txnOpsMax: flags['max-txn-ops'].default,
     startConsensus: async (machine) => await Promise.resolve(new SingleMemberConsensus(machine)),
+    onChanged,
     clock,
     logger,
   });

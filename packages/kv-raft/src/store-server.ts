@@ -15,6 +15,7 @@ import { MemberRemovedError, type Consensus } from './consensus.ts';
 import { ScratchFile } from './disk/scratch-file.ts';
 import { LazyGrpcServer } from './grpc/lazy-grpc-server.ts';
 import { VersionArchive } from './mvcc/version-archive.ts';
+import type { Version } from './mvcc/version.ts';
 import { ClientCredentials } from './server/client-credentials.ts';
 import { createGateway, createMetricsServer, type GatewayOptions, type MonitoringOptions } from './server/gateway.ts';
 import { startingHealth } from './server/health.ts';
@@ -52,6 +53,8 @@ export interface ServerOptions extends Omit<ServicesOptions, 'clock'> {
   readonly scratchPath?: string;
   /** Called when an idle member can return memory that a compaction freed. Default: nothing is collected. */
   readonly collectGarbage?: () => void;
+  /** Called synchronously with the writes of each transaction. */
+  readonly onChanged?: ((changes: readonly Version[]) => void) | undefined;
   /** Default: the system clock. */
   readonly clock?: Clock;
 }
@@ -136,6 +139,7 @@ export class Server implements Component {
     const newArchive =
       scratchPath === undefined ? undefined : () => new VersionArchive(new ScratchFile(scratchPath, logger));
     const replica = new Replica(clock, { authTokenTtlMs, newArchive, collectGarbage });
+    if (options.onChanged !== undefined) replica.onChanged = options.onChanged;
     let services: Services | undefined;
     const monitors: FastifyInstance[] = [];
     let server: Server | undefined;

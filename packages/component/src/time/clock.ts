@@ -7,16 +7,22 @@ export type Cancel = () => void;
 /**
  * Tells virtual time what a timer is for; the real clock ignores it. A timer without a kind fires at its exact time.
  * One with a kind also fires once its delay has passed in real time, so that it still works if cluster time is frozen.
- * - `periodic` repeats even in an idle cluster. A jump in time may delay it, and it then fires once.
- * - `heartbeat` is periodic, and fires before the periodic timers that check it.
+ * - `periodic` repeats even in an idle cluster. Its delay is its period: it fires at the next multiple of it, counted from the
+ *   cluster's start, which can be sooner than the delay. It fires on time after each change to a stored object. A jump in time skips
+ *   its further runs, except the last. Those runs must therefore write only heartbeats and Events; work that the passage of time
+ *   or another program can cause needs `hasWork`, `lagMs` or a timer without a kind.
+ * - `heartbeat` is periodic, and fires before the periodic timers that check it. Their periods must divide its own.
+ * - `expiry` deletes Events. It fires at its exact time, but periodic work is not run for it, since that would write them again.
  * - `retry` delays a retry or collects a batch. A test that waits for the cluster to settle fires a short one early.
  */
-export type TimerKind = 'periodic' | 'heartbeat' | 'retry';
+export type TimerKind = 'periodic' | 'heartbeat' | 'expiry' | 'retry';
 
 export interface TimerOptions {
   readonly kind?: TimerKind | undefined;
-  /** For a periodic timer: while this returns true, the timer has work to do and is not delayed. */
+  /** For a periodic timer: while this returns true, the timer has work to do and no run is skipped. */
   readonly hasWork?: () => boolean;
+  /** For a periodic timer: how much longer than one period its work can take to act on a change. */
+  readonly lagMs?: () => number;
 }
 
 /**

@@ -1,5 +1,7 @@
 import {
+  apiServices,
   equalJson,
+  findCondition,
   formatTime,
   horizontalPodAutoscalers,
   isConflict,
@@ -10,6 +12,7 @@ import {
   pods,
   setCondition,
   splitKey,
+  type APIService,
   type HorizontalPodAutoscaler,
   type Pod,
   type Selector,
@@ -42,6 +45,7 @@ interface Outcome {
 export class HorizontalPodAutoscalerController extends KeyedLoop {
   readonly #autoscalers: Informer<HorizontalPodAutoscaler>;
   readonly #pods: Informer<Pod>;
+  readonly #apiServices: Informer<APIService>;
   readonly #scales: ScaleClient;
   readonly #metrics: MetricsReader;
   readonly #recorder: EventRecorder;
@@ -60,6 +64,7 @@ export class HorizontalPodAutoscalerController extends KeyedLoop {
     this.#metrics = new MetricsReader(context.client, this.#scales);
     this.#autoscalers = context.informers.informer(horizontalPodAutoscalers);
     this.#pods = context.informers.informer(pods);
+    this.#apiServices = context.informers.informer(apiServices);
     this.#autoscalers.addHandlers({
       added: (autoscaler) => this.queue.add(keyOf(autoscaler)),
       updated: (autoscaler, old) => {
@@ -134,11 +139,20 @@ export class HorizontalPodAutoscalerController extends KeyedLoop {
       { metrics, currentReplicas: current, desiredReplicas, isScaled, conditions },
       signal,
     );
-    // Stabilization windows and rate limits need every sample, but without metrics there are none.
-    return {
-      ...this.#requeue(),
-      ...(metrics.length > 0 && outcome.isUndecided !== true && { requeueKind: undefined }),
-    };
+    // Stabilization windows and rate limits need every sample, and a metrics API or a webhook can change its answer at any time.
+    const isSampling = metrics.length > 0 && (outcome.isUndecided !== true || this.#hasMetricsApi());
+    const hasFailed = replicas !== current && !isScaled;
+    return { ...this.#requeue(), ...((isSampling || hasFailed) && { requeueKind: undefined }) };
+  }
+
+  #hasMetricsApi(): boolean {
+    return this.#apiServices
+      .list()
+      .some(
+        ({ metadata, status }) =>
+          metadata.name.endsWith('.metrics.k8s.io') &&
+          findCondition(status?.conditions, 'Available')?.status === 'True',
+      );
   }
 
   #requeue(): ReconcileResult {

@@ -107,12 +107,20 @@ export class ResourceQuotaController extends KeyedLoop {
     if (quota === undefined || quota.metadata.deletionTimestamp !== undefined) return {};
     const { client, clock, options } = this.context;
     const usage = new Map<string, Quantity>();
+    let fallsWithTime = false;
     for (const kind of countedKinds(quota)) {
       const objects = await this.#objects.list(kind, namespace, signal);
-      addAmounts(usage, quotaUsage(quota, quotaEvaluator(kind), objects, clock.now()));
+      const evaluator = quotaEvaluator(kind);
+      const nowMs = clock.now();
+      addAmounts(usage, quotaUsage(quota, evaluator, objects, nowMs));
+      // A terminating pod stops counting after its grace period, without a change to any object.
+      const terminating = objects.filter(({ metadata }) => metadata.deletionTimestamp !== undefined);
+      const usageAt = (ms: number): unknown => textsOf(quotaUsage(quota, evaluator, terminating, ms));
+      fallsWithTime ||= !equalJson(usageAt(nowMs), usageAt(Infinity));
     }
     const status = planStatus(quota, usage);
-    const resync = { requeueAfterMs: options.resourceQuotaSyncPeriodMs, requeueKind: 'periodic' } as const;
+    const requeueKind = fallsWithTime ? undefined : 'periodic';
+    const resync = { requeueAfterMs: options.resourceQuotaSyncPeriodMs, requeueKind } as const;
     if (status === undefined) return resync;
     const updated = await unlessGone(
       client.update(resourceQuotas, { ...quota, status }, { subresource: 'status', signal }),

@@ -15,7 +15,7 @@ export interface Step {
 }
 
 export const KEY_PREFIX = '/registry/';
-const NODE_LEASE_PREFIX = `${KEY_PREFIX}leases/kube-node-lease/`;
+export const NODE_LEASE_PREFIX = `${KEY_PREFIX}leases/kube-node-lease/`;
 
 /** Whether a key holds cluster state, as opposed to the API server's own bookkeeping. */
 export function isClusterState(key: string): boolean {

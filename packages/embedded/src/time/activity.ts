@@ -41,6 +41,11 @@ export class Activity implements Disposable {
     return this.#writes;
   }
 
+  /** Whether a user's program has a watch open, and may therefore act at any moment. */
+  get isWatched(): boolean {
+    return this.#userWatches.size > 0;
+  }
+
   begin(work: Work): Disposable {
     const { request, description } = work;
     if (request?.isLongRunning === true) {

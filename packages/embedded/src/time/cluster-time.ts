@@ -1,11 +1,11 @@
-import type { Client } from '@naru/client';
-import { parseDuration, UsageError, type Clock, type Environment, type TimerKind } from '@naru/component';
+import { parseDuration, UsageError, type Clock, type Environment } from '@naru/component';
+import type { Version } from '@naru/kv-raft';
 import type { OperationQueue } from '../operation-queue.ts';
 import { Activity } from './activity.ts';
+import { Changes } from './changes.ts';
 import { componentClocks, type ComponentClocks } from './component-clocks.ts';
-import { NodeFailures } from './node-failures.ts';
 import { SeededRandomness } from './seeded-randomness.ts';
-import { Timeline, type Motion } from './timeline.ts';
+import { isPeriodic, Timeline, type Motion, type Timer } from './timeline.ts';
 
 /** The default limit for settling, in real time. */
 const SETTLE_TIMEOUT_MS = 30_000;
@@ -64,7 +64,7 @@ export interface ClockReading {
 }
 
 /** The clocks and randomness of one cluster, and the operations that move its time. */
-export class ClusterTime implements AsyncDisposable {
+export class ClusterTime implements Disposable {
   readonly #environment: Environment;
   readonly #operations: OperationQueue;
   readonly #mode: Motion;
@@ -72,7 +72,7 @@ export class ClusterTime implements AsyncDisposable {
   readonly #activity: Activity;
   readonly #clocks: ComponentClocks;
   readonly #randomness: SeededRandomness | undefined;
-  readonly #nodeFailures = new NodeFailures(() => this.now());
+  readonly #changes = new Changes(() => this.now());
   readonly #participants = new Set<TimeParticipant>();
   readonly #listeners = new Set<(reading: ClockReading) => void>();
   readonly #stop = new AbortController();
@@ -98,11 +98,11 @@ export class ClusterTime implements AsyncDisposable {
   }
 
   /** Call it once the cluster is usable. */
-  async start(client: Client, hasKubelet: (name: string) => boolean): Promise<void> {
-    const { signal } = this.#stop;
-    this.#nodeFailures.watch(client, hasKubelet, { ...this.#environment, clock: this.#clocks.real, signal });
+  async start(hasKubelet: (name: string) => boolean): Promise<void> {
+    this.#changes.start(hasKubelet);
     // The start depends on real timing. Let it finish, so that it has no effect on what follows.
     this.#setMotion(this.#mode);
+    this.#timeline.restartPeriods();
     if (this.#randomness !== undefined) await this.idle();
     this.#randomness?.nextEpoch();
   }
@@ -117,9 +117,14 @@ export class ClusterTime implements AsyncDisposable {
     this.#publish();
   }
 
+  /** Call it with the writes of each transaction of the store. */
+  stored(writes: readonly Version[]): void {
+    for (const write of writes) this.#changes.observe(write);
+  }
+
   /** Call it when a kubelet has stopped or started. */
   nodeChanged(): void {
-    this.#nodeFailures.changed();
+    this.#changes.nodeChanged();
   }
 
   /** Makes `settle` wait for the participant, and `advance` stop at its timers. Disposing the result ends that. */
@@ -156,36 +161,47 @@ export class ClusterTime implements AsyncDisposable {
       const endMs = this.now() + ms;
       if (endMs > TIME_MS_MAX) throw new UsageError('cannot advance beyond the year 9998');
       await this.#settle(timeoutMs);
-      while (this.now() < endMs) await this.#stopAt(Math.min(endMs, await this.#nextStopMs(timeoutMs)), timeoutMs);
+      const isStop = (timer: Timer): boolean => timer.kind !== 'expiry' && !this.#isSkippable(timer);
+      while (this.now() < endMs) {
+        const participantMs = await this.#participantStopMs(timeoutMs);
+        await this.#stopAt(Math.min(endMs, participantMs, this.#timeline.nextMs(isStop)), timeoutMs);
+      }
       await this.#settle(timeoutMs);
     });
   }
 
   /**
-   * Moves to the next timer that `advance` would stop at, if it is at most `withinMs` away.
-   * @returns the time that has passed, or undefined if there is no such timer
+   * Moves to the next timer that cannot be skipped, if there is a reason to move: a timer with known work at most `withinMs` away.
+   * @param periodicWithinMs within this time, periodic work that may have something to do is a reason too, unless a retry or a
+   * user's program could make progress without it
+   * @returns the time that has passed, or undefined if there is no reason to move
    * @throws the signal's reason, unless time has moved already
    */
-  async advanceToNextTimer(withinMs: number, signal: AbortSignal): Promise<number | undefined> {
+  async advanceToNextTimer(withinMs: number, signal: AbortSignal, periodicWithinMs = 0): Promise<number | undefined> {
     return await this.#stepping(async () => {
       await this.#settle(SETTLE_TIMEOUT_MS, signal);
+      const participantMs = await this.#participantStopMs(SETTLE_TIMEOUT_MS);
+      const untilMs = (counts: (timer: Timer) => boolean): number =>
+        Math.min(participantMs, this.#timeline.nextMs(counts)) - this.now();
+      const ms = untilMs((timer) => !this.#isSkippable(timer));
       // Retries alone are no reason to move. They fire in real time, and hurrying them would only grow their backoff.
-      if ((await this.#nextStopMs(SETTLE_TIMEOUT_MS, 'retry')) - this.now() > withinMs) return undefined;
-      const ms = (await this.#nextStopMs(SETTLE_TIMEOUT_MS)) - this.now();
+      const hasReason =
+        untilMs((timer) => (isPeriodic(timer) ? this.#changes.hasWork(timer) : timer.kind === undefined)) <= withinMs ||
+        (ms <= periodicWithinMs && ms < untilMs(({ kind }) => kind === 'retry') && !this.#activity.isWatched);
+      if (!hasReason) return undefined;
       await this.#stopAt(this.now() + ms, SETTLE_TIMEOUT_MS);
       return ms;
     });
   }
 
   /** Fails the operations in progress. Timers keep working, since components need them to stop. */
-  async stop(): Promise<void> {
+  stop(): void {
     this.#stop.abort(new Error('the cluster has stopped'));
     this.#setMotion('flowing');
-    await this.#nodeFailures[Symbol.asyncDispose]();
   }
 
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.stop();
+  [Symbol.dispose](): void {
+    this.stop();
     this.#timeline[Symbol.dispose]();
     this.#activity[Symbol.dispose]();
   }
@@ -208,15 +224,23 @@ export class ClusterTime implements AsyncDisposable {
     this.#publish();
   }
 
+  #moveTo(ms: number): void {
+    this.#timeline.moveTo(ms);
+    this.#publish();
+  }
+
   #publish(): void {
     const reading = { nowMs: this.now(), isFlowing: this.#timeline.motion === 'flowing' };
     for (const listener of this.#listeners) listener(reading);
   }
 
-  async #nextStopMs(timeoutMs: number, except?: TimerKind): Promise<number> {
-    const ownMs = this.#timeline.nextStopMs(this.#nodeFailures.fullRateUntilMs, except);
-    if (this.#participants.size === 0) return ownMs;
-    return Math.min(ownMs, await this.#bounded(timeoutMs, async () => await this.#nextParticipantTimerMs()));
+  #isSkippable(timer: Timer): boolean {
+    return isPeriodic(timer) && !this.#changes.mayHaveWork(timer) && !this.#changes.hasWork(timer);
+  }
+
+  async #participantStopMs(timeoutMs: number): Promise<number> {
+    if (this.#participants.size === 0) return Infinity;
+    return await this.#bounded(timeoutMs, async () => await this.#nextParticipantTimerMs());
   }
 
   async #nextParticipantTimerMs(): Promise<number> {
@@ -231,8 +255,13 @@ export class ClusterTime implements AsyncDisposable {
   /** Short retries are not fired early here. They are stops of their own, so backoff takes its true time. */
   async #stopAt(ms: number, timeoutMs: number): Promise<void> {
     await this.#bounded(timeoutMs, async (signal) => {
-      this.#timeline.moveTo(ms);
-      this.#publish();
+      this.#timeline.skipUntil(ms);
+      // The timers on the way write only heartbeats and Events, so users' programs are not waited for.
+      for (let nextMs = this.#timeline.nextMs(); nextMs < ms; nextMs = this.#timeline.nextMs()) {
+        this.#moveTo(nextMs);
+        await this.#runDue(signal);
+      }
+      this.#moveTo(ms);
       await this.#advanceParticipants();
       await this.#runDueWithUsers(signal);
     });

@@ -1,9 +1,9 @@
-import type { Cancel, Clock, TimerKind, TimerOptions } from '@naru/component';
+import type { Cancel, Clock, TimerOptions } from '@naru/component';
 
-interface Timer extends TimerOptions {
+export interface Timer extends TimerOptions {
   readonly fn: () => void;
   readonly delayMs: number;
-  readonly atMs: number;
+  atMs: number;
   /** When the delay has passed on the real monotonic clock. */
   readonly realAtMs: number;
   cancelReal?: Cancel | undefined;
@@ -22,9 +22,9 @@ export type Motion = 'flowing' | 'frozen' | 'stepping';
  */
 const FROZEN_DELAY_MS_MIN = 100;
 
-const isPeriodic = ({ kind }: Timer): boolean => kind === 'periodic' || kind === 'heartbeat';
+export const isPeriodic = ({ kind }: Timer): boolean => kind === 'periodic' || kind === 'heartbeat';
 
-/** Among overdue timers, heartbeats fire first, so that no monitor sees a gap after a jump. */
+/** Among due timers, heartbeats fire first, so that no monitor sees a gap after a jump. */
 const rankOf = ({ kind }: Timer): number => (kind === 'heartbeat' ? 0 : kind === 'periodic' ? 1 : 2);
 
 /** Cluster time and its timers, in whole milliseconds since the epoch. It starts flowing at the real date. */
@@ -36,11 +36,14 @@ export class Timeline implements Disposable {
   #baseMs: number;
   /** The real monotonic time at which the cluster time was `#baseMs`. */
   #realBaseMs: number;
+  /** Periodic timers fire at multiples of their period from this time, so that a skipped run does not shift the later ones. */
+  #originMs: number;
 
   constructor(real: Clock) {
     this.#real = real;
     this.#baseMs = Math.floor(real.now());
     this.#realBaseMs = real.monotonic();
+    this.#originMs = this.#baseMs;
   }
 
   get motion(): Motion {
@@ -52,11 +55,12 @@ export class Timeline implements Disposable {
     return this.#baseMs + Math.floor(this.#real.monotonic() - this.#realBaseMs);
   }
 
-  after(ms: number, fn: () => void, { kind, hasWork }: TimerOptions = {}): Cancel {
+  after(ms: number, fn: () => void, options: TimerOptions = {}): Cancel {
     const delayMs = ms > 0 ? Math.ceil(ms) : 0;
     const realAtMs = this.#real.monotonic() + Math.max(delayMs, FROZEN_DELAY_MS_MIN);
-    const timer: Timer = { fn, kind, ...(hasWork && { hasWork }), delayMs, atMs: this.now() + delayMs, realAtMs };
+    const timer: Timer = { ...options, fn, delayMs, atMs: this.now() + delayMs, realAtMs };
     this.#timers.add(timer);
+    this.#align(timer, timer.atMs);
     this.#arm(timer);
     return () => void this.#remove(timer);
   }
@@ -68,18 +72,29 @@ export class Timeline implements Disposable {
     for (const timer of this.#timers) this.#arm(timer);
   }
 
+  /** Begins a new period of each periodic timer. */
+  restartPeriods(): void {
+    this.#originMs = this.now();
+    for (const timer of this.#timers) {
+      this.#align(timer, this.#originMs + timer.delayMs);
+      this.#arm(timer);
+    }
+  }
+
+  /** Skips the runs of periodic timers until `ms`, except the last of each. Call it while stepping. */
+  skipUntil(ms: number): void {
+    for (const timer of this.#timers) if (timer.atMs < ms) this.#align(timer, ms);
+  }
+
   /** Sets the time while stepping. It fires no timer. */
   moveTo(ms: number): void {
     this.#baseMs = Math.max(this.#baseMs, ms);
   }
 
-  /** The next deadline that a jump must not pass; Infinity if there is none. Periodic timers count until `fullRateUntilMs`. */
-  nextStopMs(fullRateUntilMs: number, except?: TimerKind): number {
+  /** The earliest deadline of the timers that count; Infinity if there is none. */
+  nextMs(counts: (timer: Timer) => boolean = () => true): number {
     let nextMs = Infinity;
-    for (const timer of this.#timers) {
-      if (timer.atMs >= nextMs || (except !== undefined && timer.kind === except)) continue;
-      if (!isPeriodic(timer) || timer.atMs <= fullRateUntilMs || timer.hasWork?.() === true) nextMs = timer.atMs;
-    }
+    for (const timer of this.#timers) if (timer.atMs < nextMs && counts(timer)) nextMs = timer.atMs;
     return nextMs;
   }
 
@@ -99,6 +114,11 @@ export class Timeline implements Disposable {
   [Symbol.dispose](): void {
     this.setMotion('stepping');
     this.#timers.clear();
+  }
+
+  /** Sets a periodic timer to its last run at or before `ms`. */
+  #align(timer: Timer, ms: number): void {
+    if (isPeriodic(timer) && timer.delayMs > 0) timer.atMs = ms - ((ms - this.#originMs) % timer.delayMs);
   }
 
   #fireAll(timers: readonly Timer[]): boolean {

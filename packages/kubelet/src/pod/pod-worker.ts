@@ -36,7 +36,6 @@ const BACKOFF_EVENT_REASON = 'BackOff';
 
 /** A failed start of a container. */
 interface FailedStart {
-  readonly retryAt: number;
   /** See `ContainerToStart`. */
   readonly lastFinishedAt: number | undefined;
 }
@@ -480,11 +479,7 @@ export class PodWorker {
       this.#options.signal.throwIfAborted();
       // Start no more containers if the pod was deleted in the meantime.
       if (this.#isGone || this.#pod.metadata.deletionTimestamp !== undefined) return undefined;
-      const retryTime = this.#retryTime(start);
-      if (retryTime !== undefined) {
-        this.#wakeAt(retryTime, { kind: 'periodic' });
-        continue;
-      }
+      if (this.#awaitsRetry(start)) continue;
       const wait = this.#inBackoff(start);
       if (wait !== undefined) {
         next = this.#earliest(next, wait);
@@ -503,12 +498,9 @@ export class PodWorker {
       } catch (error) {
         if (!(error instanceof StartError)) throw error;
         this.#waiting.set(start.name, { reason: error.reason, message: error.message });
-        // A container that was created but failed to start exits, which triggers the retry. Other failures need this timer.
-        const retryAt = this.#options.clock.now() + START_RETRY_MS;
-        this.#wakeAt(retryAt, { kind: 'periodic' });
         // Image pulls have their own backoff, which the next sync reports. A change during the attempt may have cured the failure.
-        if (error.reason !== 'ErrImagePull' && changes === this.#changes)
-          this.#failedStarts.set(start.name, { retryAt, lastFinishedAt: start.lastFinishedAt });
+        if (error.reason !== 'ErrImagePull' && changes === this.#changes) this.#retryLater(start);
+        else this.#timers.push(this.#options.clock.after(START_RETRY_MS, () => this.wake(), { kind: 'periodic' }));
       }
       started = true;
     }
@@ -532,11 +524,22 @@ export class PodWorker {
     return next;
   }
 
-  /** When a failed start may be repeated, or undefined if now. If it left an exited container, the restart backoff applies. */
-  #retryTime({ name, lastFinishedAt }: ContainerToStart): number | undefined {
+  /** Holds a failed start back until a timer ends the wait. Syncs in between neither cancel nor restart that timer. */
+  #retryLater({ name, lastFinishedAt }: ContainerToStart): void {
+    const failed = { lastFinishedAt };
+    this.#failedStarts.set(name, failed);
+    const allow = (): void => {
+      if (this.#isTerminated || this.#failedStarts.get(name) !== failed) return;
+      this.#failedStarts.delete(name);
+      this.wake();
+    };
+    this.#options.clock.after(START_RETRY_MS, allow, { kind: 'periodic' });
+  }
+
+  /** Whether a failed start may not be repeated yet. If it left an exited container, the restart backoff applies instead. */
+  #awaitsRetry({ name, lastFinishedAt }: ContainerToStart): boolean {
     const failed = this.#failedStarts.get(name);
-    if (failed === undefined || failed.lastFinishedAt !== lastFinishedAt) return undefined;
-    return this.#options.clock.now() < failed.retryAt ? failed.retryAt : undefined;
+    return failed !== undefined && failed.lastFinishedAt === lastFinishedAt;
   }
 
   /** The key includes the container's hash, so that a new image resets the backoff. */

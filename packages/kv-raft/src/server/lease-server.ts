@@ -121,10 +121,8 @@ export class LeaseServer implements Disposable {
     const term = this.#term;
     if (term === undefined || this.#revoking || atMs >= (this.#timer?.atMs ?? Infinity)) return;
     this.#timer?.cancel();
-    // Virtual time need not stop for an expiry: late deletions still precede the next timer. Otherwise, a repeating Event would
-    // keep an idle cluster busy, since each stop writes it again.
     const delayMs = Math.max(0, atMs - this.#clock.monotonic());
-    const cancel = this.#clock.after(delayMs, () => void this.#expire(term), { kind: 'periodic' });
+    const cancel = this.#clock.after(delayMs, () => void this.#expire(term), { kind: 'expiry' });
     this.#timer = { atMs, cancel };
   }
 

@@ -54,6 +54,7 @@ export class Replica implements StateMachineEvents, Disposable {
   readonly compactor: Compactor;
   readonly reclaimer: MemoryReclaimer;
   onLeadershipChanged: (term: number | undefined) => void = () => {};
+  onChanged: (changes: readonly Version[]) => void = () => {};
 
   constructor(
     clock: Clock,
@@ -77,6 +78,7 @@ export class Replica implements StateMachineEvents, Disposable {
 
   changed(changes: readonly Version[]): void {
     this.hub.changed(changes);
+    this.onChanged(changes);
   }
 
   compacted(): void {

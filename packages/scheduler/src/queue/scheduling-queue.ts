@@ -295,7 +295,8 @@ export class SchedulingQueue implements Disposable {
       for (const queued of stale) this.#requeue(queued, 'UnschedulableTimeout');
       if (!this.#disposed) this.#armFlush();
     };
-    this.#cancelFlush = this.#clock.after(UNSCHEDULABLE_FLUSH_INTERVAL_MS, flush, { kind: 'periodic' });
+    const lagMs = (): number => (this.#unschedulable.size > 0 ? UNSCHEDULABLE_TIMEOUT_MS : 0);
+    this.#cancelFlush = this.#clock.after(UNSCHEDULABLE_FLUSH_INTERVAL_MS, flush, { kind: 'periodic', lagMs });
   }
 }
 
