@@ -9,7 +9,10 @@ const run = promisify(execFile);
 const root = join(import.meta.dirname, '..', '..');
 const cache = join(root, '.cache', 'programs');
 
-const commits = { '3c4077a': '3c4077af2ee43ce23ffc6a71822224bab2d602e5' } as const;
+const commits = {
+  '3c4077a': '3c4077af2ee43ce23ffc6a71822224bab2d602e5',
+  '022c0b7a': '022c0b7a28d491b4c65f33bb3266a2f7502d63a4',
+} as const;
 
 /** Writes the files of a commit to `folder`. A shallow clone lacks the commit, which is then fetched from its origin. */
 async function checkOut(commit: string, folder: string): Promise<void> {

@@ -156,11 +156,19 @@ await runScenario(t, cluster, {
     await machines.naru('first', 'backup', archive, '--full');
   },
 
+  'an emptied list of machines removes none': async (t) => {
+    const list = ['configmap/naru-control-plane', '--namespace=kube-system'];
+    const before = await cluster.get('first', '{.data}', ...list);
+    await cluster.kubectl('first', 'patch', ...list, '--type=merge', '--patch={"data":null}');
+    await t.resolves(eventually(async () => (await cluster.get('first', '{.data}', ...list)) === before));
+    for (const each of all) await cluster.survives(each, '1 of 3');
+  },
+
   'a removed machine does not start, or stops': async (t) => {
     await reboot('third');
     await machines.naru('first', 'member', 'remove', 'third');
     await cluster.kubectl('first', 'delete', 'node', 'third');
-    await t.rejects(machines.naru('third', 'up', '--detach'), { message: /has been removed .* reset /u });
+    await t.rejects(machines.naru('third', 'up', '--detach'), { code: 3, message: /has been removed .* reset /u });
     await servesNoApi(t, 'third');
     await t.rejects(cluster.kubectl('first', 'get', 'node', 'third'), { message: /NotFound/u });
 

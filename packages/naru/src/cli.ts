@@ -1,6 +1,6 @@
 // The naru command: `naru up`, `naru status`, …
 import { naruVersion, UsageError } from '@naru/component';
-import { describeFailure } from './base/errors.ts';
+import { describeFailure, MUST_NOT_SERVE_EXIT, MustNotServeError } from './base/errors.ts';
 import { withCommands } from './base/terminal.ts';
 import { commandHelp, commands, dispatch, usage, type Terminal } from './cli/dispatch.ts';
 
@@ -11,7 +11,7 @@ let complete = (message: string): string => message;
 
 function report(error: unknown): void {
   process.stderr.write(`naru: ${complete(describeFailure(error))}\n`);
-  process.exitCode = error instanceof UsageError ? 2 : 1;
+  process.exitCode = error instanceof UsageError ? 2 : error instanceof MustNotServeError ? MUST_NOT_SERVE_EXIT : 1;
 }
 
 async function main(argv: readonly string[]): Promise<number> {

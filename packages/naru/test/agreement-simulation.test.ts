@@ -109,6 +109,7 @@ class World {
     const ownStore = this.#memberAt(address);
     const observation = {
       answers: new Map(peers.filter(({ run }) => run).map((each) => [each.address, this.#reportOf(each)])),
+      silent: peers.filter(({ run }) => !run).map((each) => each.address),
       ownStore: ownStore && markOf(ownStore),
       hasLeader: stores.some((each) => this.#hasQuorum(each)),
       voters: stores.at(-1)?.voters,

@@ -62,7 +62,8 @@ function verdictOf({
 }: Case) {
   const machines = isAlone ? undefined : { self, others: [m2, m3] };
   const answers = new Map([m2, m3].flatMap(({ address }, i) => (peers[i] ? [[address, peers[i]] as const] : [])));
-  const observation = { answers, hasLeader: true, voters: addresses, ...seen };
+  const silent = others.filter((each) => !answers.has(each));
+  const observation = { answers, silent, hasLeader: true, voters: addresses, ...seen };
   const before = { store, list, served: [{ name: 'apiserver-1', keys: secrets(A) }], ...changes };
   const record = learn({ machines, record: isForced ? forced(before) : before, observation }, nowMs);
   return decide({ machines, record, observation, own: { ...same, ...own }, isStarting: !isRunning });
@@ -111,6 +112,16 @@ const cases: readonly (readonly [title: string, given: Case, action: string, tex
   ['its own list does', { record: { list: withoutSelf(6).list }, peers: [{}, {}], voters: others }, 'refuse'],
   ['that peer is off again', { peers: [off, off], record: saved(withoutSelf(6)), voters: off }, 'refuse'],
   ['it still votes', { peers: [withoutSelf(6), same] }, 'wait', /`naru member remove kv-1 /u],
+  [
+    'it voted when it last ran',
+    { peers: [off, off], record: { list: withoutSelf(6).list, voters: addresses }, voters: off },
+    'wait',
+  ],
+  [
+    '--force forgets its list',
+    { peers: [{}, {}], record: { list: withoutSelf(6).list }, voters: others, isForced: true },
+    'serve',
+  ],
   ['a peer was off while it joined', { peers: [withoutSelf(4), same] }, 'serve'],
   [
     'a join is abandoned',
@@ -152,6 +163,17 @@ const cases: readonly (readonly [title: string, given: Case, action: string, tex
     { own: writesB, peers: [reading(B, A), reading(B, A)], record: saved(same) },
     'serve',
   ],
+  [
+    'it is stopping, and only its member responds',
+    { own: writesB, peers: [{ store }, reading(A, B)], silent: [m2.address], record: saved(same) },
+    'wait',
+  ],
+  [
+    "this machine's other API server cannot read it",
+    { own: { encryption: [secrets(B, A), secrets(A)] }, peers: [reading(A, B), reading(A, B)] },
+    'wait',
+    /its other API server cannot read/u,
+  ],
   ['it publishes nothing', { own: writesB, peers: [{}, {}] }, 'warn', /not compared with that of m2/u],
   ['--force accepts the key', { own: writesB, isForced: true }, 'warn', /m2 cannot read/u],
   [
@@ -182,6 +204,8 @@ await t.test('the record stays the same while only revisions advance, and surviv
   const machines = { self, others: [m2] };
   const observed = (revision: number): Observation => ({
     answers: new Map([[m2.address, { ...same, store: { ...store, revision } }]]),
+    silent: [],
+    voters: addresses,
     ownStore: { ...store, revision },
     hasLeader: true,
   });

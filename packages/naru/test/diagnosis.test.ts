@@ -45,7 +45,7 @@ await t.test('a process that waits for another is traced to the first cause', as
     ],
   );
   t.strictSame(
-    explained({ 'kv-3': { state: 'waiting' }, 'apiserver-1': crash, ingress: { check: 'not listening' } }).slice(0, -1),
+    explained({ 'kv-3': { state: 'waiting' }, 'apiserver-1': crash, ingress: { check: 'not listening' } }),
     ['kv-3 has no data', 'apiserver-1 exited (exit status 1)', 'ingress is not ready (not listening)'],
     'a minority of the members, or one of two API servers, blocks nothing',
   );

@@ -44,11 +44,12 @@ export async function takeFullBackup(
     const configuration = await readConfiguration(topology, context);
     const missing = await describeMissingKeys(snapshot, topology, configuration.files);
     const archive = encodeArchive(configuration, snapshot);
-    if (file === undefined) await pipeline(archive, context.stdout, { end: false });
-    else await writeWhole(missing === undefined ? file : incompleteFile, archive);
-    if (missing === undefined) return;
     // A backup of a Compose cluster never has the files that FLAGS names.
-    if (configuration.options === undefined)
+    const isIncomplete = missing !== undefined && configuration.options !== undefined;
+    if (file === undefined) await pipeline(archive, context.stdout, { end: false });
+    else await writeWhole(isIncomplete ? incompleteFile : file, archive);
+    if (missing === undefined) return;
+    if (!isIncomplete)
       return context.remark(`warning: ${missing}; keep a copy of the encryption configuration with it`);
     throw new RefusedError(
       `${missing}${file === undefined ? '' : `, so it was written to ${incompleteFile}`}. ` +

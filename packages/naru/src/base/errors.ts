@@ -13,6 +13,12 @@ export class RefusedError extends Error {
   override readonly name = 'RefusedError';
 }
 
+/** The exit status of `MustNotServeError`, after which systemd does not restart the machine. */
+export const MUST_NOT_SERVE_EXIT = 3;
+
+/** A control-plane machine disagrees with the others, and needs its user. */
+export class MustNotServeError extends RefusedError {}
+
 const CONNECTION_LOST = /^(?:ECONNRESET|UND_ERR_SOCKET|UND_ERR_\w+_TIMEOUT)$/u;
 const DEFECTS: ReadonlySet<string> = new Set(['AssertionError', 'RangeError', 'ReferenceError', 'TypeError']);
 

@@ -72,6 +72,7 @@ Exit status:
   0    Success
   1    The command failed, or the cluster is not running
   2    Invalid arguments or configuration
+  3    This control-plane machine must not serve; the message says why
   130  Aborted by a repeated Ctrl-C
 
 Environment:

@@ -4,7 +4,7 @@ import { access } from 'node:fs/promises';
 import { join } from 'node:path';
 import { collectStartupGarbage, createLogger, type Logger } from '@naru/component';
 import { formatFlags } from '../base/command-line.ts';
-import { RefusedError } from '../base/errors.ts';
+import { MustNotServeError } from '../base/errors.ts';
 import { commandFile } from '../base/installation.ts';
 import { followStopLimits, SECOND_CTRL_C } from '../base/stop-signals.ts';
 import { withCommands, type CommandContext } from '../base/terminal.ts';
@@ -114,7 +114,7 @@ export async function supervise(
   if (context.signal.aborted && context.stdout.isTTY === true) print(SECOND_CTRL_C);
   const errors = await supervisor.stop();
   for (const error of errors) context.remark(error);
-  if (supervisor.agreement?.action === 'refuse') throw new RefusedError(supervisor.agreement.findings[0]?.text);
+  if (supervisor.agreement?.action === 'refuse') throw new MustNotServeError(supervisor.agreement.findings[0]?.text);
   return errors.length === 0 ? status : 1;
 }
 

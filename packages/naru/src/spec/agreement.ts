@@ -31,6 +31,8 @@ export interface MachineReport {
 export interface AgreementRecord extends Pick<MachineReport, 'store' | 'list'> {
   /** The keys with which each API server last started. Empty on a joining machine; undefined if they are unknown. */
   readonly served?: readonly { readonly name: string; readonly keys: EncryptionKeys }[] | undefined;
+  /** The last known `Observation.voters`. */
+  readonly voters?: readonly string[] | undefined;
   /** The last report of each listed peer. */
   readonly peers?: readonly { readonly address: string; readonly report: MachineReport }[] | undefined;
   /** After a restore: the machines of the earlier store, and until when they are asked. */
@@ -40,6 +42,8 @@ export interface AgreementRecord extends Pick<MachineReport, 'store' | 'list'> {
 export interface Observation {
   /** The report of each machine that responds, by address. */
   readonly answers: ReadonlyMap<string, MachineReport>;
+  /** The addresses whose supervisor does not respond. Their answer, if any, is only the store that a member reports. */
+  readonly silent: readonly string[];
   /** The store that a voter on this machine belongs to. */
   readonly ownStore?: StoreMark | undefined;
   /** Whether a member of the store has a leader. True for an external etcd. */
@@ -54,7 +58,7 @@ export interface Situation {
   readonly record: AgreementRecord;
   readonly observation: Observation;
   readonly own: Pick<MachineReport, 'settings' | 'encryption'>;
-  /** True before the machine's processes start. */
+  /** True before a start that a user has asked for, and can correct. */
   readonly isStarting: boolean;
 }
 
@@ -89,18 +93,23 @@ export function machinesToAsk({ machines, record }: Pick<Situation, 'machines' |
 }
 
 export function learn(
-  { machines, record, observation: { answers, ownStore } }: Omit<Situation, 'own' | 'isStarting'>,
+  {
+    machines,
+    record,
+    observation: { answers, silent, ownStore, voters = record.voters },
+  }: Omit<Situation, 'own' | 'isStarting'>,
   nowMs: number,
 ): AgreementRecord {
   const peers = (machines?.others ?? []).flatMap(({ address }) => {
     const [before, now] = [savedReport(record, address), answers.get(address)];
-    const report = now === undefined ? before : { ...now, store: latest(before?.store, now.store) };
+    const kept = silent.includes(address) ? before : undefined;
+    const report = now === undefined ? before : { ...kept, ...now, store: latest(before?.store, now.store) };
     return report === undefined ? [] : [{ address, report }];
   });
   // A machine without a voter yet belongs to the store of a peer that lists it.
   const host = peers.find(({ report }) => report.list?.addresses.includes(machines?.self.address ?? ''));
   const former = nowMs < (record.former?.untilMs ?? 0) ? record.former : undefined;
-  return { ...record, store: latest(record.store, ownStore) ?? host?.report.store, peers, former };
+  return { ...record, store: latest(record.store, ownStore) ?? host?.report.store, voters, peers, former };
 }
 
 const disagreement = (action: Finding['action'], text: string): Finding => ({ action, text, isDisagreement: true });
@@ -122,33 +131,47 @@ function compareStores(peer: Machine, { machines, record, observation }: Situati
       ),
     ];
   if (!isOtherStore(record, observation.answers.get(peer.address))) return [];
-  const remedy = 'Run `naru reset --data-dir DIR` there, and join it again';
+  const remedy = 'If this store replaces that one, run `naru reset --data-dir DIR` there, and join it again';
   return [
     disagreement('warn', `${nameOf(peer)} serves another store, and its writes do not reach this one. ${remedy}`),
   ];
 }
 
 /** The newest list decides. A voter has to leave the store before it stops, or the store could lose its quorum. */
-function findRemoval({ self, others }: MachineList, { record, observation }: Situation): readonly Finding[] {
+function findRemoval({ self, others }: MachineList, { record }: Situation): readonly Finding[] {
   const reports = others.map(({ address }) => savedReport(record, address));
   const [newest] = [record, ...reports.filter((each) => !isOtherStore(record, each))]
     .flatMap((each) => each?.list ?? [])
     .toSorted((a, b) => b.version - a.version);
   const hasRetired = self.members.length === 0 && others.some(({ members }) => members.length > 0);
   if (!hasRetired && newest?.addresses.includes(self.address) !== false) return [];
-  if (observation.voters?.includes(self.address) !== true)
+  if (record.voters?.includes(self.address) !== true)
     return [disagreement('refuse', 'this machine has been removed from the control plane; run `naru reset` on it')];
   const command = `naru member remove ${self.members.map(({ name }) => name).join(' ')} --data-dir DIR`;
   const text = `this machine is being removed from the control plane; if that stalls, run \`${command}\` on another one`;
   return [disagreement('wait', text)];
 }
 
+const SAFE_ORDER =
+  'Every API server must read a key before any writes with it; see "Encryption at rest" in docs/security.md';
+
+const causedConflict = (action: Finding['action'], conflict: string): Finding =>
+  disagreement(
+    action,
+    `with the new encryption configuration, ${conflict}. ${SAFE_ORDER}. \`naru up --force\` skips this check`,
+  );
+
+/** The keys of this machine's API servers: as they are or will be, and as they last started. */
+function ownKeys({ record, own: { encryption: now = [] } }: Situation) {
+  return { now, before: record.served?.map(({ keys }) => keys) ?? now };
+}
+
 /** A conflict that the machine has already served with is no reason to stop it. Only the machine that causes one is held back. */
-function compareKeys(peer: Machine, { record, observation, own, isStarting }: Situation): readonly Finding[] {
-  const now = own.encryption ?? [];
-  const before = record.served?.map(({ keys }) => keys) ?? now;
+function compareKeys(peer: Machine, situation: Situation): readonly Finding[] {
+  const { record, observation, isStarting } = situation;
+  const { now, before } = ownKeys(situation);
   const theirs = savedReport(record, peer.address)?.encryption;
-  const isUp = observation.answers.has(peer.address);
+  const isUp = !observation.silent.includes(peer.address);
   if (theirs === undefined) {
     const isChanged = before.length > 0 && compareEncryption(now, before, '').differs;
     const text = `the new encryption configuration is not compared with that of ${nameOf(peer)}, which has reported none`;
@@ -157,17 +180,22 @@ function compareKeys(peer: Machine, { record, observation, own, isStarting }: Si
   const { conflicts, differs } = compareEncryption(now, theirs, peer.name);
   const known = compareEncryption(before, theirs, peer.name).conflicts;
   const added = conflicts.find((each) => !known.includes(each));
-  const order =
-    'Every machine must read a key before any machine writes with it; see "Encryption at rest" in docs/security.md';
-  if (added !== undefined) {
-    const absent = isUp ? '' : ` If ${peer.name} has changed since it last responded, start it.`;
-    const text = `with the new encryption configuration, ${added}.${absent} ${order}. \`naru up --force\` skips this check`;
-    return [disagreement(isStarting && isUp ? 'refuse' : 'wait', text)];
-  }
+  if (added !== undefined && isUp) return [causedConflict(isStarting ? 'refuse' : 'wait', added)];
+  if (added !== undefined)
+    return [causedConflict('wait', `${added}. If ${peer.name} has changed since it last responded, start it`)];
   if (!isUp || !differs) return [];
   const [conflict] = conflicts;
   const text = `the encryption configuration differs from that of ${nameOf(peer)}`;
-  return [disagreement('warn', conflict === undefined ? text : `${text}: ${conflict}. ${order}`)];
+  return [disagreement('warn', conflict === undefined ? text : `${text}: ${conflict}. ${SAFE_ORDER}`)];
+}
+
+/** A machine's API servers restart one at a time too. */
+function compareOwnKeys(situation: Situation): readonly Finding[] {
+  const { now, before } = ownKeys(situation);
+  const conflictsAmong = (all: typeof now): readonly string[] =>
+    compareEncryption(all, all, 'its other API server').conflicts;
+  const added = conflictsAmong(now).find((each) => !conflictsAmong(before).includes(each));
+  return added === undefined ? [] : [causedConflict('wait', added)];
 }
 
 function compareSettings(peer: Machine, { observation, own: { settings: own = [] } }: Situation): readonly Finding[] {
@@ -204,6 +232,7 @@ export function decide(situation: Situation): Verdict {
     ...machinesToAsk(situation).flatMap((peer) => compareStores(peer, situation)),
     ...(machines === undefined ? [] : findRemoval(machines, situation)),
     ...peers.flatMap((peer) => [...compareKeys(peer, situation), ...compareSettings(peer, situation)]),
+    ...(peers.length === 0 ? [] : compareOwnKeys(situation)),
     ...(machines === undefined ? [] : findAbsence(machines, situation)),
   ].toSorted((a, b) => actions.indexOf(b.action) - actions.indexOf(a.action));
   return { action: findings[0]?.action ?? 'serve', findings };
@@ -222,9 +251,5 @@ export function withServed(
   return { ...record, served };
 }
 
-/** `naru up --force` forgets what the peers have reported, and accepts the machine's encryption configuration. */
-export const forced = (record: AgreementRecord): AgreementRecord => ({
-  ...record,
-  peers: undefined,
-  served: undefined,
-});
+/** `naru up --force` forgets what the machine has learned from others, and accepts its encryption configuration. */
+export const forced = ({ store, former }: AgreementRecord): AgreementRecord => ({ store, former });

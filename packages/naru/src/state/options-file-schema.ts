@@ -134,6 +134,7 @@ export const agreementFileSchema = named(
     {
       ...marks,
       served: array(record({ name: string, keys: encryptionKeys })),
+      voters: strings,
       peers: array(record({ address: string, report })),
       former: record({ untilMs: number, machines: array(machine) }),
     },

@@ -91,7 +91,7 @@ async function install(restoring: Restore, context: CommandContext): Promise<voi
   for (const note of plan?.notes ?? []) context.remark(note);
   if (former.length > 0)
     context.remark(
-      `This is now the only control-plane machine. Run \`naru reset\` on ${listNames(former.map(({ name }) => name))}, and join again.`,
+      `This is now the only control-plane machine. Unless it is a test copy, run \`naru reset\` on ${listNames(former.map(({ name }) => name))}, and join again.`,
     );
 }
 

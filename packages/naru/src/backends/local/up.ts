@@ -126,7 +126,12 @@ export async function up(request: UpRequest, context: CommandContext): Promise<n
   await ensureClusterPki({ ...pkiOptions(topology), print });
   const check = async (): Promise<void> => {
     if (before === undefined || takesOver) return;
-    const warnings = await checkAgreement(topology, request.force === true);
+    const circumstances = {
+      before: describeCluster(before),
+      isForced: request.force === true,
+      isUnattended: request.adopt,
+    };
+    const warnings = await checkAgreement(topology, circumstances);
     // A supervisor in the foreground prints them itself.
     for (const text of request.detach ? warnings : []) context.remark(withCommands(`warning: ${text}`, context));
     if (request.force !== true) await refuseUnreadableData(topology, before.extraConfig ?? [], context);

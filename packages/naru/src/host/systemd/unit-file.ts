@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto';
 import { basename, join } from 'node:path';
 import { UsageError } from '@naru/component';
+import { MUST_NOT_SERVE_EXIT } from '../../base/errors.ts';
 import { files, type DataDirKind } from '../../spec/data-dir-layout.ts';
 
 /** The systemd instance that runs a unit: the host's, or the current user's. */
@@ -94,6 +95,8 @@ export function unitText({ dataDir, realDataDir, path, kind, scope, node, entry 
     'TimeoutStartSec=infinity',
     'Restart=on-failure',
     'RestartSec=5',
+    '# The machine has been removed from its control plane, or its store is superseded.',
+    `RestartPreventExitStatus=${MUST_NOT_SERVE_EXIT}`,
     '# The supervisor stops the pods and its processes in order. If it crashes, they keep running.',
     'KillMode=process',
     '# Change both values together.',

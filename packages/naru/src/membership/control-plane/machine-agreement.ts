@@ -1,7 +1,7 @@
 /** Runs the decision of `spec/agreement.ts` for one machine, and keeps its record and its report. */
+import { addAbortListener } from 'node:events';
 import { setTimeout as delay } from 'node:timers/promises';
-import { aborted } from 'node:util';
-import { RefusedError } from '../../base/errors.ts';
+import { MustNotServeError } from '../../base/errors.ts';
 import type { Prepare } from '../../process/managed-process.ts';
 import {
   decide,
@@ -29,6 +29,14 @@ const POLL_MS = 2000;
 const BUSY_POLL_MS = 250;
 
 const SERVE = { action: 'serve', findings: [], silent: [] } as const;
+
+interface Start {
+  /** The cluster with the options of its last start. */
+  readonly before: Topology;
+  readonly isForced: boolean;
+  /** A start at boot waits where a user's is refused, so that the machine's store member runs. */
+  readonly isUnattended: boolean;
+}
 
 export class MachineAgreement {
   readonly #topology: () => Topology;
@@ -89,23 +97,25 @@ export class MachineAgreement {
     return { ...verdict, silent: observation.silent };
   }
 
-  /** The decision for a machine that is about to start. With `isForced`, it begins from `forced`. */
-  async checkStart(isForced: boolean): Promise<Verdict> {
+  /** The decision for a machine that is about to start. */
+  async checkStart({ before, isForced, isUnattended }: Start): Promise<Verdict> {
+    // An earlier release has recorded no keys.
+    const keys = this.#record.served === undefined ? await readEncryptionKeys(before) : undefined;
+    if (keys !== undefined)
+      this.#record = { ...this.#record, served: this.#apiservers.map((name) => ({ name, keys })) };
     if (isForced) this.#record = forced(this.#record);
     for (const name of this.#apiservers) await this.#announce(name);
-    return await this.check({ isStarting: true });
+    return await this.check({ isStarting: !isUnattended });
   }
 
   /** Holds back each start of an API server until the machine may serve, and keeps the server to the machine's store. */
   prepare({ name, args }: ProcessSpec): Prepare {
     return async ({ signal, onWait }) => {
-      const stopped = aborted(signal, this).then(() => undefined);
       try {
         for (; ; await delay(BUSY_POLL_MS, undefined, { signal })) {
           await this.#announce(name);
-          const verdict = await Promise.race([this.check(), stopped]);
+          const obstacle = (await this.#checkUntil(signal))?.findings.find(({ action }) => action !== 'warn');
           signal.throwIfAborted();
-          const obstacle = verdict?.findings.find(({ action }) => action !== 'warn');
           if (obstacle === undefined) break;
           onWait(`does not start: ${obstacle.text}`);
         }
@@ -122,16 +132,22 @@ export class MachineAgreement {
     };
   }
 
-  /** Repeats the decision until the signal aborts. It never rejects. */
+  /** Repeats the decision until the signal aborts. */
   async follow(onVerdict: (verdict: AgreementStatus) => void, signal: AbortSignal): Promise<void> {
-    const stopped = aborted(signal, this).then(() => undefined);
     while (!signal.aborted) {
-      const verdict = await Promise.race([this.check(), stopped]);
+      const verdict = await this.#checkUntil(signal);
       if (verdict !== undefined) onVerdict(verdict);
       const pauseMs = verdict?.action === 'wait' ? BUSY_POLL_MS : POLL_MS;
       await delay(pauseMs, undefined, { signal }).catch(() => undefined);
     }
     await this.#saving;
+  }
+
+  /** Undefined once the signal aborts: a stop must not wait for a peer's timeout. */
+  async #checkUntil(signal: AbortSignal): Promise<AgreementStatus | undefined> {
+    const stopped = Promise.withResolvers<undefined>();
+    using _listener = addAbortListener(signal, () => stopped.resolve(undefined));
+    return await Promise.race([this.check(), stopped.promise]);
   }
 
   async #announce(name: string): Promise<void> {
@@ -155,20 +171,20 @@ export class MachineAgreement {
 /**
  * The decision before `naru up` saves its options or starts anything.
  * @returns the warnings
- * @throws RefusedError
+ * @throws MustNotServeError
  */
-export async function checkAgreement(topology: Topology, isForced: boolean): Promise<readonly string[]> {
+export async function checkAgreement(topology: Topology, start: Start): Promise<readonly string[]> {
   if (!topology.expectsJoinedNodes) return [];
   await using probe = await HealthProbe.open(topology);
-  const { findings } = await (await MachineAgreement.open(() => topology, probe)).checkStart(isForced);
+  const { findings } = await (await MachineAgreement.open(() => topology, probe)).checkStart(start);
   const refusal = findings.find(({ action }) => action === 'refuse');
-  if (refusal !== undefined) throw new RefusedError(refusal.text);
+  if (refusal !== undefined) throw new MustNotServeError(refusal.text);
   return findings.filter(({ action }) => action === 'warn').map(({ text }) => text);
 }
 
 /** Why a stopped machine would refuse to start, as far as its record tells. */
 export async function savedRefusal({ machines, dataDir }: ClusterOptions): Promise<string | undefined> {
-  const observation = { answers: new Map(), hasLeader: false };
+  const observation = { answers: new Map(), silent: [], hasLeader: false };
   const { findings } = decide({
     machines,
     record: await readAgreement(dataDir),

@@ -134,7 +134,9 @@ export class MachineFollower implements AsyncDisposable {
     this.#client ??= await adminClient(options.dataDir, server);
     const registry = new MachineRegistry(this.#client);
     const known = this.#isRemoved ? before.others : [before.self, ...before.others];
-    const listed = (await registry.read()) ?? (await registry.update((found) => (found.length > 0 ? found : known)));
+    // A list that was deleted or emptied removes no machine.
+    const read = (await registry.read()) ?? [];
+    const listed = read.length > 0 ? read : await registry.update((found) => (found.length > 0 ? found : known));
     const own = listed.find(({ address }) => address === before.self.address);
     const list = { self: before.self, others: listed.filter((each) => each !== own) };
     await this.#adopt(list);

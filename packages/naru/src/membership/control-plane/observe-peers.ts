@@ -42,12 +42,11 @@ async function membersOf({ members, statuses }: StoreState, probe: PeerProbe): P
   return members ?? (remotest && (await probe.store.knownMembers(remotest.member).catch(() => undefined)));
 }
 
-/** @returns also the addresses whose supervisor did not respond */
 export async function observePeers(
   { etcd, members, options }: Topology,
   peers: readonly Machine[],
   probe: PeerProbe,
-): Promise<Observation & { readonly silent: readonly string[] }> {
+): Promise<Observation> {
   const [state, ...reports] = await Promise.all([
     etcd === undefined ? probe.store.state() : undefined,
     ...peers.map(async (each) => await fetchReport(each, probe)),
