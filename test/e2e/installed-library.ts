@@ -149,6 +149,14 @@ export async function testInstalledLibrary(
       },
     );
 
+  await t.test("Jest's aliases for a project's own subpath imports do not affect the package", async (t) => {
+    const jest = ['env', `--chdir=jest-${JEST_VERSIONS.at(-1)}`, 'node_modules/.bin/jest', 'readme'];
+    t.match(
+      (await user.run([...jest, '--moduleNameMapper={"^#(.*)":"<rootDir>/src/$1"}'])).stderr,
+      /^Tests: +1 passed/mu,
+    );
+  });
+
   await t.test('the code and its types resolve in every module mode of TypeScript', async (t) => {
     t.match(
       (await user.run(['node_modules/.bin/attw', '--no-definitely-typed', '../naru.tgz'])).stdout,

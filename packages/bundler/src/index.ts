@@ -230,7 +230,7 @@ export async function makeBundles(root: string, onStart?: () => void): Promise<v
         entryPoints: [packageEntry],
         outExtension: { '.js': '.cjs' },
         format: 'cjs',
-        define: { 'import.meta.filename': '__filename' },
+        define: { 'import.meta.filename': '__filename', 'import.meta.dirname': '__dirname' },
         footer: { js: disposeSymbols },
       }),
       build({

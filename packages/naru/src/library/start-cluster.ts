@@ -1,4 +1,4 @@
-import { createRequire } from 'node:module';
+import { join } from 'node:path';
 import { startCluster as start, type Cluster, type StartClusterOptions } from '@naru/testing';
 
 /**
@@ -7,6 +7,7 @@ import { startCluster as start, type Cluster, type StartClusterOptions } from '@
  * @throws ClusterError, or the signal's reason
  */
 export async function startCluster(options: StartClusterOptions = {}): Promise<Cluster> {
-  // Not import.meta.resolve, which test runners that transform modules do not all provide.
-  return await start(createRequire(import.meta.filename).resolve('#naru/src/library/worker-main.ts'), options);
+  // Not a subpath import, which a test runner would resolve with the aliases of the user's project.
+  const worker = import.meta.filename.endsWith('.ts') ? 'worker-main.ts' : 'cluster-worker.mjs';
+  return await start(join(import.meta.dirname, worker), options);
 }
