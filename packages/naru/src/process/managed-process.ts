@@ -234,7 +234,8 @@ export class ManagedProcess {
     const onWait = (reason: string): never => {
       throw new RefusedError(`${this.spec.name} keeps running, because its successor ${reason}`);
     };
-    const args = (await this.#options.prepare?.({ signal: this.#retry.signal, onWait })) ?? this.spec.args;
+    const { prepare } = this.#options;
+    const args = prepare === undefined ? this.spec.args : await prepare({ signal: this.#retry.signal, onWait });
     const former = this.#child;
     if (former === undefined || this.#other !== undefined)
       return former === undefined ? this.#state : 'already restarting';
