@@ -16,6 +16,8 @@ const RETRY_ROUNDS_MAX = 16;
 /** RFC 3339 timestamps have four digits for the year. */
 const TIME_MS_MAX = Date.UTC(9999, 0, 1);
 
+const isShortRetry = ({ kind, delayMs }: Timer): boolean => kind === 'retry' && delayMs <= SHORT_RETRY_MS;
+
 const DAY_MS = 86_400_000;
 
 /**
@@ -76,6 +78,8 @@ export class ClusterTime implements Disposable {
   readonly #participants = new Set<TimeParticipant>();
   readonly #listeners = new Set<(reading: ClockReading) => void>();
   readonly #stop = new AbortController();
+  /** Whether a short retry has used up its rounds. While it goes on, each retry is a stop of its own. */
+  #hasEndlessRetry = false;
 
   /** Time flows until `start`. @throws UsageError for an invalid option. */
   constructor({ time = 'flowing', seed }: TimeOptions, environment: Environment, operations: OperationQueue) {
@@ -252,7 +256,7 @@ export class ClusterTime implements Disposable {
     for (const participant of this.#participants) await participant.advanceTo(this.now());
   }
 
-  /** Short retries are not fired early here. They are stops of their own, so backoff takes its true time. */
+  /** Short retries take no time here, as in `settle`. Otherwise the outcome would depend on where an advance ends. */
   async #stopAt(ms: number, timeoutMs: number): Promise<void> {
     await this.#bounded(timeoutMs, async (signal) => {
       this.#timeline.skipUntil(ms);
@@ -263,7 +267,9 @@ export class ClusterTime implements Disposable {
       }
       this.#moveTo(ms);
       await this.#advanceParticipants();
-      await this.#runDueWithUsers(signal);
+      const run = async (): Promise<void> => await this.#runDueWithUsers(signal);
+      this.#hasEndlessRetry &&= this.#timeline.nextMs(isShortRetry) < Infinity;
+      await (this.#hasEndlessRetry ? run() : this.#withRetries(run));
     });
   }
 
@@ -275,7 +281,9 @@ export class ClusterTime implements Disposable {
 
   async #withRetries(run: () => Promise<void>): Promise<void> {
     await run();
-    for (let round = 0; round < RETRY_ROUNDS_MAX && this.#timeline.fireRetries(SHORT_RETRY_MS); round++) await run();
+    let round = 0;
+    for (; round < RETRY_ROUNDS_MAX && this.#timeline.fireEarly(isShortRetry); round++) await run();
+    this.#hasEndlessRetry = round === RETRY_ROUNDS_MAX;
   }
 
   async #runDue(signal: AbortSignal, parked?: () => number): Promise<void> {

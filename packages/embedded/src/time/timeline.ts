@@ -106,9 +106,9 @@ export class Timeline implements Disposable {
     return this.#fireAll(due.filter((timer) => rankOf(timer) === rank));
   }
 
-  /** Fires the retry timers with a delay of at most `delayMsMax` early. @returns false if there is none */
-  fireRetries(delayMsMax: number): boolean {
-    return this.#fireAll([...this.#timers].filter(({ kind, delayMs }) => kind === 'retry' && delayMs <= delayMsMax));
+  /** Fires the chosen timers now. @returns false if there is none */
+  fireEarly(isChosen: (timer: Timer) => boolean): boolean {
+    return this.#fireAll([...this.#timers].filter(isChosen));
   }
 
   [Symbol.dispose](): void {

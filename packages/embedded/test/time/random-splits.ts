@@ -18,7 +18,7 @@ import { inDefault, jobOf, podOf, startTimed, workloadOf } from './timed-cluster
 type Timed = Awaited<ReturnType<typeof startTimed>>;
 type Change = (timed: Timed) => Promise<unknown>;
 
-/** The shortest period, the node monitor's. Each call of `advance` ends by firing the retries of the next second early. */
+/** The shortest period, the node monitor's. */
 const TOLERANCE_MS = 5000;
 const HOUR_MS = 3_600_000;
 
@@ -47,8 +47,7 @@ const changes: Readonly<Record<string, (random: SeededRandom, name: string) => C
     const device = { [`example.com/${name}`]: '1' };
     const containers = [{ name: 'main', image: 'app', resources: { limits: device } }];
     const template = podOf({ restartPolicy: 'Never', containers }, {}, 'job');
-    // Not a close deadline: a Job that ends within a second of it can go either way; see TOLERANCE_MS.
-    const spec = { template, activeDeadlineSeconds: random.integer(20, 600) };
+    const spec = { template, activeDeadlineSeconds: random.pick([random.integer(4, 12), random.integer(13, 600)]) };
     const node = random.pick(['node-1', 'node-2']);
     return async ({ client, create }) => {
       await client.patch(nodes, node, 'merge', { status: { capacity: device } }, { subresource: 'status' });
