@@ -139,6 +139,19 @@ await t.test('a wait stops for periodic work, but leaves the time to a program t
   t.equal(cluster.clock.now(), startMs);
 });
 
+await t.test('time that a wait has spent on periodic work is not charged to a Job that comes later', async (t) => {
+  await cluster.apply(configMap('changed'));
+  const startMs = cluster.clock.now();
+  const waited = cluster.waitFor('Job/late', hasSucceeded, { timeout: '30s' });
+  await eventually(() => cluster.clock.now() > startMs);
+  const template = {
+    metadata: { annotations: { 'hollow.naru.dev/runs-for': '29s' } },
+    spec: { restartPolicy: 'Never', containers: [{ name: 'main', image: 'app' }] },
+  };
+  await cluster.apply({ apiVersion: 'batch/v1', kind: 'Job', metadata: { name: 'late' }, spec: { template } });
+  await t.resolves(waited);
+});
+
 await t.test('a wait moves frozen time to the expiry of an Event', async (t) => {
   const startMs = cluster.clock.now();
   const involvedObject = { kind: 'Pod', name: 'any', namespace };

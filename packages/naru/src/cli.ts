@@ -34,7 +34,10 @@ async function main(argv: readonly string[]): Promise<number> {
     process.stdout.write(`naru ${naruVersion}\n`);
     return 0;
   }
-  if (command !== undefined && (rest.includes('--help') || rest.includes('-h'))) {
+  if (
+    command !== undefined &&
+    ['--help', '-h'].includes(rest.find((each) => ['--help', '-h', '--'].includes(each)) ?? '')
+  ) {
     process.stdout.write(commandHelp(command));
     return 0;
   }

@@ -146,6 +146,12 @@ await t.test('apply is repeatable, generates names, and accepts an object that w
   t.strictSame(await cluster.get(created[0] ?? ''), created[0]);
 });
 
+await t.test('apply ends the last line as kubectl does, and refuses a long truncated string', async (t) => {
+  const text = 'apiVersion: v1\nkind: ConfigMap\nmetadata: { name: unended }\ndata:\n  k: |\n    x';
+  for (const source of [text, Buffer.from(text)]) t.equal((await cluster.apply(source))[0]?.['data'].k, 'x\n');
+  await t.rejects(cluster.apply(`{"data": {"k": "${String.raw`\"ab`.repeat(250_000)}`), { name: 'ClusterError' });
+});
+
 await t.test('blank fields of a reference count as absent', async (t) => {
   const stored = await cluster.get('cm/twice');
   for (const blank of [null, '']) {

@@ -76,7 +76,7 @@ const queryFlags = {
 
 /**
  * The output of `--help` or `--version`, or undefined if neither is set. As upstream, they report an invalid flag, but no missing
- * one. `--help` ignores words, and the flags that follow it.
+ * one. `--help` ignores words, and the names and values of the flags that follow it.
  * @throws UsageError
  */
 function answerQuery<T extends FlagTable>(options: MainOptions<T>, argv: readonly string[]): string | undefined {

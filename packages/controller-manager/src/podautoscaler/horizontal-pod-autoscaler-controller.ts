@@ -45,7 +45,8 @@ interface Outcome {
 export class HorizontalPodAutoscalerController extends KeyedLoop {
   readonly #autoscalers: Informer<HorizontalPodAutoscaler>;
   readonly #pods: Informer<Pod>;
-  readonly #apiServices: Informer<APIService>;
+  /** Only virtual time needs them. */
+  readonly #apiServices: Informer<APIService> | undefined;
   readonly #scales: ScaleClient;
   readonly #metrics: MetricsReader;
   readonly #recorder: EventRecorder;
@@ -64,7 +65,7 @@ export class HorizontalPodAutoscalerController extends KeyedLoop {
     this.#metrics = new MetricsReader(context.client, this.#scales);
     this.#autoscalers = context.informers.informer(horizontalPodAutoscalers);
     this.#pods = context.informers.informer(pods);
-    this.#apiServices = context.informers.informer(apiServices);
+    this.#apiServices = context.clock.virtual === undefined ? undefined : context.informers.informer(apiServices);
     this.#autoscalers.addHandlers({
       added: (autoscaler) => this.queue.add(keyOf(autoscaler)),
       updated: (autoscaler, old) => {
@@ -139,20 +140,16 @@ export class HorizontalPodAutoscalerController extends KeyedLoop {
       { metrics, currentReplicas: current, desiredReplicas, isScaled, conditions },
       signal,
     );
-    // Stabilization windows and rate limits need every sample, and a metrics API or a webhook can change its answer at any time.
+    // Stabilization windows and rate limits need every sample, and a metrics API can change its answer at any time.
     const isSampling = metrics.length > 0 && (outcome.isUndecided !== true || this.#hasMetricsApi());
-    const hasFailed = replicas !== current && !isScaled;
-    return { ...this.#requeue(), ...((isSampling || hasFailed) && { requeueKind: undefined }) };
+    return { ...this.#requeue(), ...(isSampling && { requeueKind: undefined }) };
   }
 
   #hasMetricsApi(): boolean {
-    return this.#apiServices
-      .list()
-      .some(
-        ({ metadata, status }) =>
-          metadata.name.endsWith('.metrics.k8s.io') &&
-          findCondition(status?.conditions, 'Available')?.status === 'True',
-      );
+    return (this.#apiServices?.list() ?? []).some(
+      ({ metadata, status }) =>
+        metadata.name.endsWith('.metrics.k8s.io') && findCondition(status?.conditions, 'Available')?.status === 'True',
+    );
   }
 
   #requeue(): ReconcileResult {

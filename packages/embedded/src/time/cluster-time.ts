@@ -59,6 +59,14 @@ export interface TimeParticipant {
   advanceTo(ms: number): Promise<unknown>;
 }
 
+/** How far a wait has moved frozen time. */
+export interface FrozenWait {
+  readonly timeoutMs: number;
+  movedMs: number;
+  /** The part of `movedMs` for which periodic work was the only reason. */
+  guessedMs: number;
+}
+
 /** Cluster time at the moment of a change, and whether it passes at real speed from then on. */
 export interface ClockReading {
   readonly nowMs: number;
@@ -175,26 +183,40 @@ export class ClusterTime implements Disposable {
   }
 
   /**
-   * Moves to the next timer that cannot be skipped, if there is a reason to move: a timer with known work at most `withinMs` away.
-   * @param periodicWithinMs within this time, periodic work that may have something to do is a reason too, unless a retry or a
-   * user's program could make progress without it
-   * @returns the time that has passed, or undefined if there is no reason to move
+   * Moves to the next timer that cannot be skipped, if the wait has a reason to move, and charges the move to the wait:
+   * - Known work is due within the wait's timeout, as in flowing time. Otherwise days could pass while an operator works for a moment.
+   * - Periodic work that may have something to do is due within half of it, and no retry or user's program could make progress
+   *   first. That is a guess, so the time is not charged to work that arrives later.
+   * @returns whether time has moved
    * @throws the signal's reason, unless time has moved already
    */
-  async advanceToNextTimer(withinMs: number, signal: AbortSignal, periodicWithinMs = 0): Promise<number | undefined> {
+  async advanceToNextTimer(wait: FrozenWait, signal: AbortSignal): Promise<boolean> {
     return await this.#stepping(async () => {
       await this.#settle(SETTLE_TIMEOUT_MS, signal);
       const participantMs = await this.#participantStopMs(SETTLE_TIMEOUT_MS);
+      const nowMs = this.now();
       const untilMs = (counts: (timer: Timer) => boolean): number =>
-        Math.min(participantMs, this.#timeline.nextMs(counts)) - this.now();
+        Math.min(participantMs, this.#timeline.nextMs(counts)) - nowMs;
       const ms = untilMs((timer) => !this.#isSkippable(timer));
+      const leftMs = wait.timeoutMs - wait.movedMs;
+      const isInTime = ({ atMs, delayMs }: Timer): boolean => {
+        const guessedBeforeMs = Math.min(wait.guessedMs, Math.max(0, atMs - delayMs - (nowMs - wait.movedMs)));
+        return atMs - nowMs <= leftMs + guessedBeforeMs;
+      };
       // Retries alone are no reason to move. They fire in real time, and hurrying them would only grow their backoff.
-      const hasReason =
-        untilMs((timer) => (isPeriodic(timer) ? this.#changes.hasWork(timer) : timer.kind === undefined)) <= withinMs ||
-        (ms <= periodicWithinMs && ms < untilMs(({ kind }) => kind === 'retry') && !this.#activity.isWatched);
-      if (!hasReason) return undefined;
-      await this.#stopAt(this.now() + ms, SETTLE_TIMEOUT_MS);
-      return ms;
+      const isWork = (timer: Timer): boolean =>
+        isPeriodic(timer) ? this.#changes.hasWork(timer) : timer.kind === undefined;
+      if (
+        participantMs - nowMs > leftMs &&
+        this.#timeline.nextMs((timer) => isWork(timer) && isInTime(timer)) === Infinity
+      ) {
+        const mayProgress = ms >= untilMs(({ kind }) => kind === 'retry') || this.#activity.isWatched;
+        if (mayProgress || ms > leftMs - wait.timeoutMs / 2) return false;
+        wait.guessedMs += ms;
+      }
+      wait.movedMs += ms;
+      await this.#stopAt(nowMs + ms, SETTLE_TIMEOUT_MS);
+      return true;
     });
   }
 

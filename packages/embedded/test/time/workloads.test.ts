@@ -104,8 +104,11 @@ await t.test('with frozen time, retries happen without settle or advance', async
   await create('Deployment', 'web', workloadOf({}, podOf({ serviceAccountName: 'late' })));
   await eventually(async () => (await list(events)).some(({ reason }) => reason === 'FailedCreate'));
   t.equal(
-    await cluster.time.advanceToNextTimer(30_000, new AbortController().signal),
-    undefined,
+    await cluster.time.advanceToNextTimer(
+      { timeoutMs: 60_000, movedMs: 30_000, guessedMs: 0 },
+      new AbortController().signal,
+    ),
+    false,
     'a wait leaves retries alone',
   );
   await create('ServiceAccount', 'late');

@@ -210,7 +210,7 @@ and the earliest certificate expiry go to stderr.
 States:
   starting     Started, but has not passed its health check yet
   running      Has passed its health check
-  waiting      A store member that has no data and waits to be replaced
+  waiting      Held back: a store member without data, or an API server that must not serve yet
   exited       Exited unexpectedly; the supervisor restarts it with backoff
   paused       Paused by \`naru pause\`
   killed       Killed by \`naru kill\`

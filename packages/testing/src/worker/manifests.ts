@@ -20,8 +20,8 @@ const MANIFEST_FILE = /\.(?:json|ya?ml)$/u;
 const GLOB_CHARACTER = /[*?[{(]/u;
 /** A line break or a key with its value, as opposed to a path or a glob such as `{a,b}.yaml`. */
 const MANIFEST_TEXT = /\n|: |":/u;
-/** The tokens that show where a JSON object, array or null ends. A string may contain any of the others. */
-const JSON_TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\]]|null/gu;
+/** The tokens that show where a JSON object, array or null ends. A string may contain any of the others, and need not end. */
+const JSON_TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"?|[{}[\]]|null/gu;
 
 /** Keeps only the line breaks, so that an error in the text that follows names the right line. */
 const blankOut = (text: string): string => text.replaceAll(/[^\n]/gu, '');
@@ -52,8 +52,10 @@ function leadingJson(text: string): { readonly values: unknown[]; readonly end: 
 }
 
 function decodeYamlDocuments(text: string): unknown[] {
-  // Unlike YAML, kubectl needs no space between a separator and a comment.
-  const documents = text.split(/(?<=^|\n)(?=---(?:[\s#]|$))/u).map((each) => each.replace(/^---#/u, '--- #'));
+  // Unlike YAML, kubectl ends the last line, and needs no space between a separator and a comment.
+  const documents = (/(?:^|\n)[ \t]*$/u.test(text) ? text : `${text}\n`)
+    .split(/(?<=^|\n)(?=---(?:[\s#]|$))/u)
+    .map((each) => each.replace(/^---#/u, '--- #'));
   return documents.map((document, index) => {
     try {
       return decodeYaml(document, { integerOf }).value;

@@ -53,18 +53,12 @@ export function attach(
   });
 }
 
-/**
- * Moves frozen time from timer to timer until the wait ends. It moves by at most the wait's timeout, as flowing time would;
- * otherwise days could pass while an operator works for a moment. Periodic work often turns out to have nothing to do, so it alone
- * may use only the first half of that time.
- */
+/** Moves frozen time from timer to timer until the wait ends. */
 export async function advanceWhileWaiting({ time }: EmbeddedCluster, wait: PendingWait): Promise<void> {
   const { signal } = wait;
-  for (let leftMs = wait.timeoutMs; ;) {
+  for (const progress = { timeoutMs: wait.timeoutMs, movedMs: 0, guessedMs: 0 }; ;) {
     await time.settle({ timeout: wait.timeoutMs, signal });
     await wait.checked();
-    const movedMs = await time.advanceToNextTimer(leftMs, signal, leftMs - wait.timeoutMs / 2);
-    if (movedMs === undefined) await delay(POLL_MS, undefined, { signal });
-    else leftMs -= movedMs;
+    if (!(await time.advanceToNextTimer(progress, signal))) await delay(POLL_MS, undefined, { signal });
   }
 }
