@@ -127,7 +127,7 @@ function compareStores(peer: Machine, { machines, record, observation }: Situati
         'refuse',
         `a backup was restored on ${nameOf(peer)}, so this machine's store is superseded. Its data is unchanged, and ` +
           '`naru backup FILE` saves it. Run `naru reset`, and join this machine again. ' +
-          `To return to this store instead, stop ${peer.name} and run \`naru up --force\``,
+          `To return to this store instead, reset ${peer.name} and run \`naru up --force\``,
       ),
     ];
   if (!isOtherStore(record, observation.answers.get(peer.address))) return [];
