@@ -99,6 +99,17 @@ async function recountQuotas(fixture: SnapshotFixture, round: number): Promise<v
     await fixture.patch('ResourceQuota', metadata.name, { spec }, metadata.namespace);
 }
 
+/** A restore also ends the backoff of a workload whose pod a quota has refused. A change to the workload does so before the snapshot. */
+async function retryWorkloads(fixture: SnapshotFixture, round: number): Promise<void> {
+  await fixture.cluster.settle();
+  const patch = { metadata: { annotations: { 'example.com/round': String(round) } } };
+  for (const kind of ['ReplicaSet', 'StatefulSet', 'DaemonSet', 'Job'])
+    for (const { metadata } of await fixture.list<Stored>(kind, ''))
+      await fixture.patch(kind, metadata.name, patch, metadata.namespace).catch((error: unknown) => {
+        if (!isStatusError(error) || error.reason !== 'NotFound') throw error;
+      });
+}
+
 /** Makes random changes, and asserts after each restore of a random earlier snapshot that every object equals the snapshot's. */
 export async function checkRandomRestores(t: Test, { seed, rounds }: { seed: number; rounds: number }): Promise<void> {
   await using fixture = await SnapshotFixture.start({ seed });
@@ -116,6 +127,7 @@ export async function checkRandomRestores(t: Test, { seed, rounds }: { seed: num
   for (let round = 0; round < rounds; round++) {
     await change();
     await recountQuotas(fixture, round);
+    await retryWorkloads(fixture, round);
     taken.push({ snapshot: await cluster.snapshot(), dump: await fixture.dump() });
     await change();
     const { snapshot, dump } = random.pick(taken);
