@@ -16,12 +16,13 @@ import { backupName, describeBackups, expiredBackups } from '../src/backups/back
 import { openBackupRecord, readBackupRecord, saveBackupRecord } from '../src/backups/backup-record.ts';
 import { followSchedule } from '../src/backups/backup-schedule.ts';
 import { readKeys } from '../src/backups/cluster-keys.ts';
+import { takeFullBackup } from '../src/backups/full-backup.ts';
 import { networksOf } from '../src/host/host-addresses.ts';
 import { tar } from '../src/host/images/oci-archive.ts';
 import { ensureClusterPki } from '../src/pki/cluster-pki.ts';
 import { backupSettings, defaultOptions, type BackupOptions, type ClusterOptions } from '../src/spec/options.ts';
 import { readAgreement } from '../src/state/agreement-file.ts';
-import { resolveOptions, saveMachineList, saveOptions } from '../src/state/saved-options.ts';
+import { resolveOptions, savedCluster, saveMachineList, saveOptions } from '../src/state/saved-options.ts';
 import { runCommand } from './run-command.ts';
 
 const MINUTE = 60_000;
@@ -259,6 +260,23 @@ await t.test('a backup that lacks an encryption key says so, and displaces no go
   t.same(readdirSync(scheduled).toSorted(), [...goodNames, `naru-${record?.id}.tar.incomplete`].toSorted());
   t.same(await readBackupRecord(dataDir), record);
   await t.resolves(readArchive(`${archive}.incomplete`, join(home, 'incomplete.db')));
+
+  // A Compose cluster has no saved options, so its backups never have the configuration.
+  const composeDir = await createCluster('compose', options);
+  const topology = await savedCluster(composeDir);
+  await rm(join(composeDir, 'cluster.json'));
+  const [composeArchive, remarks] = [join(home, 'compose.tar'), [] as string[]];
+  const context = {
+    env: process.env,
+    signal: new AbortController().signal,
+    remark: (line: string) => remarks.push(line),
+  };
+  await takeFullBackup(
+    { topology, file: composeArchive, stopped: { advice: '' }, forEtcd: undefined },
+    context as never,
+  );
+  t.match(remarks.join(), /^warning: the backup lacks the encryption key/u);
+  t.same([existsSync(composeArchive), existsSync(`${composeArchive}.incomplete`)], [true, false]);
 
   await configure(secret);
   await run('backup', dataDir, '--rotate');
