@@ -1,7 +1,7 @@
 /** Decides which store a client belongs to, by the cluster IDs that its endpoints report. Pure. */
 
 /** The cluster ID that each endpoint reports; undefined for one that does not respond. */
-export type Survey = ReadonlyMap<string, bigint | undefined>;
+type Survey = ReadonlyMap<string, bigint | undefined>;
 
 /**
  * A restore creates a store with a new cluster ID. If members of the old store survive it, a client's endpoints lead to two stores,

@@ -52,7 +52,7 @@ export interface Observation {
   readonly voters?: readonly string[] | undefined;
 }
 
-export interface Situation {
+interface Situation {
   /** Undefined on a machine that has not opened its control plane, or has restored a backup since. */
   readonly machines: MachineList | undefined;
   readonly record: AgreementRecord;

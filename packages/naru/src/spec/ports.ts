@@ -18,6 +18,10 @@ export const portOffsets = {
   last: 47,
 } as const;
 
+/** The monitoring port of the machines in a cluster, from the URL of one of its API servers. */
+export const monitoringPortOf = (server: string): number =>
+  Number(new URL(server).port || 443) - portOffsets.apiserver + portOffsets.monitoring;
+
 export const ANY_ADDRESS = '0.0.0.0';
 
 /** Clusters whose port bases differ by a multiple of 100 below 6,200 get different blocks of 127.0.0.0/8. */

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import type { TlsFiles } from '@naru/component';
 import { identityFiles, type JoinedNode } from '../../spec/joined-node.ts';
 import { backupSettings } from '../../spec/options.ts';
-import { portOffsets } from '../../spec/ports.ts';
+import { monitoringPortOf, portOffsets } from '../../spec/ports.ts';
 import { flagValue, type ProcessSpec } from '../../spec/process-spec.ts';
 import { storeTlsFiles, type Topology } from '../../spec/topology.ts';
 
@@ -51,7 +51,7 @@ export function monitoredWorker({ options: { dataDir, nodeIp, server }, processe
     dataDir,
     processes,
     addresses: [nodeIp],
-    port: Number(new URL(server).port || 443) - portOffsets.apiserver + portOffsets.monitoring,
+    port: monitoringPortOf(server),
     certificate: { cert: serving, key: serving },
     clientCa: join(dataDir, identityFiles.authority),
     reviewerKubeconfig: join(dataDir, identityFiles.kubelet),

@@ -2,7 +2,7 @@
 import type { Member } from '@naru/etcd';
 import type { MachineReport, Observation, StoreMark } from '../../spec/agreement.ts';
 import type { Machine } from '../../spec/machines.ts';
-import { portOffsets, REPORT_PATH } from '../../spec/ports.ts';
+import { monitoringPortOf, REPORT_PATH } from '../../spec/ports.ts';
 import type { Topology } from '../../spec/topology.ts';
 import { parseReport } from '../../state/agreement-file.ts';
 import type { StoreAdmin, StoreState } from '../../store/store-admin.ts';
@@ -14,13 +14,12 @@ export type PeerProbe = Pick<HealthProbe, 'fetch'> & { readonly store: Pick<Stor
 /** The machines of a control plane share an external etcd, whatever happens to it. */
 const EXTERNAL: StoreMark = { id: 'etcd', revision: 0 };
 
-export const reportPortOf = ({ server }: Machine): number =>
-  Number(new URL(server).port) - portOffsets.apiserver + portOffsets.monitoring;
-
 /** Empty for a release that publishes none; undefined if the machine does not respond. */
 async function fetchReport(machine: Machine, probe: PeerProbe): Promise<MachineReport | undefined> {
   try {
-    const { statusCode, text } = await probe.fetch(`https://${machine.address}:${reportPortOf(machine)}${REPORT_PATH}`);
+    const { statusCode, text } = await probe.fetch(
+      `https://${machine.address}:${monitoringPortOf(machine.server)}${REPORT_PATH}`,
+    );
     return statusCode === 404 ? {} : statusCode === 200 ? parseReport(text) : undefined;
   } catch {
     return undefined;

@@ -1,12 +1,12 @@
 /** Reports the control plane's machines, and how many of them may fail. */
 import { setTimeout as delay } from 'node:timers/promises';
+import { monitoringPortOf } from '../../spec/ports.ts';
 import { remoteMembers } from '../../spec/store-members.ts';
 import type { Topology } from '../../spec/topology.ts';
 import { savedCluster } from '../../state/saved-options.ts';
 import { entryOf } from '../../store/replacement-plan.ts';
 import type { StoreState } from '../../store/store-admin.ts';
 import { HealthProbe } from '../../supervisor/health.ts';
-import { reportPortOf } from './observe-peers.ts';
 import { hasSurplus, storeTolerance } from './plan.ts';
 
 const survives = (failures: number, machines: number): string =>
@@ -40,7 +40,7 @@ export async function describeSurvival(
     ...down.map(({ name, address }) => `the API server of machine ${name} (${address}) is not ready`),
     ...blocked.map(
       (each) =>
-        `warning: port ${reportPortOf(each)} of machine ${each.name} does not respond, so its settings are not compared`,
+        `warning: port ${monitoringPortOf(each.server)} of machine ${each.name} does not respond, so its settings are not compared`,
     ),
     summary,
   ];
