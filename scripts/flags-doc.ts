@@ -1,4 +1,4 @@
-// Generates docs/flags.md and docs/cli.md from --help. `npm run docs` writes them; test/docs/flags.test.ts checks them.
+// Generates docs/reference/flags.md and docs/reference/cli.md from --help. `npm run docs` writes them; test/docs/flags.test.ts checks them.
 import { execFile } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -8,8 +8,8 @@ import { components } from '@naru/bundler';
 
 const root = join(import.meta.dirname, '..');
 
-export const flagsDocPath = join(root, 'docs', 'flags.md');
-export const cliDocPath = join(root, 'docs', 'cli.md');
+export const flagsDocPath = join(root, 'docs', 'reference', 'flags.md');
+export const cliDocPath = join(root, 'docs', 'reference', 'cli.md');
 
 async function helpOf(program: string, ...command: readonly string[]): Promise<string> {
   return (await promisify(execFile)(process.execPath, [componentMain(program), ...command, '--help'])).stdout.trimEnd();
@@ -19,7 +19,7 @@ const section = (heading: string, help: string): string => `## ${heading}\n\n\`\
 
 const GENERATED = 'This page is generated from `--help` by `npm run docs`; do not edit it.';
 
-/** The expected text of docs/flags.md. test/compat/public-interface.ts takes each `##` heading for a component. */
+/** The expected text of docs/reference/flags.md. test/compat/public-interface.ts takes each `##` heading for a component. */
 export async function flagsDoc(): Promise<string> {
   const sections: string[] = [];
   for (const component of components) sections.push(section(component, await helpOf(component)));
@@ -33,13 +33,13 @@ ${GENERATED}
 - The defaults apply to a component that is started by hand (\`node packages/NAME/src/main.ts\` in a checkout). \`naru up\` and
   Docker Compose set many of these flags themselves.
 - To set a flag in a cluster, use \`naru up --extra-config COMPONENT.FLAG=VALUE\`, where kv-raft is called \`kv\`, or
-  [\`FLAGS\`](compose.md#component-flags) with Compose.
+  [\`FLAGS\`](../guides/compose.md) with Compose.
 - [Flag syntax](cli.md#flag-syntax) is the same as for \`naru\`.
 
 ${sections.join('\n')}`;
 }
 
-/** The expected text of docs/cli.md. */
+/** The expected text of docs/reference/cli.md. */
 export async function cliDoc(): Promise<string> {
   const overview = await helpOf('naru');
   const sections: string[] = [];

@@ -1,4 +1,4 @@
-# Scrapes every process of a naru cluster; see docs/monitoring.md.
+# Scrapes every process of a naru cluster; see docs/guides/monitoring.md.
 # Copy DATA/monitoring.pem next to this file, and list each machine in both jobs.
 global:
   scrape_interval: 15s

@@ -1,5 +1,6 @@
 // The public interface of a checkout. `node public-interface.ts ROOT` prints it as JSON.
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import { globSync } from 'node:fs';
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { FastifyInstance } from 'fastify';
@@ -40,8 +41,9 @@ async function exportsOf(root: string): Promise<NamesByOwner> {
 /** Reads the pages that test/docs/flags.test.ts keeps equal to every `--help`. */
 async function flagsOf(root: string): Promise<NamesByOwner> {
   const flags: Record<string, string[]> = {};
-  for (const page of ['flags.md', 'cli.md'])
-    for (const section of (await readFile(join(root, 'docs', page), 'utf8')).split(/^## /mu)) {
+  // The releases up to 022c0b7a keep them directly in docs.
+  for (const page of globSync('docs/**/{flags,cli}.md', { cwd: root }))
+    for (const section of (await readFile(join(root, page), 'utf8')).split(/^## /mu)) {
       const [heading = ''] = section.split('\n', 1);
       if (/^[a-z]/u.test(heading)) flags[heading] = section.match(/(?<=^ {2})--\S+ \w+$/gmu) ?? [];
     }

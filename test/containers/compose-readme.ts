@@ -23,7 +23,7 @@ async function underTraffic(during: () => Promise<void>): Promise<{ served: numb
 }
 
 /**
- * Runs and checks the Compose commands of the README and of docs/compose.md. They leave a stopped cluster with nginx and the pod
+ * Runs and checks the Compose commands of the README and of docs/guides/compose.md. They leave a stopped cluster with nginx and the pod
  * `ferry`, and the shell has the README's aliases.
  */
 export async function followReadme(t: Test, { shell, type, lines, answer }: ComposeProject): Promise<void> {
@@ -112,7 +112,7 @@ export async function followReadme(t: Test, { shell, type, lines, answer }: Comp
   const commands = [
     ...(await commandsOf('README.md', 'Run it with Docker Compose')),
     ...(await commandsOf('README.md', 'Watch a failover')),
-    ...(await commandsOf('docs/compose.md', 'Everyday commands')),
+    ...(await commandsOf('docs/guides/compose.md', 'Everyday commands')),
   ].map(withOwnPorts);
   for (const [pattern] of expected)
     t.ok(

@@ -27,11 +27,11 @@ await t.test(
   },
 );
 
-await t.test('docs/flags.md matches the --help of the components', async (t) => {
+await t.test('docs/reference/flags.md matches the --help of the components', async (t) => {
   t.equal(await readFile(flagsDocPath, 'utf8'), await flagsDoc(), 'to update it: npm run docs');
 });
 
-await t.test('docs/cli.md matches the --help of every naru command', async (t) => {
+await t.test('docs/reference/cli.md matches the --help of every naru command', async (t) => {
   const page = await cliDoc();
   t.equal(await readFile(cliDocPath, 'utf8'), page, 'to update it: npm run docs');
   t.match(page, /^## naru up$[^]*^## naru pki$/mu, 'the commands were found in naru --help');

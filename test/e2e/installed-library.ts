@@ -82,7 +82,7 @@ async function install(directory: string, tarball: string, env: NodeJS.ProcessEn
   await copyFile(process.execPath, user.path('bin', 'node'));
   await copyFile(tarball, user.path('naru.tgz'));
   await cp(join(import.meta.dirname, 'installed-library'), user.path('project'), { recursive: true });
-  await writeFile(user.path('project', 'web.test.mjs'), await codeOf('docs/testing.md', 'js'));
+  await writeFile(user.path('project', 'web.test.mjs'), await codeOf('docs/guides/testing.md', 'js'));
   await writeRunnerFiles(user.path('project'));
   if (isRoot) await runProgram('chown', ['-R', `${NOBODY}:${NOBODY}`, directory]);
   await user.run(['tar', '-xzf', '../naru.tgz', '--strip-components=3', 'package/examples/operator']);

@@ -121,7 +121,7 @@ const outputs: readonly (readonly [command: RegExp, output: RegExp])[] = [
 await t.test('every command of the tour works', async (t) => {
   const commands = [
     ...(await stepsOf('docs/kubectl.md')).flatMap(linesOf),
-    ...(await commandsOf('docs/store.md', 'etcdctl')),
+    ...(await commandsOf('docs/reference/store.md', 'etcdctl')),
   ];
   if (commands.some((each) => each.includes('examples/apps')))
     throw new Error('examples/apps would run commands on the host');
@@ -148,7 +148,7 @@ await t.test('the examples answer at their ClusterIP and Ingress', async (t) => 
 });
 
 await t.test('a pod reaches the API through its environment', async (t) => {
-  const [command = ''] = await commandsOf('docs/runtimes.md', 'The API from a pod');
+  const [command = ''] = await commandsOf('docs/guides/container-nodes.md', 'The API from a pod');
   t.match(await type(command), /"APIVersions"/u);
 });
 
@@ -165,7 +165,10 @@ await t.test('examples/apps can be applied to a hollow cluster', async (t) => {
     await type('bin/naru.mjs reset --data-dir .naru-hollow');
   });
   let output = '';
-  const [up = '', firstApply = '', ...others] = await commandsOf('docs/runtimes.md', 'Sample applications');
+  const [up = '', firstApply = '', ...others] = await commandsOf(
+    'docs/guides/container-nodes.md',
+    'Sample applications',
+  );
   for (const command of [up, `${firstApply} || true`, ...others]) output += await type(command);
   t.equal(output.split('ensure CRDs are installed first').length - 1, 4);
   t.match(output, /^Runtime: hollow\.[^]*statefulset\.apps\/\S+ created/mu);
@@ -173,7 +176,7 @@ await t.test('examples/apps can be applied to a hollow cluster', async (t) => {
 });
 
 await t.test('every command of "Inject faults" works', async (t) => {
-  for (const command of await commandsOf('docs/operations.md', 'Inject faults')) {
+  for (const command of await commandsOf('docs/guides/cluster.md', 'Inject faults')) {
     if (/ watch$| -f$/u.test(command)) {
       const follower = shell.open(asUser(command));
       cleanup.defer(async () => await follower.interrupt());

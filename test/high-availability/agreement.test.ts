@@ -19,7 +19,7 @@ const cluster = await MachineCluster.boot(all);
 t.teardown(async () => await cluster[Symbol.asyncDispose]());
 const { machines } = cluster;
 
-const SECURITY_PAGE = 'docs/security.md';
+const SECURITY_PAGE = 'docs/guides/security.md';
 const identity = { identity: {} };
 const keyNamed = (name: string) => ({ secretbox: { keys: [{ name, secret: randomBytes(32).toString('base64') }] } });
 const [key1, key2] = [keyNamed('key1'), keyNamed('key2')];

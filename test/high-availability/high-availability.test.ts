@@ -1,4 +1,4 @@
-// docs/high-availability.md on real processes: a cluster of an earlier release grows to three machines, any of which may die.
+// docs/guides/machines.md on real processes: a cluster of an earlier release grows to three machines, any of which may die.
 import { existsSync } from 'node:fs';
 import { copyFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -24,7 +24,7 @@ const cluster = await MachineCluster.boot([...controlPlane, ...workers, 'empty']
 t.teardown(async () => await cluster[Symbol.asyncDispose]());
 const { machines } = cluster;
 
-const BACKUP_PAGE = 'docs/backup.md';
+const BACKUP_PAGE = 'docs/guides/backup.md';
 const READINESS = `{.status.conditions[?(@.type=="Ready")]['status','lastTransitionTime']}`;
 
 let application: Application;

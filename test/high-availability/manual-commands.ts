@@ -1,7 +1,7 @@
 import { linesOf, stepsOf } from '../e2e/manual.ts';
 
 const DATA_DIR = ' --data-dir /var/lib/naru';
-const PAGE = 'docs/high-availability.md';
+const PAGE = 'docs/guides/machines.md';
 
 /**
  * The arguments, without the data directory, of the first `naru` command of a page that begins with `start`.

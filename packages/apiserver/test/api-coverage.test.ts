@@ -1,4 +1,4 @@
-/** docs/api-coverage.md says what the server serves. `UPDATE=1` writes its table. */
+/** docs/reference/resources.md says what the server serves. `UPDATE=1` writes its table. */
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
@@ -13,7 +13,7 @@ interface DiscoveredResource {
   readonly verbs: readonly string[];
 }
 
-const file = join(import.meta.dirname, '..', '..', '..', 'docs', 'api-coverage.md');
+const file = join(import.meta.dirname, '..', '..', '..', 'docs', 'reference', 'resources.md');
 const [begin, end] = ['<!-- resources: begin -->\n', '<!-- resources: end -->\n'] as const;
 const stored = ['create', 'delete', 'deletecollection', 'get', 'list', 'patch', 'update', 'watch'];
 /** The formatter would pad every row to the width of the longest. */

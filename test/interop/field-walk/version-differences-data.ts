@@ -34,7 +34,7 @@ export const versionDifferences: readonly ListedFinding[] = [
   },
 ];
 
-/** Findings that are not due to the versions. docs/api-coverage.md lists them. */
+/** Findings that are not due to the versions. docs/reference/compatibility.md lists them. */
 export const deviations: readonly ListedFinding[] = [
   {
     reason: "An Event's note can be changed, which Kubernetes 1.20's conformance suite requires.",

@@ -1,7 +1,7 @@
 import { parseGoDurationMs as parseDuration } from '@naru/api/go-duration';
 
 /**
- * Each component has one flag table, which drives argv parsing, `--help` and docs/flags.md. Names, syntax and defaults follow
+ * Each component has one flag table, which drives argv parsing, `--help` and docs/reference/flags.md. Names, syntax and defaults follow
  * upstream. The syntax is the union of pflag's, which Kubernetes uses, and that of Go's flag package, which etcd uses.
  */
 export type FlagDefinition =

@@ -57,6 +57,6 @@ export async function checkEtcd(
   if (isMoving && !(await hasObjects(etcd, access)))
     throw new RefusedError(
       `this etcd contains no Kubernetes data, so the cluster in ${topology.options.dataDir} would start without its objects. ` +
-        'Migrate them first (see docs/backup.md), or choose another --data-dir',
+        'Migrate them first (see docs/guides/backup.md), or choose another --data-dir',
     );
 }

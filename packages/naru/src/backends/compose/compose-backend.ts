@@ -68,7 +68,7 @@ export function composeBackend(nodes: ComposeNodes, context: CommandContext): Ba
       const full = await describeFullDisk(dataDir);
       if (full !== undefined) remark(full);
       for (const text of storeAdvice(topology, { statuses: members, members: undefined }, context)) remark(text);
-      remark('scheduled backups are off under Compose; see docs/backup.md for a cron entry');
+      remark('scheduled backups are off under Compose; see docs/guides/backup.md for a cron entry');
       remark(`earliest certificate expiry: ${await earliestExpiry(topology.pki, dataDir)}`);
     },
     async load(images) {
