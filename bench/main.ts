@@ -1,5 +1,5 @@
 // `npm run bench`: measures on this machine. Not a test: figures differ from machine to machine, so the machine is printed
-// with them. docs/reference/performance.md describes each measurement.
+// with them. bench/README.md describes each measurement.
 import { apiserverBench } from './apiserver/bench.ts';
 import { commandOf } from './bench.ts';
 import { clusterBench } from './cluster/bench.ts';

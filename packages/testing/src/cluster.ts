@@ -114,7 +114,10 @@ export interface SettleOptions {
   readonly timeout?: number | string | undefined;
 }
 
-/** A program, such as an operator, that `settle` and `advance` take into account. Times are milliseconds since the epoch. */
+/**
+ * A program, such as an operator, that `settle` and `advance` take into account. Times are milliseconds since the epoch. The methods
+ * may be asynchronous, but must not call `settle`, `advance` or `restore`.
+ */
 export interface TimeParticipant {
   /** Resolves when the program has no work left. */
   idle?(): unknown;
@@ -152,13 +155,18 @@ export interface Snapshot {
 export interface Cluster {
   /** The administrator's kubeconfig. */
   readonly kubeconfig: string;
-  /** A temporary file with `kubeconfig`. It is written at first access, and deleted when the cluster stops. */
+  /**
+   * A temporary file with `kubeconfig` and mode 0600. It is written at first access, and deleted when the cluster stops or the
+   * process exits. Without `stop()`, it remains under Vitest, which kills its workers, and under Jest, which hides the exit.
+   */
   readonly kubeconfigPath: string;
   /** The API server's URL. */
   readonly server: string;
 
   /**
    * Creates or updates objects by server-side apply. Namespaces and CRDs are applied first, and CRDs are served when it resolves.
+   * Applying an object again removes the fields that it now omits. One with `generateName` and no name is created each time. Paths
+   * are relative to the working directory, and a glob that matches nothing is an error.
    * @returns the stored objects, in the order of the input
    */
   apply<T = ClusterObject>(manifests: Manifests, options?: NamespaceOptions): Promise<T[]>;
@@ -204,7 +212,8 @@ export interface Cluster {
   snapshot(): Promise<Snapshot>;
   /**
    * Returns the objects and nodes to a snapshot, without running admission or finalizers. Watchers see ordinary events. Time does
-   * not go back. A snapshot can be restored any number of times.
+   * not go back. A snapshot can be restored any number of times. An object that was recreated since is deleted and then added, and
+   * watchers can see what Kubernetes never shows, such as a lower `generation`.
    */
   restore(snapshot: Snapshot): Promise<void>;
 
