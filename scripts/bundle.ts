@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, globSync } from 'node:fs';
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { dirname, join, relative, sep } from 'node:path';
-import { makeBundles } from '@naru/bundler';
+import { expireBundlesOfOtherCommit, makeBundles } from '@naru/bundler';
 import { licenceNotices } from './licence-notices.ts';
 
 const root = join(import.meta.dirname, '..');
@@ -26,6 +26,7 @@ async function makeTypes(): Promise<void> {
     await writeFile(join(root, 'dist', entry), "export * from './types/naru/src/index.js';\n");
 }
 
+await expireBundlesOfOtherCommit(root);
 await makeBundles(root);
 await writeFile(join(root, 'dist', 'THIRD-PARTY-NOTICES.txt'), await licenceNotices(root));
 // An installation for production has no compiler, and needs no types.

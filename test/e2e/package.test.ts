@@ -3,6 +3,8 @@ import { chmod, mkdir, mkdtemp, readFile, readdir, rm, stat, writeFile } from 'n
 import { tmpdir } from 'node:os';
 import { delimiter, dirname, join, resolve } from 'node:path';
 import t, { type Test } from 'tap';
+import { commitOf } from '@naru/bundler';
+import { naruVersion } from '@naru/component';
 import { reservePortBase, runProgram } from '@naru/testkit';
 import { testInstalledLibrary } from './installed-library.ts';
 import { nodePortOf } from './node-port.ts';
@@ -72,6 +74,7 @@ async function useCluster(
   }
 }
 
+const commit = (await commitOf(root)).replace(/(?<=^\w{8})\w+/u, '');
 const packed = await run(root, 'npm', 'pack', '--json', `--pack-destination=${folder}`);
 const [{ filename }] = JSON.parse(packed.slice(packed.indexOf('[\n'))) as [{ readonly filename: string }];
 const tarball = join(folder, filename);
@@ -84,7 +87,7 @@ await t.test('the tarball, installed globally, runs a cluster', async (t) => {
   for (const entry of await readdir(installed, { recursive: true, withFileTypes: true }))
     if (entry.isFile() && (await readFile(join(entry.parentPath, entry.name))).includes(root))
       t.fail(`${entry.name} names the folder it was made in`);
-  t.match(await run(prefix, join(prefix, 'bin', 'naru'), '--version'), /^naru \d+\.\d+\.\d+\n$/u);
+  t.equal(await run(prefix, join(prefix, 'bin', 'naru'), '--version'), `naru ${naruVersion} (${commit})\n`);
   const assets = (await run(prefix, join(prefix, 'bin', 'naru'), 'envtest', '--controllers', '--bin-dir=.')).trim();
   t.match(await run(prefix, join(assets, 'kube-apiserver'), '--help'), /hollow nodes/u);
   const notices = await readFile(join(installed, 'dist', 'THIRD-PARTY-NOTICES.txt'), 'utf8');

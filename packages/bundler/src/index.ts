@@ -8,7 +8,7 @@
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { readFileSync, statSync } from 'node:fs';
-import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { basename, join, parse, relative } from 'node:path';
 import { promisify } from 'node:util';
 import type { BuildOptions, Plugin } from 'esbuild';
@@ -104,6 +104,7 @@ type Inputs = Readonly<Record<string, number>>;
 const distDirOf = (root: string): string => join(root, 'dist');
 export const pageDirOf = (root: string): string => join(distDirOf(root), 'dashboard');
 const inputsOf = (root: string): string => join(distDirOf(root), 'inputs.json');
+const commitFileOf = (root: string): string => join(distDirOf(root), 'commit.txt');
 const outputsOf = (root: string): string[] => [
   ...programs.flatMap(({ out }) => [bundleOf(root, out), join(distDirOf(root), 'internal', `${out}.cjs`)]),
   ...[packageEntry, ...modules].map(({ out }) => bundleOf(root, out)),
@@ -152,13 +153,29 @@ export function hasFreshBundles(root: string): boolean {
   );
 }
 
-/** The commit checked out at `root`, with `-dirty` if the working tree is modified; '' if git fails. */
-async function commitOf(root: string): Promise<string> {
-  const describe = ['describe', '--always', '--abbrev=40', '--exclude=*', '--dirty'];
-  return await promisify(execFile)('git', describe, { cwd: root }).then(
-    ({ stdout }) => stdout.trim(),
-    () => '',
-  );
+/** The commit checked out at `root`, with `-dirty` if a tracked file is modified; '' unless `root` is the top of a git checkout. */
+export async function commitOf(root: string): Promise<string> {
+  // Git must not take another repository from a parent directory or from a hook's environment.
+  const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('GIT_')));
+  // Without optional locks, git does not rewrite the index, which under sudo would then belong to root.
+  const args = [
+    '--git-dir=.git',
+    '--no-optional-locks',
+    'status',
+    '--porcelain=v2',
+    '--branch',
+    '--untracked-files=no',
+  ];
+  const { stdout } = await promisify(execFile)('git', args, { cwd: root, env }).catch(() => ({ stdout: '' }));
+  const [, commit] = /^# branch\.oid (\w+)$/mu.exec(stdout) ?? [];
+  if (commit === undefined) return '';
+  return /^[^#\n]/mu.test(stdout) ? `${commit}-dirty` : commit;
+}
+
+/** Marks the bundles as outdated if they name another commit than the checkout's. A commit alone changes no input file. */
+export async function expireBundlesOfOtherCommit(root: string): Promise<void> {
+  const bundled = await readFile(commitFileOf(root), 'utf8').catch(() => undefined);
+  if (bundled !== (await commitOf(root))) await rm(inputsOf(root), { force: true });
 }
 
 /** Replaces a file atomically by renaming, so that other processes never read a partial file. */
@@ -201,7 +218,8 @@ export async function makeBundles(root: string, onStart?: () => void): Promise<v
     write: false,
   } as const satisfies BuildOptions;
   try {
-    const define = { NARU_COMMIT: JSON.stringify(await commitOf(root)) };
+    const commit = await commitOf(root);
+    const define = { NARU_COMMIT: JSON.stringify(commit) };
     const ours = {
       ...common,
       // esbuild is needed only in checkouts, where it is installed.
@@ -271,6 +289,7 @@ export async function makeBundles(root: string, onStart?: () => void): Promise<v
       if (programs.some(({ out }) => out === name)) await replaceFile(bundleOf(root, name), launcher(name, contents));
     }
     await replaceFile(bundleOf(root, packageEntry.out), `export * from './${packageEntry.out}.cjs';\n`);
+    await replaceFile(commitFileOf(root), commit);
     // An input that changed during the build may be missing from the bundles, so do not mark them as fresh.
     if (times.every(([, ms = 0]) => ms < startedMs))
       await replaceFile(inputsOf(root), JSON.stringify(Object.fromEntries(times)));

@@ -4,10 +4,10 @@ import t from 'tap';
 import { naruVersion } from '../src/index.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
+const versionOf = (file: string): string | undefined =>
+  (JSON.parse(readFileSync(join(root, file), 'utf8')) as { readonly version?: string }).version;
 
-await t.test('every package.json has the version that naru reports', async (t) => {
-  for (const file of ['package.json', ...globSync('packages/*/package.json', { cwd: root })]) {
-    const { version } = JSON.parse(readFileSync(join(root, file), 'utf8')) as { readonly version: string };
-    t.equal(version, naruVersion, file);
-  }
+await t.test('the package has the version that naru reports, and its private workspaces have none', async (t) => {
+  for (const file of ['package.json', 'package-lock.json']) t.equal(versionOf(file), naruVersion, file);
+  for (const file of globSync('packages/*/package.json', { cwd: root })) t.equal(versionOf(file), undefined, file);
 });

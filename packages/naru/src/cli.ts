@@ -1,6 +1,8 @@
 // The naru command: `naru up`, `naru status`, …
-import { naruVersion, UsageError } from '@naru/component';
+import { commitOf } from '@naru/bundler';
+import { UsageError } from '@naru/component';
 import { describeFailure, MUST_NOT_SERVE_EXIT, MustNotServeError } from './base/errors.ts';
+import { hasSources, installedVersion, root, versionWith } from './base/installation.ts';
 import { withCommands } from './base/terminal.ts';
 import { commandHelp, commands, dispatch, usage, type Terminal } from './cli/dispatch.ts';
 
@@ -31,7 +33,8 @@ async function main(argv: readonly string[]): Promise<number> {
     return name === undefined ? 2 : 0;
   }
   if (name === '--version' || name === 'version') {
-    process.stdout.write(`naru ${naruVersion}\n`);
+    // Scripts read the version as the second word. A checkout's bundles may be from an earlier commit with the same sources.
+    process.stdout.write(`naru ${hasSources ? versionWith(await commitOf(root)) : installedVersion}\n`);
     return 0;
   }
   if (

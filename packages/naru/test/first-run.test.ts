@@ -12,9 +12,15 @@ import { defaultOptions } from '../src/spec/options.ts';
 const folder = await mkdtemp(join(tmpdir(), 'naru-first-run-'));
 t.teardown(async () => await rm(folder, { recursive: true }));
 
-await t.test('naru --version prints the version of the package', async (t) => {
+await t.test('naru --version prints the version of the package as its second word, and the commit', async (t) => {
   const { version } = JSON.parse(await readFile(join(root, 'package.json'), 'utf8')) as { version: string };
-  t.equal((await runProgram(process.execPath, [commandFile, '--version'])).stdout, `naru ${version}\n`);
+  const printed = async (env: NodeJS.ProcessEnv): Promise<string> =>
+    (await runProgram(process.execPath, [commandFile, '--version'], { env })).stdout;
+  const head = await runProgram('git', ['--git-dir=.git', 'rev-parse', 'HEAD'], { cwd: root, allowFailure: true });
+  // The tests also run in a source archive.
+  const commit = head.code === 0 ? ` (${head.stdout.slice(0, 8)})` : '';
+  t.equal((await printed(process.env)).replace('-dirty', ''), `naru ${version}${commit}\n`);
+  t.equal(await printed({ ...process.env, PATH: folder }), `naru ${version}\n`, 'without git');
 });
 
 await t.test('npx is suggested only where it finds this naru, and never with sudo', async (t) => {

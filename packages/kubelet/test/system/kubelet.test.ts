@@ -11,6 +11,7 @@ import {
   type Pod,
   type PodSpec,
 } from '@naru/api';
+import { naruVersion } from '@naru/component';
 import { eventually, freePort } from '@naru/testkit';
 import t from 'tap';
 import { Agent, request } from 'undici';
@@ -118,7 +119,7 @@ await t.test('the node registers with its capacity, addresses and conditions, an
       { type: 'Hostname', address: 'node-1' },
     ],
     daemonEndpoints: { kubeletEndpoint: { Port: kubelet.port } },
-    nodeInfo: { operatingSystem: 'linux', containerRuntimeVersion: 'process://0.1.0' },
+    nodeInfo: { operatingSystem: 'linux', containerRuntimeVersion: `process://${naruVersion}` },
   });
 });
 

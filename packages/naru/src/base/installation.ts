@@ -15,15 +15,20 @@ export const root = join(import.meta.dirname, ...(isSource ? ['..', '..', '..', 
 export const commandFile = isSource ? join(import.meta.dirname, '..', 'main.ts') : import.meta.filename;
 
 const sourceEntry = join(root, 'packages', 'naru', 'src', 'main.ts');
+/** True in a checkout, also when it runs from its bundles. */
+export const hasSources = existsSync(sourceEntry);
 /** The entry file that a service runs. In a checkout it is not the bundle, which may be outdated by the next start. */
-export const serviceEntry = existsSync(sourceEntry) ? sourceEntry : commandFile;
+export const serviceEntry = hasSources ? sourceEntry : commandFile;
 
 /** Defined in bundles: the commit, with `-dirty` if the working tree was modified, or ''. */
 declare const NARU_COMMIT: string | undefined;
-const commit = typeof NARU_COMMIT === 'string' ? NARU_COMMIT.replace(/^(\w{8})\w*/u, '$1') : '';
 
-/** The version, with the commit if it is known. */
-export const installedVersion = commit === '' ? naruVersion : `${naruVersion} (${commit})`;
+/** The version, followed by the short form of `commit` unless that is ''. */
+export const versionWith = (commit: string): string =>
+  commit === '' ? naruVersion : `${naruVersion} (${commit.replace(/^(\w{8})\w*/u, '$1')})`;
+
+/** The version, with the commit that this bundle was built from if it is known. */
+export const installedVersion = versionWith(typeof NARU_COMMIT === 'string' ? NARU_COMMIT : '');
 
 const script = join(root, 'bin', 'naru.mjs');
 /** Uses absolute paths, because sudo resets PATH, which may then include neither this Node nor naru. */

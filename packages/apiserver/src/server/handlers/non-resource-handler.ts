@@ -10,7 +10,7 @@ import { noSuchResource, verbNotAllowed } from './request-checks.ts';
 const ISSUER_PATH = '/.well-known/openid-configuration';
 const KEYS_PATH = '/openid/v1/jwks';
 
-/** The bundle's source commit, from `git describe --dirty`. Undefined when running from source or when built without git. */
+/** The bundle's source commit, with `-dirty` if the working tree was modified. Undefined when running from source, '' without git. */
 declare const NARU_COMMIT: string | undefined;
 const [commit = '', dirty] = typeof NARU_COMMIT === 'string' ? NARU_COMMIT.split('-') : [];
 
