@@ -60,7 +60,7 @@ export class MachineCluster implements AsyncDisposable {
     const printed = (await this.machines.naru(machine, ...(await documented('token create --control-plane')))).trim();
     const words = printed.split(' ');
     const valueOf = (flag: string): string => words[words.indexOf(flag) + 1] ?? '';
-    const command = await documented('join', {
+    const command = await documented('join https://192.168.1.10:6443 --control-plane', {
       '192.168.1.10': this.machines.addressOf(machine),
       ' TOKEN': ` ${valueOf('--token')}`,
       ' HASH': ` ${valueOf('--ca-hash')}`,

@@ -153,7 +153,7 @@ function findRemoval({ self, others }: MachineList, { record }: Situation): read
 }
 
 const SAFE_ORDER =
-  'Every API server must read a key before any writes with it; see "Encryption at rest" in docs/guides/security.md';
+  'Every API server must read a key before any writes with it; see "Rotate an encryption key" in docs/guides/security.md';
 
 const causedConflict = (action: Finding['action'], conflict: string): Finding =>
   disagreement(
