@@ -25,7 +25,7 @@ const FLOCK_PROGRAMS = ['/usr/bin/flock', '/bin/flock', 'flock'];
 
 /**
  * Locks a directory for this process, with both a socket and flock(2). Neither lock leaves a file in the directory or depends on
- * its path, so the directory can be copied.
+ * its path, so the directory can be copied. Neither works across hosts on a network file system.
  * @throws DirectoryInUseError if another process holds the lock
  */
 export async function lockDirectory(

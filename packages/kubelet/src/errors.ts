@@ -20,7 +20,7 @@ export class RuntimeError extends Error {
   }
 }
 
-/** A gRPC server answered with an error status. */
+/** A gRPC server answered with an error status. Never one that grpc-js made up: CSI must tell a final error from an uncertain one. */
 export class GrpcStatusError extends RuntimeError {
   readonly status: number;
 

@@ -60,6 +60,18 @@ export interface KubeletOptions extends SharedRuntimeOptions {
   readonly nodeIP: string;
   readonly labels: Readonly<Record<string, string>>;
   readonly taints: readonly Taint[];
+  /**
+   * The kubelet's state on disk:
+   *
+   *     pods/UID/                  volumes/kubernetes.io~KIND/NAME, termination messages, the user namespace's ID range
+   *     pod-logs/, container-logs/ logs in the CRI format, and links to them
+   *     image-pulls/               which Secrets pulled each image
+   *     device-plugins/            the registration socket and the device allocations
+   *     plugins_registry/          plugin sockets
+   *     plugins/kubernetes.io/csi/ staged CSI volumes
+   *     local-volumes/NAME         provisioned PersistentVolumes, kept until deleted by name
+   *     runtime/, network/         the state of the process runtime, and its allocated pod IPs
+   */
   readonly rootDir: string;
   /** The directory of the pods' logs. Default: `pod-logs` in `rootDir`. */
   readonly podLogsDir?: string | undefined;

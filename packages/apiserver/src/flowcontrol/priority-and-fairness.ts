@@ -1,6 +1,9 @@
 /**
  * API Priority and Fairness (flowcontrol.apiserver.k8s.io). A FlowSchema assigns each request to a flow and a priority level. The
  * request occupies seats of that level and may be queued until they are free. Each API server enforces its limits independently.
+ *
+ * JavaScript is single-threaded, so seats do not bound CPU use. They bound the requests that wait for the store or for slow
+ * clients, and the memory that those hold.
  */
 import { createHash } from 'node:crypto';
 import {

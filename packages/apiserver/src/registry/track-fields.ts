@@ -11,7 +11,10 @@ interface TrackedWrite {
   readonly resetFields: readonly string[];
 }
 
-/** Makes the client the manager of the fields that it changed. Later changes by admission or strategies have no manager. */
+/**
+ * Makes the client the manager of the fields that it changed, including defaulted ones. Later changes by admission or strategies
+ * have no manager. As upstream, binding and deletion are not tracked.
+ */
 export async function trackFields(
   object: UnstructuredObject,
   { old, versions, resetFields }: TrackedWrite,

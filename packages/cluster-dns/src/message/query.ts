@@ -1,3 +1,6 @@
+// This codec is naru's own. dns-packet 5.6.1 costs the same CPU time, but does not compress names, so only a third as many addresses
+// fit in a response. It also splits a label that contains a dot, and alters a question that is not UTF-8 or has an unknown class.
+// Repairing that would take most of this codec, so the tests use dns-packet as an oracle instead.
 import { CLASS_IN, LABEL_BYTES_MAX, NAME_BYTES_MAX, recordTypes, type Name } from './resource-record.ts';
 
 /**

@@ -47,7 +47,7 @@ export interface HttpResponse
   writeHead(statusCode: number, headers?: OutgoingHttpHeaders): this;
 }
 
-/** The members of ServerResponse that the handlers and fastify use, on an HTTP/2 stream. */
+/** The members of ServerResponse that the handlers and fastify use, on an HTTP/2 stream. Add one here before a handler uses it. */
 export class Http2Response extends Stream implements HttpResponse {
   readonly req: Http2Request;
   /** No handler can take over an HTTP/2 connection. */

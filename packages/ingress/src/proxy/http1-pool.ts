@@ -1,4 +1,9 @@
-/** HTTP/1.1 connections to an endpoint. Each carries one request at a time, and is reused only after a flawless exchange. */
+/**
+ * HTTP/1.1 connections to an endpoint. Each carries one request at a time, and is reused only after a flawless exchange.
+ *
+ * The client is naru's own, because undici rejects `100 Continue` and re-encodes header bytes, and the client of `node:http` costs
+ * half as much CPU again per request.
+ */
 import type { Socket } from 'node:net';
 import { formatHead, type Clock } from '@naru/component';
 import {

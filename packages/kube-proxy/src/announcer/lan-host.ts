@@ -21,6 +21,7 @@ import type { AnnouncingHost } from './announcer.ts';
 const PROBE_MS = 30;
 
 interface LanHostOptions {
+  /** The metric of the assigned addresses, which marks them as this kube-proxy's. */
   readonly tag: number;
   /** `any` tries nftables first. */
   readonly firewall: 'nftables' | 'iptables' | 'any';

@@ -107,7 +107,10 @@ export function planPort(plan: ServicePortPlan, options: IptablesOptions): PortR
   return { chains, shared };
 }
 
-/** Plans the filter rules that the iptables and ipvs modes share: the health check node port, and the source ranges. */
+/**
+ * Plans the filter rules that the iptables and ipvs modes share: the health check node port, and the source ranges. The iptables
+ * mode enforces the ranges in the nat table too, so that flushing one table does not open them.
+ */
 export function planFilters(plan: ServicePortPlan, { hash }: Pick<IptablesOptions, 'hash'>): PortRules {
   const { sourceRanges, loadBalancerIPs, port, healthCheckNodePort } = plan;
   const shared = new Map<string, readonly string[]>();

@@ -12,7 +12,8 @@ interface Redirection {
 
 /**
  * Translates the standard paths that node agents have in their manifests to this node's own directories. Several nodes can share
- * a host, so none of them can own the host's /var/lib/kubelet or /var/log/pods.
+ * a host, so none of them can own the host's /var/lib/kubelet or /var/log/pods. A mount namespace for each node would hide
+ * later mounts of a host whose mounts are private.
  */
 export class NodePaths {
   readonly rootDir: string;

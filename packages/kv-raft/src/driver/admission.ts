@@ -3,6 +3,21 @@
  * entries it acknowledged. If it then voted under the same ID, it could elect a leader that lacks committed entries.
  *
  * A founder is a member listed in `--initial-cluster` when the cluster is bootstrapped.
+ *
+ * - With `--initial-cluster-state=new`, it bootstraps if it has no peers, or if a majority has no log or has seen no election and
+ *   no peer has history. With `existing`, it never does.
+ * - It exits if its ID has participated before. Otherwise it joins once the member list is authoritative, so in a cluster of three
+ *   a founder that starts late needs both others, where etcd needs one.
+ * - With too few responses to decide, it waits: indefinitely with `new`, and for 30 s with `existing`.
+ *
+ * With `new`, two cases look like a new cluster. `existing` rules out both:
+ *
+ * - A majority has lost its data or has never started, and no other member responds within 2 s. For example, `a` and `b`
+ *   bootstrap the cluster, `a` loses its directory, and `a` starts together with `c` while `b` is down.
+ * - `--initial-cluster` lists only this member, although the cluster has grown since.
+ *
+ * With either value, a directory that was replaced by an older copy is detected only if the same leader still tracks the member's
+ * acknowledged index.
  */
 import type { MemberInfo } from '../consensus.ts';
 import type { LogPosition, PeerReport, RemoteCluster } from '../peer/discovery.ts';

@@ -15,7 +15,10 @@ interface Instance {
   readonly components: Map<string, (exit: string | Promise<string>) => void>;
 }
 
-/** The process that the components of a compact cluster share. It starts with the first component, and exits with the last. */
+/**
+ * The process that the components of a compact cluster share. It starts with the first component, and exits with the last. A new
+ * supervisor never adopts it, so the IPC messages need not be compatible across versions.
+ */
 export class CompactProcess {
   readonly #options: SpawnOptions;
   #instance: Instance | undefined;

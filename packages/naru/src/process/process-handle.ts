@@ -62,7 +62,10 @@ function describeWaitStatus(status: number | undefined): string {
   return signal?.[0] ?? `exit status ${status >> 8}`;
 }
 
-/** Node can wait only for processes that it has spawned, so an adopted one is polled. Its exit status is known only after a handover. */
+/**
+ * Node can wait only for processes that it has spawned, so an adopted one is polled. Its exit status is known only after a handover.
+ * It then stays a zombie until the next handover, so there is at most one for each supervised process.
+ */
 export function adoptedHandle(record: ProcessRecord): ProcessHandle {
   const { promise: exited, resolve } = Promise.withResolvers<string>();
   const poll = (): void => {

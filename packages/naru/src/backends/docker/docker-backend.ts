@@ -1,4 +1,7 @@
-/** A cluster in Docker. Most commands are passed on to naru in the container, which may be of another release. */
+/**
+ * A cluster in Docker. Most commands are passed on to naru in the container, which may be of another release. This backend must
+ * work on macOS and Windows, so it uses only the `docker` command and portable file operations.
+ */
 import { UsageError } from '@naru/component';
 import { formatFlags } from '../../base/command-line.ts';
 import { RefusedError } from '../../base/errors.ts';

@@ -85,6 +85,7 @@ async function createNode(network: ContainerNetwork, node: ContainerNode, dns: H
     // reversed.
     await run('modprobe', ['br_netfilter']).catch(() => undefined);
     await sysctl(namespace, 'net.bridge.bridge-nf-call-iptables=1');
+    // With local routes, traffic to an unassigned address is refused and never leaves the host.
     for (const cidr of serviceRanges(network))
       await inNode('route', 'replace', 'local', cidr, 'dev', 'lo', 'src', address);
   }

@@ -1,4 +1,7 @@
-/** Runs the naru command in a user namespace, where the user is root: in a new one, or in that of a running cluster. */
+/**
+ * Runs the naru command in a user namespace, where the user is root: in a new one, or in that of a running cluster. There is no PID
+ * namespace, so PIDs and the control socket are valid outside.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdir } from 'node:fs/promises';
