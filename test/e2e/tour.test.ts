@@ -9,7 +9,7 @@ import { ensureJq, ensureKubectl, onPath } from '../../scripts/programs.ts';
 import { commandsOf, linesOf, stepsOf } from './manual.ts';
 import { nodePortOf } from './node-port.ts';
 import { quote, ShellSession } from './shell-session.ts';
-import { followTutorial } from './tutorial.ts';
+import { followTutorial, KUBECTL_TOUR, TUTORIAL } from './tutorial.ts';
 
 const root = join(import.meta.dirname, '..', '..');
 const NOBODY = 65_534;
@@ -120,7 +120,7 @@ const outputs: readonly (readonly [command: RegExp, output: RegExp])[] = [
 
 await t.test('every command of the tour works', async (t) => {
   const commands = [
-    ...(await stepsOf('docs/kubectl.md')).flatMap(linesOf),
+    ...(await stepsOf(TUTORIAL, KUBECTL_TOUR)).flatMap(linesOf),
     ...(await commandsOf('docs/reference/store.md', 'etcdctl')),
   ];
   if (commands.some((each) => each.includes('examples/apps')))
@@ -130,6 +130,8 @@ await t.test('every command of the tour works', async (t) => {
     if (expected !== undefined) t.match(await shows(command, expected), expected, command);
     else if (command.includes(' exec -it '))
       t.match(await type(`echo 'echo "uid $(id -u)"' | ${command}`), `uid ${isRoot ? NOBODY : process.getuid?.()}`);
+    else if (command.includes('KUBERNETES_SERVICE_HOST'))
+      t.match(await type(command), /"APIVersions"/u, 'a pod reaches the API through its environment');
     else t.equal((await type(command)).includes('process runtime'), command.includes('volume.yaml'), command);
   }
 });
@@ -147,11 +149,6 @@ await t.test('the examples answer at their ClusterIP and Ingress', async (t) => 
   );
 });
 
-await t.test('a pod reaches the API through its environment', async (t) => {
-  const [command = ''] = await commandsOf('docs/guides/container-nodes.md', 'The API from a pod');
-  t.match(await type(command), /"APIVersions"/u);
-});
-
 await t.test('kubectl warns about images that do not run or are ignored', async (t) => {
   t.match(await type('kubectl create deployment nginx --image=nginx'), /^Warning: container "nginx" will not start/mu);
   t.match(
@@ -165,10 +162,7 @@ await t.test('examples/apps can be applied to a hollow cluster', async (t) => {
     await type('bin/naru.mjs reset --data-dir .naru-hollow');
   });
   let output = '';
-  const [up = '', firstApply = '', ...others] = await commandsOf(
-    'docs/guides/container-nodes.md',
-    'Sample applications',
-  );
+  const [up = '', firstApply = '', ...others] = await commandsOf('examples/apps/README.md', 'Try them on hollow nodes');
   for (const command of [up, `${firstApply} || true`, ...others]) output += await type(command);
   t.equal(output.split('ensure CRDs are installed first').length - 1, 4);
   t.match(output, /^Runtime: hollow\.[^]*statefulset\.apps\/\S+ created/mu);

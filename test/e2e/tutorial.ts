@@ -1,8 +1,12 @@
-/** Runs docs/tutorial.md block by block, and compares each block's output with the page. */
+/** Runs the curl part of docs/tutorial.md block by block, and compares each block's output with the page. */
 import { eventually } from '@naru/testkit';
 import type { Test } from 'tap';
 import { normalizeOutput, stepsOf, type Step } from './manual.ts';
 import { quote } from './shell-session.ts';
+
+export const TUTORIAL = 'docs/tutorial.md';
+/** The heading of the last section with commands. It shows no output, so tour.test.ts runs it with checks of its own. */
+export const KUBECTL_TOUR = 'A tour with kubectl';
 
 /** Separates a block's output from the shell state that the next block inherits. */
 const STATE_MARKER = '--- shell state ---';
@@ -20,7 +24,8 @@ export interface TutorialOptions {
 export async function followTutorial(t: Test, { run, adapt = (step) => step }: TutorialOptions): Promise<void> {
   const variables = new Set<string>();
   let state = '';
-  for (const original of await stepsOf('docs/tutorial.md')) {
+  const tour = await stepsOf(TUTORIAL, KUBECTL_TOUR);
+  for (const original of (await stepsOf(TUTORIAL)).slice(0, -tour.length)) {
     const step = adapt(original);
     if (step === undefined) continue;
     const { script } = step;
