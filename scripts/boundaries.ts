@@ -166,6 +166,8 @@ const purePaths: readonly string[] = [
   'packages/controller-manager/src/canonical-json.ts',
   'packages/controller-manager/src/without-zeros.ts',
   'packages/embedded/src/snapshot/plan.ts',
+  'packages/testing/src/worker/explore/comparison.ts',
+  'packages/testing/src/worker/explore/plan.ts',
   'packages/scheduler/src/plugins',
   'packages/kube-proxy/src/plan',
   'packages/cluster-dns/src/plan',

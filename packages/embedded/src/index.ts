@@ -1,5 +1,7 @@
 export type { CertificateSubject, Identity, IssuedCertificate } from './cluster-credentials.ts';
+export { admin } from './cluster-components.ts';
 export { runsController, shapeOf } from './cluster-shape.ts';
 export { start, type EmbeddedCluster, type EmbeddedOptions } from './embedded-cluster.ts';
 export type { ClockReading, SettleOptions, TimeParticipant } from './time/cluster-time.ts';
 export type { EmbeddedSnapshot } from './snapshot/snapshots.ts';
+export { decodeBody, readRequest, watchFormatOf, type RequestTarget, type WatchFormat } from './wire-format.ts';

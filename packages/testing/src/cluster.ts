@@ -3,6 +3,7 @@
  * types, so they depend on neither.
  */
 /// <reference lib="esnext.disposable" preserve="true" />
+import type { ExploreOptions, ExploreReport, Identity, RunningOperator, RunOperatorOptions } from './operators.ts';
 
 export type LogLevel = 'fatal' | 'error' | 'warn' | 'info' | 'debug' | 'trace' | 'silent';
 
@@ -132,11 +133,6 @@ export interface Attachment {
   [Symbol.dispose](): void;
 }
 
-/** A user with its groups, or a ServiceAccount as `NAMESPACE/NAME`. */
-export type Identity =
-  | { readonly user: string; readonly groups?: readonly string[] | undefined }
-  | { readonly serviceAccount: string };
-
 export interface WebhookCertificate {
   /** The serving certificate in PEM format, valid for 127.0.0.1 and localhost. */
   readonly cert: string;
@@ -216,6 +212,14 @@ export interface Cluster {
    * watchers can see what Kubernetes never shows, such as a lower `generation`.
    */
   restore(snapshot: Snapshot): Promise<void>;
+
+  /** Starts an operator behind a proxy that can inject faults. Resolves when the operator has made its first request. */
+  runOperator(options: RunOperatorOptions): Promise<RunningOperator>;
+  /**
+   * Runs a scenario without faults, and then once for each fault at each request of the operator. The cluster is restored before
+   * each run, and at the end. It resolves even if trials fail, so assert `report.ok`.
+   */
+  explore(options: ExploreOptions): Promise<ExploreReport>;
 
   /** A kubeconfig with a client certificate for this identity, which has only the permissions that RBAC grants it. */
   kubeconfigFor(identity: Identity): Promise<string>;

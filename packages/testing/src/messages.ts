@@ -9,6 +9,12 @@ export interface Callback<F extends (...args: never[]) => unknown> {
   readonly signature?: F;
 }
 
+/** Runs a function that the caller's thread has registered. Rejects with a ClusterError if it throws. */
+export type Invoke = <F extends (...args: never[]) => unknown>(
+  callback: Callback<F>,
+  ...args: Parameters<F>
+) => Promise<Awaited<ReturnType<F>>>;
+
 export interface Failure {
   readonly message: string;
   readonly status?: ApiStatus | undefined;

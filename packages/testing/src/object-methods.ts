@@ -1,6 +1,6 @@
 /** The methods of a cluster that read and write objects. They turn their arguments into values that can be sent to the worker. */
 import type { Cluster, Manifests, ObjectReference, WaitOptions } from './cluster.ts';
-import { checkValue } from './option-rules.ts';
+import { callable, checkValue } from './option-rules.ts';
 import type { WorkerConnection } from './worker-connection.ts';
 import type { ManifestSource } from './worker/manifests.ts';
 
@@ -39,7 +39,7 @@ export function objectMethods(
       predicate: (object: T) => unknown = () => true,
       options: WaitOptions = {},
     ) {
-      checkValue('the predicate', predicate, { expected: 'a function', accepts: (each) => typeof each === 'function' });
+      checkValue('the predicate', predicate, callable);
       const callback = connection.register(async (object: unknown) => Boolean(await predicate(object as T)));
       try {
         return (await connection.call('waitFor', cloneableReference(reference), callback, options)) as T;

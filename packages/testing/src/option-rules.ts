@@ -18,12 +18,18 @@ export const texts: Rule = {
 };
 export const boolean: Rule = { expected: 'true or false', accepts: (value) => typeof value === 'boolean' };
 
+export const callable: Rule = { expected: 'a function', accepts: (value) => typeof value === 'function' };
+export const record: Rule = {
+  expected: 'an object',
+  accepts: (value) => typeof value === 'object' && value !== null && !Array.isArray(value),
+};
+
 export const integer = (min: number, max: number): Rule => ({
   expected: `an integer from ${min} to ${max}`,
   accepts: (value) => Number.isInteger(value) && (value as number) >= min && (value as number) <= max,
 });
 
-export const oneOf = (values: readonly string[]): Rule => ({
+export const oneOf = (values: readonly (string | number)[]): Rule => ({
   expected: `one of ${values.join(', ')}`,
   accepts: (value) => values.includes(value as string),
 });
@@ -35,10 +41,7 @@ export function checkValue(name: string, value: unknown, { expected, accepts }: 
 
 /** Rejects unknown and invalid options. An option that is undefined counts as absent. @throws ClusterError */
 export function checkOptions<T extends object>(options: T, rules: { readonly [K in keyof T]-?: Rule }): void {
-  checkValue('the options', options, {
-    expected: 'an object',
-    accepts: (value) => typeof value === 'object' && value !== null && !Array.isArray(value),
-  });
+  checkValue('the options', options, record);
   for (const [name, value] of Object.entries(options)) {
     if (!Object.hasOwn(rules, name))
       throw new ClusterError(`unknown option "${name}"; the options are ${Object.keys(rules).join(', ')}`);

@@ -2,6 +2,7 @@ import { ClusterError } from './cluster-error.ts';
 import type { Cluster, Snapshot, StartClusterOptions } from './cluster.ts';
 import { KubeconfigFile } from './kubeconfig-file.ts';
 import { cloneableReference, objectMethods } from './object-methods.ts';
+import { operatorMethods } from './operator-methods.ts';
 import { boolean, checkOptions, integer, oneOf, texts } from './option-rules.ts';
 import { timeMethods } from './time-methods.ts';
 import { WorkerConnection } from './worker-connection.ts';
@@ -86,6 +87,7 @@ export async function startCluster(workerFile: string, options: StartClusterOpti
     ...timeMethods(connection, clock),
     failPod: async (reference, more = {}) => await connection.call('failPod', cloneableReference(reference), more),
     ...snapshotMethods(connection),
+    ...operatorMethods(connection),
     failNode: async (name) => await connection.call('failNode', name),
     recoverNode: async (name) => await connection.call('recoverNode', name),
     kubeconfigFor: async (identity) => await connection.call('kubeconfigFor', identity),

@@ -44,10 +44,11 @@ function inOwnRealm(value: unknown): unknown {
  * keeps the process alive only while a call is pending.
  */
 export class WorkerConnection {
+  /** Resolves when the thread has exited. */
+  readonly exited: Promise<void>;
   readonly #worker: Worker;
   readonly #pending = new Map<number, PendingCall>();
   readonly #callbacks = new Map<number, AnyFunction>();
-  readonly #exited: Promise<void>;
   #lastId = 0;
   /** Why the worker takes no more calls. */
   #closed: Failure | undefined;
@@ -58,12 +59,16 @@ export class WorkerConnection {
     this.#worker.on('error', (error) =>
       this.#close({ message: `the cluster has failed: ${messageOf(error)}`, cause: inOwnRealm(error) }),
     );
-    this.#exited = new Promise((resolve) => {
+    this.exited = new Promise((resolve) => {
       this.#worker.once('exit', (code) => {
         this.#close({ message: `the cluster has failed: its thread exited with code ${code}` });
         resolve();
       });
     });
+  }
+
+  get isClosed(): boolean {
+    return this.#closed !== undefined;
   }
 
   /** Runs an entry of `calls` in the worker. Rejects with a ClusterError that has the caller's stack. */
@@ -103,7 +108,7 @@ export class WorkerConnection {
     this.#close({ message: 'the cluster has been stopped' });
     this.#worker.ref();
     this.#send({ type: 'stop' });
-    await this.#exited;
+    await this.exited;
   }
 
   #send(message: ToWorker): void {

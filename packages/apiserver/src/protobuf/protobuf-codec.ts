@@ -135,6 +135,17 @@ class ProtobufCodec {
     head.writeUInt32BE(event.length + body.length);
     return Buffer.concat([head, event, body]);
   }
+
+  /** The inverse of `frame`. Undefined if `bytes` does not begin with a complete frame. */
+  readFrame(bytes: Buffer): { readonly type: string; readonly body: Buffer; readonly length: number } | undefined {
+    const length = bytes.length < FRAME_HEAD_BYTES ? Infinity : FRAME_HEAD_BYTES + bytes.readUInt32BE();
+    if (bytes.length < length) return undefined;
+    // An event's type is shorter than 128 bytes, so its tag and length take two.
+    const typeStart = FRAME_HEAD_BYTES + 2;
+    const typeEnd = typeStart + bytes.readUInt8(typeStart - 1);
+    const body = bytes.subarray(bytes.indexOf(magic, typeEnd), length);
+    return { type: bytes.toString('latin1', typeStart, typeEnd), body, length };
+  }
 }
 
 function envelopeHead(apiVersion: string, kind: string, rawBytes: number): Buffer {

@@ -2,8 +2,9 @@ import type { Client, RestClientOptions } from '@naru/client';
 import type { EmbeddedCluster, IssuedCertificate } from '@naru/embedded';
 import { ClusterError } from '../cluster-error.ts';
 import type { StartClusterOptions } from '../cluster.ts';
-import type { Callback } from '../messages.ts';
+import type { Invoke } from '../messages.ts';
 import type { Discovery } from './discovery.ts';
+import type { Operator } from './faults/operator.ts';
 
 /** The validated options of `startCluster()`. */
 export type WorkerOptions = Omit<StartClusterOptions, 'signal' | 'nodes'> & { readonly nodes: number };
@@ -53,13 +54,13 @@ export interface CallContext {
   /** The administrator's client. */
   readonly client: Client;
   readonly discovery: Discovery;
+  /** The results of `runOperator`, by the ID of their callback. */
+  readonly operators: Map<number, Operator>;
+  /** Set while `explore` runs. While it runs the scenario, `checkpoint` replaces `settle`. */
+  exploration: { checkpoint?: ((timeoutMs: number | undefined) => Promise<void>) | undefined } | undefined;
   /** Aborts when the cluster stops. */
   readonly signal: AbortSignal;
-  /** Runs a function that the caller's thread has registered. Rejects with a ClusterError if it throws. */
-  readonly invoke: <F extends (...args: never[]) => unknown>(
-    callback: Callback<F>,
-    ...args: Parameters<F>
-  ) => Promise<Awaited<ReturnType<F>>>;
+  readonly invoke: Invoke;
 }
 
 /** @throws ClusterError if the cluster runs as processes */

@@ -7,7 +7,9 @@ import type { EmbeddedSnapshot } from '@naru/embedded';
 import { checkValue, text } from '../option-rules.ts';
 import { apply } from './apply.ts';
 import { embeddedOf, processesOf, type CallContext } from './backend.ts';
+import { explore } from './explore/explore.ts';
 import { failPod } from './fail-pod.ts';
+import { operatorCalls } from './faults/operator-calls.ts';
 import { kubeconfigFor, webhookCertificate } from './identities.ts';
 import { deleteObject, getObject, listObjects } from './objects.ts';
 import { advance, attach, settle, sharedClockOf } from './time.ts';
@@ -39,6 +41,8 @@ export const calls = {
   snapshot: async ({ backend }): Promise<Uint8Array> => serialize(await embeddedOf(backend, 'snapshot').snapshot()),
   restore: async ({ backend }, data: Uint8Array) =>
     await embeddedOf(backend, 'restore').restore(deserialize(data) as EmbeddedSnapshot),
+  ...operatorCalls,
+  explore,
   kill: async ({ backend }, name: string) => [...(await processesOf(backend, 'kill').kill(checkName(name)))],
   restart: async ({ backend }, name: string) => [...(await processesOf(backend, 'restart').restart(checkName(name)))],
 } satisfies Record<string, (context: CallContext, ...args: never[]) => unknown>;

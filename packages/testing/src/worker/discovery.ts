@@ -53,6 +53,7 @@ export class Discovery {
   readonly #client: Client;
   /** Only built-in resources are cached, since the others come and go with their CRDs. */
   #builtIn: readonly Resource[] = [];
+  readonly #requested = new Map<string, Resource>();
 
   constructor(client: Client) {
     this.#client = client;
@@ -67,6 +68,18 @@ export class Discovery {
     if (!isBuiltIn(first) && candidates.size > 1)
       throw new ClusterError(`the resource type "${name}" is ambiguous; use one of ${[...candidates].join(', ')}`);
     return first;
+  }
+
+  /** The resource of a request's path. A result is kept, so it may outlast its CRD. */
+  async byRequest({
+    group,
+    version,
+    resource,
+  }: Pick<Resource, 'group' | 'version' | 'resource'>): Promise<Resource | undefined> {
+    const name = `${resource}.${version}.${group}`;
+    const found = this.#requested.get(name) ?? (await this.#find((resources) => matchName(resources, name)))[0];
+    if (found !== undefined) this.#requested.set(name, found);
+    return found;
   }
 
   /** Undefined if the server does not serve the kind in this version. */

@@ -1,10 +1,12 @@
 /** Issues credentials from the cluster's CA. Users get certificates, because a token would expire when virtual time advances. */
 import { ClusterError } from '../cluster-error.ts';
-import type { Identity, WebhookCertificate } from '../cluster.ts';
+import type { WebhookCertificate } from '../cluster.ts';
+import type { Identity } from '../operators.ts';
 import { checkOptions, text, texts } from '../option-rules.ts';
 import type { CallContext, User } from './backend.ts';
 
-function userOf(identity: Identity): User {
+/** @throws ClusterError */
+export function userOf(identity: Identity): User {
   const given: { user?: string; groups?: readonly string[] | undefined; serviceAccount?: string } = identity;
   checkOptions(given, {
     user: text,

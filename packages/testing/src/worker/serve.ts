@@ -61,7 +61,8 @@ export function serve(startBackend: (options: WorkerOptions, signal: AbortSignal
     const backend = await startBackend(workerData as WorkerOptions, signal).finally(() => clearTimeout(timer));
     backend.failed.then(crash, crash);
     const client = new RestClient({ ...backend.api, userAgent: 'naru-test' });
-    return { backend, client, discovery: new Discovery(client), signal, invoke };
+    const discovery = new Discovery(client);
+    return { backend, client, discovery, operators: new Map(), exploration: undefined, signal, invoke };
   })();
   // The `start` call reports the error.
   started.catch(() => undefined);

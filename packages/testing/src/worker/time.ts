@@ -5,7 +5,7 @@ import type { Callback } from '../messages.ts';
 import { checkOptions } from '../option-rules.ts';
 import { newSharedClock, setSharedClock } from '../shared-clock.ts';
 import { embeddedOf, type Backend, type CallContext, type PendingWait } from './backend.ts';
-import { timeoutRule } from './wait.ts';
+import { timeoutMsOf, timeoutRule } from './wait.ts';
 
 /** How often a wait looks for new timers of a frozen cluster. */
 const POLL_MS = 20;
@@ -17,9 +17,10 @@ export function sharedClockOf({ embedded }: Backend): BigInt64Array {
   return clock;
 }
 
-export async function settle({ backend }: CallContext, options: SettleOptions): Promise<void> {
+export async function settle({ backend, exploration }: CallContext, options: SettleOptions): Promise<void> {
   checkOptions(options, { timeout: timeoutRule });
-  await embeddedOf(backend, 'settle').settle(options);
+  if (exploration?.checkpoint === undefined) await embeddedOf(backend, 'settle').settle(options);
+  else await exploration.checkpoint(options.timeout === undefined ? undefined : timeoutMsOf(options.timeout));
 }
 
 export async function advance(

@@ -20,6 +20,9 @@ const FIRST_CHECK_MS = 5000;
 
 const millisecondsOf = (value: unknown): unknown => (typeof value === 'string' ? parseGoDurationMs(value) : value);
 
+/** The milliseconds of an option that has passed `timeoutRule`. */
+export const timeoutMsOf = (value: number | string = DEFAULT_TIMEOUT_MS): number => millisecondsOf(value) as number;
+
 export const timeoutRule: Rule = {
   expected: "a positive number of milliseconds or a duration such as '10s', of at most 24 days",
   accepts: (value) => {
@@ -69,7 +72,7 @@ async function* statesOf(
 export async function waitUntil(context: CallContext, wait: Wait): Promise<Stored | undefined> {
   const { reference, options } = wait;
   checkOptions(options, { namespace: text, timeout: timeoutRule });
-  const timeoutMs = millisecondsOf(options.timeout ?? DEFAULT_TIMEOUT_MS) as number;
+  const timeoutMs = timeoutMsOf(options.timeout);
   const over = new AbortController();
   const { signal } = over;
   let target: Target | undefined;

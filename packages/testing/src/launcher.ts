@@ -1,0 +1,109 @@
+import { spawn } from 'node:child_process';
+import { KubeconfigFile } from './kubeconfig-file.ts';
+import type { OperatorCommand, RunOperatorOptions, Stoppable } from './operators.ts';
+import { checkOptions, checkValue, record, text, type Rule } from './option-rules.ts';
+
+const OUTPUT_CHARACTERS_MAX = 2000;
+
+/**
+ * Runs its arguments in a process group of their own, which is killed when the shell's stdin closes. That also happens when the
+ * test is killed, and it ends the children of a wrapper such as `go run`.
+ */
+const GUARD_SCRIPT = 'exec 3<&0; (read -r line <&3; kill -KILL 0) >/dev/null 2>&1 & exec "$@" 3<&- </dev/null';
+
+export interface OperatorStatus {
+  /** How a command has ended, if it did so by itself. */
+  readonly exit?: string | undefined;
+  readonly output: string;
+}
+
+function checkOperator(operator: RunOperatorOptions['operator']): void {
+  if (typeof operator === 'function') return;
+  checkValue('the option "operator"', operator, { ...record, expected: 'a function or { command }' });
+  const command: Rule = {
+    expected: 'an array of strings: the program and its arguments',
+    accepts: (value) =>
+      Array.isArray(value) && text.accepts(value[0]) && value.every((each) => typeof each === 'string'),
+  };
+  checkValue('the option "command"', operator.command, command);
+  checkOptions(operator, { command, env: record, cwd: text });
+}
+
+/** Starts and stops the user's operator in the caller's thread, as the worker tells it. */
+export class Launcher {
+  readonly #operator: RunOperatorOptions['operator'];
+  #current: { readonly file: KubeconfigFile; readonly started: Promise<Stoppable> } | undefined;
+  #exit: string | undefined;
+  #output = '';
+
+  /** @throws ClusterError */
+  constructor(operator: RunOperatorOptions['operator']) {
+    checkOperator(operator);
+    this.#operator = operator;
+  }
+
+  get status(): OperatorStatus {
+    return { exit: this.#exit, output: this.#output };
+  }
+
+  async start(kubeconfig: string, server: string): Promise<void> {
+    const operator = this.#operator;
+    const file = new KubeconfigFile(kubeconfig);
+    const launch = async (): Promise<Stoppable> => {
+      if (typeof operator !== 'function') return this.#spawn(operator, file.path);
+      const running = await operator({
+        kubeconfig,
+        server,
+        get kubeconfigPath() {
+          return file.path;
+        },
+      });
+      checkValue("the operator function's result", running, {
+        expected: 'an object with a method stop()',
+        accepts: (value) => typeof (value as Partial<Stoppable> | null | undefined)?.stop === 'function',
+      });
+      return running;
+    };
+    this.#current = { file, started: launch() };
+    await this.#current.started;
+  }
+
+  /** Does nothing if the operator is not running. */
+  async stop(): Promise<void> {
+    const current = this.#current;
+    this.#current = undefined;
+    try {
+      await (await current?.started.catch(() => undefined))?.stop();
+    } finally {
+      current?.file.remove();
+    }
+  }
+
+  #spawn({ command, env, cwd }: OperatorCommand, kubeconfigPath: string): Stoppable {
+    [this.#exit, this.#output] = [undefined, ''];
+    const child = spawn('/bin/sh', ['-c', GUARD_SCRIPT, 'operator', ...command], {
+      cwd,
+      env: { ...process.env, ...env, KUBECONFIG: kubeconfigPath },
+      detached: true,
+    });
+    for (const stream of [child.stdout, child.stderr])
+      stream.setEncoding('utf8').on('data', (chunk: string) => {
+        this.#output = (this.#output + chunk).slice(-OUTPUT_CHARACTERS_MAX);
+      });
+    let isStopped = false;
+    const ended = new Promise<string>((resolve) => {
+      child.once('error', ({ message }) => resolve(`could not start in ${cwd ?? process.cwd()}: ${message}`));
+      child.once('close', (code, signal) => resolve(`exited with ${signal ?? `status ${code}`}`));
+    }).then((exit) => {
+      if (!isStopped) this.#exit = `${command[0]} ${exit}`;
+    });
+    return {
+      async stop() {
+        isStopped = true;
+        // A daemon that has left the process group would keep the output open.
+        for (const stream of [child.stdin, child.stdout, child.stderr]) stream.destroy();
+        await ended;
+      },
+    };
+  }
+}

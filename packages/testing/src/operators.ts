@@ -1,0 +1,142 @@
+/** The public types of `runOperator()` and `explore()`. Like those of `cluster.ts`, they depend on no other package. */
+/// <reference lib="esnext.disposable" preserve="true" />
+
+/** A user with its groups, or a ServiceAccount as `NAMESPACE/NAME`. */
+export type Identity =
+  | { readonly user: string; readonly groups?: readonly string[] | undefined }
+  | { readonly serviceAccount: string };
+
+/** How one start of an operator reaches the cluster. It is valid until that operator is stopped. */
+export interface OperatorAccess {
+  readonly kubeconfig: string;
+  readonly kubeconfigPath: string;
+  /** The proxy's URL. */
+  readonly server: string;
+}
+
+/** A program that reads `KUBECONFIG`. It is stopped by SIGKILL, together with its child processes. */
+export interface OperatorCommand {
+  readonly command: readonly string[];
+  /** Added to the test's environment. */
+  readonly env?: Readonly<Record<string, string>> | undefined;
+  readonly cwd?: string | undefined;
+}
+
+export interface Stoppable {
+  stop(): unknown;
+}
+
+export interface RunOperatorOptions {
+  /** A function that starts the operator, or a command. Each start must begin with empty memory. */
+  readonly operator: ((access: OperatorAccess) => Stoppable | Promise<Stoppable>) | OperatorCommand;
+  /** Default: the administrator. */
+  readonly identity?: Identity | undefined;
+  /** The real time that a start, a stop or one step of a scenario may take. Default: 30 s. */
+  readonly timeout?: number | string | undefined;
+}
+
+/**
+ * - `refuse`: the write fails with `code`.
+ * - `lose-response`: the write is applied, and the connection breaks.
+ * - `restart`: the write is applied, and the operator is cut off, stopped and started again.
+ * - `lag-watch`: the watches on one kind deliver this event and those after it late.
+ * - `expire-watch`: they never deliver them, and end with 410.
+ * - `stale-list`: at its next restart, the operator first lists the state from before this write. That affects only lists with
+ *   `resourceVersion=0`, as client-go sends them.
+ */
+export type FaultType = 'refuse' | 'lose-response' | 'restart' | 'lag-watch' | 'expire-watch' | 'stale-list';
+
+/** A fault, and the write or watch event that triggers it. It is plain JSON. */
+export interface Fault {
+  readonly type: FaultType;
+  /** For `refuse`. 409 applies only to a write with a `resourceVersion`, whose object then really changes first. Default: 500. */
+  readonly code?: 409 | 429 | 500 | undefined;
+  /** `KIND`, `KIND/NAME` or `KIND/NAME/SUBRESOURCE`, where the name may be `*`. Default: any, or for `stale-list` this moment. */
+  readonly target?: string | undefined;
+  readonly verb?: 'create' | 'update' | 'patch' | 'delete' | 'deletecollection' | undefined;
+  /** Which of the matching writes or events triggers it. Default: 1. */
+  readonly occurrence?: number | undefined;
+  /** Only in `explore`: the step in which occurrences are counted. Step 0 is the operator's start; `settle()` ends a step. */
+  readonly step?: number | undefined;
+  /** Only in `explore`, for `stale-list`: the operator is restarted after this step. */
+  readonly restartStep?: number | undefined;
+}
+
+export interface InjectedFault {
+  /** Waits until the fault has happened, and describes it. Rejects after the operator's `timeout`. */
+  triggered(): Promise<string>;
+  /** Ends a `lag-watch`, `expire-watch` or `stale-list`. A fault that has not happened yet is canceled. */
+  release(): Promise<void>;
+}
+
+export interface RunningOperator {
+  /** Arms a fault, which happens once. */
+  inject(fault: Fault): Promise<InjectedFault>;
+  /** Cuts the operator off, stops it and starts it again. */
+  restart(): Promise<void>;
+  stop(): Promise<void>;
+  [Symbol.asyncDispose](): Promise<void>;
+}
+
+export interface ExploreProgress {
+  readonly done: number;
+  readonly planned: number;
+  readonly failed: number;
+}
+
+export interface ExploreOptions extends RunOperatorOptions {
+  /** Changes the cluster. Each `cluster.settle()` in it waits for the operator, and compares the objects with the fault-free run. */
+  readonly scenario: () => unknown;
+  /** Runs after the scenario, and throws if the result is wrong. */
+  readonly invariant?: (() => unknown) | undefined;
+  /** Default: all. */
+  readonly faults?: readonly FaultType[] | undefined;
+  /** What is not compared: `KIND` or `KIND/NAME`, optionally followed by `:PATH`, as in `Ferry:status.attempts`. */
+  readonly ignore?: readonly string[] | undefined;
+  /** No further trial starts after this many trials, this much real time, or this many failures. Default: 3 failures. */
+  readonly budget?:
+    | {
+        readonly trials?: number | undefined;
+        readonly time?: number | string | undefined;
+        readonly failures?: number | undefined;
+      }
+    | undefined;
+  /** An integer that decides the order of the trials. Default: 0. */
+  readonly seed?: number | undefined;
+  /** The operator counts as finished when it has made no progress for this long. It must exceed its retry delays. Default: 3 s. */
+  readonly patience?: number | string | undefined;
+  /** Runs only this trial: the `replay` of a failure. */
+  readonly replay?: Fault | undefined;
+  /** Called before the first trial and after each. Default: a line on stderr every five seconds. */
+  readonly onProgress?: ((progress: ExploreProgress) => unknown) | undefined;
+}
+
+export interface ExploreFailure {
+  /** The fault, in one sentence. */
+  readonly fault: string;
+  /** Why the trial failed. */
+  readonly reason: string;
+  /** How the objects differ from the fault-free run. */
+  readonly differences: string[];
+  /** The operator's requests and watch events around the fault, and its last ones. */
+  readonly requests: string[];
+  /** The end of a command's output. */
+  readonly output: string;
+  readonly replay: Fault;
+}
+
+export interface ExploreReport {
+  /** Whether at least one fault happened, and no trial failed. */
+  readonly ok: boolean;
+  /** The whole report as text. */
+  readonly summary: string;
+  /** The number of trials in which the fault happened. */
+  readonly trials: number;
+  readonly failures: ExploreFailure[];
+  /** Trials that failed once, and passed when they were repeated. */
+  readonly unconfirmed: ExploreFailure[];
+  /** Faults that the budget left out, or whose request did not occur in their trial. */
+  readonly notReached: { readonly reason: 'budget' | 'not triggered'; readonly replay: Fault }[];
+  /** The fields that differed between fault-free runs, and were therefore not compared. */
+  readonly ignored: string[];
+}

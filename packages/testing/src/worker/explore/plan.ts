@@ -1,0 +1,77 @@
+/** Derives the trials from the calls of a fault-free run, and orders them. */
+import { createHash } from 'node:crypto';
+import type { Fault, FaultType } from '../../operators.ts';
+import { isEvent, isIncidental, isWrite, matches, refusalCodes, type Call } from '../faults/fault.ts';
+
+export interface PlanOptions {
+  readonly calls: readonly Call[];
+  readonly lastStep: number;
+  /** Whether an object has this name in every run. */
+  readonly isStable: (name: string) => boolean;
+  readonly types: readonly FaultType[];
+  readonly seed: number;
+}
+
+/** The faults that fit a call, without their position. */
+function faultsAt(call: Call, restartSteps: readonly number[]): readonly Fault[] {
+  if (isEvent(call)) return [{ type: 'lag-watch' }, { type: 'expire-watch' }];
+  if (!isWrite(call)) return [];
+  const verb = call.verb as Fault['verb'];
+  return [
+    ...refusalCodes.map((code): Fault => ({ type: 'refuse', code, verb })),
+    { type: 'lose-response', verb },
+    { type: 'restart', verb },
+    ...restartSteps.map((restartStep): Fault => ({ type: 'stale-list', verb, restartStep })),
+  ];
+}
+
+/** Alternates between the types of fault, so that a small budget tries each. Within a type, the seed decides. */
+function ordered(faults: readonly Fault[], seed: number): readonly Fault[] {
+  const turns = new Map<FaultType, number>();
+  return faults
+    .map((fault) => ({
+      fault,
+      key: createHash('sha256')
+        .update(JSON.stringify([seed, fault]))
+        .digest('hex'),
+    }))
+    .toSorted((a, b) => a.key.localeCompare(b.key))
+    .map(({ fault }) => {
+      const turn = turns.get(fault.type) ?? 0;
+      turns.set(fault.type, turn + 1);
+      return { fault, turn };
+    })
+    .toSorted((a, b) => a.turn - b.turn)
+    .map(({ fault }) => fault);
+}
+
+export function planTrials({ calls, lastStep, isStable, types, seed }: PlanOptions): readonly Fault[] {
+  const steps = calls.some(({ acceptsStale }) => acceptsStale) ? [...Array(lastStep + 1).keys()] : [];
+  /** By fault: the index of each call that it matches, and which occurrence that is. */
+  const matching = new Map<string, ReadonlyMap<number, number>>();
+  const faults = calls.flatMap((call, index) => {
+    if (isIncidental(call.kind)) return [];
+    const { kind, name, subresource, step } = call;
+    const target = [kind, isStable(name) ? name : '*', subresource].filter((each) => each !== '').join('/');
+    return faultsAt(call, steps.slice(step)).flatMap((each) => {
+      const fault = { ...each, target, step };
+      const key = JSON.stringify(fault);
+      const occurrences =
+        matching.get(key) ??
+        new Map(calls.flatMap((other, i) => (matches(fault, other) ? i : [])).map((i, before) => [i, before + 1]));
+      matching.set(key, occurrences);
+      const occurrence = occurrences.get(index);
+      return occurrence === undefined || !types.includes(fault.type) ? [] : { ...fault, occurrence };
+    });
+  });
+  return ordered(faults, seed);
+}
+
+/** The write that follows a fault's trigger in the same step of the fault-free run. */
+export function writeAfter(fault: Fault, calls: readonly Call[]): Call | undefined {
+  const trigger = calls.filter((each) => matches(fault, each))[(fault.occurrence ?? 1) - 1];
+  if (trigger === undefined) return undefined;
+  return calls
+    .slice(calls.indexOf(trigger) + 1)
+    .find((each) => each.step === trigger.step && isWrite(each) && !isIncidental(each.kind));
+}

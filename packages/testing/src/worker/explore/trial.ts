@@ -1,0 +1,244 @@
+/**
+ * One run of the scenario. The cluster cannot see whether an operator is busy or waits to retry, so a step does not end after a
+ * fixed time: it ends as soon as the objects match the fault-free run, and fails only when progress has stopped.
+ */
+import { setTimeout as delay } from 'node:timers/promises';
+import type { Stored } from '@naru/api';
+import { messageOf } from '@naru/component/message-of';
+import { decodeBody, type EmbeddedCluster, type EmbeddedSnapshot } from '@naru/embedded';
+import { ClusterError } from '../../cluster-error.ts';
+import type { Fault } from '../../operators.ts';
+import type { CallContext } from '../backend.ts';
+import { describeCall, isIncidental, isWrite, type Call } from '../faults/fault.ts';
+import type { ArmedFault } from '../faults/injector.ts';
+import { Operator, until, type OperatorOptions } from '../faults/operator.ts';
+import type { Comparison, Difference, Observed, State } from './comparison.ts';
+
+/** How often a step that does not match yet looks again, if there is no traffic. */
+const POLL_MS = 50;
+/** How long the operator gets to retry a failed write although the objects already match. Longer than `Retry-After`. */
+const RETRY_MS_MAX = 1500;
+/** client-go checks every 100 ms whether its caches have synced. */
+const CACHE_SYNC_MS = 100;
+export const INITIALLY = 'before the scenario';
+
+export interface TrialOptions extends Omit<OperatorOptions, 'onFault'> {
+  readonly context: CallContext;
+  readonly cluster: EmbeddedCluster;
+  readonly snapshot: EmbeddedSnapshot;
+  /** The values of the snapshot, by key. */
+  readonly initial: ReadonlyMap<string, Buffer>;
+  readonly comparison: Comparison;
+  readonly scenario: () => Promise<void>;
+  readonly invariant: () => Promise<void>;
+  readonly patienceMs: number;
+  /** Undefined for the first run. */
+  readonly reference?: Run | undefined;
+  /** Without one, a step that differs from the reference does not end the run. */
+  readonly fault?: Fault;
+  /** An operator that has been silent for this long has reacted to the fault. */
+  readonly silenceMs?: number;
+}
+
+export interface Run {
+  /** The objects after each step. */
+  readonly states: readonly State[];
+  /** The kinds that the operator watches after its start. */
+  readonly watched: ReadonlySet<string>;
+  readonly calls: readonly Call[];
+  readonly reactionMs: number;
+  readonly output: string;
+  readonly armed: ArmedFault | undefined;
+  readonly failure: { readonly reason: string; readonly cause: unknown } | undefined;
+  readonly differences: readonly Difference[];
+}
+
+class Trial {
+  readonly #options: TrialOptions;
+  readonly #operator: Operator;
+  readonly #states: State[] = [];
+  /** By UID, when an object appeared. */
+  readonly #created = new Map<string, string>();
+  #watched: ReadonlySet<string> = new Set();
+  #differences: readonly Difference[] = [];
+  #armed: ArmedFault | undefined;
+  /** The number of requests when the fault happened. */
+  #requestsAtFault = 0;
+  #recovery: Promise<void> | undefined;
+  /** Kept here, since the scenario may catch the rejection of `settle`. */
+  #failure: Run['failure'];
+
+  constructor(options: TrialOptions) {
+    this.#options = options;
+    const onFault = (): void => {
+      this.#requestsAtFault = this.#operator.injector.requests;
+      // This runs `#recover` even if the scenario is in `waitFor`. The step's own settling reports any error.
+      options.cluster.settle({ timeout: options.timeoutMs }).catch(() => undefined);
+    };
+    this.#operator = new Operator({ ...options, onFault });
+  }
+
+  async run(exploration: NonNullable<CallContext['exploration']>): Promise<Run> {
+    const { cluster, snapshot, fault, scenario, invariant } = this.#options;
+    const { injector } = this.#operator;
+    await cluster.restore(snapshot);
+    let calls: readonly Call[];
+    {
+      await using operator = this.#operator;
+      using _ = cluster.time.attach({
+        idle: async () => await (this.#armed?.hasHappened === true ? (this.#recovery ??= this.#recover()) : undefined),
+        nextTimer: async () => await Promise.resolve(undefined),
+        advanceTo: async () => await Promise.resolve(),
+      });
+      if (fault !== undefined) this.#armed = await injector.arm(fault);
+      operator.restart();
+      await this.#attempt('', async () => await this.#endStep());
+      exploration.checkpoint = async (timeoutMs) => {
+        await this.#attempt('', async () => await this.#endStep({ timeoutMs }));
+        if (this.#failure !== undefined) throw new ClusterError(this.#failure.reason);
+      };
+      await this.#attempt('the scenario threw: ', scenario);
+      exploration.checkpoint = undefined;
+      await this.#attempt('', async () => await this.#endStep({ isLast: true }));
+      await this.#attempt('the invariant threw: ', invariant);
+      // What the operator does while it stops is no part of the run.
+      calls = [...injector.calls];
+      this.#armed?.release();
+    }
+    const { output } = this.#operator;
+    const [states, watched, differences] = [this.#states, this.#watched, this.#differences];
+    const { reactionMs } = injector;
+    return { states, watched, calls, reactionMs, output, armed: this.#armed, failure: this.#failure, differences };
+  }
+
+  /** Does nothing after a failure. */
+  async #attempt(prefix: string, work: () => Promise<void>): Promise<void> {
+    if (this.#failure !== undefined) return;
+    await work().catch((error: unknown) => {
+      this.#options.context.signal.throwIfAborted();
+      this.#failure ??= { reason: prefix + messageOf(error), cause: (error as Error).cause };
+    });
+  }
+
+  async #endStep(step: { readonly timeoutMs?: number | undefined; readonly isLast?: true } = {}): Promise<void> {
+    const { reference, fault, timeoutMs } = this.#options;
+    const { injector } = this.#operator;
+    const index = injector.step;
+    const expected = step.isLast ? reference?.states.at(-1) : reference?.states[index];
+    const converge = async (created: string): Promise<State> => {
+      const state = await this.#converge(expected, created, step.timeoutMs ?? timeoutMs);
+      if (fault === undefined || this.#differences.length === 0) return state;
+      const when = step.isLast ? 'at the end' : `after step ${index}`;
+      throw new ClusterError(`the objects differ from the run without faults ${when}`);
+    };
+    await this.#operator.ready();
+    if (index === 0) await this.#untilWatching();
+    const state = await converge(`in step ${index}`);
+    if (index === 0) this.#watched = this.#watching();
+    this.#states.push(state);
+    for (const each of state.changed.values())
+      if (each !== undefined) this.#created.set(each.object.metadata.uid, each.created);
+    if (fault?.restartStep === index && this.#armed?.stale !== undefined) {
+      this.#operator.restart();
+      await this.#operator.ready();
+      await this.#untilWatching();
+      await converge('after the restart');
+    }
+    injector.step++;
+  }
+
+  /** Waits until the objects match, or neither they nor the operator's requests have shown anything new for `patienceMs`. */
+  async #converge(expected: State | undefined, created: string, timeoutMs: number): Promise<State> {
+    const { cluster, comparison, patienceMs } = this.#options;
+    const { injector } = this.#operator;
+    const startMs = performance.now();
+    const seen = new Set<string>();
+    let previous: State | undefined;
+    for (let progressMs = startMs; ;) {
+      // Taken first, so that a pause of this thread does not count as the operator's silence.
+      const nowMs = performance.now();
+      await this.#operator.ready();
+      await cluster.settle({ timeout: timeoutMs });
+      const state = await this.#observe(created);
+      this.#differences = expected === undefined ? [] : comparison.differences(expected, state);
+      if (expected !== undefined && this.#differences.length === 0) return state;
+      const changes = previous === undefined ? [] : comparison.differences(previous, state);
+      const known = seen.size;
+      for (const call of injector.calls) if (!isIncidental(call.kind)) seen.add(describeCall(call));
+      if (previous === undefined || changes.length > 0 || seen.size > known) progressMs = performance.now();
+      else if (nowMs >= progressMs + patienceMs) return state;
+      if (progressMs > startMs + timeoutMs) {
+        this.#differences = changes;
+        throw new ClusterError(`the cluster did not settle within ${timeoutMs} ms: the operator is still busy`);
+      }
+      previous = state;
+      const { activeMs } = injector;
+      await until(() => injector.activeMs !== activeMs, POLL_MS);
+    }
+  }
+
+  async #observe(created: string): Promise<State> {
+    const { cluster, initial } = this.#options;
+    const { entries } = await cluster.snapshot();
+    const keys = new Set(entries.map(({ key }) => key));
+    const changed = new Map<string, Observed | undefined>();
+    for (const key of initial.keys()) if (!keys.has(key)) changed.set(key, undefined);
+    for (const { key, value } of entries) {
+      const before = initial.get(key);
+      if (before?.equals(value) === true) continue;
+      const object = decodeBody(value) as Stored | undefined;
+      // The allocators' records are not objects.
+      if (object?.metadata?.uid === undefined) continue;
+      const { uid } = object.metadata;
+      changed.set(key, {
+        object,
+        created: before?.includes(uid) === true ? INITIALLY : (this.#created.get(uid) ?? created),
+      });
+    }
+    return { changed, written: new Set(this.#operator.injector.calls.filter(isWrite).map(({ kind }) => kind)) };
+  }
+
+  /** Runs once, when the cluster is idle after the fault. Lets the operator act on the fault, and then ends it. */
+  async #recover(): Promise<void> {
+    const { fault } = this.#options;
+    const { injector } = this.#operator;
+    await this.#operator.ready();
+    if (fault?.type === 'restart' || fault?.type === 'stale-list') {
+      await this.#untilWatching();
+      await delay(CACHE_SYNC_MS);
+    }
+    if (fault?.type === 'refuse' || fault?.type === 'lose-response')
+      await until(() => injector.requests > this.#requestsAtFault, RETRY_MS_MAX);
+    await this.#untilSilent();
+    if (this.#armed === undefined || this.#armed.heldKinds.size === 0) return;
+    const { requests } = injector;
+    this.#armed.release();
+    injector.activeMs = performance.now();
+    // client-go waits for about a second before it lists again.
+    if (fault?.type === 'expire-watch') await until(() => injector.requests > requests, this.#options.patienceMs);
+    await this.#untilWatching();
+    await this.#untilSilent();
+  }
+
+  async #untilSilent(): Promise<void> {
+    const { silenceMs = 0 } = this.#options;
+    const { injector } = this.#operator;
+    const isSilent = (): boolean => injector.inFlight === 0 && performance.now() >= injector.activeMs + silenceMs;
+    // An operator that polls is never silent.
+    await until(async () => isSilent() && (await this.#operator.ready().then(isSilent)), RETRY_MS_MAX + silenceMs);
+  }
+
+  #watching(): ReadonlySet<string> {
+    return new Set(Array.from(this.#operator.injector.watches, ({ kind }) => kind));
+  }
+
+  async #untilWatching(): Promise<void> {
+    const { reference, patienceMs } = this.#options;
+    await until(() => reference?.watched.isSubsetOf(this.#watching()) ?? true, patienceMs);
+  }
+}
+
+/** Restores the snapshot, and runs the scenario with a new operator. */
+export async function runTrial(options: TrialOptions): Promise<Run> {
+  return await new Trial(options).run(options.context.exploration ?? {});
+}

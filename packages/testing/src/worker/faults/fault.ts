@@ -1,0 +1,121 @@
+/** What triggers a fault, and how it is described. */
+import { ClusterError } from '../../cluster-error.ts';
+import type { Fault, FaultType } from '../../operators.ts';
+import { checkOptions, checkValue, integer, oneOf } from '../../option-rules.ts';
+
+/** A request of the operator, or an event on one of its watches. */
+export interface Call {
+  readonly step: number;
+  /** An API verb, or an event's type. */
+  readonly verb: string;
+  readonly kind: string;
+  /** Empty for a collection, and for a name that the server generates. */
+  readonly name: string;
+  readonly subresource: string;
+  /** Whether it is a write that fails if the object has changed. */
+  readonly isConditional: boolean;
+  /** Whether it is a list that any state satisfies, however old. */
+  readonly acceptsStale: boolean;
+  /** The status code, or what a fault did to it. */
+  outcome?: string;
+}
+
+export const faultTypes = [
+  'refuse',
+  'lose-response',
+  'restart',
+  'lag-watch',
+  'expire-watch',
+  'stale-list',
+] as const satisfies readonly FaultType[];
+export const refusalCodes = [409, 429, 500] as const;
+
+const gerunds: Readonly<Record<string, string>> = {
+  create: 'creating',
+  update: 'updating',
+  patch: 'patching',
+  delete: 'deleting',
+  deletecollection: 'deleting every',
+};
+
+export const isWrite = ({ verb }: Call): boolean => Object.hasOwn(gerunds, verb);
+export const isEvent = ({ verb }: Call): boolean => ['ADDED', 'MODIFIED', 'DELETED'].includes(verb);
+export const isWatchFault = ({ type }: Fault): boolean => type === 'lag-watch' || type === 'expire-watch';
+
+/** These come and go at their own pace, so they are neither progress nor part of the result. */
+export const isIncidental = (kind: string): boolean => kind === 'Event' || kind === 'Lease';
+
+/** @throws ClusterError */
+export function checkFault(fault: Fault, method: 'inject' | 'explore'): void {
+  const count = integer(0, Number.MAX_SAFE_INTEGER);
+  checkOptions(fault, {
+    type: oneOf(faultTypes),
+    code: oneOf(refusalCodes),
+    target: {
+      expected: 'KIND, KIND/NAME or KIND/NAME/SUBRESOURCE',
+      accepts: (value) => typeof value === 'string' && /^[^/]+(?:\/[^/]+){0,2}$/u.test(value),
+    },
+    verb: oneOf(Object.keys(gerunds)),
+    occurrence: integer(1, Number.MAX_SAFE_INTEGER),
+    step: count,
+    restartStep: count,
+  });
+  checkValue('the option "type"', fault.type, oneOf(faultTypes));
+  const needsStep = method === 'explore' && fault.type === 'stale-list';
+  if (needsStep) checkValue('the option "restartStep"', fault.restartStep, count);
+  const applies = {
+    code: fault.type === 'refuse',
+    verb: !isWatchFault(fault),
+    step: method === 'explore',
+    restartStep: needsStep,
+  };
+  for (const [name, isValid] of Object.entries(applies))
+    if (!isValid && fault[name as keyof Fault] !== undefined)
+      throw new ClusterError(`the option "${name}" does not apply to a fault of type ${fault.type} in ${method}()`);
+}
+
+/** Whether a call counts toward the fault's `occurrence`. */
+export function matches(fault: Fault, call: Call): boolean {
+  if (!(isWatchFault(fault) ? isEvent(call) : isWrite(call))) return false;
+  if ((fault.step ?? call.step) !== call.step || (fault.verb ?? call.verb) !== call.verb) return false;
+  if (fault.code === 409 && !call.isConditional) return false;
+  if (fault.target === undefined) return !isIncidental(call.kind);
+  const [kind, name = '*', subresource = ''] = fault.target.split('/');
+  return kind === call.kind && ['*', call.name].includes(name) && subresource === call.subresource;
+}
+
+export const targetOf = ({ kind, name, subresource }: Call): string =>
+  [kind, name, subresource].filter((each) => each !== '').join('/');
+
+const describeWrite = (call: Call): string =>
+  `${gerunds[call.verb]} ${call.name === '' && call.verb === 'create' ? 'a ' : ''}${targetOf(call)}`;
+
+export const describeCall = (call: Call): string =>
+  `${isEvent(call) ? 'event ' : ''}${call.verb} ${targetOf(call)}${call.outcome === undefined ? '' : `: ${call.outcome}`}`;
+
+/**
+ * @param trigger undefined for a `stale-list` without a target
+ * @param next the write that follows the trigger when there is no fault
+ */
+export function describeFault(fault: Fault, trigger: Call | undefined, next?: Call): string {
+  if (trigger === undefined) return 'restarted, and first listed an older state';
+  const event = `${trigger.verb} ${targetOf(trigger)}`;
+  switch (fault.type) {
+    case 'refuse':
+      return fault.code === 409
+        ? `${describeWrite(trigger)} failed with 409, because another client had just changed the object`
+        : `${describeWrite(trigger)} was refused with ${fault.code ?? 500}`;
+    case 'lose-response':
+      return `${describeWrite(trigger)} succeeded, but the response was lost`;
+    case 'restart':
+      return `stopped after ${describeWrite(trigger)}${next === undefined ? '' : `, before ${describeWrite(next)}`}`;
+    case 'lag-watch':
+      return `the ${trigger.kind} watch lagged behind the others, from the event ${event}`;
+    case 'expire-watch':
+      return `the ${trigger.kind} watch missed the events from ${event}, and ended with 410`;
+    case 'stale-list':
+      return `restarted${fault.restartStep === undefined ? '' : ` after step ${fault.restartStep}`}, and first listed the state from before ${describeWrite(trigger)}`;
+    default:
+      return fault.type satisfies never;
+  }
+}

@@ -1,0 +1,280 @@
+/** Records an operator's traffic, and applies faults to it. Each fault is something that a real cluster can do to a client. */
+import type { IncomingMessage } from 'node:http';
+import { finished } from 'node:stream/promises';
+import { namespaces, newExpired, newInternalError, newStatusError, type Resource } from '@naru/api';
+import type { Client } from '@naru/client';
+import { decodeBody, watchFormatOf, type RequestTarget } from '@naru/embedded';
+import type { Fault } from '../../operators.ts';
+import type { Discovery } from '../discovery.ts';
+import { isIncidental, isWrite, matches, type Call } from './fault.ts';
+import type { Exchange } from './proxy.ts';
+
+/** The number of calls that are kept. An operator that loops would otherwise fill the memory. */
+const CALLS_MAX = 100_000;
+const TOUCH_LABEL = 'naru.dev/concurrent-write';
+
+export interface Administrator {
+  readonly client: Client;
+  readonly discovery: Discovery;
+}
+
+interface Body {
+  readonly metadata?: { readonly name?: unknown; readonly resourceVersion?: unknown };
+  readonly preconditions?: { readonly resourceVersion?: unknown };
+}
+
+function isConditional(body: unknown): boolean {
+  if (Array.isArray(body))
+    return body.some(
+      (each: { op?: unknown; path?: unknown } | null) =>
+        each?.op === 'replace' && each.path === '/metadata/resourceVersion',
+    );
+  const { metadata, preconditions } = (body ?? {}) as Body;
+  return Boolean(metadata?.resourceVersion ?? preconditions?.resourceVersion);
+}
+
+function nameOf(object: unknown): string {
+  const name = (object as Body | null | undefined)?.metadata?.name;
+  return typeof name === 'string' ? name : '';
+}
+
+/** A fault from its injection on. */
+export class ArmedFault {
+  readonly fault: Fault;
+  /** The call that has matched. */
+  trigger: Call | undefined;
+  /** Whether the operator has been affected. A `stale-list` is triggered long before that. */
+  hasHappened = false;
+  isReleased = false;
+  /** The kinds whose watches wait for the release. */
+  readonly heldKinds = new Set<string>();
+  /** For `stale-list`: the state to list, and whether the operator has been restarted since. */
+  stale: { readonly revision: string; isDue: boolean } | undefined;
+  #left: number;
+  readonly #release = Promise.withResolvers<void>();
+
+  constructor(fault: Fault) {
+    this.fault = fault;
+    this.#left = fault.occurrence ?? 1;
+  }
+
+  get released(): Promise<void> {
+    return this.#release.promise;
+  }
+
+  /** Counts the call. @returns whether it triggers the fault */
+  count(call: Call): boolean {
+    if (this.isReleased || this.stale !== undefined || !matches(this.fault, call) || --this.#left !== 0) return false;
+    this.trigger = call;
+    return true;
+  }
+
+  release(): void {
+    this.isReleased = true;
+    this.heldKinds.clear();
+    this.#release.resolve();
+  }
+}
+
+export class Injector {
+  /** The step that new calls are recorded under. */
+  step = 0;
+  readonly calls: Call[] = [];
+  readonly faults: ArmedFault[] = [];
+  /** The open watches. */
+  readonly watches = new Set<Call>();
+  /** The number of requests so far, and of those other than watches that are in flight. */
+  requests = 0;
+  inFlight = 0;
+  /** When a request last began or ended or an event arrived, by `performance.now()`. */
+  activeMs = 0;
+  /** The longest time that the operator took from an event or a response to its next request in the same step. */
+  reactionMs = 0;
+  readonly #admin: Administrator;
+  readonly #onFault: (fault: Fault) => void;
+
+  /** @param onFault called when a fault happens; for `restart`, it must cut the operator off */
+  constructor(admin: Administrator, onFault: (fault: Fault) => void) {
+    this.#admin = admin;
+    this.#onFault = onFault;
+  }
+
+  async arm(fault: Fault): Promise<ArmedFault> {
+    const armed = new ArmedFault(fault);
+    if (fault.type === 'stale-list' && [fault.target, fault.verb, fault.occurrence].every((each) => each === undefined))
+      await this.#markRevision(armed);
+    this.faults.push(armed);
+    return armed;
+  }
+
+  async handle(exchange: Exchange): Promise<void> {
+    const { target } = exchange;
+    const resource = target.isResourceRequest ? await this.#admin.discovery.byRequest(target) : undefined;
+    const body = decodeBody(exchange.body);
+    const call: Call = {
+      step: this.step,
+      verb: target.verb,
+      kind: resource?.kind ?? target.path,
+      name: target.name === '' ? nameOf(body) : target.name,
+      subresource: target.subresource,
+      isConditional: target.verb !== 'create' && isConditional(body),
+      acceptsStale: target.verb === 'list' && target.query.get('resourceVersion') === '0',
+    };
+    const previous = this.calls.at(-1);
+    if (previous?.step === call.step && this.inFlight === 0 && !isIncidental(call.kind))
+      this.reactionMs = Math.max(this.reactionMs, performance.now() - this.activeMs);
+    this.requests++;
+    const armed = this.#record(call);
+    if (call.verb === 'watch') return await this.#watch(exchange, call);
+    this.inFlight++;
+    try {
+      if (armed !== undefined && resource !== undefined && isWrite(call))
+        await this.#write(exchange, call, armed, resource);
+      else await this.#relay(exchange, call, await this.#read(exchange, call));
+    } finally {
+      this.inFlight--;
+      this.#touch(call);
+    }
+  }
+
+  /** @returns the fault that the call triggers. It triggers at most one; the others wait for the next. */
+  #record(call: Call): ArmedFault | undefined {
+    this.#touch(call);
+    if (this.calls.push(call) > CALLS_MAX) this.calls.splice(0, CALLS_MAX / 2);
+    return this.faults.find((each) => each.count(call));
+  }
+
+  #touch({ kind }: Call): void {
+    if (!isIncidental(kind)) this.activeMs = performance.now();
+  }
+
+  #happen(armed: ArmedFault): void {
+    armed.hasHappened = true;
+    this.#onFault(armed.fault);
+  }
+
+  async #relay(exchange: Exchange, call: Call, response: IncomingMessage): Promise<void> {
+    call.outcome = String(response.statusCode);
+    await exchange.respond(response.statusCode ?? 502, response.headers, response);
+  }
+
+  async #write(exchange: Exchange, call: Call, armed: ArmedFault, resource: Resource): Promise<void> {
+    const { type, code = 500 } = armed.fault;
+    if (type === 'refuse' && code !== 409) {
+      const error =
+        code === 429
+          ? newStatusError('TooManyRequests', 'Too many requests, please try again later.', { retryAfterSeconds: 1 })
+          : newInternalError('injected fault');
+      const headers = { 'content-type': 'application/json', ...(code === 429 && { 'retry-after': '1' }) };
+      call.outcome = String(code);
+      this.#happen(armed);
+      return await exchange.respond(code, headers, [Buffer.from(JSON.stringify(error.status))]);
+    }
+    if (type === 'stale-list') await this.#markRevision(armed);
+    if (type === 'refuse' && (await this.#changeObject(resource, exchange.target))) this.#happen(armed);
+    const response = await exchange.forward();
+    if (type === 'stale-list' || type === 'refuse') return await this.#relay(exchange, call, response);
+    await finished(response.resume());
+    call.outcome = `${response.statusCode}, ${type === 'restart' ? 'and the operator is stopped' : 'response lost'}`;
+    this.#happen(armed);
+    return exchange.drop();
+  }
+
+  /**
+   * A real conflict comes with a change, whose event makes most operators try again. So the object gets a label and loses it,
+   * which leaves its generation alone, and the API server itself answers 409.
+   */
+  async #changeObject(resource: Resource, { name, namespace }: RequestTarget): Promise<boolean> {
+    const options = { namespace: resource.namespaced ? namespace : undefined };
+    const setLabel = async (value: string | null): Promise<unknown> =>
+      await this.#admin.client.patch(
+        resource,
+        name,
+        'merge',
+        { metadata: { labels: { [TOUCH_LABEL]: value } } },
+        options,
+      );
+    try {
+      await setLabel('true');
+      await setLabel(null);
+      return true;
+    } catch {
+      // The object is gone, or a webhook has refused the change.
+      return false;
+    }
+  }
+
+  async #markRevision(armed: ArmedFault): Promise<void> {
+    const { metadata } = await this.#admin.client.list(namespaces, { limit: 1 });
+    armed.stale = { revision: metadata.resourceVersion ?? '', isDue: false };
+  }
+
+  /** Forwards a request. A list that accepts any state gets an old one, as from an API server whose cache lags. */
+  async #read(exchange: Exchange, call: Call): Promise<IncomingMessage> {
+    const armed = this.faults.find(({ stale, isReleased }) => stale?.isDue === true && !isReleased);
+    if (armed?.stale === undefined || !call.acceptsStale) return await exchange.forward();
+    const query = new URLSearchParams(exchange.target.query);
+    query.set('resourceVersion', armed.stale.revision);
+    query.set('resourceVersionMatch', 'Exact');
+    query.delete('limit');
+    const response = await exchange.forward(query);
+    if (response.statusCode !== 200) {
+      // The revision has been compacted.
+      response.resume();
+      return await exchange.forward();
+    }
+    if (!armed.isReleased) armed.heldKinds.add(call.kind);
+    this.#happen(armed);
+    return response;
+  }
+
+  async #watch(exchange: Exchange, call: Call): Promise<void> {
+    const response = await exchange.forward();
+    if (response.statusCode !== 200) return await this.#relay(exchange, call, response);
+    this.watches.add(call);
+    try {
+      await exchange.respond(200, response.headers, this.#events(response, call.kind, exchange.signal));
+    } finally {
+      this.watches.delete(call);
+    }
+  }
+
+  async *#events(response: IncomingMessage, kind: string, signal: AbortSignal): AsyncGenerator<Buffer> {
+    const format = watchFormatOf(response.headers['content-type']);
+    const closed = new Promise((resolve) => signal.addEventListener('abort', resolve));
+    let bytes = Buffer.alloc(0);
+    for await (const chunk of response) {
+      bytes = Buffer.concat([bytes, chunk as Buffer]);
+      for (let event = format.read(bytes); event !== undefined; event = format.read(bytes)) {
+        const { type: verb, object, length } = event;
+        const call: Call = {
+          step: this.step,
+          verb,
+          kind,
+          name: nameOf(object),
+          subresource: '',
+          isConditional: false,
+          acceptsStale: false,
+        };
+        const armed = verb === 'BOOKMARK' ? undefined : this.#record(call);
+        if (armed !== undefined) {
+          armed.heldKinds.add(kind);
+          this.#happen(armed);
+        }
+        const holder = this.faults.find(({ heldKinds }) => heldKinds.has(kind));
+        if (holder !== undefined) {
+          const isMissed = holder.fault.type === 'expire-watch';
+          call.outcome = isMissed ? 'missed, with those after it' : 'delayed, with those after it';
+          await Promise.race([holder.released, closed]);
+          this.#touch(call);
+          if (isMissed) {
+            yield format.write('ERROR', { ...newExpired('too old resource version').status });
+            return;
+          }
+        }
+        yield bytes.subarray(0, length);
+        bytes = bytes.subarray(length);
+      }
+    }
+  }
+}

@@ -1,0 +1,84 @@
+/** The calls behind `runOperator()`. An operator is known by the ID of its callback, and a fault by its index. */
+import assert from 'node:assert/strict';
+import { admin } from '@naru/embedded';
+import { ClusterError } from '../../cluster-error.ts';
+import type { Callback } from '../../messages.ts';
+import type { Fault, RunOperatorOptions } from '../../operators.ts';
+import { checkOptions, record } from '../../option-rules.ts';
+import { embeddedOf, type CallContext } from '../backend.ts';
+import { userOf } from '../identities.ts';
+import { timeoutMsOf, timeoutRule } from '../wait.ts';
+import { checkFault, describeCall, describeFault } from './fault.ts';
+import type { ArmedFault } from './injector.ts';
+import { Operator, until, type OperatorControl } from './operator.ts';
+import { Proxy } from './proxy.ts';
+
+const CALLS_SHOWN = 10;
+
+type Options = Omit<RunOperatorOptions, 'operator'>;
+
+export const operatorRules = { identity: record, timeout: timeoutRule };
+
+/** @throws ClusterError */
+export async function proxyFor({ backend }: CallContext, { identity }: Options, method: string): Promise<Proxy> {
+  return await Proxy.create(embeddedOf(backend, method), identity === undefined ? admin : userOf(identity));
+}
+
+function operatorOf({ operators }: CallContext, id: number): Operator {
+  const operator = operators.get(id);
+  if (operator === undefined) throw new ClusterError('the operator has been stopped');
+  return operator;
+}
+
+const faultOf = ({ injector }: Operator, index: number): ArmedFault =>
+  injector.faults[index] ?? assert.fail('no such fault');
+
+export const operatorCalls = {
+  async runOperator(context: CallContext, control: Callback<OperatorControl>, options: Options): Promise<void> {
+    checkOptions(options, operatorRules);
+    const proxy = await proxyFor(context, options, 'runOperator');
+    const operator = new Operator({ context, proxy, control, timeoutMs: timeoutMsOf(options.timeout) });
+    context.operators.set(control.callbackId, operator);
+    operator.restart();
+    await operator.ready();
+  },
+
+  async restartOperator(context: CallContext, id: number): Promise<void> {
+    const operator = operatorOf(context, id);
+    operator.restart();
+    await operator.ready();
+  },
+
+  async stopOperator({ operators }: CallContext, id: number): Promise<void> {
+    const operator = operators.get(id);
+    operators.delete(id);
+    using _ = operator?.options.proxy;
+    await operator?.[Symbol.asyncDispose]();
+  },
+
+  async injectFault(context: CallContext, id: number, fault: Fault): Promise<number> {
+    checkFault(fault, 'inject');
+    const { injector } = operatorOf(context, id);
+    const [name, ...rest] = fault.target?.split('/') ?? [];
+    const target = name === undefined ? undefined : [(await context.discovery.byName(name)).kind, ...rest].join('/');
+    const armed = await injector.arm({ ...fault, target });
+    return injector.faults.indexOf(armed);
+  },
+
+  async faultTriggered(context: CallContext, id: number, index: number): Promise<string> {
+    const operator = operatorOf(context, id);
+    const armed = faultOf(operator, index);
+    const { timeoutMs } = operator.options;
+    await until(() => armed.hasHappened || armed.isReleased || !context.operators.has(id), timeoutMs);
+    await operatorOf(context, id).ready();
+    if (armed.hasHappened) return describeFault(armed.fault, armed.trigger);
+    if (armed.isReleased) throw new ClusterError('the fault was released before it happened');
+    const calls = operator.injector.calls.slice(-CALLS_SHOWN).map(describeCall);
+    throw new ClusterError(
+      [`the fault did not happen within ${timeoutMs} ms; the last requests:`, ...calls].join('\n  '),
+    );
+  },
+
+  releaseFault: (context: CallContext, id: number, index: number): void =>
+    faultOf(operatorOf(context, id), index).release(),
+};

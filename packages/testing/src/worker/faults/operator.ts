@@ -1,0 +1,138 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import { messageOf } from '@naru/component/message-of';
+import { ClusterError } from '../../cluster-error.ts';
+import type { OperatorStatus } from '../../launcher.ts';
+import type { Callback, Invoke } from '../../messages.ts';
+import { Injector, type Administrator } from './injector.ts';
+import type { Listener, Proxy } from './proxy.ts';
+
+const POLL_MS = 4;
+/** How often an operator that gives up after a fault is started again, as its pod would be. */
+const RESTARTS_MAX = 3;
+
+export type OperatorOrder =
+  | { readonly type: 'start'; readonly kubeconfig: string; readonly server: string }
+  | { readonly type: 'stop' | 'status' };
+export type OperatorControl = (order: OperatorOrder) => Promise<OperatorStatus>;
+
+export interface OperatorOptions {
+  readonly context: Administrator & { readonly invoke: Invoke };
+  readonly proxy: Proxy;
+  readonly control: Callback<OperatorControl>;
+  readonly timeoutMs: number;
+  /** Called when a fault happens. */
+  readonly onFault?: () => void;
+}
+
+/** Polls in real time. @returns whether the condition held in time */
+export async function until(condition: () => boolean | Promise<boolean>, ms: number): Promise<boolean> {
+  for (const endMs = performance.now() + ms; !(await condition()); await delay(POLL_MS))
+    if (performance.now() >= endMs) return false;
+  return true;
+}
+
+/** Runs the user's operator behind the proxy. Starts and stops take effect in the order in which they were asked for. */
+export class Operator implements AsyncDisposable {
+  readonly injector: Injector;
+  readonly options: OperatorOptions;
+  /** The end of a command's output, as of the last order. */
+  output = '';
+  #listener: Listener | undefined;
+  #queue = Promise.resolve();
+  #restarts = 0;
+  #isStopped = false;
+
+  constructor(options: OperatorOptions) {
+    this.options = options;
+    this.injector = new Injector(options.context, ({ type }) => {
+      if (type === 'restart') this.restart();
+      options.onFault?.();
+    });
+  }
+
+  /** Cuts the operator off at once, if it runs. `ready` waits for the new one. */
+  restart(): void {
+    const closed = this.#listener?.close();
+    this.#queue = this.#queue.then(async () => {
+      await closed;
+      // The listener is another one if a restart was already queued.
+      await this.#listener?.close();
+      await this.#order({ type: 'stop' });
+      for (const { stale } of this.injector.faults) if (stale !== undefined) stale.isDue = true;
+      if (!this.#isStopped) await this.#start();
+    });
+    // `ready` reports it.
+    this.#queue.catch(() => undefined);
+  }
+
+  /**
+   * Resolves when the operator runs and has made a request, and its thread has handled what it was sent.
+   * @throws ClusterError if it cannot start, or has exited without a fault
+   */
+  async ready(): Promise<void> {
+    for (let queue: Promise<void> | undefined; queue !== this.#queue;) {
+      await (queue = this.#queue);
+      const { exit } = await this.#order({ type: 'status' });
+      if (exit !== undefined && queue === this.#queue) this.#failed(exit);
+    }
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#isStopped = true;
+    await this.#queue.catch(() => undefined);
+    try {
+      await this.#order({ type: 'stop' });
+    } finally {
+      await this.#listener?.close();
+    }
+  }
+
+  async #start(): Promise<void> {
+    const { proxy, timeoutMs } = this.options;
+    let hasRequested = false;
+    const listener = await proxy.listen(async (exchange) => {
+      hasRequested = true;
+      await this.injector.handle(exchange);
+    });
+    this.#listener = listener;
+    try {
+      await this.#order({ type: 'start', kubeconfig: listener.kubeconfig, server: listener.server });
+    } catch (error) {
+      // If a fault has cut it off, the next start is already queued.
+      if (!listener.isClosed) this.#failed(`the operator did not start: ${messageOf(error)}`, error);
+      return;
+    }
+    const hasBegun = async (): Promise<boolean> =>
+      hasRequested || (await this.#order({ type: 'status' })).exit !== undefined;
+    if (!(await until(hasBegun, timeoutMs)))
+      throw new ClusterError(
+        this.#withOutput(
+          `the operator made no request within ${timeoutMs} ms; it must use the kubeconfig that it is given`,
+        ),
+      );
+  }
+
+  #failed(message: string, cause?: unknown): void {
+    const isAfterFault = this.injector.faults.some(({ hasHappened }) => hasHappened);
+    if (!isAfterFault || ++this.#restarts > RESTARTS_MAX) throw new ClusterError(this.#withOutput(message), { cause });
+    this.restart();
+  }
+
+  #withOutput(message: string): string {
+    return `${message}\n${this.output}`.trimEnd();
+  }
+
+  async #order(order: OperatorOrder): Promise<OperatorStatus> {
+    const { context, control, timeoutMs } = this.options;
+    const late = Promise.withResolvers<never>();
+    const timer = setTimeout(
+      () => late.reject(new ClusterError(`the operator's ${order.type} took more than ${timeoutMs} ms`)),
+      timeoutMs,
+    );
+    const status = await Promise.race([context.invoke(control, order), late.promise]).finally(() =>
+      clearTimeout(timer),
+    );
+    this.output = status.output;
+    return status;
+  }
+}
