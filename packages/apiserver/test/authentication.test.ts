@@ -1,8 +1,11 @@
 import { pods, secrets, serviceAccounts } from '@naru/api';
-import { decodeJwt, isJwtSignedBy, issueJwt } from '@naru/component';
-import { testEnvironment, VirtualClock } from '@naru/testkit';
+import { CertificateAuthority, decodeJwt, DynamicTls, isJwtSignedBy, issueJwt } from '@naru/component';
+import { TestAuthority, testEnvironment, VirtualClock } from '@naru/testkit';
 import { generateKeyPairSync } from 'node:crypto';
+import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { connect, createServer, type TLSSocket } from 'node:tls';
 import t from 'tap';
 import { createAuthenticator } from '../src/authentication/cluster-authenticator.ts';
 import { ServiceAccountTokens } from '../src/authentication/service-account-tokens.ts';
@@ -174,6 +177,60 @@ await t.test('a certificate’s subject is the user', async (t) => {
   t.equal(userOfSubject({ commonName: '', organizations: ['x'] }), undefined);
   t.equal(userOfSubject({ commonName: 'a', organizations: [], uids: ['1'] })?.uid, '1');
   t.equal(userOfSubject({ commonName: 'a', organizations: [], uids: ['1', '2'] }), undefined);
+});
+
+await t.test('with anonymous access, an untrusted client certificate is 401 unless a token is valid', async (t) => {
+  const [trusted, proxy, other] = await Promise.all([
+    TestAuthority.create('ca'),
+    TestAuthority.create('proxy'),
+    TestAuthority.create('other'),
+  ]);
+  const subject = [{ CN: ['alice'] }];
+  const serving = await trusted.issue({ subject, hosts: ['127.0.0.1'] });
+  const server = createServer({
+    ...serving,
+    ca: [trusted.cert, proxy.cert],
+    requestCert: true,
+    rejectUnauthorized: false,
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  t.teardown(() => server.close());
+  const userOf = async (pair: object, anonymous: true | undefined, authorization?: string): Promise<unknown> => {
+    const authenticator = createAuthenticator({
+      clock: new VirtualClock(),
+      clientAuthority: new CertificateAuthority(new DynamicTls({ ca: trusted.cert })),
+      tokens: parseTokenFile('secret,bob,8'),
+      anonymous,
+    });
+    const client = connect({
+      ...pair,
+      ca: trusted.cert,
+      host: '127.0.0.1',
+      port: (server.address() as AddressInfo).port,
+    });
+    const [socket] = (await once(server, 'secureConnection')) as [TLSSocket];
+    const answer = await authenticator
+      .authenticate(Object.assign(requestWith('/version', authorization), { socket }))
+      .then(
+        (user) => user?.name,
+        ({ code }: { readonly code: number }) => code,
+      );
+    for (const each of [client, socket]) each.destroy();
+    return answer;
+  };
+  t.equal(await userOf({}, true), 'system:anonymous');
+  t.equal(await userOf(await trusted.issue({ subject }), true), 'alice');
+  t.equal(await userOf(await trusted.issue({ subject: [{ O: ['devs'] }] }), true), 'system:anonymous', 'no name');
+  const expired = { notBefore: new Date('2020-01-01'), notAfter: new Date('2020-01-02') };
+  for (const pair of [
+    await other.issue({ subject }),
+    await proxy.issue({ subject }),
+    await trusted.issue({ subject, ...expired }),
+  ]) {
+    t.equal(await userOf(pair, true), 401);
+    t.equal(await userOf(pair, true, 'Bearer secret'), 'bob');
+    t.equal(await userOf(pair, undefined), 'system:anonymous', 'the paths that are public by default');
+  }
 });
 
 await t.test('reviews answer who one is and what one may do', async (t) => {

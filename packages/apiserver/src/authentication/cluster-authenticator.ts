@@ -94,6 +94,8 @@ class UnionAuthenticator implements ClusterAuthenticator {
       if (found === undefined) throw newUnauthorized();
       return found.user;
     }
+    // The paths that are public by default still answer, so that health checks pass while a certificate is being replaced.
+    if (this.#anonymous !== undefined && this.#x509?.rejects(request) === true) throw newUnauthorized();
     const path = (request.url ?? '').split('?', 1)[0] ?? '';
     if (request.headers.authorization === undefined && this.#mayBeAnonymous(path)) return anonymous;
     throw newUnauthorized();

@@ -1,3 +1,4 @@
+import { TLSSocket } from 'node:tls';
 import {
   credentialIdOf,
   type CertificateAuthority,
@@ -28,8 +29,8 @@ export class X509Authenticator implements Authenticator {
   }
 
   authenticate({ socket }: HttpRequest): Promise<UserInfo | undefined> {
-    const client = this.#certificates.of(socket);
-    if (client === undefined || !this.#authority.signed(client.certificate)) return Promise.resolve(undefined);
+    const client = this.#trustedOf(socket);
+    if (client === undefined) return Promise.resolve(undefined);
     let known = this.#users.get(client);
     if (known === undefined) {
       const user = userOfSubject(client);
@@ -37,6 +38,17 @@ export class X509Authenticator implements Authenticator {
       this.#users.set(client, known);
     }
     return Promise.resolve(known.user);
+  }
+
+  /** Whether the client presented a certificate that has expired or is from another CA. */
+  rejects({ socket }: HttpRequest): boolean {
+    if (this.#trustedOf(socket) !== undefined) return false;
+    return socket instanceof TLSSocket && socket.getPeerX509Certificate() !== undefined;
+  }
+
+  #trustedOf(socket: HttpRequest['socket']): ClientCertificate | undefined {
+    const client = this.#certificates.of(socket);
+    return client !== undefined && this.#authority.signed(client.certificate) ? client : undefined;
   }
 }
 
