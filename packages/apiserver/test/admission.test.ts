@@ -404,6 +404,22 @@ await t.test('PodSecurity: versions, and what a configuration says where namespa
     'non-default capabilities',
     "the baseline's check stays",
   );
+  const seccompOf = async (version: string, spec: Record<string, unknown>, annotations = {}): Promise<string> => {
+    const request = { resource: pods, object: newPod(spec, { annotations }) };
+    return await admit(plugins(), inNamespace(versioned('baseline', version)), request).then(
+      () => 'admitted',
+      ({ message }: Error) => message.replace(/^.*?": seccompProfile /u, ''),
+    );
+  };
+  const [ofPod, of] = ['seccomp.security.alpha.kubernetes.io/pod', 'container.seccomp.security.alpha.kubernetes.io'];
+  const unconfined = { [ofPod]: 'unconfined', [`${of}/c`]: 'unconfined', [`${of}/absent`]: 'unconfined' };
+  t.equal(
+    await seccompOf('v1.18', {}, unconfined),
+    `(forbidden annotations ${of}/c="unconfined", ${ofPod}="unconfined")`,
+  );
+  t.equal(await seccompOf('v1.18', {}, { [ofPod]: 'docker/default', [`${of}/c`]: 'localhost/a' }), 'admitted');
+  t.equal(await seccompOf('v1.19', {}, unconfined), 'admitted', 'the field replaced the annotations in 1.19');
+  t.equal(await seccompOf('v1.18', { securityContext: { seccompProfile: { type: 'Unconfined' } } }), 'admitted');
   const windows = { os: { name: 'windows' } };
   t.match(await problem(versioned('restricted', 'v1.24'), windows), 'allowPrivilegeEscalation != false');
   t.notMatch(await problem(versioned('restricted', 'v1.25'), windows), 'allowPrivilegeEscalation');

@@ -13,8 +13,8 @@ type Annotations = Readonly<Record<string, string>>;
 
 const deletionCostKey = 'controller.kubernetes.io/pod-deletion-cost';
 const tolerationsKey = 'scheduler.alpha.kubernetes.io/tolerations';
-const podSeccompKey = 'seccomp.security.alpha.kubernetes.io/pod';
-const seccompPrefix = 'container.seccomp.security.alpha.kubernetes.io/';
+export const podSeccompKey = 'seccomp.security.alpha.kubernetes.io/pod';
+export const seccompPrefix = 'container.seccomp.security.alpha.kubernetes.io/';
 export const appArmorPrefix = 'container.apparmor.security.beta.kubernetes.io/';
 const localhostPrefix = 'localhost/';
 

@@ -1,5 +1,6 @@
 /** The checks of the baseline level (k8s.io/pod-security-admission/policy). */
 import { allContainers } from '@naru/api';
+import { podSeccompKey, seccompPrefix } from '@naru/api/rules';
 import { isInUserNamespace, named, namesOf, quoted, type PodSpec, type Violation } from './containers.ts';
 
 /** A Pod Security check. `minor` is the Kubernetes minor version of the policy, or Infinity for `latest`. */
@@ -136,7 +137,25 @@ function procMount(spec: PodSpec, _: object, minor: number): Violation | undefin
   return isInUserNamespace(spec, minor) ? undefined : unmaskedProcMount(spec);
 }
 
-function baselineSeccomp(spec: PodSpec): Violation | undefined {
+function seccompAnnotations(spec: PodSpec, annotations: Readonly<Record<string, string>>): Violation | undefined {
+  const keys = new Set([podSeccompKey, ...allContainers(spec).map(({ name }) => seccompPrefix + name)]);
+  const wrong = Object.entries(annotations)
+    .filter(([key, value]) => keys.has(key) && !/^(?:(?:runtime|docker)\/default$|localhost\/)/u.test(value))
+    .map(([key, value]) => `${key}=${JSON.stringify(value)}`)
+    .toSorted();
+  if (wrong.length === 0) return undefined;
+  return {
+    reason: 'seccompProfile',
+    detail: `forbidden annotation${wrong.length === 1 ? '' : 's'} ${wrong.join(', ')}`,
+  };
+}
+
+function baselineSeccomp(
+  spec: PodSpec,
+  annotations: Readonly<Record<string, string>>,
+  minor: number,
+): Violation | undefined {
+  if (minor < 19) return seccompAnnotations(spec, annotations);
   const parts: string[] = [];
   if (spec.securityContext?.seccompProfile?.type === 'Unconfined') parts.push('pod');
   const names = namesOf(spec, (context) => context.seccompProfile?.type === 'Unconfined');
