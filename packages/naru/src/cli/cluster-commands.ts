@@ -149,6 +149,11 @@ processes restart one at a time, each after the previous one is healthy. The com
 process that does not become healthy, and can be run again. Finally, the supervisor restarts once more to
 reap the old processes.
 
+Services keep answering, but watches, kubectl exec and port-forward, and long connections through the
+ingress or a userspace kube-proxy are interrupted. A store of one or two members pauses. Killed and paused
+processes start again, and the dashboard gets a new token. From a release without this command, the
+supervisor moves to the background, and DNS, the ingress and userspace NodePorts pause once.
+
 Run it on one machine at a time: on the control-plane machines first, then on the workers.`,
   usage: 'naru upgrade [flags]',
   flags: upgradeFlags,
