@@ -109,8 +109,6 @@ export class Comparison {
 
   #compare({ label, namespace }: Group, wanted: Group | undefined, found: Group | undefined): readonly Difference[] {
     const [kind = ''] = label.split('/');
-    const isRule = (rule: string): boolean => rule === kind || rule === label;
-    if (this.#ignore.some(isRule)) return [];
     const where = ['', 'default'].includes(namespace) ? '' : ` in ${namespace}`;
     if (wanted === undefined || found === undefined || wanted.names.length !== found.names.length) {
       const names = found?.names.map((name) => `${kind}/${name}`).join(', ') ?? label;
@@ -125,7 +123,7 @@ export class Comparison {
       const [a = [], b = []] = [wanted, found].map(({ fields }) => fields.get(path)?.toSorted());
       if (a.join() === b.join() || ignored.some((each) => isWithin(path, each))) return [];
       // If a key of a map varies, the next run has yet another one.
-      const varying = a.length === 0 || b.length === 0 ? path.replace(/^((?:metadata\.\w+|.+))\..*?$/u, '$1') : path;
+      const varying = a.length === 0 || b.length === 0 ? path.replace(/^(metadata\.\w+|.+)\..*$/u, '$1') : path;
       return { label, path: varying, text: `${label}:${path}${where} is ${show(b)} instead of ${show(a)}` };
     });
   }
@@ -152,6 +150,7 @@ export class Comparison {
       if (isIncidental(kind) || (isDerived === true && !written.has(kind))) continue;
       const isStable = !varying.has(metadata.name);
       const label = `${kind}/${isStable ? metadata.name : '*'}`;
+      if ([kind, label, `${kind}/${metadata.name}`].some((each) => this.#ignore.includes(each))) continue;
       const namespace = mask(metadata.namespace ?? '');
       const id = [label, namespace, apiVersion].join(' ');
       const group: Group = groups.get(id) ?? { label, namespace, names: [], fields: new Map() };

@@ -1,0 +1,129 @@
+import type { Stored } from '@naru/api';
+import t from 'tap';
+import { Comparison, type State } from '../src/worker/explore/comparison.ts';
+
+interface Given {
+  readonly metadata?: object;
+  readonly created?: string;
+  readonly [field: string]: unknown;
+}
+
+function object(reference: string, { metadata, ...rest }: Given = {}): Stored {
+  const [kind, name] = reference.split('/');
+  return { apiVersion: 'v1', kind, metadata: { name, namespace: 'default', ...metadata }, ...rest } as never;
+}
+
+function state(objects: readonly Stored[], written: readonly string[] = []): State {
+  const entries = objects.map((each) => {
+    const { created = 'in step 1', ...rest } = each as Stored & Given;
+    return [`${each.kind}/${each.metadata.name}`, { object: rest, created }] as const;
+  });
+  return { changed: new Map(entries), written: new Set(written) };
+}
+
+/** Learns from the fault-free states as `explore` does, and compares the last of them with `actual`. */
+function compare(faultFree: readonly [State, ...State[]], actual: State, ignore: readonly string[] = []): string[] {
+  const initial = { object: object('ConfigMap/initial', { data: { a: '1' } }), created: 'in step 1' };
+  const comparison = new Comparison((key) => (key === 'ConfigMap/initial' ? initial : undefined), ignore);
+  let [reference] = faultFree;
+  for (const each of faultFree) {
+    comparison.learnNames([each]);
+    comparison.learnFields(comparison.differences(reference, each));
+    reference = each;
+  }
+  return comparison.differences(reference, actual).map(({ text }) => text);
+}
+
+const one = (reference: string, given?: Given): State => state([object(reference, given)]);
+
+await t.test('extra, missing, changed and recreated objects are differences', async (t) => {
+  const expected = one('Ferry/a', { status: { phase: 'Ready' } });
+  t.strictSame(compare([expected], one('Secret/b', { metadata: { namespace: 'port' } })), [
+    'Ferry/a is missing',
+    'Secret/b in port should not exist',
+  ]);
+  t.strictSame(compare([expected], one('Ferry/a', { status: { tries: 2 } })), [
+    'Ferry/a:status.phase is absent instead of "Ready"',
+    'Ferry/a:status.tries is 2 instead of absent',
+  ]);
+  t.strictSame(compare([one('Ferry/a')], one('Ferry/a', { created: 'in step 2' })), [
+    'Ferry/a:created is "in step 2" instead of "in step 1"',
+  ]);
+});
+
+await t.test("an object that one run leaves alone has the snapshot's state there", async (t) => {
+  const deleted = { changed: new Map([['ConfigMap/initial', undefined]]), written: new Set<string>() };
+  t.strictSame(compare([state([])], deleted), ['ConfigMap/initial is missing']);
+  t.strictSame(compare([state([])], one('ConfigMap/initial', { data: { a: '1' } })), []);
+  t.strictSame(compare([one('ConfigMap/initial', { data: { a: '2' } })], state([])), [
+    'ConfigMap/initial:data.a is "1" instead of "2"',
+  ]);
+});
+
+await t.test('times, UIDs, addresses, nodes, counters and orders are ignored without being learned', async (t) => {
+  const pod = (n: number): State =>
+    one('Pod/a', {
+      metadata: {
+        uid: `0000000${n}-0000-4000-8000-000000000000`,
+        resourceVersion: String(n),
+        generation: n,
+        finalizers: n === 1 ? ['a', 'b'] : ['b', 'a'],
+      },
+      spec: { nodeName: `node-${n}`, ports: [{ nodePort: n }] },
+      status: {
+        observedGeneration: n,
+        message: `at 2026-01-0${n}T00:00:00Z on 127.1.0.${n}`,
+        conditions: (n === 1 ? ['A', 'B'] : ['B', 'A']).map((type) => ({ type })),
+      },
+    });
+  t.strictSame(compare([pod(1)], pod(2)), []);
+  const observed = (observedGeneration: number): State =>
+    one('Ferry/a', { metadata: { generation: 2 }, status: { observedGeneration } });
+  t.strictSame(compare([observed(2)], observed(1)), [
+    'Ferry/a:status.observedGeneration is "outdated" instead of "current"',
+  ]);
+});
+
+await t.test('objects with varying names are counted, and references to them match', async (t) => {
+  const run = (...names: readonly string[]): State =>
+    state([object('Ferry/a', { status: { job: `jobs/${names[0]}` } }), ...names.map((name) => object(`Job/${name}`))]);
+  t.strictSame(compare([run('j-1'), run('j-2')], run('j-3')), []);
+  t.strictSame(compare([run('j-1'), run('j-2')], run('j-3', 'j-4')), ['Job/j-3, Job/j-4 are 2 objects instead of 1']);
+  const generated = (name: string): State => one(`Pod/${name}`, { metadata: { generateName: 'web-' } });
+  t.strictSame(compare([generated('web-abcde')], generated('web-fghij')), []);
+  t.strictSame(compare([generated('web-0')], generated('web-1')), [
+    'Pod/web-1 should not exist',
+    'Pod/web-0 is missing',
+  ]);
+});
+
+await t.test('a field or a key that differs without faults is ignored, but not its neighbors', async (t) => {
+  const secret = (password: string, user = 'ada'): State => one('Secret/a', { data: { password, user } });
+  t.strictSame(compare([secret('1'), secret('2')], secret('3', 'bob')), [
+    'Secret/a:data.user is "bob" instead of "ada"',
+  ]);
+  const keyed = (key: string, phase = 'Ready'): State =>
+    one('Ferry/a', { metadata: { labels: { [`example.com/${key}`]: 'x' } }, status: { phase, runs: { [key]: 1 } } });
+  t.strictSame(compare([keyed('a'), keyed('b')], keyed('c', 'Lost')), [
+    'Ferry/a:status.phase is "Lost" instead of "Ready"',
+  ]);
+});
+
+await t.test('Events never count, and owned objects only if the operator writes their kind', async (t) => {
+  const extra = [object('Event/e'), object('Pod/p', { metadata: { ownerReferences: [{ controller: true }] } })];
+  t.strictSame(compare([state([])], state(extra, ['Event'])), []);
+  t.strictSame(compare([state([], ['Pod'])], state(extra)), ['Pod/p should not exist']);
+});
+
+await t.test('users can ignore a kind, an object or a path', async (t) => {
+  const ferry = (n: number): State => one('Ferry/a', { status: { tries: [n], triesLeft: n } });
+  const left = ['Ferry/a:status.triesLeft is 2 instead of 1'];
+  for (const [rule, expected] of [
+    ['Ferry', []],
+    ['Ferry/a', []],
+    ['Ferry:status', []],
+    ['Ferry/a:status.tries', left],
+  ] as const)
+    t.strictSame(compare([ferry(1)], ferry(2), [rule]), expected, rule);
+  t.strictSame(compare([state([])], one('Secret/leak'), ['Secret/leak']), []);
+});

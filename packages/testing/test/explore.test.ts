@@ -1,0 +1,184 @@
+// `explore` on a tiny operator, which gives each labeled ConfigMap a Secret and records that in an annotation.
+import assert from 'node:assert/strict';
+import { randomUUID } from 'node:crypto';
+import { configMaps, isNotFound, secrets, type ConfigMap, type Secret, type Stored } from '@naru/api';
+import { loadKubeconfig, RestClient } from '@naru/client';
+import { startCluster, type ExploreOptions, type ExploreProgress, type ExploreReport } from '@naru/naru';
+import t from 'tap';
+
+await using cluster = await startCluster({ nodes: 0 });
+const inDefault = { namespace: 'default' };
+const selection = { ...inDefault, labelSelector: 'app' };
+
+type Reconcile = (client: RestClient, object: Stored<ConfigMap>) => Promise<void>;
+
+/** Reconciles every object at each event, and at once after an error. The cluster waits for it, so little patience is needed. */
+function operatorOf(reconcile: Reconcile): ExploreOptions['operator'] {
+  return async ({ kubeconfigPath }) => {
+    const client = new RestClient(await loadKubeconfig(kubeconfigPath));
+    const stop = new AbortController();
+    const { signal } = stop;
+    let work: Promise<unknown> = Promise.resolve();
+    const sync = async (): Promise<string> => {
+      const { items, metadata } = await client.list(configMaps, selection);
+      for (const each of items) await reconcile(client, each);
+      return metadata.resourceVersion ?? '';
+    };
+    const running = (async () => {
+      for (let failures = 0; !signal.aborted && failures < 20; failures++)
+        try {
+          const resourceVersion = await (work = sync());
+          for await (const _ of client.watch(configMaps, { ...selection, resourceVersion, signal }))
+            await (work = sync());
+        } catch {
+          // Retried.
+        }
+    })();
+    const attachment = await cluster.attach({ idle: async () => await work.catch(() => undefined) });
+    return {
+      async stop() {
+        attachment.detach();
+        stop.abort();
+        await running;
+        await client[Symbol.asyncDispose]();
+      },
+    };
+  };
+}
+
+const annotate = async (client: RestClient, { metadata }: Stored<ConfigMap>, secret: string): Promise<unknown> =>
+  await client.patch(configMaps, metadata.name, 'merge', { metadata: { annotations: { secret } } }, inDefault);
+const newSecret = (metadata: Secret['metadata']): Secret => ({
+  apiVersion: 'v1',
+  kind: 'Secret',
+  metadata,
+  stringData: { key: randomUUID() },
+});
+
+const correct: Reconcile = async (client, object) => {
+  if (object.metadata.annotations?.['secret'] !== undefined) return;
+  const { name } = object.metadata;
+  await client.get(secrets, name, inDefault).catch(async (error: unknown) => {
+    if (!isNotFound(error)) throw error;
+    await client.create(secrets, newSecret({ name }), inDefault);
+  });
+  await annotate(client, object, name);
+};
+
+/** Forgets the Secret if it fails between its two writes. */
+const leaky: Reconcile = async (client, object) => {
+  if (object.metadata.annotations?.['secret'] !== undefined) return;
+  const { metadata } = await client.create(secrets, newSecret({ generateName: 'db-' }), inDefault);
+  await annotate(client, object, metadata.name);
+};
+
+const db = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'db', labels: { app: 'db' } } };
+
+async function explore(reconcile: Reconcile, options: Partial<ExploreOptions> = {}): Promise<ExploreReport> {
+  return await cluster.explore({
+    operator: operatorOf(reconcile),
+    async scenario() {
+      await cluster.apply(db);
+      await cluster.waitFor('ConfigMap/db', ({ metadata }) => metadata.annotations?.['secret']);
+    },
+    patience: 100,
+    onProgress: () => undefined,
+    ...options,
+  });
+}
+
+await t.test('a correct operator passes every fault, and its random data is ignored', async (t) => {
+  const progress: ExploreProgress[] = [];
+  const report = await explore(correct, { onProgress: (each) => progress.push(each) });
+  t.strictSame([report.failures, report.unconfirmed, report.ok], [[], [], true]);
+  t.strictSame(report.ignored, ['Secret/db:data.key']);
+  // Two writes with four faults each, and at least the first event with two.
+  t.ok(report.trials >= 10, `${report.trials} trials`);
+  const planned = report.trials + report.notReached.length;
+  t.strictSame(
+    [progress[0], progress.at(-1)],
+    [0, planned].map((done) => ({ done, planned, failed: 0 })),
+  );
+  t.strictSame(await cluster.list('Secret'), [], 'the cluster is restored');
+});
+
+await t.test('a failure names the fault, shows the requests and the difference, and replays', async (t) => {
+  const { ok, trials, failures, summary } = await explore(leaky, { faults: ['restart'] });
+  t.strictSame([ok, trials, failures.length], [false, 2, 1]);
+  const [failure = assert.fail()] = failures;
+  t.equal(failure.fault, 'stopped after creating a Secret, before patching ConfigMap/db');
+  t.match(failure.differences, [/^Secret\/db-\w{5}, Secret\/db-\w{5} are 2 objects instead of 1$/u]);
+  t.ok(failure.requests.includes('create Secret: 201, and the operator is stopped   <- the fault'));
+  t.match(summary, `1 of 2 trials failed.`);
+  t.match(summary, `  replay: {"type":"restart","verb":"create","target":"Secret/*","step":1,"occurrence":1}`);
+  const again = await explore(leaky, { replay: failure.replay });
+  t.match(again, { trials: 1, failures: [{ fault: failure.fault }] });
+});
+
+await t.test('an invariant finds what `ignore` hides', async (t) => {
+  const options = { replay: { type: 'lose-response', target: 'Secret' }, ignore: ['Secret'] } as const;
+  t.equal((await explore(leaky, options)).ok, true);
+  const invariant = async (): Promise<void> => assert.equal((await cluster.list('Secret')).length, 1, 'one Secret');
+  t.match((await explore(leaky, { ...options, invariant })).failures, [
+    { reason: /^the invariant threw: one Secret/u },
+  ]);
+});
+
+await t.test('a trial fails if the cluster never settles', async (t) => {
+  let hasFailed = false;
+  const restless: Reconcile = async (client, object) => {
+    if (hasFailed) await annotate(client, object, randomUUID().slice(0, 8));
+    else
+      await correct(client, object).catch((error: unknown) => {
+        hasFailed = true;
+        throw error;
+      });
+  };
+  const { failures } = await explore(restless, {
+    replay: { type: 'refuse', target: 'Secret' },
+    async scenario() {
+      hasFailed = false;
+      await cluster.apply(db);
+      await cluster.waitFor('ConfigMap/db', ({ metadata }) => metadata.annotations?.['secret']);
+      await cluster.settle(hasFailed ? { timeout: 300 } : {});
+    },
+  });
+  t.match(failures, [{ reason: /^the cluster did not settle within 300 ms/u }]);
+});
+
+await t.test('the budget ends the exploration, and the report lists what is left', async (t) => {
+  const report = await explore(correct, { budget: { trials: 2 }, faults: ['refuse'] });
+  t.match(report, {
+    ok: true,
+    trials: 2,
+    summary: '0 of 2 trials failed.\nNot reached:\n  2 refuse, beyond the budget',
+  });
+  t.strictSame(
+    report.notReached.map(({ reason }) => reason),
+    ['budget', 'budget'],
+  );
+  const missed = await explore(correct, { replay: { type: 'restart', target: 'Pod' } });
+  t.match(missed, { ok: false, trials: 0, notReached: [{ reason: 'not triggered' }] });
+});
+
+await t.test('it refuses what it cannot judge', async (t) => {
+  const invariant = (): never => assert.fail('wrong');
+  await t.rejects(explore(correct, { invariant }), { message: 'without any fault, the invariant threw: wrong' });
+  await t.rejects(explore(correct, { faults: ['stale-list'] }), {
+    message: /no request .* that stale-list could affect/u,
+  });
+  let runs = 0;
+  const scenario = async (): Promise<unknown> =>
+    await cluster.apply(Array.from({ length: ++runs }, (_, i) => newSecret({ name: `s${i}` })));
+  await t.rejects(explore(correct, { scenario, patience: 1 }), { message: /^runs without faults differ.*\n.*Secret/u });
+  await t.rejects(explore(correct, { scenario: async () => await explore(correct) }), { message: /already running/u });
+  for (const [options, message] of [
+    [{ scenario: undefined }, /"scenario" must be a function/u],
+    [{ faults: ['crash'] }, /"faults" must be an array of refuse/u],
+    [{ ignore: ['status.x'] }, /"ignore" must be/u],
+    [{ budget: 5 }, /"budget" must be an object/u],
+    [{ budget: { runs: 5 } }, /unknown option "runs"/u],
+    [{ replay: { type: 'stale-list' } }, /"restartStep" must be/u],
+  ] as const)
+    await t.rejects(explore(correct, options as never), { message });
+});
