@@ -2,15 +2,48 @@
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { linesOf, stepsOf } from '../e2e/manual.ts';
 
 const root = join(import.meta.dirname, '..', '..');
 const read = (file: string): string => readFileSync(join(root, file), 'utf8');
 
-await t.test('both READMEs show the same commands and output', async (t) => {
-  const examples = async (readme: string): Promise<unknown> =>
-    (await stepsOf(readme)).map(linesOf).concat(read(readme).match(/^```text\n[^`]*/gmu) ?? []);
-  t.strictSame(await examples('README.ko.md'), await examples('README.md'));
+const pages = globSync('{*,guides/*,reference/*}.md', { cwd: join(root, 'docs') }).toSorted();
+const generated = ['reference/cli.md', 'reference/flags.md', 'reference/resources.md'];
+/** As `wc -w` counts them. */
+const wordsOf = (file: string): number => read(file).match(/\S+/gu)?.length ?? 0;
+const linksOf = (file: string): readonly string[] => read(file).match(/(?<=\]\()[^)]+/gu) ?? [];
+
+await t.test('the index links to every page', async (t) => {
+  const linked = new Set(['README.md', ...linksOf('docs/README.md')]);
+  t.strictSame(
+    pages.filter((page) => !linked.has(page)),
+    [],
+  );
+});
+
+await t.test('the manual, each guide and each README of a package stay within their size', async (t) => {
+  const written = pages.filter((page) => !generated.includes(page));
+  const total = written.reduce((sum, page) => sum + wordsOf(`docs/${page}`), 0);
+  t.ok(total <= 25_000, `the written pages have ${total} words`);
+  for (const [pattern, wordsMax] of [
+    ['docs/{*,guides/*}.md', 1600],
+    ['packages/*/README.md', 550],
+  ] as const)
+    t.strictSame(
+      globSync(pattern, { cwd: root }).filter((file) => wordsOf(file) > wordsMax),
+      [],
+      pattern,
+    );
+});
+
+await t.test('both READMEs have the same sections, links, code and output', async (t) => {
+  const outlineOf = (readme: string): unknown => ({
+    sections: read(readme).match(/^#+ /gmu),
+    links: linksOf(readme).filter((each) => !each.startsWith('README')),
+    blocks: read(readme)
+      .match(/^```\w+\n.*?^```/gmsu)
+      ?.map((block) => block.replaceAll(/ +# .*/gu, '')),
+  });
+  t.strictSame(outlineOf('README.ko.md'), outlineOf('README.md'));
 });
 
 await t.test('the messages on the troubleshooting page are in the source', async (t) => {
