@@ -235,7 +235,7 @@ export const flags = {
     type: 'boolean',
     default: false,
     description:
-      'Request and rotate the serving certificate instead of using --tls-cert-file. These CertificateSigningRequests need approval.',
+      "Request and rotate the serving certificate instead of using --tls-cert-file. These CertificateSigningRequests need approval, which is automatic for the node's own addresses if it may create certificatesigningrequests/selfnodeserver.",
   },
   'client-ca-file': {
     type: 'string',
