@@ -46,6 +46,21 @@ await t.test('both READMEs have the same sections, links, code and output', asyn
   t.strictSame(outlineOf('README.ko.md'), outlineOf('README.md'));
 });
 
+await t.test('a standard term is in a heading of the page on its topic', async (t) => {
+  for (const [term, page] of [
+    ['CA', 'guides/security'],
+    ['quorum', 'reference/store'],
+    ['leader election', 'reference/store'],
+    ['privileged', 'guides/container-nodes'],
+    ['pull secret', 'guides/images'],
+    ['StorageClass', 'guides/storage'],
+    ['NetworkPolicy', 'guides/services'],
+    ['restore', 'guides/backup'],
+    ['upgrade', 'guides/upgrade'],
+  ])
+    t.match(read(`docs/${page}.md`), new RegExp(String.raw`^##+ .*\b${term}s?\b`, 'imu'), `${term}: ${page}`);
+});
+
 await t.test('the messages on the troubleshooting page are in the source', async (t) => {
   const source = globSync('packages/*/src/**/*.ts', { cwd: root }).map(read).join('\n');
   const messages = read('docs/guides/troubleshooting.md').match(/(?<=\*\*`)[^`]+(?=`\*\*)/gu) ?? [];
