@@ -55,6 +55,9 @@ function checkExploreOptions(options: Options): void {
   if (options.replay !== undefined) checkFault(options.replay, 'explore');
 }
 
+const silenceMsOf = (run: Run | undefined): number =>
+  Math.min(Math.max(2 * (run?.reactionMs ?? 0), SILENCE_MS_MIN), SILENCE_MS_MAX);
+
 /** Runs without faults until two runs in a row agree. @throws ClusterError if one fails, or they never do */
 async function learn(options: TrialOptions): Promise<Run & { readonly names: ReadonlySet<string> }> {
   const { comparison } = options;
@@ -62,7 +65,7 @@ async function learn(options: TrialOptions): Promise<Run & { readonly names: Rea
   let names: ReadonlySet<string> | undefined;
   let problems: readonly string[] = [];
   for (let runs = 0; runs < FAULT_FREE_RUNS_MAX; runs++) {
-    const run = await runTrial({ ...options, reference });
+    const run = await runTrial({ ...options, reference, silenceMs: silenceMsOf(reference) });
     if (run.failure !== undefined) throw new ClusterError(`without any fault, ${run.failure.reason}`, run.failure);
     comparison.learnNames(run.states);
     const own = new Set(run.calls.map(({ name }) => name));
@@ -101,13 +104,13 @@ async function runTrials(
 ): Promise<ExploreReport> {
   const endMs = performance.now() + (budget.time === undefined ? Infinity : timeoutMsOf(budget.time));
   const reference = await learn(base);
-  const { calls, states, names, reactionMs } = reference;
+  const { calls, states, names } = reference;
   const isStable = (name: string): boolean => name !== '' && names.has(name);
   const plan: readonly Fault[] =
     replay === undefined ? planTrials({ calls, lastStep: states.length - 1, isStable, types, seed }) : [replay];
   if (plan.length === 0)
     throw new ClusterError(`the operator makes no request in this scenario that ${types.join(', ')} could affect`);
-  const silenceMs = Math.min(Math.max(2 * reactionMs, SILENCE_MS_MIN), SILENCE_MS_MAX);
+  const silenceMs = silenceMsOf(reference);
   const [failures, unconfirmed]: [ExploreFailure[], ExploreFailure[]] = [[], []];
   const notReached: ExploreReport['notReached'] = [];
   let trials = 0;

@@ -7,11 +7,15 @@ import type { Run } from './trial.ts';
 const LINES_MAX = 20;
 const CALLS_BEFORE_FAULT = 4;
 const CALLS_AFTER_FAULT = 6;
-const LAST_CALLS = 8;
+/** The rest, after the fault's own line and two ellipses. */
+const LAST_CALLS = LINES_MAX - CALLS_BEFORE_FAULT - CALLS_AFTER_FAULT - 3;
 
 function requestsOf({ calls: all, armed }: Run): string[] {
   const calls = all.filter((each) => !isIncidental(each.kind));
-  const at = armed?.trigger === undefined ? -Infinity : calls.indexOf(armed.trigger);
+  // The trigger of a stale list only chooses the state, long before the operator sees it.
+  const isStale = armed?.fault.type === 'stale-list' && armed.hasHappened;
+  const affected = isStale ? calls.findLast(({ acceptsStale }) => acceptsStale) : armed?.trigger;
+  const at = affected === undefined ? -Infinity : calls.indexOf(affected);
   const isShown = (i: number): boolean =>
     (i >= at - CALLS_BEFORE_FAULT && i <= at + CALLS_AFTER_FAULT) || i >= calls.length - LAST_CALLS;
   return calls.flatMap((call, i) => {

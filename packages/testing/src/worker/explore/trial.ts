@@ -133,7 +133,13 @@ class Trial {
     };
     await this.#operator.ready();
     if (index === 0) await this.#untilWatching();
-    const state = await converge(`in step ${index}`);
+    let state = await converge(`in step ${index}`);
+    // The operator may still be repeating writes. If those counted toward the next step, the fault would hit another request.
+    if (this.#armed?.trigger === undefined && (fault?.step ?? index) <= index + 1) {
+      const { length } = injector.calls;
+      await this.#untilSilent();
+      if (injector.calls.length > length) state = await converge(`in step ${index}`);
+    }
     if (index === 0) this.#watched = this.#watching();
     this.#states.push(state);
     for (const each of state.changed.values())
