@@ -32,7 +32,7 @@ function checkOperator(operator: RunOperatorOptions['operator']): void {
 /** Starts and stops the user's operator in the caller's thread, as the worker tells it. */
 export class Launcher {
   readonly #operator: RunOperatorOptions['operator'];
-  #current: { readonly file: KubeconfigFile; readonly started: Promise<Stoppable> } | undefined;
+  #current: { readonly file: KubeconfigFile; readonly started: Promise<Stoppable>; hasStarted: boolean } | undefined;
   #exit: string | undefined;
   #output = '';
 
@@ -64,18 +64,23 @@ export class Launcher {
       });
       return running;
     };
-    this.#current = { file, started: launch() };
-    await this.#current.started;
+    const current = { file, started: launch(), hasStarted: false };
+    this.#current = current;
+    await current.started;
+    current.hasStarted = true;
   }
 
-  /** Does nothing if the operator is not running. */
+  /** Does nothing if the operator is not running. If it is still starting, it is stopped when that ends, which may be never. */
   async stop(): Promise<void> {
     const current = this.#current;
     this.#current = undefined;
+    if (current === undefined) return;
+    const stopped = current.started.then((running) => running.stop());
     try {
-      await (await current?.started.catch(() => undefined))?.stop();
+      if (current.hasStarted) await stopped;
+      else stopped.catch(() => undefined);
     } finally {
-      current?.file.remove();
+      current.file.remove();
     }
   }
 

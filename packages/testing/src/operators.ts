@@ -31,7 +31,7 @@ export interface RunOperatorOptions {
   readonly operator: ((access: OperatorAccess) => Stoppable | Promise<Stoppable>) | OperatorCommand;
   /** Default: the administrator. */
   readonly identity?: Identity | undefined;
-  /** The real time that a start, a stop or one step of a scenario may take. Default: 30 s. */
+  /** The real time that a start, a stop or a `settle()` may take. A scenario gets twice this for each step. Default: 30 s. */
   readonly timeout?: number | string | undefined;
 }
 
@@ -42,7 +42,7 @@ export interface RunOperatorOptions {
  * - `lag-watch`: the watches on one kind deliver this event and those after it late.
  * - `expire-watch`: they never deliver them, and end with 410.
  * - `stale-list`: at its next restart, the operator first lists the state from before this write. That affects only lists with
- *   `resourceVersion=0`, as client-go sends them.
+ *   `resourceVersion=0`, as client-go's informers send them unless they use streaming lists.
  */
 export type FaultType = 'refuse' | 'lose-response' | 'restart' | 'lag-watch' | 'expire-watch' | 'stale-list';
 
@@ -130,13 +130,15 @@ export interface ExploreReport {
   readonly ok: boolean;
   /** The whole report as text. */
   readonly summary: string;
-  /** The number of trials in which the fault happened. */
+  /** The number of trials, without those that passed before their fault could happen. */
   readonly trials: number;
   readonly failures: ExploreFailure[];
   /** Trials that failed once, and passed when they were repeated. */
   readonly unconfirmed: ExploreFailure[];
   /** Faults that the budget left out, or whose request did not occur in their trial. */
   readonly notReached: { readonly reason: 'budget' | 'not triggered'; readonly replay: Fault }[];
+  /** The types of fault that no request or event of the operator can suffer. */
+  readonly inapplicable: FaultType[];
   /** The fields that differed between fault-free runs, and were therefore not compared. */
   readonly ignored: string[];
 }

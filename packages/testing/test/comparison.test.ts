@@ -109,6 +109,20 @@ await t.test('a field or a key that differs without faults is ignored, but not i
   ]);
 });
 
+await t.test("a field that comes and goes hides nothing else, and a user's `zone` is compared", async (t) => {
+  const ferry = (status: object): State => one('Ferry/a', { status });
+  t.strictSame(compare([ferry({ zone: 'a', error: 'x' }), ferry({ zone: 'a' })], ferry({ zone: 'b', error: 'y' })), [
+    'Ferry/a:status.zone is "b" instead of "a"',
+  ]);
+});
+
+await t.test('the label that causes a conflict is ignored in a copy', async (t) => {
+  t.strictSame(
+    compare([one('Pod/a')], one('Pod/a', { metadata: { labels: { 'naru.dev/concurrent-write': 'true' } } })),
+    [],
+  );
+});
+
 await t.test('Events never count, and owned objects only if the operator writes their kind', async (t) => {
   const extra = [object('Event/e'), object('Pod/p', { metadata: { ownerReferences: [{ controller: true }] } })];
   t.strictSame(compare([state([])], state(extra, ['Event'])), []);

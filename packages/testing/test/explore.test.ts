@@ -1,7 +1,7 @@
 // `explore` on a tiny operator, which gives each labeled ConfigMap a Secret and records that in an annotation.
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
-import { configMaps, isNotFound, secrets, type ConfigMap, type Secret, type Stored } from '@naru/api';
+import { configMaps, isNotFound, isStatusError, secrets, type ConfigMap, type Secret, type Stored } from '@naru/api';
 import { loadKubeconfig, RestClient } from '@naru/client';
 import { startCluster, type ExploreOptions, type ExploreProgress, type ExploreReport } from '@naru/naru';
 import t from 'tap';
@@ -91,6 +91,7 @@ await t.test('a correct operator passes every fault, and its random data is igno
   const progress: ExploreProgress[] = [];
   const report = await explore(correct, { onProgress: (each) => progress.push(each) });
   t.strictSame([report.failures, report.unconfirmed, report.ok], [[], [], true]);
+  t.strictSame(report.inapplicable, ['stale-list']);
   t.strictSame(report.ignored, ['Secret/db:data.key']);
   // Two writes with four faults each, and at least the first event with two.
   t.ok(report.trials >= 10, `${report.trials} trials`);
@@ -146,6 +147,38 @@ await t.test('a trial fails if the cluster never settles', async (t) => {
   t.match(failures, [{ reason: /^the cluster did not settle within 300 ms/u }]);
 });
 
+await t.test('a scenario that hangs is a failure, and ends the exploration', async (t) => {
+  let runs = 0;
+  const { failures, notReached } = await explore(correct, {
+    timeout: '2s',
+    async scenario() {
+      await cluster.apply(db);
+      await cluster.waitFor('ConfigMap/db', ({ metadata }) => metadata.annotations?.['secret']);
+      if (runs > 0) await new Promise(() => {});
+    },
+    onProgress: () => runs++,
+  });
+  t.match(failures, [{ reason: 'the scenario has not finished a step after 4000 ms' }]);
+  t.ok(notReached.length >= 9);
+});
+
+await t.test('a start that is cut off is not waited for, and a failing stop() fails only its trial', async (t) => {
+  const operator: ExploreOptions['operator'] = async ({ kubeconfigPath }) => {
+    await using client = new RestClient(await loadKubeconfig(kubeconfigPath));
+    const error = await client.create(configMaps, db, inDefault).then(
+      () => undefined,
+      (each: unknown) => each,
+    );
+    if (error !== undefined && !isStatusError(error)) await new Promise(() => {});
+    return { stop: () => assert.notEqual(isStatusError(error) && error.code, 500, 'refused') };
+  };
+  const options = { operator, scenario: () => undefined, ignore: ['ConfigMap'] };
+  t.match(await explore(correct, { ...options, faults: ['restart'] }), { ok: true, trials: 1 });
+  t.match(await explore(correct, { ...options, replay: { type: 'refuse' } }), {
+    failures: [{ reason: 'the operator did not stop: refused' }],
+  });
+});
+
 await t.test('the budget ends the exploration, and the report lists what is left', async (t) => {
   const report = await explore(correct, { budget: { trials: 2 }, faults: ['refuse'] });
   t.match(report, {
@@ -167,6 +200,8 @@ await t.test('it refuses what it cannot judge', async (t) => {
   await t.rejects(explore(correct, { faults: ['stale-list'] }), {
     message: /no request .* that stale-list could affect/u,
   });
+  const settling = async (): Promise<never> => (await cluster.settle()) as never;
+  await t.rejects(explore(correct, { operator: settling }), { message: /must not call settle/u });
   let runs = 0;
   const scenario = async (): Promise<unknown> =>
     await cluster.apply(Array.from({ length: ++runs }, (_, i) => newSecret({ name: `s${i}` })));

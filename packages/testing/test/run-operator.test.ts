@@ -80,7 +80,7 @@ for (const [protocol, options] of [
     const error: unknown = await client.create(configMaps, configMap('a'), inDefault).catch((each: unknown) => each);
     t.match(error, Error);
     t.notHas(error, { name: 'StatusError' });
-    t.equal(await fault.triggered(), 'creating ConfigMap/a succeeded, but the response was lost');
+    t.equal(await fault.triggered(), 'the response to creating ConfigMap/a was lost');
     t.strictSame(await stored(), ['a']);
     await t.rejects(client.create(configMaps, configMap('a'), inDefault), { code: 409, reason: 'AlreadyExists' });
   });
@@ -134,16 +134,27 @@ await t.test('a stopped operator can make no further request, and a new one star
   t.strictSame(await stored(), ['a', 'c']);
 });
 
+await t.test('a restart ends although large responses are in flight', async (t) => {
+  const { operator, client } = await drive(t);
+  const fault = await operator.inject({ type: 'restart' });
+  const data = { x: 'x'.repeat(100_000) };
+  const writes = ['a', 'b', 'c'].map(async (name) => await client.create(configMaps, configMap(name, data), inDefault));
+  await Promise.allSettled(writes);
+  t.match(await fault.triggered(), 'stopped after creating ConfigMap');
+});
+
 await t.test('an expired watch never shows the missed events', async (t) => {
   const { operator, client } = await drive(t);
   const next = await watch(client, configMaps);
   const fault = await operator.inject({ type: 'expire-watch', target: 'ConfigMap/b' });
-  await cluster.apply([configMap('a'), configMap('b')]);
+  const [seen] = await cluster.apply([configMap('a'), configMap('b')]);
   t.equal(await next(), 'ADDED a');
   await cluster.delete('ConfigMap/b');
   await fault.triggered();
   await fault.release();
   await t.rejects(next(), { code: 410, reason: 'Expired' });
+  const again = client.watch(configMaps, { resourceVersion: seen?.metadata.resourceVersion ?? '' });
+  await t.rejects(Array.fromAsync(again), { code: 410, reason: 'Expired' }, 'nor does a new watch from there');
 });
 
 await t.test('after a restart, only a list with resourceVersion=0 is stale, and its watch catches up', async (t) => {
@@ -225,6 +236,8 @@ await t.test('mistakes are reported', async (t) => {
     [{ type: 'refuse', code: 404 }, /"code" must be one of 409, 429, 500/u],
     [{ type: 'restart', code: 500 }, /"code" does not apply to a fault of type restart/u],
     [{ type: 'lag-watch', verb: 'create' }, /"verb" does not apply/u],
+    [{ type: 'lag-watch', target: 'Pod/a/status' }, /cannot be a subresource/u],
+    [{ type: 'refuse', code: 409, verb: 'create' }, /a create never has/u],
     [{ type: 'restart', step: 1 }, /"step" does not apply to a fault of type restart in inject/u],
     [{ type: 'restart', target: 'Boat/one' }, /doesn't have a resource type "Boat"/u],
   ] as const)

@@ -1,6 +1,6 @@
 /** Compares the objects of two runs, apart from what may differ without a fault. */
 import { isJsonObject, type Stored } from '@naru/api';
-import { isIncidental } from '../faults/fault.ts';
+import { isIncidental, TOUCH_LABEL } from '../faults/fault.ts';
 
 export interface Observed {
   readonly object: Stored;
@@ -38,8 +38,11 @@ const GENERATED_PREFIX_MAX = 58;
 /** Like all objects that a controller owns, these follow from others, and count only if the operator writes their kind. */
 const derivedKinds: ReadonlySet<string> = new Set(['Endpoints', 'IPAddress', 'Node']);
 /** Counters, and what the cluster allocates. Two fault-free runs can agree on them by chance. */
-const arbitraryPath =
-  /^metadata\.(?:managedFields|resourceVersion|generation|name)$|(?:\.(?:nodePort|healthCheckNodePort|containerID|zone)|topology\.kubernetes\.io\/zone)$/u;
+const arbitraryPaths: readonly RegExp[] = [
+  /^metadata\.(?:managedFields|resourceVersion|generation|name)$/u,
+  /^spec\.(?:ports\[\d+\]\.nodePort|healthCheckNodePort)$|^status\..*Statuses\[.*\.containerID$/u,
+  /^endpoints\[\d+\]\.zone$|^metadata\.labels\.topology\.kubernetes\.io\/zone$/u,
+];
 const arbitraryText: readonly (readonly [RegExp, string])[] = [
   [/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)/gu, '<time>'],
   [/[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}/gu, '<uid>'],
@@ -47,8 +50,9 @@ const arbitraryText: readonly (readonly [RegExp, string])[] = [
   [/\bnode-\d+\b/gu, '<node>'],
 ];
 
-const isWithin = (path: string, parent: string): boolean =>
-  parent === '' || path === parent || path.startsWith(`${parent}.`) || path.startsWith(`${parent}[`);
+/** A path, and then each of its parents. */
+const ancestorsOf = (path: string): readonly string[] =>
+  Array.from(path.matchAll(/[.[]|$/gu), ({ index }) => path.slice(0, index)).toReversed();
 
 function isGenerated({ name, generateName = '' }: Stored['metadata']): boolean {
   const prefix = generateName.slice(0, GENERATED_PREFIX_MAX);
@@ -57,7 +61,7 @@ function isGenerated({ name, generateName = '' }: Stored['metadata']): boolean {
 
 /** The fields that hold values. Conditions are keyed by type and finalizers sorted, since their order depends on timing. */
 function* leavesOf(value: unknown, path: string): Generator<readonly [path: string, value: unknown]> {
-  if (arbitraryPath.test(path)) return;
+  if (path.endsWith(TOUCH_LABEL) || arbitraryPaths.some((each) => each.test(path))) return;
   if (Array.isArray(value)) {
     const items: readonly unknown[] = path === 'metadata.finalizers' ? (value as string[]).toSorted() : value;
     for (const [index, item] of items.entries()) {
@@ -75,7 +79,8 @@ const show = (values: readonly string[]): string =>
 export class Comparison {
   /** The fields that differed between fault-free runs, as `LABEL:PATH`. */
   readonly learned = new Set<string>();
-  readonly #ignore: readonly string[];
+  /** The user's rules. */
+  readonly #ignore: ReadonlySet<string>;
   readonly #initial: (key: string) => Observed | undefined;
   /** The names that every fault-free run has had. */
   #stable: ReadonlySet<string> | undefined;
@@ -83,7 +88,7 @@ export class Comparison {
   /** @param initial returns an object of the snapshot */
   constructor(initial: (key: string) => Observed | undefined, ignore: readonly string[]) {
     this.#initial = initial;
-    this.#ignore = ignore;
+    this.#ignore = new Set(ignore);
   }
 
   /** Call it with the states of each fault-free run. */
@@ -116,16 +121,21 @@ export class Comparison {
       const what = found === undefined ? 'is missing' : wanted === undefined ? 'should not exist' : counts;
       return [{ label, path: undefined, text: `${names}${where} ${what}` }];
     }
-    const ignored = [...this.#ignore, ...this.learned].flatMap((rule) =>
-      [`${kind}:`, `${label}:`].flatMap((prefix) => (rule.startsWith(prefix) ? rule.slice(prefix.length) : [])),
-    );
-    return [...new Set([...wanted.fields.keys(), ...found.fields.keys()])].flatMap((path) => {
+    const isIgnored = (path: string): boolean =>
+      [`${kind}:${path}`, `${label}:${path}`].some((rule) => this.#ignore.has(rule) || this.learned.has(rule));
+    const differing = [...new Set([...wanted.fields.keys(), ...found.fields.keys()])].flatMap((path) => {
       const [a = [], b = []] = [wanted, found].map(({ fields }) => fields.get(path)?.toSorted());
-      if (a.join() === b.join() || ignored.some((each) => isWithin(path, each))) return [];
-      // If a key of a map varies, the next run has yet another one.
-      const varying = a.length === 0 || b.length === 0 ? path.replace(/^(metadata\.\w+|.+)\..*$/u, '$1') : path;
-      return { label, path: varying, text: `${label}:${path}${where} is ${show(b)} instead of ${show(a)}` };
+      return a.join() === b.join() || ancestorsOf(path).some(isIgnored) ? [] : { path, a, b };
     });
+    // A map that has lost one key and gained another has varying keys. The next run would have yet another.
+    const parentsOf = (side: 'a' | 'b'): ReadonlySet<string> =>
+      new Set(differing.flatMap((each) => (each[side].length === 0 ? ancestorsOf(each.path) : [])));
+    const maps = parentsOf('a').intersection(parentsOf('b'));
+    return differing.map(({ path, a, b }) => ({
+      label,
+      path: (a.length === 0 || b.length === 0 ? ancestorsOf(path).find((each) => maps.has(each)) : undefined) ?? path,
+      text: `${label}:${path}${where} is ${show(b)} instead of ${show(a)}`,
+    }));
   }
 
   #groups({ changed }: State, keys: readonly string[], written: ReadonlySet<string>): ReadonlyMap<string, Group> {
@@ -150,7 +160,7 @@ export class Comparison {
       if (isIncidental(kind) || (isDerived === true && !written.has(kind))) continue;
       const isStable = !varying.has(metadata.name);
       const label = `${kind}/${isStable ? metadata.name : '*'}`;
-      if ([kind, label, `${kind}/${metadata.name}`].some((each) => this.#ignore.includes(each))) continue;
+      if ([kind, label, `${kind}/${metadata.name}`].some((each) => this.#ignore.has(each))) continue;
       const namespace = mask(metadata.namespace ?? '');
       const id = [label, namespace, apiVersion].join(' ');
       const group: Group = groups.get(id) ?? { label, namespace, names: [], fields: new Map() };

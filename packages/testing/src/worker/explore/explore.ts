@@ -84,15 +84,16 @@ async function learn(options: TrialOptions): Promise<Run & { readonly names: Rea
   );
 }
 
+const hasHappened = (run: Run | undefined): boolean => run?.armed?.hasHappened === true;
+
 /** Runs a trial until it fails. It waits longer than the first time, which on a busy machine may have been too short. */
 async function repeat(options: TrialOptions): Promise<Run> {
   const { patienceMs, silenceMs = 0 } = options;
   let best: Run | undefined;
   for (let runs = 1; ; runs++) {
     const run = await runTrial({ ...options, patienceMs: 2 * patienceMs, silenceMs: 2 * runs * silenceMs });
-    const hasHappened = run.armed?.hasHappened === true;
-    if (hasHappened && run.failure !== undefined) return run;
-    if (hasHappened || best === undefined) best = run;
+    if (run.failure !== undefined) return run;
+    if (hasHappened(run) || best === undefined) best = run;
     if (runs === REPETITIONS_MAX) return best;
   }
 }
@@ -102,7 +103,7 @@ async function runTrials(
   { faults: types = faultTypes, budget = {}, seed = 0, replay }: Options,
   onProgress: (progress: ExploreProgress) => Promise<void>,
 ): Promise<ExploreReport> {
-  const endMs = performance.now() + (budget.time === undefined ? Infinity : timeoutMsOf(budget.time));
+  let endMs = performance.now() + (budget.time === undefined ? Infinity : timeoutMsOf(budget.time));
   const reference = await learn(base);
   const { calls, states, names } = reference;
   const isStable = (name: string): boolean => name !== '' && names.has(name);
@@ -123,15 +124,26 @@ async function runTrials(
     }
     const options = { ...base, reference, fault, silenceMs };
     const first = replay === undefined ? await runTrial(options) : undefined;
-    const last = first === undefined || first.failure !== undefined ? await repeat(options) : first;
+    const last =
+      first === undefined || (first.failure !== undefined && !first.isAbandoned) ? await repeat(options) : first;
     const failed = [last, first].find((each) => each?.failure !== undefined);
-    const isConfirmed = failed === last && last.armed?.hasHappened === true;
-    if (failed !== undefined) (isConfirmed ? failures : unconfirmed).push(failureOf(fault, failed, reference));
-    if ([last, first].some((each) => each?.armed?.hasHappened === true)) trials++;
+    // A repetition that the fault has missed refutes nothing.
+    const isRefuted = failed !== last && (hasHappened(last) || !hasHappened(first));
+    if (failed !== undefined) (isRefuted ? unconfirmed : failures).push(failureOf(fault, failed, reference));
+    if (last.isAbandoned) endMs = 0;
+    if (failed !== undefined || hasHappened(last)) trials++;
     else notReached.push({ reason: 'not triggered', replay: fault });
     await onProgress({ done: done + 1, planned: plan.length, failed: failures.length });
   }
-  return reportOf({ trials, failures, unconfirmed, notReached, ignored: [...base.comparison.learned].toSorted() });
+  const inapplicable = replay === undefined ? types.filter((type) => !plan.some((each) => each.type === type)) : [];
+  return reportOf({
+    inapplicable,
+    trials,
+    failures,
+    unconfirmed,
+    notReached,
+    ignored: [...base.comparison.learned].toSorted(),
+  });
 }
 
 export async function explore(context: CallContext, callbacks: Callbacks, options: Options): Promise<ExploreReport> {

@@ -47,22 +47,25 @@ function ordered(faults: readonly Fault[], seed: number): readonly Fault[] {
 
 export function planTrials({ calls, lastStep, isStable, types, seed }: PlanOptions): readonly Fault[] {
   const steps = calls.some(({ acceptsStale }) => acceptsStale) ? [...Array(lastStep + 1).keys()] : [];
-  /** By fault: the index of each call that it matches, and which occurrence that is. */
-  const matching = new Map<string, ReadonlyMap<number, number>>();
-  const faults = calls.flatMap((call, index) => {
+  const counts = new Map<string, number>();
+  const faults = calls.flatMap((call) => {
     if (isIncidental(call.kind)) return [];
     const { kind, name, subresource, step } = call;
-    const target = [kind, isStable(name) ? name : '*', subresource].filter((each) => each !== '').join('/');
-    return faultsAt(call, steps.slice(step)).flatMap((each) => {
-      const fault = { ...each, target, step };
-      const key = JSON.stringify(fault);
-      const occurrences =
-        matching.get(key) ??
-        new Map(calls.flatMap((other, i) => (matches(fault, other) ? i : [])).map((i, before) => [i, before + 1]));
-      matching.set(key, occurrences);
-      const occurrence = occurrences.get(index);
-      return occurrence === undefined || !types.includes(fault.type) ? [] : { ...fault, occurrence };
-    });
+    const [any, named] = ['*', name].map((each) =>
+      subresource === '' ? `${kind}/${each}` : `${kind}/${each}/${subresource}`,
+    );
+    return faultsAt(call, steps.slice(step))
+      .filter((fault) => types.includes(fault.type) && matches(fault, call))
+      .flatMap((fault) => {
+        // A target with `*` matches the calls with a stable name too.
+        const counted = (isStable(name) ? [any, named] : [any]).map((target) => {
+          const key = JSON.stringify([fault, target, step]);
+          const occurrence = (counts.get(key) ?? 0) + 1;
+          counts.set(key, occurrence);
+          return { ...fault, target, step, occurrence };
+        });
+        return counted.slice(-1);
+      });
   });
   return ordered(faults, seed);
 }

@@ -76,6 +76,7 @@ export function reportOf(results: Omit<ExploreReport, 'ok' | 'summary'>): Explor
   const notes = [
     `${failures.length} of ${trials} trials failed.`,
     ...section('Not reached:', Array.from(omitted, ([what, { length }]) => `${length} ${what}`).toSorted()),
+    ...section('Not applicable to any request of the operator:', results.inapplicable),
     ...section('Ignored, since they differ without faults too:', ignored),
   ];
   const summary = [

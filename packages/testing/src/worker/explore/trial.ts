@@ -9,14 +9,14 @@ import { decodeBody, type EmbeddedCluster, type EmbeddedSnapshot } from '@naru/e
 import { ClusterError } from '../../cluster-error.ts';
 import type { Fault } from '../../operators.ts';
 import type { CallContext } from '../backend.ts';
-import { describeCall, isIncidental, isWrite, type Call } from '../faults/fault.ts';
+import { describeCall, isEvent, isIncidental, isWrite, type Call } from '../faults/fault.ts';
 import type { ArmedFault } from '../faults/injector.ts';
 import { Operator, until, type OperatorOptions } from '../faults/operator.ts';
 import type { Comparison, Difference, Observed, State } from './comparison.ts';
 
 /** How often a step that does not match yet looks again, if there is no traffic. */
 const POLL_MS = 50;
-/** How long the operator gets to retry a failed write although the objects already match. Longer than `Retry-After`. */
+/** How long the operator gets to react to a refused write. It is longer than `Retry-After`. */
 const RETRY_MS_MAX = 1500;
 /** client-go checks every 100 ms whether its caches have synced. */
 const CACHE_SYNC_MS = 100;
@@ -51,6 +51,8 @@ export interface Run {
   readonly armed: ArmedFault | undefined;
   readonly failure: { readonly reason: string; readonly cause: unknown } | undefined;
   readonly differences: readonly Difference[];
+  /** Whether the user's function is still running, so that no other run may follow. */
+  readonly isAbandoned: boolean;
 }
 
 class Trial {
@@ -62,8 +64,11 @@ class Trial {
   #watched: ReadonlySet<string> = new Set();
   #differences: readonly Difference[] = [];
   #armed: ArmedFault | undefined;
-  /** The number of requests when the fault happened. */
-  #requestsAtFault = 0;
+  /** The number of calls when the fault happened. */
+  #callsAtFault = 0;
+  /** Since when the user's function has had control; Infinity while it waits in `settle`. */
+  #resumedMs = 0;
+  #isAbandoned = false;
   #recovery: Promise<void> | undefined;
   /** Kept here, since the scenario may catch the rejection of `settle`. */
   #failure: Run['failure'];
@@ -71,7 +76,7 @@ class Trial {
   constructor(options: TrialOptions) {
     this.#options = options;
     const onFault = (): void => {
-      this.#requestsAtFault = this.#operator.injector.requests;
+      this.#callsAtFault = this.#operator.injector.calls.length;
       // This runs `#recover` even if the scenario is in `waitFor`. The step's own settling reports any error.
       options.cluster.settle({ timeout: options.timeoutMs }).catch(() => undefined);
     };
@@ -82,42 +87,65 @@ class Trial {
     const { cluster, snapshot, fault, scenario, invariant } = this.#options;
     const { injector } = this.#operator;
     await cluster.restore(snapshot);
-    let calls: readonly Call[];
-    {
-      await using operator = this.#operator;
-      using _ = cluster.time.attach({
-        idle: async () => await (this.#armed?.hasHappened === true ? (this.#recovery ??= this.#recover()) : undefined),
-        nextTimer: async () => await Promise.resolve(undefined),
-        advanceTo: async () => await Promise.resolve(),
-      });
-      if (fault !== undefined) this.#armed = await injector.arm(fault);
-      operator.restart();
-      await this.#attempt('', async () => await this.#endStep());
-      exploration.checkpoint = async (timeoutMs) => {
-        await this.#attempt('', async () => await this.#endStep({ timeoutMs }));
-        if (this.#failure !== undefined) throw new ClusterError(this.#failure.reason);
-      };
-      await this.#attempt('the scenario threw: ', scenario);
-      exploration.checkpoint = undefined;
-      await this.#attempt('', async () => await this.#endStep({ isLast: true }));
-      await this.#attempt('the invariant threw: ', invariant);
-      // What the operator does while it stops is no part of the run.
-      calls = [...injector.calls];
-      this.#armed?.release();
-    }
-    const { output } = this.#operator;
-    const [states, watched, differences] = [this.#states, this.#watched, this.#differences];
-    const { reactionMs } = injector;
-    return { states, watched, calls, reactionMs, output, armed: this.#armed, failure: this.#failure, differences };
+    using _ = cluster.time.attach({
+      idle: async () => await (this.#armed?.hasHappened === true ? (this.#recovery ??= this.#recover()) : undefined),
+      nextTimer: async () => await Promise.resolve(undefined),
+      advanceTo: async () => await Promise.resolve(),
+    });
+    if (fault !== undefined) this.#armed = await injector.arm(fault);
+    // At a restart, it would be taken for the scenario's, and wait for the start that calls it.
+    exploration.checkpoint = async () =>
+      await Promise.reject(new ClusterError('the operator function must not call settle()'));
+    this.#operator.restart();
+    await this.#attempt('', async () => await this.#endStep());
+    exploration.checkpoint = async (timeoutMs) => {
+      this.#resumedMs = Infinity;
+      await this.#attempt('', async () => await this.#endStep({ timeoutMs }));
+      this.#resumedMs = performance.now();
+      if (this.#failure !== undefined) throw new ClusterError(this.#failure.reason);
+    };
+    await this.#runUsers('the scenario', scenario);
+    exploration.checkpoint = undefined;
+    await this.#attempt('', async () => await this.#endStep({ isLast: true }));
+    await this.#runUsers('the invariant', invariant);
+    // What the operator does while it stops is no part of the run.
+    const calls = [...injector.calls];
+    this.#armed?.release();
+    await this.#operator[Symbol.asyncDispose]().catch((error: unknown) =>
+      this.#fail('the operator did not stop: ', error),
+    );
+    return {
+      states: this.#states,
+      watched: this.#watched,
+      calls,
+      reactionMs: injector.reactionMs,
+      output: this.#operator.output,
+      armed: this.#armed,
+      failure: this.#failure,
+      differences: this.#differences,
+      isAbandoned: this.#isAbandoned,
+    };
+  }
+
+  /** Runs a function of the user. Its limit is twice the timeout, so that a wait in it can report its own timeout first. */
+  async #runUsers(name: string, run: () => Promise<void>): Promise<void> {
+    const limitMs = 2 * this.#options.timeoutMs;
+    let isDone = false;
+    const running = this.#attempt(`${name} threw: `, run).finally(() => (isDone = true));
+    this.#resumedMs = performance.now();
+    await Promise.race([running, until(() => isDone || performance.now() > this.#resumedMs + limitMs, Infinity)]);
+    this.#isAbandoned ||= !isDone;
+    if (!isDone) this.#fail('', `${name} has not finished a step after ${limitMs} ms`);
   }
 
   /** Does nothing after a failure. */
   async #attempt(prefix: string, work: () => Promise<void>): Promise<void> {
     if (this.#failure !== undefined) return;
-    await work().catch((error: unknown) => {
-      this.#options.context.signal.throwIfAborted();
-      this.#failure ??= { reason: prefix + messageOf(error), cause: (error as Error).cause };
-    });
+    await work().catch((error: unknown) => this.#fail(prefix, error));
+  }
+
+  #fail(prefix: string, error: unknown): void {
+    this.#failure ??= { reason: prefix + messageOf(error), cause: (error as Error).cause };
   }
 
   async #endStep(step: { readonly timeoutMs?: number | undefined; readonly isLast?: true } = {}): Promise<void> {
@@ -206,24 +234,32 @@ class Trial {
 
   /** Runs once, when the cluster is idle after the fault. Lets the operator act on the fault, and then ends it. */
   async #recover(): Promise<void> {
-    const { fault } = this.#options;
+    const { fault, patienceMs } = this.#options;
     const { injector } = this.#operator;
     await this.#operator.ready();
     if (fault?.type === 'restart' || fault?.type === 'stale-list') {
       await this.#untilWatching();
       await delay(CACHE_SYNC_MS);
     }
-    if (fault?.type === 'refuse' || fault?.type === 'lose-response')
-      await until(() => injector.requests > this.#requestsAtFault, RETRY_MS_MAX);
+    const kind = this.#armed?.trigger?.kind;
+    if (fault?.type === 'refuse') await this.#untilRequest(this.#callsAtFault, RETRY_MS_MAX);
+    // The objects may match already, and still a retry would add a duplicate.
+    if (fault?.type === 'lose-response') await this.#untilRequest(this.#callsAtFault, patienceMs, kind);
     await this.#untilSilent();
     if (this.#armed === undefined || this.#armed.heldKinds.size === 0) return;
-    const { requests } = injector;
     this.#armed.release();
     injector.activeMs = performance.now();
     // client-go waits for about a second before it lists again.
-    if (fault?.type === 'expire-watch') await until(() => injector.requests > requests, this.#options.patienceMs);
+    if (fault?.type === 'expire-watch') await this.#untilRequest(injector.calls.length, patienceMs, kind);
     await this.#untilWatching();
     await this.#untilSilent();
+  }
+
+  /** Waits for a request after the first `count` calls, for any kind or the given one. */
+  async #untilRequest(count: number, ms: number, kind?: string): Promise<void> {
+    const isMatch = (call: Call): boolean =>
+      !isEvent(call) && !isIncidental(call.kind) && (kind ?? call.kind) === call.kind;
+    await until(() => this.#operator.injector.calls.slice(count).some(isMatch), ms);
   }
 
   async #untilSilent(): Promise<void> {

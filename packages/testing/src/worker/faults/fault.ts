@@ -30,6 +30,9 @@ export const faultTypes = [
 ] as const satisfies readonly FaultType[];
 export const refusalCodes = [409, 429, 500] as const;
 
+/** The label that an object has for a moment, to cause a conflict. */
+export const TOUCH_LABEL = 'naru.dev/concurrent-write';
+
 const gerunds: Readonly<Record<string, string>> = {
   create: 'creating',
   update: 'updating',
@@ -61,6 +64,10 @@ export function checkFault(fault: Fault, method: 'inject' | 'explore'): void {
     restartStep: count,
   });
   checkValue('the option "type"', fault.type, oneOf(faultTypes));
+  if (fault.code === 409 && fault.verb === 'create')
+    throw new ClusterError('409 applies only to a write with a resourceVersion, which a create never has');
+  if (isWatchFault(fault) && fault.target?.split('/').length === 3)
+    throw new ClusterError(`the target of ${fault.type} cannot be a subresource`);
   const needsStep = method === 'explore' && fault.type === 'stale-list';
   if (needsStep) checkValue('the option "restartStep"', fault.restartStep, count);
   const applies = {
@@ -106,7 +113,7 @@ export function describeFault(fault: Fault, trigger: Call | undefined, next?: Ca
         ? `${describeWrite(trigger)} failed with 409, because another client had just changed the object`
         : `${describeWrite(trigger)} was refused with ${fault.code ?? 500}`;
     case 'lose-response':
-      return `${describeWrite(trigger)} succeeded, but the response was lost`;
+      return `the response to ${describeWrite(trigger)} was lost`;
     case 'restart':
       return `stopped after ${describeWrite(trigger)}${next === undefined ? '' : `, before ${describeWrite(next)}`}`;
     case 'lag-watch':

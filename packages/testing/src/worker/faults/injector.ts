@@ -3,15 +3,14 @@ import type { IncomingMessage } from 'node:http';
 import { finished } from 'node:stream/promises';
 import { namespaces, newExpired, newInternalError, newStatusError, type Resource } from '@naru/api';
 import type { Client } from '@naru/client';
-import { decodeBody, watchFormatOf, type RequestTarget } from '@naru/embedded';
+import { decodeBody, watchFormatOf, type RequestTarget, type WatchFormat } from '@naru/embedded';
 import type { Fault } from '../../operators.ts';
 import type { Discovery } from '../discovery.ts';
-import { isIncidental, isWrite, matches, type Call } from './fault.ts';
+import { isIncidental, isWrite, matches, TOUCH_LABEL, type Call } from './fault.ts';
 import type { Exchange } from './proxy.ts';
 
 /** The number of calls that are kept. An operator that loops would otherwise fill the memory. */
 const CALLS_MAX = 100_000;
-const TOUCH_LABEL = 'naru.dev/concurrent-write';
 
 export interface Administrator {
   readonly client: Client;
@@ -37,6 +36,9 @@ function nameOf(object: unknown): string {
   const name = (object as Body | null | undefined)?.metadata?.name;
   return typeof name === 'string' ? name : '';
 }
+
+const expiry = (format: WatchFormat): Buffer =>
+  format.write('ERROR', { ...newExpired('too old resource version').status });
 
 /** A fault from its injection on. */
 export class ArmedFault {
@@ -83,13 +85,14 @@ export class Injector {
   readonly faults: ArmedFault[] = [];
   /** The open watches. */
   readonly watches = new Set<Call>();
-  /** The number of requests so far, and of those other than watches that are in flight. */
-  requests = 0;
+  /** The number of requests in flight, other than watches. */
   inFlight = 0;
   /** When a request last began or ended or an event arrived, by `performance.now()`. */
   activeMs = 0;
   /** The longest time that the operator took from an event or a response to its next request in the same step. */
   reactionMs = 0;
+  /** By kind, the revision before which watches get 410, as after a compaction. */
+  readonly #compacted = new Map<string, number>();
   readonly #admin: Administrator;
   readonly #onFault: (fault: Fault) => void;
 
@@ -123,7 +126,6 @@ export class Injector {
     const previous = this.calls.at(-1);
     if (previous?.step === call.step && this.inFlight === 0 && !isIncidental(call.kind))
       this.reactionMs = Math.max(this.reactionMs, performance.now() - this.activeMs);
-    this.requests++;
     const armed = this.#record(call);
     if (call.verb === 'watch') return await this.#watch(exchange, call);
     this.inFlight++;
@@ -231,6 +233,11 @@ export class Injector {
   async #watch(exchange: Exchange, call: Call): Promise<void> {
     const response = await exchange.forward();
     if (response.statusCode !== 200) return await this.#relay(exchange, call, response);
+    const from = Number(exchange.target.query.get('resourceVersion'));
+    if (from > 0 && from < (this.#compacted.get(call.kind) ?? 0)) {
+      call.outcome = '410';
+      return await exchange.respond(200, response.headers, [expiry(watchFormatOf(response.headers['content-type']))]);
+    }
     this.watches.add(call);
     try {
       await exchange.respond(200, response.headers, this.#events(response, call.kind, exchange.signal));
@@ -268,7 +275,8 @@ export class Injector {
           await Promise.race([holder.released, closed]);
           this.#touch(call);
           if (isMissed) {
-            yield format.write('ERROR', { ...newExpired('too old resource version').status });
+            this.#compacted.set(kind, Number((object as Body | undefined)?.metadata?.resourceVersion));
+            yield expiry(format);
             return;
           }
         }

@@ -96,7 +96,9 @@ export class Operator implements AsyncDisposable {
     });
     this.#listener = listener;
     try {
-      await this.#order({ type: 'start', kubeconfig: listener.kubeconfig, server: listener.server });
+      const { kubeconfig, server, closed } = listener;
+      // A start that has been cut off may never finish.
+      await this.#order({ type: 'start', kubeconfig, server }, closed);
     } catch (error) {
       // If a fault has cut it off, the next start is already queued.
       if (!listener.isClosed) this.#failed(`the operator did not start: ${messageOf(error)}`, error);
@@ -122,13 +124,14 @@ export class Operator implements AsyncDisposable {
     return `${message}\n${this.output}`.trimEnd();
   }
 
-  async #order(order: OperatorOrder): Promise<OperatorStatus> {
+  async #order(order: OperatorOrder, canceled?: Promise<unknown>): Promise<OperatorStatus> {
     const { context, control, timeoutMs } = this.options;
     const late = Promise.withResolvers<never>();
     const timer = setTimeout(
       () => late.reject(new ClusterError(`the operator's ${order.type} took more than ${timeoutMs} ms`)),
       timeoutMs,
     );
+    void canceled?.then(late.reject);
     const status = await Promise.race([context.invoke(control, order), late.promise]).finally(() =>
       clearTimeout(timer),
     );

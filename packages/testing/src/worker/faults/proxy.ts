@@ -5,7 +5,6 @@ import type { Http2ServerRequest, Http2ServerResponse } from 'node:http2';
 import type { Agent } from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
 import { buffer } from 'node:stream/consumers';
-import { pipeline } from 'node:stream/promises';
 import { createSecureContext, type TLSSocket } from 'node:tls';
 import { hopByHopHeaders, https } from '@naru/component';
 import {
@@ -36,6 +35,7 @@ export interface Listener {
   readonly server: string;
   readonly kubeconfig: string;
   readonly isClosed: boolean;
+  readonly closed: Promise<unknown>;
   /** Closes all connections at once, and resolves when the API server has answered the requests that were in flight. */
   close(): Promise<void>;
 }
@@ -96,6 +96,7 @@ export class Proxy implements Disposable {
       get isClosed() {
         return !listening.listening;
       },
+      closed: once(listening, 'close'),
       async close() {
         listening.close();
         for (const socket of sockets) socket.destroy();
@@ -135,9 +136,15 @@ export class Proxy implements Disposable {
         });
       },
       async respond(code, headers, chunks) {
-        (response as ServerResponse).writeHead(code, endToEnd(headers));
-        if (target.verb === 'watch') (response as ServerResponse).flushHeaders();
-        await pipeline(chunks, response);
+        const output = response as ServerResponse;
+        if (!signal.aborted) output.writeHead(code, endToEnd(headers));
+        if (!signal.aborted && target.verb === 'watch') output.flushHeaders();
+        // Not `pipeline`, which waits for ever on an HTTP/2 stream that has closed.
+        for await (const chunk of chunks) {
+          signal.throwIfAborted();
+          if (!output.write(chunk)) await once(output, 'drain', { signal });
+        }
+        output.end();
       },
       drop: () => void response.destroy(new Error('the response is lost')),
     };
