@@ -43,7 +43,8 @@ export class Launcher {
   }
 
   get status(): OperatorStatus {
-    return { exit: this.#exit, output: this.#output };
+    const isCut = this.#output.length === OUTPUT_CHARACTERS_MAX;
+    return { exit: this.#exit, output: isCut ? this.#output.replace(/^.*\n(?=.)/u, '') : this.#output };
   }
 
   async start(kubeconfig: string, server: string): Promise<void> {

@@ -59,6 +59,8 @@ await t.test('a command that cannot run is reported with its output', async (t) 
       /^\.\/no-such-manager exited with status 127\n.*no-such-manager.* (?:not found|No such file)/u,
     ],
     [{ command: ['sh', '-c', 'echo "bad $0" >&2; exit 3', '$flag; *'] }, /exited with status 3\nbad \$flag; \*$/u],
+    // Long output is cut at the start of a line.
+    [{ command: ['sh', '-c', 'seq 100000 101000; exit 1'] }, /status 1\n(?:\d{6}\n){100,300}101000$/u],
     [{ command: ['true'], cwd: '/no/such' }, /could not start in \/no\/such/u],
   ] as const)
     await t.rejects(cluster.runOperator({ operator }), { message });
