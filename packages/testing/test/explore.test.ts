@@ -116,6 +116,45 @@ await t.test('a failure names the fault, shows the requests and the difference, 
   t.match(again, { trials: 1, failures: [{ fault: failure.fault }] });
 });
 
+await t.test('a lagging watch catches up even if the operator and the garbage collector never rest', async (t) => {
+  let creations = 0;
+  /** While the ConfigMap is in its cache, it creates a Secret with that owner at every event. */
+  const operator: ExploreOptions['operator'] = async ({ kubeconfigPath }) => {
+    const client = new RestClient(await loadKubeconfig(kubeconfigPath));
+    const stop = new AbortController();
+    let uid: string | undefined;
+    const running = Promise.allSettled(
+      [configMaps, secrets].map(async (resource) => {
+        for await (const { type, object } of client.watch(resource, { ...selection, signal: stop.signal })) {
+          if (resource === configMaps) uid = type === 'DELETED' ? undefined : object.metadata.uid;
+          if (uid === undefined) continue;
+          creations++;
+          const ownerReferences = [{ apiVersion: 'v1', kind: 'ConfigMap', name: 'db', uid }];
+          await client
+            .create(secrets, newSecret({ ...db.metadata, ownerReferences }), inDefault)
+            .catch(() => undefined);
+        }
+      }),
+    );
+    return {
+      async stop() {
+        stop.abort();
+        await running;
+        await client[Symbol.asyncDispose]();
+      },
+    };
+  };
+  const scenario = async (): Promise<void> => {
+    await cluster.apply(db);
+    await cluster.waitFor('Secret/db');
+    await cluster.delete('ConfigMap/db');
+  };
+  const replay = { type: 'lag-watch', target: 'ConfigMap/db', occurrence: 2 } as const;
+  t.match(await explore(correct, { operator, scenario, replay }), { ok: true, trials: 1 });
+  // A replay that passes runs three times.
+  t.ok(creations < 150, `${creations} creations`);
+});
+
 await t.test('an invariant finds what `ignore` hides', async (t) => {
   const options = { replay: { type: 'lose-response', target: 'Secret' }, ignore: ['Secret'] } as const;
   t.equal((await explore(leaky, options)).ok, true);

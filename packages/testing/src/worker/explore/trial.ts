@@ -9,7 +9,7 @@ import { decodeBody, type EmbeddedCluster, type EmbeddedSnapshot } from '@naru/e
 import { ClusterError } from '../../cluster-error.ts';
 import type { Fault } from '../../operators.ts';
 import type { CallContext } from '../backend.ts';
-import { describeCall, isEvent, isIncidental, isWrite, type Call } from '../faults/fault.ts';
+import { describeCall, isEvent, isIncidental, isWrite, targetOf, type Call } from '../faults/fault.ts';
 import type { ArmedFault } from '../faults/injector.ts';
 import { Operator, until, type OperatorOptions } from '../faults/operator.ts';
 import type { Comparison, Difference, Observed, State } from './comparison.ts';
@@ -20,6 +20,8 @@ const POLL_MS = 50;
 const RETRY_MS_MAX = 1500;
 /** client-go checks every 100 ms whether its caches have synced. */
 const CACHE_SYNC_MS = 100;
+/** An operator that makes one write this often while its watch is held back is in a loop. */
+const REPEATED_WRITES_MAX = 20;
 export const INITIALLY = 'before the scenario';
 
 export interface TrialOptions extends Omit<OperatorOptions, 'onFault'> {
@@ -79,6 +81,7 @@ class Trial {
       this.#callsAtFault = this.#operator.injector.calls.length;
       // This runs `#recover` even if the scenario is in `waitFor`. The step's own settling reports any error.
       options.cluster.settle({ timeout: options.timeoutMs }).catch(() => undefined);
+      void this.#releaseIfLooping();
     };
     this.#operator = new Operator({ ...options, onFault });
   }
@@ -260,6 +263,21 @@ class Trial {
     const isMatch = (call: Call): boolean =>
       !isEvent(call) && !isIncidental(call.kind) && (kind ?? call.kind) === call.kind;
     await until(() => this.#operator.injector.calls.slice(count).some(isMatch), ms);
+  }
+
+  /**
+   * A stale cache can keep the cluster from ever being idle: the operator creates a child for a deleted owner, and the garbage
+   * collector deletes it. That ends when the watch catches up, so it is no failure.
+   */
+  async #releaseIfLooping(): Promise<void> {
+    const { calls } = this.#operator.injector;
+    const { length } = calls;
+    const isLooping = (): boolean =>
+      Map.groupBy(calls.slice(length).filter(isWrite), (call) => `${call.verb} ${targetOf(call)}`)
+        .values()
+        .some((each) => each.length >= REPEATED_WRITES_MAX);
+    await until(() => this.#armed?.heldKinds.size === 0 || isLooping(), this.#options.timeoutMs);
+    if (isLooping()) this.#armed?.release();
   }
 
   async #untilSilent(): Promise<void> {
