@@ -18,6 +18,7 @@ import {
 import { unlessGone, type EventRecorder, type Informer, type ReconcileResult } from '@naru/client';
 import { messageOf } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
+import { isFinished } from '../job/plan.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { isNamespaceTerminating } from '../namespace/terminating.ts';
 import { controlledBy, controllerIndex } from '../ownership/claim.ts';
@@ -72,32 +73,64 @@ export class CronJobController extends KeyedLoop {
       cronJob,
       schedule,
       scheduleChangedMs: this.#scheduleChangedMs.get(cronJob.metadata.uid),
-      jobs: controlledBy(this.#jobs, cronJob),
+      jobs: await this.#jobsOf(cronJob, signal),
       nowMs: clock.now(),
     });
-    for (const event of plan.events) this.#recorder.event(cronJob, event);
-    for (const { metadata } of plan.remove) {
-      const body = { propagationPolicy: 'Background', preconditions: { uid: metadata.uid } };
-      try {
-        await client.delete(jobs, metadata.name, { namespace, signal, body });
-        const message = `Deleted job ${metadata.name}`;
-        this.#recorder.event(cronJob, { type: 'Normal', reason: 'SuccessfulDelete', message });
-      } catch (error) {
-        if (!isNotFound(error)) throw error;
-      }
-    }
-    let { status } = plan;
     if (plan.create !== undefined) {
-      const created = await this.#start(cronJob, plan.create, signal);
-      if (created === undefined) return {};
-      const { kind, apiVersion } = plan.create;
-      const { uid, resourceVersion } = created.metadata;
-      const reference = { kind, apiVersion, namespace, name: created.metadata.name, uid, resourceVersion };
-      status = { ...status, active: [...(status.active ?? []), reference] as NonNullable<CronJobStatus['active']> };
+      // A stale status would repeat a run, or overlook an active one. The pending event requeues the key.
+      const stored = await unlessGone(client.get(cronJobs, name, { namespace, signal }));
+      if (stored?.metadata.resourceVersion !== cronJob.metadata.resourceVersion) return {};
+    }
+    for (const event of plan.events) this.#recorder.event(cronJob, event);
+    for (const job of plan.remove) if (!isFinished(job)) await this.#delete(cronJob, job, signal);
+    let { status } = plan;
+    let failure: unknown;
+    if (plan.create !== undefined) {
+      try {
+        const created = await this.#start(cronJob, plan.create, signal);
+        if (created === undefined) return {};
+        const { kind, apiVersion } = plan.create;
+        const { uid, resourceVersion } = created.metadata;
+        const reference = { kind, apiVersion, namespace, name: created.metadata.name, uid, resourceVersion };
+        status = { ...status, active: [...(status.active ?? []), reference] as NonNullable<CronJobStatus['active']> };
+      } catch (error) {
+        failure = error;
+        const { lastScheduleTime: _, ...rest } = status;
+        const { lastScheduleTime } = cronJob.status ?? {};
+        status = { ...rest, ...(lastScheduleTime === undefined ? {} : { lastScheduleTime }) };
+      }
     }
     if (!semanticDeepEqual(status, cronJob.status ?? {}))
       await unlessGone(client.update(cronJobs, { ...cronJob, status }, { namespace, subresource: 'status', signal }));
+    // Until the status is written, a finished Job is the only record of its run.
+    for (const job of plan.remove) if (isFinished(job)) await this.#delete(cronJob, job, signal);
+    // Thrown only here, since the finished Jobs may be what exhausts a quota.
+    if (failure !== undefined) throw failure;
     return { requeueAfterMs: plan.requeueAfterMs };
+  }
+
+  /** The CronJob's Jobs. An active one that the cache lacks is read from the API server, since the Job watch may lag. */
+  async #jobsOf(cronJob: Stored<CronJob>, signal: AbortSignal): Promise<readonly Stored<Job>[]> {
+    const { namespace } = cronJob.metadata;
+    const found = [...controlledBy(this.#jobs, cronJob)];
+    for (const { name = '', uid } of cronJob.status?.active ?? []) {
+      if (name === '' || found.some(({ metadata }) => metadata.uid === uid)) continue;
+      const job = await unlessGone(this.context.client.get(jobs, name, { namespace, signal }));
+      if (job !== undefined && job.metadata.uid === uid && controllerOf(job)?.uid === cronJob.metadata.uid)
+        found.push(job);
+    }
+    return found;
+  }
+
+  async #delete(cronJob: Stored<CronJob>, { metadata }: Stored<Job>, signal: AbortSignal): Promise<void> {
+    const { name, namespace, uid } = metadata;
+    const body = { propagationPolicy: 'Background', preconditions: { uid } };
+    try {
+      await this.context.client.delete(jobs, name, { namespace, signal, body });
+      this.#recorder.event(cronJob, { type: 'Normal', reason: 'SuccessfulDelete', message: `Deleted job ${name}` });
+    } catch (error) {
+      if (!isNotFound(error)) throw error;
+    }
   }
 
   /** Creates the Job, or returns it if an earlier sync created it. Returns undefined if the namespace is terminating. */
