@@ -47,8 +47,12 @@ export class DaemonSetController extends KeyedLoop {
     this.#recorder = context.recorder('daemonset-controller');
     this.#expectations = new Expectations(context.clock);
     this.#podControl = new PodControl(context.client, this.#recorder, this.#expectations);
-    this.#history = new RevisionHistory(context, daemonSets, HASH_LABEL);
     this.#daemonSets = context.informers.informer(daemonSets);
+    this.#history = new RevisionHistory(context, {
+      owners: this.#daemonSets,
+      hashLabel: HASH_LABEL,
+      enqueue: (key) => this.queue.add(key),
+    });
     this.#nodes = context.informers.informer(nodes);
     const enqueue = (daemonSet: Stored<DaemonSet>): void => this.queue.add(keyOf(daemonSet));
     this.#daemonSets.addHandlers({

@@ -65,8 +65,9 @@ export function holdsTemplate(revision: Named<ControllerRevision>, template: Pod
   return sameTemplate(templateOf(revision), { ...template, metadata });
 }
 
-function revisionHash(template: PodTemplateSpec, collisionCount: number | undefined): string {
-  return safeEncodeString(String(fnv32a(`${canonicalJson(template)}${collisionCount ?? ''}`)));
+/** A count of 0 hashes like none, since a StatefulSet's first status sets it, possibly before the first revision is cached. */
+function revisionHash(template: PodTemplateSpec, collisionCount = 0): string {
+  return safeEncodeString(String(fnv32a(`${canonicalJson(template)}${collisionCount === 0 ? '' : collisionCount}`)));
 }
 
 function ascending(a: Named<ControllerRevision>, b: Named<ControllerRevision>): number {

@@ -45,9 +45,13 @@ export class StatefulSetController extends KeyedLoop {
   constructor(context: ControllerContext) {
     super(context, { name: 'statefulset', workers: context.options.concurrentSyncs.statefulSet });
     this.#recorder = context.recorder('statefulset-controller');
-    this.#history = new RevisionHistory(context, statefulSets, REVISION_HASH_LABEL);
     this.#expectations = new Expectations(context.clock);
     this.#statefulSets = context.informers.informer(statefulSets);
+    this.#history = new RevisionHistory(context, {
+      owners: this.#statefulSets,
+      hashLabel: REVISION_HASH_LABEL,
+      enqueue: (key) => this.queue.add(key),
+    });
     this.#claims = context.informers.informer(persistentVolumeClaims);
     const enqueue = (statefulSet: Stored<StatefulSet>): void => this.queue.add(keyOf(statefulSet));
     this.#statefulSets.addHandlers({
