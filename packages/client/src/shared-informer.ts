@@ -22,6 +22,8 @@ export interface SharedInformerDependencies {
   readonly random?: () => number;
   /** Applied to every received object, before an informer's own `transform`. */
   readonly transform?: <T extends KubeObject>(object: T) => T;
+  /** Whether the first list must show the latest state. By default any state will do, so a store without a quorum does not block it. */
+  readonly consistentStart?: boolean;
   /** Called when a list or watch gets a 404 for the resource, whose version may no longer be served. */
   readonly onUnserved?: () => void;
 }
@@ -176,8 +178,9 @@ export class SharedInformer<T extends KubeObject> implements Informer<T> {
   }
 
   async #list(signal: AbortSignal): Promise<void> {
-    // The first list uses '0', which the watch cache can serve. Later lists must not be older than this cache.
-    const resourceVersion = this.#hasSynced ? this.#resourceVersion : '0';
+    // '0' accepts any state, and '' only the latest. Later lists must not be older than this cache.
+    const resourceVersion =
+      this.#hasSynced || this.#dependencies.consistentStart === true ? this.#resourceVersion : '0';
     const { items, resourceVersion: listedVersion } = await listAll(this.#dependencies.client, this.resource, {
       ...this.#selection(),
       resourceVersion,

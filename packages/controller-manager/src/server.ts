@@ -98,7 +98,15 @@ export async function start(serverOptions: ServerOptions, environment: Environme
     void each?.follow({ clock, logger }, signal);
   const suspender = new Suspender();
   const run = async (leading: AbortSignal): Promise<void> => {
-    await using shared = new SharedInformerFactory({ client, clock, random, logger, transform: withoutManagedFields });
+    // A cache from before the previous leader's last writes would repeat them, and count a Job's pod twice.
+    await using shared = new SharedInformerFactory({
+      client,
+      clock,
+      random,
+      logger,
+      transform: withoutManagedFields,
+      consistentStart: true,
+    });
     await suspender.run(async (active) => {
       // New controllers register their metrics again.
       resetMetrics();

@@ -161,6 +161,7 @@ export class DependencyWatcher implements AsyncDisposable {
           clock: this.#context.clock,
           logger: this.#context.logger,
           onUnserved: () => this.#scheduleDiscovery(REDISCOVER_DELAY_MS),
+          consistentStart: true,
         },
       );
       this.#own.set(name, informer);

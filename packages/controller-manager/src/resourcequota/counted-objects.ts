@@ -70,7 +70,11 @@ export class CountedObjects implements AsyncDisposable {
     const onUnserved = (): void => {
       if (!builtInResources.includes(resource)) void this.#discard(informer);
     };
-    const informer = new SharedInformer<KubeObject>(resource, { metadataOnly }, { client, clock, logger, onUnserved });
+    const informer = new SharedInformer<KubeObject>(
+      resource,
+      { metadataOnly },
+      { client, clock, logger, onUnserved, consistentStart: true },
+    );
     this.#own.add(informer);
     informer.start(signal);
     return informer;
