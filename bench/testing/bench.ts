@@ -16,7 +16,8 @@ import type { Row, Target } from '../row.ts';
 import type { Figures } from './test-process.ts';
 
 const root = join(import.meta.dirname, '..', '..');
-const names = ['start', 'restore', 'day', 'idle'];
+const names = ['start', 'restore', 'day', 'idle', 'explore'];
+const example = pathToFileURL(join(root, 'examples', 'operator', '/')).href;
 
 const usage = `usage: npm run bench -- testing [--quick] [--only NAME[,NAME…]]
 
@@ -30,7 +31,7 @@ const atMost = (ratio: number): Target => ({ kind: 'at most', ratio });
 
 /** Runs the test process in `dir`, with `cacheDir` as its home, cache and temporary directory. */
 async function run(dir: string, cacheDir: string, measurement: string): Promise<Figures> {
-  const args = [join(dir, 'test-process.mjs'), pathToFileURL(bundleOf(root, 'index')).href, measurement];
+  const args = [join(dir, 'test-process.mjs'), pathToFileURL(bundleOf(root, 'index')).href, measurement, example];
   const env = { HOME: cacheDir, TMPDIR: cacheDir };
   const { stdout } = await promisify(execFile)(process.execPath, args, { env });
   return JSON.parse(stdout) as Figures;
@@ -94,6 +95,15 @@ const measurements: Readonly<Record<string, (dir: string, rounds: number) => Pro
     return [
       { work: 'an advance of 30 idle days', unit: 'ms', ours: of('median') },
       { work: '  the first after a rollout', unit: 'ms', ours: of('first') },
+    ];
+  },
+  async explore(dir) {
+    // One exploration already averages over about a hundred trials.
+    const of = await medians(dir, 'explore', 1);
+    return [
+      { work: 'explore() of the example operator', unit: 'trials/s', ours: 1000 / of('trial') },
+      { work: '  one trial', unit: 'ms', ours: of('trial'), aim: below(200) },
+      { work: '  the runs without faults', unit: 'ms', ours: of('learning') },
     ];
   },
 };
