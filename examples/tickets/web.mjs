@@ -21,7 +21,7 @@ const routes = {
 };
 
 let isLeaving = false;
-const server = createServer(async (request, response) => {
+async function serve(request, response) {
   if (isLeaving) response.setHeader('connection', 'close');
   const url = new URL(request.url, 'http://web');
   const route = routes[`${request.method} ${url.pathname}`];
@@ -31,7 +31,8 @@ const server = createServer(async (request, response) => {
   } catch ({ message }) {
     response.writeHead(503).end(`${message}\n`);
   }
-});
+}
+const server = createServer((request, response) => void serve(request, response));
 server.listen(8080);
 
 // Drain with `connection: close` first: closing a keep-alive connection would race with the client's next request.

@@ -3,11 +3,14 @@ import { copyFile, cp, mkdir, readdir, readFile, writeFile } from 'node:fs/promi
 import { delimiter, join } from 'node:path';
 import type { Test } from 'tap';
 import { runProgram, type Result } from '@naru/testkit';
+import { testInstalledExplore } from './installed-explore.ts';
 import { codeOf } from './manual.ts';
 import { pretendPlatform } from './other-platform.ts';
 
 const NOBODY = 65_534;
 const TIMEOUT_MS = 600_000;
+/** A hundred trials on an overloaded machine. */
+const EXPLORE_TIMEOUT_MS = 1_800_000;
 const isRoot = process.getuid?.() === 0;
 const asUser = isRoot ? ['setpriv', `--reuid=${NOBODY}`, `--regid=${NOBODY}`, '--clear-groups'] : [];
 /** Runs its arguments with empty /proc and /sys, and with 127.0.0.1 as the only address. */
@@ -44,9 +47,9 @@ class UserProject {
   }
 
   /** @param wrapper a command that starts the user's command, with the privileges of this process */
-  async run(command: readonly string[], wrapper: readonly string[] = []): Promise<Result> {
+  async run(command: readonly string[], wrapper: readonly string[] = [], timeoutMs = TIMEOUT_MS): Promise<Result> {
     const [program = '', ...args] = [...wrapper, ...asUser, ...command];
-    return await runProgram(program, args, { cwd: this.path('project'), env: this.#env, timeoutMs: TIMEOUT_MS });
+    return await runProgram(program, args, { cwd: this.path('project'), env: this.#env, timeoutMs });
   }
 
   /** Runs Node with an empty temporary directory, and checks that it is empty afterwards. */
@@ -166,6 +169,14 @@ export async function testInstalledLibrary(
 
   await t.test('the operator runs as a separate process', async (t) => {
     t.equal((await user.node(t, ['operator-process.mjs'])).stdout, '2 ready\n');
+  });
+
+  await t.test('explore() tells the operator from variants with a bug', async (t) => {
+    await testInstalledExplore(
+      t,
+      user.path('project'),
+      async (cwd, args) => (await user.run(['env', `--chdir=${cwd}`, 'node', ...args], [], EXPLORE_TIMEOUT_MS)).stdout,
+    );
   });
 
   await t.test("the operator's types check, and so do the package's own without @types/node", async (t) => {
