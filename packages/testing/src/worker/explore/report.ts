@@ -1,23 +1,27 @@
 /** The texts of an exploration's report. */
 import type { ExploreFailure, ExploreReport, Fault } from '../../operators.ts';
-import { describeCall, describeFault, isIncidental } from '../faults/fault.ts';
+import { describeCall, describeFault, isIncidental, isWrite } from '../faults/fault.ts';
 import { writeAfter } from './plan.ts';
 import type { Run } from './trial.ts';
 
 const LINES_MAX = 20;
 const CALLS_BEFORE_FAULT = 4;
 const CALLS_AFTER_FAULT = 6;
-/** The rest, after the fault's own line and two ellipses. */
-const LAST_CALLS = LINES_MAX - CALLS_BEFORE_FAULT - CALLS_AFTER_FAULT - 3;
+/** These are shown even if many lists or events come first, as after a restart. */
+const WRITES_AFTER_FAULT = 3;
+const LAST_CALLS = 7;
 
 function requestsOf({ calls: all, armed }: Run): string[] {
   const calls = all.filter((each) => !isIncidental(each.kind));
   // The trigger of a stale list only chooses the state, long before the operator sees it.
   const isStale = armed?.fault.type === 'stale-list' && armed.hasHappened;
   const affected = isStale ? calls.findLast(({ acceptsStale }) => acceptsStale) : armed?.trigger;
-  const at = affected === undefined ? -Infinity : calls.indexOf(affected);
+  const at = affected === undefined ? Infinity : calls.indexOf(affected);
+  const writes = calls.flatMap((call, i) => (i > at && isWrite(call) ? i : [])).slice(0, WRITES_AFTER_FAULT);
   const isShown = (i: number): boolean =>
-    (i >= at - CALLS_BEFORE_FAULT && i <= at + CALLS_AFTER_FAULT) || i >= calls.length - LAST_CALLS;
+    (i >= at - CALLS_BEFORE_FAULT && i <= at + CALLS_AFTER_FAULT) ||
+    writes.includes(i) ||
+    i >= calls.length - LAST_CALLS;
   return calls.flatMap((call, i) => {
     if (isShown(i)) return `${describeCall(call)}${i === at ? '   <- the fault' : ''}`;
     return isShown(i + 1) ? '...' : [];
@@ -41,10 +45,10 @@ export function failureOf(replay: Fault, run: Run, reference: Run): ExploreFailu
 }
 
 /** A heading with indented lines, or nothing if there are none. */
-export function section(heading: string, lines: readonly string[]): string[] {
+export function section(heading: string, lines: readonly string[], linesMax = LINES_MAX): string[] {
   if (lines.length === 0) return [];
-  const more = lines.length > LINES_MAX ? [`and ${lines.length - LINES_MAX} more`] : [];
-  return [heading, ...[...lines.slice(0, LINES_MAX), ...more].map((line) => `  ${line}`)];
+  const more = lines.length > linesMax ? [`and ${lines.length - linesMax} more`] : [];
+  return [heading, ...[...lines.slice(0, linesMax), ...more].map((line) => `  ${line}`)];
 }
 
 function describeFailure(
@@ -54,7 +58,7 @@ function describeFailure(
   const details = [
     ...reason.split('\n'),
     ...section('Differences:', differences),
-    ...section('Requests and events:', requests),
+    ...section('Requests and events:', requests, Infinity),
     ...section(
       'Output:',
       output
