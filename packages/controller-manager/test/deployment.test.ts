@@ -423,3 +423,22 @@ await t.test('templates are compared as the API means them', (t) => {
   t.not(templateHash(one, undefined), templateHash(template('v2'), undefined));
   t.end();
 });
+
+await t.test('a rollout exceeds its deadline although the status write after its start was lost', (t) => {
+  const world = new World({ replicas: 1 });
+  const reason = (): string | undefined => findCondition(world.deployment.status?.conditions, 'Progressing')?.reason;
+  world.sync();
+  const status = { replicas: 1, readyReplicas: 1, availableReplicas: 1 };
+  world.replicaSets = world.replicaSets.map((each) => ({ ...each, status }));
+  world.sync();
+  t.equal(reason(), 'NewReplicaSetAvailable');
+  world.change({ template: template('v2') });
+  const before = world.deployment;
+  world.sync();
+  world.deployment = before;
+  world.sync();
+  world.nowMs += 602_000;
+  world.sync();
+  t.equal(reason(), 'ProgressDeadlineExceeded');
+  t.end();
+});

@@ -194,7 +194,10 @@ class Planner {
     if (stale || !semanticDeepEqual(annotations, found.metadata.annotations))
       this.#update(found, annotations, { minReadySeconds });
     this.#setRevision(annotations[REVISION] ?? String(revision));
-    if (hasProgressDeadline(this.#deployment) && findCondition(this.#status.conditions, 'Progressing') === undefined)
+    const condition = findCondition(this.#status.conditions, 'Progressing');
+    // If the status write after the ReplicaSet's creation was lost, the condition still reports the previous rollout as complete.
+    const isOutdated = this.#revision !== undefined && condition?.reason === reasons.newReplicaSetAvailable;
+    if (hasProgressDeadline(this.#deployment) && (condition === undefined || isOutdated))
       this.#setCondition('True', reasons.foundNewReplicaSet, `Found new replica set "${found.metadata.name}"`);
   }
 
