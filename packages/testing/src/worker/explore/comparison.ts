@@ -39,7 +39,7 @@ const GENERATED_PREFIX_MAX = 58;
 const derivedKinds: ReadonlySet<string> = new Set(['Endpoints', 'IPAddress', 'Node']);
 /** Counters, and what the cluster allocates. Two fault-free runs can agree on them by chance. */
 const arbitraryPaths: readonly RegExp[] = [
-  /^metadata\.(?:managedFields|resourceVersion|generation|name)$/u,
+  /^metadata\.(?:managedFields|generation|name)$|\.resourceVersion$/u,
   /^spec\.(?:ports\[\d+\]\.nodePort|healthCheckNodePort)$|^status\..*Statuses\[.*\.containerID$/u,
   /^endpoints\[\d+\]\.zone$|^metadata\.labels\.topology\.kubernetes\.io\/zone$/u,
 ];
