@@ -78,6 +78,21 @@ async function writeRunnerFiles(project: string): Promise<void> {
   }
 }
 
+/** The examples of `explore` and `runOperator`, each as a test. They explore two trials, since each starts a process. */
+async function exploreExamples(): Promise<string> {
+  const guide = 'docs/guides/explore.md';
+  const start = 'await using cluster = await startCluster();';
+  const examples = [
+    start + (await codeOf('README.md', 'js', 1)),
+    await codeOf(guide, 'js'),
+    `${start} await cluster.apply('crds/'); const operator = { command: ['node', 'src/main.ts'] }; ${await codeOf(guide, 'js', 1)}`,
+  ].map((code) => code.replace('explore({', '$& budget: { trials: 2 },'));
+  return [
+    "import assert from 'node:assert/strict'; import { test } from 'node:test'; import { startCluster } from 'naru';",
+    ...examples.map((code, index) => `test('example ${index}', async () => {${code}});`),
+  ].join('\n');
+}
+
 async function install(directory: string, tarball: string, env: NodeJS.ProcessEnv): Promise<UserProject> {
   const user = new UserProject(directory, env);
   for (const each of ['bin', 'home', 'npm-tmp', 'tmp', 'project']) await mkdir(user.path(each));
@@ -86,6 +101,7 @@ async function install(directory: string, tarball: string, env: NodeJS.ProcessEn
   await copyFile(tarball, user.path('naru.tgz'));
   await cp(join(import.meta.dirname, 'installed-library'), user.path('project'), { recursive: true });
   await writeFile(user.path('project', 'web.test.mjs'), await codeOf('docs/guides/testing.md', 'js'));
+  await writeFile(user.path('project', 'explore.node.mjs'), await exploreExamples());
   await writeRunnerFiles(user.path('project'));
   if (isRoot) await runProgram('chown', ['-R', `${NOBODY}:${NOBODY}`, directory]);
   await user.run(['tar', '-xzf', '../naru.tgz', '--strip-components=3', 'package/examples/operator']);
@@ -169,6 +185,10 @@ export async function testInstalledLibrary(
 
   await t.test('the operator runs as a separate process', async (t) => {
     t.equal((await user.node(t, ['operator-process.mjs'])).stdout, '2 ready\n');
+  });
+
+  await t.test("the manual's examples of faults pass, with the operator as a command", async (t) => {
+    await passes(t, 'explore.node.mjs', 3);
   });
 
   await t.test('explore() tells the operator from variants with a bug', async (t) => {

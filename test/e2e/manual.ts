@@ -49,9 +49,10 @@ export async function textOf(page: string, heading: string): Promise<string> {
   return text;
 }
 
-/** The first block of a page in this language. */
-export async function codeOf(page: string, language: string): Promise<string> {
-  const [, code] = new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\``, 'msu').exec(await read(page)) ?? [];
+/** A page's block in this language, counted from 0. */
+export async function codeOf(page: string, language: string, index = 0): Promise<string> {
+  const blocks = (await read(page)).matchAll(new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\``, 'gmsu'));
+  const [, code] = [...blocks][index] ?? [];
   if (code === undefined) throw new Error(`${page} has no ${language} block`);
   return code;
 }

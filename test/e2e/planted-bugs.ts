@@ -120,7 +120,7 @@ const wrongDelete: PlantedBug = {
   ],
   steps: ['create', 'delete', 'create'],
   fault: { type: 'stale-list', restartStep: 3 },
-  difference: /^Deployment\/one:created is "after the restart" instead of "in step 3"$/mu,
+  difference: /^Deployment\/one was created after the restart instead of in step 3$/mu,
 };
 
 /** Each pod gets a ConfigMap, which is deleted only if the operator sees the pod while it terminates. */

@@ -136,9 +136,7 @@ await t.test('a wrong delete from a stale cache is found and replayed', { skip }
   const [failure = assert.fail(summary)] = failures;
   const { fault, differences, requests, replay } = failure;
   t.match(fault, /^restarted after step 4, and first listed the state from before /u);
-  t.strictSame(differences, [
-    'Secret/default.one:created in ferry-system is "after the restart" instead of "in step 4"',
-  ]);
+  t.strictSame(differences, ['Secret/default.one in ferry-system was created after the restart instead of in step 4']);
   t.match(
     requests.join('\n'),
     /^list \w+: 200 {3}<- the fault$.*^delete Secret\/default\.one: 200$/msu,

@@ -47,7 +47,7 @@ await t.test('extra, missing, changed and recreated objects are differences', as
     'Ferry/a:status.tries is 2 instead of absent',
   ]);
   t.strictSame(compare([one('Ferry/a')], one('Ferry/a', { created: 'in step 2' })), [
-    'Ferry/a:created is "in step 2" instead of "in step 1"',
+    'Ferry/a was created in step 2 instead of in step 1',
   ]);
 });
 

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { planTrials, type PlanOptions } from '../src/worker/explore/plan.ts';
+import { planTrials, writeAfter, type PlanOptions } from '../src/worker/explore/plan.ts';
 import { faultTypes, matches, type Call } from '../src/worker/faults/fault.ts';
 
 function call(step: number, verb: string, target: string, more: Partial<Call> = {}): Call {
@@ -34,6 +34,16 @@ await t.test('a stale list is planned only for an operator that accepts one, aft
   const stale = [call(0, 'list', 'Ferry', { acceptsStale: true }), call(1, 'create', 'Pod'), call(2, 'create', 'Pod')];
   const steps = plan({ calls: stale, types: ['stale-list'] }).map(({ step, restartStep }) => `${step} ${restartStep}`);
   t.strictSame(steps.toSorted(), ['1 1', '1 2', '2 2']);
+});
+
+await t.test('the write after a fault is named only if its name is the same in every run', async (t) => {
+  const reference = { calls, isStable: (name: string) => name === 'one' };
+  t.match(writeAfter({ type: 'restart', target: 'Ferry/one', occurrence: 2 }, reference), {
+    name: 'one',
+    subresource: 'status',
+  });
+  t.match(writeAfter({ type: 'restart', target: 'Pod/one' }, reference), { kind: 'Pod', name: '*' });
+  t.equal(writeAfter({ type: 'restart', target: 'Ferry/one/status' }, reference), undefined);
 });
 
 await t.test('the seed decides the order, and the first trials cover every type', async (t) => {

@@ -32,6 +32,8 @@ interface Group {
   readonly fields: Map<string, string[]>;
 }
 
+/** The path under which `Observed.created` is compared. */
+const CREATED = 'created';
 const VALUE_CHARACTERS_MAX = 200;
 /** Upstream's name generator keeps this much of the prefix, and appends five characters. */
 const GENERATED_PREFIX_MAX = 58;
@@ -134,7 +136,10 @@ export class Comparison {
     return differing.map(({ path, a, b }) => ({
       label,
       path: (a.length === 0 || b.length === 0 ? ancestorsOf(path).find((each) => maps.has(each)) : undefined) ?? path,
-      text: `${label}:${path}${where} is ${show(b)} instead of ${show(a)}`,
+      text:
+        path === CREATED
+          ? `${label}${where} was created ${show(b)} instead of ${show(a)}`.replaceAll('"', '')
+          : `${label}:${path}${where} is ${show(b)} instead of ${show(a)}`,
     }));
   }
 
@@ -166,7 +171,7 @@ export class Comparison {
       const group: Group = groups.get(id) ?? { label, namespace, names: [], fields: new Map() };
       groups.set(id, group);
       group.names.push(metadata.name);
-      for (const [path, value] of leavesOf(isStable ? { ...object, created } : object, '')) {
+      for (const [path, value] of leavesOf(isStable ? { ...object, [CREATED]: created } : object, '')) {
         // A fault may change the number of updates, but not whether the status is up to date.
         const isGeneration = path.endsWith('.observedGeneration');
         const shown = isGeneration ? (value === metadata.generation ? 'current' : 'outdated') : value;

@@ -129,7 +129,7 @@ async function runTrials(
     const failed = [last, first].find((each) => each?.failure !== undefined);
     // A repetition that the fault has missed refutes nothing.
     const isRefuted = failed !== last && (hasHappened(last) || !hasHappened(first));
-    if (failed !== undefined) (isRefuted ? unconfirmed : failures).push(failureOf(fault, failed, reference));
+    if (failed !== undefined) (isRefuted ? unconfirmed : failures).push(failureOf(fault, failed, { calls, isStable }));
     if (last.isAbandoned) endMs = 0;
     if (failed !== undefined || hasHappened(last)) trials++;
     else notReached.push({ reason: 'not triggered', replay: fault });

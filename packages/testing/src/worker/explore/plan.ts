@@ -71,10 +71,14 @@ export function planTrials({ calls, lastStep, isStable, types, seed }: PlanOptio
 }
 
 /** The write that follows a fault's trigger in the same step of the fault-free run. */
-export function writeAfter(fault: Fault, calls: readonly Call[]): Call | undefined {
+export function writeAfter(
+  fault: Fault,
+  { calls, isStable }: Pick<PlanOptions, 'calls' | 'isStable'>,
+): Call | undefined {
   const trigger = calls.filter((each) => matches(fault, each))[(fault.occurrence ?? 1) - 1];
   if (trigger === undefined) return undefined;
-  return calls
+  const next = calls
     .slice(calls.indexOf(trigger) + 1)
     .find((each) => each.step === trigger.step && isWrite(each) && !isIncidental(each.kind));
+  return next === undefined || next.name === '' || isStable(next.name) ? next : { ...next, name: '*' };
 }

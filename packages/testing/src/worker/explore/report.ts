@@ -1,7 +1,7 @@
 /** The texts of an exploration's report. */
 import type { ExploreFailure, ExploreReport, Fault } from '../../operators.ts';
 import { describeCall, describeFault, isIncidental, isWrite } from '../faults/fault.ts';
-import { writeAfter } from './plan.ts';
+import { writeAfter, type PlanOptions } from './plan.ts';
 import type { Run } from './trial.ts';
 
 const LINES_MAX = 20;
@@ -29,12 +29,12 @@ function requestsOf({ calls: all, armed }: Run): string[] {
 }
 
 /** @param run a trial that has failed */
-export function failureOf(replay: Fault, run: Run, reference: Run): ExploreFailure {
+export function failureOf(replay: Fault, run: Run, reference: Pick<PlanOptions, 'calls' | 'isStable'>): ExploreFailure {
   const { armed, failure, differences, output } = run;
   return {
     fault:
       armed?.hasHappened === true
-        ? describeFault(replay, armed.trigger, writeAfter(replay, reference.calls))
+        ? describeFault(replay, armed.trigger, writeAfter(replay, reference))
         : 'none: the run failed before its fault',
     reason: failure?.reason ?? '',
     differences: differences.map(({ text }) => text),

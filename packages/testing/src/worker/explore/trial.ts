@@ -2,26 +2,20 @@
  * One run of the scenario. The cluster cannot see whether an operator is busy or waits to retry, so a step does not end after a
  * fixed time: it ends as soon as the objects match the fault-free run, and fails only when progress has stopped.
  */
-import { setTimeout as delay } from 'node:timers/promises';
 import type { Stored } from '@naru/api';
 import { messageOf } from '@naru/component/message-of';
 import { decodeBody, type EmbeddedCluster, type EmbeddedSnapshot } from '@naru/embedded';
 import { ClusterError } from '../../cluster-error.ts';
 import type { Fault } from '../../operators.ts';
 import type { CallContext } from '../backend.ts';
-import { describeCall, isEvent, isIncidental, isWrite, targetOf, type Call } from '../faults/fault.ts';
+import { describeCall, isIncidental, isWrite, type Call } from '../faults/fault.ts';
 import type { ArmedFault } from '../faults/injector.ts';
 import { Operator, until, type OperatorOptions } from '../faults/operator.ts';
 import type { Comparison, Difference, Observed, State } from './comparison.ts';
+import { recover, releaseIfLooping, untilSilent, untilWatching, watchedBy, type Pace } from './recovery.ts';
 
 /** How often a step that does not match yet looks again, if there is no traffic. */
 const POLL_MS = 50;
-/** How long the operator gets to react to a refused write. It is longer than `Retry-After`. */
-const RETRY_MS_MAX = 1500;
-/** client-go checks every 100 ms whether its caches have synced. */
-const CACHE_SYNC_MS = 100;
-/** An operator that makes one write this often while its watch is held back is in a loop. */
-const REPEATED_WRITES_MAX = 20;
 export const INITIALLY = 'before the scenario';
 
 export interface TrialOptions extends Omit<OperatorOptions, 'onFault'> {
@@ -38,7 +32,6 @@ export interface TrialOptions extends Omit<OperatorOptions, 'onFault'> {
   readonly reference?: Run | undefined;
   /** Without one, a step that differs from the reference does not end the run. */
   readonly fault?: Fault;
-  /** An operator that has been silent for this long has reacted to the fault. */
   readonly silenceMs?: number;
 }
 
@@ -60,30 +53,26 @@ export interface Run {
 class Trial {
   readonly #options: TrialOptions;
   readonly #operator: Operator;
+  readonly #pace: Pace;
   readonly #states: State[] = [];
   /** By UID, when an object appeared. */
   readonly #created = new Map<string, string>();
   #watched: ReadonlySet<string> = new Set();
   #differences: readonly Difference[] = [];
   #armed: ArmedFault | undefined;
-  /** The number of calls when the fault happened. */
-  #callsAtFault = 0;
   /** Since when the user's function has had control; Infinity while it waits in `settle`. */
   #resumedMs = 0;
   #isAbandoned = false;
-  #recovery: Promise<void> | undefined;
+  /** Set when the fault happens. Each settling of the cluster waits for it. */
+  #recover: (() => Promise<void>) | undefined;
   /** Kept here, since the scenario may catch the rejection of `settle`. */
   #failure: Run['failure'];
 
   constructor(options: TrialOptions) {
     this.#options = options;
-    const onFault = (): void => {
-      this.#callsAtFault = this.#operator.injector.calls.length;
-      // This runs `#recover` even if the scenario is in `waitFor`. The step's own settling reports any error.
-      options.cluster.settle({ timeout: options.timeoutMs }).catch(() => undefined);
-      void this.#releaseIfLooping();
-    };
-    this.#operator = new Operator({ ...options, onFault });
+    const { patienceMs, silenceMs = 0, reference } = options;
+    this.#pace = { patienceMs, silenceMs, watched: reference?.watched ?? new Set() };
+    this.#operator = new Operator({ ...options, onFault: (armed) => this.#onFault(armed) });
   }
 
   async run(exploration: NonNullable<CallContext['exploration']>): Promise<Run> {
@@ -91,7 +80,7 @@ class Trial {
     const { injector } = this.#operator;
     await cluster.restore(snapshot);
     using _ = cluster.time.attach({
-      idle: async () => await (this.#armed?.hasHappened === true ? (this.#recovery ??= this.#recover()) : undefined),
+      idle: async () => await this.#recover?.(),
       nextTimer: async () => await Promise.resolve(undefined),
       advanceTo: async () => await Promise.resolve(),
     });
@@ -130,6 +119,18 @@ class Trial {
     };
   }
 
+  #onFault(armed: ArmedFault): void {
+    // A stale list happens once for each kind.
+    if (this.#recover !== undefined) return;
+    const { cluster, timeoutMs } = this.#options;
+    const { length } = this.#operator.injector.calls;
+    let recovery: Promise<void> | undefined;
+    this.#recover = async () => await (recovery ??= recover(this.#operator, armed, this.#pace, length));
+    // The scenario may be in `waitFor`, which does not settle. The step's own settling reports any error.
+    cluster.settle({ timeout: timeoutMs }).catch(() => undefined);
+    void releaseIfLooping(this.#operator, armed);
+  }
+
   /** Runs a function of the user. Its limit is twice the timeout, so that a wait in it can report its own timeout first. */
   async #runUsers(name: string, run: () => Promise<void>): Promise<void> {
     const limitMs = 2 * this.#options.timeoutMs;
@@ -163,22 +164,22 @@ class Trial {
       throw new ClusterError(`the objects differ from the run without faults ${when}`);
     };
     await this.#operator.ready();
-    if (index === 0) await this.#untilWatching();
+    if (index === 0) await untilWatching(this.#operator, this.#pace);
     let state = await converge(`in step ${index}`);
     // The operator may still be repeating writes. If those counted toward the next step, the fault would hit another request.
     if (this.#armed?.trigger === undefined && (fault?.step ?? index) <= index + 1) {
       const { length } = injector.calls;
-      await this.#untilSilent();
+      await untilSilent(this.#operator, this.#pace);
       if (injector.calls.length > length) state = await converge(`in step ${index}`);
     }
-    if (index === 0) this.#watched = this.#watching();
+    if (index === 0) this.#watched = watchedBy(this.#operator);
     this.#states.push(state);
     for (const each of state.changed.values())
       if (each !== undefined) this.#created.set(each.object.metadata.uid, each.created);
     if (fault?.restartStep === index && this.#armed?.stale !== undefined) {
       this.#operator.restart();
       await this.#operator.ready();
-      await this.#untilWatching();
+      await untilWatching(this.#operator, this.#pace);
       await converge('after the restart');
     }
     injector.step++;
@@ -233,68 +234,6 @@ class Trial {
       });
     }
     return { changed, written: new Set(this.#operator.injector.calls.filter(isWrite).map(({ kind }) => kind)) };
-  }
-
-  /** Runs once, when the cluster is idle after the fault. Lets the operator act on the fault, and then ends it. */
-  async #recover(): Promise<void> {
-    const { fault, patienceMs } = this.#options;
-    const { injector } = this.#operator;
-    await this.#operator.ready();
-    if (fault?.type === 'restart' || fault?.type === 'stale-list') {
-      await this.#untilWatching();
-      await delay(CACHE_SYNC_MS);
-    }
-    const kind = this.#armed?.trigger?.kind;
-    if (fault?.type === 'refuse') await this.#untilRequest(this.#callsAtFault, RETRY_MS_MAX);
-    // The objects may match already, and still a retry would add a duplicate.
-    if (fault?.type === 'lose-response') await this.#untilRequest(this.#callsAtFault, patienceMs, kind);
-    await this.#untilSilent();
-    if (this.#armed === undefined || this.#armed.heldKinds.size === 0) return;
-    this.#armed.release();
-    injector.activeMs = performance.now();
-    // client-go waits for about a second before it lists again.
-    if (fault?.type === 'expire-watch') await this.#untilRequest(injector.calls.length, patienceMs, kind);
-    await this.#untilWatching();
-    await this.#untilSilent();
-  }
-
-  /** Waits for a request after the first `count` calls, for any kind or the given one. */
-  async #untilRequest(count: number, ms: number, kind?: string): Promise<void> {
-    const isMatch = (call: Call): boolean =>
-      !isEvent(call) && !isIncidental(call.kind) && (kind ?? call.kind) === call.kind;
-    await until(() => this.#operator.injector.calls.slice(count).some(isMatch), ms);
-  }
-
-  /**
-   * A stale cache can keep the cluster from ever being idle: the operator creates a child for a deleted owner, and the garbage
-   * collector deletes it. That ends when the watch catches up, so it is no failure.
-   */
-  async #releaseIfLooping(): Promise<void> {
-    const { calls } = this.#operator.injector;
-    const { length } = calls;
-    const isLooping = (): boolean =>
-      Map.groupBy(calls.slice(length).filter(isWrite), (call) => `${call.verb} ${targetOf(call)}`)
-        .values()
-        .some((each) => each.length >= REPEATED_WRITES_MAX);
-    await until(() => this.#armed?.heldKinds.size === 0 || isLooping(), this.#options.timeoutMs);
-    if (isLooping()) this.#armed?.release();
-  }
-
-  async #untilSilent(): Promise<void> {
-    const { silenceMs = 0 } = this.#options;
-    const { injector } = this.#operator;
-    const isSilent = (): boolean => injector.inFlight === 0 && performance.now() >= injector.activeMs + silenceMs;
-    // An operator that polls is never silent.
-    await until(async () => isSilent() && (await this.#operator.ready().then(isSilent)), RETRY_MS_MAX + silenceMs);
-  }
-
-  #watching(): ReadonlySet<string> {
-    return new Set(Array.from(this.#operator.injector.watches, ({ kind }) => kind));
-  }
-
-  async #untilWatching(): Promise<void> {
-    const { reference, patienceMs } = this.#options;
-    await until(() => reference?.watched.isSubsetOf(this.#watching()) ?? true, patienceMs);
   }
 }
 

@@ -94,10 +94,10 @@ export class Injector {
   /** By kind, the revision before which watches get 410, as after a compaction. */
   readonly #compacted = new Map<string, number>();
   readonly #admin: Administrator;
-  readonly #onFault: (fault: Fault) => void;
+  readonly #onFault: (armed: ArmedFault) => void;
 
   /** @param onFault called when a fault happens; for `restart`, it must cut the operator off */
-  constructor(admin: Administrator, onFault: (fault: Fault) => void) {
+  constructor(admin: Administrator, onFault: (armed: ArmedFault) => void) {
     this.#admin = admin;
     this.#onFault = onFault;
   }
@@ -152,7 +152,7 @@ export class Injector {
 
   #happen(armed: ArmedFault): void {
     armed.hasHappened = true;
-    this.#onFault(armed.fault);
+    this.#onFault(armed);
   }
 
   async #relay(exchange: Exchange, call: Call, response: IncomingMessage): Promise<void> {

@@ -3,7 +3,7 @@ import { messageOf } from '@naru/component/message-of';
 import { ClusterError } from '../../cluster-error.ts';
 import type { OperatorStatus } from '../../launcher.ts';
 import type { Callback, Invoke } from '../../messages.ts';
-import { Injector, type Administrator } from './injector.ts';
+import { Injector, type Administrator, type ArmedFault } from './injector.ts';
 import type { Listener, Proxy } from './proxy.ts';
 
 const POLL_MS = 4;
@@ -21,7 +21,7 @@ export interface OperatorOptions {
   readonly control: Callback<OperatorControl>;
   readonly timeoutMs: number;
   /** Called when a fault happens. */
-  readonly onFault?: () => void;
+  readonly onFault?: (armed: ArmedFault) => void;
 }
 
 /** Polls in real time. @returns whether the condition held in time */
@@ -44,9 +44,9 @@ export class Operator implements AsyncDisposable {
 
   constructor(options: OperatorOptions) {
     this.options = options;
-    this.injector = new Injector(options.context, ({ type }) => {
-      if (type === 'restart') this.restart();
-      options.onFault?.();
+    this.injector = new Injector(options.context, (armed) => {
+      if (armed.fault.type === 'restart') this.restart();
+      options.onFault?.(armed);
     });
   }
 
