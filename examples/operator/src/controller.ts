@@ -1,5 +1,6 @@
 import { AppsV1Api, CustomObjectsApi, makeInformer, type KubeConfig } from '@kubernetes/client-node';
 import { ferries } from './ferry.ts';
+import { PooledConfig } from './pooled-config.ts';
 import { FERRY_LABEL, Reconciler } from './reconciler.ts';
 import { WorkQueue } from './work-queue.ts';
 
@@ -11,7 +12,8 @@ export interface Controller {
 }
 
 /** Reconciles a Ferry whenever it or its Deployment changes. Errors go to `onError`, and the work is retried. */
-export async function startController(config: KubeConfig, onError: (error: unknown) => void): Promise<Controller> {
+export async function startController(access: KubeConfig, onError: (error: unknown) => void): Promise<Controller> {
+  const config = new PooledConfig(access);
   const reconciler = new Reconciler(config);
   const queue = new WorkQueue(async (key) => {
     const [namespace = '', name = ''] = key.split('/');

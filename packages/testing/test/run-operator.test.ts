@@ -184,7 +184,8 @@ await t.test('protobuf writes and watch events trigger faults, and the 410 is pr
   const session = connect(access.server, access.tls);
   t.teardown(() => session.destroy());
   const path = '/api/v1/namespaces/default/configmaps';
-  const stream = session.request({ ':path': `${path}?watch=true&labelSelector=test`, accept: PROTOBUF });
+  const authorization = `Bearer ${access.bearerToken}`;
+  const stream = session.request({ ':path': `${path}?watch=true&labelSelector=test`, accept: PROTOBUF, authorization });
   await once(stream, 'response');
   const expiry = await operator.inject({ type: 'expire-watch', target: 'ConfigMap/b' });
   await operator.inject({ type: 'refuse', target: 'ConfigMap/refused' });
@@ -194,7 +195,9 @@ await t.test('protobuf writes and watch events trigger faults, and the 410 is pr
     const frame = format.write('ADDED', { ...configMap(name) });
     const body = frame.subarray(frame.indexOf('k8s\0'));
     t.match(decodeBody(body), { metadata: { name } });
-    const request = session.request({ ':method': 'POST', ':path': path, 'content-type': PROTOBUF }).end(body);
+    const request = session
+      .request({ ':method': 'POST', ':path': path, 'content-type': PROTOBUF, authorization })
+      .end(body);
     codes.push(((await once(request.resume(), 'response')) as [Record<string, unknown>])[0][':status']);
   }
   t.strictSame(codes, [201, 500, 201]);
@@ -207,7 +210,7 @@ await t.test('protobuf writes and watch events trigger faults, and the 410 is pr
   t.match(format.read(bytes.subarray(first?.length)), { type: 'ERROR', object: { kind: 'Status', code: 410 } });
 });
 
-await t.test('the operator keeps its identity, by certificate or by token', async (t) => {
+await t.test('the operator keeps its identity, and so does a token of its own', async (t) => {
   const { client, access } = await drive(t, {}, { user: 'ada', groups: ['crew', 'pilots'] });
   const review = { body: { apiVersion: 'authentication.k8s.io/v1', kind: 'SelfSubjectReview' } };
   const path = '/apis/authentication.k8s.io/v1/selfsubjectreviews';

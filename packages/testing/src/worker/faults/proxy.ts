@@ -1,12 +1,13 @@
 /** The transport of the proxy between an operator and the API server. It knows nothing of faults. */
+import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 import type { Http2ServerRequest, Http2ServerResponse } from 'node:http2';
 import type { Agent } from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
 import { buffer } from 'node:stream/consumers';
-import { createSecureContext, type TLSSocket } from 'node:tls';
-import { hopByHopHeaders, https } from '@naru/component';
+import { createSecureContext } from 'node:tls';
+import { hopByHopHeaders, https, newKubeconfig } from '@naru/component';
 import {
   readRequest,
   type EmbeddedCluster,
@@ -15,7 +16,7 @@ import {
   type RequestTarget,
 } from '@naru/embedded';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
-import { kubeconfigOf } from '@naru/embedded/kubeconfig';
+import { CLUSTER_NAME } from '@naru/embedded/kubeconfig';
 
 /** One request of the operator. */
 export interface Exchange {
@@ -47,34 +48,34 @@ function endToEnd(headers: IncomingHttpHeaders): IncomingHttpHeaders {
   return Object.fromEntries(Object.entries(headers).filter(([name]) => !isDropped(name)));
 }
 
-function identityOf(socket: TLSSocket): Identity | undefined {
-  if (!socket.authorized) return undefined;
-  const { CN = '', O = [] } = socket.getPeerCertificate().subject;
-  return { user: String(CN), groups: [O].flat() };
-}
-
+/**
+ * The operator authenticates by a token, as in a pod, and the proxy by a certificate for the operator's identity. Any other token
+ * is forwarded.
+ */
 export class Proxy implements Disposable {
-  readonly #cluster: EmbeddedCluster;
+  readonly #server: string;
   readonly #user: string;
   readonly #serving: IssuedCertificate;
-  readonly #client: IssuedCertificate;
-  /** The connections to the API server, by the identity of the operator's certificate. A token passes in its header. */
-  readonly #agents = new Map<string | undefined, Promise<Agent>>();
+  readonly #token = randomUUID();
+  readonly #authenticated: Agent;
+  readonly #anonymous: Agent;
 
-  private constructor(cluster: EmbeddedCluster, user: string, serving: IssuedCertificate, client: IssuedCertificate) {
-    this.#cluster = cluster;
+  private constructor(server: string, user: string, serving: IssuedCertificate, client: IssuedCertificate) {
+    this.#server = server;
     this.#user = user;
     this.#serving = serving;
-    this.#client = client;
+    this.#authenticated = new https.Agent({ keepAlive: true, secureContext: createSecureContext(client) });
+    this.#anonymous = new https.Agent({ keepAlive: true, ca: serving.ca });
   }
 
   static async create(cluster: EmbeddedCluster, identity: Identity): Promise<Proxy> {
     const serving = await cluster.issueCertificate({ hosts: [LOOPBACK] });
-    return new Proxy(cluster, identity.user, serving, await cluster.issueCertificate(identity));
+    return new Proxy(cluster.server, identity.user, serving, await cluster.issueCertificate(identity));
   }
 
   async listen(handle: (exchange: Exchange) => Promise<void>): Promise<Listener> {
-    const options = { ...this.#serving, allowHTTP1: true, requestCert: true, rejectUnauthorized: false };
+    const { cert, key, ca } = this.#serving;
+    const options = { cert, key, allowHTTP1: true };
     const sockets = new Set<Socket>();
     const inFlight = new Set<Promise<void>>();
     const listening = process.getBuiltinModule('node:http2').createSecureServer(options, (request, response) => {
@@ -92,7 +93,9 @@ export class Proxy implements Disposable {
     const server = `https://${LOOPBACK}:${(listening.address() as AddressInfo).port}`;
     return {
       server,
-      kubeconfig: JSON.stringify(kubeconfigOf(server, this.#user, this.#client)),
+      kubeconfig: JSON.stringify(
+        newKubeconfig({ cluster: CLUSTER_NAME, user: this.#user }, { server, tls: { ca }, token: this.#token }),
+      ),
       get isClosed() {
         return !listening.listening;
       },
@@ -106,7 +109,8 @@ export class Proxy implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    for (const agent of this.#agents.values()) agent.then((each) => each.destroy()).catch(() => undefined);
+    this.#authenticated.destroy();
+    this.#anonymous.destroy();
   }
 
   async #exchange(request: Http2ServerRequest, response: Http2ServerResponse | ServerResponse): Promise<Exchange> {
@@ -115,7 +119,12 @@ export class Proxy implements Disposable {
     response.once('close', () => closed.abort());
     const { method, url } = request;
     const target = readRequest(method, url);
-    const [agent, body] = await Promise.all([this.#agentOf(identityOf(request.socket as TLSSocket)), buffer(request)]);
+    const body = await buffer(request);
+    const headers = endToEnd(request.headers);
+    const isOwn = headers.authorization === `Bearer ${this.#token}`;
+    if (isOwn) delete headers.authorization;
+    if (body.length > 0) headers['content-length'] = String(body.length);
+    const agent = isOwn ? this.#authenticated : this.#anonymous;
     return {
       target,
       body,
@@ -127,17 +136,16 @@ export class Proxy implements Disposable {
           agent,
           method,
           path,
-          headers: endToEnd(request.headers),
+          headers,
           ...(method === 'GET' && { signal }),
         };
-        if (body.length > 0) options.headers['content-length'] = String(body.length);
         return await new Promise((resolve, reject) => {
-          https.request(this.#cluster.server, options, resolve).on('error', reject).end(body);
+          https.request(this.#server, options, resolve).on('error', reject).end(body);
         });
       },
-      async respond(code, headers, chunks) {
+      async respond(code, fields, chunks) {
         const output = response as ServerResponse;
-        if (!signal.aborted) output.writeHead(code, endToEnd(headers));
+        if (!signal.aborted) output.writeHead(code, endToEnd(fields));
         if (!signal.aborted && target.verb === 'watch') output.flushHeaders();
         // Not `pipeline`, which waits for ever on an HTTP/2 stream that has closed.
         for await (const chunk of chunks) {
@@ -148,16 +156,5 @@ export class Proxy implements Disposable {
       },
       drop: () => void response.destroy(new Error('the response is lost')),
     };
-  }
-
-  async #agentOf(identity: Identity | undefined): Promise<Agent> {
-    const key = JSON.stringify(identity) as string | undefined;
-    const create = async (): Promise<Agent> => {
-      const tls = identity === undefined ? { ca: this.#serving.ca } : await this.#cluster.issueCertificate(identity);
-      return new https.Agent({ keepAlive: true, secureContext: createSecureContext(tls) });
-    };
-    const agent = this.#agents.get(key) ?? create();
-    this.#agents.set(key, agent);
-    return await agent;
   }
 }
