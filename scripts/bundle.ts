@@ -2,7 +2,7 @@
 // notices of the package. `naru up` makes its own bundles when sources have changed.
 import { execFileSync } from 'node:child_process';
 import { existsSync, globSync } from 'node:fs';
-import { readFile, rm, writeFile } from 'node:fs/promises';
+import { lchown, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join, relative, sep } from 'node:path';
 import { expireBundlesOfOtherCommit, makeBundles } from '@naru/bundler';
 import { licenceNotices } from './licence-notices.ts';
@@ -31,3 +31,7 @@ await makeBundles(root);
 await writeFile(join(root, 'dist', 'THIRD-PARTY-NOTICES.txt'), await licenceNotices(root));
 // An installation for production has no compiler, and needs no types.
 if (existsSync(tsc)) await makeTypes();
+// After `sudo npx naru`, the checkout's owner must still be able to replace these files.
+const { uid, gid } = await stat(root);
+if (process.getuid?.() === 0 && uid !== 0)
+  for (const name of globSync(['dist', 'dist/**'], { cwd: root })) await lchown(join(root, name), uid, gid);

@@ -213,6 +213,12 @@ export async function testInstalledLibrary(
     t.equal((await user.run(['node_modules/.bin/tsc', '-p', 'overview.json'])).stdout, '');
   });
 
+  await t.test('an older Node is refused with the required version', async (t) => {
+    const script = `Object.defineProperty(process.versions, 'node', { value: '20.19.0' });
+      require('naru').startCluster().catch(({ message }) => console.log(message));`;
+    t.match((await user.node(t, ['--eval', script])).stdout, 'requires Node 22.19 or later, but found 20.19.0');
+  });
+
   for (const platform of ['darwin', 'win32'] as const)
     await t.test(`clusters run where process.platform is ${platform}`, async (t) => {
       t.match(await user.node(t, [...pretendPlatform(platform), 'side-by-side.mjs']), {

@@ -59,6 +59,9 @@ function whyInvalid(value: unknown): string {
 
 /** Starts a cluster in a worker thread, whose entry point `workerFile` must call `serve`. */
 export async function startCluster(workerFile: string, options: StartClusterOptions): Promise<Cluster> {
+  // npm only warns of `engines`, and the worker would fail with an obscure error.
+  if (Number.parseInt(process.versions.node, 10) < 22)
+    throw new ClusterError(`startCluster() requires Node 22.19 or later, but found ${process.versions.node}`);
   checkStartOptions(options);
   const { signal, ...rest } = options;
   if (signal?.aborted === true) throw signal.reason;

@@ -52,7 +52,7 @@ export function ownCluster(topology: Topology): JoinableCluster {
   const address = options.machines?.self.address ?? addressesOf(options.listen)[0];
   if (!topology.expectsJoinedNodes || address === undefined)
     throw new UsageError(
-      'other hosts can only join a cluster started with `naru up --runtime containerd --listen ADDRESS`',
+      'other hosts can only join a cluster started with `naru up --runtime containerd --listen ADDRESS`, as root',
     );
   const { podCidr, serviceCidr, loadBalancerCidr, nodeCidr, dnsServiceIp } = containerNetwork(options);
   const nodeGateway = options.machine?.nodeGateway ?? address;
