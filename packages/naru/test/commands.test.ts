@@ -43,7 +43,7 @@ await t.test('up refuses invalid flags and unmet requirements before it creates 
 await t.test('token and join refuse invalid arguments and unmet requirements before they create a file', async (t) => {
   const cwd = t.testdir();
   const refused = refusalsIn(t, cwd);
-  await refused('token', 'create', /--runtime containerd --listen ADDRESS`$/u);
+  await refused('token', 'create', /--runtime containerd --listen ADDRESS`, as root$/u);
   await refused('token', 'list', /no cluster found in/u);
   await refused('token', 'delete', /^usage: /u);
   await refused('join', '--detach', /^usage: /u);
