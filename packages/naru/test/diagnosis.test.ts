@@ -57,6 +57,11 @@ await t.test('a rejected flag and a certificate outside its validity get their r
     explained({ ingress: { state: 'exited', exit: 'exit status 2', settings: ['ingress.a', 'ingress.b'] } }).slice(1),
     ['To remove its saved flags, start with --extra-config ingress.a-,ingress.b-', firstCause('ingress')],
   );
+  t.match(
+    explained({ 'apiserver-1': {}, ingress: { state: 'exited', exit: 'exit status 2', settings: ['ingress.a'] } }),
+    { 2: /--extra-config ingress\.a-$/u, 3: firstCause('ingress') },
+    'also while another process is still starting',
+  );
   t.equal(
     explained({ 'kv-1': { check: 'certificate is not yet valid' } })[1],
     "Check this machine's clock, which says 1970-01-01T00:00:00.000Z.",

@@ -41,6 +41,12 @@ function stateOf({ name, state, exit, reason = 'has no data' }: ProcessStatus, {
   return `is not ready (${check ?? 'not responding'})`;
 }
 
+/** Rejected flags come first: they end a start at once, while other processes are merely not ready yet. */
+function rankOf(own: ProcessStatus, root: ProcessStatus): number {
+  if (own.exit === USAGE_EXIT) return 0;
+  return own === root ? 1 : 2;
+}
+
 /** One line for each failing process, the first causes first, and what to do about the first one. */
 export function explain(all: readonly ProcessStatus[], findings: readonly Finding[], now: Date): readonly string[] {
   const failing = new Set(findings.map(({ name }) => name));
@@ -52,7 +58,7 @@ export function explain(all: readonly ProcessStatus[], findings: readonly Findin
     .flatMap((own) =>
       findings.filter(({ name }) => name === own.name).map((found) => ({ own, found, root: rootOf(own) })),
     )
-    .toSorted((a, b) => Number(a.root !== a.own) - Number(b.root !== b.own));
+    .toSorted((a, b) => rankOf(a.own, a.root) - rankOf(b.own, b.root));
   const [first] = problems;
   if (first === undefined) return [];
   const lines = problems.slice(0, LINES_MAX).map(({ own, found, root }) => {
