@@ -8,6 +8,8 @@ import { until, type Operator } from '../faults/operator.ts';
 const RETRY_MS_MAX = 1500;
 /** client-go checks every 100 ms whether its caches have synced. */
 const CACHE_SYNC_MS = 100;
+/** An idle cluster may go on after a short timer, as a kubelet does when it stops a pod. */
+const CLUSTER_PAUSE_MS_MAX = 1000;
 /** An operator that makes one write this often while its watch is held back is in a loop. */
 const REPEATED_WRITES_MAX = 20;
 
@@ -18,6 +20,7 @@ export interface Pace {
   readonly silenceMs: number;
   /** The kinds that it watches after its start. */
   readonly watched: ReadonlySet<string>;
+  readonly calls: readonly Call[];
 }
 
 export const watchedBy = ({ injector }: Operator): ReadonlySet<string> =>
@@ -41,6 +44,17 @@ async function untilRequest({ injector }: Operator, count: number, ms: number, k
   await until(() => injector.calls.slice(count).some(isMatch), ms);
 }
 
+/** Waits until a watch has missed all events of the fault-free step, so that no intermediate state is left for the next list. */
+async function untilMissed({ injector }: Operator, { step, kind }: Call, pace: Pace): Promise<void> {
+  const countIn = (calls: readonly Call[]): number =>
+    calls.filter((each) => isEvent(each) && each.step === step && each.kind === kind).length;
+  const expected = countIn(pace.calls);
+  // Some events never come, since they follow from the operator's reaction.
+  const isOver = (): boolean =>
+    countIn(injector.calls) >= expected || performance.now() >= injector.activeMs + CLUSTER_PAUSE_MS_MAX;
+  await until(isOver, pace.patienceMs);
+}
+
 /** Call it once, when the cluster is idle after the fault. @param callsAtFault the number of calls when the fault happened */
 export async function recover(operator: Operator, armed: ArmedFault, pace: Pace, callsAtFault: number): Promise<void> {
   const { injector } = operator;
@@ -54,6 +68,7 @@ export async function recover(operator: Operator, armed: ArmedFault, pace: Pace,
   if (type === 'refuse') await untilRequest(operator, callsAtFault, RETRY_MS_MAX);
   // The objects may match already, and still a retry would add a duplicate.
   if (type === 'lose-response') await untilRequest(operator, callsAtFault, pace.patienceMs, kind);
+  if (type === 'expire-watch' && armed.trigger !== undefined) await untilMissed(operator, armed.trigger, pace);
   await untilSilent(operator, pace);
   if (armed.heldKinds.size === 0) return;
   armed.release();

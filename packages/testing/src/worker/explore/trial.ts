@@ -71,7 +71,7 @@ class Trial {
   constructor(options: TrialOptions) {
     this.#options = options;
     const { patienceMs, silenceMs = 0, reference } = options;
-    this.#pace = { patienceMs, silenceMs, watched: reference?.watched ?? new Set() };
+    this.#pace = { patienceMs, silenceMs, watched: reference?.watched ?? new Set(), calls: reference?.calls ?? [] };
     this.#operator = new Operator({ ...options, onFault: (armed) => this.#onFault(armed) });
   }
 

@@ -246,19 +246,48 @@ export class Injector {
     }
   }
 
+  /** What the operator receives of a watch. */
   async *#events(response: IncomingMessage, kind: string, signal: AbortSignal): AsyncGenerator<Buffer> {
     const format = watchFormatOf(response.headers['content-type']);
     const closed = new Promise((resolve) => signal.addEventListener('abort', resolve));
+    const events = this.#readEvents(response, format, kind);
+    for await (const { call, object, frame } of events) {
+      const holder = this.faults.find(({ heldKinds }) => heldKinds.has(kind));
+      const isMissed = holder?.fault.type === 'expire-watch';
+      if (holder !== undefined) {
+        call.outcome = isMissed ? 'missed' : 'delayed, with those after it';
+        // It ends with an error when the response is destroyed.
+        if (isMissed) Array.fromAsync(events, (each) => (each.call.outcome = 'missed')).catch(() => undefined);
+        await Promise.race([holder.released, closed]);
+        this.#touch(call);
+      }
+      if (isMissed) {
+        response.destroy();
+        this.#compacted.set(kind, Number((object as Body | undefined)?.metadata?.resourceVersion));
+        yield expiry(format);
+        return;
+      }
+      yield frame;
+    }
+  }
+
+  /** Splits a watch into its events, and records them. */
+  async *#readEvents(
+    response: IncomingMessage,
+    format: WatchFormat,
+    kind: string,
+  ): AsyncGenerator<{ readonly call: Call; readonly object: unknown; readonly frame: Buffer }> {
     let bytes = Buffer.alloc(0);
     for await (const chunk of response) {
       bytes = Buffer.concat([bytes, chunk as Buffer]);
       for (let event = format.read(bytes); event !== undefined; event = format.read(bytes)) {
         const { type: verb, object, length } = event;
+        const name = nameOf(object);
         const call: Call = {
           step: this.step,
           verb,
           kind,
-          name: nameOf(object),
+          name,
           subresource: '',
           isConditional: false,
           acceptsStale: false,
@@ -268,19 +297,7 @@ export class Injector {
           armed.heldKinds.add(kind);
           this.#happen(armed);
         }
-        const holder = this.faults.find(({ heldKinds }) => heldKinds.has(kind));
-        if (holder !== undefined) {
-          const isMissed = holder.fault.type === 'expire-watch';
-          call.outcome = isMissed ? 'missed, with those after it' : 'delayed, with those after it';
-          await Promise.race([holder.released, closed]);
-          this.#touch(call);
-          if (isMissed) {
-            this.#compacted.set(kind, Number((object as Body | undefined)?.metadata?.resourceVersion));
-            yield expiry(format);
-            return;
-          }
-        }
-        yield bytes.subarray(0, length);
+        yield { call, object, frame: bytes.subarray(0, length) };
         bytes = bytes.subarray(length);
       }
     }
