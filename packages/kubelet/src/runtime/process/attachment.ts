@@ -1,4 +1,4 @@
-import { closeSync, constants, existsSync, openSync, readdirSync, readFileSync, readSync, statSync } from 'node:fs';
+import { closeSync, constants, openSync, readdirSync, readFileSync, readSync, statSync } from 'node:fs';
 import { Socket } from 'node:net';
 import { join } from 'node:path';
 import type { Writable } from 'node:stream';
@@ -57,8 +57,9 @@ export async function* readOutput(
   let offset = fd === undefined ? 0 : (statSync(pathOf(segment), { throwIfNoEntry: false })?.size ?? 0);
   try {
     while (!signal.aborted) {
-      // Checked before reading, so that output written just before the exit is not missed.
-      const isOver = existsSync(join(dir, 'drained')) || !isRunning();
+      // Checked before reading, so that output written just before the exit is not missed. The output ends only once the
+      // status shows the exit, which a client reads next.
+      const isOver = !isRunning();
       fd ??= openSegment(pathOf(segment));
       const buffer = Buffer.allocUnsafe(READ_BYTES);
       const length = fd === undefined ? 0 : readSync(fd, buffer, 0, READ_BYTES, offset);
