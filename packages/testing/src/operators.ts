@@ -105,7 +105,7 @@ export interface ExploreOptions extends RunOperatorOptions {
   readonly seed?: number | undefined;
   /** The operator counts as finished when it has made no progress for this long. It must exceed its retry delays. Default: 3 s. */
   readonly patience?: number | string | undefined;
-  /** Runs only this trial: the `replay` of a failure. */
+  /** Runs only this trial: the `replay` of a failure. It overrides `faults` and `seed`. */
   readonly replay?: Fault | undefined;
   /** Called before the first trial and after each. Default: a line on stderr every five seconds. */
   readonly onProgress?: ((progress: ExploreProgress) => unknown) | undefined;
