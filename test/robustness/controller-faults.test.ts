@@ -1,4 +1,4 @@
-// Every fault at every write and watch event of six controllers.
+// Every fault at every write and watch event of seven controllers.
 import t from 'tap';
 import { startExplorer } from '../integration/controller-faults/explore-controller.ts';
 import { furtherScenarios, mainScenarios } from '../integration/controller-faults/scenarios.ts';

@@ -18,6 +18,7 @@ export interface ControllerManagerOptions {
     readonly namespace: number;
     readonly replicationController: number;
     readonly replicaSet: number;
+    readonly resourceClaim: number;
     readonly resourceQuota: number;
     readonly service: number;
     readonly serviceAccount: number;
@@ -76,6 +77,7 @@ export const defaultOptions: ControllerManagerOptions = {
     namespace: 10,
     replicationController: 5,
     replicaSet: 5,
+    resourceClaim: 50,
     resourceQuota: 5,
     service: 5,
     serviceAccount: 5,

@@ -1,5 +1,7 @@
-/** What users do to the objects of six controllers. Each step also asserts its result, so that no scenario passes by doing nothing. */
+/** What users do to the objects of controllers. Each step also asserts its result, so that no scenario passes by doing nothing. */
 import assert from 'node:assert/strict';
+import { resourceClaims } from '@naru/api';
+import { loadKubeconfig, RestClient } from '@naru/client';
 import type { Cluster, ClusterObject } from '@naru/naru';
 import type { Scenario } from './explore-controller.ts';
 
@@ -378,6 +380,37 @@ export const furtherScenarios: readonly Scenario[] = [
       await cluster.waitForDeletion('pvc/owner');
       await cluster.apply(claim('owner', '1Gi'));
       await expect(cluster, 'PersistentVolume', bindingOf, ['reserved Released owner', 'named Bound picky']);
+    },
+  },
+  {
+    name: 'a ResourceClaim is generated, reserved for a bound pod, and deleted when the pod ends',
+    controller: 'resourceclaim-controller',
+    async run(cluster) {
+      const devices = { requests: [{ name: 'r', exactly: { deviceClassName: 'gpu' } }] };
+      const [node] = await cluster.list('Node');
+      const spec = podSpec('v1', {
+        nodeName: node?.metadata.name,
+        restartPolicy: 'Never',
+        resourceClaims: [{ name: 'e', resourceClaimTemplateName: 'gpu' }],
+      });
+      await cluster.apply([
+        object('resource.k8s.io/v1', 'ResourceClaimTemplate', 'gpu', { spec: { spec: { devices } } }),
+        object('v1', 'Pod', 'user', { spec }, { annotations: { 'hollow.naru.dev/runs-for': '24h' } }),
+      ]);
+      const consumersOf = ({ status }: ClusterObject): unknown => status?.reservedFor?.length ?? 0;
+      await expect(cluster, 'ResourceClaim', consumersOf, [0]);
+      const [generated] = await cluster.list('ResourceClaim');
+      assert.ok(generated);
+      // The scheduler allocates no claim of a bound pod.
+      await using client = new RestClient(await loadKubeconfig(cluster.kubeconfigPath));
+      const { name, namespace } = generated.metadata;
+      const metadata = { finalizers: ['resource.kubernetes.io/delete-protection'] };
+      await client.patch(resourceClaims, name, 'merge', { metadata }, { namespace });
+      const status = { allocation: {} };
+      await client.patch(resourceClaims, name, 'merge', { status }, { namespace, subresource: 'status' });
+      await expect(cluster, 'ResourceClaim', consumersOf, [1]);
+      await endPod(cluster, 0);
+      await expect(cluster, 'ResourceClaim', nameOf, []);
     },
   },
 ];
