@@ -117,6 +117,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
     'streaming',
     'plugins',
     'devices',
+    'dra',
     'volume',
     'probe',
     'pod',

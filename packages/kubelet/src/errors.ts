@@ -20,6 +20,12 @@ export class RuntimeError extends Error {
   }
 }
 
+/** gRPC status names, indexed by code, as Go programs print them. */
+const statusNames = (
+  'OK Canceled Unknown InvalidArgument DeadlineExceeded NotFound AlreadyExists PermissionDenied ResourceExhausted ' +
+  'FailedPrecondition Aborted OutOfRange Unimplemented Internal Unavailable DataLoss Unauthenticated'
+).split(' ');
+
 /** A gRPC server answered with an error status. Never one that grpc-js made up: CSI must tell a final error from an uncertain one. */
 export class GrpcStatusError extends RuntimeError {
   readonly status: number;
@@ -27,6 +33,15 @@ export class GrpcStatusError extends RuntimeError {
   constructor(status: number, code: RuntimeErrorCode, message: string) {
     super(code, message);
     this.status = status;
+  }
+
+  get statusName(): string {
+    return statusNames[this.status] ?? String(this.status);
+  }
+
+  /** The error as a Go program prints it. */
+  get goMessage(): string {
+    return `rpc error: code = ${this.statusName} desc = ${this.message}`;
   }
 }
 

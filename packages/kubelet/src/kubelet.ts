@@ -67,6 +67,7 @@ export interface KubeletOptions extends SharedRuntimeOptions {
    *     pod-logs/, container-logs/ logs in the CRI format, and links to them
    *     image-pulls/               which Secrets pulled each image
    *     device-plugins/            the registration socket and the device allocations
+   *     dra.json                   the prepared ResourceClaims
    *     plugins_registry/          plugin sockets
    *     plugins/kubernetes.io/csi/ staged CSI volumes
    *     local-volumes/NAME         provisioned PersistentVolumes, kept until deleted by name
@@ -313,7 +314,8 @@ export class Kubelet implements AsyncDisposable, Suspendable {
     const recorder = cleanup.use(new EventRecorder({ client, component: 'kubelet', host: nodeName, logger, clock }));
     const informers = this.#informers.scope();
     const informer = informers.informer(pods, { fieldSelector: `spec.nodeName=${nodeName}` });
-    const statuses = new StatusManager({ client, ...environment });
+    const holdsDevices = (uid: string): boolean => parts.pods.dra?.isUsedBy(uid) === true;
+    const statuses = new StatusManager({ client, holdsDevices, ...environment });
     const parts = cleanup.use(
       opened.createParts({
         ...environment,

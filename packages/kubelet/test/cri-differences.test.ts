@@ -76,6 +76,32 @@ async function read(lines: readonly string[], options: Partial<LogOptions> = {})
   );
 }
 
+await t.test('a container with CDI devices is refused if containerd would ignore them', async (t) => {
+  const CDIDevices = [{ name: 'example.com/gpu=0' }];
+  const empty = { command: [], args: [], workingDir: '', envs: [], mounts: [], labels: {}, annotations: {} };
+  const config = { ...empty, metadata: { name: 'c', attempt: 0 }, image: 'i', logPath: 'c/0.log', CDIDevices };
+  const metadata = { name: 'p', namespace: 'default', uid: 'u', attempt: 0 };
+  const sandbox = { metadata, hostname: 'p', logDirectory: dir, labels: {}, annotations: {}, hostNetwork: false };
+  for (const [runtimeName, runtimeVersion, settings, needs] of [
+    ['containerd', '1.6.20~ds1', {}, 'containerd 1.7.2 or later; this node has 1.6.20~ds1'],
+    ['containerd', 'v1.7.1', { enableCDI: true }, 'containerd 1.7.2 or later; this node has v1.7.1'],
+    ['containerd', 'v1.7.24', { enableCDI: false }, "enable_cdi = true in containerd's configuration"],
+    ['containerd', 'v1.7.24', { enableCDI: true }],
+    ['containerd', '2.1.0', {}],
+    ['cri-o', '1.0.0', {}],
+  ] as const) {
+    await using _ = await serve({
+      Version: () => ({ runtimeName, runtimeVersion }),
+      Status: () => ({ status: {}, info: { config: JSON.stringify(settings) } }),
+      CreateContainer: (request) => ({ containerId: (request['config'] as typeof config).CDIDevices[0]?.name }),
+    });
+    await using runtime = (await open(t)).runtime;
+    const created = runtime.createContainer('s', config, sandbox);
+    if (needs === undefined) t.equal(await created, 'example.com/gpu=0');
+    else await t.rejects(created, { message: `CDI device example.com/gpu=0 needs ${needs}` });
+  }
+});
+
 await t.test('logs in Docker’s format are read, and damaged lines are skipped', async (t) => {
   const lines = [
     String.raw`{"log":"\u003cout\u003e ü\n","stream":"stdout","time":"2026-01-01T00:00:01.5Z"}`,

@@ -353,7 +353,7 @@ await t.test('registering a driver updates the Node and CSINode, and removing it
     logger: silentLogger(),
     signal: stop.signal,
   });
-  watcher.start();
+  await watcher.start();
   writeFileSync(join(registry, 'no-socket'), '');
   const statuses: Request[] = [];
   const service = { proto: 'plugin-registration-v1.proto', package: 'pluginregistration', name: 'Registration' };

@@ -10,6 +10,7 @@ import {
   type Stored,
 } from '@naru/api';
 import { messageOf, writeDurablySync, type Clock, type Logger } from '@naru/component';
+import { SOCKET_PATH_BYTES_MAX } from '../grpc/grpc-client.ts';
 import { GrpcServer } from '../grpc/grpc-server.ts';
 import { chooseDevices, deviceCandidates, requestedDevices, type DeviceIds } from '../plan/device-allocation.ts';
 import { specOf } from '../plan/pod-spec.ts';
@@ -19,8 +20,6 @@ import { DevicePlugin, type DeviceAccess, type DevicePluginOptions } from './dev
 const VERSION = 'v1beta1';
 /** The registration socket, whose name is fixed by the device plugin API. */
 const SOCKET = 'kubelet.sock';
-/** The limit of a Unix socket's path on Linux. */
-const SOCKET_PATH_BYTES_MAX = 107;
 const STATE = 'devices.json';
 
 interface Allocation {

@@ -1,7 +1,9 @@
+import { closeSync, openSync } from 'node:fs';
 import { isIPv6, type Socket } from 'node:net';
-import { resolve } from 'node:path';
+import { basename, dirname, resolve } from 'node:path';
 import type * as Grpc from '@grpc/grpc-js';
-import { formatHostPort, type HostPort } from '@naru/component';
+import { formatHostPort, messageOf, type HostPort } from '@naru/component';
+import { unlessAborted } from '../abort.ts';
 import { GrpcStatusError, RuntimeError, type RuntimeErrorCode } from '../errors.ts';
 import { commonOptions, grpcLibrary } from './grpc-library.ts';
 import { methodsOf } from './grpc-service.ts';
@@ -17,6 +19,10 @@ const codes: Readonly<Record<number, RuntimeErrorCode>> = {
 };
 /** Upstream's runtime-request-timeout. */
 const TIMEOUT_MS = 120_000;
+/** How long `isReachable` waits for a server that accepts the connection but does not answer. */
+const CONNECT_MS = 5000;
+/** The limit of a Unix socket's path on Linux. */
+export const SOCKET_PATH_BYTES_MAX = 107;
 /** Details of the statuses that grpc-js generates itself when a response breaks off. */
 const brokenResponse =
   /^(?:Connection dropped|Call cancelled|Cancelled on client|Received (?:RST_STREAM|message larger)|Response message parsing|(?:read|write) E[A-Z]+$)/u;
@@ -45,6 +51,8 @@ export class GrpcClient<Service extends string = string> implements Disposable {
   readonly #options: GrpcClientOptions;
   readonly #sockets = new Set<Socket>();
   #client: Grpc.Client | undefined;
+  /** The descriptor of the socket's directory, if the channel connects through it. */
+  #directory: number | undefined;
   #connectionCount = 0;
 
   constructor(options: GrpcClientOptions) {
@@ -112,10 +120,26 @@ export class GrpcClient<Service extends string = string> implements Disposable {
     throw new RuntimeError('unavailable', `${peer} is down: ${name}: ${cause.message}`, { cause });
   }
 
+  /** Whether the client is connected, or can connect now. Never rejects. */
+  async isReachable(): Promise<boolean> {
+    const { READY, IDLE, CONNECTING } = grpcLibrary().connectivityState;
+    try {
+      const channel = this.#connect().getChannel();
+      const deadline = AbortSignal.timeout(CONNECT_MS);
+      for (;;) {
+        const state = channel.getConnectivityState(true);
+        if (state !== IDLE && state !== CONNECTING) return state === READY;
+        const changed = new Promise((done) => channel.watchConnectivityState(state, Infinity, done));
+        await unlessAborted(changed, deadline);
+      }
+    } catch {
+      return false;
+    }
+  }
+
   /** Closes the connection. Calls in progress reject with `unavailable`. */
   [Symbol.dispose](): void {
-    this.#client?.close();
-    this.#client = undefined;
+    this.#closeChannel();
     for (const socket of this.#sockets) socket.destroy();
   }
 
@@ -123,8 +147,24 @@ export class GrpcClient<Service extends string = string> implements Disposable {
   #discardFailedChannel(): void {
     const state = this.#client?.getChannel().getConnectivityState(false);
     if (state === undefined || state !== grpcLibrary().connectivityState.TRANSIENT_FAILURE) return;
+    this.#closeChannel();
+  }
+
+  #closeChannel(): void {
     this.#client?.close();
-    this.#client = undefined;
+    if (this.#directory !== undefined) closeSync(this.#directory);
+    [this.#client, this.#directory] = [undefined, undefined];
+  }
+
+  /** A plugin binds its socket below /var/lib/kubelet, so the path in the node's actual root directory can be too long. */
+  #shortPath(path: string): string {
+    if (Buffer.byteLength(path) <= SOCKET_PATH_BYTES_MAX) return path;
+    try {
+      this.#directory = openSync(dirname(path), 'r');
+    } catch (cause) {
+      throw new RuntimeError('unavailable', `${this.#options.peer} is down: ${messageOf(cause)}`, { cause });
+    }
+    return `/proc/self/fd/${this.#directory}/${basename(path)}`;
   }
 
   #connect(): Grpc.Client {
@@ -139,7 +179,7 @@ export class GrpcClient<Service extends string = string> implements Disposable {
     });
     const target =
       'path' in options
-        ? `unix:${resolve(options.path)}`
+        ? `unix:${this.#shortPath(resolve(options.path))}`
         : `${isIPv6(options.host) ? 'ipv6' : 'ipv4'}:${formatHostPort(options)}`;
     const client = new grpc.Client(target, credentials, {
       ...commonOptions,

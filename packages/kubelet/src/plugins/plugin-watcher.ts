@@ -12,11 +12,11 @@ export interface PluginInfo {
   readonly supportedVersions: readonly string[];
 }
 
-/** Handles the registration of one type of plugin. */
+/** Handles the registration of one type of plugin. The registration socket distinguishes plugins with the same name. */
 export interface PluginHandler {
   /** Rejects to refuse the plugin. The plugin is sent the error, and registration is retried with backoff. */
-  register(plugin: PluginInfo): Promise<void>;
-  deregister(name: string): Promise<void>;
+  register(plugin: PluginInfo, socket: string): Promise<void>;
+  deregister(name: string, socket: string): Promise<void>;
 }
 
 interface PluginWatcherOptions {
@@ -48,14 +48,15 @@ const retry = { baseMs: 500, maxMs: 122_000, jitter: 0 };
 export class PluginWatcher {
   readonly #options: PluginWatcherOptions;
   readonly #plugins = new Map<string, Registered>();
-  #isBusy = false;
+  #running: Promise<void> | undefined;
   #again = false;
 
   constructor(options: PluginWatcherOptions) {
     this.#options = options;
   }
 
-  start(): void {
+  /** Resolves when the plugins that are already there have been registered or refused. Never rejects. */
+  start(): Promise<void> {
     const { dir, signal, clock } = this.#options;
     mkdirSync(dir, { recursive: true, mode: 0o750 });
     watch(dir, { signal, persistent: false }, () => this.#wake());
@@ -65,6 +66,7 @@ export class PluginWatcher {
       clock.after(RESCAN_MS, rescan);
     };
     rescan();
+    return this.#running ?? Promise.resolve();
   }
 
   /** Registers the plugins that are there now, without watching for others. Never rejects. */
@@ -75,9 +77,7 @@ export class PluginWatcher {
 
   #wake(): void {
     this.#again = true;
-    if (this.#isBusy) return;
-    this.#isBusy = true;
-    void this.#run().finally(() => (this.#isBusy = false));
+    this.#running ??= this.#run().finally(() => (this.#running = undefined));
   }
 
   async #run(): Promise<void> {
@@ -98,7 +98,7 @@ export class PluginWatcher {
     for (const [path, plugin] of this.#plugins)
       if (sockets.get(path) !== plugin.inode) {
         // A plugin whose socket was replaced is registered again without being deregistered first.
-        if (!sockets.has(path)) await this.#deregister(plugin);
+        if (!sockets.has(path)) await this.#deregister(path, plugin);
         this.#plugins.delete(path);
       }
     for (const [path, inode] of sockets) {
@@ -108,9 +108,9 @@ export class PluginWatcher {
     }
   }
 
-  async #deregister({ info }: Registered): Promise<void> {
+  async #deregister(path: string, { info }: Registered): Promise<void> {
     if (info === undefined) return;
-    await this.#options.handlers[info.type]?.deregister(info.name);
+    await this.#options.handlers[info.type]?.deregister(info.name, path);
     this.#options.logger.info({ plugin: info.name, type: info.type }, 'plugin deregistered');
   }
 
@@ -125,7 +125,7 @@ export class PluginWatcher {
     const options = { timeoutMs: CALL_MS, signal };
     try {
       const info = await client.call<PluginInfo>('Registration', 'GetInfo', {}, options);
-      const refusal = await this.#registerWithHandler({
+      const refusal = await this.#registerWithHandler(path, {
         ...info,
         endpoint: info.endpoint === '' ? path : (this.#options.nodePaths?.locate(info.endpoint) ?? info.endpoint),
       });
@@ -144,11 +144,11 @@ export class PluginWatcher {
   }
 
   /** Passes the plugin to its handler. Returns the error message if it is refused. */
-  async #registerWithHandler(plugin: PluginInfo): Promise<string | undefined> {
+  async #registerWithHandler(path: string, plugin: PluginInfo): Promise<string | undefined> {
     const handler = this.#options.handlers[plugin.type];
     if (handler === undefined) return `no handler registered for plugin type: ${plugin.type}`;
     try {
-      await handler.register(plugin);
+      await handler.register(plugin, path);
       return undefined;
     } catch (error) {
       return messageOf(error);

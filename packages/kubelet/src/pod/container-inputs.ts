@@ -2,6 +2,7 @@ import { join } from 'node:path';
 import { namespaceOf, type Pod, type Service, type Stored } from '@naru/api';
 import type { Lister } from '@naru/client';
 import type { DeviceManager } from '../devices/device-manager.ts';
+import type { DraManager } from '../dra/dra-manager.ts';
 import type { ObjectCache } from '../object-cache.ts';
 import { reachableApiService, type DirectApiAccess } from '../plan/api-endpoint.ts';
 import type { DownwardFacts } from '../plan/downward-api.ts';
@@ -21,6 +22,7 @@ interface ContainerInputsOptions {
   readonly objects: Pick<ObjectCache, 'configMap' | 'secret'>;
   readonly services: Lister<Service>;
   readonly devices: Pick<DeviceManager, 'prepare'> | undefined;
+  readonly dra?: Pick<DraManager, 'cdiDevices'> | undefined;
   readonly downwardFacts: (pod: Stored<Pod>, podIP: string) => DownwardFacts;
   readonly directApiAccess?: DirectApiAccess | undefined;
   /** Undefined if the runtime mounts nothing. */
@@ -63,7 +65,8 @@ export class ContainerInputs {
     const { pod, container, attempt, volumes } = request;
     const plugins = (await this.#options.devices?.prepare(pod, container)) ?? [];
     const envs = override(await this.#environment(request), Object.assign({}, ...plugins.map((each) => each.envs)));
-    const CDIDevices = plugins.flatMap(({ cdiDevices }) => cdiDevices);
+    const claimed = (await this.#options.dra?.cdiDevices(pod, container)) ?? [];
+    const CDIDevices = [...claimed, ...plugins.flatMap(({ cdiDevices }) => cdiDevices)];
     return {
       config: {
         envs,

@@ -2,6 +2,7 @@ import type { Pod, Stored } from '@naru/api';
 import { messageOf, type Environment } from '@naru/component';
 import type { NetworkPolicyState } from '@naru/node';
 import type { DeviceManager } from '../devices/device-manager.ts';
+import type { DraManager } from '../dra/dra-manager.ts';
 import type { Refusal } from '../plan/admit.ts';
 import type { Probes } from '../probe/probe-manager.ts';
 import type { PodSandbox, RuntimeFeatures, RuntimeService } from '../runtime-service.ts';
@@ -27,6 +28,8 @@ export interface PodParts {
   readonly hooks: Hooks;
   readonly recorder: PodRecorder;
   readonly devices: Pick<DeviceManager, 'allocate'> | undefined;
+  /** Absent if pods with ResourceClaims need no driver. */
+  readonly dra?: DraManager | undefined;
   readonly syncPolicy: SyncPolicy;
 }
 
@@ -58,10 +61,10 @@ export function createPodWorkers(
     admit,
     admitResize,
   }: NodeOptions,
-  { setup, storage, probes, hooks, recorder, devices, syncPolicy }: PodParts,
+  { setup, storage, probes, hooks, recorder, devices, dra, syncPolicy }: PodParts,
   { clock, random, logger, signal }: Omit<Environment, 'uuid'>,
 ): PodWorkers {
-  const sandboxes = new PodSandboxes({ runtime, setup, networkNotReady, podLogsDir, recorder });
+  const sandboxes = new PodSandboxes({ runtime, setup, dra, networkNotReady, podLogsDir, recorder });
   const killer = new ContainerKiller({ runtime, hooks, recorder, clock, logger, signal });
   const starter = new ContainerStarter({ runtime, setup, sandboxes, killer, hooks, logger, signal });
   const policyGate = readPolicyState && new NetworkPolicyGate({ readState: readPolicyState, recorder, clock });
@@ -80,6 +83,7 @@ export function createPodWorkers(
       killer,
       probes,
       storage,
+      dra,
       statuses,
       recorder,
       reporter: new PodReporter(reporterOptions),
@@ -93,7 +97,7 @@ export function createPodWorkers(
       logger,
       signal,
     });
-  return new PodWorkers({ runtime, statuses, storage, syncPolicy, newWorker, clock, logger, signal });
+  return new PodWorkers({ runtime, statuses, storage, dra, syncPolicy, newWorker, clock, logger, signal });
 }
 
 async function allocateDevices(pod: Stored<Pod>, devices: PodParts['devices']): Promise<Refusal | undefined> {

@@ -1,5 +1,6 @@
 import { namespaceOf, type Pod, type Stored } from '@naru/api';
 import { messageOf } from '@naru/component';
+import type { DraManager } from '../dra/dra-manager.ts';
 import { removeLogs } from '../log/log-manager.ts';
 import { podLogDir } from '../log/log-path.ts';
 import { specOf } from '../plan/pod-spec.ts';
@@ -15,6 +16,7 @@ const DEAD_KEPT = 1;
 interface PodSandboxesOptions {
   readonly runtime: RuntimeService;
   readonly setup: SandboxSetup;
+  readonly dra?: Pick<DraManager, 'prepare'> | undefined;
   /** Why pods cannot get a network yet, or undefined if they can. */
   readonly networkNotReady: () => string | undefined;
   readonly podLogsDir: string;
@@ -50,9 +52,14 @@ export class PodSandboxes {
     };
   }
 
-  /** Creates a sandbox. A failure is recorded as an event and rethrown. */
+  /** Prepares the pod's ResourceClaims and creates a sandbox. A failure is recorded as an event and rethrown. */
   async create(pod: Stored<Pod>, attempt: number): Promise<void> {
-    const { runtime, setup, networkNotReady, recorder } = this.#options;
+    const { runtime, setup, dra, networkNotReady, recorder } = this.#options;
+    await dra?.prepare(pod).catch((error: unknown) => {
+      const message = `Failed to prepare dynamic resources: prepare dynamic resources: ${messageOf(error)}`;
+      recorder.event(pod, { type: 'Warning', reason: 'FailedPrepareDynamicResources', message });
+      throw error;
+    });
     try {
       const reason = specOf(pod).hostNetwork === true ? undefined : networkNotReady();
       if (reason !== undefined) throw new Error(`network is not ready: ${reason}`);

@@ -1,5 +1,6 @@
 import { allContainers, equalJson, isTerminalPhase, parseTime, type Pod, type PodStatus, type Stored } from '@naru/api';
 import { backoffMs, messageOf, type Cancel, type Environment, type TimerOptions } from '@naru/component';
+import type { DraManager } from '../dra/dra-manager.ts';
 import { StartError } from '../errors.ts';
 import type { Refusal } from '../plan/admit.ts';
 import {
@@ -52,8 +53,9 @@ interface PodWorkerOptions extends Omit<Environment, 'uuid'> {
   readonly resizer: PodResizer;
   readonly probes: Probes;
   readonly storage: PodStorage;
+  readonly dra?: Pick<DraManager, 'isUsedBy' | 'unprepare'> | undefined;
   readonly reporter: PodReporter;
-  readonly statuses: Pick<StatusManager, 'flushed' | 'deletePod' | 'forget'>;
+  readonly statuses: Pick<StatusManager, 'flushed' | 'resend' | 'deletePod' | 'forget'>;
   readonly recorder: PodRecorder;
   /** Admits a new pod and allocates its devices, or resolves with the reason for rejecting it. */
   readonly admit: (pod: Stored<Pod>) => Promise<Refusal | undefined>;
@@ -395,7 +397,15 @@ export class PodWorker {
     await killer.killPod(this.#pod, runtime, Math.max(1, grace));
     await this.#stopSandboxes(runtime);
     this.#report(await this.#readRuntime());
+    await this.#unprepareClaims();
     await storage.unmount(this.uid);
+  }
+
+  /** Releases the pod's ResourceClaims, and lets the status manager write the terminal phase that it held back. */
+  async #unprepareClaims(): Promise<void> {
+    const { dra, statuses } = this.#options;
+    if (dra?.isUsedBy(this.uid) !== true) return;
+    await dra.unprepare(this.uid).finally(() => statuses.resend(this.uid));
   }
 
   #actions(runtime: RuntimePod): PodActions {
@@ -603,6 +613,7 @@ export class PodWorker {
    */
   async #finish(): Promise<void> {
     const { storage, statuses, sandboxes, signal, onFinished } = this.#options;
+    await this.#unprepareClaims();
     await storage.tearDown(this.uid);
     if (!this.#isGone) {
       await statuses.flushed(this.uid);

@@ -1,6 +1,7 @@
 import { isMirrorPod, type Pod, type Stored } from '@naru/api';
 import type { Informer } from '@naru/client';
 import type { Clock, Logger } from '@naru/component';
+import type { DraManager } from '../dra/dra-manager.ts';
 import { restoredPod } from '../plan/restored-pod.ts';
 import { labels, type PodSandbox, type RuntimeService } from '../runtime-service.ts';
 import type { PodStorage } from './pod-storage.ts';
@@ -27,6 +28,7 @@ interface PodWorkersOptions {
   readonly runtime: RuntimeService;
   readonly statuses: Pick<StatusManager, 'observe'>;
   readonly storage: Pick<PodStorage, 'removeOrphans'>;
+  readonly dra?: Pick<DraManager, 'removeOrphans'> | undefined;
   readonly syncPolicy: SyncPolicy;
   readonly newWorker: (pod: Stored<Pod>, onFinished: () => void) => PodWorker;
   readonly clock: Clock;
@@ -191,9 +193,9 @@ export class PodWorkers implements AsyncDisposable {
         this.#workers.get(metadata.uid)?.sandboxStopped();
   }
 
-  /** Gracefully terminates the pods that were deleted while the kubelet was down, and removes the files of unknown pods. */
+  /** Gracefully terminates the pods that were deleted while the kubelet was down, and releases what unknown pods left behind. */
   async #terminateOrphans(): Promise<void> {
-    const { runtime, storage, logger } = this.#options;
+    const { runtime, storage, dra, logger } = this.#options;
     for (const sandbox of await runtime.listPodSandbox()) {
       const { uid, namespace, name } = sandbox.metadata;
       if (this.#workers.has(uid)) continue;
@@ -201,6 +203,7 @@ export class PodWorkers implements AsyncDisposable {
       const containers = await runtime.listContainers({ labelSelector: { [labels.podUid]: uid } });
       this.#add(restoredPod(sandbox, containers)).remove();
     }
+    dra?.removeOrphans((uid) => this.#workers.has(uid));
     await storage.removeOrphans((uid) => this.#workers.has(uid));
   }
 }

@@ -1,4 +1,4 @@
-import { isNotFound, namespaceOf, pods, type Pod, type PodStatus, type Stored } from '@naru/api';
+import { isNotFound, isTerminalPhase, namespaceOf, pods, type Pod, type PodStatus, type Stored } from '@naru/api';
 import { unlessGone, type Client } from '@naru/client';
 import { backoffMs, messageOf, type Clock, type Logger } from '@naru/component';
 import { statusPatch } from '../plan/pod-status.ts';
@@ -29,6 +29,8 @@ interface Entry {
 
 interface StatusManagerOptions {
   readonly client: Client;
+  /** Whether the pod still has prepared ResourceClaims. Its terminal phase would let the control plane reallocate their devices. */
+  readonly holdsDevices?: (podUid: string) => boolean;
   readonly clock: Clock;
   readonly random: () => number;
   readonly logger: Logger;
@@ -41,6 +43,12 @@ function newEntry(of: Pick<Entry, 'pod' | 'known' | 'knownVersion'>): Entry {
 
 function withoutGenerations({ observedGeneration: _own, conditions = [], ...status }: PodStatus): PodStatus {
   return { ...status, conditions: conditions.map(({ observedGeneration: _each, ...condition }) => condition) };
+}
+
+/** A status with the phase, reason and message of an earlier one. */
+function withPhaseOf({ phase = 'Pending', reason, message }: PodStatus, status: PodStatus = {}): PodStatus {
+  const { reason: _reason, message: _message, ...rest } = status;
+  return { ...rest, phase, ...(reason === undefined ? {} : { reason }), ...(message === undefined ? {} : { message }) };
 }
 
 const versionOf = (pod: Stored<Pod>): number => Number(pod.metadata.resourceVersion ?? 0);
@@ -72,6 +80,11 @@ export class StatusManager {
     const entry = this.#entry(pod);
     entry.desired = status;
     this.#enqueue(pod.metadata.uid);
+  }
+
+  /** Compares the pod's status with the API's again, after `holdsDevices` has changed. */
+  resend(podUid: string): void {
+    this.#enqueue(podUid);
   }
 
   /** Records a pod from the watch, and rewrites its status if that differs from the desired one. */
@@ -189,7 +202,9 @@ export class StatusManager {
 
   async #send(uid: string, entry: Entry): Promise<void> {
     const { client, clock, random, logger, signal } = this.#options;
-    const { desired, pod, known } = entry;
+    const { pod, known } = entry;
+    const isHeld = isTerminalPhase(entry.desired?.phase) && this.#options.holdsDevices?.(uid) === true;
+    const desired = isHeld ? withPhaseOf(known, entry.desired) : entry.desired;
     const patch =
       desired === undefined || pod === undefined || entry.gone ? undefined : statusPatch(pod, known, desired);
     if (pod === undefined || patch === undefined) {

@@ -2,6 +2,8 @@ import { join } from 'node:path';
 import type { Pod, Stored } from '@naru/api';
 import { kubernetesRelease } from '@naru/component';
 import { DeviceManager } from '../devices/device-manager.ts';
+import { DraDrivers } from '../dra/dra-drivers.ts';
+import { DraManager } from '../dra/dra-manager.ts';
 import { findContainerLog } from '../log/container-log.ts';
 import { LogLinks } from '../log/log-links.ts';
 import { LogManager } from '../log/log-manager.ts';
@@ -103,6 +105,12 @@ export function createHostParts(
     clock,
     logger,
   });
+  const onRegistered = (): void => {
+    for (const { pod, uid } of workers().workers)
+      if ((pod.spec?.resourceClaims ?? pod.status?.extendedResourceClaimStatus) !== undefined) wake(uid);
+  };
+  const draDrivers = new DraDrivers({ client, nodeName, onRegistered, clock, logger, signal });
+  const dra = new DraManager({ file: join(rootDir, 'dra.json'), drivers: draDrivers, client, clock, logger, signal });
   const prober = new Prober({ runtime, userAgent });
   const probeMetrics = new ProbeMetrics();
   const probes = new ProbeManager({
@@ -118,6 +126,7 @@ export function createHostParts(
     objects,
     services: services(),
     devices,
+    dra,
     downwardFacts,
     directApiAccess,
     nodeMounts: nodePaths && new NodeMounts(nodePaths, logger),
@@ -142,6 +151,7 @@ export function createHostParts(
       hooks,
       recorder,
       devices,
+      dra,
       syncPolicy: {
         relistMs,
         sandboxRelistMs: isolates ? SANDBOX_RELIST_MS : undefined,
@@ -176,13 +186,16 @@ export function createHostParts(
     observeNode: (observed) => csiNode.observeNode(observed),
     start() {
       csiNode.start(signal);
-      const handlers = { CSIPlugin: drivers, DevicePlugin: devices };
-      new PluginWatcher({ dir: join(rootDir, 'plugins_registry'), handlers, nodePaths, clock, logger, signal }).start();
+      const handlers = { CSIPlugin: drivers, DevicePlugin: devices, DRAPlugin: draDrivers };
+      const dir = join(rootDir, 'plugins_registry');
+      const watcher = new PluginWatcher({ dir, handlers, nodePaths, clock, logger, signal });
+      void watcher.start().then(async () => await draDrivers.wipeUnregistered());
       if (isolates) new LogLinks({ runtime, directories, clock, logger, signal }).start();
       new LogManager({ runtime, clock, logger, signal }).start();
     },
     async [Symbol.asyncDispose]() {
       probes[Symbol.dispose]();
+      draDrivers[Symbol.dispose]();
       for (const each of [objects, devices, prober, hooks]) await each[Symbol.asyncDispose]();
     },
   };

@@ -36,6 +36,8 @@ import type { ImageService, RuntimeFeatures } from '../../src/runtime-service.ts
 import { VolumeManager } from '../../src/volume/volume-manager.ts';
 import { ScriptedRuntime } from './scripted-runtime.ts';
 import type { DeviceManager } from '../../src/devices/device-manager.ts';
+import type { DraDrivers } from '../../src/dra/dra-drivers.ts';
+import { DraManager } from '../../src/dra/dra-manager.ts';
 import type { Refusal } from '../../src/plan/admit.ts';
 import type { DownwardFacts } from '../../src/plan/downward-api.ts';
 import { ContainerInputs } from '../../src/pod/container-inputs.ts';
@@ -109,6 +111,7 @@ export class TestNode implements AsyncDisposable {
   features: RuntimeFeatures = { handlers: [] };
   /** What kube-proxy has published. */
   policyState: NetworkPolicyState | undefined = { enforces: false };
+  draDrivers: DraDrivers | undefined;
   workers: PodWorkers;
   readonly #pods = new Map<string, Stored<Pod>>();
   readonly #objects = new Map<string, KubeObject>();
@@ -335,6 +338,11 @@ export class TestNode implements AsyncDisposable {
     return tracked as CsiDriver;
   }
 
+  #draDrivers(): DraDrivers {
+    if (this.draDrivers === undefined) throw new Error('the test has no DRA drivers');
+    return this.draDrivers;
+  }
+
   #newWorkers(): PodWorkers {
     const { clock, runtime, dir } = this;
     const { signal } = this.#stop;
@@ -352,7 +360,13 @@ export class TestNode implements AsyncDisposable {
     const prober = new Prober({ runtime, userAgent: 'test' });
     const hooks = new LifecycleHooks({ runtime, clock, userAgent: 'test' });
     this.#disposables.push(objects, prober, hooks);
-    const statuses = new StatusManager({ client, clock, random, logger, signal });
+    const drivers: Pick<DraDrivers, 'require' | 'call'> = {
+      require: (name) => this.#draDrivers().require(name),
+      call: async (...args) => await clock.track(this.#draDrivers().call(...args)),
+    };
+    const dra = new DraManager({ file: join(dir, 'dra.json'), drivers, client, clock, logger, signal });
+    const holdsDevices = (uid: string): boolean => dra.isUsedBy(uid);
+    const statuses = new StatusManager({ client, holdsDevices, clock, random, logger, signal });
     this.#statuses = statuses;
     const recorder: PodRecorder = {
       event: (_pod, { reason, message }) => {
@@ -387,7 +401,7 @@ export class TestNode implements AsyncDisposable {
     const features = (): RuntimeFeatures => this.features;
     const downwardFacts = (pod: Stored<Pod>, podIP: string): DownwardFacts => ({ pod, podIP, hostIP, allocatable: {} });
     const services = { list: () => [], get: () => undefined, byIndex: () => [] };
-    const inputs = new ContainerInputs({ objects, services, devices, downwardFacts, podsDir, signal });
+    const inputs = new ContainerInputs({ objects, services, devices, dra, downwardFacts, podsDir, signal });
     const linux = noLinuxPods as LinuxPods;
     const puller = new ImagePuller({ images: { ...images, listImages: async () => [] }, objects, clock, rootDir: dir });
     return createPodWorkers(
@@ -425,6 +439,7 @@ export class TestNode implements AsyncDisposable {
         hooks,
         recorder,
         devices,
+        dra,
         syncPolicy: {
           relistMs: 10_000,
           sandboxRelistMs: 2000,

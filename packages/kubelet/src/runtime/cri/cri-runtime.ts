@@ -142,6 +142,7 @@ export class CriRuntime implements RuntimeService {
     mkdirSync(dirname(join(sandbox.logDirectory, config.logPath)), { recursive: true });
     const { image, imageRef = image, stopSignal, ...rest } = config;
     this.#checkMounts(config.mounts);
+    await this.#checkCDIDevices(config.CDIDevices);
     const { containerId } = await this.#call<{ readonly containerId: string }>('CreateContainer', {
       podSandboxId,
       sandboxConfig: this.#sandboxMessage(sandbox),
@@ -257,13 +258,32 @@ export class CriRuntime implements RuntimeService {
 
   /** Rejects a subPath of an image volume on containerd before 2.2, which would silently mount the whole image. */
   #checkMounts(mounts: ContainerConfig['mounts']): void {
-    const { runtimeName, runtimeVersion } = this.version;
-    const [, major = '0', minor = '0'] = /^v?(\d+)\.(\d+)/u.exec(runtimeVersion) ?? [];
-    if (runtimeName !== 'containerd' || Number(major) > 2 || (major === '2' && Number(minor) >= 2)) return;
+    const { runtimeVersion } = this.version;
+    if (!this.#isContainerdBefore('2.2.0')) return;
     const mount = mounts.find(({ imageSubPath = '' }) => imageSubPath !== '');
     if (mount === undefined) return;
     const problem = `subPath ${JSON.stringify(mount.imageSubPath)} of an image volume needs containerd 2.2 or later; this node has ${runtimeVersion}`;
     throw new RuntimeError('unimplemented', `ImageVolumeMountFailed: ${problem}`);
+  }
+
+  /** Rejects CDI devices if containerd would silently start the container without them. */
+  async #checkCDIDevices([device]: ContainerConfig['CDIDevices'] = []): Promise<void> {
+    const { runtimeName, runtimeVersion } = this.version;
+    if (device === undefined || runtimeName !== 'containerd') return;
+    const needs = (what: string): RuntimeError =>
+      new RuntimeError('unimplemented', `CDI device ${device.name} needs ${what}`);
+    if (this.#isContainerdBefore('1.7.2')) throw needs(`containerd 1.7.2 or later; this node has ${runtimeVersion}`);
+    const { info } = await this.#call<{ readonly info: { readonly config?: string } }>('Status', { verbose: true });
+    const { enableCDI } = JSON.parse(info.config ?? '{}') as { readonly enableCDI?: boolean };
+    if (enableCDI === false) throw needs("enable_cdi = true in containerd's configuration");
+  }
+
+  #isContainerdBefore(version: string): boolean {
+    const { runtimeName, runtimeVersion } = this.version;
+    const numbers = (text: string): number[] => (text.match(/\d+/gu) ?? []).map(Number);
+    const own = numbers(runtimeVersion);
+    const difference = numbers(version).map((each, i) => (own[i] ?? 0) - each);
+    return runtimeName === 'containerd' && (difference.find((each) => each !== 0) ?? 0) < 0;
   }
 
   async #call<T>(method: string, request: object = {}, timeoutMs?: number): Promise<T> {

@@ -21,17 +21,12 @@ export interface CsiNodeInfo {
   readonly accessibleTopology?: { readonly segments: Readonly<Record<string, string>> };
 }
 
-/** gRPC status names, indexed by code, as Go programs print them. */
-const statusNames = (
-  'OK Canceled Unknown InvalidArgument DeadlineExceeded NotFound AlreadyExists PermissionDenied ResourceExhausted ' +
-  'FailedPrecondition Aborted OutOfRange Unimplemented Internal Unavailable DataLoss Unauthenticated'
-).split(' ');
 /** After these statuses, the operation may still be in progress in the driver (upstream's isFinalError). */
 const uncertain = new Set(['Canceled', 'DeadlineExceeded', 'Unavailable', 'ResourceExhausted', 'Aborted']);
 
 /** Whether the driver reported a definite failure, so that there is nothing to undo. */
 export function isFinalError(error: unknown): boolean {
-  return error instanceof GrpcStatusError && !uncertain.has(statusNames[error.status] ?? '');
+  return error instanceof GrpcStatusError && !uncertain.has(error.statusName);
 }
 
 /** A client for a CSI driver's Node service. */
@@ -51,8 +46,7 @@ export class CsiDriver implements Disposable {
       return await this.#client.call<T>('Node', method, request, options);
     } catch (error) {
       if (!(error instanceof GrpcStatusError)) throw error;
-      const { status, code, message } = error;
-      throw new GrpcStatusError(status, code, `rpc error: code = ${statusNames[status] ?? status} desc = ${message}`);
+      throw new GrpcStatusError(error.status, error.code, error.goMessage);
     }
   }
 

@@ -47,6 +47,7 @@ disabled_plugins = [
   stream_server_port = "0"
   disable_apparmor = ${!canLoadAppArmorProfiles()}
   disable_cgroup = ${disableCgroup}
+  enable_cdi = true
   enable_unprivileged_ports = true
   enable_unprivileged_icmp = true
   restrict_oom_score_adj = ${restrictOomScoreAdj}
