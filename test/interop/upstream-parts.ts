@@ -104,7 +104,7 @@ export class UpstreamParts implements AsyncDisposable {
     this.#children.push(child);
   }
 
-  async startApiserver(by: 'upstream' | 'ours'): Promise<void> {
+  async startApiserver(by: 'upstream' | 'ours', ...flags: readonly string[]): Promise<void> {
     this.start('kube-apiserver', by, [
       ...apiserverFlags({ port: this.port, etcdServers: this.#etcd.clientUrl, authorizationMode: 'Node,RBAC' }),
       '--enable-admission-plugins=NodeRestriction',
@@ -120,6 +120,7 @@ export class UpstreamParts implements AsyncDisposable {
       '--kubelet-client-key=admin.key',
       '--max-requests-inflight=4000',
       '--max-mutating-requests-inflight=2000',
+      ...flags,
     ]);
     await eventually(async () => (await this.ask('GET', '/readyz')).status === 200, { deadlineMs: READY_DEADLINE_MS });
   }

@@ -6,6 +6,7 @@ export * from './cel-values.ts';
 export { CostBudget } from './cost-meter.ts';
 export { MATCH_CONDITIONS_COST_MAX, PER_CALL_COST_MAX, REQUEST_COST_MAX } from './cost-model.ts';
 export { DeclaredTypes, type KindSchema } from './declared-types.ts';
+export * from './device-selector.ts';
 export { withoutMessages } from './message-literals.ts';
 export { schemaRuleErrors } from './schema-rule-errors.ts';
 export { compileSchemaRules } from './schema-rules.ts';

@@ -8,7 +8,7 @@ const grammar = new RegExp(
   'u',
 );
 
-class Semver {
+export class Semver {
   readonly numbers: readonly [major: bigint, minor: bigint, patch: bigint];
   readonly preRelease: readonly string[];
 

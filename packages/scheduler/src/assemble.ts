@@ -1,7 +1,7 @@
 import type { Registry } from 'prom-client';
-import type { ResourceClaim } from '@naru/api';
-import type { Client, EventRecorder, Informer, InformerFactory } from '@naru/client';
+import type { Client, EventRecorder, InformerFactory } from '@naru/client';
 import type { Clock, Logger } from '@naru/component';
+import { DeviceCache } from './cache/device-cache.ts';
 import { ClusterState } from './cluster-state.ts';
 import type { SchedulerConfig } from './config/config.ts';
 import { EXTENDER, Extenders } from './extender/extenders.ts';
@@ -17,11 +17,13 @@ export interface Parts {
   readonly config: SchedulerConfig;
   readonly client: Client;
   readonly informers: InformerFactory;
-  readonly resourceClaims: Informer<ResourceClaim>;
+  /** Scheduling does not wait for these, because the API server may have resource.k8s.io disabled. */
+  readonly deviceInformers: InformerFactory;
   readonly recorder: EventRecorder;
   readonly registry: Registry;
   readonly clock: Clock;
   readonly random: () => number;
+  readonly uuid: () => string;
   readonly logger: Logger;
 }
 
@@ -36,7 +38,7 @@ interface Assembly {
 export function assemble(parts: Parts, cleanup: AsyncDisposableStack): Assembly {
   const { config, informers, registry, clock } = parts;
   const nominator = new Nominator((pod) => queue.moveOnEvent({ kind: 'AssignedPodDelete', pod }));
-  const state = new ClusterState(informers, parts.resourceClaims, nominator);
+  const state = new ClusterState(informers, new DeviceCache(parts.deviceInformers, parts), nominator);
   const frameworks = new Map(
     config.profiles.map((profile) => [
       profile.schedulerName,
@@ -51,6 +53,10 @@ export function assemble(parts: Parts, cleanup: AsyncDisposableStack): Assembly 
       maxBackoffMs: config.podMaxBackoffMs,
       // Extenders provide no queueing hints, so every event requeues the pods that they rejected.
       plugins: [...plugins, { name: EXTENDER, events: eventKinds.map((kind) => ({ kind })) }],
+      gatedBy: (pod) =>
+        frameworks
+          .get(pod.pod.spec?.schedulerName ?? '')
+          ?.profile.filters.find((plugin) => plugin.preEnqueue?.(pod, state.cache) === false)?.name,
       onReady: () => scheduler.wake(),
       onIncoming: (queue, event) => metrics.queueIncomingPods.inc({ queue, event }),
     }),

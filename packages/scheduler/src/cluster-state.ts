@@ -17,10 +17,10 @@ import {
   type Namespace,
   type Node,
   type Pod,
-  type ResourceClaim,
   type Stored,
 } from '@naru/api';
 import type { Informer, InformerFactory, Lister } from '@naru/client';
+import type { DeviceCache } from './cache/device-cache.ts';
 import { SchedulerCache } from './cache/scheduler-cache.ts';
 import { VolumeCache } from './cache/volume-cache.ts';
 import type { DisruptionBudget } from './framework/preemption.ts';
@@ -44,17 +44,17 @@ type WithSelector = KubeObject & { readonly spec?: { readonly selector?: LabelSe
 export class ClusterState {
   readonly cache: SchedulerCache;
   readonly volumes: VolumeCache;
+  readonly devices: DeviceCache;
   readonly pods: Informer<Pod>;
   readonly #informers: InformerFactory;
-  readonly #resourceClaims: Informer<ResourceClaim>;
   readonly #nominator: Nominator;
   readonly #owners: ReadonlyMap<string, Lister<WithSelector>>;
   readonly #services: Lister<WithSelector>;
   /** Compiled selectors of Services and pod owners, cached per object version. */
   readonly #compiled = new WeakMap<object, LabelMatcher>();
 
-  constructor(informers: InformerFactory, resourceClaims: Informer<ResourceClaim>, nominator: Nominator) {
-    this.#resourceClaims = resourceClaims;
+  constructor(informers: InformerFactory, devices: DeviceCache, nominator: Nominator) {
+    this.devices = devices;
     this.#informers = informers;
     this.#nominator = nominator;
     this.pods = informers.informer(pods, { fieldSelector: LIVE_PODS, transform: withoutManagedFields });
@@ -69,7 +69,7 @@ export class ClusterState {
     this.cache = new SchedulerCache({
       namespaceLabels: (name) => namespaceLister.get('', name)?.metadata.labels,
       defaultSelector: (pod) => this.#defaultSelector(pod),
-      resourceClaim: (namespace, name) => resourceClaims.get(namespace, name),
+      devices,
       volumes: this.volumes,
     });
   }
@@ -98,6 +98,7 @@ export class ClusterState {
     this.#informers.informer(podDisruptionBudgets);
     this.#attachNodes(queue);
     this.volumes.attach(queue);
+    this.devices.attach(queue);
     const added = (pod: Stored<Pod>): void => this.#podAdded(pod, queue, responsible);
     const deleted = (pod: Stored<Pod>): void => this.#podDeleted(pod, queue);
     this.pods.addHandlers({
@@ -130,8 +131,6 @@ export class ClusterState {
         if (!equalJson(namespace.metadata.labels, old.metadata.labels)) relabeled(namespace);
       },
     });
-    const claimChanged = (claim: ResourceClaim): void => queue.moveOnEvent({ kind: 'ResourceClaimChange', claim });
-    this.#resourceClaims.addHandlers({ added: claimChanged, updated: claimChanged, deleted: claimChanged });
   }
 
   #attachNodes(queue: SchedulingQueue): void {

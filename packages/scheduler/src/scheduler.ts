@@ -1,8 +1,9 @@
-import { isNotFound, namespaceOf, pods, type Binding, type Pod, type Stored } from '@naru/api';
+import { isNotFound, keyOf, namespaceOf, pods, type Binding, type Pod, type Stored } from '@naru/api';
 import type { Client, EventRecorder } from '@naru/client';
 import { messageOf, type Clock, type Logger } from '@naru/component';
 import type { ClusterState } from './cluster-state.ts';
 import { isAssigned } from './cluster-state.ts';
+import { DeviceBinder, type AssumedDevices } from './device-binder.ts';
 import { EXTENDER, type Extenders } from './extender/extenders.ts';
 import { fitErrorMessage, type Diagnosis } from './framework/diagnosis.ts';
 import type { Framework, ScheduleResult } from './framework/framework.ts';
@@ -12,14 +13,15 @@ import type { SchedulerMetrics } from './metrics.ts';
 import type { Nominator } from './nominator.ts';
 import { PodStatusWriter } from './pod-status-writer.ts';
 import type { QueuedPod, SchedulingQueue } from './queue/scheduling-queue.ts';
+import { DYNAMIC_RESOURCES } from './plugins/dynamic-resources.ts';
 import { VOLUME_BINDING } from './plugins/volume-binding.ts';
 import { TaskPool } from './task-pool.ts';
 import { VolumeBinder, type AssumedVolumes } from './volume-binder.ts';
 
 /** Maximum number of bindings in flight; scheduling pauses at the limit. */
 const BINDINGS_MAX = 64;
-/** Maximum number of assumed pods that wait for volume binding; scheduling pauses at the limit. */
-const VOLUME_BINDINGS_MAX = 1000;
+/** Maximum number of assumed pods that wait for volumes or devices; scheduling pauses at the limit. */
+const SLOW_BINDINGS_MAX = 1000;
 /** After scheduling for this long, the scheduler yields to the event loop. */
 const TIME_SLICE_MS = 10;
 
@@ -34,7 +36,14 @@ interface SchedulerOptions {
   readonly extenders: Extenders;
   readonly metrics: SchedulerMetrics;
   readonly clock: Clock;
+  readonly uuid: () => string;
   readonly logger: Logger;
+}
+
+interface Assumed {
+  readonly nodeName: string;
+  readonly volumes: AssumedVolumes | undefined;
+  readonly devices: AssumedDevices | undefined;
 }
 
 /**
@@ -45,13 +54,14 @@ interface SchedulerOptions {
 export class Scheduler implements AsyncDisposable {
   readonly #options: SchedulerOptions;
   readonly #bindings = new TaskPool({ concurrency: BINDINGS_MAX, waitingMax: 0, onFree: () => this.wake() });
-  /** A separate pool for pods that wait for volumes, so that slow provisioning does not block other bindings. */
-  readonly #volumeBindings = new TaskPool({
-    concurrency: VOLUME_BINDINGS_MAX,
+  /** A separate pool for pods that wait for volumes or devices, so that slow provisioning does not block other bindings. */
+  readonly #slowBindings = new TaskPool({
+    concurrency: SLOW_BINDINGS_MAX,
     waitingMax: 0,
     onFree: () => this.wake(),
   });
   readonly #volumes: VolumeBinder;
+  readonly #devices: DeviceBinder;
   readonly #statuses: PodStatusWriter;
   #running = false;
   #nextTimeSlice: NodeJS.Immediate | undefined;
@@ -61,11 +71,9 @@ export class Scheduler implements AsyncDisposable {
   constructor(options: SchedulerOptions) {
     this.#options = options;
     this.#statuses = new PodStatusWriter({ ...options, onEvictionFailed: (pod) => options.queue.activate(pod) });
-    this.#volumes = new VolumeBinder({
-      ...options,
-      cache: options.state.volumes,
-      podExists: (pod) => this.#running && this.#latest(pod) !== undefined,
-    });
+    const podExists = (pod: PodInfo): boolean => this.#running && this.#latest(pod) !== undefined;
+    this.#volumes = new VolumeBinder({ ...options, cache: options.state.volumes, podExists });
+    this.#devices = new DeviceBinder({ ...options, cache: options.state.devices, podExists });
   }
 
   /** Schedules pods until `signal` aborts; resolves once the bindings in flight have finished. */
@@ -93,10 +101,11 @@ export class Scheduler implements AsyncDisposable {
     if (this.#nextTimeSlice !== undefined) clearImmediate(this.#nextTimeSlice);
     this.#nextTimeSlice = undefined;
     this.#volumes.wake();
+    this.#devices.wake();
     await this.#extenderAttempt;
     await Promise.all([
       this.#bindings[Symbol.asyncDispose](),
-      this.#volumeBindings[Symbol.asyncDispose](),
+      this.#slowBindings[Symbol.asyncDispose](),
       this.#statuses[Symbol.asyncDispose](),
     ]);
   }
@@ -108,7 +117,7 @@ export class Scheduler implements AsyncDisposable {
       this.#running &&
       this.#extenderAttempt === undefined &&
       this.#bindings.hasRoom &&
-      this.#volumeBindings.hasRoom
+      this.#slowBindings.hasRoom
     ) {
       const queued = queue.pop();
       if (queued === undefined) return;
@@ -242,15 +251,16 @@ export class Scheduler implements AsyncDisposable {
     nominator.delete(info.uid);
     logger.debug({ pod: queued.key, node: nodeName, evaluatedNodes: result.evaluatedNodes }, 'pod assumed');
     const { node } = state.cache.node(nodeName) ?? {};
-    const bindsVolumes = framework.profile.filters.some(({ name }) => name === VOLUME_BINDING);
-    const volumes = node === undefined || !bindsVolumes ? undefined : this.#volumes.assume(info, node);
-    const pool = volumes === undefined ? this.#bindings : this.#volumeBindings;
-    pool.run(async () => await this.#bind(queued, { nodeName, volumes }, framework, startMs));
+    const uses = (plugin: string): boolean => framework.profile.filters.some(({ name }) => name === plugin);
+    const devices = node !== undefined && uses(DYNAMIC_RESOURCES) ? this.#devices.assume(info, node) : undefined;
+    const volumes = node !== undefined && uses(VOLUME_BINDING) ? this.#volumes.assume(info, node) : undefined;
+    const pool = volumes !== undefined || devices?.mayWait === true ? this.#slowBindings : this.#bindings;
+    pool.run(async () => await this.#bind(queued, { nodeName, volumes, devices }, framework, startMs));
   }
 
   async #bind(
     queued: QueuedPod,
-    { nodeName, volumes }: { readonly nodeName: string; readonly volumes: AssumedVolumes | undefined },
+    { nodeName, volumes, devices }: Assumed,
     framework: Framework,
     startMs: number,
   ): Promise<void> {
@@ -263,14 +273,19 @@ export class Scheduler implements AsyncDisposable {
       metadata: { name, namespace: namespaceOf(info.pod), uid },
       target: { kind: 'Node', name: nodeName },
     };
+    let areClaimsBound = false;
     try {
       if (volumes !== undefined)
         await this.#volumes.bind(info, volumes, { timeoutMs: framework.profile.bindTimeoutMs });
+      if (devices !== undefined)
+        await this.#devices.bind(info, devices, { timeoutMs: framework.profile.deviceBindingTimeoutMs });
+      areClaimsBound = true;
       if (!(await extenders.bind(info.pod, binding)))
         await client.createSubresource(pods, info.name, 'binding', binding, { namespace: info.namespace });
     } catch (error) {
       if (volumes !== undefined) this.#volumes.forget(volumes);
-      this.#bindFailed(queued, framework, error);
+      if (devices !== undefined) await this.#devices.forget(info, devices);
+      this.#bindFailed(queued, framework, error, areClaimsBound && isNotFound(error));
       this.#observe('error', framework, startMs);
       return;
     }
@@ -284,14 +299,14 @@ export class Scheduler implements AsyncDisposable {
   }
 
   /** Forgets the assumed pod, requeues the pods that its resources may help, and retries it unless it was deleted. */
-  #bindFailed(queued: QueuedPod, framework: Framework, error: unknown): void {
+  #bindFailed(queued: QueuedPod, framework: Framework, error: unknown, isPodGone: boolean): void {
     const { state, queue, logger } = this.#options;
     const { info } = queued;
     if (state.cache.isAssumed(info.uid)) {
       state.cache.forgetPod(info.uid);
       queue.moveOnEvent({ kind: 'AssignedPodDelete', pod: info });
     }
-    if (isNotFound(error)) logger.info({ pod: queued.key }, 'pod was deleted before it was bound');
+    if (isPodGone) logger.info({ pod: queued.key }, 'pod was deleted before it was bound');
     else if (this.#running) this.#requeueAfterError(queued, framework, error, 'binding rejected');
   }
 
@@ -337,12 +352,30 @@ export class Scheduler implements AsyncDisposable {
         nominator.delete(info.uid);
       }
     }
-    const message = fitErrorMessage(diagnosis, postFilterMessage);
+    const messages = [this.#deallocateIdleClaim(info, diagnosis), postFilterMessage].filter((each) => each !== '');
+    const message = fitErrorMessage(diagnosis, preemption?.kind === 'nominated' ? '' : messages.join(', '));
     logger.debug({ pod: queued.key, message }, 'pod is unschedulable');
     queue.addUnschedulable(queued, diagnosis.plugins);
     // The pod is queued first, so that a failed eviction can requeue it.
     if (preemption?.kind === 'nominated') this.#statuses.evict(preemption.victims, info, preemption.nodeName);
     this.#report(info, { reason: 'Unschedulable', message, nominatedNodeName });
+  }
+
+  /** Frees a claim whose allocation may be what keeps the pod pending. Returns upstream's message about that attempt. */
+  #deallocateIdleClaim(info: PodInfo, diagnosis: Diagnosis): string {
+    const { queue, logger } = this.#options;
+    if (info.pod.spec?.resourceClaims === undefined || diagnosis.preFilterMessage !== undefined) return '';
+    const claim = this.#devices.idleClaim(info, diagnosis);
+    if (claim === undefined) return 'still not schedulable';
+    this.#bindings.run(async () => {
+      try {
+        await this.#devices.deallocate(claim);
+      } catch (err) {
+        logger.warn({ claim: keyOf(claim), err }, 'failed to deallocate claim');
+        queue.activate(info);
+      }
+    });
+    return 'deallocation of ResourceClaim completed';
   }
 
   #clearNomination(pod: PodInfo): void {

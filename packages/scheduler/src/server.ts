@@ -1,6 +1,5 @@
 import { hostname } from 'node:os';
 import { Registry } from 'prom-client';
-import { resourceClaims } from '@naru/api';
 import {
   EventRecorder,
   LeaderElector,
@@ -46,7 +45,7 @@ export interface SchedulerServer extends Component, Suspendable {
 /** Starts a kube-scheduler. It fills its caches immediately, and schedules pods whenever it is the leader. */
 export async function start(options: SchedulerOptions, environment: Environment): Promise<SchedulerServer> {
   const { config, healthz, secureServing } = options;
-  const { clock, random, logger } = environment;
+  const { clock, random, uuid, logger } = environment;
   const stop = new AbortController();
   await using cleanup = new AsyncDisposableStack();
   const registry = new Registry();
@@ -56,8 +55,20 @@ export async function start(options: SchedulerOptions, environment: Environment)
   const leaseClient = cleanup.use(newLeaderElectionClient(api, config.leaderElection));
   const suspender = new Suspender();
   const resetMetrics = checkpointMetrics(registry);
-  const identity = `${hostname()}_${environment.uuid()}`;
-  const parts = { config, client, leaseClient, identity, suspender, registry, resetMetrics, clock, random, logger };
+  const identity = `${hostname()}_${uuid()}`;
+  const parts = {
+    config,
+    client,
+    leaseClient,
+    identity,
+    suspender,
+    registry,
+    resetMetrics,
+    clock,
+    random,
+    uuid,
+    logger,
+  };
   let candidacy = startCandidacy(parts, stop.signal);
   const running = (async () => {
     // After losing the Lease, run for election again with empty caches: assumed pods must not survive.
@@ -90,7 +101,7 @@ export async function start(options: SchedulerOptions, environment: Environment)
   };
 }
 
-interface CandidacyParts extends Omit<Parts, 'informers' | 'resourceClaims' | 'recorder'> {
+interface CandidacyParts extends Omit<Parts, 'informers' | 'deviceInformers' | 'recorder'> {
   readonly suspender: Suspender;
   readonly leaseClient: RestClient;
   /** Removes the metrics of the previous candidacy from the registry. */
@@ -116,14 +127,10 @@ function startCandidacy(parts: CandidacyParts, signal: AbortSignal): Candidacy {
     const component = config.profiles[0]?.schedulerName ?? DEFAULT_SCHEDULER_NAME;
     const recorder = cleanup.use(new EventRecorder({ client, component, logger, clock }));
     const informers = cleanup.use(shared.scope());
-    // Scheduling does not wait for these informers, because the API server may have resource.k8s.io disabled.
-    const optional = cleanup.use(shared.scope());
-    const { scheduler, state } = assemble(
-      { ...parts, recorder, informers, resourceClaims: optional.informer(resourceClaims) },
-      cleanup,
-    );
+    const deviceInformers = cleanup.use(shared.scope());
+    const { scheduler, state } = assemble({ ...parts, recorder, informers, deviceInformers }, cleanup);
     informers.start(active);
-    optional.start(active);
+    deviceInformers.start(active);
     informers.synced({ signal: active }).then(
       () => (hasSynced = true),
       () => undefined,

@@ -14,6 +14,7 @@ import {
 import type { Client } from '@naru/client';
 import type { Clock } from '@naru/component';
 import { isLater, type VolumeCache } from './cache/volume-cache.ts';
+import { ChangeWaiter } from './change-waiter.ts';
 import type { PodInfo } from './framework/pod-info.ts';
 import { podVolumesAt } from './plugins/volume-binding.ts';
 import type { SchedulingQueue } from './queue/scheduling-queue.ts';
@@ -42,10 +43,11 @@ interface VolumeBinderOptions {
  */
 export class VolumeBinder {
   readonly #options: VolumeBinderOptions;
-  readonly #waiting = new Set<() => void>();
+  readonly #changes: ChangeWaiter;
 
   constructor(options: VolumeBinderOptions) {
     this.#options = options;
+    this.#changes = new ChangeWaiter(options.clock);
     const wake = (): void => this.wake();
     options.cache.claims.addHandlers({ updated: wake, deleted: wake });
     options.cache.volumes.addHandlers({ added: wake, updated: wake });
@@ -53,7 +55,7 @@ export class VolumeBinder {
 
   /** Makes the waiting bindings check their pods and claims now. */
   wake(): void {
-    for (const each of this.#waiting) each();
+    this.#changes.wake();
   }
 
   /** Records the pod's volume bindings on this node in the assume cache; undefined if there is nothing to bind. */
@@ -95,7 +97,7 @@ export class VolumeBinder {
     while (!this.#isBound(pod, assumed, written)) {
       const left = end - clock.monotonic();
       if (left <= 0) throw new Error('binding volumes: context deadline exceeded');
-      await this.#change(left);
+      await this.#changes.wait(left);
     }
   }
 
@@ -129,16 +131,4 @@ export class VolumeBinder {
     }
     return isBound;
   }
-
-  async #change(timeoutMs: number): Promise<void> {
-    const { promise, resolve } = Promise.withResolvers<void>();
-    // Also poll every second, as upstream does, because deleting the pod triggers no volume event.
-    const cancel = this.#options.clock.after(Math.min(timeoutMs, POLL_MS), resolve);
-    this.#waiting.add(resolve);
-    await promise;
-    this.#waiting.delete(resolve);
-    cancel();
-  }
 }
-
-const POLL_MS = 1000;

@@ -15,7 +15,7 @@ import {
 import { SchedulerCache, type CacheSources } from '../src/cache/scheduler-cache.ts';
 import { defaultPreemptionOptions, Framework, type Profile } from '../src/framework/framework.ts';
 import { newPodInfo, type PodInfo } from '../src/framework/pod-info.ts';
-import type { VolumeSnapshot } from '../src/framework/plugin.ts';
+import type { DeviceSnapshot, VolumeSnapshot } from '../src/framework/plugin.ts';
 import type { Labels } from '../src/framework/selector.ts';
 import { defaultPlugins, defaultScoreWeights, type PluginOptions } from '../src/plugins/default-plugins.ts';
 
@@ -100,7 +100,8 @@ export function newCache(sources: Partial<CacheSources> = {}): SchedulerCache {
   return new SchedulerCache({
     namespaceLabels: () => ({}),
     defaultSelector: () => undefined,
-    resourceClaim: () => undefined,
+    // These pods have no claims, so nothing reads the devices.
+    devices: {} as DeviceSnapshot,
     volumes: volumesOf(),
     ...sources,
   });
@@ -132,6 +133,7 @@ export function newProfile(options: PluginOptions & Partial<Profile> = {}): Prof
     percentageOfNodesToScore: 0,
     preempts: true,
     bindTimeoutMs: 600_000,
+    deviceBindingTimeoutMs: 600_000,
     preemption: defaultPreemptionOptions,
     filters: plugins.filter(({ filter }) => filter !== undefined),
     scorers: plugins

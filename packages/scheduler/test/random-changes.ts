@@ -3,12 +3,14 @@ import {
   csiDrivers,
   csiNodes,
   csiStorageCapacities,
+  deviceClasses,
   namespaces,
   nodes,
   persistentVolumeClaims,
   persistentVolumes,
   pods,
   resourceClaims,
+  resourceSlices,
   storageClasses,
   volumeAttachments,
   type Resource,
@@ -36,6 +38,11 @@ const VOLUMES = ['u', 'v', 'w'];
 const zone = 'topology.kubernetes.io/zone';
 const driver = 'd.example.com';
 const size = { storage: '1Gi' };
+
+const unallocatedClaim = {
+  spec: { devices: { requests: [{ name: 'r', exactly: { deviceClassName: 'gpu' } }] } },
+  status: null,
+};
 
 type Patch = (random: SeededRandom, name: string) => object;
 
@@ -192,12 +199,40 @@ export const features: Readonly<Record<string, Feature>> = {
       })),
     ],
   },
-  devices: {
+  'allocated devices': {
     spec: (random) => ({ resourceClaims: [{ name: 'g', ...random.pick([{ resourceClaimName: 'gpu' }, {}]) }] }),
     changes: [
       relabelNode,
-      churning(resourceClaims, ['gpu'], (random) => ({ status: { allocation: { nodeSelector: inZone(random) } } })),
-      patching(pods, PODS, () => ({ status: { resourceClaimStatuses: [{ name: 'g', resourceClaimName: 'gpu' }] } })),
+      churning(resourceClaims, ['gpu'], (random) => ({
+        spec: {},
+        status: { allocation: { nodeSelector: inZone(random) } },
+      })),
+      // Such a pod needs no claim.
+      patching(pods, PODS, () => ({ status: { resourceClaimStatuses: [{ name: 'g' }] } })),
+    ],
+  },
+  'device allocation': {
+    spec: (random) => ({ resourceClaims: [{ name: 'g', resourceClaimName: random.pick(VOLUMES) }] }),
+    initial: [
+      { resource: deviceClasses, name: 'gpu', patch: { spec: {} } },
+      ...VOLUMES.map((name) => ({ resource: resourceClaims, name, patch: unallocatedClaim })),
+    ],
+    changes: [
+      relabelNode,
+      churning(resourceClaims, VOLUMES, () => unallocatedClaim),
+      churning(deviceClasses, ['gpu'], (random) => ({
+        spec: { selectors: [{ cel: { expression: String(random.chance(0.8)) } }] },
+      })),
+      ...['one', 'two'].map((name) =>
+        churning(resourceSlices, [name], (random) => ({
+          spec: {
+            driver,
+            pool: { name, generation: 0, resourceSliceCount: 1 },
+            nodeSelector: inZone(random),
+            devices: [{ name: 'gpu' }],
+          },
+        })),
+      ),
     ],
   },
 };

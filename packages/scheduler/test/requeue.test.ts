@@ -29,8 +29,7 @@ await t.test('each plugin registers at least the events that it registers in kub
   const nodeEvents = ['NodeAdd', 'NodeUpdate'] as const;
   const podEvents = ['AssignedPodAdd', 'AssignedPodUpdate', 'AssignedPodDelete', 'PodUpdate'] as const;
   const claimEvents = ['PersistentVolumeClaimChange', 'PersistentVolumeChange', 'StorageClassChange'] as const;
-  // Left out are the events of features that naru lacks: CSINodes for VolumeBinding (CSI migration), and DeviceClasses and
-  // ResourceSlices (device allocation).
+  // VolumeBinding needs no CSINode events, because naru has no CSI migration.
   const upstream: Readonly<Record<string, readonly EventKind[]>> = {
     NodeUnschedulable: [...nodeEvents, 'PodUpdate'],
     NodeName: ['NodeAdd'],
@@ -44,7 +43,7 @@ await t.test('each plugin registers at least the events that it registers in kub
     VolumeZone: [...nodeEvents, ...claimEvents],
     PodTopologySpread: [...nodeEvents, 'NodeDelete', ...podEvents],
     InterPodAffinity: [...nodeEvents, ...podEvents],
-    DynamicResources: [...nodeEvents, 'ResourceClaimChange', 'PodUpdate'],
+    DynamicResources: [...nodeEvents, 'ResourceClaimChange', 'ResourceSliceChange', 'DeviceClassChange', 'PodUpdate'],
   };
   const { filters = [] } = defaultConfig().profiles[0] ?? {};
   t.same(

@@ -1,4 +1,14 @@
-import { events, isNotFound, nodes, pods, priorityClasses, serviceAccounts, type Pod, type Resource } from '@naru/api';
+import {
+  isNotFound,
+  nodes,
+  pods,
+  priorityClasses,
+  resourceClaims,
+  serviceAccounts,
+  type Pod,
+  type Resource,
+  type ResourceClaim,
+} from '@naru/api';
 import type { Client } from '@naru/client';
 import { eventually } from '@naru/testkit';
 import { newNode, newPod, type NodeShorthand, type PodShorthand } from './fixtures.ts';
@@ -81,6 +91,10 @@ export class ScenarioCluster implements AsyncDisposable {
     return await this.#client.get(pods, name, { namespace: 'default' });
   }
 
+  async claim(name: string): Promise<ResourceClaim> {
+    return await this.#client.get(resourceClaims, name, { namespace: 'default' });
+  }
+
   async until(name: string, holds: (pod: Pod) => boolean): Promise<void> {
     await this.#wait(async () => holds(await this.pod(name)));
   }
@@ -96,15 +110,6 @@ export class ScenarioCluster implements AsyncDisposable {
       const { spec, status } = await this.pod(name);
       if (spec?.nodeName !== undefined) return `bound to ${spec.nodeName}`;
       return status?.conditions?.find(({ type }) => type === 'PodScheduled')?.message ?? false;
-    });
-  }
-
-  /** Waits for a FailedScheduling event of the pod, and returns its message. */
-  async failureEvent(name: string): Promise<string> {
-    return await this.#wait(async () => {
-      const { items } = await this.#client.list(events, { namespace: 'default' });
-      const found = items.find((each) => each.involvedObject.name === name && each.reason === 'FailedScheduling');
-      return found?.message ?? false;
     });
   }
 

@@ -9,6 +9,7 @@ import {
   volumeAttachments,
 } from '@naru/api';
 import type { Test } from 'tap';
+import { deviceScenarios } from './device-scenarios.ts';
 import type { PodShorthand } from './fixtures.ts';
 import type { ScenarioCluster } from './scenario-cluster.ts';
 
@@ -58,6 +59,7 @@ async function attach(cluster: ScenarioCluster, name: string): Promise<void> {
 }
 
 export const scenarios: Readonly<Record<string, (cluster: ScenarioCluster, t: Test) => Promise<void>>> = {
+  ...deviceScenarios,
   async 'a pod with a disk conflict is bound when a node is added'(cluster, t) {
     const iscsi = { iqn: 'iqn.2001-04.com.example:d', lun: 0, targetPortal: '127.0.0.1:3260' };
     const spec = { volumes: [{ name: 'v', iscsi }] };

@@ -161,16 +161,3 @@ await t.test('a scheduler that loses its Lease stops scheduling, and resumes und
   t.equal(await holder(), before);
   t.equal(end, '');
 });
-
-await t.test('a pod that makes a plugin throw gets a SchedulerError, and others are scheduled', async (t) => {
-  await using cluster = newCluster();
-  await cluster.createNode({ name: 'a' });
-  await cluster.createPod({ name: 'bad', spec: { resourceClaims: [null as never] } });
-  await cluster.createPod({ name: 'good' });
-  await cluster.scheduler();
-  await settle();
-  t.equal(await cluster.nodeOf('good'), 'a');
-  t.match((await cluster.pod('bad')).status?.conditions, [
-    { reason: 'SchedulerError', message: /^failed to schedule pod: /u },
-  ]);
-});

@@ -1,3 +1,5 @@
+// Loaded here so that the scheduler's own import takes no real time.
+import '@naru/cel';
 import { Registry } from 'prom-client';
 import {
   applyMergePatch,
@@ -13,11 +15,12 @@ import {
   type PersistentVolume,
   type Pod,
   type Resource,
+  type ResourceClaim,
   type Stored,
 } from '@naru/api';
 import type { Client, EventRecorder, InformerFactory, InformerHandlers, InformerOptions } from '@naru/client';
 import { silentLogger } from '@naru/component';
-import { VirtualClock } from '@naru/testkit';
+import { settle, VirtualClock } from '@naru/testkit';
 import { assemble } from '../src/assemble.ts';
 import type { SchedulerConfig } from '../src/config/config.ts';
 
@@ -44,6 +47,8 @@ class MemoryInformer {
   byIndex(index: string, key: string): readonly Item[] {
     return this.list().filter((each) => this.indexers?.[index]?.(each).includes(key));
   }
+
+  async synced(): Promise<void> {}
 
   addHandlers(handlers: InformerHandlers<KubeObject>): void {
     this.#handlers.push(handlers);
@@ -126,6 +131,8 @@ export class SimulatedCluster {
       (resource) => copies.get(resource) ?? new MemoryInformer(),
       cleanup,
     );
+    // The device cache loads in the background.
+    await settle();
     const names: string[] = [];
     for (let queued = queue.pop(); queued !== undefined; queued = queue.pop()) {
       const { info } = queued;
@@ -153,11 +160,12 @@ export class SimulatedCluster {
       config: this.#config,
       client: this.#client(),
       informers,
-      resourceClaims: informers.informer(resourceClaims),
+      deviceInformers: informers,
       recorder: { event: () => undefined } as unknown as EventRecorder,
       registry: new Registry(),
       clock: this.#clock,
       random: () => 0,
+      uuid: () => `share-${++this.#revision}`,
       logger: silentLogger(),
     };
     return assemble(parts, cleanup);
@@ -177,8 +185,13 @@ export class SimulatedCluster {
     return {
       createSubresource: async (_resource: Resource, name: string, _subresource: string, { target }: Binding) =>
         await request(pods, name, { spec: { nodeName: target.name } }),
-      patch: async (_resource: Resource, name: string, _type: string, patch: object) =>
-        await request(pods, name, patch),
+      patch: async (resource: Resource, name: string, _type: string, patch: ResourceClaim) => {
+        const [consumer] = resource === resourceClaims ? (patch.status?.reservedFor ?? []) : [];
+        if (consumer === undefined) return await request(resource, name, patch);
+        const others = this.get(resourceClaims, name)?.status?.reservedFor?.filter(({ uid }) => uid !== consumer.uid);
+        const reservedFor = [...(others ?? []), ...('$patch' in consumer ? [] : [consumer])];
+        return await request(resource, name, { status: { ...patch.status, reservedFor } });
+      },
       delete: async (_resource: Resource, name: string) =>
         await request(pods, name, { metadata: { deletionTimestamp: '2026-01-01T00:00:00Z' } }),
       update: async (resource: Resource, object: Item) => {

@@ -1,7 +1,15 @@
-import { equalJson, wellKnownLabels, type Node, type ResourceClaim, type Stored } from '@naru/api';
+import { equalJson, wellKnownLabels, type Node, type Stored } from '@naru/api';
 import { NodeInfo } from '../framework/node-info.ts';
 import type { PodInfo } from '../framework/pod-info.ts';
-import type { PodQuery, Snapshot, TermKind, TermUsage, Topology, VolumeSnapshot } from '../framework/plugin.ts';
+import type {
+  DeviceSnapshot,
+  PodQuery,
+  Snapshot,
+  TermKind,
+  TermUsage,
+  Topology,
+  VolumeSnapshot,
+} from '../framework/plugin.ts';
 import type { LabelMatcher, Labels } from '../framework/selector.ts';
 import { PodCounterIndex } from './pod-counter-index.ts';
 import { TermIndex } from './term-index.ts';
@@ -14,7 +22,7 @@ const REGION_LABELS = [wellKnownLabels.region, wellKnownLabels.betaRegion] as co
 export interface CacheSources {
   namespaceLabels(namespace: string): Labels | undefined;
   defaultSelector(pod: PodInfo): LabelMatcher | undefined;
-  resourceClaim(namespace: string, name: string): ResourceClaim | undefined;
+  readonly devices: DeviceSnapshot;
   readonly volumes: VolumeSnapshot;
 }
 
@@ -46,6 +54,10 @@ export class SchedulerCache implements Snapshot {
 
   get volumes(): VolumeSnapshot {
     return this.#sources.volumes;
+  }
+
+  get devices(): DeviceSnapshot {
+    return this.#sources.devices;
   }
 
   get nodes(): readonly NodeInfo[] {
@@ -86,10 +98,6 @@ export class SchedulerCache implements Snapshot {
 
   defaultSelector(pod: PodInfo): LabelMatcher | undefined {
     return this.#sources.defaultSelector(pod);
-  }
-
-  resourceClaim(namespace: string, name: string): ResourceClaim | undefined {
-    return this.#sources.resourceClaim(namespace, name);
   }
 
   nodesWithImage(image: string): number {

@@ -4,6 +4,7 @@ import { parseConfiguration, type ValueOf } from '@naru/component/configuration'
 import { defaultPreemptionOptions, type Profile } from '../framework/framework.ts';
 import { readExtenders, resourcesOfExtenders, type ExtenderConfig } from '../extender/extender-config.ts';
 import { defaultPlugins, defaultScoreWeights } from '../plugins/default-plugins.ts';
+import { DEFAULT_BINDING_TIMEOUT_MS } from '../plugins/dynamic-resources.ts';
 import { defaultFitOptions } from '../plugins/node-resources-fit.ts';
 import { configError } from './config-error.ts';
 import { configSchema, type pluginSet, type profile as profileSchema } from './config-schema.ts';
@@ -145,6 +146,7 @@ function profileOf(
     percentageOfNodesToScore,
     preempts: isEnabled(DEFAULT_PREEMPTION, postFilter, multiPoint),
     bindTimeoutMs: (options.volumeBinding?.bindTimeoutSeconds ?? 600) * 1000,
+    deviceBindingTimeoutMs: options.deviceBindingTimeoutMs ?? DEFAULT_BINDING_TIMEOUT_MS,
     preemption: options.preemption ?? defaultPreemptionOptions,
     filters: plugins.filter((plugin) => plugin.filter !== undefined && isEnabled(plugin.name, filter, multiPoint)),
     scorers: plugins

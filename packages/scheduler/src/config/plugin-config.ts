@@ -56,12 +56,11 @@ const readers: Readonly<Record<string, ArgsReader>> = {
   NodeAffinity: reader(nodeAffinityArgs, ({ addedAffinity = {} }, path) => ({
     addedAffinity: readAddedAffinity(addedAffinity, `${path}.addedAffinity`),
   })),
-  // The timeouts limit device allocation, which this scheduler never starts.
-  DynamicResources: reader(dynamicResourcesArgs, ({ filterTimeout = '0s', bindingTimeout = '1s' }, path) => {
+  DynamicResources: reader(dynamicResourcesArgs, ({ filterTimeout = '0s', bindingTimeout = '10m' }, path) => {
     if ((parseDuration(filterTimeout) ?? 0) < 0) throw configError(`${path}.filterTimeout`, 'must be zero or positive');
-    if ((parseDuration(bindingTimeout) ?? 0) < 1000)
-      throw configError(`${path}.bindingTimeout`, 'must be at least 1 second');
-    return {};
+    const deviceBindingTimeoutMs = parseDuration(bindingTimeout) ?? 0;
+    if (deviceBindingTimeoutMs < 1000) throw configError(`${path}.bindingTimeout`, 'must be at least 1 second');
+    return { deviceBindingTimeoutMs };
   }),
   VolumeBinding: reader(volumeBindingArgs, ({ bindTimeoutSeconds = 600 }) => ({
     volumeBinding: { bindTimeoutSeconds },

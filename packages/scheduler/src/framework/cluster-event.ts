@@ -22,8 +22,8 @@ export type ClusterEvent =
   | { readonly kind: 'NamespaceUpdate'; readonly namespace: Namespace }
   /** The `…Change` events cover creation, update and deletion. */
   | { readonly kind: 'PersistentVolumeClaimChange'; readonly claim: PersistentVolumeClaim }
-  | { readonly kind: 'ResourceClaimChange'; readonly claim: ResourceClaim }
-  | { readonly kind: StorageEventKind };
+  | { readonly kind: 'ResourceClaimChange'; readonly claim: ResourceClaim; readonly freesDevices: boolean }
+  | { readonly kind: StorageEventKind | 'ResourceSliceChange' | 'DeviceClassChange' };
 
 export type StorageEventKind =
   | 'PersistentVolumeChange'
@@ -52,6 +52,8 @@ export const eventKinds: readonly EventKind[] = [
   'CSIStorageCapacityChange',
   'VolumeAttachmentDelete',
   'ResourceClaimChange',
+  'ResourceSliceChange',
+  'DeviceClassChange',
 ];
 
 /** Whether the event is a change to the pending pod's own tolerations. */

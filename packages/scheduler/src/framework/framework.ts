@@ -32,6 +32,8 @@ export interface Profile {
   readonly preemption: PreemptionOptions;
   /** Timeout for binding a pod's volumes after its node is chosen. */
   readonly bindTimeoutMs: number;
+  /** Timeout for the binding conditions of devices, from their allocation. */
+  readonly deviceBindingTimeoutMs: number;
   readonly filters: readonly Plugin[];
   readonly scorers: readonly ScorePlugin[];
 }

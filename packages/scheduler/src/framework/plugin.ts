@@ -2,6 +2,8 @@ import type {
   CSIDriver,
   CSINode,
   CSIStorageCapacity,
+  DeviceClass,
+  Node,
   PersistentVolume,
   PersistentVolumeClaim,
   ResourceClaim,
@@ -9,6 +11,9 @@ import type {
   Stored,
   VolumeAttachment,
 } from '@naru/api';
+import type { DeviceResult } from '../devices/allocation-result.ts';
+import type { Pool, PoolDevice } from '../devices/pool.ts';
+import type { SelectorResult } from '../devices/selectors.ts';
 import type { ClusterEvent, EventKind } from './cluster-event.ts';
 import type { NodeInfo } from './node-info.ts';
 import type { AffinityTerm, PodInfo } from './pod-info.ts';
@@ -61,6 +66,20 @@ export interface VolumeSnapshot {
   attachments(nodeName: string): readonly VolumeAttachment[];
 }
 
+/** Read access to the objects of dynamic resource allocation. */
+export interface DeviceSnapshot {
+  claim(namespace: string, name: string): Stored<ResourceClaim> | undefined;
+  /** Whether the scheduler is writing an allocation for the claim. */
+  isBeingAllocated(claim: Stored<ResourceClaim>): boolean;
+  deviceClass(name: string): DeviceClass | undefined;
+  /** The pools with a slice that the node can reach, in the order of allocation. */
+  poolsOf(node: Node): readonly Pool[];
+  /** The allocations of a device, including those being written, but not those with admin access. */
+  usersOf(deviceId: string): readonly DeviceResult[];
+  evaluate(selector: string, device: PoolDevice): SelectorResult;
+  now(): number;
+}
+
 /** The domains of one topology key, that is, the values of that node label. */
 export interface Topology {
   /** Each node's domain, in the order of `Snapshot.nodes`; undefined for a node without the label. */
@@ -94,7 +113,7 @@ export interface Snapshot {
   /** The combined selector of the pod's Services and owning controller, for default spreading; undefined if it has none. */
   defaultSelector(pod: PodInfo): LabelMatcher | undefined;
   readonly volumes: VolumeSnapshot;
-  resourceClaim(namespace: string, name: string): ResourceClaim | undefined;
+  readonly devices: DeviceSnapshot;
   /** The number of nodes that have the image. */
   nodesWithImage(image: string): number;
 }
@@ -131,6 +150,8 @@ export interface Plugin<S = unknown, T = unknown> {
   readonly name: string;
   /** The events that could make a pod schedulable after this plugin rejected it. */
   readonly events: readonly EventRegistration[];
+  /** Whether the pod may enter the active queue. If not, it waits for the plugin's events, and no failure is reported. */
+  preEnqueue?(pod: PodInfo, snapshot: Snapshot): boolean;
   /** Runs once per scheduling cycle. Without this method, the filter always runs, with an undefined state. */
   preFilter?(pod: PodInfo, snapshot: Snapshot): PreFilterResult<S>;
   /**

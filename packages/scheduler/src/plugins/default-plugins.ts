@@ -19,6 +19,7 @@ import { volumeZone } from './volume-zone.ts';
 export interface PluginOptions {
   readonly preemption?: PreemptionOptions;
   readonly volumeBinding?: { readonly bindTimeoutSeconds: number };
+  readonly deviceBindingTimeoutMs?: number;
   readonly addedAffinity?: Parameters<typeof nodeAffinity>[0];
   readonly nodeResourcesFit?: NodeResourcesFitOptions;
   readonly podTopologySpread?: PodTopologySpreadOptions;
@@ -44,7 +45,7 @@ export function defaultPlugins(options: PluginOptions = {}): readonly Plugin[] {
       options.podTopologySpread ?? { defaultingType: 'System', defaultConstraints: systemDefaultConstraints },
     ),
     interPodAffinity(options.interPodAffinity),
-    dynamicResources,
+    dynamicResources(options.deviceBindingTimeoutMs),
     nodeResourcesBalancedAllocation(options.balancedResources),
     imageLocality,
   ];
@@ -56,6 +57,7 @@ export const defaultScoreWeights: Readonly<Record<string, number>> = {
   NodeAffinity: 2,
   PodTopologySpread: 2,
   InterPodAffinity: 2,
+  DynamicResources: 2,
   NodeResourcesFit: 1,
   NodeResourcesBalancedAllocation: 1,
   ImageLocality: 1,

@@ -1,33 +1,77 @@
-import { equalJson, nodeSelectorTermMatches, type NodeSelectorTerm, type ResourceClaim } from '@naru/api';
-import { unresolvable, type Plugin, type QueueingHint, type Snapshot } from '../framework/plugin.ts';
+import { equalJson, keyOf } from '@naru/api';
+import { Allocator } from '../devices/allocator.ts';
+import { bindingStateOf, claimsOf, isReservedFor, type Claim } from '../devices/pod-claims.ts';
+import { selectsNode } from '../devices/pool.ts';
+import { requestsOf } from '../devices/requests.ts';
+import {
+  normalizeScores,
+  unresolvable,
+  type DeviceSnapshot,
+  type Plugin,
+  type QueueingHint,
+  type Rejection,
+} from '../framework/plugin.ts';
 import type { PodInfo } from '../framework/pod-info.ts';
 
-const reasonUnavailable = 'resourceclaim not available on the node';
+export const DYNAMIC_RESOURCES = 'DynamicResources';
+export const DEFAULT_BINDING_TIMEOUT_MS = 600_000;
+const CONSUMERS_MAX = 256;
+const SUBREQUESTS_MAX = 8;
 
-/** The pod's ResourceClaims, or the reason why one of them is unusable on every node. */
-function claimsOf({ pod, namespace }: PodInfo, snapshot: Snapshot): readonly ResourceClaim[] | string {
-  const claims: ResourceClaim[] = [];
-  for (const entry of pod.spec?.resourceClaims ?? []) {
-    const generated = pod.status?.resourceClaimStatuses?.find(({ name }) => name === entry.name);
-    if (entry.resourceClaimName === undefined && generated === undefined)
-      return `pod "${namespace}/${pod.metadata.name}": ResourceClaim not created yet`;
-    const name = entry.resourceClaimName ?? generated?.resourceClaimName;
-    // A status entry without a claim name means that the template needs no claim.
-    if (name === undefined) continue;
-    const claim = snapshot.resourceClaim(namespace, name);
-    if (claim === undefined) return `could not find ResourceClaim "${namespace}/${name}"`;
-    if (claim.metadata.deletionTimestamp !== undefined) return `resourceclaim "${name}" is being deleted`;
-    if (claim.status?.allocation === undefined)
-      return `resourceclaim "${name}" is not allocated, and this scheduler does not allocate devices`;
-    claims.push(claim);
-  }
-  return claims;
+const rejections = {
+  unavailable: unresolvable('cannot allocate all claims'),
+  timeout: unresolvable('timed out trying to allocate devices'),
+};
+
+/** The rejection of a node that cannot use these allocated claims. Deallocating one of them may help. */
+export interface ClaimRejection extends Rejection {
+  readonly claims: readonly Claim[];
 }
 
-const mayBecomeSchedulable: QueueingHint = (pod, event) => {
+/** Why the pod must wait for this claim, whatever the node. */
+function obstacleOf(claim: Claim, { pod }: PodInfo, snapshot: DeviceSnapshot): string | undefined {
+  const { allocation, reservedFor = [] } = claim.status ?? {};
+  if (allocation !== undefined)
+    return reservedFor.length >= CONSUMERS_MAX && !isReservedFor(claim, pod) ? 'resourceclaim in use' : undefined;
+  if (snapshot.isBeingAllocated(claim)) return `resource claim ${keyOf(claim)} is in the process of being allocated`;
+  const orphan = requestsOf(claim)
+    .flat()
+    .find(({ deviceClassName }) => snapshot.deviceClass(deviceClassName) === undefined);
+  return orphan && `request ${orphan.name}: device class ${orphan.deviceClassName} does not exist`;
+}
+
+/** A pod's claims during one scheduling cycle. */
+interface PodClaims {
+  readonly allocated: readonly Claim[];
+  readonly unallocated: readonly Claim[];
+  /** Finds devices for the unallocated claims. */
+  readonly allocator: Allocator;
+  readonly nowMs: number;
+}
+
+/** Undefined if the pod has no claims; a string says why no node will do. */
+export function podClaimsOf(pod: PodInfo, snapshot: DeviceSnapshot): PodClaims | string | undefined {
+  if (pod.pod.spec?.resourceClaims === undefined) return undefined;
+  const claims = claimsOf(pod.pod, snapshot);
+  if (typeof claims === 'string') return claims;
+  const obstacle = claims.map((each) => obstacleOf(each, pod, snapshot)).find((each) => each !== undefined);
+  if (obstacle !== undefined) return obstacle;
+  const allocated = claims.filter(({ status }) => status?.allocation !== undefined);
+  const unallocated = claims.filter(({ status }) => status?.allocation === undefined);
+  return { allocated, unallocated, allocator: new Allocator(unallocated, snapshot), nowMs: snapshot.now() };
+}
+
+const mayBecomeSchedulable: QueueingHint = ({ pod, namespace }, event) => {
   switch (event.kind) {
-    case 'ResourceClaimChange':
-      return event.claim.metadata.namespace === pod.namespace;
+    case 'ResourceClaimChange': {
+      const { metadata } = event.claim;
+      const namesClaim = (each: { resourceClaimName?: string }): boolean => each.resourceClaimName === metadata.name;
+      return (
+        event.freesDevices ||
+        (metadata.namespace === namespace &&
+          [pod.spec?.resourceClaims, pod.status?.resourceClaimStatuses].some((list) => list?.some(namesClaim)))
+      );
+    }
     case 'PodUpdate':
       return !equalJson(event.pod.pod.status?.resourceClaimStatuses, event.old.pod.status?.resourceClaimStatuses);
     case 'NodeUpdate':
@@ -37,28 +81,61 @@ const mayBecomeSchedulable: QueueingHint = (pod, event) => {
   }
 };
 
+const eventKinds = [
+  'ResourceClaimChange',
+  'ResourceSliceChange',
+  'DeviceClassChange',
+  'PodUpdate',
+  'NodeAdd',
+  'NodeUpdate',
+] as const;
+
 /**
- * Keeps a pod pending until all its ResourceClaims are allocated, and then restricts it to the nodes of the allocations. It does
- * not allocate devices. The state has the node selector terms of each allocation that is limited to some nodes.
+ * Admits the nodes that can reach the pod's allocated claims and have devices for the others, and prefers those that satisfy
+ * earlier subrequests. A pod is not queued until its claims exist. `DeviceBinder` writes the allocations.
  */
-export const dynamicResources: Plugin<readonly (readonly NodeSelectorTerm[])[]> = {
-  name: 'DynamicResources',
-  events: (['ResourceClaimChange', 'PodUpdate', 'NodeAdd', 'NodeUpdate'] as const).map((kind) => ({
-    kind,
-    hint: mayBecomeSchedulable,
-  })),
-  preFilter(pod, snapshot) {
-    if (pod.pod.spec?.resourceClaims === undefined) return { kind: 'skip' };
-    const claims = claimsOf(pod, snapshot);
-    if (typeof claims === 'string') return { kind: 'rejected', rejection: unresolvable(claims) };
-    const state = claims
-      .map(({ status }) => status?.allocation?.nodeSelector?.nodeSelectorTerms)
-      .filter((terms) => terms !== undefined);
-    return { kind: 'filter', state };
-  },
-  filter(_pod, { node }, selectors) {
-    const isAvailable =
-      node !== undefined && selectors.every((terms) => terms.some((term) => nodeSelectorTermMatches(term, node)));
-    return isAvailable ? undefined : unresolvable(reasonUnavailable);
-  },
-};
+export function dynamicResources(bindingTimeoutMs = DEFAULT_BINDING_TIMEOUT_MS): Plugin<PodClaims, PodClaims> {
+  return {
+    name: DYNAMIC_RESOURCES,
+    events: eventKinds.map((kind) => ({ kind, hint: mayBecomeSchedulable })),
+    preEnqueue: ({ pod }, { devices }) =>
+      pod.spec?.resourceClaims === undefined || typeof claimsOf(pod, devices) !== 'string',
+    preFilter(pod, { devices }) {
+      const state = podClaimsOf(pod, devices);
+      if (state === undefined) return { kind: 'skip' };
+      return typeof state === 'string'
+        ? { kind: 'rejected', rejection: unresolvable(state) }
+        : { kind: 'filter', state };
+    },
+    filter(_pod, { node }, state): Rejection | ClaimRejection | undefined {
+      if (node === undefined) return rejections.unavailable;
+      const outcome = state.allocator.allocate(node);
+      if (typeof outcome === 'string') return rejections[outcome];
+      const time = { nowMs: state.nowMs, timeoutMs: bindingTimeoutMs };
+      const claims = state.allocated.filter(
+        (claim) =>
+          !selectsNode(claim.status?.allocation ?? {}, node) ||
+          ['failed', 'timed out'].includes(bindingStateOf(claim, time)),
+      );
+      return claims.length === 0 ? undefined : { ...unresolvable('resourceclaim not available on the node'), claims };
+    },
+    preScore(pod, _nodes, { devices }) {
+      const state = podClaimsOf(pod, devices);
+      const hasChoice =
+        typeof state === 'object' && state.unallocated.flatMap(requestsOf).some(({ length }) => length > 1);
+      return hasChoice ? state : undefined;
+    },
+    score(_pod, { node }, state) {
+      const outcome = node && state.allocator.allocate(node);
+      if (typeof outcome !== 'object') return 0;
+      let score = 0;
+      for (const [i, claim] of state.unallocated.entries()) {
+        const chosen = new Set(outcome[i]?.map(({ alternative }) => alternative.name));
+        for (const alternatives of requestsOf(claim).filter(([first]) => first?.name !== first?.request))
+          score += SUBREQUESTS_MAX - alternatives.findIndex(({ name }) => chosen.has(name));
+      }
+      return score;
+    },
+    normalizeScores: (scores) => normalizeScores(scores),
+  };
+}

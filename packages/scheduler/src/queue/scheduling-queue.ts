@@ -33,6 +33,8 @@ interface SchedulingQueueOptions {
   readonly maxBackoffMs: number;
   /** The events that each filter plugin registers for. A name repeats if several profiles have the plugin. */
   readonly plugins: readonly { readonly name: string; readonly events: readonly EventRegistration[] }[];
+  /** The plugin that keeps a pod out of the active queue, if any. */
+  readonly gatedBy?: (pod: PodInfo) => string | undefined;
   /** Called when the active queue becomes non-empty. */
   readonly onReady: () => void;
   /** Called whenever a pod enters a queue, with the event that caused the move. */
@@ -129,7 +131,9 @@ export class SchedulingQueue implements Disposable {
     }
     const old = queued.info;
     if (this.#unschedulable.has(queued.key)) {
-      const helps = queued.gated ? !isGated(info) : this.#mayHelp(queued, { kind: 'PodUpdate', pod: info, old });
+      const helps = queued.gated
+        ? !queued.rejectedBy.has(this.#gateOf(info) ?? '')
+        : this.#mayHelp(queued, { kind: 'PodUpdate', pod: info, old });
       queued.info = info;
       if (helps) this.#requeue(queued, 'UnscheduledPodUpdate');
       return;
@@ -202,7 +206,6 @@ export class SchedulingQueue implements Disposable {
   }
 
   #mayHelp(queued: QueuedPod, event: ClusterEvent): boolean {
-    if (queued.gated) return false;
     if (queued.rejectedBy.size === 0) return true;
     const hints = this.#hints.get(event.kind);
     for (const plugin of queued.rejectedBy)
@@ -219,10 +222,12 @@ export class SchedulingQueue implements Disposable {
     }
   }
 
-  /** Adds the pod to the active queue, or to the unschedulable queue if it has scheduling gates. */
+  /** Adds the pod to the active queue, or to the unschedulable queue if a plugin gates it. */
   #enqueue(queued: QueuedPod, event: string): void {
-    queued.gated = isGated(queued.info);
-    if (queued.gated) {
+    const gate = this.#gateOf(queued.info);
+    queued.gated = gate !== undefined;
+    if (gate !== undefined) {
+      queued.rejectedBy = new Set([gate]);
       this.#putUnschedulable(queued, event);
       return;
     }
@@ -232,10 +237,13 @@ export class SchedulingQueue implements Disposable {
     if (this.#active.size === 1) this.#options.onReady();
   }
 
+  #gateOf(info: PodInfo): string | undefined {
+    return (info.pod.spec?.schedulingGates ?? []).length > 0 ? 'SchedulingGates' : this.#options.gatedBy?.(info);
+  }
+
   #putUnschedulable(queued: QueuedPod, event: string): void {
     this.#options.onIncoming?.('unschedulable', event);
     this.#unschedulable.set(queued.key, queued);
-    if (queued.gated) return;
     for (const plugin of queued.rejectedBy.size === 0 ? [''] : queued.rejectedBy) {
       const pods = this.#byPlugin.get(plugin) ?? new Set();
       this.#byPlugin.set(plugin, pods.add(queued));
@@ -298,8 +306,4 @@ export class SchedulingQueue implements Disposable {
     const lagMs = (): number => (this.#unschedulable.size > 0 ? UNSCHEDULABLE_TIMEOUT_MS : 0);
     this.#cancelFlush = this.#clock.after(UNSCHEDULABLE_FLUSH_INTERVAL_MS, flush, { kind: 'periodic', lagMs });
   }
-}
-
-function isGated({ pod }: PodInfo): boolean {
-  return (pod.spec?.schedulingGates ?? []).length > 0;
 }

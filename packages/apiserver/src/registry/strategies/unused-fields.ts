@@ -19,10 +19,6 @@ interface UnusedField {
 const dropped = (path: string, gate: string): UnusedField => ({ path, gate, why: `the ${gate} feature is disabled` });
 
 const ofPods: readonly UnusedField[] = [
-  {
-    path: 'resourceClaims',
-    why: 'dynamic resource allocation is not supported, so the pod stays Pending while a claim is unallocated',
-  },
   { path: 'securityContext.seLinuxChangePolicy', why: 'SELinux volume relabeling is not supported' },
   dropped('schedulingGroup', 'GenericWorkload'),
   dropped('volumes[].projected.sources[].clusterTrustBundle', 'ClusterTrustBundleProjection'),
@@ -55,6 +51,12 @@ const unusedFields: Readonly<Record<string, readonly UnusedField[]>> = {
     dropped('spec.strategy', 'CoordinatedLeaderElection'),
     dropped('spec.preferredHolder', 'CoordinatedLeaderElection'),
   ],
+  'deviceclasses.resource.k8s.io': [
+    { path: 'spec.extendedResourceName', why: 'extended resources are not backed by devices; use a ResourceClaim' },
+  ],
+  'resourceslices.resource.k8s.io': [
+    dropped('spec.devices[].nodeAllocatableResourceMappings', 'DRANodeAllocatableResources'),
+  ],
   'csidrivers.storage.k8s.io': [
     {
       path: 'spec.nodeAllocatableUpdatePeriodSeconds',
@@ -65,7 +67,7 @@ const unusedFields: Readonly<Record<string, readonly UnusedField[]>> = {
 
 export const hasUnusedFields = (resource: string): boolean => Object.hasOwn(unusedFields, resource);
 
-/** One warning, such as `spec.resourceClaims: has no effect: …`, for each unimplemented field that the object sets. */
+/** One warning, such as `spec.extendedResourceName: has no effect: …`, for each unimplemented field that the object sets. */
 export function unusedFieldWarnings(resource: string, object: UnstructuredObject): string[] {
   return (unusedFields[resource] ?? [])
     .filter(({ gate }) => gate === undefined)

@@ -1,0 +1,171 @@
+import {
+  deviceClasses,
+  keyOf,
+  resourceClaims,
+  resourceSlices,
+  type DeviceClass,
+  type Node,
+  type ResourceClaim,
+  type ResourceSlice,
+} from '@naru/api';
+import type { Informer, InformerFactory } from '@naru/client';
+import type { Clock, Logger } from '@naru/component';
+import type { Allocation, DeviceResult } from '../devices/allocation-result.ts';
+import type { Claim } from '../devices/pod-claims.ts';
+import { comparePools, deviceId, newPool, poolId, selectsNode, type Pool, type PoolDevice } from '../devices/pool.ts';
+import { DeviceSelectors, type SelectorResult } from '../devices/selectors.ts';
+import type { DeviceSnapshot } from '../framework/plugin.ts';
+import type { SchedulingQueue } from '../queue/scheduling-queue.ts';
+import { isLater } from './volume-cache.ts';
+
+const BY_POOL = 'pool';
+/** Index of the slices by their node. Those that are not local to a node have the key ''. */
+const BY_NODE = 'node';
+
+const poolOf = ({ spec }: ResourceSlice): string => poolId(spec.driver, spec.pool.name);
+
+/** The objects of dynamic resource allocation, overlaid with the scheduler's own allocations, and who uses each device. */
+export class DeviceCache implements DeviceSnapshot {
+  readonly #claims: Informer<ResourceClaim>;
+  readonly #slices: Informer<ResourceSlice>;
+  readonly #classes: Informer<DeviceClass>;
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  readonly #pools = new Map<string, Pool | undefined>();
+  /** The allocations that are being written, by the claim's UID. */
+  readonly #inFlight = new Map<string, Allocation>();
+  /** The claims that the scheduler has written, until the informer has caught up. */
+  readonly #written = new Map<string, Claim>();
+  /** The results that `#users` holds for each claim. */
+  readonly #counted = new Map<string, readonly DeviceResult[]>();
+  readonly #users = new Map<string, readonly DeviceResult[]>();
+  readonly #listeners: ((claim: Claim, freesDevices: boolean) => void)[] = [];
+  #selectors: DeviceSelectors | undefined;
+  #hasSeenClaim = false;
+
+  constructor(informers: InformerFactory, { clock, logger }: { readonly clock: Clock; readonly logger: Logger }) {
+    this.#logger = logger;
+    this.#clock = clock;
+    this.#claims = informers.informer(resourceClaims);
+    this.#classes = informers.informer(deviceClasses);
+    this.#slices = informers.informer(resourceSlices, {
+      indexers: { [BY_POOL]: (slice) => [poolOf(slice)], [BY_NODE]: ({ spec }) => [spec.nodeName ?? ''] },
+    });
+  }
+
+  /** Until all objects are listed, no claim is visible, because devices that are in use might look free. */
+  claim(namespace: string, name: string): Claim | undefined {
+    return this.#selectors === undefined ? undefined : this.#latest(namespace, name);
+  }
+
+  isBeingAllocated(claim: Claim): boolean {
+    return this.#inFlight.has(claim.metadata.uid);
+  }
+
+  deviceClass(name: string): DeviceClass | undefined {
+    return this.#classes.get('', name);
+  }
+
+  poolsOf(node: Node): readonly Pool[] {
+    const slices = [node.metadata.name ?? '', ''].flatMap((key) => this.#slices.byIndex(BY_NODE, key));
+    return [...new Set(slices.map(poolOf))]
+      .flatMap((id) => this.#pool(id) ?? [])
+      .filter(({ reach }) => reach.some((each) => selectsNode(each, node)))
+      .sort(comparePools);
+  }
+
+  usersOf(id: string): readonly DeviceResult[] {
+    return this.#users.get(id) ?? [];
+  }
+
+  evaluate(expression: string, device: PoolDevice): SelectorResult {
+    if (this.#selectors === undefined) throw new Error('the device cache is not ready');
+    return this.#selectors.evaluate(expression, device);
+  }
+
+  now(): number {
+    return this.#clock.now();
+  }
+
+  /** Counts the devices as used while the allocation is being written; undefined ends that. */
+  setInFlight(claim: Claim, allocation: Allocation | undefined): void {
+    if (allocation === undefined) this.#inFlight.delete(claim.metadata.uid);
+    else this.#inFlight.set(claim.metadata.uid, allocation);
+    this.#changed(claim);
+  }
+
+  /** Uses the response to a write until the informer has caught up. */
+  setWritten(claim: Claim): void {
+    const latest = this.#latest(claim.metadata.namespace ?? '', claim.metadata.name);
+    if (latest === undefined || !isLater(claim, latest)) return;
+    this.#written.set(keyOf(claim), claim);
+    this.#changed(claim);
+  }
+
+  onClaimChange(listener: (claim: Claim, freesDevices: boolean) => void): void {
+    this.#listeners.push(listener);
+  }
+
+  /** Registers the informer handlers, and forwards the changes to the queue. */
+  attach(queue: Pick<SchedulingQueue, 'moveOnEvent'>): void {
+    this.onClaimChange((claim, freesDevices) =>
+      queue.moveOnEvent({ kind: 'ResourceClaimChange', claim, freesDevices }),
+    );
+    const classChanged = (): void => queue.moveOnEvent({ kind: 'DeviceClassChange' });
+    const sliceChanged = (slice: ResourceSlice, old = slice): void => {
+      for (const each of [slice, old]) this.#pools.delete(poolOf(each));
+      queue.moveOnEvent({ kind: 'ResourceSliceChange' });
+    };
+    const claimChanged = (claim: Claim, old = claim): void => {
+      if (!this.#hasSeenClaim)
+        this.#load().then(classChanged, (err: unknown) => this.#logger.error({ err }, 'cannot allocate devices'));
+      this.#hasSeenClaim = true;
+      const key = keyOf(claim);
+      const written = this.#written.get(key);
+      const cached = this.#claims.get(claim.metadata.namespace ?? '', claim.metadata.name);
+      if (written !== undefined && (cached === undefined || !isLater(written, cached))) this.#written.delete(key);
+      if (old.metadata.uid !== claim.metadata.uid) this.#changed(old);
+      this.#changed(claim);
+    };
+    this.#classes.addHandlers({ added: classChanged, updated: classChanged });
+    this.#slices.addHandlers({ added: sliceChanged, updated: sliceChanged, deleted: sliceChanged });
+    this.#claims.addHandlers({ added: claimChanged, updated: claimChanged, deleted: claimChanged });
+  }
+
+  /** Runs when the first claim appears, so that a cluster without any does not pay for loading CEL. */
+  async #load(): Promise<void> {
+    const informers = [this.#claims, this.#slices, this.#classes];
+    const [cel] = await Promise.all([import('@naru/cel'), ...informers.map(async (each) => await each.synced())]);
+    this.#selectors = new DeviceSelectors(cel);
+  }
+
+  #latest(namespace: string, name: string): Claim | undefined {
+    const cached = this.#claims.get(namespace, name);
+    return cached && (this.#written.get(keyOf(cached)) ?? cached);
+  }
+
+  #pool(id: string): Pool | undefined {
+    if (!this.#pools.has(id)) this.#pools.set(id, newPool(this.#slices.byIndex(BY_POOL, id)));
+    return this.#pools.get(id);
+  }
+
+  /** Recounts the devices of a claim, and notifies the listeners. */
+  #changed(claim: Claim): void {
+    const { uid, namespace = '', name } = claim.metadata;
+    const latest = this.#latest(namespace, name);
+    const stored = latest?.metadata.uid === uid ? latest.status?.allocation : undefined;
+    const results = (stored ?? this.#inFlight.get(uid))?.devices?.results?.filter((each) => each.adminAccess !== true);
+    const before = this.#counted.get(uid) ?? [];
+    for (const result of before) {
+      const others = this.usersOf(deviceId(result)).filter((each) => each !== result);
+      if (others.length > 0) this.#users.set(deviceId(result), others);
+      else this.#users.delete(deviceId(result));
+    }
+    for (const result of results ?? []) this.#users.set(deviceId(result), [...this.usersOf(deviceId(result)), result]);
+    if (results === undefined) this.#counted.delete(uid);
+    else this.#counted.set(uid, results);
+    const idOf = (result: DeviceResult): string => `${deviceId(result)} ${result.shareID ?? ''}`;
+    const freesDevices = !new Set(before.map(idOf)).isSubsetOf(new Set(results?.map(idOf)));
+    for (const listener of this.#listeners) listener(claim, freesDevices);
+  }
+}

@@ -1,0 +1,301 @@
+/**
+ * Finds devices for a pod's claims on one node. Like upstream's allocator, it is a depth-first search that takes the first
+ * solution in the order of claims, requests, subrequests, pools and devices.
+ */
+import { findUntoleratedTaint, keyOf, type DeviceClass, type Node, type ResourceClaim } from '@naru/api';
+import type { DeviceSnapshot } from '../framework/plugin.ts';
+import type { Choice } from './allocation-result.ts';
+import { consumptionOf, hasCapacityFor, lookUp, type Amounts } from './capacity.ts';
+import { selectsNode, type Pool, type PoolDevice } from './pool.ts';
+import { appliesTo, requestsOf, type Alternative } from './requests.ts';
+
+const CLAIM_DEVICES_MAX = 32;
+/**
+ * The search blocks the event loop, so it is limited by steps instead of upstream's ten seconds per node. Each node has some
+ * steps of its own, and the nodes of one scheduling attempt share a reserve. A step takes about a microsecond.
+ */
+const NODE_STEPS = 10_000;
+const RESERVE_STEPS = 2_000_000;
+
+/** The choices for each claim, or why there are none. */
+export type Outcome = readonly (readonly Choice[])[] | 'unavailable' | 'timeout';
+
+/** A device that an alternative selects. If a selector failed, the search fails once it reaches the device. */
+interface Candidate extends Choice {
+  readonly error: Error | undefined;
+  readonly isTainted: boolean;
+  /** The device's value for each constraint of the claim: null if the constraint does not apply, undefined if it has none. */
+  readonly values: readonly (string | null | undefined)[];
+}
+
+interface Option {
+  readonly alternative: Alternative;
+  readonly candidates: readonly Candidate[];
+  readonly count: number;
+}
+
+interface Claim {
+  readonly object: ResourceClaim;
+  readonly chosen: Candidate[];
+}
+
+class OutOfSteps extends Error {}
+
+/** Allocates the same claims on one node after another, within one budget. */
+export class Allocator {
+  readonly #claims: readonly ResourceClaim[];
+  readonly #snapshot: DeviceSnapshot;
+  /** By the parts of pools that a node can reach, because nodes with the same devices have the same outcome. */
+  readonly #outcomes = new Map<string, Outcome>();
+  #reserve = RESERVE_STEPS;
+
+  /** The claims' device classes must exist. */
+  constructor(claims: readonly ResourceClaim[], snapshot: DeviceSnapshot) {
+    this.#claims = claims;
+    this.#snapshot = snapshot;
+  }
+
+  /** @throws Error if a claim or a class is at fault, so that no node can help */
+  allocate(node: Node): Outcome {
+    const pools = this.#claims.length === 0 ? [] : this.#snapshot.poolsOf(node);
+    const key = pools.map(({ id, reach }) => `${id} ${reach.map((each) => selectsNode(each, node)).join()}`).join();
+    const outcome = this.#outcomes.get(key) ?? this.#search(node, pools);
+    this.#outcomes.set(key, outcome);
+    return outcome;
+  }
+
+  #search(node: Node, pools: readonly Pool[]): Outcome {
+    const search = new Search(node, pools, this.#snapshot, NODE_STEPS + this.#reserve);
+    try {
+      return search.run(this.#claims) ?? 'unavailable';
+    } catch (error) {
+      if (error instanceof OutOfSteps) return 'timeout';
+      throw error;
+    } finally {
+      this.#reserve = Math.max(0, Math.min(this.#reserve, search.stepsLeft));
+    }
+  }
+}
+
+class Search {
+  stepsLeft: number;
+  readonly #snapshot: DeviceSnapshot;
+  readonly #pools: readonly Pool[];
+  readonly #devices: readonly PoolDevice[];
+  readonly #requests: { readonly claim: Claim; readonly options: readonly Option[] }[] = [];
+  /** The choices so far, of all claims. */
+  readonly #taken = new Map<PoolDevice, Candidate[]>();
+  readonly #freeCounters = new Map<Pool, Map<string, bigint>>();
+  #kinds: ReadonlyMap<PoolDevice, string> | undefined;
+
+  constructor(node: Node, pools: readonly Pool[], snapshot: DeviceSnapshot, steps: number) {
+    this.stepsLeft = steps;
+    this.#snapshot = snapshot;
+    this.#pools = pools;
+    this.#devices = pools
+      .filter(({ problem }) => problem === undefined)
+      .flatMap(({ devices }) => devices.filter(({ nodes }) => selectsNode(nodes, node)));
+  }
+
+  run(objects: readonly ResourceClaim[]): readonly (readonly Choice[])[] | undefined {
+    const claims = objects.map((object): Claim => ({ object, chosen: [] }));
+    for (const claim of claims) {
+      let fewest = 0;
+      for (const alternatives of requestsOf(claim.object)) {
+        const options = alternatives.map((each) => this.#optionOf(claim.object, each));
+        this.#requests.push({ claim, options });
+        fewest += Math.min(...options.map(({ count }) => count));
+      }
+      if (fewest > CLAIM_DEVICES_MAX)
+        throw new Error(
+          `claim ${keyOf(claim.object)}: number of requested devices ${fewest} exceeds the claim limit of ${CLAIM_DEVICES_MAX}`,
+        );
+    }
+    return this.#satisfy(0) ? claims.map(({ chosen }) => chosen) : undefined;
+  }
+
+  #spend(steps: number): void {
+    this.stepsLeft -= steps;
+    if (this.stepsLeft < 0) throw new OutOfSteps();
+  }
+
+  #optionOf(claim: ResourceClaim, alternative: Alternative): Option {
+    const candidates = this.#devices.flatMap((target) => this.#candidateOf(claim, alternative, target) ?? []);
+    if (alternative.allocationMode !== 'All') return { alternative, candidates, count: alternative.count ?? 1 };
+    const unusable = this.#pools.find(({ problem }) => problem !== undefined);
+    if (unusable !== undefined)
+      throw new Error(
+        `claim ${keyOf(claim)}, request ${alternative.name}: asks for all devices, but resource pool ${unusable.id} is currently ${unusable.problem ?? ''}`,
+      );
+    for (const { error } of candidates) if (error !== undefined) throw error;
+    const all = candidates.filter((each) => this.#hasCapacity(each));
+    return { alternative, candidates: all, count: all.length };
+  }
+
+  #candidateOf(claim: ResourceClaim, alternative: Alternative, target: PoolDevice): Candidate | undefined {
+    const { device, pool } = target;
+    const deviceClass = this.#snapshot.deviceClass(alternative.deviceClassName) as DeviceClass;
+    let verdict = this.#matches(`class ${alternative.deviceClassName}`, deviceClass.spec, target);
+    if (verdict === true) verdict = this.#matches(`claim ${keyOf(claim)}`, alternative, target);
+    if (verdict === false) return undefined;
+    const isShared = device.allowMultipleAllocations === true;
+    const consumed = isShared || alternative.capacity ? consumptionOf(alternative.capacity?.requests, target) : {};
+    if (consumed === undefined) return undefined;
+    const values = (claim.spec.devices?.constraints ?? []).map(({ requests, matchAttribute, distinctAttribute }) =>
+      appliesTo(requests, alternative)
+        ? (JSON.stringify(lookUp(device.attributes, matchAttribute ?? distinctAttribute ?? '', pool.driver)) as
+            | string
+            | undefined)
+        : null,
+    );
+    return {
+      target,
+      alternative,
+      deviceClass,
+      share: isShared ? consumed : undefined,
+      error: verdict === true ? undefined : verdict,
+      isTainted: findUntoleratedTaint(device.taints, alternative.tolerations) !== undefined,
+      values,
+    };
+  }
+
+  #matches(owner: string, { selectors = [] }: DeviceClass['spec'], target: PoolDevice): boolean | Error {
+    for (const [i, { cel }] of selectors.entries()) {
+      const { verdict, cost } = this.#snapshot.evaluate(cel?.expression ?? '', target);
+      this.#spend(cost);
+      if (verdict instanceof Error)
+        return new Error(`${owner}: selector #${i} on device ${target.id}: CEL runtime error: ${verdict.message}`);
+      if (!verdict) return false;
+    }
+    return true;
+  }
+
+  /** Satisfies the request at `index` and all later ones. After a failure, the choices are as they were. */
+  #satisfy(index: number): boolean {
+    const request = this.#requests[index];
+    if (request === undefined) return true;
+    const { claim, options } = request;
+    return options.some(({ alternative, candidates, count }) => {
+      if (count === 0 || claim.chosen.length + count > CLAIM_DEVICES_MAX) return false;
+      this.#spend(candidates.length);
+      const free = candidates.filter((each) => this.#isFree(each, claim));
+      return this.#choose({ index, claim, free, needsAll: alternative.allocationMode === 'All' }, 0, count);
+    });
+  }
+
+  /** Chooses `count` more devices from `free`, beginning at `start`, and then satisfies the later requests. */
+  #choose(
+    request: { index: number; claim: Claim; free: readonly Candidate[]; needsAll: boolean },
+    start: number,
+    count: number,
+  ): boolean {
+    const { index, claim, free, needsAll } = request;
+    if (count === 0) return this.#satisfy(index + 1);
+    let failedKinds: Set<string | undefined> | undefined;
+    for (let i = start; i < free.length; i++) {
+      this.#spend(1);
+      const candidate = free[i] as Candidate;
+      if (candidate.error !== undefined) throw candidate.error;
+      if (free.length - i < count || candidate.isTainted) continue;
+      if (failedKinds?.has(this.#kindOf(candidate.target)) === true) continue;
+      if (!this.#hasCapacity(candidate) || !this.#hasCounters(candidate)) continue;
+      if (!this.#meetsConstraints(candidate, claim)) {
+        if (!needsAll) continue;
+        throw new Error(
+          `claim ${keyOf(claim.object)}, request ${candidate.alternative.name}: cannot add device ${candidate.target.id} because a claim constraint would not be satisfied`,
+        );
+      }
+      this.#take(candidate, claim);
+      if (this.#choose(request, i + 1, count - 1)) return true;
+      this.#undo(candidate, claim);
+      (failedKinds ??= new Set()).add(this.#kindOf(candidate.target));
+    }
+    return false;
+  }
+
+  /**
+   * Devices of one kind are interchangeable for all requests, so if the search fails with one, it fails with the others too.
+   * Without this, asking for one device more than a node has would try every permutation.
+   */
+  #kindOf(target: PoolDevice): string {
+    if (this.#kinds === undefined) {
+      const kinds = new Map(this.#devices.map((each) => [each, String(this.#snapshot.usersOf(each.id).length)]));
+      for (const [i, { candidates }] of this.#requests.flatMap(({ options }) => options).entries())
+        for (const { target, error, isTainted, values } of candidates)
+          kinds.set(target, `${kinds.get(target) ?? ''} ${i}:${error === undefined}:${isTainted}:${values.join()}`);
+      const firstOfKind = new Map([...kinds].map(([{ id }, kind]) => [kind, id]));
+      this.#kinds = new Map([...kinds].map(([each, kind]) => [each, `like ${firstOfKind.get(kind) ?? ''}`]));
+    }
+    const isPlain = target.counters.size === 0 && target.device.allowMultipleAllocations !== true;
+    return isPlain && this.#takersOf(target).length === 0 ? (this.#kinds.get(target) ?? '') : target.id;
+  }
+
+  #takersOf(target: PoolDevice): readonly Candidate[] {
+    return this.#taken.get(target) ?? [];
+  }
+
+  /** Whether other allocations leave the device available. Those with admin access ignore other claims. */
+  #isFree({ target, alternative, share }: Candidate, claim: Claim): boolean {
+    if (alternative.adminAccess === true)
+      return share !== undefined || !claim.chosen.some((each) => each.target === target);
+    const users = this.#snapshot.usersOf(target.id);
+    if (share !== undefined) return users.every(({ shareID }) => shareID !== undefined);
+    return users.length === 0 && this.#takersOf(target).length === 0;
+  }
+
+  #hasCapacity({ target, share }: Candidate): boolean {
+    if (share === undefined) return true;
+    const shares: Amounts[] = [
+      share,
+      ...this.#snapshot.usersOf(target.id).map(({ consumedCapacity = {} }) => consumedCapacity),
+      ...this.#takersOf(target).map((each) => each.share ?? {}),
+    ];
+    this.#spend(shares.length);
+    return hasCapacityFor(shares, target);
+  }
+
+  /** Whether the device does not yet consume its counters. It does so once, however many allocations it has. */
+  #needsCounters(target: PoolDevice): boolean {
+    return target.counters.size > 0 && this.#takersOf(target).length + this.#snapshot.usersOf(target.id).length === 0;
+  }
+
+  #hasCounters({ target }: Candidate): boolean {
+    if (!this.#needsCounters(target)) return true;
+    const free = this.#freeCountersOf(target.pool);
+    return target.counters.entries().every(([name, amount]) => amount <= (free.get(name) ?? 0n));
+  }
+
+  #freeCountersOf(pool: Pool): Map<string, bigint> {
+    let free = this.#freeCounters.get(pool);
+    if (free !== undefined) return free;
+    this.#freeCounters.set(pool, (free = new Map(pool.counters)));
+    for (const target of pool.devices) if (this.#snapshot.usersOf(target.id).length > 0) this.#count(target, -1n);
+    return free;
+  }
+
+  #count({ pool, counters }: PoolDevice, sign: bigint): void {
+    const free = this.#freeCountersOf(pool);
+    for (const [name, amount] of counters) free.set(name, (free.get(name) ?? 0n) + sign * amount);
+  }
+
+  #meetsConstraints({ values }: Candidate, { object, chosen }: Claim): boolean {
+    return values.every((value, i) => {
+      if (value === null || value === undefined) return value === null;
+      const mustMatch = object.spec.devices?.constraints?.[i]?.matchAttribute !== undefined;
+      return chosen.every((other) => other.values[i] === null || (other.values[i] === value) === mustMatch);
+    });
+  }
+
+  #take(candidate: Candidate, claim: Claim): void {
+    const { target } = candidate;
+    if (this.#needsCounters(target)) this.#count(target, -1n);
+    this.#taken.set(target, [...this.#takersOf(target), candidate]);
+    claim.chosen.push(candidate);
+  }
+
+  #undo({ target }: Candidate, claim: Claim): void {
+    claim.chosen.pop();
+    this.#taken.get(target)?.pop();
+    if (this.#needsCounters(target)) this.#count(target, 1n);
+  }
+}

@@ -1,0 +1,41 @@
+import type * as Cel from '@naru/cel';
+import type { PoolDevice } from './pool.ts';
+
+const SELECTORS_MAX = 128;
+
+/** Whether a selector matches a device, or why it failed, and what finding that out has cost. */
+export interface SelectorResult {
+  readonly verdict: boolean | Error;
+  readonly cost: number;
+}
+
+/** Evaluates CEL device selectors, and remembers the verdicts of the recent ones until a device's pool changes. */
+export class DeviceSelectors {
+  readonly #cel: typeof Cel;
+  readonly #compiled = new Map<string, { program: Cel.CelProgram; verdicts: WeakMap<PoolDevice, boolean | Error> }>();
+
+  constructor(cel: typeof Cel) {
+    this.#cel = cel;
+  }
+
+  /** @throws CelError if the expression does not compile */
+  evaluate(expression: string, target: PoolDevice): SelectorResult {
+    let compiled = this.#compiled.get(expression);
+    if (compiled === undefined) {
+      compiled = { program: this.#cel.compileDeviceSelector(expression), verdicts: new WeakMap() };
+      if (this.#compiled.size >= SELECTORS_MAX) this.#compiled.clear();
+      this.#compiled.set(expression, compiled);
+    }
+    const { program, verdicts } = compiled;
+    let verdict = verdicts.get(target);
+    if (verdict !== undefined) return { verdict, cost: 0 };
+    try {
+      verdict = this.#cel.deviceMatches(program, target.pool.driver, target.device);
+    } catch (error) {
+      if (!(error instanceof this.#cel.CelError)) throw error;
+      verdict = error;
+    }
+    verdicts.set(target, verdict);
+    return { verdict, cost: program.cost };
+  }
+}
