@@ -45,17 +45,3 @@ function jsonOf(value: unknown, bound: { left: number }): unknown {
 function isUnsigned(value: unknown): value is { valueOf(): bigint } {
   return typeof value === 'object' && value !== null && typeof value.valueOf() === 'bigint';
 }
-
-/** A map in which looking up a missing key gives a default value, although `in` reports the key as missing. */
-export class MapWithDefault extends Map<string, unknown> {
-  readonly #missing: unknown;
-
-  constructor(missing: unknown) {
-    super();
-    this.#missing = missing;
-  }
-
-  override get(key: string): unknown {
-    return super.get(key) ?? this.#missing;
-  }
-}

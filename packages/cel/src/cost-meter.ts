@@ -188,7 +188,7 @@ class Attachment {
       const values = isFunction ? (args[0] as readonly unknown[]).slice(-count) : args.slice(0, count);
       const cost = costOfCall(name, count === 0 ? [] : values);
       meter.charge(cost);
-      // cel-js tests membership by a lookup, which always succeeds in a MapWithDefault.
+      // cel-js tests membership by a lookup, which always succeeds in a device's maps of domains.
       const result = name === 'in' && values[1] instanceof Map ? values[1].has(values[0]) : handle(...args);
       // Charge at least one unit per match.
       if (name === 'findAll' && Array.isArray(result)) meter.charge(Math.max(0, result.length - cost));

@@ -3,7 +3,7 @@ import type { Environment } from '@marcbachmann/cel-js';
 import { parseQuantity, type Model } from '@naru/api';
 import { celEnvironment } from './cel-environment.ts';
 import { CelError, compileCel, type CelProgram } from './cel-program.ts';
-import { MapWithDefault, toCel } from './cel-values.ts';
+import { toCel } from './cel-values.ts';
 import { Semver } from './semver-functions.ts';
 
 let environment: Environment | undefined;
@@ -13,16 +13,20 @@ export function compileDeviceSelector(expression: string): CelProgram {
   return compileCel((environment ??= celEnvironment(['device'])), expression, 'bool');
 }
 
-/** Groups attributes or capacities by the domain of their names, which is the driver's by default. */
-function byDomain<T>(driver: string, values: Record<string, T> = {}, convert: (value: T) => unknown): MapWithDefault {
-  const domains = new MapWithDefault(new Map());
+/**
+ * Groups attributes or capacities by the domain of their names, which is the driver's by default. Looking up any other domain
+ * gives an empty map.
+ */
+function byDomain<T>(driver: string, values: Record<string, T> = {}, convert: (value: T) => unknown): Map<string, unknown> {
+  const domains = new Map<string, Map<string, unknown>>();
+  const get = (domain: string) => domains.get(domain) ?? new Map<string, unknown>();
   for (const [name, value] of Object.entries(values)) {
     const slash = name.indexOf('/');
     const domain = slash < 0 ? driver : name.slice(0, slash);
-    if (!domains.has(domain)) domains.set(domain, new Map());
-    (domains.get(domain) as Map<string, unknown>).set(name.slice(slash + 1), convert(value));
+    domains.set(domain, get(domain).set(name.slice(slash + 1), convert(value)));
   }
-  return domains;
+  // cel-js does not accept a subclass of Map.
+  return Object.assign(new Map(domains), { get });
 }
 
 /** @throws CelError if the evaluation fails or its result is not a boolean. */
