@@ -3,10 +3,11 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { text as readText } from 'node:stream/consumers';
 import { RestClient } from '@naru/client';
 import { parseConfig, defaultConfig, type SchedulerConfig } from '@naru/scheduler';
 import t from 'tap';
-import { invalidConfigs, validConfigs } from '../../packages/scheduler/test/config-cases.ts';
+import { invalidConfigs, orderedConfigs, validConfigs } from '../../packages/scheduler/test/config-cases.ts';
 import { ScenarioCluster } from '../../packages/scheduler/test/scenario-cluster.ts';
 import { scenarios } from '../../packages/scheduler/test/scenarios.ts';
 import { UpstreamParts } from './upstream-parts.ts';
@@ -25,10 +26,14 @@ await ScenarioCluster.prepare(client);
 
 function runScheduler(...flags: readonly string[]) {
   const access = [`--kubeconfig=${parts.kubeconfig}`, `--master=https://127.0.0.1:${parts.port}`, '--secure-port=0'];
-  const child = spawn(upstreamProgram('kube-scheduler'), [...access, ...flags], { stdio: 'ignore' });
+  const child = spawn(upstreamProgram('kube-scheduler'), [...access, ...flags], {
+    stdio: ['ignore', 'ignore', 'pipe'],
+  });
+  const log = readText(child.stderr);
   const exited = once(child, 'exit').then(([code]) => code as number | null);
   return {
     exited,
+    log,
     async [Symbol.asyncDispose]() {
       child.kill('SIGKILL');
       await exited;
@@ -43,10 +48,14 @@ await t.test('the file that kube-scheduler writes gives the default configuratio
   const summary = ({ profiles, ...rest }: SchedulerConfig) => ({
     ...rest,
     kubeconfig: undefined,
+    warnings: undefined,
     profiles: profiles.map(({ filters, scorers, ...profile }) => ({
       ...profile,
       filters: filters.map(({ name }) => name),
-      scorers: scorers.map(({ plugin, weight }) => [plugin.name, weight]),
+      // DynamicResources scores since 1.35.
+      scorers: scorers
+        .filter(({ plugin }) => plugin.name !== 'DynamicResources')
+        .map(({ plugin, weight }) => [plugin.name, weight]),
     })),
   });
   t.strictSame(summary(parseConfig(await readFile(written, 'utf8'))), summary(defaultConfig()));
@@ -60,6 +69,51 @@ await t.test('kube-scheduler accepts the valid files and refuses the invalid one
   };
   for (const [name, text] of Object.entries(validConfigs)) t.equal(await exitCode(text), 0, name);
   for (const [name, [text]] of Object.entries(invalidConfigs)) t.equal(await exitCode(text), 1, name);
+});
+
+/** The names of the plugins that kube-scheduler runs with this file, by extension point. */
+async function upstreamPlugins(text: string): Promise<Record<string, string[]>> {
+  const path = join(parts.folder, 'config.yaml');
+  await writeFile(path, text);
+  const log = await runScheduler(`--config=${path}`, `--write-config-to=${written}`, '-v=2').log;
+  const [, json = '{}'] = / Plugins=(\{.*\})$/mu.exec(log) ?? [];
+  const sets = JSON.parse(json) as Record<string, { Enabled: { Name: string }[] | null }>;
+  return Object.fromEntries(
+    Object.entries(sets).map(([point, { Enabled }]) => [
+      point.charAt(0).toLowerCase() + point.slice(1),
+      (Enabled ?? []).map(({ Name }) => Name),
+    ]),
+  );
+}
+
+await t.test('filters run in the order of kube-scheduler', async (t) => {
+  for (const [name, text] of Object.entries(orderedConfigs))
+    t.same(
+      parseConfig(text).profiles[0]?.filters.map((plugin) => plugin.name),
+      (await upstreamPlugins(text))['filter'],
+      name,
+    );
+});
+
+await t.test('a plugin can be enabled at the points where kube-scheduler runs it', async (t) => {
+  const { multiPoint: _, ...byPoint } = await upstreamPlugins(orderedConfigs.defaults);
+  // It scores since 1.35.
+  byPoint['score']?.push('DynamicResources');
+  const all = [...new Set(Object.values(byPoint).flat())];
+  t.equal(Object.keys(byPoint).length, 12);
+  for (const [point, expected] of Object.entries(byPoint)) {
+    const isAccepted = (name: string): boolean => {
+      try {
+        parseConfig(
+          `${orderedConfigs.defaults}profiles: [{ plugins: { ${point}: { enabled: [{ name: ${name} }] } } }]`,
+        );
+        return true;
+      } catch {
+        return false;
+      }
+    };
+    t.same(new Set(all.filter(isAccepted)), new Set(expected), point);
+  }
 });
 
 for (const [name, run] of Object.entries(scenarios))

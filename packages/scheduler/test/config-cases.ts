@@ -4,6 +4,7 @@ const file = (body: string): string =>
   `apiVersion: kubescheduler.config.k8s.io/v1\nkind: KubeSchedulerConfiguration\n${body}\n`;
 const args = (plugin: string, value: string): string =>
   file(`profiles: [{ pluginConfig: [{ name: ${plugin}, args: ${value} }] }]`);
+const plugins = (value: string): string => file(`profiles: [{ plugins: { ${value} } }]`);
 const terms = (value: string): string =>
   args(
     'NodeAffinity',
@@ -36,6 +37,31 @@ leaderElection: { leaseDuration: 0s, renewDeadline: 0s, retryPeriod: 0s, resourc
   ),
   noTerms: terms('[]'),
   greaterThan: expression("key: a, operator: Gt, values: ['1']"),
+  onlyRequiredPlugins: plugins(
+    "multiPoint: { disabled: [{ name: '*' }], enabled: [{ name: PrioritySort }, { name: DefaultBinder }] }",
+  ),
+  binderEnabledAgain: plugins("bind: { disabled: [{ name: '*' }], enabled: [{ name: DefaultBinder }] }"),
+  disabledWhereAbsent: plugins('permit: { disabled: [{ name: NodeAffinity }] }'),
+  preFilterDisabled: plugins('preFilter: { disabled: [{ name: NodePorts }] }'),
+  negativeWeight: plugins('score: { enabled: [{ name: NodeAffinity }, { name: ImageLocality, weight: -1 }] }'),
+  emptyQueueSort: file('profiles: [{ schedulerName: a }, { schedulerName: b, plugins: { queueSort: {} } }]'),
+  kindOfArgs: args('NodeAffinity', '{ kind: NodeAffinityArgs }'),
+  unusedShape: args(
+    'NodeResourcesFit',
+    '{ scoringStrategy: { type: MostAllocated, requestedToCapacityRatio: { shape: [{ score: 1 }] } } }',
+  ),
+  noRateLimit: file('clientConnection: { qps: -1 }'),
+} as const;
+
+/** Files that change the order of the filters. */
+export const orderedConfigs = {
+  defaults: file(''),
+  movedFirst: plugins('filter: { enabled: [{ name: VolumeZone }, { name: NodePorts }] }'),
+  movedLast: plugins('filter: { disabled: [{ name: NodeName }], enabled: [{ name: NodeName }] }'),
+  onlyListed: plugins("filter: { disabled: [{ name: '*' }], enabled: [{ name: NodePorts }, { name: NodeName }] }"),
+  movedInMultiPoint: plugins(
+    'multiPoint: { disabled: [{ name: TaintToleration }], enabled: [{ name: TaintToleration }, { name: NodeAffinity }] }',
+  ),
 } as const;
 
 /** Each file with the part of the error that names the field. */
@@ -69,4 +95,35 @@ export const invalidConfigs: Readonly<Record<string, readonly [string, string]>>
   otherLock: [file('leaderElection: { resourceLock: endpoints }'), 'resourceLock'],
   noParallelism: [file('parallelism: 0'), 'parallelism'],
   emptySchedulerName: [file("profiles: [{ schedulerName: '' }]"), 'schedulerName'],
+  unnamedProfile: [file('profiles: [{ schedulerName: a }, {}]'), 'profiles[1].schedulerName'],
+  unusedPercentage: [
+    file('percentageOfNodesToScore: 101\nprofiles: [{ percentageOfNodesToScore: 1 }]'),
+    'percentageOfNodesToScore',
+  ],
+  noQueueSort: [plugins('queueSort: { disabled: [{ name: PrioritySort }] }'), 'plugins.queueSort'],
+  noBinder: [plugins('multiPoint: { disabled: [{ name: DefaultBinder }] }'), 'plugins.bind'],
+  noPlugins: [plugins("multiPoint: { disabled: [{ name: '*' }] }"), 'plugins.queueSort'],
+  differentQueueSort: [
+    file(
+      'profiles: [{ schedulerName: a }, { schedulerName: b, plugins: { queueSort: { enabled: [{ name: PrioritySort }] } } }]',
+    ),
+    'profiles[1].plugins.queueSort',
+  ],
+  filterAsScore: [plugins('score: { enabled: [{ name: NodePorts }] }'), 'does not extend score'],
+  scoreAsFilter: [plugins('filter: { enabled: [{ name: ImageLocality }] }'), 'does not extend filter'],
+  permitPlugin: [plugins('permit: { enabled: [{ name: NodeAffinity }] }'), 'does not extend permit'],
+  wildcardEnabled: [plugins("filter: { enabled: [{ name: '*' }] }"), 'does not exist'],
+  repeatedPlugin: [plugins('filter: { enabled: [{ name: NodeName }, { name: NodeName }] }'), 'filter.enabled[1]'],
+  repeatedInMultiPoint: [
+    plugins('multiPoint: { enabled: [{ name: NodeName }, { name: NodeName }] }'),
+    'multiPoint.enabled[1]',
+  ],
+  otherKindOfArgs: [args('NodeAffinity', '{ kind: VolumeBindingArgs }'), 'args.kind'],
+  otherVersionOfArgs: [args('NodeAffinity', '{ apiVersion: kubescheduler.config.k8s.io/v1beta3 }'), 'args.apiVersion'],
+  emptyUnusedShape: [
+    args('NodeResourcesFit', '{ scoringStrategy: { type: MostAllocated, requestedToCapacityRatio: {} } }'),
+    'shape',
+  ],
+  strategyWithoutType: [args('NodeResourcesFit', '{ scoringStrategy: { resources: [{ name: cpu }] } }'), 'type'],
+  volumeShape: [args('VolumeBinding', '{ shape: [{ utilization: 0, score: 1 }] }'), 'shape'],
 };

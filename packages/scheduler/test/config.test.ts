@@ -7,7 +7,7 @@ import t from 'tap';
 import { defaultConfig, parseConfig } from '../src/config/config.ts';
 import { flags, toOptions } from '../src/flags.ts';
 import type { Profile } from '../src/framework/framework.ts';
-import { invalidConfigs, validConfigs } from './config-cases.ts';
+import { invalidConfigs, orderedConfigs, validConfigs } from './config-cases.ts';
 import { appSelector, cacheOf, infoOf, newFramework } from './fixtures.ts';
 
 const head = 'apiVersion: kubescheduler.config.k8s.io/v1\nkind: KubeSchedulerConfiguration\n';
@@ -40,6 +40,7 @@ await t.test('without a file everything is upstream’s default', (t) => {
     NodeAffinity: 2,
     PodTopologySpread: 2,
     InterPodAffinity: 2,
+    DynamicResources: 2,
     NodeResourcesFit: 1,
     NodeResourcesBalancedAllocation: 1,
     ImageLocality: 1,
@@ -176,6 +177,16 @@ await t.test('zero values mean the defaults, and entries without effect cause a 
   t.end();
 });
 
+await t.test('filters run in the configured order, and a weight may be negative', (t) => {
+  const filters = (text: string) => parseConfig(text).profiles[0]?.filters.map(({ name }) => name) ?? [];
+  t.same(filters(orderedConfigs.movedFirst).slice(0, 3), ['VolumeZone', 'NodePorts', 'NodeUnschedulable']);
+  t.equal(filters(orderedConfigs.movedLast).at(-1), 'NodeName');
+  t.same(filters(orderedConfigs.onlyListed), ['NodePorts', 'NodeName']);
+  t.equal(filters(orderedConfigs.movedInMultiPoint).at(-1), 'TaintToleration');
+  t.match(parseConfig(validConfigs.negativeWeight).profiles[0]?.scorers[1], { weight: -1 });
+  t.end();
+});
+
 await t.test('a default constraint honors its nodeTaintsPolicy', (t) => {
   const labels = { app: 'web' };
   const nodes = [{ name: 'a' }, { name: 'b', spec: { taints: [{ key: 't', effect: 'NoSchedule' }] } }];
@@ -208,7 +219,11 @@ await t.test('what is wrong is named', (t) => {
       `${head}profiles: [{ plugins: { score: { enabled: [{ name: Nope }] } } }]`,
       /plugin "Nope" does not exist/u,
     ],
-    ['two profiles of one name', `${head}profiles: [{}, {}]`, /schedulerName: Duplicate value/u],
+    [
+      'two profiles of one name',
+      `${head}profiles: [{ schedulerName: a }, { schedulerName: a }]`,
+      /schedulerName: Duplicate value/u,
+    ],
     [
       'a plugin that is absent',
       `${head}profiles: [{ plugins: { filter: { enabled: [{ name: EBSLimits }] } } }]`,

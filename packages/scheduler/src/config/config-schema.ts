@@ -4,28 +4,31 @@ import { jsonSchema } from '@naru/component/configuration';
 const { anything, array, boolean, duration, enumOf, integer, named, nonEmptyString, number, object, string, strings } =
   jsonSchema;
 
+const percentage = integer({ minimum: 0, maximum: 100 });
 const pluginEntries = array(object({ name: string, weight: integer() }, { required: ['name'] }));
-export const pluginSet = object({ enabled: pluginEntries, disabled: pluginEntries });
+const pluginSet = object({ enabled: pluginEntries, disabled: pluginEntries });
 export const pluginConfig = object({ name: string, args: anything }, { required: ['name'] });
+
+export const plugins = object({
+  preEnqueue: pluginSet,
+  queueSort: pluginSet,
+  preFilter: pluginSet,
+  filter: pluginSet,
+  postFilter: pluginSet,
+  preScore: pluginSet,
+  score: pluginSet,
+  reserve: pluginSet,
+  permit: pluginSet,
+  preBind: pluginSet,
+  bind: pluginSet,
+  postBind: pluginSet,
+  multiPoint: pluginSet,
+});
 
 export const profile = object({
   schedulerName: nonEmptyString,
-  percentageOfNodesToScore: integer(),
-  plugins: object({
-    preEnqueue: pluginSet,
-    queueSort: pluginSet,
-    preFilter: pluginSet,
-    filter: pluginSet,
-    postFilter: pluginSet,
-    preScore: pluginSet,
-    score: pluginSet,
-    reserve: pluginSet,
-    permit: pluginSet,
-    preBind: pluginSet,
-    bind: pluginSet,
-    postBind: pluginSet,
-    multiPoint: pluginSet,
-  }),
+  percentageOfNodesToScore: percentage,
+  plugins,
   pluginConfig: array(pluginConfig),
 });
 
@@ -77,7 +80,7 @@ export const configSchema = named(
       resourceNamespace: string,
     }),
     parallelism: integer({ minimum: 1 }),
-    percentageOfNodesToScore: integer(),
+    percentageOfNodesToScore: percentage,
     podInitialBackoffSeconds: integer({ minimum: 1 }),
     podMaxBackoffSeconds: integer(),
     enableProfiling: boolean,
@@ -88,7 +91,6 @@ export const configSchema = named(
   }),
 );
 
-const percentage = integer({ minimum: 0, maximum: 100 });
 /** A weight of 0 means 1. */
 const resources = (maximum: number) => array(object({ name: string, weight: integer({ minimum: 0, maximum }) }));
 
@@ -98,11 +100,14 @@ export const nodeResourcesFitArgs = named(
     ...typeMeta,
     ignoredResources: strings,
     ignoredResourceGroups: strings,
-    scoringStrategy: object({
-      type: enumOf(['LeastAllocated', 'MostAllocated', 'RequestedToCapacityRatio']),
-      resources: resources(100),
-      requestedToCapacityRatio: object({ shape: array(object({ utilization: integer(), score: integer() })) }),
-    }),
+    scoringStrategy: object(
+      {
+        type: enumOf(['LeastAllocated', 'MostAllocated', 'RequestedToCapacityRatio']),
+        resources: resources(100),
+        requestedToCapacityRatio: object({ shape: array(object({ utilization: integer(), score: integer() })) }),
+      },
+      { required: ['type'] },
+    ),
   }),
 );
 
@@ -154,7 +159,6 @@ const constraint = object(
     minDomains: integer(),
     nodeAffinityPolicy: enumOf(['Honor', 'Ignore']),
     nodeTaintsPolicy: enumOf(['Honor', 'Ignore']),
-    // As upstream, the selector of a default constraint comes only from the pod's Services and owner.
     matchLabelKeys: strings,
   },
   { required: ['maxSkew', 'topologyKey', 'whenUnsatisfiable'] },

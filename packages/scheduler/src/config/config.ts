@@ -1,17 +1,18 @@
+import { equalJson } from '@naru/api';
 import { defaultLeaderElection, type LeaderElectionConfig } from '@naru/client';
 import { parseDuration } from '@naru/component';
 import { parseConfiguration, type ValueOf } from '@naru/component/configuration';
 import { defaultPreemptionOptions, type Profile } from '../framework/framework.ts';
 import { readExtenders, resourcesOfExtenders, type ExtenderConfig } from '../extender/extender-config.ts';
-import { defaultPlugins, defaultScoreWeights } from '../plugins/default-plugins.ts';
+import { defaultPlugins } from '../plugins/default-plugins.ts';
 import { DEFAULT_BINDING_TIMEOUT_MS } from '../plugins/dynamic-resources.ts';
 import { defaultFitOptions } from '../plugins/node-resources-fit.ts';
-import { configError } from './config-error.ts';
-import { configSchema, type pluginSet, type profile as profileSchema } from './config-schema.ts';
-import { readPluginConfig, takesArgs } from './plugin-config.ts';
+import { configError, type Warn } from './config-error.ts';
+import { configSchema, type profile as profileSchema } from './config-schema.ts';
+import { ExtensionPoints } from './extension-points.ts';
+import { API_VERSION, readPluginConfig, takesArgs } from './plugin-config.ts';
 
 export const DEFAULT_SCHEDULER_NAME = 'default-scheduler';
-const DEFAULT_PREEMPTION = 'DefaultPreemption';
 
 /** The supported fields of KubeSchedulerConfiguration (kubescheduler.config.k8s.io/v1), with defaults applied. */
 export interface SchedulerConfig {
@@ -27,13 +28,12 @@ export interface SchedulerConfig {
 
 type Config = ValueOf<typeof configSchema>;
 type ProfileConfig = ValueOf<typeof profileSchema>;
-type PluginSetConfig = ValueOf<typeof pluginSet>;
 
 /** Parses a KubeSchedulerConfiguration. @throws UsageError that names the field */
 export function parseConfig(text: string): SchedulerConfig {
   const config = parseConfiguration(text, configSchema, { flag: 'config' });
-  if (config.apiVersion !== 'kubescheduler.config.k8s.io/v1')
-    throw configError('apiVersion', `${JSON.stringify(config.apiVersion)} is not kubescheduler.config.k8s.io/v1`);
+  if (config.apiVersion !== API_VERSION)
+    throw configError('apiVersion', `${JSON.stringify(config.apiVersion)} is not ${API_VERSION}`);
   if (config.kind !== 'KubeSchedulerConfiguration')
     throw configError('kind', `${JSON.stringify(config.kind)} is not KubeSchedulerConfiguration`);
   return configOf(config);
@@ -56,11 +56,22 @@ function configOf(config: Config): SchedulerConfig {
     return ms === 0 ? fallback : ms;
   };
   const { extenders = [] } = config;
-  const entries = config.profiles === undefined || config.profiles.length === 0 ? [{}] : config.profiles;
+  const entries: readonly ProfileConfig[] =
+    config.profiles === undefined || config.profiles.length === 0 ? [{}] : config.profiles;
+  for (const [i, { schedulerName, plugins }] of entries.entries()) {
+    if (schedulerName === undefined && entries.length > 1)
+      throw configError(`profiles[${i}].schedulerName`, 'is required if there are several profiles');
+    if (!equalJson(queueSortOf(plugins), queueSortOf(entries[0]?.plugins)))
+      throw configError(`profiles[${i}].plugins.queueSort`, 'must be the same in all profiles');
+  }
+  const warnings: string[] = [];
+  const warn: Warn = (path, why) => void warnings.push(`${path}: ${why}`);
+  warnOfUnsupported(config, warn);
   const profiles = entries.map((profile, i) =>
     profileOf(profile, `profiles[${i}]`, {
       percentageOfNodesToScore: config.percentageOfNodesToScore ?? 0,
       ignoredResources: resourcesOfExtenders(extenders),
+      warn,
     }),
   );
   const names = new Set(profiles.map(({ schedulerName }) => schedulerName));
@@ -79,78 +90,57 @@ function configOf(config: Config): SchedulerConfig {
     podMaxBackoffMs: podMaxBackoffSeconds * 1000,
     profiles,
     extenders: readExtenders(extenders),
-    warnings: entries.flatMap((profile, i) => ignoredEntries(profile, `profiles[${i}]`)),
+    warnings,
   };
 }
 
 /** Upstream reads an empty string as unset. */
 const nonEmpty = (text: string | undefined): string | undefined => (text === '' ? undefined : text);
 
-/** Upstream plugins that are built into this scheduler. Only DefaultPreemption can be disabled. */
-const builtIn: ReadonlySet<string> = new Set([DEFAULT_PREEMPTION, 'DefaultBinder', 'PrioritySort', 'SchedulingGates']);
-
-const pluginExists = (name: string): boolean =>
-  builtIn.has(name) || defaultPlugins().some((each) => each.name === name);
-
-function checkEnabledPlugins(plugins: ProfileConfig['plugins'], path: string): void {
-  for (const [point, set] of Object.entries(plugins ?? {}))
-    for (const { name } of set?.enabled ?? [])
-      if (!pluginExists(name))
-        throw configError(`${path}.plugins.${point}`, `plugin ${JSON.stringify(name)} does not exist`);
+/** The profiles share one queue. */
+function queueSortOf({ queueSort }: ProfileConfig['plugins'] = {}): unknown {
+  return [queueSort?.enabled, queueSort?.disabled].map((list = []) => list.map(({ name }) => name));
 }
 
-/** Upstream accepts these entries, so that one file can serve several versions. They may also be misspellings. */
-function ignoredEntries({ plugins = {}, pluginConfig = [] }: ProfileConfig, path: string): readonly string[] {
-  return [
-    ...Object.entries(plugins).flatMap(([point, set]) =>
-      (set?.disabled ?? [])
-        .filter(({ name }) => name !== '*' && !pluginExists(name))
-        .map(({ name }) => `${path}.plugins.${point}.disabled: plugin ${JSON.stringify(name)} does not exist`),
-    ),
-    ...pluginConfig
-      .filter(({ name }) => !takesArgs(name))
-      .map(({ name }) => `${path}.pluginConfig: plugin ${JSON.stringify(name)} takes no configuration`),
-  ];
-}
-
-/** Whether a plugin is enabled at an extension point. The point's own settings take precedence over multiPoint. */
-function isEnabled(name: string, point: PluginSetConfig | undefined, multiPoint: PluginSetConfig | undefined): boolean {
-  const lists = (entries: PluginSetConfig['enabled'], wildcard: boolean): boolean =>
-    (entries ?? []).some((entry) => entry.name === name || (wildcard && entry.name === '*'));
-  if (lists(point?.enabled, false)) return true;
-  if (lists(point?.disabled, true)) return false;
-  return lists(multiPoint?.enabled, false) || !lists(multiPoint?.disabled, true);
+/** A value that describes what this scheduler does anyway causes no warning. */
+function warnOfUnsupported(config: Config, warn: Warn): void {
+  const { clientConnection: client = {}, parallelism = 1 } = config;
+  if (parallelism > 1) warn('parallelism', 'a scheduling cycle runs on one thread');
+  for (const field of ['qps', 'burst'] as const)
+    if ((client[field] ?? 0) > 0) warn(`clientConnection.${field}`, 'the client has no rate limit');
+  for (const field of ['contentType', 'acceptContentTypes'] as const)
+    if ((nonEmpty(client[field]) ?? 'application/json') !== 'application/json')
+      warn(`clientConnection.${field}`, 'the client uses JSON');
+  for (const field of ['enableProfiling', 'enableContentionProfiling'] as const)
+    if (config[field] === true) warn(field, 'there are no profiling endpoints');
+  if (config.delayCacheUntilActive === true) warn('delayCacheUntilActive', 'the caches are filled before the election');
 }
 
 function profileOf(
   config: ProfileConfig,
   path: string,
-  shared: { readonly percentageOfNodesToScore: number; readonly ignoredResources: readonly string[] },
+  shared: {
+    readonly percentageOfNodesToScore: number;
+    readonly ignoredResources: readonly string[];
+    readonly warn: Warn;
+  },
 ): Profile {
-  const percentageOfNodesToScore = config.percentageOfNodesToScore ?? shared.percentageOfNodesToScore;
-  if (percentageOfNodesToScore < 0 || percentageOfNodesToScore > 100)
-    throw configError(`${path}.percentageOfNodesToScore`, 'not in valid range [0-100]');
-  const options = readPluginConfig(config.pluginConfig ?? [], `${path}.pluginConfig`);
+  const { pluginConfig = [] } = config;
+  const options = readPluginConfig(pluginConfig, `${path}.pluginConfig`, shared.warn);
   const fit = options.nodeResourcesFit ?? defaultFitOptions;
   const ignoredResources = [...(fit.ignoredResources ?? []), ...shared.ignoredResources];
   const plugins = defaultPlugins({ ...options, nodeResourcesFit: { ...fit, ignoredResources } });
-  checkEnabledPlugins(config.plugins, path);
-  const { multiPoint, filter, score, postFilter } = config.plugins ?? {};
-  const weightOf = (name: string): number => {
-    const entry = [score, multiPoint].flatMap((set) => set?.enabled ?? []).find((each) => each.name === name);
-    // As upstream, an entry replaces the default weight even if it has no weight of its own.
-    return Math.max(1, (entry === undefined ? defaultScoreWeights[name] : entry.weight) ?? 1);
-  };
+  const points = new ExtensionPoints(config.plugins ?? {}, plugins, `${path}.plugins`);
+  points.warnOfIgnored(shared.warn);
+  for (const { name } of pluginConfig)
+    if (!takesArgs(name)) shared.warn(`${path}.pluginConfig`, `plugin ${JSON.stringify(name)} takes no configuration`);
+    else if (!points.runs(name)) shared.warn(`${path}.pluginConfig`, `plugin "${name}" is disabled`);
   return {
     schedulerName: config.schedulerName ?? DEFAULT_SCHEDULER_NAME,
-    percentageOfNodesToScore,
-    preempts: isEnabled(DEFAULT_PREEMPTION, postFilter, multiPoint),
+    percentageOfNodesToScore: config.percentageOfNodesToScore ?? shared.percentageOfNodesToScore,
     bindTimeoutMs: (options.volumeBinding?.bindTimeoutSeconds ?? 600) * 1000,
     deviceBindingTimeoutMs: options.deviceBindingTimeoutMs ?? DEFAULT_BINDING_TIMEOUT_MS,
     preemption: options.preemption ?? defaultPreemptionOptions,
-    filters: plugins.filter((plugin) => plugin.filter !== undefined && isEnabled(plugin.name, filter, multiPoint)),
-    scorers: plugins
-      .filter((plugin) => plugin.score !== undefined && isEnabled(plugin.name, score, multiPoint))
-      .map((plugin) => ({ plugin, weight: weightOf(plugin.name) })),
+    ...points.profile,
   };
 }

@@ -6,7 +6,7 @@ import type { PluginOptions } from '../plugins/default-plugins.ts';
 import { defaultFitOptions, type UtilizationShapePoint } from '../plugins/node-resources-fit.ts';
 import { systemDefaultConstraints } from '../plugins/pod-topology-spread.ts';
 import { readAddedAffinity } from './added-affinity.ts';
-import { checkField, configError } from './config-error.ts';
+import { checkField, checkUnique, configError, type Warn } from './config-error.ts';
 import {
   balancedAllocationArgs,
   defaultPreemptionArgs,
@@ -19,18 +19,30 @@ import {
   type pluginConfig,
 } from './config-schema.ts';
 
-type ArgsReader = (args: unknown, path: string) => PluginOptions;
+export const API_VERSION = 'kubescheduler.config.k8s.io/v1';
+
+interface ArgsReader {
+  readonly schema: NamedSchema;
+  read(args: unknown, path: string, warn: Warn): PluginOptions;
+}
 
 /** `read` turns validated arguments into the plugins' options. */
-function reader<T>(schema: NamedSchema<T>, read: (args: T, path: string) => PluginOptions): ArgsReader {
-  return (args, path) => read(validate(schema, args, { source: '--config', at: path }), path);
+function reader<T>(schema: NamedSchema<T>, read: (args: T, path: string, warn: Warn) => PluginOptions): ArgsReader {
+  return {
+    schema,
+    read: (args, path, warn) => read(validate(schema, args, { source: '--config', at: path }), path, warn),
+  };
 }
 
 /** The parser of each plugin's arguments, by plugin name. */
-const readers: Readonly<Record<string, ArgsReader>> = {
-  NodeResourcesFit: reader(nodeResourcesFitArgs, (args, path) => {
-    const { scoringStrategy = {}, ignoredResources = [], ignoredResourceGroups = [] } = args;
-    const { type: strategy = 'LeastAllocated', resources = [] } = scoringStrategy;
+export const readers: Readonly<Record<string, ArgsReader>> = {
+  NodeResourcesFit: reader(nodeResourcesFitArgs, (args, path, warn) => {
+    const { scoringStrategy, ignoredResources = [], ignoredResourceGroups = [] } = args;
+    const {
+      type: strategy = 'LeastAllocated',
+      resources = [],
+      requestedToCapacityRatio: ratio,
+    } = scoringStrategy ?? {};
     for (const [i, name] of ignoredResources.entries())
       checkField(`${path}.ignoredResources[${i}]`, isQualifiedName(name));
     for (const [i, name] of ignoredResourceGroups.entries())
@@ -39,10 +51,14 @@ const readers: Readonly<Record<string, ArgsReader>> = {
         name.includes('/') ? ["must not contain '/'"] : isQualifiedName(name),
       );
     const weights = resources.map(({ name = '', weight = 0 }) => ({ name, weight: Math.max(weight, 1) }));
-    const points = scoringStrategy.requestedToCapacityRatio?.shape ?? [];
+    const points = ratio?.shape ?? [];
     const shape = points.map(({ utilization = 0, score = 0 }) => ({ utilization, score }));
-    if (strategy === 'RequestedToCapacityRatio')
-      checkUtilizationShape(shape, `${path}.scoringStrategy.requestedToCapacityRatio.shape`);
+    const ratioPath = `${path}.scoringStrategy.requestedToCapacityRatio`;
+    const usesRatio = strategy === 'RequestedToCapacityRatio';
+    if (usesRatio || ratio !== undefined) {
+      checkUtilizationShape(shape, `${ratioPath}.shape`);
+      if (!usesRatio) warn(ratioPath, `the type is ${strategy}`);
+    }
     return {
       nodeResourcesFit: {
         strategy,
@@ -56,10 +72,11 @@ const readers: Readonly<Record<string, ArgsReader>> = {
   NodeAffinity: reader(nodeAffinityArgs, ({ addedAffinity = {} }, path) => ({
     addedAffinity: readAddedAffinity(addedAffinity, `${path}.addedAffinity`),
   })),
-  DynamicResources: reader(dynamicResourcesArgs, ({ filterTimeout = '0s', bindingTimeout = '10m' }, path) => {
+  DynamicResources: reader(dynamicResourcesArgs, ({ filterTimeout = '0s', bindingTimeout = '10m' }, path, warn) => {
     if ((parseDuration(filterTimeout) ?? 0) < 0) throw configError(`${path}.filterTimeout`, 'must be zero or positive');
     const deviceBindingTimeoutMs = parseDuration(bindingTimeout) ?? 0;
     if (deviceBindingTimeoutMs < 1000) throw configError(`${path}.bindingTimeout`, 'must be at least 1 second');
+    if (parseDuration(filterTimeout) !== 0) warn(`${path}.filterTimeout`, 'the search for devices is limited by steps');
     return { deviceBindingTimeoutMs };
   }),
   VolumeBinding: reader(volumeBindingArgs, ({ bindTimeoutSeconds = 600 }) => ({
@@ -85,30 +102,41 @@ const readers: Readonly<Record<string, ArgsReader>> = {
       interPodAffinity: { hardPodAffinityWeight, ignorePreferredTermsOfExistingPods },
     }),
   ),
-  PodTopologySpread: reader(podTopologySpreadArgs, ({ defaultingType = 'System', defaultConstraints = [] }, path) => {
-    if (defaultingType === 'System' && defaultConstraints.length > 0)
-      throw configError(`${path}.defaultConstraints`, 'when .defaultingType is System, must be empty');
-    for (const [i, { topologyKey }] of defaultConstraints.entries())
-      checkField(`${path}.defaultConstraints[${i}].topologyKey`, isQualifiedName(topologyKey));
-    checkUnique(
-      `${path}.defaultConstraints`,
-      defaultConstraints.map((each) => `{${each.topologyKey}, ${each.whenUnsatisfiable}}`),
-    );
-    return {
-      podTopologySpread: {
-        defaultingType,
-        defaultConstraints: defaultingType === 'System' ? systemDefaultConstraints : defaultConstraints,
-      },
-    };
-  }),
+  PodTopologySpread: reader(
+    podTopologySpreadArgs,
+    ({ defaultingType = 'System', defaultConstraints = [] }, path, warn) => {
+      if (defaultingType === 'System' && defaultConstraints.length > 0)
+        throw configError(`${path}.defaultConstraints`, 'when .defaultingType is System, must be empty');
+      for (const [i, { topologyKey, matchLabelKeys = [] }] of defaultConstraints.entries()) {
+        const at = `${path}.defaultConstraints[${i}]`;
+        checkField(`${at}.topologyKey`, isQualifiedName(topologyKey));
+        if (matchLabelKeys.length > 0)
+          warn(`${at}.matchLabelKeys`, "the selector is that of the pod's Services and owner");
+      }
+      checkUnique(
+        `${path}.defaultConstraints`,
+        defaultConstraints.map((each) => `{${each.topologyKey}, ${each.whenUnsatisfiable}}`),
+      );
+      return {
+        podTopologySpread: {
+          defaultingType,
+          defaultConstraints: defaultingType === 'System' ? systemDefaultConstraints : defaultConstraints,
+        },
+      };
+    },
+  ),
 };
 
-function checkUnique(path: string, values: readonly string[]): void {
-  const i = values.findIndex((value, at) => values.indexOf(value) < at);
-  if (i >= 0) throw configError(`${path}[${i}]`, `Duplicate value: ${JSON.stringify(values[i])}`);
-}
-
 export const takesArgs = (plugin: string): boolean => Object.hasOwn(readers, plugin);
+
+/** Both fields are optional in a plugin's arguments. */
+function checkTypeMeta(args: { apiVersion?: string; kind?: string }, kind: string, path: string): void {
+  for (const [field, expected] of [
+    ['apiVersion', API_VERSION],
+    ['kind', kind],
+  ] as const)
+    if (![expected, ''].includes(args[field] ?? '')) throw configError(`${path}.${field}`, `must be ${expected}`);
+}
 
 function checkUtilizationShape(shape: readonly UtilizationShapePoint[], path: string): void {
   if (shape.length === 0) throw configError(path, 'at least one point must be specified');
@@ -122,13 +150,21 @@ function checkUtilizationShape(shape: readonly UtilizationShapePoint[], path: st
 }
 
 /** Converts a profile's pluginConfig to plugin options. @throws UsageError that names the field */
-export function readPluginConfig(configs: readonly ValueOf<typeof pluginConfig>[], path: string): PluginOptions {
+export function readPluginConfig(
+  configs: readonly ValueOf<typeof pluginConfig>[],
+  path: string,
+  warn: Warn,
+): PluginOptions {
   let options: PluginOptions = {};
   checkUnique(
     path,
     configs.map(({ name }) => name),
   );
-  for (const [i, { name, args }] of configs.entries())
-    if (takesArgs(name)) options = { ...options, ...readers[name]?.(args ?? {}, `${path}[${i}].args`) };
+  for (const [i, { name, args }] of configs.entries()) {
+    if (!takesArgs(name)) continue;
+    const at = `${path}[${i}].args`;
+    options = { ...options, ...readers[name]?.read(args ?? {}, at, warn) };
+    checkTypeMeta(args ?? {}, `${name}Args`, at);
+  }
   return options;
 }
