@@ -161,9 +161,14 @@ await t.test('one server', async (t) => {
     });
     const patched = await api.request('PATCH', `${other}/e`, {
       type: 'application/merge-patch+json',
-      body: { metadata: { labels: { a: 'b' } }, note: 'changed' },
+      body: { metadata: { labels: { a: 'b' } } },
     });
-    t.match(patched.body, { apiVersion: 'events.k8s.io/v1', note: 'changed' });
+    t.match(patched.body, { apiVersion: 'events.k8s.io/v1', note: 'hello' });
+    const noted = await api.request('PATCH', `${other}/e`, {
+      type: 'application/merge-patch+json',
+      body: { note: 'x' },
+    });
+    t.match(noted, { status: 422, body: { message: /message: Invalid value: "x": field is immutable/u } });
     t.match((await api.request('GET', `${events}/e`)).body, {
       apiVersion: 'v1',
       metadata: { labels: { a: 'b' } },

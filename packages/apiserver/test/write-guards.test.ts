@@ -310,8 +310,4 @@ await t.test('input that upstream would reject or drop causes a warning', async 
   );
   t.match(await warningOf(apply('')), /not portable.*unless it is forced/u);
   t.equal(await warningOf(apply('&force=true')), '');
-
-  await must(post(`${core()}/events`, 'e', { involvedObject: { namespace: 'default' }, message: 'a' }));
-  t.equal(await warningOf(patch(`${core()}/events/e`, { message: 'b' })), '');
-  t.match(await warningOf(patch(`${group('events.k8s.io')}/events/e`, { note: 'c' })), /note: not portable/u);
 });

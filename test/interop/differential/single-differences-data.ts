@@ -3,8 +3,6 @@
  * differs. Every entry needs a reason.
  */
 export const singleDifferences: ReadonlySet<string> = new Set([
-  // naru lets an Event's note change, which Kubernetes 1.20's conformance suite requires. Kubernetes 1.34 refuses it.
-  'events.events.k8s.io: merge patch with another note @ outcome',
   // Upstream reports the invalid IP address twice, naru once.
   'endpoints: create with an address that is no address @ message',
   // Both refuse the media type. Only naru adds the deprecation warning for Endpoints.

@@ -37,10 +37,6 @@ export const versionDifferences: readonly ListedFinding[] = [
 /** Findings that are not due to the versions. docs/reference/compatibility.md lists them. */
 export const deviations: readonly ListedFinding[] = [
   {
-    reason: "An Event's note can be changed, which Kubernetes 1.20's conformance suite requires.",
-    finding: /^Event\/events\.k8s\.io\/v1: update note = .* => only upstream refuses/u,
-  },
-  {
     reason: 'naru implements maxUnavailable of StatefulSets, whose feature gate is off by default.',
     finding: /^StatefulSet\b.*: \w+ spec\.updateStrategy\.rollingUpdate\.maxUnavailable = .* => stored/u,
   },

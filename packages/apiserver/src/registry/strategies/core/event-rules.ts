@@ -59,6 +59,7 @@ export function validateNewEvent(event: CoreEvent): FieldError[] {
 const immutableFields = [
   'involvedObject',
   'reason',
+  'message',
   'source',
   'firstTimestamp',
   'lastTimestamp',
@@ -71,10 +72,7 @@ const immutableFields = [
   'reportingInstance',
 ] as const;
 
-/**
- * Through events.k8s.io, only the series, the metadata and the note can change. Upstream has since frozen the note too, but
- * Kubernetes 1.20's conformance suite patches it.
- */
+/** Through events.k8s.io, only the series and the metadata can change. */
 export function validateEventChange(event: CoreEvent, old: CoreEvent): FieldError[] {
   return [
     ...(equalJson(event.series, old.series) ? [] : validateSeries(event)),

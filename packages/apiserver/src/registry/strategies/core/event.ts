@@ -24,13 +24,10 @@ export const eventStrategy: Strategy = {
     ...validateCoreEvent(eventOf(object)),
     ...(isStrict(context) ? validateNewEvent(eventOf(object)) : []),
   ],
-  validateUpdate(object, old, context) {
-    const [event, before] = [eventOf(object), eventOf(old)];
-    if (!isStrict(context)) return validateCoreEvent(event);
-    if (event.message !== before.message)
-      context?.warn?.('note: not portable: Kubernetes refuses to change this field');
-    return [...validateCoreEvent(event), ...validateEventChange(event, before)];
-  },
+  validateUpdate: (object, old, context) => [
+    ...validateCoreEvent(eventOf(object)),
+    ...(isStrict(context) ? validateEventChange(eventOf(object), eventOf(old)) : []),
+  ],
   selectableFields: {
     'involvedObject.kind': involved('kind'),
     'involvedObject.namespace': involved('namespace'),
