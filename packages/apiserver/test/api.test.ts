@@ -232,6 +232,7 @@ async function watches(t: Test, api: ApiFixture): Promise<void> {
     type: 'BOOKMARK',
     object: { kind: 'ConfigMap', metadata: { annotations: { 'k8s.io/initial-events-end': 'true' } } },
   });
+  t.notMatch(JSON.stringify(initial[1]), /creationTimestamp/u);
   const ended = await take(api.watch(`${configMaps}?watch=true&timeoutSeconds=1&resourceVersion=0`), 10);
   t.equal(ended.length, 1, 'a watch ends after its timeout');
   const tooOld = await take(api.watch(`${configMaps}?watch=true&resourceVersion=1`), 2);

@@ -189,6 +189,7 @@ await t.test('bootstrap, OIDC and webhook tokens authenticate', async (t) => {
     t.same(userOf(await whoAmI(fixture, 'opaque')), expected);
     t.match(reviews, [{ apiVersion: 'authentication.k8s.io/v1', kind: 'TokenReview', spec: { token: 'opaque' } }]);
     t.equal(reviews.length, 1);
+    t.notMatch(JSON.stringify(reviews), /creationTimestamp/u);
     t.equal((await whoAmI(fixture, 'unknown')).status, 401);
     const body = { spec: { token: 'opaque' } };
     const reviewed = await fixture.request('POST', '/apis/authentication.k8s.io/v1/tokenreviews', { body });
@@ -281,6 +282,7 @@ await t.test('an authorization webhook allows, denies or defers to RBAC', async 
     ],
     'asked once',
   );
+  t.notMatch(JSON.stringify(reviews), /creationTimestamp/u);
   const refused = await get(settings, 'jim');
   t.match(refused.body, { code: 403, message: /User "jim" cannot get resource "configmaps".*so be it/u });
   const role = {

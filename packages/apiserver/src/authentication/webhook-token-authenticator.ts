@@ -54,7 +54,7 @@ export class WebhookTokenAuthenticator {
     const review = {
       apiVersion: `authentication.k8s.io/${this.#options.version}`,
       kind: 'TokenReview',
-      metadata: { creationTimestamp: null },
+      metadata: {},
       spec: { token, ...(audiences.length === 0 ? {} : { audiences }) },
     };
     const status = (await this.#webhook.review(review, 'V1TokenReviewStatus')) as TokenReviewStatus;

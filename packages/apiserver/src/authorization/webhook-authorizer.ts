@@ -76,7 +76,7 @@ export class WebhookAuthorizer implements Authorizer {
     const review = {
       apiVersion: `authorization.k8s.io/${this.#options.version}`,
       kind: 'SubjectAccessReview',
-      metadata: { creationTimestamp: null },
+      metadata: {},
       spec,
     };
     const status: ReviewStatus = await this.#webhook.review(review, 'V1SubjectAccessReviewStatus');

@@ -116,7 +116,6 @@ function bookmarkEncoder({
   return (revision, initialEventsEnd) => {
     const metadata = {
       resourceVersion: String(revision),
-      creationTimestamp: null,
       ...(initialEventsEnd ? { annotations: { 'k8s.io/initial-events-end': 'true' } } : {}),
     };
     const typeMeta =
