@@ -14,7 +14,15 @@ export * from './int-or-string.ts';
 export * from './int64.ts';
 export * from './ip.ts';
 export * from './json-path.ts';
-export { cloneJson, formatGoValue, goTypeName, isJsonObject, jsonTypeOf, type JsonObject } from './json.ts';
+export {
+  cloneJson,
+  formatGoValue,
+  goTypeName,
+  isJsonObject,
+  jsonTypeOf,
+  withGoEscapes,
+  type JsonObject,
+} from './json.ts';
 export * from './label-selector.ts';
 export * from './addons.ts';
 export * from './load-balancer-pool.ts';

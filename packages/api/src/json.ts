@@ -29,6 +29,11 @@ export function setOwn(object: JsonObject, key: string, value: unknown): void {
   else object[key] = value;
 }
 
+/** Adds the escapes that Go's encoding/json writes and JSON.stringify does not. */
+export function withGoEscapes(json: string): string {
+  return json.replaceAll(/[<>&\u2028\u2029]/gu, (each) => `\\u${each.charCodeAt(0).toString(16).padStart(4, '0')}`);
+}
+
 /** A value as Go's `%v` prints it: `map[a:1 b:[x y]]`. */
 export function formatGoValue(value: unknown): string {
   if (Array.isArray(value)) return `[${value.map(formatGoValue).join(' ')}]`;

@@ -168,6 +168,15 @@ await t.test('a server speaks protobuf', async (t) => {
     t.match(events.body, { kind: 'EventList', apiVersion: 'events.k8s.io/v1' });
   });
 
+  await t.test("a ControllerRevision's data has Go's escapes in both encodings", async (t) => {
+    const path = '/apis/apps/v1/namespaces/default/controllerrevisions';
+    await api.request('POST', path, { body: { metadata: { name: 'r' }, revision: 1, data: { a: '<&>\u2028' } } });
+    for (const accept of ['application/json', protobufType]) {
+      const { bytes } = await api.request('GET', path, { headers: { accept } });
+      t.match(bytes.toString(), String.raw`{"a":"\u003c\u0026\u003e\u2028"}`, accept);
+    }
+  });
+
   await t.test('metadata alone', async (t) => {
     const accept = `${protobufType};as=PartialObjectMetadataList;g=meta.k8s.io;v=v1`;
     const list = await ask('GET', configMaps, undefined, accept);

@@ -1,8 +1,22 @@
 import t from 'tap';
-import { daemonSets, formatTime, type ClusterRole, type Job, type PodDisruptionBudget, type Stored } from '@naru/api';
+import {
+  daemonSets,
+  formatTime,
+  statefulSets,
+  type ClusterRole,
+  type Job,
+  type PodDisruptionBudget,
+  type Stored,
+} from '@naru/api';
 import { planRules } from '../src/clusterrole-aggregation/plan.ts';
 import { planDisruption } from '../src/disruption/plan.ts';
-import { planHistory, planTruncation, templateOf, type RevisionOwner } from '../src/history/plan.ts';
+import {
+  planHistory,
+  planTruncation,
+  REVISION_HASH_LABEL,
+  templateOf,
+  type RevisionOwner,
+} from '../src/history/plan.ts';
 import { ttlLeftMs } from '../src/ttl-after-finished/plan.ts';
 import { pod } from './pods.ts';
 
@@ -29,11 +43,13 @@ await t.test('history: a template is one revision, and the latest when it is gon
   t.same(templateOf(first.update), owner('v1').template);
   t.equal(
     JSON.stringify(first.update.data),
-    '{"spec":{"template":{"$patch":"replace","metadata":{"creationTimestamp":null,"labels":{"app":"a"}},"spec":{"containers":[{"image":"v1","name":"c"}]}}}}',
-    'as the Go types of releases before 1.34 write it',
+    '{"spec":{"template":{"$patch":"replace","metadata":{"labels":{"app":"a"}},"spec":{"containers":[{"image":"v1","name":"c"}]}}}}',
+    'as kubectl 1.34 encodes it',
   );
-  const newer = { ...first.update, data: { spec: { template: { $patch: 'replace', ...owner('v1').template } } } };
-  t.match(planHistory(owner('v1'), [newer]), { write: 'none' });
+  const metadata = { creationTimestamp: '2020-01-01T00:00:00Z' };
+  t.match(planHistory({ ...owner('v1'), template: { metadata } }, []).update.data, {
+    spec: { template: { metadata } },
+  });
   const { name, labels, annotations } = first.update.metadata;
   t.same(labels, { app: 'a', [HASH]: name.slice('a-'.length) });
   t.same(annotations, { 'kubernetes.io/change-cause': 'v1' });
@@ -44,6 +60,46 @@ await t.test('history: a template is one revision, and the latest when it is gon
   t.match(back, { write: 'update', update: { revision: 3, metadata: { name: first.update.metadata.name ?? '' } } });
   t.same(planTruncation(back.all, new Set([back.update.metadata.name ?? '']), 0), [second.update]);
   t.same(planTruncation(back.all, new Set([back.update.metadata.name ?? '']), 1), []);
+  t.end();
+});
+
+await t.test('history: a revision that release 022c0b7a stored still matches its template', (t) => {
+  const metadata = { labels: { app: 'statefulset' } };
+  const spec = {
+    containers: [
+      {
+        args: ['a && b'],
+        image: 'v:2',
+        imagePullPolicy: 'IfNotPresent',
+        name: 'c',
+        resources: {},
+        terminationMessagePath: '/dev/termination-log',
+        terminationMessagePolicy: 'File',
+      },
+    ],
+    dnsPolicy: 'ClusterFirst',
+    restartPolicy: 'Always',
+    schedulerName: 'default-scheduler',
+    securityContext: {},
+    terminationGracePeriodSeconds: 0,
+  };
+  const stored = {
+    apiVersion: 'apps/v1',
+    kind: 'ControllerRevision',
+    metadata: { name: 'statefulset-bfdfb569d', labels: { ...metadata.labels, [REVISION_HASH_LABEL]: 'bfdfb569d' } },
+    data: { spec: { template: { $patch: 'replace', metadata: { creationTimestamp: null, ...metadata }, spec } } },
+    revision: 2,
+  };
+  for (const time of [{}, { creationTimestamp: '2020-01-01T00:00:00Z' }]) {
+    const owner: RevisionOwner = {
+      object: { apiVersion: 'apps/v1', kind: 'StatefulSet', metadata: { name: 'statefulset', uid: 'o' } },
+      resource: statefulSets,
+      template: { metadata: { ...metadata, ...time }, spec },
+      collisionCount: 0,
+      hashLabel: REVISION_HASH_LABEL,
+    };
+    t.strictSame(planHistory(owner, [stored]), { write: 'none', update: stored, all: [stored] });
+  }
   t.end();
 });
 

@@ -3,7 +3,7 @@
  * an object is encoded in one pass over its keys.
  */
 import type * as Protobuf from 'protobufjs';
-import { LargeInteger, parseTime } from '@naru/api';
+import { LargeInteger, parseTime, withGoEscapes } from '@naru/api';
 import type { ProtobufMessages } from './messages.ts';
 import { apiextensionsPackage, schemaUnions } from './schema-unions.ts';
 
@@ -139,7 +139,8 @@ const scalarWriters: Readonly<Record<string, { readonly wireType: number; readon
 const tag = { one: tagOf(1, LENGTH_DELIMITED), secondString: tagOf(3, LENGTH_DELIMITED) };
 const varint = { one: tagOf(1, VARINT), two: tagOf(2, VARINT) };
 
-const writeRaw: WriteValue = (writer, value) => void writer.uint32(tag.one).bytes(Buffer.from(JSON.stringify(value)));
+const writeRaw: WriteValue = (writer, value) =>
+  void writer.uint32(tag.one).bytes(Buffer.from(withGoEscapes(JSON.stringify(value))));
 
 const writeItems: WriteValue = (writer, value) => {
   for (const each of value as readonly unknown[]) writer.uint32(tag.one).string(String(each));

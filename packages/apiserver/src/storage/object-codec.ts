@@ -2,7 +2,7 @@
  * The storage encoding of objects: JSON without resourceVersion, which is the key's modRevision. Encoding puts kind, apiVersion
  * and metadata first, so that the resourceVersion can be spliced in without parsing or re-encoding the object.
  */
-import { parseJson, type ObjectMeta, type Stored, type UnstructuredObject } from '@naru/api';
+import { parseJson, withGoEscapes, type ObjectMeta, type Stored, type UnstructuredObject } from '@naru/api';
 import { CorruptObjectError } from './corrupt-object.ts';
 
 const metadataStart = Buffer.from('"metadata":{');
@@ -15,7 +15,9 @@ const closeBrace = 0x7d;
 export function encodeObject(object: UnstructuredObject): Buffer {
   const { kind, apiVersion, metadata, ...rest } = object;
   const { resourceVersion: _resourceVersion, selfLink: _selfLink, ...meta } = metadata;
-  return Buffer.from(JSON.stringify({ kind, apiVersion, metadata: meta, ...rest }));
+  const json = JSON.stringify({ kind, apiVersion, metadata: meta, ...rest });
+  // Go clients compare a revision's `data` byte for byte with their own encoding.
+  return Buffer.from(kind === 'ControllerRevision' ? withGoEscapes(json) : json);
 }
 
 /** Returns the offset for inserting the resourceVersion, just after the opening brace of metadata, or -1 for another layout. */

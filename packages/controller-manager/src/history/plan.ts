@@ -36,13 +36,11 @@ export interface HistoryPlan {
 }
 
 /**
- * A revision's data: the strategic merge patch that restores the template. Upstream controllers before 1.34 match revisions byte
- * for byte, so the keys are sorted and creationTimestamp is null, as they write it.
+ * A revision's data: the strategic merge patch that restores the template. `kubectl rollout undo` compares it byte for byte with
+ * Go's encoding of a map, so the keys are sorted.
  */
-function dataOf({ metadata, ...template }: PodTemplateSpec): Record<string, unknown> {
-  return sortKeys({
-    spec: { template: { ...template, metadata: { ...metadata, creationTimestamp: null }, $patch: 'replace' } },
-  });
+function dataOf(template: PodTemplateSpec): Record<string, unknown> {
+  return sortKeys({ spec: { template: { ...template, $patch: 'replace' } } });
 }
 
 function sortKeys<T>(value: T): T {
@@ -59,7 +57,7 @@ export function templateOf({ data }: Named<ControllerRevision>): PodTemplateSpec
   return { metadata, ...template };
 }
 
-/** Whether the revision is one of this template. A revision does not record the template's creationTimestamp. */
+/** Whether the revision is one of this template. creationTimestamp does not count: older revisions have null in its place. */
 export function holdsTemplate(revision: Named<ControllerRevision>, template: PodTemplateSpec): boolean {
   const { creationTimestamp: _, ...metadata } = template.metadata ?? {};
   return sameTemplate(templateOf(revision), { ...template, metadata });

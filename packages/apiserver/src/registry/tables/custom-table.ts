@@ -6,6 +6,7 @@ import {
   isJsonObject,
   JsonPathError,
   LargeInteger,
+  withGoEscapes,
   parseJson,
   parseJsonPath,
   type UnstructuredObject,
@@ -84,7 +85,7 @@ function textOf(value: unknown): string {
     isJsonObject(each) && Object.getPrototypeOf(each) !== null
       ? Object.fromEntries(Object.entries(each).toSorted(([a], [b]) => (a < b ? -1 : 1)))
       : each;
-  return JSON.stringify(value, sorted).replaceAll(/[<>&]/gu, (each) => `\\u00${each.charCodeAt(0).toString(16)}`);
+  return withGoEscapes(JSON.stringify(value, sorted));
 }
 
 function dateCell(value: string): Elapsed | string {
