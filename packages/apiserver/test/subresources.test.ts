@@ -106,7 +106,7 @@ await t.test('eviction: no more pods go than their budget allows', async (t) => 
   });
   t.equal((await evict('sick2')).status, 201);
   await created(budgets, { metadata: { name: 'other' }, spec: { selector: { matchLabels: { app: 'a' } } } });
-  t.match(await evict(refused), { status: 500, body: { message: /more than one PodDisruptionBudget/u } });
+  t.match(await evict(refused), { status: 500, body: { message: /^This pod has more than one PodDisruptionBudget/u } });
   t.equal((await evict('none')).status, 404);
 });
 

@@ -289,6 +289,76 @@ const evictions: readonly CorpusRequest[] = [
   { name: 'pods: get the evicted one', method: 'GET', path: `${pods}/idle` },
 ];
 
+const budgets = `/apis/policy/v1/namespaces/${NAMESPACE}/poddisruptionbudgets`;
+const guarded = { labels: { guarded: 'yes' } };
+
+const guardedEviction = (name: string, query = '?dryRun=All'): CorpusRequest => ({
+  ...eviction(`a guarded one ${name}`, { metadata: { name: 'guarded' } }),
+  path: `${pods}/guarded/eviction${query}`,
+});
+
+const statusPatch = (name: string, path: string, status: Json): CorpusRequest => ({
+  name: `pods: ${name}`,
+  method: 'PATCH',
+  path: `${path}/status`,
+  type: merge,
+  body: { status },
+});
+
+const budget = (name: string, spec: Json): CorpusRequest => ({
+  name: `pods: create the budget ${name}`,
+  method: 'POST',
+  path: budgets,
+  body: { apiVersion: 'policy/v1', kind: 'PodDisruptionBudget', metadata: { name }, spec },
+});
+
+function evictionWithBudget(
+  name: string,
+  currentHealthy: number,
+  desiredHealthy: number,
+  condition?: Json,
+): CorpusRequest[] {
+  const exhausted = { type: 'DisruptionAllowed', status: 'False', lastTransitionTime: '2020-01-01T00:00:00Z' };
+  const conditions = condition === undefined ? null : [{ ...exhausted, ...condition }];
+  const status = { observedGeneration: 1, currentHealthy, desiredHealthy, conditions };
+  return [statusPatch(`report a budget ${name}`, `${budgets}/guard`, status), guardedEviction(`with a budget ${name}`)];
+}
+
+const guardedStatus = (phase: string, ready: string): CorpusRequest =>
+  statusPatch(`report the guarded one as ${phase}, Ready ${ready}`, `${pods}/guarded`, {
+    phase,
+    conditions: [{ type: 'Ready', status: ready }],
+  });
+
+const guardedEvictions: readonly CorpusRequest[] = [
+  {
+    name: 'pods: create one that budgets guard',
+    method: 'POST',
+    path: pods,
+    body: pod('guarded', {}, { ...guarded, finalizers: ['example.com/keep'] }),
+  },
+  guardedStatus('Running', 'True'),
+  budget('without-selector', { minAvailable: 1 }),
+  guardedEviction('beside a budget without a selector'),
+  budget('guard', { selector: { matchLabels: guarded.labels } }),
+  ...evictionWithBudget('that is used up', 1, 1),
+  ...evictionWithBudget('without a limit', 1, 0),
+  ...evictionWithBudget('that failed to sync', 0, 0, { reason: 'SyncFailed', message: 'no owner' }),
+  ...evictionWithBudget('with another reason', 1, 0, { reason: 'Frozen', message: 'not today' }),
+  guardedStatus('Running', 'False'),
+  ...evictionWithBudget('without a limit, when unready', 1, 0),
+  ...evictionWithBudget('that is met, when unready', 1, 1),
+  ...evictionWithBudget('that is not met, when unready', 0, 1),
+  budget('everything', { selector: {}, unhealthyPodEvictionPolicy: 'AlwaysAllow' }),
+  guardedEviction('with two budgets'),
+  { name: 'pods: delete the first budget', method: 'DELETE', path: `${budgets}/guard` },
+  guardedEviction('with a budget that always allows it when unready'),
+  guardedStatus('Pending', 'False'),
+  guardedEviction('that is pending', ''),
+  { name: 'pods: get the conditions of the guarded one', method: 'GET', path: `${pods}/guarded`, part: ['status'] },
+  { name: 'pods: delete the second budget', method: 'DELETE', path: `${budgets}/everything` },
+];
+
 const limits = 'limited';
 const limited = `/api/v1/namespaces/${limits}`;
 const quota = (hard: Json): Json => ({
@@ -421,4 +491,10 @@ const limitRequests: readonly CorpusRequest[] = [
   { name: 'limits: get the namespace', method: 'GET', path: limited },
 ];
 
-export const podRequests: readonly CorpusRequest[] = [...creations, ...lives, ...evictions, ...limitRequests];
+export const podRequests: readonly CorpusRequest[] = [
+  ...creations,
+  ...lives,
+  ...evictions,
+  ...guardedEvictions,
+  ...limitRequests,
+];

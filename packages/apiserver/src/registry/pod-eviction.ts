@@ -1,13 +1,11 @@
 /** The pods/eviction subresource deletes a pod if its PodDisruptionBudget allows it (k8s.io/kubernetes/pkg/registry/core/pod). */
-import { namespaceOf, type StatusError, type Stored } from '@naru/api';
+import { namespaceOf, StatusError, type Stored } from '@naru/api';
 import {
   cloneJson,
-  findCondition,
   formatTime,
   isConditionTrue,
   labelSelectorFrom,
   newForbidden,
-  newInternalError,
   newStatusError,
   podDisruptionBudgets,
   setCondition,
@@ -41,11 +39,7 @@ export async function evictPod(
   refuseUnsafeDelete(options, 'pod eviction');
   const { namespace } = context;
   const pod = pods.cache.parsed(pods.get(namespace, name)) as Pod;
-  if (canIgnoreBudgets(pod)) {
-    await deleteObject(pods, name, options, context);
-    return;
-  }
-  const budget = budgetOf(pod, budgets);
+  const budget = canIgnoreBudgets(pod) ? undefined : budgetOf(pod, budgets);
   let deletion = options;
   if (budget !== undefined) {
     if (isEvictableUnhealthy(pod, budget)) {
@@ -74,9 +68,14 @@ function budgetOf(pod: Pod, budgets: GenericRegistry): Stored<PodDisruptionBudge
     if (selector !== undefined && labelSelectorFrom(selector).matches(labels)) found.push(budget);
   }
   if (found.length > 1)
-    throw newInternalError(
-      'This pod has more than one PodDisruptionBudget, which the eviction subresource does not support.',
-    );
+    throw new StatusError({
+      kind: 'Status',
+      apiVersion: 'v1',
+      metadata: {},
+      status: 'Failure',
+      message: 'This pod has more than one PodDisruptionBudget, which the eviction subresource does not support.',
+      code: 500,
+    });
   return found[0];
 }
 
@@ -135,11 +134,11 @@ function checkBudget({ metadata, status }: Stored<PodDisruptionBudget>): BudgetS
       name,
       'DisruptedPods map too big - too many evictions not confirmed by PDB controller',
     );
-  if (disruptionsAllowed === 0) {
-    const why = findCondition(status.conditions as ConditionLike[] | undefined, 'DisruptionAllowed');
-    const needs = `The disruption budget ${name} needs ${desiredHealthy} healthy pods and has ${currentHealthy} currently`;
-    throw newBudgetRefusal(why?.reason === 'SyncFailed' ? `${needs}: ${why.message ?? ''}` : needs, undefined);
-  }
+  if (disruptionsAllowed === 0)
+    throw newBudgetRefusal(
+      `The disruption budget ${name} needs ${desiredHealthy} healthy pods and has ${currentHealthy} currently`,
+      undefined,
+    );
   return status;
 }
 
