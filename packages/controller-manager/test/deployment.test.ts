@@ -442,3 +442,18 @@ await t.test('a rollout exceeds its deadline although the status write after its
   t.equal(reason(), 'ProgressDeadlineExceeded');
   t.end();
 });
+
+await t.test('a rollback goes from the reason NewReplicaSetAvailable to ReplicaSetUpdated', (t) => {
+  const world = new World();
+  const reason = (): string | undefined => findCondition(world.deployment.status?.conditions, 'Progressing')?.reason;
+  world.settle();
+  world.change({ template: template('v2') });
+  world.settle();
+  world.change({ template: template('v1') });
+  world.sync();
+  t.equal(reason(), 'NewReplicaSetAvailable');
+  world.run();
+  world.sync();
+  t.equal(reason(), 'ReplicaSetUpdated');
+  t.end();
+});

@@ -196,7 +196,9 @@ class Planner {
     this.#setRevision(annotations[REVISION] ?? String(revision));
     const condition = findCondition(this.#status.conditions, 'Progressing');
     // If the status write after the ReplicaSet's creation was lost, the condition still reports the previous rollout as complete.
-    const isOutdated = this.#revision !== undefined && condition?.reason === reasons.newReplicaSetAvailable;
+    // In that case the ReplicaSet already has its revision, whereas a rollback assigns a new one.
+    const wasStarted = this.#revision !== undefined && this.#revision === found.metadata.annotations?.[REVISION];
+    const isOutdated = wasStarted && condition?.reason === reasons.newReplicaSetAvailable;
     if (hasProgressDeadline(this.#deployment) && (condition === undefined || isOutdated))
       this.#setCondition('True', reasons.foundNewReplicaSet, `Found new replica set "${found.metadata.name}"`);
   }
