@@ -5,8 +5,11 @@ import {
   controllerRevisions,
   cronJobs,
   daemonSets,
+  endpoints,
   formatTime,
   jobs,
+  pods,
+  services,
   statefulSets,
   type Job,
   type Resource,
@@ -15,8 +18,10 @@ import {
 import { FakeApiServer, settle, testEnvironment, VirtualClock } from '@naru/testkit';
 import { CronJobController } from '../src/cronjob/cron-job-controller.ts';
 import { DaemonSetController } from '../src/daemonset/daemon-set-controller.ts';
+import { EndpointsController } from '../src/endpoints/endpoints-controller.ts';
 import { start } from '../src/server.ts';
 import { StatefulSetController } from '../src/statefulset/stateful-set-controller.ts';
+import { pod } from './pods.ts';
 import { Running, serveDiscovery } from './running.ts';
 
 const namespace = 'default';
@@ -185,3 +190,30 @@ for (const resource of [statefulSets, daemonSets] as readonly Resource[]) {
     t.same(await revisionsOf(running), []);
   });
 }
+
+await t.test('Endpoints follow the changes made before the cache had them', async (t) => {
+  await using running = await Running.start((context) => [new EndpointsController(context)]);
+  const { client } = running;
+  const repair = refuse(running, /^GET .*\/endpoints$/u);
+  running.server.endWatches();
+  await running.clock.advance(MINUTE_MS);
+  const labels = { app: 'a' };
+  for (const name of ['kept', 'deleted'])
+    await client.create(services, {
+      apiVersion: 'v1',
+      kind: 'Service',
+      metadata: { name, namespace },
+      spec: { selector: labels, ports: [{ port: 80 }] },
+    });
+  await settle();
+  await client.create(pods, { ...pod('p', { labels }), status: { podIP: '10.1.0.1' } });
+  await client.delete(services, 'deleted', { namespace });
+  await settle();
+  repair();
+  await running.clock.advance(MINUTE_MS);
+  const { items } = await client.list(endpoints);
+  t.same(
+    items.map(({ metadata, subsets }) => [metadata.name, subsets?.length]),
+    [['kept', 1]],
+  );
+});

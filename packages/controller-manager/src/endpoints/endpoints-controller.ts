@@ -40,7 +40,7 @@ export class EndpointsController extends KeyedLoop {
       if (this.#services.get(namespaceOf(each), each.metadata.name)?.spec?.selector !== undefined)
         queue.add(keyOf(each));
     };
-    this.#endpoints.addHandlers({ updated: present, deleted: present });
+    this.#endpoints.addHandlers({ added: present, updated: present, deleted: present });
   }
 
   override start(signal: AbortSignal): void {
@@ -55,7 +55,8 @@ export class EndpointsController extends KeyedLoop {
     const present = this.#endpoints.get(namespace, name);
     if (service === undefined) {
       this.#triggerTimes.forget(key);
-      if (present === undefined || isLeaderElectionRecord(present)) return;
+      // Endpoints that were just created may be missing from the cache.
+      if (present !== undefined && isLeaderElectionRecord(present)) return;
       await unlessGone(client.delete(endpoints, name, { namespace, signal }));
       return;
     }
