@@ -66,6 +66,7 @@ class Slices {
         kind: 'Node',
         metadata: { name, labels: { 'topology.kubernetes.io/zone': 'z1' } },
       }),
+      nodes: () => [],
       slices: this.slices,
       maxEndpointsPerSlice: options.max ?? 100,
     });
@@ -249,6 +250,17 @@ await t.test('pods whose named port differs are in slices of their own; unknown 
   t.same(
     slices.slices.map(({ ports }) => ports),
     [[]],
+  );
+  t.end();
+});
+
+await t.test('the slices of an earlier Service with the same name are replaced', (t) => {
+  const slices = new Slices();
+  slices.sync([pod('1')]);
+  slices.sync([pod('1')], { service: { ...service(), metadata: { ...service().metadata, uid: 'next' } } });
+  t.same(
+    slices.slices.map(({ metadata }) => metadata.ownerReferences?.[0]?.uid),
+    ['next'],
   );
   t.end();
 });

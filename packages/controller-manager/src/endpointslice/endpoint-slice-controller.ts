@@ -1,5 +1,7 @@
 import {
   endpointSlices,
+  equalJson,
+  keyOf,
   nodes,
   pods,
   selectorFromSet,
@@ -18,14 +20,16 @@ import { messageOf } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { isNamespaceTerminating } from '../namespace/terminating.ts';
-import { CONTROLLER_NAME, planEndpointSlices } from './plan.ts';
+import { CONTROLLER_NAME, planEndpointSlices, type EndpointSlicePlan, type TopologyOutcome } from './plan.ts';
 import { enqueueAffectedServices } from './service-selection.ts';
 import { SliceTracker } from './slice-tracker.ts';
+import { isTopologyAware, zoneCapacityOf } from './plan/topology-hints.ts';
 import { TriggerTimes } from './trigger-times.ts';
 import { writeSlices } from './write-slices.ts';
 
 const BY_SERVICE = 'service';
 const BY_NODE = 'node';
+const TOPOLOGY_AWARE = 'topologyAware';
 
 /** Syncs the EndpointSlices of each Service that has a selector with its pods. */
 export class EndpointSliceController extends KeyedLoop {
@@ -35,12 +39,16 @@ export class EndpointSliceController extends KeyedLoop {
   readonly #slices: Informer<EndpointSlice>;
   readonly #tracker = new SliceTracker();
   readonly #triggerTimes = new TriggerTimes();
+  /** Keys of the Services for which topology-aware routing was last reported as enabled. */
+  readonly #hinted = new Set<string>();
   readonly #recorder: EventRecorder;
 
   constructor(context: ControllerContext) {
     super(context, { name: 'endpoint_slice', workers: context.options.concurrentSyncs.service });
     this.#recorder = context.recorder('endpoint-slice-controller');
-    this.#services = context.informers.informer(services);
+    this.#services = context.informers.informer(services, {
+      indexers: { [TOPOLOGY_AWARE]: (service) => (isTopologyAware(service) ? ['true'] : []) },
+    });
     this.#pods = context.informers.informer(pods, { indexers: { [BY_NODE]: ({ spec }) => [spec?.nodeName ?? ''] } });
     this.#nodes = context.informers.informer(nodes);
     this.#slices = context.informers.informer(endpointSlices, {
@@ -53,12 +61,20 @@ export class EndpointSliceController extends KeyedLoop {
       updated: (slice) => this.#sliceChanged(slice),
       deleted: (slice) => this.#sliceDeleted(slice),
     });
+    const capacityChanged = (): void => {
+      for (const service of this.#services.byIndex(TOPOLOGY_AWARE, 'true')) queue.add(keyOf(service));
+    };
     this.#nodes.addHandlers({
-      added: (node) => this.#nodeChanged(node, podChanged),
+      added: (node) => {
+        this.#nodeChanged(node, podChanged);
+        capacityChanged();
+      },
       updated: (node, old) => {
         const zone = wellKnownLabels.zone;
         if (node.metadata.labels?.[zone] !== old.metadata.labels?.[zone]) this.#nodeChanged(node, podChanged);
+        if (!equalJson(zoneCapacityOf(node), zoneCapacityOf(old))) capacityChanged();
       },
+      deleted: capacityChanged,
     });
   }
 
@@ -86,6 +102,7 @@ export class EndpointSliceController extends KeyedLoop {
       if (service === undefined) {
         this.#tracker.forget(key);
         this.#triggerTimes.forget(key);
+        this.#hinted.delete(key);
       }
       return {};
     }
@@ -103,19 +120,30 @@ export class EndpointSliceController extends KeyedLoop {
       pods: selected,
       triggerTime: this.#triggerTimes.next(service, selected),
       nodeOf: (node) => this.#nodes.get('', node),
+      nodes: () => this.#nodes.list(),
       slices,
       maxEndpointsPerSlice: this.context.options.maxEndpointsPerSlice,
     });
     await this.#applyPlan(key, service, plan, signal);
+    this.#reportTopology(key, service, plan.topology);
     return {};
   }
 
-  async #applyPlan(
-    key: string,
-    service: Stored<Service>,
-    plan: ReturnType<typeof planEndpointSlices>,
-    signal: AbortSignal,
-  ): Promise<void> {
+  #reportTopology(key: string, service: Stored<Service>, outcomes: readonly TopologyOutcome[]): void {
+    const wasHinted = this.#hinted.delete(key);
+    const isAware = isTopologyAware(service);
+    for (const { addressType, problem } of outcomes) {
+      const record = (type: 'Normal' | 'Warning', reason: string, message: string): void =>
+        this.#recorder.event(service, { type, reason, message: `${message}, addressType: ${addressType}` });
+      if (problem !== undefined) record('Warning', 'TopologyAwareHintsDisabled', problem);
+      else if (isAware) {
+        if (!wasHinted) record('Normal', 'TopologyAwareHintsEnabled', 'Topology Aware Hints has been enabled');
+        this.#hinted.add(key);
+      } else if (wasHinted) record('Warning', 'TopologyAwareHintsDisabled', 'Topology Aware Hints has been disabled');
+    }
+  }
+
+  async #applyPlan(key: string, service: Stored<Service>, plan: EndpointSlicePlan, signal: AbortSignal): Promise<void> {
     try {
       await writeSlices(this.context.client, this.#tracker, { key, plan, signal });
     } catch (error) {

@@ -1,6 +1,7 @@
 /** Computes a Service's endpoints from its pods and packs them into EndpointSlices with few writes. */
 import {
   clusterIPsOf,
+  controllerOf,
   longRunningContainers,
   newControllerRef,
   semanticDeepEqual,
@@ -14,6 +15,7 @@ import {
   type Stored,
 } from '@naru/api';
 import { isPodReady, isPodTerminal } from '../pod/plan/pod-state.ts';
+import { assignZones, isTopologyAware } from './plan/topology-hints.ts';
 import { withTriggerTime } from './trigger-times.ts';
 
 export const CONTROLLER_NAME = 'endpointslice-controller.k8s.io';
@@ -33,6 +35,8 @@ interface ObservedService {
   /** Pods that the Service selects. */
   readonly pods: readonly Stored<Pod>[];
   readonly nodeOf: (name: string) => Node | undefined;
+  /** Lists all nodes. Only topology-aware routing needs them. */
+  readonly nodes: () => readonly Node[];
   /** The Service's slices that this controller manages. */
   readonly slices: readonly Stored<EndpointSlice>[];
   readonly maxEndpointsPerSlice: number;
@@ -46,15 +50,31 @@ export interface EndpointSlicePlan {
   readonly remove: readonly Stored<EndpointSlice>[];
 }
 
-export function planEndpointSlices(observed: ObservedService): EndpointSlicePlan {
+/** The outcome of topology-aware routing for one address type. */
+export interface TopologyOutcome {
+  readonly addressType: AddressType;
+  /** Why the endpoints have no hints, although the Service asks for them. */
+  readonly problem: string | undefined;
+}
+
+export function planEndpointSlices(
+  observed: ObservedService,
+): EndpointSlicePlan & { readonly topology: readonly TopologyOutcome[] } {
+  const topology: TopologyOutcome[] = [];
   const create: EndpointSlice[] = [];
   const update: EndpointSlice[] = [];
   const remove: Stored<EndpointSlice>[] = [];
   const types = addressTypes(observed.service);
-  for (const slice of observed.slices) if (!types.includes(slice.addressType as AddressType)) remove.push(slice);
+  // The garbage collector is about to delete the slices of an earlier Service with this name.
+  const usable = (slice: Stored<EndpointSlice>): boolean =>
+    types.includes(slice.addressType as AddressType) && controllerOf(slice)?.uid === observed.service.metadata.uid;
+  remove.push(...observed.slices.filter((slice) => !usable(slice)));
   for (const type of types) {
-    const slices = observed.slices.filter(({ addressType }) => addressType === type);
-    const plan = planAddressType(observed, type, slices);
+    const slices = observed.slices.filter((slice) => usable(slice) && slice.addressType === type);
+    const groups = groupByPorts(observed, type);
+    const problem = isTopologyAware(observed.service) ? addZoneHints(groups, slices, observed.nodes()) : undefined;
+    topology.push({ addressType: type, problem });
+    const plan = planAddressType(observed, type, groups, slices);
     create.push(...plan.create);
     update.push(...plan.update);
     remove.push(...plan.remove);
@@ -64,7 +84,7 @@ export function planEndpointSlices(observed: ObservedService): EndpointSlicePlan
     const annotations = withTriggerTime(before, observed.triggerTime);
     return { ...slice, metadata: Object.keys(annotations).length === 0 ? metadata : { ...metadata, annotations } };
   };
-  return { create: create.map(annotated), update: update.map(annotated), remove };
+  return { create: create.map(annotated), update: update.map(annotated), remove, topology };
 }
 
 function addressTypes({ spec }: Stored<Service>): readonly AddressType[] {
@@ -78,11 +98,7 @@ interface PortGroup {
   readonly endpoints: Endpoint[];
 }
 
-function planAddressType(
-  observed: ObservedService,
-  type: AddressType,
-  slices: readonly Stored<EndpointSlice>[],
-): EndpointSlicePlan {
+function groupByPorts(observed: ObservedService, type: AddressType): ReadonlyMap<string, PortGroup> {
   const groups = new Map<string, PortGroup>();
   for (const pod of observed.pods) {
     const endpoint = endpointOf(observed, pod, type);
@@ -93,6 +109,34 @@ function planAddressType(
     if (group === undefined) groups.set(key, { ports, endpoints: [endpoint] });
     else group.endpoints.push(endpoint);
   }
+  return groups;
+}
+
+/** Sets the hints of topology-aware routing on the ready endpoints, or returns why it cannot. */
+function addZoneHints(
+  groups: ReadonlyMap<string, PortGroup>,
+  slices: readonly Stored<EndpointSlice>[],
+  nodes: readonly Node[],
+): string | undefined {
+  const isReady = ({ conditions }: Endpoint): boolean => conditions?.ready === true;
+  const ready = [...groups.values()].flatMap(({ endpoints }) => endpoints.filter(isReady));
+  const present = new Map(slices.flatMap(({ endpoints }) => endpoints ?? []).map((each) => [endpointKey(each), each]));
+  const placements = ready.map((endpoint) => {
+    const old = present.get(endpointKey(endpoint));
+    return { zone: endpoint.zone, hint: old?.zone === endpoint.zone ? old?.hints?.forZones?.[0]?.name : undefined };
+  });
+  const assignment = assignZones(placements, nodes);
+  if ('problem' in assignment) return assignment.problem;
+  for (const [i, endpoint] of ready.entries()) endpoint.hints = { forZones: [{ name: assignment.zones[i] ?? '' }] };
+  return undefined;
+}
+
+function planAddressType(
+  observed: ObservedService,
+  type: AddressType,
+  groups: ReadonlyMap<string, PortGroup>,
+  slices: readonly Stored<EndpointSlice>[],
+): EndpointSlicePlan {
   const create: EndpointSlice[] = [];
   const update: EndpointSlice[] = [];
   const remove: Stored<EndpointSlice>[] = [];
@@ -233,7 +277,7 @@ function endpointOf({ service, nodeOf }: ObservedService, pod: Stored<Pod>, type
   const nodeName = pod.spec?.nodeName;
   const zone = nodeName === undefined ? undefined : nodeOf(nodeName)?.metadata.labels?.[wellKnownLabels.zone];
   const hostname = pod.spec?.subdomain === service.metadata.name ? pod.spec?.hostname : undefined;
-  const hints = ready ? hintsOf(service, { nodeName, zone }) : undefined;
+  const hints = ready && !isTopologyAware(service) ? hintsOf(service, { nodeName, zone }) : undefined;
   return {
     addresses: [address],
     conditions: { ready, serving, terminating },
