@@ -1,7 +1,18 @@
 import t from 'tap';
-import { findCondition, podDisruptionBudgets, pods, type OwnerReference, type Resource } from '@naru/api';
+import {
+  deployments,
+  findCondition,
+  formatTime,
+  podDisruptionBudgets,
+  pods,
+  replicaSets,
+  type PodDisruptionBudget,
+  type OwnerReference,
+  type Resource,
+} from '@naru/api';
 import { settle } from '@naru/testkit';
 import { DisruptionController } from '../src/disruption/disruption-controller.ts';
+import { pod } from './pods.ts';
 import { Running, serveDiscovery } from './running.ts';
 
 const namespace = 'default';
@@ -66,4 +77,93 @@ await t.test('a budget takes the expected pods of a custom resource from its sca
   const failed = findCondition(unknown.status?.conditions, 'DisruptionAllowed');
   t.match(failed, { status: 'False', reason: 'SyncFailed', message: /no matches for kind "Gadget"/u });
   t.equal(unknown.status?.observedGeneration, undefined, 'eviction is blocked while the counts are unknown');
+});
+
+const labels = { app: 'a' };
+
+async function addBudget({ client }: Running, name: string, spec: PodDisruptionBudget['spec']): Promise<void> {
+  await client.create(podDisruptionBudgets, {
+    apiVersion: 'policy/v1',
+    kind: 'PodDisruptionBudget',
+    metadata: { name, namespace, finalizers: ['example.com/keep'] },
+    spec: { selector: { matchLabels: labels }, ...spec },
+  });
+  await settle();
+}
+
+async function statusOf({ client }: Running, name: string): Promise<PodDisruptionBudget['status']> {
+  await settle();
+  return (await client.get(podDisruptionBudgets, name, { namespace })).status;
+}
+
+await t.test('a ReplicaSet gives its own scale unless an existing Deployment controls it', async (t) => {
+  await using running = await Running.start((context) => [new DisruptionController(context)]);
+  const { client } = running;
+  const owned = (name: string, kind: string, owner: string, uid: string) => ({
+    name,
+    namespace,
+    labels,
+    ownerReferences: [{ apiVersion: 'apps/v1', kind, name: owner, uid, controller: true }],
+  });
+  const spec = { selector: {}, template: {} };
+  const web = await client.create(deployments, {
+    apiVersion: 'apps/v1',
+    kind: 'Deployment',
+    metadata: { name: 'web', namespace },
+    spec: { ...spec, replicas: 10 },
+  });
+  for (const metadata of [
+    owned('a', 'Deployment', 'web', web.metadata.uid),
+    owned('b', 'Deployment', 'gone', 'x'),
+    owned('c', 'Rollout', 'web', 'y'),
+  ]) {
+    const { name } = metadata;
+    const set = await client.create(replicaSets, {
+      apiVersion: 'apps/v1',
+      kind: 'ReplicaSet',
+      metadata,
+      spec: { ...spec, replicas: 1 },
+    });
+    await client.create(pods, { ...pod(name), metadata: owned(name, 'ReplicaSet', name, set.metadata.uid) });
+  }
+  await addBudget(running, 'half', { minAvailable: '50%' });
+  t.match(await statusOf(running, 'half'), { expectedPods: 12, desiredHealthy: 6 });
+});
+
+await t.test('overlapping and terminating budgets follow their pods, finished ones included', async (t) => {
+  await using running = await Running.start((context) => [new DisruptionController(context)]);
+  const { client } = running;
+  await addBudget(running, 'first', { minAvailable: 1 });
+  await addBudget(running, 'second', { selector: {}, minAvailable: 0 });
+  await client.delete(podDisruptionBudgets, 'second', { namespace });
+  await client.create(pods, pod('a', { labels }));
+  await client.create(pods, pod('done', { labels, phase: 'Succeeded', ready: false }));
+  t.match(await statusOf(running, 'first'), { expectedPods: 2, disruptionsAllowed: 0 });
+  t.match(await statusOf(running, 'second'), { expectedPods: 2, disruptionsAllowed: 1 });
+  t.same(await running.reasons('a'), ['MultiplePodDisruptionBudgets']);
+});
+
+await t.test('an eviction that does not delete its pod is undone after two minutes', async (t) => {
+  await using running = await Running.start((context) => [new DisruptionController(context)]);
+  const { client, clock } = running;
+  const now = formatTime(clock.now());
+  for (const reason of ['EvictionByEvictionAPI', 'TerminationByKubelet']) {
+    const conditions = [{ type: 'DisruptionTarget', status: 'True', reason, lastTransitionTime: now }];
+    await client.create(pods, {
+      ...pod(reason === 'TerminationByKubelet' ? 'b' : 'a', { labels }),
+      status: { conditions },
+    });
+  }
+  await addBudget(running, 'budget', { minAvailable: 0 });
+  const status = { disruptedPods: { a: now } };
+  await client.patch(podDisruptionBudgets, 'budget', 'merge', { status }, { namespace, subresource: 'status' });
+  const targets = async (): Promise<unknown[]> =>
+    (await running.pods()).flatMap((each) => each.status?.conditions ?? []).map((each) => [each.status, each.reason]);
+  const byKubelet = ['True', 'TerminationByKubelet'];
+  await clock.advance(119_000);
+  t.strictSame(await targets(), [['True', 'EvictionByEvictionAPI'], byKubelet]);
+  t.same(await running.reasons('a'), []);
+  await clock.advance(2000);
+  t.strictSame(await targets(), [['False', undefined], byKubelet]);
+  t.same(await running.reasons('a'), ['NotDeleted']);
 });

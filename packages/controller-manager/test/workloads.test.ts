@@ -115,6 +115,8 @@ await t.test('PodDisruptionBudget', (t) => {
   const allowed = (each: PodDisruptionBudget): number | undefined =>
     planDisruption({ budget: each, pods: four, expectedScale: 4, nowMs: NOW_MS, now: formatTime(NOW_MS) }).status
       .disruptionsAllowed;
+  t.equal(allowed(budget({})), 0);
+  t.equal(allowed(budget({ minAvailable: 0 })), 3);
   t.equal(allowed(budget({ minAvailable: 2 })), 1);
   t.equal(allowed(budget({ minAvailable: 3 })), 0);
   t.equal(allowed(budget({ minAvailable: '50%' })), 1);

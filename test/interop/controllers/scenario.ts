@@ -146,6 +146,20 @@ function autoscaler(name: string, target: string, spec: Fields = {}): Change {
   });
 }
 
+const topologyMode = 'service.kubernetes.io/topology-mode';
+function topologyAware(name: string, app: string, annotations: Fields = {}, spec: Fields = {}): Change {
+  const metadata = { annotations: { [topologyMode]: 'Auto', ...annotations } };
+  return create('Service', name, { metadata, spec: { selector: labels(app), ports: [{ port: 80 }], ...spec } });
+}
+
+const inZone = (node: string, zone: string): Change =>
+  patch('Node', node, { metadata: { labels: { 'topology.kubernetes.io/zone': zone } } });
+
+function budget(name: string, app: string, spec: Fields): Change {
+  return create('PodDisruptionBudget', name, { spec: { ...selecting(app), ...spec } });
+}
+
+const longAgo = '2020-01-01T00:00:00Z';
 const failing = { 'exit-code': '1' };
 
 /** On the node that others avoid; `onNode2` with further tolerations. */
@@ -158,6 +172,8 @@ const onNode2 = (...tolerations: readonly Fields[]): PodOptions => ({
 
 const prepared: readonly Change[] = [
   ...['lab', 'tight', 'doomed'].map((name) => create('Namespace', name)),
+  inZone('node-1', 'a'),
+  inZone('node-2', 'b'),
   create('ResourceQuota', 'tight/pods', { spec: { hard: { pods: '1', 'count/deployments.apps': '2' } } }),
   create('ResourceQuota', 'all', {
     spec: {
@@ -218,6 +234,7 @@ const created: readonly Change[] = [
   create('Deployment', 'doomed/web', { spec: { ...selecting('web'), replicas: 2, template: template('web') } }),
   create('ConfigMap', 'doomed/settings', { data: { a: 'b' } }),
   workload('ReplicaSet', 'replicas', { replicas: 2 }),
+  ...[1, 2, 3, 4, 5, 7].map((replicas) => workload('ReplicaSet', `count${replicas}`, { replicas })),
   create('ReplicationController', 'controlled', {
     spec: { replicas: 2, selector: labels('controlled'), template: template('controlled') },
   }),
@@ -249,7 +266,8 @@ const created: readonly Change[] = [
   workload('StatefulSet', 'by-hand', { replicas: 1, serviceName: 'by-hand', updateStrategy: { type: 'OnDelete' } }),
 
   workload('DaemonSet', 'agent', {}, { spec: { hostNetwork: true } }),
-  workload('DaemonSet', 'agent-by-hand', { updateStrategy: { type: 'OnDelete' } }),
+  // Upstream finds its revision only if the API server escapes the ampersands as Go does.
+  workload('DaemonSet', 'agent-by-hand', { updateStrategy: { type: 'OnDelete' } }, { container: { args: ['a && b'] } }),
   workload('DaemonSet', 'nowhere', {}, { spec: { nodeSelector: { disk: 'ssd' } } }),
   workload(
     'DaemonSet',
@@ -329,9 +347,10 @@ const created: readonly Change[] = [
     },
   }),
   // Its last time is long ago: one job is due at once.
-  patch('CronJob', 'yearly', { status: { lastScheduleTime: '2020-01-01T00:00:00Z' } }, '/status'),
+  patch('CronJob', 'yearly', { status: { lastScheduleTime: longAgo } }, '/status'),
 
   create('Pod', 'alone', template('alone')),
+  ...['unmanaged', 'spared', 'twice'].map((name) => create('Pod', name, template(name))),
   create('Pod', 'waiting', template('waiting', { life: { 'ready-after': '1h' } })),
   create(
     'Pod',
@@ -416,6 +435,25 @@ const watched: readonly Change[] = [
   create('PodDisruptionBudget', 'nobody', { spec: { ...selecting('nobody'), minAvailable: 1 } }),
   create('PodDisruptionBudget', 'alone', { spec: { ...selecting('alone'), maxUnavailable: 1 } }),
   create('PodDisruptionBudget', 'jobs', { spec: { ...selecting('to-be-suspended'), maxUnavailable: 1 } }),
+  budget('no-limit', 'count1', {}),
+  budget('none-needed', 'count2', { minAvailable: 0 }),
+  budget('all-needed', 'count3', { minAvailable: '100%' }),
+  budget('none-spare', 'count4', { maxUnavailable: 0 }),
+  budget('all-spare', 'count5', { maxUnavailable: '100%', unhealthyPodEvictionPolicy: 'AlwaysAllow' }),
+  budget('unmanaged', 'unmanaged', { minAvailable: '50%' }),
+  budget('finished', 'once', { minAvailable: 1 }),
+  budget('of-daemons', 'tolerant', { minAvailable: '50%' }),
+  budget('spared', 'spared', { minAvailable: 0 }),
+  budget('twice', 'twice', { minAvailable: 1 }),
+  budget('twice-more', 'twice', { minAvailable: 0 }),
+  create('PodDisruptionBudget', 'no-selector', {
+    metadata: { finalizers: ['example.org/keep'] },
+    spec: { minAvailable: 1 },
+  }),
+  create('PodDisruptionBudget', 'tight/everything', { spec: { selector: {}, maxUnavailable: 1 } }),
+  ...[1, 2, 3, 4, 7].map((replicas) => topologyAware(`count${replicas}`, `count${replicas}`)),
+  topologyAware('annotation-wins', 'count4', {}, { trafficDistribution: 'PreferClose' }),
+  topologyAware('older-wins', 'count4', { 'service.kubernetes.io/topology-aware-hints': 'Disabled' }),
   autoscaler('web', 'web'),
   autoscaler('missing', 'missing'),
   autoscaler('raised', 'orphaning', { minReplicas: 2 }),
@@ -490,6 +528,21 @@ const changed: readonly Change[] = [
   patch('Service', 'waiting', { spec: { selector: labels('alone') } }),
   remove('Service', 'nobody'),
   patch('PodDisruptionBudget', 'web', { spec: { minAvailable: 3 } }),
+  remove('PodDisruptionBudget', 'no-selector'),
+  patch('PodDisruptionBudget', 'spared', { status: { disruptedPods: { spared: longAgo } } }, '/status'),
+  patch(
+    'Pod',
+    'unmanaged',
+    {
+      status: {
+        conditions: [{ type: 'DisruptionTarget', status: 'True', reason: 'Gone', lastTransitionTime: longAgo }],
+      },
+    },
+    '/status',
+  ),
+  patch('Service', 'annotation-wins', { metadata: { annotations: { [topologyMode]: null } } }),
+  // When a zone changes, upstream looks again only at Services that have hints.
+  ...['count1', 'count3'].map((name) => remove('Service', name)),
   patch('Pod', 'gated', { spec: { schedulingGates: null } }),
   patch('Node', 'node-1', { metadata: { labels: { disk: 'ssd' } } }),
 ];
@@ -508,6 +561,7 @@ const changedAgain: readonly Change[] = [
   }),
   patch('Job', 'to-be-suspended', { spec: { suspend: false } }),
   remove('Pod', 'with-claim'),
+  inZone('node-2', 'a'),
   patch('Node', 'node-2', {
     spec: {
       taints: [

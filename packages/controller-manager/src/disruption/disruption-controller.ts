@@ -29,6 +29,7 @@ import { KeyedLoop } from '../keyed-loop.ts';
 import { isPodReady } from '../pod/plan/pod-state.ts';
 import { ScaleClient } from '../scale-client.ts';
 import { dependsOnScale, planDisruption } from './plan.ts';
+import { StaleConditionCleaner } from './stale-condition-cleaner.ts';
 
 interface Scale {
   readonly uid: string;
@@ -47,10 +48,12 @@ export class DisruptionController extends KeyedLoop {
   readonly #replicationControllers: Informer<ReplicationController>;
   readonly #scales: ScaleClient;
   readonly #recorder: EventRecorder;
+  readonly #cleaner: StaleConditionCleaner;
 
   constructor(context: ControllerContext) {
     super(context, { name: 'disruption' });
     this.#recorder = context.recorder('controllermanager');
+    this.#cleaner = new StaleConditionCleaner(context);
     this.#scales = new ScaleClient(context.client);
     this.#budgets = context.informers.informer(podDisruptionBudgets);
     this.#pods = context.informers.informer(pods);
@@ -61,15 +64,19 @@ export class DisruptionController extends KeyedLoop {
     const enqueue = (budget: PodDisruptionBudget): void => this.queue.add(keyOf(budget));
     this.#budgets.addHandlers({ added: enqueue, updated: enqueue });
     const podChanged = (pod: Pod): void => {
-      for (const budget of this.#budgets.list(pod.metadata.namespace))
-        if (labelSelectorFrom(budget.spec?.selector).matches(pod.metadata.labels)) enqueue(budget);
+      const budgets = this.#budgetsOf(pod);
+      for (const budget of budgets) enqueue(budget);
+      if (budgets.length < 2) return;
+      const { namespace, name } = pod.metadata;
+      const message = `Pod "${namespace}"/"${name}" matches multiple PodDisruptionBudgets.  Chose "${budgets[0]?.metadata.name}" arbitrarily.`;
+      this.#recorder.event(pod, { type: 'Warning', reason: 'MultiplePodDisruptionBudgets', message });
     };
     this.#pods.addHandlers({
       added: podChanged,
       updated: (pod, old) => {
         if (facts(pod) === facts(old)) return;
         podChanged(pod);
-        podChanged(old);
+        for (const budget of this.#budgetsOf(old)) enqueue(budget);
       },
       deleted: podChanged,
     });
@@ -85,11 +92,26 @@ export class DisruptionController extends KeyedLoop {
     this.#replicationControllers.addHandlers({ updated: scaleChanged });
   }
 
+  override start(signal: AbortSignal): void {
+    super.start(signal);
+    this.#cleaner.start(signal);
+  }
+
+  override async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.all([super[Symbol.asyncDispose](), this.#cleaner[Symbol.asyncDispose]()]);
+  }
+
+  #budgetsOf({ metadata }: Pod): readonly PodDisruptionBudget[] {
+    return this.#budgets
+      .list(metadata.namespace)
+      .filter(({ spec }) => labelSelectorFrom(spec?.selector).matches(metadata.labels));
+  }
+
   protected override async reconcile(key: string, signal: AbortSignal): Promise<ReconcileResult> {
     const { client, clock } = this.context;
     const { namespace, name } = splitKey(key);
     const budget = this.#budgets.get(namespace, name);
-    if (budget === undefined || budget.metadata.deletionTimestamp !== undefined) return {};
+    if (budget === undefined) return {};
     const selector = labelSelectorFrom(budget.spec?.selector);
     const selected = this.#pods.list(namespace).filter(({ metadata }) => selector.matches(metadata.labels));
     if (selected.length === 0)
@@ -112,6 +134,10 @@ export class DisruptionController extends KeyedLoop {
       const options = { namespace, subresource: 'status', signal };
       await unlessGone(client.update(podDisruptionBudgets, { ...budget, status: plan.status }, options));
     }
+    for (const pod of plan.notDeleted) {
+      const message = `Pod was expected by PDB ${key} to be deleted but it wasn't`;
+      this.#recorder.event(pod, { type: 'Warning', reason: 'NotDeleted', message });
+    }
     return { requeueAfterMs: plan.requeueAfterMs };
   }
 
@@ -125,32 +151,30 @@ export class DisruptionController extends KeyedLoop {
 
   /** Sums the desired replicas of the pods' controllers. @throws Error if a controller's scale cannot be found. */
   async #expectedScale(namespace: string, selected: readonly Pod[], signal: AbortSignal): Promise<number> {
-    const owners = new Map<string, OwnerReference>();
+    const seen = new Set<string>();
+    const scales = new Map<string, number>();
     for (const pod of selected) {
       // Unmanaged pods do not count, because no controller would replace them.
       const reference = controllerOf(pod);
-      if (reference !== undefined) owners.set(reference.uid, reference);
-    }
-    const scales = new Map<string, number>();
-    for (const reference of owners.values()) {
-      const scale = await this.#scaleOf(namespace, reference, signal);
-      if (scale === undefined)
-        throw new Error(`found no controllers for pods of ${reference.kind} "${reference.name}"`);
+      if (reference === undefined || seen.has(reference.uid)) continue;
+      seen.add(reference.uid);
+      const scale = this.#cachedScale(namespace, reference) ?? (await this.#liveScale(namespace, reference, signal));
+      if (scale === undefined) throw new Error(`found no controllers for pod "${pod.metadata.name}"`);
       scales.set(scale.uid, scale.replicas);
     }
     return scales.values().reduce((sum, replicas) => sum + replicas, 0);
   }
 
-  async #scaleOf(namespace: string, reference: OwnerReference, signal: AbortSignal): Promise<Scale | undefined> {
-    const { apiVersion, kind, name, uid } = reference;
+  #cachedScale(namespace: string, { apiVersion, kind, name, uid }: OwnerReference): Scale | undefined {
     const scale = (object: Scaled | undefined): Scale | undefined =>
       object?.metadata.uid === uid ? { uid, replicas: object.spec?.replicas ?? 1 } : undefined;
     switch (`${parseApiVersion(apiVersion).group}/${kind}`) {
       case 'apps/ReplicaSet': {
         const replicaSet = this.#replicaSets.get(namespace, name);
-        const owner = replicaSet === undefined ? undefined : controllerOf(replicaSet);
-        // Prefer the owner's scale: a ReplicaSet's own replica count changes during a rollout.
-        return owner === undefined ? scale(replicaSet) : await this.#scaleOf(namespace, owner, signal);
+        if (replicaSet?.metadata.uid !== uid) return undefined;
+        // Prefer the Deployment's scale: a ReplicaSet's own replica count changes during a rollout.
+        const owner = controllerOf(replicaSet);
+        return (owner?.kind === 'Deployment' ? this.#cachedScale(namespace, owner) : undefined) ?? scale(replicaSet);
       }
       case 'apps/Deployment':
         return scale(this.#deployments.get(namespace, name));
@@ -158,16 +182,21 @@ export class DisruptionController extends KeyedLoop {
         return scale(this.#statefulSets.get(namespace, name));
       case '/ReplicationController':
         return scale(this.#replicationControllers.get(namespace, name));
-      default: {
-        const found = await unlessGone(this.#scales.get(namespace, reference, signal));
-        return found?.metadata.uid === uid ? { uid, replicas: found.spec.replicas ?? 0 } : undefined;
-      }
+      default:
+        return undefined;
     }
+  }
+
+  async #liveScale(namespace: string, reference: OwnerReference, signal: AbortSignal): Promise<Scale | undefined> {
+    const found = await unlessGone(this.#scales.get(namespace, reference, signal));
+    return found?.metadata.uid === reference.uid
+      ? { uid: reference.uid, replicas: found.spec.replicas ?? 0 }
+      : undefined;
   }
 }
 
 /** Serializes the pod fields that affect a budget's status. */
 function facts(pod: Pod): string {
   const { labels, deletionTimestamp, ownerReferences } = pod.metadata;
-  return JSON.stringify([labels, deletionTimestamp, ownerReferences, pod.status?.phase, isPodReady(pod)]);
+  return JSON.stringify([labels, deletionTimestamp, ownerReferences, isPodReady(pod)]);
 }

@@ -1,6 +1,6 @@
 /** Computes how many disruptions a PodDisruptionBudget currently allows. */
 import {
-  isTerminalPhase,
+  findCondition,
   parseTime,
   scaledValueFromIntOrPercent,
   setCondition,
@@ -8,11 +8,11 @@ import {
   type PodDisruptionBudget,
   type Stored,
 } from '@naru/api';
-import { isPodActive, isPodReady } from '../pod/plan/pod-state.ts';
+import { isPodReady, isPodTerminal } from '../pod/plan/pod-state.ts';
 
 type DisruptionStatus = NonNullable<PodDisruptionBudget['status']>;
 
-/** An eviction is assumed to have failed if its pod is not deleted within this time (upstream's value). */
+/** A disruption is assumed to have failed if its pod is not deleted within this time (upstream's value). */
 const DISRUPTED_TIMEOUT_MS = 120_000;
 
 interface ObservedBudget {
@@ -29,6 +29,8 @@ interface ObservedBudget {
 
 interface DisruptionPlan {
   readonly status: DisruptionStatus;
+  /** The pods whose eviction was granted but has timed out. */
+  readonly notDeleted: readonly Pod[];
   readonly requeueAfterMs: number | undefined;
 }
 
@@ -39,13 +41,14 @@ export function dependsOnScale({ spec }: PodDisruptionBudget): boolean {
 
 export function planDisruption(observed: ObservedBudget): DisruptionPlan {
   const { budget, now } = observed;
-  const { disruptedPods, requeueAfterMs } = stillDisrupted(observed);
-  // Terminal and terminating pods do not count as healthy.
-  const pods = observed.pods.filter((pod) => isPodActive(pod));
-  const currentHealthy = pods.filter(
-    (pod) => isPodReady(pod) && !Object.hasOwn(disruptedPods, pod.metadata.name),
+  const { disruptedPods, notDeleted, requeueAfterMs } = stillDisrupted(observed);
+  const currentHealthy = observed.pods.filter(
+    (pod) =>
+      isPodReady(pod) &&
+      pod.metadata.deletionTimestamp === undefined &&
+      !Object.hasOwn(disruptedPods, pod.metadata.name),
   ).length;
-  const counts = expectedCounts(observed, observed.pods.filter(({ status }) => !isTerminalPhase(status?.phase)).length);
+  const counts = expectedCounts(observed);
   const conditionsWith = (condition: {
     readonly observedGeneration?: number;
     readonly status: 'True' | 'False';
@@ -74,12 +77,13 @@ export function planDisruption(observed: ObservedBudget): DisruptionPlan {
         message: observed.problem ?? '',
       }),
     };
-    return { requeueAfterMs, status };
+    return { requeueAfterMs, notDeleted: [], status };
   }
   const { expectedPods, desiredHealthy } = counts;
   const allowed = expectedPods <= 0 ? 0 : Math.max(0, currentHealthy - desiredHealthy);
   return {
     requeueAfterMs,
+    notDeleted,
     status: {
       conditions: conditionsWith({
         observedGeneration: budget.metadata.generation ?? 0,
@@ -97,10 +101,11 @@ export function planDisruption(observed: ObservedBudget): DisruptionPlan {
   };
 }
 
-function expectedCounts(
-  { budget, expectedScale }: ObservedBudget,
-  podCount: number,
-): { readonly expectedPods: number; readonly desiredHealthy: number } | undefined {
+function expectedCounts({
+  budget,
+  pods,
+  expectedScale,
+}: ObservedBudget): { readonly expectedPods: number; readonly desiredHealthy: number } | undefined {
   const { minAvailable, maxUnavailable } = budget.spec ?? {};
   const roundUp = true;
   if (maxUnavailable !== undefined) {
@@ -108,8 +113,9 @@ function expectedCounts(
     const unavailable = scaledValueFromIntOrPercent(maxUnavailable, { total: expectedScale, roundUp });
     return { expectedPods: expectedScale, desiredHealthy: Math.max(0, expectedScale - unavailable) };
   }
-  if (typeof minAvailable === 'number') return { expectedPods: podCount, desiredHealthy: minAvailable };
-  if (minAvailable === undefined) return { expectedPods: podCount, desiredHealthy: 0 };
+  if (typeof minAvailable === 'number') return { expectedPods: pods.length, desiredHealthy: minAvailable };
+  // A budget without a limit expects no pods, and so allows no disruption.
+  if (minAvailable === undefined) return { expectedPods: 0, desiredHealthy: 0 };
   if (expectedScale === undefined) return undefined;
   const desiredHealthy = scaledValueFromIntOrPercent(minAvailable, { total: expectedScale, roundUp });
   return { expectedPods: expectedScale, desiredHealthy };
@@ -118,17 +124,31 @@ function expectedCounts(
 /** The unexpired entries of `status.disruptedPods` whose pods exist and are not yet being deleted. */
 function stillDisrupted({ budget, pods, nowMs }: ObservedBudget): {
   readonly disruptedPods: Record<string, string>;
+  readonly notDeleted: readonly Pod[];
   readonly requeueAfterMs: number | undefined;
 } {
   const disruptedPods: Record<string, string> = {};
+  const notDeleted: Pod[] = [];
   let requeueAfterMs: number | undefined;
   for (const [name, time] of Object.entries(budget.status?.disruptedPods ?? {})) {
     const pod = pods.find(({ metadata }) => metadata.name === name);
     if (pod === undefined || pod.metadata.deletionTimestamp !== undefined) continue;
     const leftMs = parseTime(time) + DISRUPTED_TIMEOUT_MS - nowMs;
-    if (leftMs <= 0) continue;
+    if (leftMs <= 0) {
+      notDeleted.push(pod);
+      continue;
+    }
     disruptedPods[name] = time;
     requeueAfterMs = Math.min(requeueAfterMs ?? leftMs, leftMs);
   }
-  return { disruptedPods, requeueAfterMs };
+  return { disruptedPods, notDeleted, requeueAfterMs };
+}
+
+/** The time until the pod's DisruptionTarget condition is stale; undefined if it has none that can be. */
+export function staleConditionLeftMs(pod: Pod, nowMs: number): number | undefined {
+  const condition = findCondition(pod.status?.conditions, 'DisruptionTarget');
+  // The kubelet ends a pod without deleting it, and can take any time to do so.
+  if (condition?.status !== 'True' || condition.reason === 'TerminationByKubelet') return undefined;
+  if (pod.metadata.deletionTimestamp !== undefined || isPodTerminal(pod)) return undefined;
+  return Math.max(0, (parseTime(condition.lastTransitionTime) || 0) + DISRUPTED_TIMEOUT_MS - nowMs);
 }
