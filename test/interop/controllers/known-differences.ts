@@ -25,6 +25,12 @@ export const knownDifferences: readonly KnownDifference[] = [
     at: /^told$/u,
   },
   {
+    reason: "Upstream prints the budget's namespace in place of its name.",
+    why: 'go',
+    request: /: Event Pod \S+ NotDeleted/u,
+    at: /^told$/u,
+  },
+  {
     reason:
       'Upstream says that it cannot get "hits: Service on lab web/" and the cause: it has the words in another order than its text.',
     why: 'go',
@@ -49,7 +55,7 @@ export const knownDifferences: readonly KnownDifference[] = [
   {
     reason: 'Whether a claim or a pod waits for the other depends on which of them is looked at first.',
     why: 'choice',
-    request: /: (?:Event PersistentVolumeClaim \S+ WaitFor|Event Pod \S+ FailedScheduling|Pod )/u,
+    request: /^[\w ]+: (?:Event PersistentVolumeClaim \S+ WaitFor|Event Pod \S+ FailedScheduling|Pod )/u,
     at: /^told$|managedFields/u,
     sometimes: true,
   },

@@ -234,7 +234,7 @@ const created: readonly Change[] = [
   create('Deployment', 'doomed/web', { spec: { ...selecting('web'), replicas: 2, template: template('web') } }),
   create('ConfigMap', 'doomed/settings', { data: { a: 'b' } }),
   workload('ReplicaSet', 'replicas', { replicas: 2 }),
-  ...[1, 2, 3, 4, 5, 7].map((replicas) => workload('ReplicaSet', `count${replicas}`, { replicas })),
+  ...[1, 2, 3, 4, 7].map((replicas) => workload('ReplicaSet', `count${replicas}`, { replicas })),
   create('ReplicationController', 'controlled', {
     spec: { replicas: 2, selector: labels('controlled'), template: template('controlled') },
   }),
@@ -439,7 +439,7 @@ const watched: readonly Change[] = [
   budget('none-needed', 'count2', { minAvailable: 0 }),
   budget('all-needed', 'count3', { minAvailable: '100%' }),
   budget('none-spare', 'count4', { maxUnavailable: 0 }),
-  budget('all-spare', 'count5', { maxUnavailable: '100%', unhealthyPodEvictionPolicy: 'AlwaysAllow' }),
+  budget('all-spare', 'count7', { maxUnavailable: '100%', unhealthyPodEvictionPolicy: 'AlwaysAllow' }),
   budget('unmanaged', 'unmanaged', { minAvailable: '50%' }),
   budget('finished', 'once', { minAvailable: 1 }),
   budget('of-daemons', 'tolerant', { minAvailable: '50%' }),
