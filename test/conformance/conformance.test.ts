@@ -5,17 +5,15 @@ import { join } from 'node:path';
 import t from 'tap';
 import { ProcessCluster } from '@naru/testkit';
 import { ensureContainerd } from '../../scripts/programs.ts';
-import { conformanceFile, runE2eTests } from './e2e-program.ts';
+import { E2eProgram, isParallel, isRacy, isSerial } from './e2e-program.ts';
 
-/** The tests mostly wait, each in its own namespace, so this many programs share a cluster. */
-const PROGRAMS = 8;
+/** The tests mostly wait, each in its own namespace, so this many share a cluster. */
+const CONCURRENCY = 8;
+/** How much of a failed test's output is shown. */
+const LINES_SHOWN = 300;
 const focus = new RegExp(process.env['FOCUS'] ?? '', 'u');
 
-/** These tests race with themselves or with the kubelet (see README.md), so they run when nothing else does. */
-const isRacy = (name: string): boolean =>
-  /concurrent watches in same order|lifecycle of Pods and PodStatus/u.test(name);
-const isSerial = (name: string): boolean => name.includes('[Serial]');
-const isParallel = (name: string): boolean => !isSerial(name) && !isRacy(name);
+const conformanceFile = (name: string): string => join(process.env['CONFORMANCE'] ?? '/opt/conformance', name);
 
 function readLists(...lists: readonly string[]): readonly string[] {
   return lists
@@ -23,23 +21,18 @@ function readLists(...lists: readonly string[]): readonly string[] {
     .filter((line) => line !== '' && !line.startsWith('#') && focus.test(line));
 }
 
-type Run = (names: readonly string[], programs?: number) => Promise<void>;
+type Run = (names: readonly string[], concurrency?: number) => Promise<void>;
 
 /** Starts a cluster, and returns a function that runs tests on it. */
 async function startCluster(stack: AsyncDisposableStack, runtime: 'containerd' | 'hollow'): Promise<Run> {
-  const flags = ['--kv=1', '--apiservers=1', '--nodes=2', `--runtime=${runtime}`, '--legacy-tokens'];
-  const cluster = stack.use(await ProcessCluster.start({ flags }));
+  const program = await E2eProgram.open(conformanceFile('e2e.test'));
+  const cluster = stack.use(await ProcessCluster.start({ flags: [...program.clusterFlags, `--runtime=${runtime}`] }));
   if (runtime === 'containerd') await cluster.naru('load', conformanceFile('images.tar'));
-  const runShare = async (share: readonly string[]): Promise<void> => {
-    for await (const { name, result, output } of runE2eTests(share, cluster.kubeconfig)) {
-      if (result !== 'PASSED') t.comment(output);
+  return async (names, concurrency) =>
+    await program.run(names, { kubeconfig: cluster.kubeconfig, concurrency }, ({ name, result, output }) => {
+      if (result !== 'PASSED') t.comment(output.split('\n').slice(-LINES_SHOWN).join('\n'));
       t.equal(result, 'PASSED', `${runtime}: ${name}`);
-    }
-  };
-  return async (names, programs = 1) => {
-    const shares = Map.groupBy(names, (_name, i) => i % programs);
-    await Promise.all([...shares.values()].map(runShare));
-  };
+    });
 }
 
 if (!['e2e.test', 'images.tar'].every((name) => existsSync(conformanceFile(name))))
@@ -53,8 +46,8 @@ else {
   const onOtherContainers = await startCluster(stack, 'containerd');
   const onHollow = await startCluster(stack, 'hollow');
   const runParallel = async (): Promise<void> => {
-    await onContainers(all.filter(isParallel), PROGRAMS);
-    await onHollow(containerless.filter(isParallel), PROGRAMS);
+    await onContainers(all.filter(isParallel), CONCURRENCY);
+    await onHollow(containerless.filter(isParallel), CONCURRENCY);
     await onHollow(containerless.filter(isSerial));
   };
   await Promise.all([runParallel(), onOtherContainers(all.filter(isSerial))]);
