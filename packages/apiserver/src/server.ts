@@ -7,6 +7,9 @@ import {
   backoffMs,
   DynamicTls,
   HealthServer,
+  pingChecks,
+  type HealthCheck,
+  type HealthEndpoint,
   kubernetesVersion,
   realTime,
   type Component,
@@ -52,7 +55,6 @@ import { serveResources } from './served-resources.ts';
 import { CacheReads } from './server/handlers/cache-reads.ts';
 import type { ApiRequest, ApiResponse } from './server/api-request.ts';
 import { ApiDocuments } from './server/api-documents.ts';
-import type { HealthCheck, HealthEndpoint } from './server/health.ts';
 import { createHttpServer, isWrite, type HttpServer } from './server/http-server.ts';
 import { createHttp2Server } from './server/http2-server.ts';
 import { Listeners } from './server/listeners.ts';
@@ -526,7 +528,7 @@ export class KubeApiserver implements Component {
   }
 
   #checks(endpoint: HealthEndpoint): ReadonlyMap<string, HealthCheck> {
-    const checks = new Map<string, HealthCheck>([['ping', () => undefined]]);
+    const checks = new Map(pingChecks);
     const fail = (condition: boolean, what: string): void => {
       if (!condition) throw new Error(what);
     };

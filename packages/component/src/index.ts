@@ -62,7 +62,15 @@ export {
   UsageError,
 } from './process/flags.ts';
 export type { CommandLine, Flag, FlagDefinition, FlagTable, FlagValues, GivenFlags } from './process/flags.ts';
-export { HealthServer, type HealthCheck, type HealthServerOptions } from './process/health-server.ts';
+export {
+  healthEndpoints,
+  healthMetricsOf,
+  pingChecks,
+  runHealthChecks,
+  type HealthCheck,
+  type HealthEndpoint,
+} from './process/health-checks.ts';
+export { HealthServer, type HealthServerOptions } from './process/health-server.ts';
 export { formatHostPort, parseHostPort, type HostPort } from './process/host-port.ts';
 export { openLog } from './process/log-destination.ts';
 export { createLogger, logLevels, silentLogger, type Logger, type LogLevel } from './process/logger.ts';

@@ -45,6 +45,14 @@ await t.test('SIGTERM disposes in order and exits 0; checks and metrics are serv
   t.match(text, '[-]bad failed: reason withheld');
   t.notMatch(text, 'not yet', 'why is for the log only');
   t.match(await (await fetch(`${url}/metrics`)).text(), 'process_cpu_seconds_total');
+  t.equal(await (await fetch(`${url}/readyz/good`)).text(), 'ok');
+  t.equal(await (await fetch(`${url}/readyz?exclude=bad`)).text(), 'ok');
+  const slis = await (await fetch(`${url}/metrics/slis`)).text();
+  t.match(slis, 'kubernetes_healthcheck{name="ping",type="healthz"} 1\n');
+  t.match(slis, 'kubernetes_healthcheck{name="bad",type="readyz"} 0\n');
+  t.match(slis, 'kubernetes_healthchecks_total{name="bad",status="error",type="readyz"} 1\n');
+  t.match(slis, 'kubernetes_healthchecks_total{name="good",status="success",type="readyz"} 2\n');
+  t.match(slis, /^process_start_time_seconds \d+/mu);
   run.child.kill('SIGTERM');
   t.equal(await run.exit, 0);
   t.match(run.output, /disposed[^]*stopped/u);

@@ -31,6 +31,7 @@ await t.test('a path is a subresource of the node, a method its verb', async (t)
     ['POST', '/exec/default/web/web', 'create', 'proxy'],
     ['GET', '/metrics', 'get', 'metrics'],
     ['GET', '/metrics/cadvisor', 'get', 'metrics'],
+    ['GET', '/metrics/slis', 'get', 'metrics'],
     ['GET', '/metricsfoo', 'get', 'proxy'],
     ['HEAD', '/stats/summary', 'get', 'stats'],
     ['PUT', '/spec/', 'update', 'spec'],

@@ -100,6 +100,7 @@ await t.test('the flags that restrict the kubelet API take effect', async (t) =>
     t.equal(await get(path), 405, path);
   const padding = Array.from({ length: 3000 }, () => ['a', 'b']).flat();
   t.equal(await get('/healthz', {}, [...padding, 'authorization', 'Bearer wrong']), 401, 'no header is dropped');
+  t.equal(await get('/metrics/slis', {}), 200);
   t.equal(await get('/healthz', { minVersion: 'TLSv1.3' }), 200);
   t.equal(await get('/healthz', { maxVersion: 'TLSv1.2', ciphers: 'AES256' }), 200);
   await t.rejects(get('/healthz', { maxVersion: 'TLSv1.2', ciphers: 'AES128' }), /handshake failure/u);

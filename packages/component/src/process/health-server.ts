@@ -5,10 +5,8 @@ import { http, https, refusePlainHttp } from '../http/http.ts';
 import { listen } from '../http/listen.ts';
 import { collectProcessMetrics } from '../metrics/process-metrics.ts';
 import { renewServer, type DynamicTls } from '../pki/dynamic-tls.ts';
+import { healthMetricsOf, pingChecks, runHealthChecks, type HealthCheck } from './health-checks.ts';
 import type { Logger } from './logger.ts';
-
-/** A health check. It fails by throwing or rejecting. */
-export type HealthCheck = () => void | Promise<void>;
 
 export interface HealthServerOptions {
   /** The address to bind. Port 0 picks a free port. */
@@ -37,9 +35,10 @@ interface Answer {
 }
 
 const TEXT = 'text/plain; charset=utf-8';
+const notFound: Answer = { status: 404, type: TEXT, body: '404 page not found\n' };
 
 /**
- * Serves `/healthz`, `/livez`, `/readyz` (with `?verbose`) and `/metrics` for a component that has no other HTTP server. It uses
+ * Serves `/healthz`, `/livez`, `/readyz`, `/metrics` and `/metrics/slis` for a component that has no other HTTP server. It uses
  * plain node:http, because loading a framework would take a third of such a process's startup time.
  */
 export class HealthServer implements AsyncDisposable {
@@ -87,17 +86,15 @@ export class HealthServer implements AsyncDisposable {
     const { liveChecks = {}, readyChecks = liveChecks } = this.#options;
     const route = path.startsWith('/') ? this.#options.routes?.[path] : undefined;
     if (route !== undefined) return route();
-    switch (path) {
-      case '/healthz':
-      case '/livez':
-        return await runChecks(path, liveChecks, query);
-      case '/readyz':
-        return await runChecks(path, readyChecks, query);
-      case '/metrics':
-        return { status: 200, type: this.registry.contentType, body: await this.registry.metrics() };
-      default:
-        return { status: 404, type: TEXT, body: '404 page not found\n' };
+    if (path === '/metrics' || path === '/metrics/slis') {
+      const registry = path === '/metrics' ? this.registry : healthMetricsOf(this.registry).registry;
+      return { status: 200, type: registry.contentType, body: await registry.metrics() };
     }
+    const [, endpoint, check = ''] = /^\/(healthz|livez|readyz)(?:\/(.+))?$/u.exec(path) ?? [];
+    if (endpoint === undefined) return notFound;
+    const checks = new Map([...pingChecks, ...Object.entries(endpoint === 'readyz' ? readyChecks : liveChecks)]);
+    const answer = await runHealthChecks({ endpoint, check, query: new URLSearchParams(query) }, checks, this.registry);
+    return answer === undefined ? notFound : { status: answer.code, type: TEXT, body: answer.text };
   }
 }
 
@@ -111,21 +108,4 @@ function createHttpsServer({ certificate, clientCA }: NonNullable<HealthServerOp
   renewServer(server, [certificate, clientCA], context);
   refusePlainHttp(server);
   return server;
-}
-
-async function runChecks(path: string, checks: Readonly<Record<string, HealthCheck>>, query: string): Promise<Answer> {
-  const lines: string[] = [];
-  let healthy = true;
-  for (const [name, check] of Object.entries(checks)) {
-    try {
-      await check();
-      lines.push(`[+]${name} ok`);
-    } catch {
-      healthy = false;
-      lines.push(`[-]${name} failed: reason withheld`);
-    }
-  }
-  const verbose = !healthy || new URLSearchParams(query).has('verbose');
-  const text = `${lines.join('\n')}\n${path.slice(1)} check ${healthy ? 'passed' : 'failed'}\n`;
-  return { status: healthy ? 200 : 500, type: TEXT, body: verbose ? text : 'ok' };
 }

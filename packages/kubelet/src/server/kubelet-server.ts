@@ -4,9 +4,12 @@ import { isDns1123Subdomain, type Pod } from '@naru/api';
 import type { DelegatingAuthenticator } from '@naru/client';
 import {
   defaultTlsPolicy,
+  healthMetricsOf,
   keepParsingWhilePaused,
+  pingChecks,
   refusePlainHttp,
   renewServer,
+  runHealthChecks,
   withoutSchemas,
   type Clock,
   type DynamicTls,
@@ -104,14 +107,16 @@ export class KubeletServer implements AsyncDisposable {
     this.#app.setNotFoundHandler(async (_request, reply) => {
       await reply.code(404).type('text/plain; charset=utf-8').send('404 page not found\n');
     });
-    this.#app.get('/healthz', async (_request, reply) => {
+    this.#app.get('/healthz', async (request, reply) => {
       void reply.type('text/plain; charset=utf-8');
-      return 'ok';
+      return (await runHealthChecks({ endpoint: 'healthz', query: queryOf(request) }, pingChecks, options.registry))
+        ?.text;
     });
     this.#app.get('/pods', async () => ({ kind: 'PodList', apiVersion: 'v1', metadata: {}, items: options.pods() }));
     for (const [path, registry] of Object.entries({
       '/metrics': options.registry,
       '/metrics/probes': options.probeRegistry,
+      '/metrics/slis': healthMetricsOf(options.registry).registry,
     }))
       this.#app.get(path, async (_request, reply) => {
         void reply.type(registry.contentType);

@@ -204,6 +204,8 @@ await t.test('a pod’s CPU and memory usage is reported in the summary and in m
     /^container_cpu_usage_seconds_total\{container="main",namespace="kubelet-test",pod="busy"\} \d+\.\d+ \d{13}$/mu,
   );
   t.match(resource, /^node_memory_working_set_bytes \d+ \d{13}$/mu);
+  t.equal(await ask('/healthz'), 'ok');
+  t.match(await ask('/metrics/slis'), 'kubernetes_healthcheck{name="ping",type="healthz"} 1\n');
   t.match(await ask('/metrics/cadvisor'), /^machine_cpu_cores \d+$/mu);
   await remove('busy', 0);
   await gone('busy');

@@ -1,9 +1,16 @@
-import { gitVersion, kubernetesRelease } from '@naru/component';
+import {
+  gitVersion,
+  healthEndpoints,
+  healthMetricsOf,
+  kubernetesRelease,
+  runHealthChecks,
+  type HealthCheck,
+  type HealthEndpoint,
+} from '@naru/component';
 import type { HttpRequest, HttpResponse } from '@naru/component/http2';
 import type { Registry } from 'prom-client';
 import type { ApiDocuments } from '../api-documents.ts';
 import type { ApiRequest, ApiResponse } from '../api-request.ts';
-import { runHealthChecks, healthEndpoints, type HealthCheck, type HealthEndpoint } from '../health.ts';
 import { plainText, writeNotFound } from '../http-server.ts';
 import { noSuchResource, verbNotAllowed } from './request-checks.ts';
 
@@ -80,7 +87,7 @@ export class NonResourceHandler {
       case 'healthz':
       case 'livez':
       case 'readyz': {
-        const answer = await runHealthChecks(root, rest.join('/'), checks(root), query);
+        const answer = await runHealthChecks({ endpoint: root, check: rest.join('/'), query }, checks(root), metrics);
         if (answer === undefined) return false;
         response.writeHead(answer.code, plainText);
         response.end(answer.text);
@@ -91,10 +98,12 @@ export class NonResourceHandler {
         return this.#serveIssuer(path, response);
       case 'openapi':
         return await this.#serveOpenApi(path, raw, response);
-      case 'metrics':
-        response.setHeader('content-type', metrics.contentType);
-        response.end(await metrics.metrics());
+      case 'metrics': {
+        const registry = path === '/metrics/slis' ? healthMetricsOf(metrics).registry : metrics;
+        response.setHeader('content-type', registry.contentType);
+        response.end(await registry.metrics());
         return true;
+      }
       case 'version':
         response.setHeader('content-type', 'application/json');
         response.end(JSON.stringify(versionDocument()));
@@ -111,7 +120,7 @@ export class NonResourceHandler {
       ...[...this.#options.checks(endpoint).keys()].map((check) => `/${endpoint}/${check}`),
     ]);
     const issuer = this.#options.issuerDiscovery === undefined ? [] : [ISSUER_PATH, KEYS_PATH];
-    const others = ['/metrics', '/openapi/v2', '/openapi/v3', '/openapi/v3/', '/version'];
+    const others = ['/metrics', '/metrics/slis', '/openapi/v2', '/openapi/v3', '/openapi/v3/', '/version'];
     return [...this.#options.documents.paths(), ...health, ...issuer, ...others].toSorted();
   }
 
