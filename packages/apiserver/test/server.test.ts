@@ -3,6 +3,7 @@ import { createPublicKey, generateKeyPairSync, verify, type JsonWebKey } from 'n
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
+import { apiVersionOf, builtInResources, namespaces, type Resource } from '@naru/api';
 import { DynamicTls } from '@naru/component';
 import { eventually, freePort } from '@naru/testkit';
 import { ApiFixture, etcdClientOf, startStore, type Answer, type Body } from './api-fixture.ts';
@@ -43,6 +44,11 @@ await t.test('several servers can bootstrap an empty store at the same time', as
     /^apiserver_request_total\{verb="LIST",.*resource="namespaces".*\} \d+$/mu,
   );
   t.equal((await first.request('GET', '/metrics', { token: '' })).status, 401);
+  const slis = (await first.request('GET', '/metrics/slis')).text;
+  t.match(slis, 'kubernetes_healthcheck{name="etcd",type="readyz"} 1\n');
+  t.match(slis, 'kubernetes_healthchecks_total{name="etcd",status="success",type="healthz"} 1\n');
+  t.notMatch(slis, 'apiserver_request_total');
+  t.equal((await first.request('GET', '/metrics/slis', { token: 'joe' })).status, 403);
 
   const watch = first.watch('/api/v1/namespaces?watch=true&resourceVersion=0');
   for (let i = 0; i < 4; i++) t.match((await watch.next()).value, { type: 'ADDED' });
@@ -97,6 +103,32 @@ await t.test('one server', async (t) => {
     const v2 = await api.request('GET', '/openapi/v2', { headers: { accept: 'text/html,application/*;q=0.5' } });
     t.match(v2.body, { swagger: '2.0' });
     t.equal((await api.request('GET', '/openapi/v2', { headers: { accept: 'text/html' } })).status, 406);
+  });
+
+  await t.test('the bookmark of a Table watch is the row of an empty object, for every kind', async (t) => {
+    const query = 'watch=1&sendInitialEvents=true&resourceVersionMatch=NotOlderThan&allowWatchBookmarks=true';
+    const metadata = { annotations: { 'k8s.io/initial-events-end': 'true' } };
+    const watch = async (resource: Resource, as: string, name: string, count: number): Promise<unknown[]> => {
+      const events: unknown[] = [];
+      const stream = api.watch(
+        `/${resource.group === '' ? 'api' : 'apis'}/${apiVersionOf(resource)}/${resource.resource}?${query}&fieldSelector=metadata.name%3D${name}`,
+        { accept: `application/json;as=${as};v=v1;g=meta.k8s.io` },
+      );
+      for await (const event of stream) if (events.push(event) === count) break;
+      return events;
+    };
+    const table = { kind: 'Table', metadata: { resourceVersion: /^\d+$/u }, rows: [{ object: { metadata } }] };
+    for (const resource of builtInResources.filter(({ verbs }) => verbs.includes('watch'))) {
+      const [first] = await watch(resource, 'Table', 'none', 1);
+      t.match(first, { type: 'BOOKMARK', object: { ...table, columnDefinitions: [{}] } }, resource.resource);
+    }
+    t.match(await watch(namespaces, 'Table', 'default', 2), [
+      { type: 'ADDED', object: { columnDefinitions: [{ name: 'Name' }] } },
+      { type: 'BOOKMARK', object: { ...table, columnDefinitions: null } },
+    ]);
+    t.match(await watch(namespaces, 'PartialObjectMetadata', 'none', 1), [
+      { type: 'BOOKMARK', object: { kind: 'PartialObjectMetadata', apiVersion: 'meta.k8s.io/v1', metadata } },
+    ]);
   });
 
   await t.test('a review has no table form', async (t) => {

@@ -25,7 +25,7 @@ export interface CacheWatcherOptions {
   /** The client's format. Undefined means plain JSON. */
   readonly encoder?: FrameEncoder | undefined;
   /** Encodes a bookmark; undefined when the client did not ask for any. */
-  readonly bookmark?: ((revision: number, initialEventsEnd: boolean) => Buffer) | undefined;
+  readonly bookmark?: ((revision: number, initialEventsEnd: boolean, encoder?: FrameEncoder) => Buffer) | undefined;
   readonly queueEventsMax?: number;
   readonly queueBytesMax?: number;
   /** Called for each ADDED, MODIFIED or DELETED event that is sent or queued. */
@@ -74,7 +74,7 @@ export class CacheWatcher {
       const revision = this.#startRevision;
       await this.#writeInitial(initial);
       if (options.endBookmark && !this.#ended) {
-        const frame = this.#options.bookmark?.(revision, true);
+        const frame = this.#options.bookmark?.(revision, true, this.#nextEncoder());
         if (frame !== undefined) this.#output.write(frame);
       }
     }
@@ -141,7 +141,7 @@ export class CacheWatcher {
   /** Sends a BOOKMARK event if the client requested bookmarks. */
   bookmark(revision: number): void {
     if (this.#ended || this.#starting || this.#options.bookmark === undefined || revision < this.#startRevision) return;
-    this.#push(this.#options.bookmark(revision, false));
+    this.#push(this.#options.bookmark(revision, false, this.#nextEncoder()));
     this.flush();
   }
 

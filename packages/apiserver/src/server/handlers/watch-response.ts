@@ -108,12 +108,8 @@ export async function serveWatch(
   }
 }
 
-function bookmarkEncoder({
-  resource,
-  metadataVersion,
-  encoder,
-}: WatchRequestOptions): (revision: number, initialEventsEnd: boolean) => Buffer {
-  return (revision, initialEventsEnd) => {
+function bookmarkEncoder({ resource, metadataVersion }: WatchRequestOptions): CacheWatcherOptions['bookmark'] {
+  return (revision, initialEventsEnd, encoder) => {
     const metadata = {
       resourceVersion: String(revision),
       ...(initialEventsEnd ? { annotations: { 'k8s.io/initial-events-end': 'true' } } : {}),

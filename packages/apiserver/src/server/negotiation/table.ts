@@ -1,6 +1,6 @@
 /** Encodes meta.k8s.io Tables for kubectl, and PartialObjectMetadata for metadata-only clients. */
 import { newBadRequest, parseJson, type Stored, type UnstructuredObject } from '@naru/api';
-import { frameHead, type CacheEventType, type FrameEncoder } from '../../cache/cache-event.ts';
+import { encodeControlFrame, frameHead, type FrameEncoder } from '../../cache/cache-event.ts';
 import type { CachedObject } from '../../cache/cached-object.ts';
 import type { TableConvertor } from '../../registry/strategy.ts';
 import { Elapsed } from '../../registry/tables/duration.ts';
@@ -154,16 +154,21 @@ export function tableEncoder(
   { now, read }: { readonly now: () => number; readonly read?: ReadView | undefined },
 ): FrameEncoder {
   const key = `table ${options.apiVersion} ${options.includeObject}${read === undefined ? '' : ` ${read.served.version}`}`;
-  const encode = (type: CacheEventType, { bytes }: CachedObject, columns?: null): Buffer => {
-    const object = parseCached(bytes);
-    const text = tableOfOne(read?.fromStored(object) ?? object, table, options, now(), columns);
-    return Buffer.from(`${frameHead(type)}${text}}\n`);
+  const encoderOf = (name: string, columns?: null): FrameEncoder => {
+    const frame = (type: string, object: UnstructuredObject): Buffer =>
+      Buffer.from(`${frameHead(type)}${tableOfOne(object, table, options, now(), columns)}}\n`);
+    return {
+      key: name,
+      encode(type, { bytes }) {
+        const object = parseCached(bytes);
+        return frame(type, read?.fromStored(object) ?? object);
+      },
+      // A bookmark is the row of an empty object. An error stays a Status.
+      encodeControlFrame: (type, object) =>
+        type === 'BOOKMARK' ? frame(type, object as UnstructuredObject) : encodeControlFrame(type, object, undefined),
+    };
   };
-  return {
-    key,
-    encode: (type, object) => encode(type, object),
-    subsequent: { key: `${key} without columns`, encode: (type, object) => encode(type, object, null) },
-  };
+  return { ...encoderOf(key), subsequent: encoderOf(`${key} without columns`, null) };
 }
 
 /** Frames of a watch as PartialObjectMetadata. */
