@@ -5,7 +5,7 @@ import type { ObjectMeta, UnstructuredObject } from '../object.ts';
 import { equalJson } from '../equality.ts';
 import { isJsonObject, type JsonObject } from '../json.ts';
 import type { JsonSchema } from '../structural/structural-schema.ts';
-import { LEAF, parseFieldsV1, union, type FieldSet } from './field-set.ts';
+import { LEAF, parseFieldsV1, sorted, union, type FieldSet } from './field-set.ts';
 import { structuralType, type Typed } from './shape.ts';
 
 export type ManagedFieldsEntry = NonNullable<ObjectMeta['managedFields']>[number];
@@ -145,7 +145,7 @@ function compareEntries({ meta: a }: Entry, { meta: b }: Entry): number {
 
 function encodeEntries(entries: readonly Entry[]): ManagedFieldsEntry[] {
   const kept = entries.filter((each) => each.set !== undefined).toSorted(compareEntries);
-  return mergeOldest(kept).map(({ meta, set }) => ({ ...meta, fieldsType: 'FieldsV1', fieldsV1: set ?? {} }));
+  return mergeOldest(kept).map(({ meta, set }) => ({ ...meta, fieldsType: 'FieldsV1', fieldsV1: sorted(set ?? LEAF) }));
 }
 
 const ANCIENT = 'ancient-changes';

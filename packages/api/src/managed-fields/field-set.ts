@@ -86,6 +86,31 @@ export function difference(a: FieldSet | undefined, b: FieldSet | undefined): Fi
   return build(self && !losesSelf, children);
 }
 
+/** Orders the elements at every level as upstream serializes them. Returns `set` itself if it is sorted. */
+export function sorted(set: FieldSet): FieldSet {
+  let previous = '';
+  let isSorted = true;
+  let changed: Record<string, FieldSet> | undefined;
+  for (const element in set) {
+    const key = sortKeyOf(element);
+    isSorted &&= previous <= key;
+    previous = key;
+    const before = set[element] ?? LEAF;
+    const child = sorted(before);
+    if (child !== before) (changed ??= {})[element] = child;
+  }
+  if (isSorted) return changed === undefined ? set : { ...set, ...changed };
+  const result: Record<string, FieldSet> = {};
+  for (const element of Object.keys(set).sort((a, b) => (sortKeyOf(a) < sortKeyOf(b) ? -1 : 1)))
+    result[element] = changed?.[element] ?? set[element] ?? LEAF;
+  return result;
+}
+
+/** Numbers in the key of a list item, such as a port, are ordered by value. */
+function sortKeyOf(element: string): string {
+  return element[0] === 'k' ? element.replaceAll(/(?<=":)\d+/gu, (digits) => digits.padStart(20, '0')) : element;
+}
+
 /** Formats a path element as upstream does: `.name`, `[name="a"]`, `[=1]`. */
 function formatElement(element: string): string {
   const text = element.slice(2);
