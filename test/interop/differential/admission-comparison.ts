@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';
+import type { KubeObject } from '@naru/api';
 import { TestAuthority } from '@naru/testkit';
 import type { Comparison, Side } from '../comparison.ts';
 import { admissionRequests, admissionSetup, patchesByPath } from './admission-requests.ts';
@@ -12,8 +13,17 @@ import type { CorpusRequest, Json } from './request.ts';
 /** The parts of an object that show its version and the mutations. */
 function summaryOf(object: unknown): unknown {
   if (object === null) return null;
-  const { apiVersion, kind, spec, note, message, code } = object as Json;
+  const { apiVersion, kind, metadata, spec, note, message, code } = object as Json;
   if (kind === 'Status') return { code };
+  // These kinds show which fields the server has set so far.
+  if (kind === 'Secret') return { kind, metadata: Object.keys(metadata as Json).toSorted() };
+  if (kind === 'Service')
+    return {
+      kind,
+      allocated: JSON.stringify(spec)
+        .match(/"(?:clusterIP|nodePort)"/gu)
+        ?.toSorted(),
+    };
   return { apiVersion, kind, note, message, spec: kind === 'Deployment' || kind === 'Pod' ? undefined : spec };
 }
 
@@ -28,11 +38,14 @@ async function observe(side: Side, requests: readonly CorpusRequest[]): Promise<
       const { uid, userInfo: _userInfo, options: _options, object, oldObject, ...rest } = request;
       const [path = ''] = (incoming.url ?? '').split('?');
       if (path === '/moved') return response.writeHead(307, { location: '/target' }).end();
-      reviews[path] = { ...rest, object: summaryOf(object), oldObject: summaryOf(oldObject) };
+      const name = (rest['name'] as string | undefined)?.replace(/(?<=^generated-).+/u, 'XXXXX');
+      const { labels } = (object as KubeObject | null)?.metadata ?? {};
+      const allowed = path !== `/order/${labels?.['deny']}`;
+      reviews[path] = { ...rest, name, object: summaryOf(object), oldObject: summaryOf(oldObject) };
       const operations = patchesByPath[path];
       const patch = operations && { patchType: 'JSONPatch', patch: btoa(JSON.stringify(operations)) };
       response.writeHead(200, { 'content-type': 'application/json', connection: 'close' });
-      return response.end(JSON.stringify({ ...typeMeta, response: { uid, allowed: true, ...patch } }));
+      return response.end(JSON.stringify({ ...typeMeta, response: { uid, allowed, ...patch } }));
     });
   });
   await using _hook = hook.listen(0, '127.0.0.1');

@@ -86,11 +86,13 @@ export function admissionSetup(): readonly CorpusRequest[] {
       admissionReviewVersions: ['v1'],
     })),
   });
+  const ordered = { ...ruleFor('', 'v1', 'secrets', 'services', 'pods', 'namespaces'), operations: ['*'] };
   const mutating = webhooks(
     ['/mutate/scale', ruleFor('apps', 'v1', 'deployments/scale')],
     ['/mutate/autoscaler', ruleFor('autoscaling', 'v1', 'horizontalpodautoscalers')],
     ['/mutate/review', ruleFor('authorization.k8s.io', 'v1', 'subjectaccessreviews')],
     ['/mutate/event', ruleFor('events.k8s.io', 'v1', 'events')],
+    ['/order/mutating', ordered],
   );
   const validating = webhooks(
     ['/scale', ruleFor('*', '*', '*/scale')],
@@ -105,6 +107,7 @@ export function admissionSetup(): readonly CorpusRequest[] {
     ['/moved', ruleFor('', 'v1', 'configmaps')],
     ['/widget/v2', ruleFor('example.com', 'v2', 'widgets/*')],
     ['/widget/unserved', ruleFor('example.com', 'v3', 'widgets')],
+    ['/order/validating', ordered],
   );
   const autoscalers = (version: string): Json[] => [ruleFor('autoscaling', version, 'horizontalpodautoscalers')];
   return [
@@ -141,6 +144,77 @@ function review(group: string, kind: string, spec?: Json): CorpusRequest {
   const scope = kind.startsWith('Local') ? '/namespaces/admission' : '';
   return create(`/apis/${apiVersion}${scope}/${kind.toLowerCase()}s`, apiVersion, kind, '', { spec });
 }
+
+const secrets = `${core}/secrets`;
+const withMetadata = (request: CorpusRequest, name: string, metadata: Json): CorpusRequest => ({
+  ...request,
+  name,
+  body: { ...(request.body as Json), metadata },
+});
+const secret = create(secrets, 'v1', 'Secret', 'order');
+const otherUid = '00000000-0000-0000-0000-000000000000';
+const remove = (name: string, path: string, body?: Json): CorpusRequest => ({ name, method: 'DELETE', path, body });
+
+/** Requests with two faults, which show the order of admission, validation and preconditions. */
+const orderRequests: readonly CorpusRequest[] = [
+  secret,
+  ...['mutating', 'validating', 'none'].flatMap((deny) =>
+    Object.entries({
+      'a resourceVersion': { resourceVersion: '1' },
+      'another UID': { uid: otherUid },
+      'an invalid annotation': { annotations: { '/': '' } },
+    }).flatMap(([fault, fields]): CorpusRequest[] => {
+      const metadata = { name: 'order', labels: { deny }, ...fields };
+      const name = `with ${fault}, denied by ${deny}`;
+      const path = `${secrets}/order`;
+      return [
+        withMetadata(secret, `create ${name}`, metadata),
+        withMetadata({ ...secret, method: 'PUT', path }, `update ${name}`, metadata),
+        { name: `patch ${name}`, ...merge, path, body: { metadata } },
+      ];
+    }),
+  ),
+  ...['0', 'x'].map((resourceVersion) =>
+    withMetadata(secret, `create with the resourceVersion ${resourceVersion}`, {
+      name: `version-${resourceVersion}`,
+      resourceVersion,
+    }),
+  ),
+  withMetadata(secret, 'create with a generated name', { generateName: 'generated-' }),
+  withMetadata(secret, 'create with fields of the server', {
+    name: 'restored',
+    uid: otherUid,
+    creationTimestamp: '2020-01-01T00:00:00Z',
+    deletionTimestamp: '2020-01-01T00:00:00Z',
+    deletionGracePeriodSeconds: 1,
+  }),
+  remove('delete with a failed precondition', `${secrets}/order`, { preconditions: { uid: otherUid } }),
+  remove('delete a missing object', `${secrets}/none`),
+  create(`${core}/services`, 'v1', 'Service', 'order', { spec: { ports: [{ port: 80 }] } }),
+  { name: 'patch in a node port', ...merge, path: `${core}/services/order`, body: { spec: { type: 'NodePort' } } },
+  // A denied write releases what it has allocated.
+  ...['validating', 'none'].flatMap((deny) => [
+    withMetadata(
+      create(`${core}/services`, 'v1', 'Service', '', { spec: { clusterIP: '10.0.0.7', ports: [{ port: 80 }] } }),
+      `create with a chosen address, denied by ${deny}`,
+      { name: 'chosen', labels: { deny } },
+    ),
+    {
+      name: `patch in a chosen node port, denied by ${deny}`,
+      ...merge,
+      path: `${core}/services/order`,
+      body: { metadata: { labels: { deny } }, spec: { ports: [{ port: 80, nodePort: 30_007 }] } },
+    },
+  ]),
+  create(`${core}/pods`, 'v1', 'Pod', 'order', { spec: { ...podSpec, nodeName: 'node' } }),
+  remove('delete a pod', `${core}/pods/order`),
+  remove('delete the pod again', `${core}/pods/order`),
+  remove('delete the pod again, in the foreground', `${core}/pods/order?propagationPolicy=Foreground`),
+  remove('delete the pod sooner', `${core}/pods/order?gracePeriodSeconds=5`),
+  create('/api/v1/namespaces', 'v1', 'Namespace', 'order'),
+  remove('delete a namespace', '/api/v1/namespaces/order'),
+  remove('delete the namespace again', '/api/v1/namespaces/order'),
+];
 
 export const admissionRequests: readonly CorpusRequest[] = [
   { name: 'update a scale', method: 'PUT', path: dryRun, body: scale },
@@ -188,4 +262,5 @@ export const admissionRequests: readonly CorpusRequest[] = [
   create(`${core}/pods`, 'v1', 'Pod', 'a', { spec: podSpec }),
   create(`${core}/pods/a/binding`, 'v1', 'Binding', 'a', { target: { name: 'node' } }),
   create(`${core}/pods/a/eviction`, 'policy/v1', 'Eviction', 'a'),
+  ...orderRequests,
 ];

@@ -53,19 +53,27 @@ export function dryRunErrors(values: readonly string[]): FieldError[] {
   return values.every((each) => each === 'All') ? [] : [fieldNotSupported('dryRun', values, ['All'])];
 }
 
+interface DeleteContext extends RequestContext {
+  /** Set if admission has seen the request as another operation, such as an eviction. */
+  readonly isAdmitted?: boolean;
+}
+
 /** Deletes an object, or sets its deletionTimestamp if finalizers or a grace period delay the removal. */
 export async function deleteObject(
   registry: GenericRegistry,
   name: string,
   options: DeleteOptions,
-  context: RequestContext,
+  context: DeleteContext,
 ): Promise<UpdatedObject> {
   const step: UpdateStep = async (old) => {
     const object = cloneJson(old);
     checkDeletion(registry.resource, object, options);
-    const attributes = registry.attributes('DELETE', '', undefined, old, { ...context, options });
-    await registry.admit(attributes);
-    await registry.validateAdmission(attributes);
+    if (isPending(registry.resource, old, options)) return { object };
+    if (context.isAdmitted !== true) {
+      const attributes = registry.attributes('DELETE', '', undefined, old, { ...context, options });
+      await registry.admit(attributes);
+      await registry.validateAdmission(attributes);
+    }
     if (old.metadata.deletionTimestamp === undefined) {
       registry.strategy.prepareForDelete?.(object, strategyContext(context));
       // A strategy that sets the timestamp itself has marked the object completely.
@@ -79,6 +87,23 @@ export async function deleteObject(
     return { object: remove && !isMarked ? old : object, remove };
   };
   return await registry.guaranteedUpdate(context.namespace, name, context, step);
+}
+
+/** Whether a deletion is under way that this request cannot speed up. The request then changes nothing, and skips admission. */
+function isPending(resource: Resource, object: UnstructuredObject, options: DeleteOptions): boolean {
+  const { deletionTimestamp, deletionGracePeriodSeconds: pending = 0 } = object.metadata;
+  if (deletionTimestamp === undefined) return false;
+  if (isNamespace(resource)) return hasSpecFinalizers(object);
+  return pending > 0 && (requestedGracePeriod(options) ?? pending) >= pending;
+}
+
+/** As upstream, a negative grace period is treated as one second. */
+function requestedGracePeriod({ gracePeriodSeconds: seconds }: DeleteOptions): number | undefined {
+  return seconds !== undefined && seconds < 0 ? 1 : seconds;
+}
+
+function hasSpecFinalizers({ spec }: UnstructuredObject): boolean {
+  return ((spec as { finalizers?: string[] } | undefined)?.finalizers ?? []).length > 0;
 }
 
 /** @throws StatusError Conflict if the UID or resourceVersion precondition does not match. */
@@ -130,15 +155,12 @@ function gracePeriodOf(
   options: DeleteOptions,
   registry: GenericRegistry,
 ): number | undefined {
-  const requested = options.gracePeriodSeconds;
-  // As upstream, a negative grace period is treated as one second.
-  const seconds = requested !== undefined && requested < 0 ? 1 : requested;
-  const grace = registry.strategy.gracePeriodSeconds?.(object, seconds);
+  const grace = registry.strategy.gracePeriodSeconds?.(object, requestedGracePeriod(options));
   const { deletionTimestamp, deletionGracePeriodSeconds } = object.metadata;
   if (grace === undefined || deletionTimestamp === undefined) return grace;
   const pending = deletionGracePeriodSeconds ?? 0;
   // The grace period of a pending deletion can only be shortened.
-  return seconds === undefined || pending < grace ? pending : grace;
+  return pending < grace ? pending : grace;
 }
 
 /** Sets deletionTimestamp, or moves it earlier if the grace period is shortened. */
@@ -204,8 +226,7 @@ function markNamespace(
   setFinalizers(metadata, finalizersFor(metadata, options, registry.strategy.defaultPropagation));
   metadata.deletionTimestamp ??= formatTime(context.nowMs);
   object['status'] = { ...(object['status'] as object | undefined), phase: 'Terminating' };
-  const spec = object['spec'] as { finalizers?: string[] } | undefined;
-  return (spec?.finalizers ?? []).length === 0 && (metadata.finalizers ?? []).length === 0;
+  return !hasSpecFinalizers(object) && (metadata.finalizers ?? []).length === 0;
 }
 
 /** Resources whose DELETE response is the deleted object. The others respond with a Status. */

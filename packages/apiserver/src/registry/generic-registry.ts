@@ -31,6 +31,7 @@ import { decodeObject, encodeObject, readObject, spliceRevision } from '../stora
 import type { ObjectStore, StoredValue, WriteResult } from '../storage/object-store.ts';
 import { isTooLarge } from '../storage/storage-errors.ts';
 import {
+  clearObjectMeta,
   dropDuplicateOwners,
   ensureNamespace,
   fillObjectMeta,
@@ -162,12 +163,11 @@ export class GenericRegistry {
   /** Stores a new object. Takes ownership of `object` and mutates it. */
   async create(object: UnstructuredObject, context: RequestContext): Promise<WrittenObject> {
     ensureNamespace(object, this.resource, context.namespace);
-    // Upstream checks this in the storage layer, which a dry run does not reach.
-    if ((object.metadata.resourceVersion ?? '') !== '' && !context.dryRun)
-      throw newUnknownError('resourceVersion should not be set on objects to be created');
-    // Defaults and field ownership come before the name is generated, so they do not depend on it.
+    clearObjectMeta(object.metadata);
+    // Defaults, field ownership and mutations come before the name is generated, so they do not depend on it.
     this.strategy.applyDefaults?.(object);
     await this.#trackFields(object, undefined, context);
+    await this.admit(this.attributes('CREATE', '', object, undefined, context));
     const { metadata } = object;
     const generated = (metadata.name ?? '') === '' && (metadata.generateName ?? '') !== '';
     if (!generated) return await this.#createOnce(object, context);
@@ -192,8 +192,6 @@ export class GenericRegistry {
   ): Promise<WrittenObject | undefined> {
     const { strategy, resource } = this;
     const { resourceVersion = '' } = object.metadata;
-    const attributes = this.attributes('CREATE', '', object, undefined, context);
-    await this.admit(attributes);
     for (const warning of dropDisabledFields(resource, { object }, this.#options.enabledGates)) context.warn(warning);
     dropDuplicateOwners(object.metadata, context);
     fillObjectMeta(object.metadata, { uid: this.#options.uuid(), now: formatTime(context.nowMs) });
@@ -206,9 +204,15 @@ export class GenericRegistry {
       ...validateObjectMeta(object.metadata, resource),
       ...(strategy.validate?.(object, strategyContext(context)) ?? []),
     ]);
-    await this.validateAdmission(attributes);
     for (const warning of strategy.warnings?.(object) ?? []) context.warn(warning);
     const transition = await this.hooks.beforeCreate?.(object, context);
+    await orRollback(transition, async () => {
+      await this.validateAdmission(this.attributes('CREATE', '', object, undefined, context));
+      // Upstream checks this in the storage layer, which a dry run does not reach.
+      if (/^0*[1-9]\d*$/u.test(resourceVersion) && !context.dryRun)
+        throw newUnknownError('resourceVersion should not be set on objects to be created');
+    });
+    delete object.metadata.resourceVersion;
     const name = object.metadata.name ?? '';
     const key = this.keyOf(context.namespace, name);
     const toStore = await this.#toStored(object, transition);
@@ -246,12 +250,7 @@ export class GenericRegistry {
   async #toStored(object: UnstructuredObject, transition: Transition | undefined): Promise<UnstructuredObject> {
     const { storageVersion } = this.#options;
     if (storageVersion === undefined) return object;
-    try {
-      return await storageVersion.toStored(object);
-    } catch (error) {
-      await transition?.rollback();
-      throw error;
-    }
+    return await orRollback(transition, async () => await storageVersion.toStored(object));
   }
 
   /** Converts a stored object to the version that this registry serves. */
@@ -423,16 +422,16 @@ export class GenericRegistry {
   ): Promise<Transition | undefined> {
     const { strategy, resource } = this;
     ensureNamespace(object, resource, context.namespace);
+    strategy.applyDefaults?.(object);
+    await this.#trackFields(object, old, context);
+    const attributes = this.attributes('UPDATE', subresource, object, old, context);
+    if (context.ownAdmission === undefined) await this.admit(attributes);
     if (strategy.allowUnconditionalUpdate === false && (object.metadata.resourceVersion ?? '') === '')
       throw newInvalid({ group: resource.group, kind: resource.resource }, old.metadata.name, [
         fieldInvalid('metadata.resourceVersion', 0, 'must be specified for an update'),
       ]);
     checkPreconditions(resource, old, undefined, object.metadata.resourceVersion);
     object.metadata.resourceVersion = old.metadata.resourceVersion ?? '';
-    strategy.applyDefaults?.(object);
-    await this.#trackFields(object, old, context);
-    const attributes = this.attributes('UPDATE', subresource, object, old, context);
-    if (context.ownAdmission === undefined) await this.admit(attributes);
     dropDuplicateOwners(object.metadata, context);
     keepObjectMeta(object.metadata, old.metadata);
     const errors = validateObjectMetaUpdate(object.metadata, old.metadata);
@@ -469,12 +468,16 @@ export class GenericRegistry {
         ),
       ]);
     }
-    await (context.ownAdmission?.(object, old) ?? this.validateAdmission(attributes));
     // Skip warnings if the generation is unchanged, so that controllers are not warned about a spec that they did not write.
     const { generation } = object.metadata;
     if (subresource === '' && (generation === undefined || generation !== old.metadata.generation))
       for (const warning of strategy.warnings?.(object) ?? []) context.warn(warning);
-    return subresource === '' ? await this.hooks.beforeUpdate?.(object, old, context) : undefined;
+    const transition = subresource === '' ? await this.hooks.beforeUpdate?.(object, old, context) : undefined;
+    await orRollback(
+      transition,
+      async () => await (context.ownAdmission?.(object, old) ?? this.validateAdmission(attributes)),
+    );
+    return transition;
   }
 
   /** Validation ratcheting: drops errors that the stored object already had. Custom resources ratchet in their own validation. */
@@ -549,6 +552,16 @@ export class GenericRegistry {
 
   async validateAdmission(attributes: AdmissionAttributes): Promise<void> {
     await this.#options.admission.validate(attributes);
+  }
+}
+
+/** Runs a step between a hook and the write, and rolls back the hook's transition if it fails. */
+async function orRollback<T>(transition: Transition | undefined, step: () => Promise<T>): Promise<T> {
+  try {
+    return await step();
+  } catch (error) {
+    await transition?.rollback();
+    throw error;
   }
 }
 

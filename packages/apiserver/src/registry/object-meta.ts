@@ -65,12 +65,18 @@ export function dropDuplicateOwners(meta: ObjectMeta, context: { warn(message: s
   );
 }
 
-/** Sets the server-managed ObjectMeta fields of a new object. */
-export function fillObjectMeta(meta: ObjectMeta, filled: { readonly uid: string; readonly now: string }): void {
+/** Removes the ObjectMeta fields that a client cannot set on a new object. */
+export function clearObjectMeta(meta: ObjectMeta): void {
+  delete meta.uid;
+  delete meta.creationTimestamp;
   delete meta.deletionTimestamp;
   delete meta.deletionGracePeriodSeconds;
   delete meta.selfLink;
-  delete meta.resourceVersion;
+}
+
+/** Sets the server-managed ObjectMeta fields of a new object. Mutating admission cannot set them either. */
+export function fillObjectMeta(meta: ObjectMeta, filled: { readonly uid: string; readonly now: string }): void {
+  clearObjectMeta(meta);
   meta.uid = filled.uid;
   meta.creationTimestamp = filled.now;
 }

@@ -49,7 +49,7 @@ export async function evictPod(
     } else await decrementBudget(budgets, budget.metadata.name, name, context);
   }
   const marked = await markDisrupted(pods, name, deletion, context);
-  await deleteObject(pods, name, marked, context);
+  await deleteObject(pods, name, marked, { ...context, isAdmitted: true });
 }
 
 /** Whether the pod can be evicted regardless of budgets, because it is pending, finished or already terminating. */

@@ -14,8 +14,8 @@ export interface HookContext {
 }
 
 /**
- * Per-kind write steps that touch store keys other than the object's, such as allocating a Service's ClusterIP. They run after
- * admission and validation, may set fields of the object, and reject the request by throwing a StatusError.
+ * Per-kind write steps that touch store keys other than the object's, such as allocating a Service's ClusterIP. They run between
+ * validation and validating admission, may set fields of the object, and reject the request by throwing a StatusError.
  */
 export interface StorageHooks {
   beforeCreate?(object: UnstructuredObject, context: HookContext): Promise<Transition | undefined>;

@@ -1,6 +1,6 @@
 /** Builds the AdmissionRequest that is sent to webhooks and exposed to CEL expressions. */
 import { apiVersionOf, type GroupVersionKind, type Resource, type UnstructuredObject } from '@naru/api';
-import { objectNameOf, type AdmissionAttributes } from '../../registry/admission.ts';
+import { isNamespace, objectNameOf, type AdmissionAttributes } from '../../registry/admission.ts';
 
 interface AdmissionRequest {
   readonly uid: string;
@@ -8,13 +8,15 @@ interface AdmissionRequest {
 }
 
 export function admissionRequestOf(attributes: AdmissionAttributes, uid: string): AdmissionRequest {
-  const { operation, resource, subresource, namespace, name, user, dryRun, object, oldObject } = attributes;
+  const { operation, resource, subresource, name, user, dryRun, object, oldObject } = attributes;
   const { requestResource = resource } = attributes;
   const { group } = resource;
   const kind = kindOf(resource, subresource);
   const sub = subresource === '' ? {} : { subResource: subresource };
   const requestSub = subresource === '' ? {} : { requestSubResource: subresource };
   const shownName = objectNameOf({ name, object });
+  // As upstream, a Namespace is its own namespace.
+  const namespace = isNamespace(resource) ? shownName : attributes.namespace;
   return {
     uid,
     kind,
