@@ -9,7 +9,7 @@ const DEFAULT_TERMINATION_GRACE_PERIOD_SECONDS = 30;
 const SERVICE_ACCOUNT_TOKEN_EXPIRATION_SECONDS = 3600;
 
 interface PodDefaultsOptions {
-  /** False for templates. Only pods get defaults for host network ports, requests (from limits) and enableServiceLinks. */
+  /** False for templates. Only pods get defaults for host network ports, requests (from limits), enableServiceLinks and a negative grace period. */
   readonly isPod: boolean;
 }
 
@@ -17,6 +17,7 @@ interface PodDefaultsOptions {
 export function setPodSpecDefaults(spec: PodSpec, { isPod }: PodDefaultsOptions): void {
   spec.restartPolicy ??= 'Always';
   spec.terminationGracePeriodSeconds ??= DEFAULT_TERMINATION_GRACE_PERIOD_SECONDS;
+  if (isPod && spec.terminationGracePeriodSeconds < 0) spec.terminationGracePeriodSeconds = 1;
   spec.dnsPolicy ??= 'ClusterFirst';
   if (isPod) spec.enableServiceLinks ??= true;
   spec.securityContext ??= {};

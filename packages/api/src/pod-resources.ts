@@ -29,7 +29,8 @@ export function addAmounts(total: Map<string, Quantity>, delta: Amounts): void {
   for (const [name, amount] of delta) total.set(name, total.get(name)?.add(amount) ?? amount);
 }
 
-function raiseAmounts(total: Map<string, Quantity>, floor: Amounts): void {
+/** Raises each amount of `total` to at least that of `floor`. */
+export function raiseAmounts(total: Map<string, Quantity>, floor: Amounts): void {
   for (const [name, amount] of floor) {
     const present = total.get(name);
     if (present === undefined || present.compare(amount) < 0) total.set(name, amount);
@@ -73,22 +74,24 @@ type Held = Pick<NonNullable<Pod['status']>, 'allocatedResources' | 'resources'>
 /**
  * Returns the spec with the requests that the node reserves during an in-place resize: the larger of the desired and allocated
  * requests of each container and of the pod, or only the allocated ones if the resize is infeasible. Returns the pod's own spec if they agree.
+ * `part` selects the limits instead.
  */
-export function reservedSpec({ spec, status }: Pod): PodSpec | undefined {
+export function reservedSpec({ spec, status }: Pod, part: 'requests' | 'limits' = 'requests'): PodSpec | undefined {
   if (spec === undefined || status?.containerStatuses === undefined) return spec;
   const isInfeasible = status.conditions?.some(
     ({ type, reason }) => type === 'PodResizePending' && reason === 'Infeasible',
   );
   const statuses = [...status.containerStatuses, ...(status.initContainerStatuses ?? [])];
   const reserve = <T extends Pick<Container, 'resources'>>(owner: T, held: Held | undefined): T => {
-    const requests = owner.resources?.requests ?? {};
-    const lists = [held?.allocatedResources, held?.resources?.requests].filter((each) => each !== undefined);
-    const differs = lists.some((list) => Object.entries(list).some(([name, text]) => requests[name] !== text));
+    const desired = owner.resources?.[part] ?? {};
+    const allocated = part === 'requests' ? held?.allocatedResources : undefined;
+    const lists = [allocated, held?.resources?.[part]].filter((each) => each !== undefined);
+    const differs = lists.some((list) => Object.entries(list).some(([name, text]) => desired[name] !== text));
     if (!differs) return owner;
-    const most = isInfeasible === true ? new Map<string, Quantity>() : amountsOf(requests);
+    const most = isInfeasible === true ? new Map<string, Quantity>() : amountsOf(desired);
     for (const list of lists) raiseAmounts(most, amountsOf(list));
     const texts = Object.fromEntries([...most].map(([name, amount]) => [name, String(amount)]));
-    return { ...owner, resources: { ...owner.resources, requests: texts } };
+    return { ...owner, resources: { ...owner.resources, [part]: texts } };
   };
   const reserved = (container: Container): Container =>
     reserve(

@@ -149,3 +149,56 @@ await t.test('a stored pod that breaks newer rules can be read, updated and dele
   t.equal(errorOf(await api.request('DELETE', `${pods}/old`)), undefined);
   t.equal((await api.request('GET', `${pods}/old`)).status, 404);
 });
+
+await t.test('the keys of fieldsV1 are sorted at every level, and numbers by value', async (t) => {
+  const ports = [{ containerPort: 443 }, { containerPort: 80 }];
+  const containers = [{ name: 'z', image: 'i', ports }, container];
+  const applied = await api.request('PATCH', `${pods}/sorted?fieldManager=a`, {
+    type: 'application/apply-patch+yaml',
+    body: {
+      apiVersion: 'v1',
+      kind: 'Pod',
+      spec: { containers },
+      metadata: { name: 'sorted', labels: { b: '', a: '' } },
+    },
+  });
+  const port = (number: number): object => ({
+    [`k:{"containerPort":${number},"protocol":"TCP"}`]: { '.': {}, 'f:containerPort': {} },
+  });
+  const fields = {
+    'f:metadata': { 'f:labels': { 'f:a': {}, 'f:b': {} } },
+    'f:spec': {
+      'f:containers': {
+        'k:{"name":"c"}': { '.': {}, 'f:image': {}, 'f:name': {} },
+        'k:{"name":"z"}': { '.': {}, 'f:image': {}, 'f:name': {}, 'f:ports': { ...port(80), ...port(443) } },
+      },
+    },
+  };
+  t.match(applied.text, JSON.stringify(fields));
+  await patch('sorted', { metadata: { labels: { d: '' } } });
+  await patch('sorted', { metadata: { labels: { c: '' } } });
+  t.match((await api.request('GET', `${pods}/sorted`)).text, '"f:labels":{"f:c":{},"f:d":{}}');
+});
+
+await t.test(
+  'a pod can be resized although its kubelet reports no resources for a container without any',
+  async (t) => {
+    const containers = (cpu: string): object[] => [
+      container,
+      { name: 'd', image: 'i', resources: { requests: { cpu } } },
+    ];
+    await create('unsized', { containers: containers('1') });
+    const running = { name: 'c', image: 'i', imageID: '', ready: true, restartCount: 0, state: { running: {} } };
+    t.equal(errorOf(await patch('unsized/status', { status: { containerStatuses: [running] } })), undefined);
+    t.equal(errorOf(await patch('unsized/resize', { spec: { containers: containers('2') } })), undefined);
+  },
+);
+
+await t.test('a status update that omits observedGeneration keeps it', async (t) => {
+  await create('observed', {});
+  const status = (observedGeneration: number | null): object => ({
+    status: { observedGeneration, conditions: [{ type: 'Ready', status: 'True', observedGeneration }] },
+  });
+  await patch('observed/status', status(1));
+  t.match(podOf(await patch('observed/status', status(null))), status(1));
+});

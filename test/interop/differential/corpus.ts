@@ -17,6 +17,7 @@ import { patchRequests } from './patch-requests.ts';
 import { podRequests } from './pod-requests.ts';
 import { podRuleRequests } from './pod-rule-requests.ts';
 import { policySamples } from './policy-samples.ts';
+import { QUOTA_NAMESPACE, quotaRequests } from './quota-requests.ts';
 import type { CorpusRequest } from './request.ts';
 import { removedVersionRequests } from './removed-version-requests.ts';
 import { ruleRequests } from './rule-requests.ts';
@@ -68,4 +69,6 @@ export const corpus: readonly CorpusRequest[] = [
   ...statusRequests,
   ...celLiteralRequests,
   ...samples.flatMap(removedVersionRequests),
+  ...namespace(QUOTA_NAMESPACE),
+  ...quotaRequests,
 ];

@@ -46,8 +46,6 @@ export const singleDifferences: ReadonlySet<string> = new Set([
   'versions: ClusterRoleBinding v1 as rbac.authorization.k8s.io/v1alpha1 @ headers.warning',
   // Upstream names the policy variable whose evaluation failed. naru gives only the cause.
   'rules: what has no size @ message',
-  // Both refuse the added container. Upstream also reports that it has no image.
-  'parts: resize a container that is not there @ message',
   // Upstream names the JSON Patch operation that failed. naru gives a generic message.
   'mutations: a ConfigMap by failing @ message',
 ]);

@@ -1,19 +1,21 @@
 /**
- * Computes the ResourceQuota usage of objects (k8s.io/kubernetes/pkg/quota/v1/evaluator/core and generic). Pods, Services and
- * PersistentVolumeClaims have dedicated evaluators. All other kinds support only object counts.
+ * Computes the ResourceQuota usage of objects (k8s.io/kubernetes/pkg/quota/v1/evaluator/core and generic). Pods, Services,
+ * PersistentVolumeClaims and ResourceClaims have dedicated evaluators. All other kinds support only object counts.
  */
-import type { KubeObject, PersistentVolumeClaim, Pod, ResourceQuota, Service } from '../object.ts';
+import type { KubeObject, PersistentVolumeClaim, Pod, ResourceClaim, ResourceQuota, Service } from '../object.ts';
 import { volumeAnnotations } from '../persistent-volume.ts';
 import { initAndRegularContainers } from '../pod-containers.ts';
 import {
   addAmounts,
+  hasPodLevelRequests,
   isExtendedResource,
   podLimits,
   podRequests,
+  raiseAmounts,
   reservedSpec,
   type Amounts,
 } from '../pod-resources.ts';
-import { newQuantity, tryParseQuantity, zeroQuantity, type Quantity } from '../quantity.ts';
+import { newQuantity, Quantity, tryParseQuantity, zeroQuantity } from '../quantity.ts';
 import type { Resource } from '../resource.ts';
 import { claimMatchesScope, podMatchesScope, scopesOf, type ScopeRequirement } from './quota-scopes.ts';
 
@@ -61,10 +63,16 @@ export function countedResource(name: string): GroupResource | undefined {
 }
 
 export function quotaEvaluator({ group, resource }: GroupResource): QuotaEvaluator {
-  if (group === '' && resource === 'pods') return podEvaluator;
-  if (group === '' && resource === 'services') return serviceEvaluator;
-  if (group === '' && resource === 'persistentvolumeclaims') return claimEvaluator;
-  return objectCountEvaluator({ group, resource });
+  const own = dedicatedEvaluators.find((each) => each.resource.group === group && each.resource.resource === resource);
+  return own ?? objectCountEvaluator({ group, resource });
+}
+
+/** Handles creates, and updates of the object or of the named subresources. */
+function writesOf(...subresources: readonly string[]): QuotaEvaluator['handles'] {
+  return (operation, subresource) =>
+    operation === 'UPDATE'
+      ? subresource === '' || subresources.includes(subresource)
+      : operation === 'CREATE' && subresource === '';
 }
 
 function objectCountEvaluator(resource: GroupResource): QuotaEvaluator {
@@ -132,8 +140,7 @@ function usesResources({ metadata, status }: Pod, nowMs: number): boolean {
 
 const podEvaluator: QuotaEvaluator = {
   resource: { group: '', resource: 'pods' },
-  handles: (operation, subresource) =>
-    (operation === 'CREATE' && subresource === '') || (operation === 'UPDATE' && subresource === 'resize'),
+  handles: writesOf('resize'),
   matchingResources: (names) =>
     [...names].filter(
       (name) =>
@@ -146,20 +153,19 @@ const podEvaluator: QuotaEvaluator = {
   usage(object, nowMs) {
     const pod = object as Pod;
     const usage = usesResources(pod, nowMs)
-      ? computeUsage(podRequests(reservedSpec(pod)), podLimits(pod.spec))
+      ? computeUsage(podRequests(reservedSpec(pod)), podLimits(reservedSpec(pod, 'limits')))
       : new Map<string, Quantity>();
     return usage.set('count/pods', one);
   },
   constraintProblem(required, object) {
     const wanted = required.filter((name) => explicitResources.has(name));
     const { spec } = object as Pod;
-    // Pod-level requests and limits satisfy the requirement for all containers.
-    const podLevel = computeUsage(amounts(spec?.resources?.requests), amounts(spec?.resources?.limits));
+    // Pod-level resources lift the requirement, whichever of them are set.
+    if (spec !== undefined && hasPodLevelRequests(spec)) return undefined;
     const missing = new Map<string, Set<string>>();
     for (const { name, resources } of initAndRegularContainers(spec)) {
       const given = computeUsage(amounts(resources?.requests), amounts(resources?.limits));
-      for (const each of wanted)
-        if (!given.has(each) && !podLevel.has(each)) missing.set(each, (missing.get(each) ?? new Set()).add(name));
+      for (const each of wanted) if (!given.has(each)) missing.set(each, (missing.get(each) ?? new Set()).add(name));
     }
     if (missing.size === 0) return undefined;
     const parts = [...missing].toSorted(([a], [b]) => (a < b ? -1 : 1));
@@ -180,7 +186,7 @@ const serviceResources: ReadonlySet<string> = new Set([
 
 const serviceEvaluator: QuotaEvaluator = {
   resource: { group: '', resource: 'services' },
-  handles: (operation, subresource) => subresource === '' && (operation === 'CREATE' || operation === 'UPDATE'),
+  handles: writesOf(),
   matchingResources: (names) => [...names].filter((name) => serviceResources.has(name)),
   meets: () => false,
   usage(object) {
@@ -210,7 +216,7 @@ const claimResources: ReadonlySet<string> = new Set([
 
 const claimEvaluator: QuotaEvaluator = {
   resource: { group: '', resource: 'persistentvolumeclaims' },
-  handles: (operation, subresource) => subresource === '' && (operation === 'CREATE' || operation === 'UPDATE'),
+  handles: writesOf('status'),
   matchingResources: (names) =>
     [...names].filter(
       (name) =>
@@ -238,9 +244,45 @@ const claimEvaluator: QuotaEvaluator = {
   },
 };
 
+/** Rounded up to whole bytes, because a quota's status must not have a fraction of a byte. */
 function storageOf(list: Readonly<Record<string, string>> | undefined): Quantity | undefined {
-  return list?.['storage'] === undefined ? undefined : tryParseQuantity(list['storage']);
+  const amount = tryParseQuantity(list?.['storage'] ?? '');
+  return amount && new Quantity(((amount.nanos + one.nanos - 1n) / one.nanos) * one.nanos, amount.format);
 }
+
+const DEVICES_SUFFIX = '.deviceclass.resource.k8s.io/devices';
+const RESOURCE_CLAIM_COUNT = 'count/resourceclaims.resource.k8s.io';
+/** The most devices that a claim can get. A request for all devices is charged this many. */
+const ALLOCATED_DEVICES_MAX = 32;
+
+const resourceClaimEvaluator: QuotaEvaluator = {
+  resource: { group: 'resource.k8s.io', resource: 'resourceclaims' },
+  handles: writesOf(),
+  matchingResources: (names) =>
+    [...names].filter((name) => name === RESOURCE_CLAIM_COUNT || name.endsWith(DEVICES_SUFFIX)),
+  meets: () => false,
+  usage(object) {
+    const usage = new Map([[RESOURCE_CLAIM_COUNT, one]]);
+    for (const { exactly, firstAvailable = [] } of (object as ResourceClaim).spec?.devices?.requests ?? []) {
+      // Any alternative may be chosen, so each class is charged its largest one.
+      const largest = new Map<string, Quantity>();
+      for (const { deviceClassName, allocationMode, count = 1 } of exactly === undefined ? firstAvailable : [exactly]) {
+        const devices = tryParseQuantity(String(allocationMode === 'All' ? ALLOCATED_DEVICES_MAX : count));
+        raiseAmounts(largest, new Map([[`${deviceClassName}${DEVICES_SUFFIX}`, devices ?? zeroQuantity]]));
+      }
+      addAmounts(usage, largest);
+    }
+    return usage;
+  },
+};
+
+/** The evaluators of the kinds that consume more than an object count. */
+export const dedicatedEvaluators: readonly QuotaEvaluator[] = [
+  podEvaluator,
+  serviceEvaluator,
+  claimEvaluator,
+  resourceClaimEvaluator,
+];
 
 /** Whether a quota applies to an object: it limits a resource of that kind, and the object matches all of its scopes. */
 export function quotaMatches(quota: ResourceQuota, evaluator: QuotaEvaluator, object: KubeObject): boolean {

@@ -38,27 +38,36 @@ export function resourceQuotaPlugin(clock: Clock): AdmissionPlugin {
       const { namespace, object } = attributes;
       if (object === undefined) return;
       const evaluator = quotaEvaluator(attributes.resource);
-      const quotas = store.list(resourceQuotas, namespace).filter((quota) => quotaMatches(quota, evaluator, object));
-      if (quotas.length === 0) return;
-      const delta = deltaOf(attributes, evaluator, clock.now());
-      if (delta.size === 0 && attributes.operation === 'UPDATE') return;
+      const charges = store
+        .list(resourceQuotas, namespace)
+        .filter((quota) => quotaMatches(quota, evaluator, object))
+        .map((quota) => ({ quota, attributes, evaluator, delta: deltaOf(quota, attributes, evaluator, clock.now()) }))
+        // Other updates that add no usage pass even if the object does not satisfy the quota.
+        .filter(
+          ({ delta }) => delta.size > 0 || attributes.operation === 'CREATE' || attributes.subresource === 'resize',
+        );
       // Check all quotas before charging any.
-      for (const quota of quotas) checkQuota(quota, { attributes, evaluator, delta });
-      if (delta.size === 0 || attributes.dryRun) return;
-      for (const { metadata } of quotas)
-        await ledger.charge(store, namespace, metadata.name, (quota) =>
-          quotaMatches(quota, evaluator, object) ? checkQuota(quota, { attributes, evaluator, delta }) : quota,
+      for (const charge of charges) checkQuota(charge.quota, charge);
+      if (attributes.dryRun) return;
+      for (const charge of charges.filter(({ delta }) => delta.size > 0))
+        await ledger.charge(store, namespace, charge.quota.metadata.name, (quota) =>
+          quotaMatches(quota, evaluator, object) ? checkQuota(quota, charge) : quota,
         );
     },
   };
 }
 
-/** The usage that the write adds. The controller accounts for decreases, so an update that only lowers usage is never refused. */
-function deltaOf(attributes: AdmissionAttributes, evaluator: QuotaEvaluator, nowMs: number): Amounts {
-  const { operation, object, oldObject } = attributes;
+/** The usage that the write adds to a quota: all of it if the object enters the quota's scope. The controller accounts for decreases. */
+function deltaOf(
+  quota: ResourceQuota,
+  attributes: AdmissionAttributes,
+  evaluator: QuotaEvaluator,
+  nowMs: number,
+): Amounts {
+  const { object, oldObject } = attributes;
   if (object === undefined) return new Map();
   const delta = evaluator.usage(object, nowMs);
-  if (operation === 'UPDATE' && oldObject !== undefined)
+  if (oldObject !== undefined && quotaMatches(quota, evaluator, oldObject))
     addAmounts(delta, new Map([...evaluator.usage(oldObject, nowMs)].map(([name, amount]) => [name, amount.negate()])));
   for (const [name, amount] of delta) if (amount.sign <= 0) delta.delete(name);
   return delta;
@@ -88,7 +97,8 @@ function checkQuota(quota: Stored<ResourceQuota>, { attributes, evaluator, delta
   const next = new Map(used);
   addAmounts(next, requested);
   const exceeded = [...requested.keys()].filter((each) => exceeds(next.get(each), hard.get(each)));
-  if (exceeded.length > 0)
+  // A status reports what has already happened, so it may exceed the quota.
+  if (exceeded.length > 0 && attributes.subresource !== 'status')
     throw refuse(
       attributes,
       `exceeded quota: ${name}, requested: ${print(requested, exceeded)}, used: ${print(used, exceeded)}, limited: ${print(hard, exceeded)}`,

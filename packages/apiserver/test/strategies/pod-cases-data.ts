@@ -267,6 +267,22 @@ const gated = (name: string, spec: Json, error?: string): PodUpdateCase => ({
 });
 const terms = 'spec.affinity.nodeAffinity.requiredDuringSchedulingIgnoredDuringExecution.nodeSelectorTerms';
 
+const sized = (name: string, requests: Json = { cpu: '1' }): Json => container({ resources: { requests } }, name);
+const resize = (name: string, spec: Json, error?: string, more: Partial<PodUpdateCase> = {}): PodUpdateCase => ({
+  name: `resize ${name}`,
+  spec: { containers: [sized('c'), sized('d')], initContainers: [sized('i')] },
+  subresource: 'resize',
+  patch: { spec },
+  ...(error === undefined ? {} : { error }),
+  ...more,
+});
+const larger = { containers: [sized('c', { cpu: '2' }), sized('d')] };
+const withStorage = { cpu: '1', 'ephemeral-storage': '1Gi' };
+const observed = (observedGeneration?: number): Json => ({
+  observedGeneration,
+  conditions: [{ type: 'Ready', status: 'True', observedGeneration }],
+});
+
 export const podUpdateCases: readonly PodUpdateCase[] = [
   status('any text as podIP', { podIP: 'x' }, 'status.podIPs[0]'),
   status('podIP alone', { podIP: '10.0.0.1' }),
@@ -297,4 +313,29 @@ export const podUpdateCases: readonly PodUpdateCase[] = [
     patch: { spec: { ephemeralContainers: [container({ securityContext: { procMount: 'Unmasked' } }, 'debug')] } },
     error: 'spec.ephemeralContainers[0].securityContext.procMount',
   },
+  {
+    name: 'repeat a negative grace period',
+    spec: { ...of({}), terminationGracePeriodSeconds: -5 },
+    subresource: '',
+    patch: { spec: { terminationGracePeriodSeconds: -5 } },
+  },
+  status('omit observedGeneration', { ...observed(), observedGeneration: null }, undefined, { status: observed(1) }),
+  resize('swapped containers', { containers: [sized('d'), sized('c')] }, 'spec.containers[0].name'),
+  resize('a renamed init container', { initContainers: [sized('j')] }, 'spec.initContainers[0].name'),
+  resize('without a container', { containers: [sized('c')] }, 'spec.containers'),
+  resize('without the init containers', { initContainers: null }, 'spec.initContainers'),
+  resize(
+    'into another QoS class',
+    { containers: [sized('c', {}), sized('d', {})], initContainers: [sized('i', {})] },
+    'spec',
+    {
+      spec: { containers: [sized('c'), sized('d')], initContainers: [sized('i', {})] },
+    },
+  ),
+  resize('without storage', { containers: [sized('c')] }, 'spec.containers[0].resources.requests', {
+    spec: { containers: [sized('c', withStorage)] },
+  }),
+  resize('the storage of two containers', { containers: [sized('c', withStorage), sized('d', withStorage)] }, 'spec'),
+  resize('on a node that reports no resources', larger, 'spec', { status: inState({ running: {} }) }),
+  resize('a container that does not run yet', larger, undefined, { status: inState({ waiting: {} }) }),
 ];

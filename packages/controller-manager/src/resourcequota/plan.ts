@@ -1,7 +1,7 @@
 /** Computes a ResourceQuota's status. */
 import {
   countedResource,
-  quotaEvaluator,
+  dedicatedEvaluators,
   zeroQuantity,
   parseQuantity,
   type Amounts,
@@ -11,16 +11,12 @@ import {
 
 type GroupResource = Pick<Resource, 'group' | 'resource'>;
 
-/** Kinds with dedicated quota evaluators. All other kinds support only object counts. */
-const ownKinds: readonly GroupResource[] = ['pods', 'services', 'persistentvolumeclaims'].map((resource) => ({
-  group: '',
-  resource,
-}));
-
 /** The kinds whose objects consume the resources that the quota limits. */
 export function countedKinds(quota: ResourceQuota): GroupResource[] {
   const names = Object.keys(quota.spec?.hard ?? {});
-  const kinds = ownKinds.filter((each) => quotaEvaluator(each).matchingResources(names).length > 0);
+  const kinds = dedicatedEvaluators
+    .filter((each) => each.matchingResources(names).length > 0)
+    .map((each) => each.resource);
   for (const name of names) {
     const counted = countedResource(name);
     if (counted === undefined) continue;

@@ -15,7 +15,6 @@ import {
 import { unlessGone, type Informer, type ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
-import { isPodTerminal } from '../pod/plan/pod-state.ts';
 import { CountedObjects } from './counted-objects.ts';
 import { countedKinds, lowers, planStatus } from './plan.ts';
 
@@ -36,9 +35,7 @@ export class ResourceQuotaController extends KeyedLoop {
     super(context, { name: 'resourcequota_primary', workers: context.options.concurrentSyncs.resourceQuota });
     this.#quotas = context.informers.informer(resourceQuotas);
     this.#objects = new CountedObjects(context, {
-      updated: (kind, object, old) => {
-        if (this.#usesLess(kind, object, old)) this.#recount(kind, object.metadata.namespace);
-      },
+      updated: (kind, object, old) => this.#recountChanged(kind, object, old),
       deleted: (kind, object) => this.#recount(kind, object.metadata.namespace),
       unserved: (kind) => this.#recount(kind),
     });
@@ -81,20 +78,13 @@ export class ResourceQuotaController extends KeyedLoop {
       .map(keyOf);
   }
 
-  /** Whether an update may have freed quota: a pod finished, or the usage of a Service or PVC changed. */
-  #usesLess(kind: GroupResource, object: KubeObject, old: KubeObject): boolean {
-    if (kind.group !== '') return false;
-    switch (kind.resource) {
-      case 'pods':
-        return isPodTerminal(object) && !isPodTerminal(old);
-      case 'services':
-      case 'persistentvolumeclaims': {
-        const { usage } = quotaEvaluator(kind);
-        const now = this.context.clock.now();
-        return !equalJson(textsOf(usage(object, now)), textsOf(usage(old, now)));
-      }
-      default:
-        return false;
+  /** Recounts the quotas of which an update changed the usage, also by moving the object into or out of their scope. */
+  #recountChanged(kind: GroupResource, object: KubeObject, old: KubeObject): void {
+    const evaluator = quotaEvaluator(kind);
+    const nowMs = this.context.clock.now();
+    for (const quota of this.#quotas.list(object.metadata.namespace)) {
+      const usageOf = (each: KubeObject): unknown => textsOf(quotaUsage(quota, evaluator, [each], nowMs));
+      if (!equalJson(usageOf(object), usageOf(old))) this.queue.add(keyOf(quota));
     }
   }
 

@@ -12,6 +12,7 @@ import {
   type DataSource,
 } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
+import { fractionalBytes } from './pod-warnings.ts';
 import { setPersistentVolumeClaimDefaults } from './defaults.ts';
 import { statusOf } from '../spec-of.ts';
 import { keepFields } from '../keep-fields.ts';
@@ -146,4 +147,8 @@ export const persistentVolumeClaimStrategy: Strategy = {
   validateStatusUpdate: validateClaimStatus,
   validate: (object) => validateClaimSpec('spec', claimOf(object)),
   validateUpdate: validateClaimUpdate,
+  warnings: (object) =>
+    (['requests', 'limits'] as const).flatMap((part) =>
+      fractionalBytes(`spec.resources.${part}`, claimOf(object).resources?.[part]),
+    ),
 };

@@ -82,12 +82,13 @@ export const resizeStrategy: SubresourceStrategy = {
     const [spec, before] = [specOf(object), specOf(old)];
     if (isMirrorPod(old)) return [fieldForbidden('', 'static pods cannot be resized')];
     if (before.os?.name === 'windows') return [fieldForbidden('', 'windows pods cannot be resized')];
-    const moved = containerFields.filter((field) => namesOf(spec[field]) !== namesOf(before[field]));
-    if (moved.length > 0)
-      return moved.map((field) => fieldForbidden(`spec.${field}`, `${field} may not be added or removed on resize`));
-    const errors = [...newErrors(object, old), ...validateResize('spec.resources', spec.resources, before.resources)];
+    const errors = newErrors(object, old);
     if (podQosClass(spec) !== podQosClass(before))
-      errors.push(fieldInvalid('spec', podQosClass(spec), 'Pod QOS Class may not change as a result of resizing'));
+      errors.push(fieldInvalid('spec', podQosClass(before), 'Pod QOS Class may not change as a result of resizing'));
+    if (!isResizeSupported(old)) errors.push(fieldForbidden('spec', 'Pod running on node without support for resize'));
+    const moved = containerFields.flatMap((field) => validateOrder(field, spec[field], before[field]));
+    if (moved.length > 0) return [...errors, ...moved];
+    errors.push(...validateResize('spec.resources', spec.resources, before.resources));
     for (const field of containerFields)
       for (const [i, { resources }] of (spec[field] ?? []).entries())
         errors.push(...validateResize(`spec.${field}[${i}].resources`, resources, before[field]?.[i]?.resources));
@@ -96,6 +97,29 @@ export const resizeStrategy: SubresourceStrategy = {
 };
 
 const namesOf = (containers: readonly Container[] = []): string => containers.map(({ name }) => name).join();
+
+/** A kubelet that can resize reports its running containers' resources. Earlier releases omit them for a container that has none. */
+function isResizeSupported({ spec, status }: Pod): boolean {
+  const sized = spec?.containers.filter(({ resources }) => resources?.requests !== undefined) ?? [];
+  const running = status?.containerStatuses?.find(
+    ({ name, state }) => state?.running !== undefined && sized.some((each) => each.name === name),
+  );
+  return running === undefined || running.resources !== undefined;
+}
+
+function validateOrder(
+  field: string,
+  containers: readonly Container[] = [],
+  old: readonly Container[] = [],
+): FieldError[] {
+  if (containers.length !== old.length)
+    return [fieldForbidden(`spec.${field}`, `${field} may not be added or removed on resize`)];
+  return containers.flatMap(({ name }, i) =>
+    name === old[i]?.name
+      ? []
+      : [fieldForbidden(`spec.${field}[${i}].name`, `${field} may not be renamed or reordered on resize`)],
+  );
+}
 
 function resizeContainer(container: Container, wanted: Container | undefined): void {
   if (wanted === undefined) return;
@@ -111,11 +135,11 @@ type Resources = NonNullable<Container['resources']>;
 function validateResize(path: string, resources: Resources = {}, old: Resources = {}): FieldError[] {
   const errors: FieldError[] = [];
   let isImmutableChanged = !semanticDeepEqual(resources.claims ?? [], old.claims ?? []);
-  for (const part of ['limits', 'requests'] as const) {
+  for (const part of ['requests', 'limits'] as const) {
     const [now = {}, before = {}] = [resources[part], old[part]];
     const changed = Object.keys({ ...now, ...before }).filter((name) => now[name] !== before[name]);
     if (changed.some((name) => !resizable.has(name))) isImmutableChanged = true;
-    if (changed.some((name) => resizable.has(name) && now[name] === undefined))
+    if (changed.some((name) => now[name] === undefined))
       errors.push(fieldForbidden(`${path}.${part}`, `resource ${part} cannot be removed`));
   }
   if (isImmutableChanged) errors.push(fieldForbidden('spec', 'only cpu and memory resources are mutable'));

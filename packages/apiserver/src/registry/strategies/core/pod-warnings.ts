@@ -229,8 +229,8 @@ function containerWarnings({ path, container }: Place): string[] {
   ];
 }
 
-function fractionalBytes(path: string, amounts: Readonly<Record<string, string>> | undefined): string[] {
-  return ['memory', 'ephemeral-storage'].flatMap((name) => {
+export function fractionalBytes(path: string, amounts: Readonly<Record<string, string>> | undefined): string[] {
+  return ['memory', 'ephemeral-storage', 'storage'].flatMap((name) => {
     const amount = amounts?.[name];
     return amount === undefined || !isFractional(amount)
       ? []

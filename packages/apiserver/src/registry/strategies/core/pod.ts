@@ -29,13 +29,7 @@ const asPod = (object: UnstructuredObject): Pod => object;
 const emptySpec: PodSpec = { containers: [] };
 const specOf = (object: UnstructuredObject): PodSpec => asPod(object).spec ?? emptySpec;
 
-type OptionalField =
-  | 'activeDeadlineSeconds'
-  | 'affinity'
-  | 'nodeSelector'
-  | 'schedulingGates'
-  | 'terminationGracePeriodSeconds'
-  | 'tolerations';
+type OptionalField = 'activeDeadlineSeconds' | 'affinity' | 'nodeSelector' | 'schedulingGates' | 'tolerations';
 
 const changeableFields = [
   '`spec.containers[*].image`',
@@ -48,7 +42,6 @@ const changeableFields = [
 function prepareForCreate(object: UnstructuredObject, { now }: StrategyContext): void {
   const pod = asPod(object);
   const spec = specOf(object);
-  if ((spec.terminationGracePeriodSeconds ?? 0) < 0) spec.terminationGracePeriodSeconds = 1;
   mergeLabelKeys(pod);
   copyAppArmorAnnotations(spec, pod.metadata.annotations);
   pod.status = { phase: 'Pending', qosClass: podQosClass(spec) };
@@ -82,8 +75,6 @@ function validateUpdate(object: UnstructuredObject, oldObject: UnstructuredObjec
   copyField(munged, old, 'activeDeadlineSeconds');
   copyField(munged, old, 'tolerations');
   copyField(munged, old, 'schedulingGates');
-  if ((old.terminationGracePeriodSeconds ?? 0) < 0 && spec.terminationGracePeriodSeconds === 1)
-    copyField(munged, old, 'terminationGracePeriodSeconds');
   if ((old.schedulingGates ?? []).length > 0) {
     errors.push(...validateGatedScheduling(munged, old));
     copyField(munged, old, 'nodeSelector');
@@ -214,6 +205,16 @@ function prepareForStatusUpdate(object: UnstructuredObject, old: UnstructuredObj
   if (before.metadata.ownerReferences === undefined) delete pod.metadata.ownerReferences;
   else pod.metadata.ownerReferences = before.metadata.ownerReferences;
   if (before.status?.qosClass !== undefined) (pod.status ??= {}).qosClass ||= before.status.qosClass;
+  // A client that does not know observedGeneration must not clear it.
+  keepObservedGeneration(pod.status, before.status);
+  const oldConditions = Map.groupBy(before.status?.conditions ?? [], ({ type }) => type);
+  for (const each of pod.status?.conditions ?? []) keepObservedGeneration(each, oldConditions.get(each.type)?.shift());
+}
+
+type Observed = { observedGeneration?: number } | undefined;
+
+function keepObservedGeneration(now: Observed, old: Observed): void {
+  if (now !== undefined && old?.observedGeneration !== undefined) now.observedGeneration ||= old.observedGeneration;
 }
 
 export const podStrategy: Strategy = {
