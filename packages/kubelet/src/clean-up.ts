@@ -13,7 +13,6 @@ import { ContainerKiller } from './pod/container-killer.ts';
 import { GracePeriod } from './pod/grace-period.ts';
 import { LifecycleHooks } from './pod/lifecycle-hooks.ts';
 import { ObjectCache } from './object-cache.ts';
-import { userAgent } from './runtime/host-parts.ts';
 import { mayHaveContainers, openRuntime, type OpenRuntimeOptions, type RuntimeName } from './runtime/open-runtime.ts';
 import { NodePaths } from './volume/node-paths.ts';
 import { VolumeManager } from './volume/volume-manager.ts';
@@ -55,7 +54,7 @@ async function stopPods(options: CleanUpOptions): Promise<readonly string[]> {
   const { clock, logger, report } = options;
   const opened = openRuntime(options.runtime, options);
   await using runtime = opened.runtime;
-  await using hooks = new LifecycleHooks({ runtime, clock, userAgent });
+  await using hooks = new LifecycleHooks({ runtime, clock });
   const api = new StopReporter(options);
   const { signal } = new AbortController();
   const killer = new ContainerKiller({ runtime, hooks, recorder: api, clock, logger, signal });

@@ -1,3 +1,5 @@
+import { messageOf } from '@naru/component';
+
 export type RuntimeErrorCode =
   | 'not-found'
   | 'invalid-argument'
@@ -44,6 +46,10 @@ export class GrpcStatusError extends RuntimeError {
     return `rpc error: code = ${this.statusName} desc = ${this.message}`;
   }
 }
+
+/** The message of any error, as a Go program prints it. */
+export const goMessageOf = (error: unknown): string =>
+  error instanceof GrpcStatusError ? error.goMessage : messageOf(error);
 
 /** Waiting reasons of a container that cannot be started, as upstream names them. */
 const startErrorReasons = [

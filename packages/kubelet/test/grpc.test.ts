@@ -70,22 +70,28 @@ await t.test("a server's status is distinguished from a deadline, an abort and a
   t.match(await follow(() => void server[Symbol.asyncDispose]()), lost, 'the server stops');
 });
 
-await t.test('a probe sends its user agent, ignores proxy variables and reports the status code', async (t) => {
-  const server = createHttp2Server();
-  t.teardown(() => server.close());
-  let userAgent: string | undefined;
-  server.on('stream', (stream: ServerHttp2Stream, headers) => {
-    userAgent = headers['user-agent'];
-    stream.respond({ ':status': 200, 'content-type': 'application/grpc', 'grpc-status': '12' }, { endStream: true });
-  });
-  const proxy = createServer((socket) => socket.destroy());
-  t.teardown(() => proxy.close());
-  await once(proxy.listen(0, '127.0.0.1'), 'listening');
-  const url = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
-  t.intercept(process, 'env', { value: { grpc_proxy: url, http_proxy: url } });
-  t.same(await probe(server), { result: 'failure', output: 'error: health rpc failed with code 12' });
-  t.match(userAgent, /^kube-probe\/1\.36 /u);
-});
+await t.test(
+  'a probe sends its user agent, ignores proxy variables and reports a missing health service',
+  async (t) => {
+    const server = createHttp2Server();
+    t.teardown(() => server.close());
+    let userAgent: string | undefined;
+    server.on('stream', (stream: ServerHttp2Stream, headers) => {
+      userAgent = headers['user-agent'];
+      stream.respond({ ':status': 200, 'content-type': 'application/grpc', 'grpc-status': '12' }, { endStream: true });
+    });
+    const proxy = createServer((socket) => socket.destroy());
+    t.teardown(() => proxy.close());
+    await once(proxy.listen(0, '127.0.0.1'), 'listening');
+    const url = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
+    t.intercept(process, 'env', { value: { grpc_proxy: url, http_proxy: url } });
+    t.same(await probe(server), {
+      result: 'failure',
+      output: 'error: this server does not implement the grpc health protocol (grpc.health.v1.Health): Check failed',
+    });
+    t.match(userAgent, /^kube-probe\/1\.36 /u);
+  },
+);
 
 await t.test('a probe of a hung server times out and closes its socket', async (t) => {
   const closed = Promise.withResolvers<unknown>();
@@ -98,6 +104,8 @@ await t.test('a probe of a hung server times out and closes its socket', async (
     socket.on('error', closed.resolve);
   });
   t.teardown(() => server.close());
-  t.match(await probe(server, 2000), { output: /^timeout: failed to connect service "127\.0\.0\.1:\d+" within 2s$/u });
+  t.match(await probe(server, 2000), {
+    output: /^timeout: failed to connect service "127\.0\.0\.1:\d+" within 2s: context deadline exceeded$/u,
+  });
   await closed.promise;
 });

@@ -1,8 +1,11 @@
 import { once } from 'node:events';
-import { createServer } from 'node:http';
+import { createServer, type IncomingHttpHeaders } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { VirtualClock } from '@naru/testkit';
 import t from 'tap';
+import { LifecycleHooks } from '../src/pod/lifecycle-hooks.ts';
 import { HttpProber, type ProbeAnswer } from '../src/probe/http-probe.ts';
+import { ScriptedRuntime } from './support/scripted-runtime.ts';
 
 /** Probes a server on 127.0.0.1 that answers with the Host header and the path of the request. */
 async function probe(host: string, path: string): Promise<ProbeAnswer> {
@@ -23,3 +26,38 @@ await t.test('the host may be an IPv6 address', async (t) => {
 await t.test('a path cannot name another host', async (t) => {
   t.match(await probe('127.0.0.1', '//127.0.0.2/a'), { result: 'success', output: /^127\.0\.0\.1:\d+ \/a$/u });
 });
+
+await t.test(
+  'an HTTP hook succeeds with any response, and falls back from HTTPS without its credentials',
+  async (t) => {
+    const requests: IncomingHttpHeaders[] = [];
+    await using server = createServer(({ headers }, response) => {
+      requests.push(headers);
+      response.writeHead(500).end();
+    });
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    const { port } = server.address() as AddressInfo;
+    const clock = new VirtualClock();
+    await using hooks = new LifecycleHooks({ runtime: new ScriptedRuntime(clock), clock });
+    const pod = { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'p', namespace: 'ns', uid: 'u' } };
+    const target = { pod, container: { name: 'c' }, containerId: 'id', podIP: '127.0.0.1' };
+    const httpHeaders = [
+      { name: 'Authorization', value: 'secret' },
+      { name: 'Accept', value: '' },
+      { name: 'X-A', value: '1' },
+      { name: 'x-a', value: '2' },
+    ];
+    for (const scheme of ['HTTP', 'HTTPS']) await hooks.run({ httpGet: { port, scheme, httpHeaders } }, target);
+    const common = {
+      host: `127.0.0.1:${port}`,
+      connection: 'close',
+      'user-agent': 'kube-lifecycle/1.36',
+      'x-a': '1, 2',
+    };
+    t.strictSame(requests, [{ ...common, authorization: 'secret' }, common]);
+    await t.rejects(hooks.run({ httpGet: { port: 'web', path: '/a' } }, target), {
+      message: 'HTTP lifecycle hook (/a) for Container "c" in Pod "p_ns(u)" failed - error: strconv.Atoi',
+    });
+    await t.rejects(hooks.run({ tcpSocket: { port } }, target), { message: 'Cannot run handler' });
+  },
+);

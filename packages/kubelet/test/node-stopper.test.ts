@@ -30,7 +30,7 @@ async function stoppedKubelet(
   await node[Symbol.asyncDispose]();
   runtime.calls.length = 0;
   const note = (step: string): void => void runtime.calls.push(`${clock.monotonic() / 1000} ${step}`);
-  const hooks = new LifecycleHooks({ runtime, clock, userAgent: 'test' });
+  const hooks = new LifecycleHooks({ runtime, clock });
   const recorder = { event: (): void => undefined };
   const lines: string[] = [];
   const stopper = new NodeStopper({

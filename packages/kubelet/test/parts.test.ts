@@ -17,7 +17,7 @@ import { readTerminationMessage, terminationMessageMount } from '../src/pod/term
 import { ProbeManager } from '../src/probe/probe-manager.ts';
 import { Prober, type Probed } from '../src/probe/prober.ts';
 import type { ContainerStatus, RuntimeService, StoredImage } from '../src/runtime-service.ts';
-import { RuntimeError } from '../src/errors.ts';
+import { GrpcStatusError, RuntimeError } from '../src/errors.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'kubelet-parts-'));
 t.teardown(() => rmSync(dir, { recursive: true, force: true, maxRetries: 20, retryDelay: 50 }));
@@ -71,7 +71,7 @@ await t.test('probes run at their times, one after the other, and only when they
   const clock = new VirtualClock();
   const answers: Record<string, Probed['result']> = { startup: 'failure', liveness: 'success', readiness: 'success' };
   const seen: string[] = [];
-  const unhealthy: string[] = [];
+  const warnings: string[] = [];
   let changes = 0;
   const manager = new ProbeManager({
     clock,
@@ -81,7 +81,7 @@ await t.test('probes run at their times, one after the other, and only when they
       return { result: answers[kind] ?? 'failure', output: 'out' };
     },
     onChange: () => changes++,
-    onUnhealthy: (_pod, _container, message) => unhealthy.push(message),
+    onWarning: (_target, { reason, message }) => warnings.push(`${reason} ${message}`),
   });
   const probe = (kind: string, change: Partial<Probe>): Probe => ({
     exec: { command: [kind] },
@@ -120,11 +120,18 @@ await t.test('probes run at their times, one after the other, and only when they
     'it waits for the end of the container',
   );
   t.equal(changes, 3);
-  t.ok(unhealthy.includes('Liveness probe failed: out') && unhealthy.includes('Startup probe failed: out'));
+  t.ok(
+    warnings.includes('Unhealthy Liveness probe failed: out') &&
+      warnings.includes('Unhealthy Startup probe failed: out'),
+  );
   answers['readiness'] = 'error';
   await clock.advance(5000);
   t.ok(manager.isReady('u', 'c1'), 'a probe that could not be carried out says nothing');
-  t.equal(unhealthy.at(-1), 'Readiness probe errored and resulted in unknown state: out');
+  t.equal(warnings.at(-1), 'Unhealthy Readiness probe errored and resulted in unknown state: out');
+  answers['readiness'] = 'warning';
+  await clock.advance(20_000);
+  t.ok(manager.isReady('u', 'c1'), 'a warning counts as a success');
+  t.equal(warnings.at(-1), 'ProbeWarning Readiness probe warning: out');
 
   const next = runtimePod(containerStatus({ id: 'c2', startedAt: clock.now() }));
   manager.sync(pod, next);
@@ -162,6 +169,8 @@ await t.test('http, tcp, exec and grpc probes answer as upstream words it', asyn
   const runtime = {
     execSync: async (_id: string, command: readonly string[]) => {
       if (command[0] === 'slow') throw new RuntimeError('deadline-exceeded', 'x');
+      if (command[0] === 'absent') throw new GrpcStatusError(2, 'internal', 'x');
+      if (command[0] === 'echo') return { stdout: Buffer.from(command[1] ?? ''), stderr: Buffer.alloc(0), exitCode: 0 };
       return { stdout: Buffer.from('out '), stderr: Buffer.from('err'), exitCode: command[0] === 'true' ? 0 : 1 };
     },
   } as unknown as RuntimeService;
@@ -170,7 +179,8 @@ await t.test('http, tcp, exec and grpc probes answer as upstream words it', asyn
   const http = createHttpServer((request, response) => {
     const { url = '', headers } = request;
     if (url === '/moved') response.writeHead(302, { location: '/ok' }).end();
-    else if (url === '/away') response.writeHead(302, { location: 'http://127.0.0.2:1/' }).end();
+    else if (url === '/away') response.writeHead(302, { location: 'http://127.0.0.2:1/' }).end('moved');
+    else if (url === '/loop') response.writeHead(302, { location: '/loop' }).end();
     else if (url === '/port') response.writeHead(302, { location: 'http://127.0.0.1:1/' }).end();
     else if (url === '/hang') request.resume();
     else response.writeHead(url === '/ok' ? 200 : 500).end(`${headers['user-agent']} ${String(headers['x-a'])}`);
@@ -178,14 +188,18 @@ await t.test('http, tcp, exec and grpc probes answer as upstream words it', asyn
   const port = await listening(http);
   t.teardown(() => http.closeAllConnections());
   t.teardown(() => http.close());
-  const container = { name: 'main', ports: [{ name: 'web', containerPort: port }] };
+  const container = { name: 'main', env: [{ name: 'A', value: 'a' }], ports: [{ name: 'web', containerPort: port }] };
   const target = { pod: podWith({}), container, containerId: 'c1', podIP: '127.0.0.1' };
   const probe = async (probe: Probe): Promise<Probed> => await prober.probe(probe, target, 2000);
   const get = async (path: string): Promise<Probed> =>
     await probe({ httpGet: { path, port: 'web', httpHeaders: [{ name: 'X-A', value: 'b' }] } });
   t.same(await get('/ok'), { result: 'success', output: 'kube-probe/1.35 b' });
   t.match(await get('/moved'), { result: 'success' });
-  t.match(await get('/away'), { result: 'success', output: /terminated redirects/u });
+  t.same(await get('/away'), { result: 'warning', output: 'Probe terminated redirects, Response body: moved' });
+  t.same(await get('/loop'), { result: 'failure', output: 'Get "/loop": stopped after 10 redirects' });
+  t.match(await probe({ httpGet: { port, scheme: 'HTTPS' } }), {
+    output: /": http: server gave HTTP response to HTTPS client$/u,
+  });
   t.match(await get('/port'), { result: 'failure' }, 'another port of the same host is followed');
   t.same(await get('/bad'), { result: 'failure', output: 'HTTP probe failed with statuscode: 500' });
   t.match(await prober.probe({ httpGet: { path: '/hang', port } }, target, 50), {
@@ -201,7 +215,7 @@ await t.test('http, tcp, exec and grpc probes answer as upstream words it', asyn
   });
   t.match(await probe({ httpGet: { path: '/', port: 'nope' } }), {
     result: 'error',
-    output: `couldn't find port: "nope"`,
+    output: 'strconv.Atoi: parsing "nope": invalid syntax',
   });
   t.match(await probe({ tcpSocket: { port: 'web' } }), { result: 'success' });
   t.match(await probe({ tcpSocket: { port: free } }), {
@@ -210,7 +224,16 @@ await t.test('http, tcp, exec and grpc probes answer as upstream words it', asyn
   });
   t.same(await probe({ exec: { command: ['true'] } }), { result: 'success', output: 'out err' });
   t.match(await probe({ exec: { command: ['false'] } }), { result: 'failure' });
-  t.match(await probe({ exec: { command: ['slow'] } }), { result: 'failure', output: 'command "slow" timed out' });
+  t.match(await probe({ exec: { command: ['slow'] } }), {
+    result: 'failure',
+    output: 'command timed out: "slow" timed out after 2s',
+  });
+  t.same(await probe({ exec: { command: ['absent'] } }), {
+    result: 'error',
+    output: 'rpc error: code = Unknown desc = x',
+  });
+  t.equal((await probe({ exec: { command: ['echo', '$(A) $$(A) $(B)'] } })).output, 'a $(A) $(B)');
+  t.equal((await probe({ exec: { command: ['echo', 'x'.repeat(20_000)] } })).output.length, 10_240);
 
   const grpc = createHttp2Server();
   grpc.on('stream', (stream, headers) => {
@@ -219,8 +242,9 @@ await t.test('http, tcp, exec and grpc probes answer as upstream words it', asyn
     stream.on('end', () => {
       const service = Buffer.concat(chunks).subarray(7).toString();
       const isHealth = headers[constants.HTTP2_HEADER_PATH] === '/grpc.health.v1.Health/Check';
+      const code = { unknown: '5', slow: '4' }[service] ?? '0';
       stream.respond({ ':status': 200, 'content-type': 'application/grpc' }, { waitForTrailers: true });
-      stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': isHealth ? '0' : '12' }));
+      stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': isHealth ? code : '12' }));
       stream.end(Buffer.from([0, 0, 0, 0, 2, 8, service === 'down' ? 2 : 1]));
     });
   });
@@ -231,7 +255,13 @@ await t.test('http, tcp, exec and grpc probes answer as upstream words it', asyn
     result: 'failure',
     output: 'service unhealthy (responded with "NOT_SERVING")',
   });
-  t.match(await probe({ grpc: { port: free } }), { result: 'failure', output: /failed to connect/u });
+  t.match(await probe({ grpc: { port: grpcPort, service: 'unknown' } }), {
+    output: 'error: health rpc probe failed: rpc error: code = NotFound desc = ',
+  });
+  t.match(await probe({ grpc: { port: grpcPort, service: 'slow' } }), {
+    output: 'timeout: health rpc did not complete within 2s',
+  });
+  t.match(await probe({ grpc: { port: free } }), { result: 'failure', output: /^timeout: failed to connect service/u });
 });
 
 await t.test('rotated logs go with the log', (t) => {

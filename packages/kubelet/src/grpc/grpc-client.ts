@@ -120,6 +120,11 @@ export class GrpcClient<Service extends string = string> implements Disposable {
     throw new RuntimeError('unavailable', `${peer} is down: ${name}: ${cause.message}`, { cause });
   }
 
+  /** Whether the HTTP/2 handshake has succeeded, and the connection is still open. */
+  get isConnected(): boolean {
+    return this.#client?.getChannel().getConnectivityState(false) === grpcLibrary().connectivityState.READY;
+  }
+
   /** Whether the client is connected, or can connect now. Never rejects. */
   async isReachable(): Promise<boolean> {
     const { READY, IDLE, CONNECTING } = grpcLibrary().connectivityState;

@@ -5,7 +5,7 @@ import { gracePeriodSeconds, specOf } from '../plan/pod-spec.ts';
 import { isRunning, type RuntimePod } from '../plan/runtime-pod.ts';
 import type { ContainerStatus, RuntimeService } from '../runtime-service.ts';
 import { GracePeriod } from './grace-period.ts';
-import { hookFailure, type Hooks } from './lifecycle-hooks.ts';
+import type { Hooks } from './lifecycle-hooks.ts';
 import { containerEvents, type PodRecorder } from './pod-events.ts';
 
 /** The minimum grace period that a container gets after its preStop hook, as upstream. */
@@ -160,14 +160,15 @@ export class ContainerKiller {
     try {
       await hooks.run(
         handler,
-        { container, containerId: status.id, podIP },
+        { pod, container, containerId: status.id, podIP },
         { timeoutMs: graceSeconds * 1000, signal },
       );
     } catch (error) {
       if (signal.aborted) return;
       logger.info({ pod: pod.metadata.name, container: container.name, err: error }, 'preStop hook failed');
       const emit = containerEvents(recorder, pod, container.name);
-      emit({ type: 'Warning', reason: 'FailedPreStopHook', message: hookFailure(handler, error) });
+      // As upstream, the event leaves out the hook's output.
+      emit({ type: 'Warning', reason: 'FailedPreStopHook', message: 'PreStopHook failed' });
     }
   }
 }

@@ -1,4 +1,4 @@
-import type { Logger } from '@naru/component';
+import { messageOf, type Logger } from '@naru/component';
 import { unlessAborted } from '../abort.ts';
 import { StartError } from '../errors.ts';
 import { expandCommand } from '../plan/environment.ts';
@@ -12,7 +12,7 @@ import {
   type RuntimeService,
 } from '../runtime-service.ts';
 import type { ContainerKiller } from './container-killer.ts';
-import { hookFailure, type Hooks } from './lifecycle-hooks.ts';
+import type { Hooks } from './lifecycle-hooks.ts';
 import { startFailure } from './pod-events.ts';
 import { podLabels, type PodSandboxes } from './pod-sandboxes.ts';
 import type { ContainerImages, ContainerRequest, ContainerSetup } from './pod-setup.ts';
@@ -41,7 +41,7 @@ export class ContainerStarter {
    */
   async start(request: ContainerRequest, terminating: AbortSignal): Promise<void> {
     const { runtime, setup, sandboxes } = this.#options;
-    const { pod, sandbox, container, emit } = request;
+    const { pod, sandbox, emit } = request;
     const sandboxConfig = sandboxes.config(pod, sandbox.metadata.attempt);
     const id = await this.#create(request, await setup.ensureImages(request, sandboxConfig), sandboxConfig);
     try {
@@ -49,7 +49,7 @@ export class ContainerStarter {
     } catch (error) {
       throw startFailure(emit, 'RunContainerError', error);
     }
-    emit({ type: 'Normal', reason: 'Started', message: `Started container ${container.name}` });
+    emit({ type: 'Normal', reason: 'Started', message: 'Container started' });
     await this.#postStart(request, id, terminating);
   }
 
@@ -69,7 +69,7 @@ export class ContainerStarter {
     }
     try {
       const id = await runtime.createContainer(sandbox.id, config, sandboxConfig);
-      emit({ type: 'Normal', reason: 'Created', message: `Created container: ${container.name}` });
+      emit({ type: 'Normal', reason: 'Created', message: 'Container created' });
       return id;
     } catch (error) {
       throw startFailure(emit, 'CreateContainerError', error);
@@ -113,14 +113,14 @@ export class ContainerStarter {
     if (handler === undefined) return;
     const signal = AbortSignal.any([terminating, this.#options.signal]);
     try {
-      await unlessAborted(hooks.run(handler, { container, containerId, podIP: sandbox.ip }, { signal }), signal);
+      await unlessAborted(hooks.run(handler, { pod, container, containerId, podIP: sandbox.ip }, { signal }), signal);
     } catch (error) {
       if (signal.aborted) return;
       emit({ type: 'Warning', reason: 'FailedPostStartHook', message: 'PostStartHook failed' });
       const status = await runtime.containerStatus(containerId);
       const graceSeconds = specOf(pod).terminationGracePeriodSeconds ?? 30;
       await killer.kill({ pod, status, message: 'FailedPostStartHook', graceSeconds, podIP: sandbox.ip });
-      throw new StartError('PostStartHookError', hookFailure(handler, error), { cause: error });
+      throw new StartError('PostStartHookError', messageOf(error), { cause: error });
     }
   }
 }

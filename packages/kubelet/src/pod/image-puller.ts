@@ -59,7 +59,11 @@ export class ImagePuller {
       policy !== 'Always' &&
       (await this.#records?.allows({ name, id: present.id }, credentials)) !== false
     ) {
-      emit({ type: 'Normal', reason: 'Pulled', message: `Container image ${quoted} already present on machine` });
+      emit({
+        type: 'Normal',
+        reason: 'Pulled',
+        message: `Container image ${quoted} already present on machine and can be accessed by the pod`,
+      });
       return present;
     }
     if (policy === 'Never') {

@@ -1,12 +1,15 @@
-import type { Container } from '@naru/api';
-import { messageOf, type Clock } from '@naru/component';
-import { HttpProber } from '../probe/http-probe.ts';
-import { httpTarget } from '../probe/prober.ts';
+import { namespaceOf, type Container } from '@naru/api';
+import { kubernetesRelease, messageOf, type Clock } from '@naru/component';
+import { goMessageOf } from '../errors.ts';
+import { HttpProber, NOT_TLS, type HttpTarget } from '../probe/http-probe.ts';
+import { httpTarget, type ProbeTarget } from '../probe/prober.ts';
 import type { RuntimeService } from '../runtime-service.ts';
 
 type LifecycleHandler = NonNullable<NonNullable<Container['lifecycle']>['postStart']>;
 
 const HTTP_HOOK_TIMEOUT_MS = 600_000;
+/** How much of a command's output goes into the error, and so into the pod's status. */
+const OUTPUT_BYTES_MAX = 1024;
 
 export type Hooks = Pick<LifecycleHooks, 'run'>;
 
@@ -16,43 +19,60 @@ export class LifecycleHooks implements AsyncDisposable {
   readonly #clock: Clock;
   readonly #http: HttpProber;
 
-  constructor(options: { readonly runtime: RuntimeService; readonly clock: Clock; readonly userAgent: string }) {
+  constructor(options: { readonly runtime: RuntimeService; readonly clock: Clock }) {
     this.#runtime = options.runtime;
     this.#clock = options.clock;
-    this.#http = new HttpProber({ userAgent: options.userAgent });
+    this.#http = new HttpProber({ userAgent: `kube-lifecycle/${kubernetesRelease.major}.${kubernetesRelease.minor}` });
   }
 
-  /** Runs an exec, httpGet or sleep handler. @throws Error if the handler fails */
+  /** Runs an exec, httpGet or sleep handler. @throws Error with upstream's message if the handler fails */
   async run(
     handler: LifecycleHandler,
-    target: { readonly container: Container; readonly containerId: string; readonly podIP: string },
+    target: ProbeTarget,
     options: { readonly timeoutMs?: number; readonly signal?: AbortSignal } = {},
   ): Promise<void> {
     const { exec, httpGet, sleep } = handler;
+    const { pod, container, containerId } = target;
+    const failure = (hook: string, error: unknown, suffix = ''): Error => {
+      const of = `Container "${container.name}" in Pod "${pod.metadata.name}_${namespaceOf(pod)}(${pod.metadata.uid})"`;
+      return new Error(`${hook} for ${of} failed - error: ${goMessageOf(error)}${suffix}`);
+    };
     if (exec !== undefined) {
+      const { command = [] } = exec;
       const timeoutSeconds = (options.timeoutMs ?? 0) / 1000;
-      const { exitCode, stdout, stderr } = await this.#runtime.execSync(target.containerId, exec.command ?? [], {
-        timeoutSeconds,
-      });
-      if (exitCode !== 0) {
-        const output = Buffer.concat([stdout, stderr]).toString('utf8').slice(0, 1024);
-        throw new Error(`command '${(exec.command ?? []).join(' ')}' exited with ${exitCode}: ${output}`);
+      let output = '';
+      try {
+        const { exitCode, stdout, stderr } = await this.#runtime.execSync(containerId, command, { timeoutSeconds });
+        output = Buffer.concat([stdout, stderr]).toString('utf8', 0, OUTPUT_BYTES_MAX);
+        const errors = Buffer.from(stderr).toString('utf8', 0, OUTPUT_BYTES_MAX);
+        if (exitCode !== 0) throw new Error(`command '${command.join(' ')}' exited with ${exitCode}: ${errors}`);
+      } catch (error) {
+        throw failure(`Exec lifecycle hook ([${command.join(' ')}])`, error, `, message: ${JSON.stringify(output)}`);
       }
     } else if (httpGet !== undefined) {
-      const answer = await this.#http.probe(httpTarget(httpGet, target), options.timeoutMs ?? HTTP_HOOK_TIMEOUT_MS);
-      if (answer.result === 'failure') throw new Error(answer.output);
+      try {
+        await this.#get(httpTarget(httpGet, target), options.timeoutMs ?? HTTP_HOOK_TIMEOUT_MS);
+      } catch (error) {
+        throw failure(`HTTP lifecycle hook (${httpGet.path ?? ''})`, error);
+      }
     } else if (sleep !== undefined) {
       const ms = Math.min(sleep.seconds * 1000, options.timeoutMs ?? Infinity);
       await this.#clock.sleep(ms, options.signal === undefined ? {} : { signal: options.signal });
+    } else throw new Error('Cannot run handler: invalid handler: tcpSocket is not supported');
+  }
+
+  /** As upstream, any response is a success, and a server without TLS is asked again over HTTP, without credentials. */
+  async #get(target: HttpTarget, timeoutMs: number): Promise<void> {
+    try {
+      await this.#http.get(target, timeoutMs);
+    } catch (error) {
+      if (!messageOf(error).endsWith(NOT_TLS)) throw error;
+      const headers = target.headers.filter(({ name }) => name.toLowerCase() !== 'authorization');
+      await this.#http.get({ ...target, scheme: 'http', headers }, timeoutMs);
     }
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#http[Symbol.asyncDispose]();
   }
-}
-
-export function hookFailure(handler: LifecycleHandler, error: unknown): string {
-  const kind = handler.exec !== undefined ? 'Exec' : handler.httpGet !== undefined ? 'HTTP' : 'Sleep';
-  return `${kind} lifecycle hook failed: ${messageOf(error)}`;
 }

@@ -1,6 +1,7 @@
-import { messageOf } from '@naru/component';
-import { GrpcStatusError, RuntimeError } from '../errors.ts';
+import { formatHostPort } from '@naru/component';
+import { goMessageOf, GrpcStatusError, RuntimeError } from '../errors.ts';
 import { GrpcClient } from '../grpc/grpc-client.ts';
+import { formatSeconds } from '../plan/crash-loop-backoff.ts';
 import type { ProbeAnswer } from './http-probe.ts';
 
 /** Calls grpc.health.v1.Health/Check on a new plaintext connection. */
@@ -17,11 +18,18 @@ export async function probeGrpc(
     if (status === 'SERVING') return { result: 'success', output: 'service healthy' };
     return fail(`service unhealthy (responded with "${status}")`);
   } catch (error) {
-    if (error instanceof GrpcStatusError) return fail(`error: health rpc failed with code ${error.status}`);
     if (!(error instanceof RuntimeError)) throw error;
-    if (error.code === 'deadline-exceeded')
-      return fail(`timeout: failed to connect service "${target.host}:${target.port}" within ${timeoutMs / 1000}s`);
-    if (error.code === 'unavailable') return fail(`error: failed to connect: ${messageOf(error.cause)}`);
-    return fail(`error: health rpc failed: ${error.message}`);
+    const within = `within ${formatSeconds(timeoutMs)}`;
+    // Upstream keeps dialing until the timeout, so it reports every connection failure like this.
+    if (!(error instanceof GrpcStatusError) && !client.isConnected)
+      return fail(
+        `timeout: failed to connect service "${formatHostPort(server)}" ${within}: context deadline exceeded`,
+      );
+    if (error.code === 'deadline-exceeded') return fail(`timeout: health rpc did not complete ${within}`);
+    if (error instanceof GrpcStatusError && error.code === 'unimplemented')
+      return fail(
+        `error: this server does not implement the grpc health protocol (grpc.health.v1.Health): ${error.message}`,
+      );
+    return fail(`error: health rpc probe failed: ${goMessageOf(error)}`);
   }
 }

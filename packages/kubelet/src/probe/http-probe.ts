@@ -1,12 +1,16 @@
-import { formatHostPort } from '@naru/component';
+import { formatHostPort, messageOf } from '@naru/component';
 import { Agent, request } from 'undici';
 
-/** The maximum number of response bytes that a probe reads, as upstream. */
-const BODY_BYTES_MAX = 10 * 1024;
+/** How much of a response body or a command's output a probe keeps, as upstream. */
+export const OUTPUT_BYTES_MAX = 10 * 1024;
 const REDIRECTS_MAX = 10;
+const redirectCodes: ReadonlySet<number> = new Set([301, 302, 303, 307, 308]);
+/** The end of the error message if the server of an HTTPS request does not use TLS. */
+export const NOT_TLS = 'http: server gave HTTP response to HTTPS client';
 
 export interface ProbeAnswer {
-  readonly result: 'success' | 'failure';
+  /** A warning counts as a success, and is reported in an event. */
+  readonly result: 'success' | 'warning' | 'failure';
   readonly output: string;
 }
 
@@ -27,43 +31,54 @@ export class HttpProber implements AsyncDisposable {
     this.#userAgent = options.userAgent;
   }
 
-  /** A status from 200 to 399 is a success. Redirects to the same host are followed; a redirect to another host is a success. */
+  /** A status from 200 to 299 is a success, and a redirect that is not followed is a warning. */
   async probe(target: HttpTarget, timeoutMs: number): Promise<ProbeAnswer> {
-    const url = new URL(`${target.scheme}://${formatHostPort(target)}`);
-    // As upstream, a host in the path (`//host/path`) is dropped: it must not redirect the probe.
-    const { pathname, search } = new URL(target.path.startsWith('/') ? target.path : `/${target.path}`, url);
-    let next = new URL(`${url.origin}${pathname}${search}`);
-    const signal = AbortSignal.timeout(timeoutMs);
-    const headers: Record<string, string> = { 'user-agent': this.#userAgent, accept: '*/*', connection: 'close' };
-    for (const { name, value } of target.headers) headers[name.toLowerCase()] = value;
     try {
-      for (let redirects = 0; redirects < REDIRECTS_MAX; redirects++) {
-        const {
-          statusCode,
-          headers: answered,
-          body,
-        } = await request(next, {
-          dispatcher: this.#agent,
-          headers,
-          signal,
-          reset: true,
-        });
-        const text = await readSome(body);
-        const { location } = answered;
-        if (statusCode >= 300 && statusCode < 400 && typeof location === 'string') {
-          const to = new URL(location, next);
-          if (to.hostname !== url.hostname)
-            return { result: 'success', output: `Probe terminated redirects, Response body: ${text}` };
-          next = to;
-          continue;
-        }
-        if (statusCode >= 200 && statusCode < 400) return { result: 'success', output: text };
-        return { result: 'failure', output: `HTTP probe failed with statuscode: ${statusCode}` };
-      }
-      return { result: 'failure', output: `Get "${next.href}": stopped after ${REDIRECTS_MAX} redirects` };
+      const { statusCode, text } = await this.get(target, timeoutMs);
+      if (statusCode < 300) return { result: 'success', output: text };
+      if (statusCode < 400) return { result: 'warning', output: `Probe terminated redirects, Response body: ${text}` };
+      return { result: 'failure', output: `HTTP probe failed with statuscode: ${statusCode}` };
     } catch (error) {
-      return { result: 'failure', output: `Get "${next.href}": ${describeNetworkError(error, target)}` };
+      return { result: 'failure', output: messageOf(error) };
     }
+  }
+
+  /** Follows redirects to the same host. @throws Error with the message of Go's HTTP client if there is no final response */
+  async get(target: HttpTarget, timeoutMs: number): Promise<{ readonly statusCode: number; readonly text: string }> {
+    const origin = `${target.scheme}://${formatHostPort(target)}`;
+    // As upstream, a host in the path (`//host/path`) is dropped: it must not redirect the probe.
+    const { pathname, search } = new URL(target.path.startsWith('/') ? target.path : `/${target.path}`, origin);
+    let shown = `${origin}${pathname}${search}`;
+    let url = new URL(shown);
+    const signal = AbortSignal.timeout(timeoutMs);
+    const options = { dispatcher: this.#agent, headers: this.#headers(target), signal, reset: true };
+    try {
+      for (let requests = 0; requests < REDIRECTS_MAX; requests++) {
+        const { statusCode, headers, body } = await request(url, options);
+        const text = await readSome(body);
+        const { location } = headers;
+        if (!redirectCodes.has(statusCode) || typeof location !== 'string') return { statusCode, text };
+        const next = new URL(location, url);
+        if (next.hostname !== url.hostname) return { statusCode, text };
+        [url, shown] = [next, location];
+      }
+    } catch (error) {
+      throw new Error(`Get "${shown}": ${describeNetworkError(error, target)}`, { cause: error });
+    }
+    throw new Error(`Get "${shown}": stopped after ${REDIRECTS_MAX} redirects`);
+  }
+
+  /** Names and values in turn. A header may be repeated, and an empty value removes a default header. */
+  #headers({ headers }: HttpTarget): string[] {
+    const defaults = new Map([
+      ['user-agent', this.#userAgent],
+      ['accept', '*/*'],
+    ]);
+    const own = headers.map(({ name, value }) => [name.toLowerCase(), value] as const);
+    return [
+      ...[...defaults].filter(([name]) => !own.some(([each]) => each === name)),
+      ...own.filter(([name, value]) => value !== '' || !defaults.has(name)),
+    ].flat();
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -77,9 +92,9 @@ async function readSome(body: AsyncIterable<Uint8Array>): Promise<string> {
   for await (const chunk of body) {
     chunks.push(chunk);
     bytes += chunk.length;
-    if (bytes >= BODY_BYTES_MAX) break;
+    if (bytes >= OUTPUT_BYTES_MAX) break;
   }
-  return Buffer.concat(chunks).subarray(0, BODY_BYTES_MAX).toString('utf8');
+  return Buffer.concat(chunks).subarray(0, OUTPUT_BYTES_MAX).toString('utf8');
 }
 
 /** Formats a connection error like Go's net package, so that events match upstream's. */
@@ -95,6 +110,8 @@ export function describeNetworkError(error: unknown, target: { readonly host: st
       return `${dial}: connect: no route to host`;
     case 'ENOTFOUND':
       return `dial tcp: lookup ${target.host}: no such host`;
+    case 'ERR_SSL_WRONG_VERSION_NUMBER':
+      return NOT_TLS;
     case 'ECONNRESET':
     case 'UND_ERR_SOCKET':
       return 'EOF';

@@ -1,4 +1,4 @@
-import { allContainers, isSidecar, type Container, type Pod, type Probe, type Stored } from '@naru/api';
+import { allContainers, isSidecar, type Pod, type Probe, type Stored } from '@naru/api';
 import type { Cancel, Clock } from '@naru/component';
 import type { ProbeResults } from '../plan/compute-pod-actions.ts';
 import { allContainerStatuses, isInitContainer } from '../plan/pod-spec.ts';
@@ -17,13 +17,20 @@ import type { Probed, ProbeTarget } from './prober.ts';
 const kinds = { liveness: 'livenessProbe', readiness: 'readinessProbe', startup: 'startupProbe' } as const;
 const kindNames = { liveness: 'Liveness', readiness: 'Readiness', startup: 'Startup' } as const;
 
+/** The reason of the event for each outcome but success, and the words before the probe's output. */
+const warnings = {
+  warning: { reason: 'ProbeWarning', what: 'warning' },
+  failure: { reason: 'Unhealthy', what: 'failed' },
+  error: { reason: 'Unhealthy', what: 'errored and resulted in unknown state' },
+} as const;
+
 interface ProbeManagerOptions {
   readonly probe: (probe: Probe, target: ProbeTarget, timeoutMs: number) => Promise<Probed>;
   readonly clock: Clock;
   readonly metrics?: ProbeMetrics;
   /** Called when one of a pod's probe results changes. */
   readonly onChange: (podUid: string) => void;
-  readonly onUnhealthy: (pod: Stored<Pod>, container: Container, message: string) => void;
+  readonly onWarning: (target: ProbeTarget, event: { readonly reason: string; readonly message: string }) => void;
 }
 
 /** The probe manager as pod workers use it. */
@@ -181,7 +188,7 @@ class ProbeWorker implements Disposable {
   }
 
   async #probe(): Promise<void> {
-    const { kind, spec, target, isStarted, onStarted, onChange, onUnhealthy, clock, metrics } = this.#options;
+    const { kind, spec, target, isStarted, onStarted, onChange, onWarning, clock, metrics } = this.#options;
     if (
       !wantsProbe({
         kind,
@@ -194,23 +201,15 @@ class ProbeWorker implements Disposable {
     const began = clock.monotonic();
     const answer = await this.#options.probe(spec, target, parameters.timeoutMs);
     if (this.#stopped) return;
-    if (answer.result === 'error') {
-      onUnhealthy(
-        target.pod,
-        target.container,
-        `${kindNames[kind]} probe errored and resulted in unknown state: ${answer.output}`,
-      );
-      return;
+    if (answer.result !== 'success') {
+      const { reason, what } = warnings[answer.result];
+      onWarning(target, { reason, message: `${kindNames[kind]} probe ${what}: ${answer.output}` });
     }
-    metrics?.record(target, {
-      type: kindNames[kind],
-      result: answer.result,
-      seconds: (clock.monotonic() - began) / 1000,
-    });
-    if (answer.result === 'failure')
-      onUnhealthy(target.pod, target.container, `${kindNames[kind]} probe failed: ${answer.output}`);
+    if (answer.result === 'error') return;
+    const result = answer.result === 'failure' ? 'failure' : 'success';
+    metrics?.record(target, { type: kindNames[kind], result, seconds: (clock.monotonic() - began) / 1000 });
     const before = this.#state.result;
-    this.#state = observe(this.#state, answer.result, parameters);
+    this.#state = observe(this.#state, result, parameters);
     if (this.#state.result === before) return;
     if (kind === 'startup' && this.#state.result === 'success') onStarted();
     onChange(target.pod.metadata.uid);

@@ -1,14 +1,14 @@
 import type { Container, Pod, Probe, Stored } from '@naru/api';
-import { messageOf } from '@naru/component';
-import { RuntimeError } from '../errors.ts';
+import { goMessageOf, RuntimeError } from '../errors.ts';
+import { formatSeconds } from '../plan/crash-loop-backoff.ts';
+import { expand } from '../plan/expansion.ts';
 import type { RuntimeService } from '../runtime-service.ts';
 import { probeGrpc } from './grpc-probe.ts';
-import { HttpProber, type HttpTarget, type ProbeAnswer } from './http-probe.ts';
+import { HttpProber, OUTPUT_BYTES_MAX, type HttpTarget, type ProbeAnswer } from './http-probe.ts';
 import { probeTcp } from './tcp-probe.ts';
 
 /** The number of attempts before a probe that cannot be run counts as an error, as upstream. */
 const TRIES_MAX = 3;
-const OUTPUT_CHARS_MAX = 1024;
 
 export interface ProbeTarget {
   readonly pod: Stored<Pod>;
@@ -19,7 +19,7 @@ export interface ProbeTarget {
 
 /** A probe's outcome. `error` means that the probe could not be run, and counts as neither success nor failure. */
 export interface Probed {
-  readonly result: 'success' | 'failure' | 'error';
+  readonly result: ProbeAnswer['result'] | 'error';
   readonly output: string;
 }
 
@@ -30,7 +30,7 @@ function resolvePort(port: number | string | object, container: Container): numb
   const number = Number(port);
   if (Number.isInteger(number) && number > 0 && number < 65_536) return number;
   const named = container.ports?.find(({ name }) => name === port)?.containerPort;
-  if (named === undefined) throw new Error(`couldn't find port: ${JSON.stringify(port)}`);
+  if (named === undefined) throw new Error(`strconv.Atoi: parsing ${JSON.stringify(port)}: invalid syntax`);
   return named;
 }
 
@@ -61,10 +61,9 @@ export class Prober implements AsyncDisposable {
     let output = '';
     for (let tries = 0; tries < TRIES_MAX; tries++) {
       try {
-        const answer = await this.#run(probe, target, timeoutMs);
-        return { ...answer, output: answer.output.slice(0, OUTPUT_CHARS_MAX) };
+        return await this.#run(probe, target, timeoutMs);
       } catch (error) {
-        output = messageOf(error);
+        output = goMessageOf(error);
       }
     }
     return { result: 'error', output };
@@ -77,7 +76,7 @@ export class Prober implements AsyncDisposable {
   async #run(probe: Probe, target: ProbeTarget, timeoutMs: number): Promise<ProbeAnswer> {
     const { exec, httpGet, tcpSocket, grpc } = probe;
     const { container, podIP } = target;
-    if (exec !== undefined) return await this.#exec(exec.command ?? [], target.containerId, timeoutMs);
+    if (exec !== undefined) return await this.#exec(exec.command ?? [], target, timeoutMs);
     if (httpGet !== undefined) return await this.#http.probe(httpTarget(httpGet, target), timeoutMs);
     if (tcpSocket !== undefined) {
       const host = tcpSocket.host === undefined || tcpSocket.host === '' ? podIP : tcpSocket.host;
@@ -91,15 +90,24 @@ export class Prober implements AsyncDisposable {
     throw new Error('missing probe handler');
   }
 
-  async #exec(command: readonly string[], containerId: string, timeoutMs: number): Promise<ProbeAnswer> {
+  async #exec(
+    words: readonly string[],
+    { container, containerId }: ProbeTarget,
+    timeoutMs: number,
+  ): Promise<ProbeAnswer> {
+    // As upstream, only the literal values in the spec are expanded.
+    const values = new Map(container.env?.map(({ name, value = '' }) => [name, value]));
+    const command = words.map((word) => expand(word, (name) => values.get(name)));
     try {
       const answer = await this.#runtime.execSync(containerId, command, { timeoutSeconds: timeoutMs / 1000 });
-      const output = Buffer.concat([answer.stdout, answer.stderr]).toString('utf8');
+      const output = Buffer.concat([answer.stdout, answer.stderr]).toString('utf8', 0, OUTPUT_BYTES_MAX);
       return { result: answer.exitCode === 0 ? 'success' : 'failure', output };
     } catch (error) {
       if (!(error instanceof RuntimeError)) throw error;
-      if (error.code === 'deadline-exceeded')
-        return { result: 'failure', output: `command ${JSON.stringify(command.join(' '))} timed out` };
+      if (error.code === 'deadline-exceeded') {
+        const output = `command timed out: ${JSON.stringify(command.join(' '))} timed out after ${formatSeconds(timeoutMs)}`;
+        return { result: 'failure', output };
+      }
       if (error.code === 'start-failed') return { result: 'failure', output: error.message };
       throw error;
     }

@@ -33,8 +33,8 @@ import { NodePaths } from '../volume/node-paths.ts';
 import { VolumeManager } from '../volume/volume-manager.ts';
 import type { PartsDependencies, RuntimeParts } from './runtime-parts.ts';
 
-/** The User-Agent of HTTP probes and hooks. */
-export const userAgent = `kube-probe/${kubernetesRelease.major}.${kubernetesRelease.minor}`;
+/** The User-Agent of HTTP and gRPC probes. */
+const userAgent = `kube-probe/${kubernetesRelease.major}.${kubernetesRelease.minor}`;
 /** Pods are synced this often even without an event, in case a change to a volume's source was missed. */
 const RESYNC_MS = 60_000;
 /** How soon the death of a sandbox's pause process is noticed. */
@@ -118,10 +118,10 @@ export function createHostParts(
     probe: async (probe, target, timeoutMs) => await prober.probe(probe, target, timeoutMs),
     clock,
     onChange: (uid) => workers().probed(uid),
-    onUnhealthy: (pod, { name }, message) =>
-      containerEvents(recorder, pod, name)({ type: 'Warning', reason: 'Unhealthy', message }),
+    onWarning: ({ pod, container }, event) =>
+      containerEvents(recorder, pod, container.name)({ type: 'Warning', ...event }),
   });
-  const hooks = new LifecycleHooks({ runtime, clock, userAgent });
+  const hooks = new LifecycleHooks({ runtime, clock });
   const inputs = new ContainerInputs({
     objects,
     services: services(),

@@ -358,7 +358,7 @@ export class TestNode implements AsyncDisposable {
       pullImage: async () => undefined,
     };
     const prober = new Prober({ runtime, userAgent: 'test' });
-    const hooks = new LifecycleHooks({ runtime, clock, userAgent: 'test' });
+    const hooks = new LifecycleHooks({ runtime, clock });
     this.#disposables.push(objects, prober, hooks);
     const drivers: Pick<DraDrivers, 'require' | 'call'> = {
       require: (name) => this.#draDrivers().require(name),
@@ -434,7 +434,7 @@ export class TestNode implements AsyncDisposable {
           probe: async (probe, target, timeoutMs) => await prober.probe(probe, target, timeoutMs),
           clock,
           onChange: (uid) => this.workers.probed(uid),
-          onUnhealthy: () => this.events.push('Unhealthy'),
+          onWarning: (_target, { reason }) => this.events.push(reason),
         }),
         hooks,
         recorder,

@@ -68,7 +68,7 @@ export class ProcessPodSetup implements PodSetup {
     if (command.length > 0) return { id: image };
     const present = await images.imageStatus(image);
     if (present !== undefined) {
-      const message = `Container image ${JSON.stringify(image)} already present on machine`;
+      const message = `Container image ${JSON.stringify(image)} already present on machine and can be accessed by the pod`;
       emit({ type: 'Normal', reason: 'Pulled', message });
       return present;
     }
