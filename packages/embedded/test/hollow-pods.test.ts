@@ -278,6 +278,7 @@ await t.test('a restarted kubelet adopts pods in every state without a write', a
   await create('failed', { initContainers, restartPolicy: 'Never' }, { 'exit.hollow.naru.dev/main': crash });
   await create('unready', {}, { 'hollow.naru.dev/ready': 'false' });
   await create('unmounted', { volumes: [{ name: 'v', secret: { secretName: 'never' } }] });
+  await create('unmounted-host', { hostNetwork: true, volumes: [{ name: 'v', secret: { secretName: 'never' } }] });
   await create('unconfigured', { containers: [{ ...main, envFrom: [{ secretRef: { name: 'never' } }] }] });
   await create('held');
   await client.patch(pods, 'held', 'merge', { metadata: { finalizers: ['example.com/hold'] } }, { namespace });

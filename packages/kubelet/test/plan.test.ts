@@ -20,7 +20,7 @@ import { readEnvFile } from '../src/plan/env-file.ts';
 import { expandCommand, makeEnvironment } from '../src/plan/environment.ts';
 import { expand } from '../src/plan/expansion.ts';
 import { nodeStatus, nodeStatusChanged, nodeStatusPatch, type NodeFacts } from '../src/plan/node-status.ts';
-import { containerHash, gracePeriodSeconds } from '../src/plan/pod-spec.ts';
+import { allContainerStatuses, containerHash, gracePeriodSeconds } from '../src/plan/pod-spec.ts';
 import { podStatus, statusPatch } from '../src/plan/pod-status.ts';
 import { unenforcedFields } from '../src/plan/process-limits.ts';
 import { initialState, observe, probeParameters, wantsProbe } from '../src/plan/probe-state.ts';
@@ -447,6 +447,63 @@ await t.test('container states: waiting reasons, restarts, last states', async (
       ?.attempt,
     5,
   );
+});
+
+await t.test('a container has resources in its status once it exists, even if it asks for none', async (t) => {
+  const of = (resources: Container['resources'], containers: readonly Short[]) => {
+    const pod = newPod({ containers: [{ name: 'main', ...(resources === undefined ? {} : { resources }) }] });
+    const [main] = status(pod, runtime(ready, containers)).containerStatuses ?? [];
+    return [main?.resources, main?.allocatedResources];
+  };
+  const requests = { cpu: '1' };
+  t.strictSame(of(undefined, [['main', 'running']]), [{}, undefined]);
+  t.strictSame(of({ requests }, [['main', 0]]), [{ requests }, requests]);
+  t.strictSame(of({ requests }, []), [undefined, undefined]);
+});
+
+await t.test('of a terminated pod, only containers whose turn had come are reported as lost', async (t) => {
+  const init = { initContainers: [{ name: 'i' }, { name: 'j' }] };
+  const metadata = { deletionTimestamp: '2026-01-01T12:00:00Z' };
+  const [lost, waits] = ['ContainerStatusUnknown', 'PodInitializing'];
+  const done = ['i', 'j'].map((name): Short => [name, 0]);
+  const rows: [spec: Partial<PodSpec>, readonly Short[], reasons: string[], ready: string][] = [
+    [{}, [], [lost], 'ContainersNotReady'],
+    [init, [], [lost, waits, waits], 'ContainersNotReady'],
+    [init, [['i', 1]], ['Error', waits, waits], 'ContainersNotReady'],
+    [{ ...init, restartPolicy: 'Never' }, [['i', 1]], ['Error', waits, waits], 'PodFailed'],
+    [init, done, ['Completed', 'Completed', lost], 'ContainersNotReady'],
+  ];
+  const waiting = new Map([['main', { reason: 'ErrImagePull', message: 'm' }]]);
+  for (const [spec, containers, reasons, reason] of rows) {
+    const before = status(newPod(spec), runtime(ready, containers));
+    const of = status(newPod(spec, { metadata, status: before }), runtime([], containers), {
+      isTerminated: true,
+      waiting,
+    });
+    const states = allContainerStatuses(of).map(({ state }) => (state?.waiting ?? state?.terminated)?.reason);
+    t.strictSame([of.phase, states, condition(of, 'Ready')?.reason], ['Failed', reasons, reason]);
+  }
+});
+
+await t.test('started, startedAt, podIP and Initialized follow upstream', async (t) => {
+  const initializing = status(newPod({ initContainers: [{ name: 'i' }] }), runtime(ready, [['i', 'running']]));
+  t.match(initializing.initContainerStatuses, [{ started: true, ready: false }]);
+  const unstarted = status(newPod({}), runtime(ready, [['main', 128, { startedAt: 0 }]]));
+  t.equal(unstarted.containerStatuses?.[0]?.state?.terminated?.startedAt, '1970-01-01T00:00:00Z');
+  t.equal(status(newPod({ hostNetwork: true }), runtime([], [])).podIP, '127.0.0.1', 'before there is a sandbox');
+  const deleted = newPod(
+    {},
+    { metadata: { deletionTimestamp: '2026-01-01T12:00:00Z' }, status: { podIP: '127.2.0.1' } },
+  );
+  t.equal(status(deleted, runtime([], [['main', 1]])).podIP, '127.2.0.1', 'after the sandbox has stopped');
+  const succeeded = status(newPod({ restartPolicy: 'Never' }), runtime(ready, [['main', 0]]));
+  t.match(condition(succeeded, 'Initialized'), { status: 'True', reason: 'PodCompleted' });
+});
+
+await t.test("a termination message follows the runtime's, and a pod's containers share 12 KiB for them", async (t) => {
+  const pod = newPod({ containers: ['a', 'b', 'c', 'd'].map((name) => ({ name })) });
+  const of = status(pod, runtime(ready, [['a', 1, { message: 'm' }]]), { terminationMessage: () => 'x'.repeat(4096) });
+  t.equal(of.containerStatuses?.[0]?.state?.terminated?.message, `m: ${'x'.repeat(3069)}`);
 });
 
 await t.test('a patch holds what changed, in a form that strategic merge applies', async (t) => {

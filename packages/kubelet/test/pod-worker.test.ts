@@ -167,6 +167,59 @@ await t.test('a pod that is deleted before it ran has failed', async (t) => {
   t.equal(node.status('pend').phase, 'Failed');
 });
 
+await t.test('deleting a pod whose init container failed does not change its status', async (t) => {
+  await using node = new TestNode();
+  await node.start();
+  const initContainers = [{ name: 'init', image: 'host', command: ['x'] }];
+  node.create('p', { restartPolicy: 'Never', initContainers }, { generation: 1, finalizers: ['example.com/hold'] });
+  await node.clock.advance(1000);
+  node.runtime.end('init-0', 1);
+  await node.clock.advance(1000);
+  const failed = node.status('p');
+  t.match(failed, { phase: 'Failed', containerStatuses: [{ state: { waiting: { reason: 'PodInitializing' } } }] });
+  node.update('p', (pod) => ({ ...pod, metadata: { ...pod.metadata, generation: 2 } }));
+  await node.clock.advance(1000);
+  node.delete('p');
+  await node.clock.advance(1000);
+  t.strictSame(node.status('p'), failed);
+});
+
+await t.test('at its deadline, a container that never started is reported as terminated', async (t) => {
+  await using node = new TestNode();
+  await node.start();
+  const main = { name: 'main', image: 'host', envFrom: [{ secretRef: { name: 'absent' } }] };
+  node.create('p', { activeDeadlineSeconds: 5, containers: [main] });
+  await node.clock.advance(10_000);
+  t.match(node.status('p'), {
+    reason: 'DeadlineExceeded',
+    containerStatuses: [{ state: { terminated: { reason: 'ContainerStatusUnknown' } } }],
+  });
+});
+
+await t.test("a failed hook's command is named in the container's status, but not in events", async (t) => {
+  await using node = new TestNode({ isolates: true });
+  node.runtime.onExec = () => 1;
+  await node.start();
+  const hook = { exec: { command: ['fail', 'now'] } };
+  node.create('p', {
+    containers: [{ name: 'main', image: 'host', command: ['x'], lifecycle: { postStart: hook, preStop: hook } }],
+  });
+  const waiting = () => node.status('p').containerStatuses?.[0]?.state?.waiting;
+  await node.until(() => waiting()?.reason === 'PostStartHookError');
+  t.equal(
+    waiting()?.message,
+    `Exec lifecycle hook ([fail now]) for Container "main" in Pod "p_default(uid-0)" failed - error: command 'fail now' exited with 1: , message: ""`,
+  );
+  t.same(node.messages.slice(0, 6), [
+    'Container image "host" already present on machine and can be accessed by the pod',
+    'Container created',
+    'Container started',
+    'PostStartHook failed',
+    'FailedPostStartHook',
+    'PreStopHook failed',
+  ]);
+});
+
 await t.test('what was deleted while no kubelet looked ends with its preStop hook, and leaves nothing', async (t) => {
   await using node = new TestNode();
   await node.start();

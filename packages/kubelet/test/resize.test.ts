@@ -10,7 +10,8 @@ const memory = (limit: string): Container['resources'] => ({ limits: { memory: l
 function resize(node: TestNode, name: string, limit: string): void {
   node.update(name, (pod) => {
     const containers = (pod.spec?.containers ?? []).map((each) => ({ ...each, resources: memory(limit) ?? {} }));
-    return { ...pod, spec: { ...pod.spec, containers } };
+    const metadata = { ...pod.metadata, generation: (pod.metadata.generation ?? 1) + 1 };
+    return { ...pod, metadata, spec: { ...pod.spec, containers } };
   });
 }
 
@@ -84,6 +85,25 @@ await t.test('memory that a container uses is not taken from it', async (t) => {
   node.runtime.memoryUsage = 100;
   await node.clock.advance(10_000);
   t.same([held(node), resizeCondition(node)], ['500', '']);
+});
+
+await t.test('each resize condition names its own generation, and both end with the pod', async (t) => {
+  await using node = new TestNode({ isolates: true });
+  await started(node);
+  node.runtime.memoryUsage = 800;
+  resize(node, 'p', '500');
+  await node.clock.advance(1000);
+  node.onResize = () => ({ reason: 'Infeasible', message: 'too large' });
+  resize(node, 'p', '9000');
+  await node.clock.advance(1000);
+  t.match(node.status('p').conditions, [
+    { type: 'PodResizePending', observedGeneration: 3, lastProbeTime: String },
+    { type: 'PodResizeInProgress', observedGeneration: 2, lastProbeTime: String },
+  ]);
+  node.update('p', (pod) => ({ ...pod, metadata: { ...pod.metadata, finalizers: ['example.com/hold'] } }));
+  node.delete('p');
+  await node.until(() => node.status('p').phase !== 'Running');
+  t.equal(resizeCondition(node), '');
 });
 
 await t.test('a node says whether it will ever have what is asked for', async (t) => {

@@ -1,4 +1,5 @@
 import {
+  allContainers,
   formatTime,
   isFinalTermination,
   isSidecar,
@@ -14,10 +15,18 @@ import { hasExited, newestContainer, type RuntimePod } from './runtime-pod.ts';
 
 type ApiContainerState = NonNullable<ApiContainerStatus['state']>;
 
+/** The size of all termination messages of a pod. Each container gets an equal share, as upstream. */
+const MESSAGE_BYTES_MAX = 12 * 1024;
+
 /** A container's waiting state, such as the reason its last start failed. */
 export interface WaitingReason {
   readonly reason: string;
   readonly message: string;
+}
+
+export interface PodContainerStatuses {
+  readonly init: ApiContainerStatus[];
+  readonly regular: ApiContainerStatus[];
 }
 
 export interface ContainerFacts {
@@ -70,7 +79,7 @@ function statusOf(facts: ContainerFacts, container: Container, current: Containe
   }
   const isRunning = state.running !== undefined;
   const isPlainInit = isInitContainer(facts.pod, name) && !isSidecar(container);
-  const started = isRunning && !isPlainInit && !isOnce && facts.isStarted(current.id, name);
+  const started = isRunning && !isOnce && facts.isStarted(current.id, name);
   return {
     name,
     state,
@@ -105,13 +114,15 @@ function stateOf(facts: ContainerFacts, status: ContainerStatus): ApiContainerSt
 }
 
 function endedState(facts: ContainerFacts, status: ContainerStatus): ApiContainerState {
-  const message = facts.terminationMessage(status.id) ?? status.message;
+  const whole = [status.message, facts.terminationMessage(status.id) ?? ''].filter((each) => each !== '').join(': ');
+  const share = Math.floor(MESSAGE_BYTES_MAX / allContainers(facts.pod.spec).length);
+  const message = Buffer.from(whole).toString('utf8', 0, share);
   return {
     terminated: {
       exitCode: status.exitCode,
       reason: status.reason,
       ...(message === '' ? {} : { message }),
-      startedAt: formatTime(status.startedAt === 0 ? status.createdAt : status.startedAt),
+      startedAt: formatTime(status.startedAt),
       finishedAt: formatTime(status.finishedAt),
       containerID: `${facts.runtimeName}://${status.id}`,
     },
@@ -130,7 +141,8 @@ function defaultWaiting(pod: Pod): WaitingReason {
 /** The status of a container that the runtime has not created yet, or has already removed. */
 function statusWithoutContainer(facts: ContainerFacts, container: Container): ApiContainerStatus {
   const old = oldStatus(facts.pod, container.name);
-  const waiting = facts.waiting.get(container.name) ?? defaultWaiting(facts.pod);
+  const isDeleted = facts.pod.metadata.deletionTimestamp !== undefined;
+  const waiting = (isDeleted ? undefined : facts.waiting.get(container.name)) ?? defaultWaiting(facts.pod);
   const status: ApiContainerStatus = {
     name: container.name,
     state: { waiting: waiting.message === '' ? { reason: waiting.reason } : { ...waiting } },
@@ -140,16 +152,12 @@ function statusWithoutContainer(facts: ContainerFacts, container: Container): Ap
     image: container.image ?? '',
     imageID: '',
     ...(isEphemeral(facts.pod, container.name) ? {} : { started: false }),
-    ...resourcesOf(container),
     ...volumeMountsOf(facts, container),
   };
   if (old === undefined) return status;
   status.restartCount = old.restartCount;
   // The runtime has removed the terminated container, so keep the state recorded in the API.
-  if (old.state?.terminated !== undefined) {
-    const { state, lastState = {}, ready } = old;
-    return { ...status, state, lastState, ready, ...idOf(old) };
-  }
+  if (old.state?.terminated !== undefined) return old;
   if (old.state?.running === undefined) return { ...status, lastState: old.lastState ?? {} };
   const terminated = {
     exitCode: 137,
@@ -159,22 +167,27 @@ function statusWithoutContainer(facts: ContainerFacts, container: Container): Ap
   return { ...status, lastState: { terminated } };
 }
 
-/** Marks a container of a terminated pod as ContainerStatusUnknown, so that a missing container does not count as a success. */
-export function unknownTermination(status: ApiContainerStatus): ApiContainerStatus {
+/**
+ * The final statuses of a terminated pod's containers (upstream's TerminatePod). Those whose turn had come are marked as
+ * ContainerStatusUnknown if they have not exited, so that a missing container does not count as a success. The others keep waiting.
+ */
+export function finalStatuses(pod: Pod, { init, regular }: PodContainerStatuses): PodContainerStatuses {
   const message = 'The container could not be located when the pod was terminated';
   const terminated = { exitCode: 137, reason: 'ContainerStatusUnknown', message };
-  return { ...status, state: { terminated }, ready: false };
-}
-
-function idOf({ containerID, imageID }: ApiContainerStatus): Partial<ApiContainerStatus> {
-  return { imageID, ...(containerID === undefined ? {} : { containerID }) };
+  const end = (status: ApiContainerStatus): ApiContainerStatus =>
+    status.state?.waiting === undefined ? status : { ...status, state: { terminated } };
+  const lastStarted = init.findLastIndex(({ state, lastState }) => !state?.waiting || lastState?.terminated);
+  const initialized = pod.status?.conditions?.find(({ type }) => type === 'Initialized');
+  return {
+    init: init.map((status, i) => (i <= Math.max(0, lastStarted) ? end(status) : status)),
+    regular: init.length === 0 || initialized?.status === 'True' ? regular.map(end) : regular,
+  };
 }
 
 /** @param outdated the container's actual resources while a resize is in progress */
 function resourcesOf({ resources = {} }: Container, outdated?: ResourceRequirements): Partial<ApiContainerStatus> {
-  const actual = outdated ?? resources;
   return {
-    ...(Object.keys(actual).length === 0 ? {} : { resources: actual }),
+    resources: outdated ?? resources,
     ...(resources.requests === undefined ? {} : { allocatedResources: resources.requests }),
   };
 }

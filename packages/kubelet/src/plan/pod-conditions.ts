@@ -15,6 +15,8 @@ export interface Verdict {
   readonly status: 'True' | 'False';
   readonly reason?: string;
   readonly message?: string;
+  /** Default: the generation of the pod. */
+  readonly observedGeneration?: number;
 }
 
 interface ConditionFacts {
@@ -30,14 +32,14 @@ interface ConditionFacts {
 
 /** The conditions that the kubelet owns, in upstream's order. */
 export const ownedConditions = [
+  'PodResizePending',
+  'PodResizeInProgress',
   'PodReadyToStartContainers',
   'Initialized',
   'Ready',
   'ContainersReady',
   'PodScheduled',
   'AllContainersRestarting',
-  'PodResizePending',
-  'PodResizeInProgress',
 ] as const;
 
 export type OwnedCondition = (typeof ownedConditions)[number];
@@ -71,7 +73,7 @@ function restartingVerdict({ pod, phase, isRestartingAll }: ConditionFacts): Ver
 
 function initializedVerdict({ pod, phase, statuses, initStatuses }: ConditionFacts): Verdict {
   const initContainers = specOf(pod).initContainers ?? [];
-  if (phase === 'Succeeded' && initContainers.length > 0) return { status: 'True', reason: 'PodCompleted' };
+  if (phase === 'Succeeded') return { status: 'True', reason: 'PodCompleted' };
   // Once a regular container has run, the pod stays initialized, regardless of its containers' current state.
   const isOver = statuses.some(({ state, containerID }) => containerID !== undefined || state?.running !== undefined);
   const incomplete = isOver
@@ -127,9 +129,11 @@ export function updateConditions(
     const verdict = verdicts[type];
     if (verdict === undefined) return [];
     const lastTransitionTime = before?.status === verdict.status ? (before.lastTransitionTime ?? now) : now;
-    return [
-      { type, ...verdict, lastTransitionTime, ...(observedGeneration === undefined ? {} : { observedGeneration }) },
-    ];
+    const times = {
+      lastTransitionTime,
+      ...(type.startsWith('PodResize') ? { lastProbeTime: lastTransitionTime } : {}),
+    };
+    return [{ type, ...(observedGeneration === undefined ? {} : { observedGeneration }), ...verdict, ...times }];
   });
   const others = old.filter(({ type }) => !(ownedConditions as readonly string[]).includes(type));
   return [...owned, ...others];

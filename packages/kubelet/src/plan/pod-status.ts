@@ -10,7 +10,12 @@ import {
   type Pod,
   type PodStatus,
 } from '@naru/api';
-import { containerStatuses, unknownTermination, type ContainerFacts } from './container-statuses.ts';
+import {
+  containerStatuses,
+  finalStatuses,
+  type ContainerFacts,
+  type PodContainerStatuses,
+} from './container-statuses.ts';
 import {
   conditionVerdicts,
   ownedConditions,
@@ -20,6 +25,7 @@ import {
   type Verdict,
 } from './pod-conditions.ts';
 import { specOf } from './pod-spec.ts';
+import { noResize } from './resize.ts';
 import { isRestartingAll, restartsWhenLost, lastRestartAllAt, shouldRestart } from './restart-policy.ts';
 import { isRunning, newestContainer, readySandbox, type RuntimePod } from './runtime-pod.ts';
 
@@ -60,7 +66,7 @@ interface StatusInput extends ContainerFacts {
  */
 function podPhase(
   pod: Pod,
-  statuses: { readonly init: readonly ApiContainerStatus[]; readonly regular: readonly ApiContainerStatus[] },
+  statuses: PodContainerStatuses,
   options: { readonly isTerminal: boolean; readonly willRestart: (container: Container) => boolean },
 ): PodPhase {
   const spec = specOf(pod);
@@ -88,35 +94,34 @@ function podPhase(
     else count.waiting++;
   }
   const hasSucceeded = count.stopped === count.succeeded && count.waiting === 0 && count.stopped > 0;
-  if (options.isTerminal && count.running === 0) return hasSucceeded ? 'Succeeded' : 'Failed';
   if ((pendingInit > 0 && !hasStarted) || count.waiting > 0) return 'Pending';
   if (count.running > 0) return 'Running';
   if (count.stopped === 0) return 'Pending';
-  if (spec.containers.some(options.willRestart)) return 'Running';
+  if (!options.isTerminal && spec.containers.some(options.willRestart)) return 'Running';
   return hasSucceeded ? 'Succeeded' : 'Failed';
 }
 
 /** Computes a pod's complete status. Conditions that the kubelet does not own are preserved. */
 export function podStatus(input: StatusInput): PodStatus {
-  const { pod, runtime, nowMs } = input;
+  const { pod, runtime, nowMs, hostIP, isTerminated = false } = input;
   const spec = specOf(pod);
   const old = pod.status ?? {};
   const wasRejected = old.phase === 'Failed' && old.containerStatuses === undefined && runtime.sandboxes.length === 0;
   if (wasRejected) return old;
   if (input.failure?.isRejection === true) return rejectedStatus(input, input.failure);
-  const init = containerStatuses(input, spec.initContainers ?? []);
-  const regular = containerStatuses(input, spec.containers).map((each) =>
-    input.isTerminated === true && each.state?.waiting !== undefined ? unknownTermination(each) : each,
-  );
+  const current = {
+    init: containerStatuses(input, spec.initContainers ?? []),
+    regular: containerStatuses(input, spec.containers),
+  };
+  const { init, regular } = isTerminated ? finalStatuses(pod, current) : current;
   const ephemeral = containerStatuses(input, spec.ephemeralContainers ?? []);
   let phase: PodPhase =
     input.failure !== undefined
       ? 'Failed'
-      : podPhase(pod, { init, regular }, { isTerminal: input.isTerminated === true, willRestart: restartsIn(input) });
+      : podPhase(pod, current, { isTerminal: isTerminated, willRestart: restartsIn(input) });
   // A terminal phase never changes.
   if (isTerminalPhase(old.phase)) phase = old.phase as PodPhase;
   const sandbox = readySandbox(runtime);
-  const podIP = sandbox === undefined || sandbox.ip === '' ? retainedIP(old, phase, runtime) : sandbox.ip;
   const verdicts = conditionVerdicts({
     pod,
     phase,
@@ -124,8 +129,12 @@ export function podStatus(input: StatusInput): PodStatus {
     initStatuses: init,
     hasReadySandbox: sandbox !== undefined && sandbox.ip !== '',
     isRestartingAll: isRestartingAll(pod, runtime),
-    resize: input.resize,
+    resize: isTerminated ? noResize : input.resize,
   });
+  // The pod ended before all its containers had started. As upstream, its conditions still name them.
+  if (isTerminated && !isTerminalPhase(phase)) phase = 'Failed';
+  const ownIP = sandbox === undefined || sandbox.ip === '' ? retainedIP(pod, phase, runtime) : sandbox.ip;
+  const podIP = ownIP ?? (spec.hostNetwork === true ? hostIP : undefined);
   const now = formatTime(nowMs);
   const observedGeneration = pod.metadata.generation;
   const reason = input.failure?.reason ?? old.reason;
@@ -136,8 +145,8 @@ export function podStatus(input: StatusInput): PodStatus {
     conditions: updateConditions(withDisruption(old.conditions ?? [], input), verdicts, { now, observedGeneration }),
     ...(reason === undefined || reason === '' ? {} : { reason }),
     ...(message === undefined || message === '' ? {} : { message }),
-    hostIP: input.hostIP,
-    hostIPs: [{ ip: input.hostIP }],
+    hostIP,
+    hostIPs: [{ ip: hostIP }],
     ...(podIP === undefined ? {} : { podIP, podIPs: [{ ip: podIP }] }),
     startTime: old.startTime ?? now,
     ...(init.length === 0 ? {} : { initContainerStatuses: init }),
@@ -175,8 +184,9 @@ function byName(statuses: readonly ApiContainerStatus[]): ApiContainerStatus[] {
   return statuses.toSorted((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-/** Returns a predicate for whether an exited container will be restarted. */
-function restartsIn({ pod, runtime, killed }: StatusInput): (container: Container) => boolean {
+/** Returns a predicate for whether an exited container is due for a restart. A deletion counts only once the pod has terminated. */
+function restartsIn({ pod: whole, runtime, killed }: StatusInput): (container: Container) => boolean {
+  const pod = { ...whole, metadata: {} };
   const hasEarlierRound = runtime.containers.some(({ createdAt }) => createdAt < lastRestartAllAt(pod, runtime));
   return (container) => {
     const status = newestContainer(runtime, container.name);
@@ -206,12 +216,7 @@ export function withProbeResults(
   const said = (type: OwnedCondition): Verdict | undefined => {
     const condition = status.conditions?.find((each) => each.type === type);
     if (condition?.status !== 'True') return undefined;
-    const { reason, message } = condition;
-    return {
-      status: 'True',
-      ...(reason === undefined ? {} : { reason }),
-      ...(message === undefined ? {} : { message }),
-    };
+    return { ...condition, status: 'True' };
   };
   const verdicts = conditionVerdicts({
     pod,
@@ -234,9 +239,10 @@ export function withProbeResults(
   };
 }
 
-/** Without a ready sandbox, a pod keeps its last IP while containers still use it, and in a terminal phase. */
-function retainedIP(old: PodStatus, phase: PodPhase, { containers }: RuntimePod): string | undefined {
-  return isTerminalPhase(phase) || containers.some(isRunning) ? old.podIP : undefined;
+/** Without a ready sandbox, a pod keeps its last IP while containers still use it, and once it is deleted or has ended. */
+function retainedIP({ metadata, status }: Pod, phase: PodPhase, { containers }: RuntimePod): string | undefined {
+  const isOver = isTerminalPhase(phase) || metadata.deletionTimestamp !== undefined;
+  return isOver || containers.some(isRunning) ? status?.podIP : undefined;
 }
 
 /**
@@ -293,7 +299,7 @@ function changedConditions(before: PodStatus, after: PodStatus): object[] {
     // Skip other writers' conditions, since the API may have newer values.
     if (!(ownedConditions as readonly string[]).includes(condition.type) && !isByKubelet(condition)) return [];
     const old = before.conditions?.find((each) => each.type === condition.type);
-    if (old !== undefined && equalJson({ ...old, lastProbeTime: undefined }, condition)) return [];
+    if (old !== undefined && equalJson({ ...old, lastProbeTime: condition.lastProbeTime }, condition)) return [];
     // A dropped reason or message must be deleted with an explicit null.
     const gone = Object.fromEntries(
       (['reason', 'message'] as const)

@@ -39,7 +39,7 @@ export function restartsWhenLost(pod: Pod, container: Container): boolean {
   const { initContainerStatuses = [], containerStatuses = [] } = pod.status ?? {};
   const status = [...initContainerStatuses, ...containerStatuses].find(({ name }) => name === container.name);
   const exitCode = status?.state?.terminated?.exitCode ?? 137;
-  return pod.metadata.deletionTimestamp === undefined && restartsAfterExit(pod.spec, container, exitCode);
+  return restartsAfterExit(pod.spec, container, exitCode);
 }
 
 /** Whether containers created before the last RestartAllContainers action are still running. */

@@ -43,7 +43,8 @@ export class PodResizer {
   #allocated: Allocation;
   #pending: Verdict | undefined;
   #error: string | undefined;
-  #isUnderWay = false;
+  /** The generation whose resources are allocated but not yet applied. */
+  #underWay: Pick<Verdict, 'observedGeneration'> | undefined;
 
   constructor(options: PodResizerOptions, pod: Stored<Pod>) {
     this.#options = options;
@@ -56,7 +57,7 @@ export class PodResizer {
       outdated: this.#outdated,
       outdatedPod: this.#outdatedPod,
       pending: this.#pending,
-      inProgress: this.#isUnderWay ? { status: 'True', ...error } : undefined,
+      inProgress: this.#underWay === undefined ? undefined : { status: 'True', ...this.#underWay, ...error },
     };
   }
 
@@ -94,7 +95,7 @@ export class PodResizer {
       }
       if (changedResources(now.get(POD_LEVEL), ofPod).length > 0) this.#outdatedPod ??= ofPod;
       this.#allocated = now;
-      this.#isUnderWay = true;
+      this.#underWay = { observedGeneration: wanted.metadata.generation ?? 0 };
       this.#error = undefined;
       this.#event(wanted, 'Normal', 'ResizeStarted', resizeMessage(wanted, 'started'));
     }
@@ -169,13 +170,13 @@ export class PodResizer {
 
   /** Once all containers are resized, sets the pod-level cgroup to its final limits and completes the resize. */
   async #finish(pod: Stored<Pod>): Promise<number | undefined> {
-    if (!this.#isUnderWay || this.#outdated.size > 0 || this.#outdatedPod !== undefined) return undefined;
+    if (this.#underWay === undefined || this.#outdated.size > 0 || this.#outdatedPod !== undefined) return undefined;
     try {
       await this.#options.limits?.limit(pod);
     } catch (error) {
       return this.#failed(pod, error);
     }
-    this.#isUnderWay = false;
+    this.#underWay = undefined;
     this.#error = undefined;
     this.#event(pod, 'Normal', 'ResizeCompleted', resizeMessage(pod, 'completed'));
     return undefined;

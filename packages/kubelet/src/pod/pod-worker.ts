@@ -90,8 +90,9 @@ export class PodWorker {
   #failure: PodFailure | undefined;
   #graceSecondsMax = Number.POSITIVE_INFINITY;
   #isAdmitted = false;
-  #isTerminating = false;
   #isTerminated = false;
+  /** Whether the status after the pod's end was reported. As upstream, a later deletion does not change it. */
+  #hasFinalStatus = false;
   #dirty = false;
   /** The runtime's state when it was last read. */
   #lastRead: RuntimePod = { sandboxes: [], containers: [] };
@@ -344,7 +345,8 @@ export class PodWorker {
     this.#options.probes.sync(this.#options.reporter.withStatus(this.#pod), runtime);
   }
 
-  #report(runtime: RuntimePod): void {
+  #report(runtime: RuntimePod, { isTerminated = false } = {}): void {
+    if (this.#hasFinalStatus) return;
     const { reporter, resizer } = this.#options;
     const wasOver = isTerminalPhase(this.status.phase);
     reporter.report(this.#pod, runtime, {
@@ -353,10 +355,11 @@ export class PodWorker {
       resize: resizer.progress,
       // The Failed phase is final, so it is reported only after all containers have stopped.
       failure: runtime.containers.some(isRunning) ? undefined : this.#failure,
-      isTerminated: this.#isTerminating,
+      isTerminated,
     });
+    this.#hasFinalStatus = isTerminated && !runtime.containers.some(isRunning);
     // The pod has just reached a terminal phase: another sync stops what is left of it.
-    if (!wasOver && isTerminalPhase(this.status.phase) && !this.#isTerminating) this.#dirty = true;
+    if (!wasOver && isTerminalPhase(this.status.phase) && !isTerminated) this.#dirty = true;
   }
 
   /** Runs admission once. Pods that have already started on this node skip it. */
@@ -396,7 +399,7 @@ export class PodWorker {
     probes.remove(this.uid);
     await killer.killPod(this.#pod, runtime, Math.max(1, grace));
     await this.#stopSandboxes(runtime);
-    this.#report(await this.#readRuntime());
+    this.#report(await this.#readRuntime(), { isTerminated: true });
     await this.#unprepareClaims();
     await storage.unmount(this.uid);
   }
@@ -429,7 +432,7 @@ export class PodWorker {
       await killer.killPod(this.#pod, runtime, gracePeriodSeconds(this.#pod));
       await this.#stopSandboxes(runtime);
       if (actions.createSandbox === undefined) {
-        this.#report(await this.#readRuntime());
+        this.#report(await this.#readRuntime(), { isTerminated: isTerminalPhase(this.status.phase) });
         return undefined;
       }
     }
@@ -596,13 +599,12 @@ export class PodWorker {
   /** Terminates a pod that is being deleted: stops its containers and sandboxes, and reports the final status. */
   async #terminate(): Promise<void> {
     const { probes, killer } = this.#options;
-    this.#isTerminating = true;
     const runtime = await this.#readRuntime();
     probes.stopLiveness(this.uid);
     await killer.killPod(this.#pod, runtime, this.#terminationGraceSeconds());
     probes.remove(this.uid);
     await this.#stopSandboxes(runtime);
-    if (!this.#isGone) this.#report(await this.#readRuntime());
+    if (!this.#isGone) this.#report(await this.#readRuntime(), { isTerminated: true });
     this.#isTerminated = true;
     this.#dirty = true;
   }

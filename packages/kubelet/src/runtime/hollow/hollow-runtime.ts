@@ -1,5 +1,14 @@
 import { hash } from 'node:crypto';
-import { allContainers, equalJson, isTerminalPhase, namespaceOf, parseTime, type Pod, type Stored } from '@naru/api';
+import {
+  allContainers,
+  equalJson,
+  findCondition,
+  isTerminalPhase,
+  namespaceOf,
+  parseTime,
+  type Pod,
+  type Stored,
+} from '@naru/api';
 import type { Cancel, Clock } from '@naru/component';
 import { RuntimeError } from '../../errors.ts';
 import { hollowExit, type HollowTermination } from './hollow-life.ts';
@@ -80,6 +89,8 @@ export class HollowRuntime implements RuntimeService {
     const namespace = namespaceOf(pod);
     const podIP = pod.status?.podIP;
     if (podIP === undefined || isTerminalPhase(pod.status?.phase)) return;
+    // A pod in the host's network has an IP before it has a sandbox.
+    if (findCondition(pod.status?.conditions, 'PodReadyToStartContainers')?.status === 'False') return;
     this.follow(pod);
     const id = idOf(uid, '', 0);
     const config = {
