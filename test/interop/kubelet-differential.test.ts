@@ -12,7 +12,9 @@ import { CaseRunner } from './kubelets/case-runner.ts';
 import { CSI_DRIVER, startCsiDriver } from './kubelets/csi-driver.ts';
 import { IMAGE, KubeletCluster, nodeNames, upstreamReservation } from './kubelets/kubelet-cluster.ts';
 import { lifecycleCases } from './kubelets/lifecycle-cases.ts';
+import { probeCases } from './kubelets/probe-cases.ts';
 import { statsCases } from './kubelets/stats-cases.ts';
+import { statusCases } from './kubelets/status-cases.ts';
 import { streamCases } from './kubelets/stream-cases.ts';
 import { resourceCases } from './kubelets/resource-cases.ts';
 import { volumeCases } from './kubelets/volume-cases.ts';
@@ -23,7 +25,15 @@ const UPSTREAM_ERRORS_SHOWN = 30;
 const CONCURRENT_CASES = 12;
 const programs = withoutUpstream === false ? await ensureContainerd() : undefined;
 const skip = withoutUpstream === false && programs === undefined ? 'needs root and containerd' : withoutUpstream;
-const allCases = [...volumeCases, ...resourceCases, ...statsCases, ...streamCases, ...lifecycleCases];
+const allCases = [
+  ...volumeCases,
+  ...resourceCases,
+  ...statsCases,
+  ...streamCases,
+  ...lifecycleCases,
+  ...statusCases,
+  ...probeCases,
+];
 const cases = allCases.filter(({ name }) => new RegExp(process.env['CASES'] ?? '', 'u').test(name));
 
 /** Runs a pod on Kubernetes' kubelet, reads its log and executes a command in it, all through our API server. */
@@ -79,7 +89,10 @@ await t.test('pods behave the same on the naru kubelet and the upstream kubelet'
       await writeFile(join(directory, side), results.map((each) => `# ${each.name}\n${each[side] ?? ''}\n`).join(''));
   for (const { name, expected, ours, upstream } of results) {
     const observed = upstream ?? ours;
-    t.ok(expected.test(observed) && !observed.includes('FAILED'), `${name}: as expected`, { observed });
+    const summary = observed.replaceAll(/\nstatus\..*/gu, '');
+    t.ok((expected.test(observed) || expected.test(summary)) && !observed.includes('FAILED'), `${name}: as expected`, {
+      observed,
+    });
     if (upstream !== undefined) t.equal(ours, upstream, `${name}: the same on both nodes`);
   }
 });

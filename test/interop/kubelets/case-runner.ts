@@ -1,12 +1,13 @@
 // Runs cases on one node and describes what happens, in text that does not depend on the node.
 import { execFile } from 'node:child_process';
+import { existsSync } from 'node:fs';
 import { mkdtemp, chmod } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { promisify } from 'node:util';
 import { parseQuantity, type CoreEvent, type Node, type PersistentVolumeClaim, type Pod } from '@naru/api';
 import { mountsAt } from '@naru/node';
 import { eventually } from '@naru/testkit';
-import { shellFunctions, type KubeletCase, type Outcome, type StatusDetail, type Step } from './kubelet-case.ts';
+import { shellFunctions, type KubeletCase, type Outcome, type Step } from './kubelet-case.ts';
 import { nodeNames, type KubeletCluster } from './kubelet-cluster.ts';
 
 /** For one step. All pods of both nodes start at once. */
@@ -43,7 +44,7 @@ export class CaseRunner {
   }
 
   /** What the steps observe. A step that fails ends the text with a line that begins with `FAILED`. */
-  async run({ steps }: KubeletCase): Promise<string> {
+  async run({ steps, varying }: KubeletCase): Promise<string> {
     const host = await mkdtemp(join(this.#cluster.hostDirectoryOf(this.#node), 'case-'));
     await chmod(host, 0o755);
     const run: Run = { host, pods: new Map() };
@@ -58,7 +59,8 @@ export class CaseRunner {
     } catch (error) {
       lines.push(`FAILED: ${String(error)}`);
     }
-    return await this.#normalise(lines.join('\n'), host);
+    const text = await this.#normalise(lines.join('\n'), host);
+    return varying === undefined ? text : text.replaceAll(varying, 'VARYING');
   }
 
   async #step(step: Step, run: Run): Promise<readonly string[]> {
@@ -71,6 +73,8 @@ export class CaseRunner {
       return linesOf(stdout).map((line) => `host: ${line}`);
     }
     if ('delete' in step) await this.#delete(step.delete, run);
+    else if ('patch' in step) await this.#cluster.send('PATCH', `${this.#namespace}/pods/${step.patch}`, step.body);
+    else if ('terminate' in step) await this.#terminate(step.terminate, run);
     else if ('awaitStatus' in step) await this.#pod({ pod: step.awaitStatus, until: { matches: step.matches } }, run);
     else if ('killSandbox' in step) await this.#killSandbox(step.killSandbox, run);
     else if ('claim' in step) await this.#claim(step);
@@ -114,10 +118,7 @@ export class CaseRunner {
     }, deadline);
   }
 
-  async #pod(
-    { pod: name, metadata, spec, until, details = [] }: StepWith<'pod'>,
-    run: Run,
-  ): Promise<readonly string[]> {
+  async #pod({ pod: name, metadata, spec, until }: StepWith<'pod'>, run: Run): Promise<readonly string[]> {
     if (spec !== undefined) {
       const defaults = {
         restartPolicy: 'Never',
@@ -135,7 +136,7 @@ export class CaseRunner {
       const failedMounts = failedMountsOf(pod, events);
       const status = [
         ...statusOf(pod),
-        ...details.flatMap((detail) => detailOf(pod, detail)),
+        ...wholeStatusOf(pod),
         ...failedMounts.map((message) => `FailedMount: ${message}`),
       ];
       if (!hasReached(pod, until, { status, failedMounts: failedMounts.length }))
@@ -153,7 +154,10 @@ export class CaseRunner {
         ({ involvedObject }) => involvedObject?.uid === run.pods.get(name),
       );
       const describe = (events: readonly CoreEvent[]): string[] =>
-        events.map(({ type, reason, message }) => `event ${type} ${reason}: ${normaliseIds(message ?? '')}`);
+        events.map(
+          ({ type, reason, message = '', involvedObject }) =>
+            `event ${involvedObject?.fieldPath ?? 'pod'} ${type} ${reason}: ${normaliseIds(JSON.stringify(message))}`,
+        );
       if (!reasons.every((reason) => all.some((each) => each.reason === reason)))
         throw new Error([name, ...describe(all)].join('\n'));
       return [...new Set(describe(all.filter(({ reason = '' }) => reasons.includes(reason))))].toSorted();
@@ -184,18 +188,36 @@ export class CaseRunner {
 
   async #logs({ metadata, status }: Pod): Promise<readonly string[]> {
     const lines: string[] = [];
-    for (const { name, state } of status?.containerStatuses ?? []) {
-      if (state?.waiting !== undefined) continue;
+    // Kubelets remove the containers of a deleted pod.
+    if (metadata.deletionTimestamp !== undefined) return lines;
+    for (const { name, state, containerID } of status?.containerStatuses ?? []) {
+      if (state?.waiting !== undefined || containerID === undefined) continue;
       const log = await this.#cluster.send('GET', `${this.#namespace}/pods/${metadata.name}/log?container=${name}`);
       lines.push(...linesOf(log).map((line) => `${name}: ${line}`));
     }
     return lines;
   }
 
+  async #terminate(name: string, run: Run): Promise<void> {
+    const path = `${this.#namespace}/pods/${name}`;
+    await this.#cluster.send('PATCH', path, { metadata: { finalizers: ['naru.test/observe'] } });
+    await this.#cluster.send('DELETE', path);
+    const directory = join(this.#cluster.rootOf(this.#node), 'pods', run.pods.get(name) ?? '');
+    await eventually(async () => {
+      // A kubelet sets this after its final status, unless the pod had ended. Only ours then acts, and removes the directory.
+      const { deletionGracePeriodSeconds } = (await this.#cluster.get<Pod>(path)).metadata;
+      return deletionGracePeriodSeconds === 0 && (this.#node === nodeNames.upstream || !existsSync(directory));
+    }, deadline);
+    this.#snapshot = undefined;
+  }
+
   async #delete(name: string, run: Run): Promise<void> {
     const uid = run.pods.get(name) ?? '';
     run.pods.delete(name);
-    await this.#cluster.send('DELETE', `${this.#namespace}/pods/${name}`);
+    const path = `${this.#namespace}/pods/${name}`;
+    const deleted = JSON.parse(await this.#cluster.send('DELETE', path)) as Pod;
+    if (deleted.metadata.finalizers !== undefined)
+      await this.#cluster.send('PATCH', path, { metadata: { finalizers: null } });
     await eventually(async () => {
       if ((await this.#look()).pods.some(({ metadata }) => metadata.uid === uid)) throw new Error(`${name} remains`);
       const [mount] = mountsAt(join(this.#cluster.rootOf(this.#node), 'pods', uid));
@@ -220,11 +242,13 @@ export class CaseRunner {
     // The kernel rounds the size of a tmpfs up to whole pages.
     const pages = Math.ceil(parseQuantity(status?.allocatable?.['memory'] ?? '0').value() / 1024 / PAGE_KIB);
     const allocatableKiB = pages * PAGE_KIB;
-    return normaliseIds(this.#node === nodeNames.upstream ? asWithWatches(text) : text)
+    return normaliseIds(this.#node === nodeNames.upstream ? asOfToday(asWithWatches(text)) : text)
       .replaceAll(host, '$HOST')
       .replaceAll(basename(host), 'CASE')
       .replaceAll(this.#cluster.rootOf(this.#node), '$ROOT')
       .replaceAll(this.#node, 'NODE')
+      .replaceAll(/kube-api-access-\w{5}/gu, 'kube-api-access')
+      .replaceAll(/\b10\.\d+\.\d+\.\d+/gu, 'POD_IP')
       .replaceAll(`size=${allocatableKiB}k`, 'size=ALLOCATABLE')
       .replaceAll(/\.\.\d{4}(?:_\d\d){5}\.\d+/gu, '..TIMESTAMP')
       .replaceAll(/[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}/gu, 'UID');
@@ -237,7 +261,14 @@ const linesOf = (text: string): readonly string[] => text.split('\n').filter((li
 const normaliseIds = (text: string): string => text.replaceAll(/(?<![\da-f]|sha256:)[\da-f]{64}(?![\da-f])/gu, 'ID');
 
 /** Upstream's kubelet gets ConfigMaps and Secrets here, and quotes the API server. With its default watches, it uses the singular. */
-const asWithWatches = (text: string): string => text.replaceAll(/\b(configmap|secret)s( "[^"]+" not found)/gu, '$1$2');
+const asWithWatches = (text: string): string =>
+  text.replaceAll(/\b(configmap|secret)s( \\?"[^"]+" not found)/gu, '$1$2');
+
+/** Kubernetes 1.35 reworded these events. */
+const asOfToday = (text: string): string =>
+  text
+    .replaceAll(/"(Created|Started) container:? [\w-]+"/gu, (_, verb: string) => `"Container ${verb.toLowerCase()}"`)
+    .replaceAll('already present on machine', '$& and can be accessed by the pod');
 
 const hasEnded = ({ status }: Pod): boolean => status?.phase === 'Succeeded' || status?.phase === 'Failed';
 
@@ -247,8 +278,13 @@ function hasReached(
   outcome: Outcome,
   { status, failedMounts }: { readonly status: readonly string[]; readonly failedMounts: number },
 ): boolean {
+  const hasSandbox = pod.status?.conditions?.some(
+    (each) => each.type === 'PodReadyToStartContainers' && each.status === 'True',
+  );
+  // The status of a pod that has ended changes once more, when its sandbox has stopped.
+  if (hasEnded(pod) && hasSandbox === true) return false;
   if (typeof outcome === 'object' && 'matches' in outcome)
-    return new RegExp(outcome.matches, 'u').test(status.join('\n'));
+    return new RegExp(outcome.matches, 'su').test(status.join('\n'));
   if (hasEnded(pod)) return true;
   const states = pod.status?.containerStatuses?.map(({ state }) => state) ?? [];
   if (states.length === 0) return false;
@@ -283,15 +319,21 @@ function statusOf({ status }: Pod): readonly string[] {
   ];
 }
 
-function detailOf({ status = {} }: Pod, detail: StatusDetail): readonly string[] {
-  if (detail === 'qosClass') return [`qosClass ${status.qosClass}`];
-  if (detail === 'podIP') return [status.podIP === undefined ? 'no pod IP' : 'has a pod IP'];
-  if (detail === 'conditions')
-    return (status.conditions ?? [])
-      .map((each) => `condition ${each.type} ${each.status} ${each.reason ?? ''}`.trim())
-      .toSorted();
-  return [...(status.initContainerStatuses ?? []), ...(status.containerStatuses ?? [])].map(
-    ({ name, lastState: { terminated } = {} }) =>
-      `last state of ${name}: ${terminated === undefined ? 'none' : `${terminated.reason} ${terminated.exitCode}`}`,
+/** A line for each field of the status, and for each element of a list. Times and addresses are masked. */
+function wholeStatusOf({ status = {} }: Pod): readonly string[] {
+  const sorted = (_key: string, value: unknown): unknown =>
+    typeof value === 'object' && value !== null && !Array.isArray(value)
+      ? Object.fromEntries(Object.entries(value).toSorted(([a], [b]) => (a < b ? -1 : 1)))
+      : value;
+  // Kubernetes 1.34 does not report pod-level resources by default.
+  const { resources: _actual, allocatedResources: _allocated, ...compared } = status;
+  return Object.entries(sorted('', compared) as object).flatMap(([field, value]: [string, unknown]) =>
+    [value]
+      .flat()
+      .map((each) =>
+        `status.${field}: ${JSON.stringify(each, sorted)}`
+          .replaceAll(/"2\d{3}-[\d-]+T[\d:]+Z"/gu, 'TIME')
+          .replaceAll(`"${status.hostIP}"`, 'HOST_IP'),
+      ),
   );
 }

@@ -12,9 +12,6 @@ import type { KubeletCluster } from './kubelet-cluster.ts';
  */
 export type Outcome = 'ends' | 'runs' | 'waits' | { readonly failedMounts: number } | { readonly matches: string };
 
-/** Parts of a pod's status that are observed only on request. */
-export type StatusDetail = 'qosClass' | 'conditions' | 'podIP' | 'lastState';
-
 interface StepContext {
   readonly cluster: KubeletCluster;
   /** The node's name, which is also the namespace of its pods. */
@@ -31,14 +28,17 @@ export type Step =
   | { readonly secret: string; readonly stringData: NonNullable<Secret['stringData']>; readonly type?: string }
   /** Creates a PersistentVolume and a claim of this name, and waits until they are bound. */
   | { readonly claim: string; readonly volume: NonNullable<PersistentVolume['spec']> }
-  /** Creates a pod if there is a `spec`; then observes its status, logs and FailedMount events. */
+  /** Creates a pod if there is a `spec`; then observes its whole status, logs and FailedMount events. */
   | {
       readonly pod: string;
       readonly metadata?: Pod['metadata'];
       readonly spec?: PodSpec;
       readonly until: Outcome;
-      readonly details?: readonly StatusDetail[];
     }
+  /** Sends a strategic merge patch to a pod, or to a subresource such as `NAME/resize`. */
+  | { readonly patch: string; readonly body: object }
+  /** Deletes a pod and waits until it has terminated. A finalizer keeps it for later steps. */
+  | { readonly terminate: string }
   /** Waits until a pod's status lines match a regular expression, and observes nothing. */
   | { readonly awaitStatus: string; readonly matches: string }
   /** Waits until a pod has an event with each of the reasons, and observes the distinct events with those reasons. */
@@ -56,8 +56,10 @@ export type Step =
 export interface KubeletCase {
   readonly name: string;
   readonly steps: readonly Step[];
-  /** Matches what Kubernetes' kubelet does, so that a case cannot pass by failing on both nodes. */
+  /** Matches what Kubernetes' kubelet does, with or without the `status.` lines, so that a case cannot pass by failing on both nodes. */
   readonly expected: RegExp;
+  /** Matches the text that depends on timing or on the node's size, which is masked. */
+  readonly varying?: RegExp;
   /** Why we differ on purpose. Such a case runs only on our kubelet, which must match `expected`. */
   readonly differs?: string;
 }

@@ -137,9 +137,11 @@ export class KubeletCluster implements AsyncDisposable {
     return (await run('ctr', [`--address=${containerdSocketOf(node)}`, '--namespace=k8s.io', ...args])).stdout;
   }
 
-  /** A request of the administrator; a PATCH is a merge patch. @throws Error unless it succeeds */
+  /** A request of the administrator; a PATCH is a strategic merge patch. @throws Error unless it succeeds */
   async send(method: string, path: string, body?: object): Promise<string> {
-    const headers = { 'content-type': method === 'PATCH' ? 'application/merge-patch+json' : 'application/json' };
+    const headers = {
+      'content-type': method === 'PATCH' ? 'application/strategic-merge-patch+json' : 'application/json',
+    };
     const sent = request({ socketPath: this.#socket, method, path, headers });
     sent.end(body === undefined ? undefined : JSON.stringify(body));
     const [response] = (await once(sent, 'response')) as [IncomingMessage];

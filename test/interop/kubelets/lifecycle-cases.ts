@@ -7,9 +7,9 @@ import { eventually } from '@naru/testkit';
 import type { KubeletCase, Step } from './kubelet-case.ts';
 import { IMAGE, REGISTRY, REGISTRY_CREDENTIALS } from './kubelet-cluster.ts';
 
-const STAY = 'echo ready; exec sleep 1000';
+export const STAY = 'echo ready; exec sleep 1000';
 
-const container = (script: string, more: Partial<Container> = {}): Container => ({
+export const container = (script: string, more: Partial<Container> = {}): Container => ({
   name: 'c',
   image: IMAGE,
   command: ['sh', '-c', script],
@@ -17,7 +17,7 @@ const container = (script: string, more: Partial<Container> = {}): Container => 
 });
 
 /** Exits with 0 on SIGTERM. */
-const STAY_UNTIL_TERM = 'trap "exit 0" TERM; echo ready; sleep 1000 & wait';
+export const STAY_UNTIL_TERM = 'trap "exit 0" TERM; echo ready; sleep 1000 & wait';
 
 /** Kills the sandbox of a running pod, and waits until the pod's status matches. */
 const deadSandbox = (pod: string, spec: PodSpec, matches: string): readonly Step[] => [
@@ -35,11 +35,11 @@ const sandboxCases: readonly KubeletCase[] = [
       name: `a sandbox dies under the restart policy ${restartPolicy}`,
       steps: [
         ...deadSandbox(pod, { restartPolicy, containers: [container(STAY_UNTIL_TERM)] }, '1 restarts: running'),
-        { pod, until: 'runs', details: ['podIP', 'lastState', 'conditions'] },
+        { pod, until: 'runs' },
         { events: pod, reasons: ['SandboxChanged', 'Killing'] },
         { exec: pod, command: ['sh', '-c', 'ip -4 -o address show dev eth0 | wc -l'] },
       ],
-      expected: /1 restarts: running\nhas a pod IP\nlast state of c: Completed 0.*SandboxChanged.*exec: 1\n/su,
+      expected: /1 restarts: running\n.*"reason":"Completed".*podIP: .*SandboxChanged.*exec: 1\n/su,
     };
   }),
   {
@@ -99,7 +99,6 @@ function rejected(
         metadata,
         spec: { containers: [container('true')], ...spec },
         until: 'ends',
-        details: ['qosClass', 'conditions', 'podIP'],
       },
       { events: name, reasons: [reason] },
     ],
@@ -265,7 +264,7 @@ const imageCases: readonly KubeletCase[] = [
       },
       { events: 'bad-name', reasons: ['InspectFailed', 'Failed', 'FailedToRetrieveImagePullSecret'] },
     ],
-    expected: /Error: InvalidImageName.*\(absent, absent-too\)/su,
+    expected: /\(absent, absent-too\).*Error: InvalidImageName/su,
   },
   {
     name: 'a missing pull secret does not keep a present image from running',
@@ -360,11 +359,10 @@ export const lifecycleCases: readonly KubeletCase[] = [
         pod: 'running',
         spec: { containers: [container(STAY)] },
         until: 'runs',
-        details: ['qosClass', 'conditions', 'podIP'],
       },
       { events: 'running', reasons: ['Pulled', 'Created', 'Started'] },
       { exec: 'running', command: ['sh', '-c', 'hostname; exit 3'] },
     ],
-    expected: /qosClass BestEffort.*Ready True.*has a pod IP.*Started container c.*exec: running.*exit code 3/su,
+    expected: /"True","type":"Ready".*podIP: .*BestEffort.*Container started.*exec: running.*exit code 3/su,
   },
 ];

@@ -19,7 +19,7 @@ const container = (name: string, resources: Container['resources'] = {}): Contai
 
 const podCase = (name: string, pod: string, spec: PodSpec, expected: RegExp): KubeletCase => ({
   name: `resources: ${name}`,
-  steps: [{ pod, spec, until: 'runs', details: ['qosClass'] }],
+  steps: [{ pod, spec, until: 'runs' }],
   expected,
 });
 
@@ -28,7 +28,7 @@ export const resourceCases: readonly KubeletCase[] = [
     'pod-level limits make a pod Guaranteed, and apply to its containers',
     'pod-level-limits',
     { containers: [container('c')], resources: { limits: { cpu: '290m', memory: '64Mi' } } },
-    /qosClass Guaranteed.*:29000\b.*:67108864\b/su,
+    /qosClass: "Guaranteed".*:29000\b.*:67108864\b/su,
   ),
   podCase(
     'containers share the rest of a pod-level memory request in their OOM scores',
@@ -37,7 +37,7 @@ export const resourceCases: readonly KubeletCase[] = [
       containers: [container('a', { requests: { memory: '100Mi' } }), container('b')],
       resources: { requests: { memory: '400Mi' } },
     },
-    /qosClass Burstable.*oom_score_adj:9\d\d/su,
+    /qosClass: "Burstable".*oom_score_adj:9\d\d/su,
   ),
   podCase(
     'a cluster-critical pod keeps its OOM score, and a sidecar gets that of the smallest container',
@@ -50,6 +50,6 @@ export const resourceCases: readonly KubeletCase[] = [
         container('large', { requests: { memory: '300Mi' } }),
       ],
     },
-    /qosClass Burstable.*:57000\b/su,
+    /qosClass: "Burstable".*:57000\b/su,
   ),
 ];
