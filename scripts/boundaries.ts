@@ -169,6 +169,7 @@ const purePaths: readonly string[] = [
   'packages/embedded/src/snapshot/plan.ts',
   'packages/testing/src/worker/explore/comparison.ts',
   'packages/testing/src/worker/explore/plan.ts',
+  'packages/scheduler/src/devices',
   'packages/scheduler/src/plugins',
   'packages/kube-proxy/src/plan',
   'packages/cluster-dns/src/plan',

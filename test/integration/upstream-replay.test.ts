@@ -1,5 +1,6 @@
 // The small comparisons with upstream's recorded answers. They share a file to load the API server once.
 import t from 'tap';
+import { allocationComparison } from '../interop/allocation/allocation-comparison.ts';
 import { replay } from '../interop/comparison.ts';
 import { admissionComparison } from '../interop/differential/admission-comparison.ts';
 import { celTypesComparison } from '../interop/differential/cel-types-comparison.ts';
@@ -18,6 +19,10 @@ await t.test('custom resources are converted and stored as recorded from kube-ap
 
 await t.test('CRD rules are type-checked as recorded from kube-apiserver 1.34', async (t) => {
   await replay(t, celTypesComparison);
+});
+
+await t.test('devices are allocated as recorded from kube-scheduler 1.34', async (t) => {
+  await replay(t, allocationComparison);
 });
 
 await t.test("a test cluster's apply() reads manifests as recorded from kubectl 1.34", async (t) => {

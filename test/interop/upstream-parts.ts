@@ -23,6 +23,13 @@ const oursOf = {
 type Part = keyof typeof oursOf;
 const parts = Object.keys(oursOf) as readonly Part[];
 
+async function kill(child: ChildProcess): Promise<void> {
+  if (child.exitCode !== null || child.signalCode !== null) return;
+  const exited = once(child, 'exit');
+  child.kill('SIGKILL');
+  await exited;
+}
+
 export class UpstreamParts implements AsyncDisposable {
   readonly folder: string;
   readonly port: number;
@@ -95,13 +102,15 @@ export class UpstreamParts implements AsyncDisposable {
     return join(this.folder, 'admin.kubeconfig');
   }
 
-  start(part: Part, by: 'upstream' | 'ours', flags: readonly string[]): void {
+  /** Disposing of the result stops the part early. */
+  start(part: Part, by: 'upstream' | 'ours', flags: readonly string[]): AsyncDisposable {
     const log = openSync(join(this.folder, `${part}.log`), 'a');
     const [command, ...first] =
       by === 'upstream' ? [upstreamProgram(part)] : [process.execPath, componentMain(oursOf[part])];
     const child = spawn(command, [...first, ...flags], { cwd: this.folder, stdio: ['ignore', log, log] });
     closeSync(log);
     this.#children.push(child);
+    return { [Symbol.asyncDispose]: async () => await kill(child) };
   }
 
   async startApiserver(by: 'upstream' | 'ours', ...flags: readonly string[]): Promise<void> {
@@ -171,13 +180,7 @@ export class UpstreamParts implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    const exits = this.#children.map(async (child) => {
-      if (child.exitCode !== null || child.signalCode !== null) return;
-      const exited = once(child, 'exit');
-      child.kill('SIGKILL');
-      await exited;
-    });
-    await Promise.all(exits);
+    await Promise.all(this.#children.map(kill));
     await this.#agent.destroy();
     await this.#etcd[Symbol.asyncDispose]();
     await rm(this.folder, { recursive: true, force: true });

@@ -17,7 +17,11 @@ export function compileDeviceSelector(expression: string): CelProgram {
  * Groups attributes or capacities by the domain of their names, which is the driver's by default. Looking up any other domain
  * gives an empty map.
  */
-function byDomain<T>(driver: string, values: Record<string, T> = {}, convert: (value: T) => unknown): Map<string, unknown> {
+function byDomain<T>(
+  driver: string,
+  values: Record<string, T> = {},
+  convert: (value: T) => unknown,
+): Map<string, unknown> {
   const domains = new Map<string, Map<string, unknown>>();
   const get = (domain: string) => domains.get(domain) ?? new Map<string, unknown>();
   for (const [name, value] of Object.entries(values)) {

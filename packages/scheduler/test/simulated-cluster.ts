@@ -72,7 +72,7 @@ class MemoryInformer {
 /** The whole scheduler on a virtual clock, with objects in memory instead of an API server. All objects are in one namespace. */
 export class SimulatedCluster {
   readonly #config: SchedulerConfig;
-  readonly #clock = new VirtualClock();
+  readonly clock = new VirtualClock();
   readonly #informers = new Map<Resource, MemoryInformer>();
   #revision = 0;
   /** Whether the scheduler's next binding, volume update or eviction fails. */
@@ -120,7 +120,7 @@ export class SimulatedCluster {
 
   /** Lets backoffs and volume polls expire. A history must stay shorter than the five-minute retry. */
   async settle(): Promise<void> {
-    for (const ms of [10, 10, 1000]) await this.#clock.advance(ms);
+    for (const ms of [10, 10, 1000]) await this.clock.advance(ms);
   }
 
   /** The pending pods that fit, according to a scheduler that has just listed all objects. */
@@ -163,7 +163,7 @@ export class SimulatedCluster {
       deviceInformers: informers,
       recorder: { event: () => undefined } as unknown as EventRecorder,
       registry: new Registry(),
-      clock: this.#clock,
+      clock: this.clock,
       random: () => 0,
       uuid: () => `share-${++this.#revision}`,
       logger: silentLogger(),

@@ -1,0 +1,205 @@
+// Device allocation beyond what kube-scheduler 1.34 can confirm: limits, failures, and the features that are beta in 1.36.
+import { deviceClasses, nodes, pods, resourceClaims, resourceSlices } from '@naru/api';
+import t from 'tap';
+import { defaultConfig } from '../src/config/config.ts';
+import { SimulatedCluster } from './simulated-cluster.ts';
+
+const driver = 'gpu.example.com';
+const times = <T>(count: number, make: (i: number) => T): T[] => Array.from({ length: count }, (_, i) => make(i));
+const exactly = (fields: object = {}) => ({ exactly: { deviceClassName: 'gpu', ...fields } });
+const numa = (int: number) => ({ attributes: { numa: { int } } });
+
+class GpuCluster extends SimulatedCluster implements AsyncDisposable {
+  readonly #cleanup = new AsyncDisposableStack();
+
+  constructor() {
+    super(defaultConfig());
+    this.write(deviceClasses, 'gpu', { spec: {} });
+    this.startScheduler(this.#cleanup);
+  }
+
+  /** Adds a node, and a slice with its devices. */
+  addDevices(node: string, devices: readonly object[], { slice = node, pool = {}, spec = {} } = {}): void {
+    this.write(nodes, node, { status: { allocatable: { pods: '110' } } });
+    const named = devices.map((each, i) => ({ name: `d${i}`, ...each }));
+    const fullPool = { name: node, generation: 1, resourceSliceCount: 1, ...pool };
+    this.write(resourceSlices, slice, { spec: { driver, nodeName: node, pool: fullPool, devices: named, ...spec } });
+  }
+
+  /** Adds a pod, and a claim of the same name. */
+  addPod(name: string, requests: readonly object[], constraints?: readonly object[]): void {
+    const named = requests.map((each, i) => ({ name: `r${i}`, ...each }));
+    this.write(resourceClaims, name, { spec: { devices: { requests: named, constraints } } });
+    const claims = [{ name: 'gpu', resourceClaimName: name }];
+    this.write(pods, name, { spec: { schedulerName: 'default-scheduler', containers: [], resourceClaims: claims } });
+  }
+
+  /** The pod's node and devices, or why it is pending. */
+  async outcome(name: string): Promise<string | undefined> {
+    await this.settle();
+    const { spec, status } = this.get(pods, name) ?? {};
+    if (spec?.nodeName === undefined) return status?.conditions?.[0]?.message;
+    const results = this.get(resourceClaims, name)?.status?.allocation?.devices?.results ?? [];
+    return [spec.nodeName, ...results.map(({ device }) => device)].join(' ');
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#cleanup.disposeAsync();
+  }
+}
+
+await t.test('a burst of pods gets each device once, also if a write fails', async (t) => {
+  await using cluster = new GpuCluster();
+  for (const node of ['a', 'b']) cluster.addDevices(node, [{}, {}]);
+  const names = times(6, (i) => `p${i}`);
+  for (const name of names) cluster.addPod(name, [exactly()]);
+  cluster.failsNextWrite = true;
+  await cluster.settle();
+  const outcomes = [];
+  for (const name of names) outcomes.push(await cluster.outcome(name));
+  const placed = outcomes.filter((each) => each?.includes('cannot allocate all claims') === false);
+  t.same(new Set(placed), new Set(['a d0', 'a d1', 'b d0', 'b d1']));
+  t.equal(placed.length, 4);
+});
+
+await t.test('the node that satisfies the earlier subrequest wins', async (t) => {
+  await using cluster = new GpuCluster();
+  for (const node of ['a', 'b', 'c']) cluster.addDevices(node, node === 'b' ? [{}, {}] : [{}]);
+  const firstAvailable = [2, 1].map((count) => ({ name: `s${count}`, deviceClassName: 'gpu', count }));
+  cluster.addPod('p', [{ firstAvailable }]);
+  t.equal(await cluster.outcome('p'), 'b d0 d1');
+});
+
+await t.test('asking for one device too many does not try every permutation', async (t) => {
+  await using cluster = new GpuCluster();
+  cluster.addDevices(
+    'a',
+    times(62, (i) => numa(i % 2)),
+  );
+  cluster.addPod(
+    'p',
+    times(32, () => exactly()),
+    [{ matchAttribute: `${driver}/numa` }],
+  );
+  t.match(await cluster.outcome('p'), '1 cannot allocate all claims');
+});
+
+await t.test('a search without a shortcut gives up on that node, and goes on to the next', async (t) => {
+  await using cluster = new GpuCluster();
+  cluster.addDevices('a', times(15, numa));
+  cluster.addPod(
+    'p',
+    times(16, () => exactly()),
+    [{ distinctAttribute: `${driver}/numa` }],
+  );
+  t.match(await cluster.outcome('p'), '1 timed out trying to allocate devices');
+  cluster.addDevices('b', times(16, numa));
+  t.match(await cluster.outcome('p'), /^b d0 /u);
+});
+
+await t.test('a claim holds at most 32 devices', async (t) => {
+  await using cluster = new GpuCluster();
+  cluster.addDevices(
+    'a',
+    times(40, () => ({})),
+  );
+  const firstAvailable = [
+    { name: 'all', deviceClassName: 'gpu', allocationMode: 'All' },
+    { name: 'one', deviceClassName: 'gpu' },
+  ];
+  cluster.addPod('fallback', [{ firstAvailable }]);
+  t.equal(await cluster.outcome('fallback'), 'a d0');
+  cluster.addPod('all', [exactly({ allocationMode: 'All' })]);
+  t.match(await cluster.outcome('all'), 'number of requested devices 40 exceeds the claim limit of 32');
+});
+
+await t.test('a pool is used only while it is complete and its names are unique', async (t) => {
+  await using cluster = new GpuCluster();
+  const pool = { resourceSliceCount: 2 };
+  cluster.addDevices('a', [{}], { pool });
+  cluster.addPod('one', [exactly()]);
+  cluster.addPod('all', [exactly({ allocationMode: 'All', adminAccess: true })]);
+  t.match(await cluster.outcome('one'), 'cannot allocate all claims');
+  t.match(await cluster.outcome('all'), `resource pool ${driver}/a is currently being updated`);
+  cluster.addDevices('a', [{}], { slice: 'second', pool });
+  t.match(await cluster.outcome('one'), 'cannot allocate all claims');
+  t.match(await cluster.outcome('all'), `resource pool ${driver}/a is currently invalid`);
+  cluster.addDevices('a', [{ name: 'd1' }], { slice: 'second', pool });
+  t.equal(await cluster.outcome('one'), 'a d0');
+  t.equal(await cluster.outcome('all'), 'a d0 d1');
+});
+
+await t.test('partitions share counters, which the search gives back when it backtracks', async (t) => {
+  await using cluster = new GpuCluster();
+  const cores = (value: number) => ({ cores: { value: String(value) } });
+  const partition = (size: number, node: number) => ({
+    ...numa(node),
+    consumesCounters: [{ counterSet: 'board', counters: cores(size) }],
+  });
+  const pool = { resourceSliceCount: 2 };
+  const sharedCounters = [{ name: 'board', counters: cores(4) }];
+  cluster.addDevices('a', [], { slice: 'counters', pool, spec: { sharedCounters } });
+  cluster.addDevices('a', [partition(2, 0), partition(2, 1), partition(2, 1), partition(1, 0)], { pool });
+  cluster.addPod(
+    'pair',
+    [exactly({ count: 2, selectors: [{ cel: { expression: 'true' } }] })],
+    [{ matchAttribute: `${driver}/numa` }],
+  );
+  t.equal(await cluster.outcome('pair'), 'a d0 d3');
+  cluster.addPod('next', [exactly()]);
+  t.match(await cluster.outcome('next'), 'cannot allocate all claims');
+  cluster.delete(resourceClaims, 'pair');
+  t.equal(await cluster.outcome('next'), 'a d0');
+});
+
+await t.test('claims share a device until its capacity is used up', async (t) => {
+  await using cluster = new GpuCluster();
+  const memory = { value: '8Gi', requestPolicy: { default: '2Gi', validRange: { min: '2Gi', step: '2Gi' } } };
+  cluster.addDevices('a', [
+    { capacity: { memory: { value: '1Gi' } } },
+    { allowMultipleAllocations: true, capacity: { memory } },
+  ]);
+  const needing = (amount: string) => [exactly({ capacity: { requests: { [`${driver}/memory`]: amount } } })];
+  for (const name of ['p', 'q']) {
+    cluster.addPod(name, needing('3Gi'));
+    t.equal(await cluster.outcome(name), 'a d1');
+  }
+  t.match(cluster.get(resourceClaims, 'p')?.status?.allocation?.devices?.results, [
+    { shareID: String, consumedCapacity: { memory: '4Gi' } },
+  ]);
+  cluster.addPod('r', needing('2Gi'));
+  t.match(await cluster.outcome('r'), 'cannot allocate all claims');
+});
+
+await t.test('binding waits for the binding conditions, and takes another device if they fail', async (t) => {
+  await using cluster = new GpuCluster();
+  const attachable = { bindingConditions: ['Attached'], bindingFailureConditions: ['Failed'] };
+  const report = (device: string, type: string) =>
+    cluster.write(resourceClaims, 'p', {
+      status: { devices: [{ driver, pool: 'a', device, conditions: [{ type, status: 'True' }] }] },
+    });
+  cluster.addDevices('a', [attachable]);
+  cluster.addPod('p', [exactly()]);
+  t.equal(await cluster.outcome('p'), undefined);
+  t.match(cluster.get(resourceClaims, 'p')?.status, { reservedFor: [{ name: 'p' }] });
+  cluster.addDevices('a', [{ name: 'spare', ...attachable }]);
+  report('d0', 'Failed');
+  await cluster.settle();
+  t.match(cluster.get(resourceClaims, 'p')?.status?.allocation?.devices?.results, [{ device: 'spare' }]);
+  t.same(cluster.pendingPods(), ['p']);
+  report('spare', 'Attached');
+  t.equal(await cluster.outcome('p'), 'a spare');
+});
+
+await t.test('a device that is not attached in ten minutes is given up', async (t) => {
+  await using cluster = new GpuCluster();
+  cluster.addDevices('a', [{ bindingConditions: ['Attached'], bindingFailureConditions: ['Failed'] }]);
+  cluster.addPod('p', [exactly()]);
+  await cluster.settle();
+  cluster.addDevices('b', [{}]);
+  cluster.delete(resourceSlices, 'a');
+  await cluster.clock.advance(590_000);
+  t.same(cluster.pendingPods(), ['p']);
+  await cluster.clock.advance(10_000);
+  t.equal(await cluster.outcome('p'), 'b d0');
+});
