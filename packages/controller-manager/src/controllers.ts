@@ -33,6 +33,7 @@ import { EndpointSliceMirroringController } from './endpointslicemirroring/endpo
 import { NamespaceController } from './namespace/namespace-controller.ts';
 import { ReplicaSetController } from './replicaset/replica-set-controller.ts';
 import { replicaSetKind, replicationControllerKind } from './replicaset/replica-kind.ts';
+import { DeviceTaintEvictionController } from './resourceclaim/device-taint-eviction-controller.ts';
 import { ResourceClaimController } from './resourceclaim/resource-claim-controller.ts';
 import { ResourceQuotaController } from './resourcequota/resource-quota-controller.ts';
 import { RootCaPublisher } from './serviceaccount/root-ca-publisher.ts';
@@ -75,6 +76,7 @@ const controllers: Readonly<Record<string, MakeControlLoop>> = {
   'persistentvolume-expander-controller': (context) => new PersistentVolumeExpanderController(context),
   'persistentvolume-attach-detach-controller': (context) => new AttachDetachController(context),
   'ephemeral-volume-controller': (context) => new EphemeralVolumeController(context),
+  'device-taint-eviction-controller': (context) => new DeviceTaintEvictionController(context),
   'resourceclaim-controller': (context) => new ResourceClaimController(context),
   // Not an upstream controller: upstream clusters install their own provisioner.
   'local-volume-provisioner': (context) =>
@@ -108,7 +110,7 @@ const controllers: Readonly<Record<string, MakeControlLoop>> = {
 /** Upstream controllers that are not implemented. `--controllers` accepts their names and ignores them. */
 const absent: ReadonlySet<string> = new Set(
   `node-route-controller cloud-node-lifecycle-controller storageversion-garbage-collector-controller
-  storage-version-migrator-controller device-taint-eviction-controller
+  storage-version-migrator-controller
   legacy-serviceaccount-token-cleaner-controller validatingadmissionpolicy-status-controller
   selinux-warning-controller kube-apiserver-serving-clustertrustbundle-publisher-controller podcertificaterequest-cleaner-controller`.split(
     /\s+/u,

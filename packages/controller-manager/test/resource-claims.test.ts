@@ -1,7 +1,17 @@
 import t from 'tap';
-import { pods, resourceClaims, resourceClaimTemplates, type Pod, type ResourceClaim, type Stored } from '@naru/api';
+import {
+  pods,
+  resourceClaims,
+  resourceClaimTemplates,
+  resourceSlices,
+  formatTime,
+  type Pod,
+  type ResourceClaim,
+  type Stored,
+} from '@naru/api';
 import { settle } from '@naru/testkit';
 import { CLAIM_FINALIZER, claimFromTemplate, planClaim } from '../src/resourceclaim/plan.ts';
+import { DeviceTaintEvictionController } from '../src/resourceclaim/device-taint-eviction-controller.ts';
 import { ResourceClaimController } from '../src/resourceclaim/resource-claim-controller.ts';
 import { Running } from './running.ts';
 
@@ -185,4 +195,31 @@ await t.test('a reservation is kept for a pod that the cache lacks, until the se
   server.reactor = undefined;
   await clock.advance(10_000);
   t.same((await claimsOf(running))[0]?.status, {});
+});
+
+await t.test("a device's NoExecute taint evicts its pods when their toleration expires", async (t) => {
+  await using running = await Running.start((context) => [new DeviceTaintEvictionController(context)]);
+  const { client, clock } = running;
+  const user = await client.create(pods, pod('user', { ...sharing, ...onNode }), { namespace });
+  const tolerations = [{ key: 'broken', operator: 'Exists', effect: 'NoExecute', tolerationSeconds: 60 }];
+  const results = allocation.devices.results.map((each) => ({ ...each, tolerations }));
+  const status = { allocation: { devices: { results } }, reservedFor: [consumer(user)] };
+  await client.create(resourceClaims, claim(status), { namespace });
+  const taints = [{ key: 'broken', effect: 'NoExecute', timeAdded: formatTime(clock.now()) }];
+  await client.create(resourceSlices, {
+    apiVersion,
+    kind: 'ResourceSlice',
+    metadata: { name: 'slice' },
+    spec: {
+      driver: 'a.test',
+      pool: { name: 'p', generation: 1, resourceSliceCount: 1 },
+      devices: [{ name: 'd', taints }],
+    },
+  });
+  const remaining = async () =>
+    (await client.list(pods)).items.filter(({ metadata }) => !metadata.deletionTimestamp).length;
+  await clock.advance(58_000);
+  t.equal(await remaining(), 1);
+  await clock.advance(2000);
+  t.equal(await remaining(), 0);
 });

@@ -1,18 +1,8 @@
-import {
-  equalJson,
-  formatTime,
-  isNotFound,
-  keyOf,
-  nodes,
-  pods,
-  splitKey,
-  type Node,
-  type Pod,
-  type Stored,
-} from '@naru/api';
+import { equalJson, keyOf, nodes, pods, splitKey, type Node, type Pod, type Stored } from '@naru/api';
 import type { EventRecorder, Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
+import { evictPod } from './evict-pod.ts';
 import { tolerationSeconds } from './plan/taints.ts';
 
 const BY_NODE = 'node';
@@ -60,7 +50,7 @@ export class TaintEvictionController extends KeyedLoop {
   }
 
   protected async reconcile(key: string, signal: AbortSignal): Promise<{ requeueAfterMs?: number }> {
-    const { client, clock } = this.context;
+    const { clock } = this.context;
     const { namespace, name } = splitKey(key);
     const pod = this.#pods.get(namespace, name);
     const node = this.#nodes.get('', pod?.spec?.nodeName ?? '');
@@ -83,21 +73,8 @@ export class TaintEvictionController extends KeyedLoop {
     if (leftMs > 0) return { requeueAfterMs: leftMs };
     const message = `Marking for deletion Pod ${key}`;
     this.#recorder.event(pod, { type: 'Normal', reason: 'TaintManagerEviction', message });
-    const condition = {
-      type: 'DisruptionTarget',
-      observedGeneration: pod.metadata.generation,
-      status: 'True',
-      reason: 'DeletionByTaintManager',
-      message: 'Taint manager: deleting due to NoExecute taint',
-      lastTransitionTime: formatTime(clock.now()),
-    };
-    const patch = { metadata: { uid }, status: { conditions: [condition] } };
-    try {
-      await client.patch(pods, name, 'strategic', patch, { namespace, subresource: 'status', signal });
-      await client.delete(pods, name, { namespace, signal, body: { preconditions: { uid } } });
-    } catch (error) {
-      if (!isNotFound(error)) throw error;
-    }
+    const cause = { reason: 'DeletionByTaintManager', message: 'Taint manager: deleting due to NoExecute taint' };
+    await evictPod(this.context, pod, cause, signal);
     this.#since.delete(uid);
     return {};
   }
