@@ -120,7 +120,7 @@ class Generator {
     };
   }
 
-  #device(name: string): { readonly name: string } {
+  #device(name: string) {
     const random = this.#random;
     const requestPolicy = random.pick([
       {},
@@ -132,17 +132,16 @@ class Generator {
     const cores = { value: String(random.integer(1, 3)) };
     return {
       name,
-        attributes: {
-          model: { string: random.pick(['big', 'big', 'small']) },
-          firmware: { version: random.pick(['1.2.0', '1.10.0', '2.0.0-rc.1']) },
-          ...this.#some(0.9, () => ({ numa: { int: random.integer(0, 1) } })),
-          ...this.#some(0.7, () => ({ 'other.example.com/fast': { bool: random.chance(0.7) } })),
-        },
-        capacity: {
-          memory: {
-            value: random.pick(['16Gi', '32Gi']),
-            ...(isShared && 'default' in requestPolicy && { requestPolicy }),
-          },
+      attributes: {
+        model: { string: random.pick(['big', 'big', 'small']) },
+        firmware: { version: random.pick(['1.2.0', '1.10.0', '2.0.0-rc.1']) },
+        ...this.#some(0.9, () => ({ numa: { int: random.integer(0, 1) } })),
+        ...this.#some(0.7, () => ({ 'other.example.com/fast': { bool: random.chance(0.7) } })),
+      },
+      capacity: {
+        memory: {
+          value: random.pick(['16Gi', '32Gi']),
+          ...(isShared && 'default' in requestPolicy && { requestPolicy }),
         },
       },
       ...(isShared && { allowMultipleAllocations: true }),
