@@ -3,6 +3,7 @@ import t from 'tap';
 import { allocationComparison } from '../interop/allocation/allocation-comparison.ts';
 import { replay } from '../interop/comparison.ts';
 import { admissionComparison } from '../interop/differential/admission-comparison.ts';
+import { celCostsComparison } from '../interop/differential/cel-costs-comparison.ts';
 import { celTypesComparison } from '../interop/differential/cel-types-comparison.ts';
 import { crdStorageComparison } from '../interop/differential/crd-storage-comparison.ts';
 import { manifestsComparison } from '../interop/differential/manifests-comparison.ts';
@@ -23,6 +24,10 @@ await t.test('CRD rules are type-checked as recorded from kube-apiserver 1.34', 
 
 await t.test('devices are allocated as recorded from kube-scheduler 1.34', async (t) => {
   await replay(t, allocationComparison);
+});
+
+await t.test('the cost of CRD rules is estimated as recorded from kube-apiserver 1.34', async (t) => {
+  await replay(t, celCostsComparison());
 });
 
 await t.test("a test cluster's apply() reads manifests as recorded from kubectl 1.34", async (t) => {

@@ -57,6 +57,15 @@ await t.test('errors name the flag, the file and the field', async (t) => {
     });
 });
 
+await t.test('a syntax error in an authentication expression has its position', async (t) => {
+  const jwt = `[{issuer: {url: 'https://127.0.0.1:1', audiences: [a]}, claimMappings: {username: {expression: 'claims.a = 1'}}}]`;
+  const file = `${head('AuthenticationConfiguration')}jwt: ${jwt}`;
+  await t.rejects(
+    load('authentication-config', join(t.testdir({ file }), 'file')),
+    /ERROR: <input>:1:10: Syntax error: /u,
+  );
+});
+
 await t.test('null means the default, and a field that is not read may hold anything', async (t) => {
   const configuration = `{${podSecurity}, defaults: {enforce: baseline, warn: null}, exemptions: null}`;
   const text = `${head('AdmissionConfiguration')}plugins: [{name: PodSecurity, path: 1, configuration: ${configuration}}]`;

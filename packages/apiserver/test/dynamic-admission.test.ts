@@ -287,7 +287,10 @@ await t.test('validating policies', async (t) => {
     body: policy('Validating', 'wrong', { validations: [{ expression: 'object.data.size() +' }] }),
   });
   t.equal(wrong.status, 422);
-  t.match(wrong.body.message, /spec\.validations\[0\]\.expression: Invalid value: .*compilation failed/u);
+  t.match(
+    wrong.body.message,
+    /spec\.validations\[0\]\.expression: Invalid value: .*compilation failed: ERROR: <input>:1:21: Syntax error: /u,
+  );
   await create(
     policies,
     policy('Validating', 'small', {

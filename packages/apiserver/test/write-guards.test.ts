@@ -206,6 +206,7 @@ await t.test('the match conditions of a webhook must compile', async (t) => {
       }),
     );
   t.match(await create('... [] bad'), /^422 .*compilation failed/u);
+  t.match(await create("object.a = 'x'"), /^422 .*compilation failed: ERROR: <input>:1:10: Syntax error: /u);
   t.equal(await create("object.metadata.name != '' && authorizer.requestResource.check('get').allowed()"), 'ok');
 });
 

@@ -111,6 +111,13 @@ export function references(node: unknown, name: string): boolean {
   return isNode(node) && (node.op === 'id' ? node.args === name : references(node.args, name));
 }
 
+/** Returns the node as a comprehension macro, whether it is from cel-js or from `folds.ts`. */
+export function foldOf({ args, meta }: CelNode): Fold | undefined {
+  if (meta.alternate?.op !== 'comprehension') return meta.macro?.fold;
+  const [name, range, [variable, ...bodies]] = args as readonly [string, CelNode, readonly CelNode[]];
+  return { name, range, variables: [variable?.args as string], bodies };
+}
+
 export interface Call {
   /** The function name (`sets.contains`) or the bare operator (`+` for cel-go's `_+_`). */
   readonly name: string;

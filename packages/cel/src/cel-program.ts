@@ -6,6 +6,7 @@ import { PER_CALL_COST_MAX } from './cost-model.ts';
 import { inferType, type TypeScope } from './rule-type-check.ts';
 import type { RuleType } from './rule-type.ts';
 import type { SizedType } from './sized-type.ts';
+import { syntaxIssue } from './syntax-issue.ts';
 import { relaxLiterals } from './untyped-literals.ts';
 
 /** A compiled expression that can be evaluated repeatedly. */
@@ -17,11 +18,8 @@ export interface CelProgram {
    */
   evaluate(variables: Readonly<Record<string, unknown>>, budget?: CostBudget): unknown;
   references(variable: string): boolean;
-  /**
-   * Estimates the worst-case cost from the sized types of the variables.
-   * @throws UndefinedFieldError if the expression selects a field that a closed type lacks.
-   */
-  estimate(variables: ReadonlyMap<string, SizedType>): number;
+  /** Estimates the worst-case cost from the sized types of the variables. It is upstream's only with the `types` from `inferType`. */
+  estimate(variables: ReadonlyMap<string, SizedType>, types?: TypeScope['types']): number;
   /** Checks the expression against the types of its variables, and returns its own. @throws RuleTypeError. */
   inferType(scope: TypeScope): RuleType;
   /** The runtime cost of the last evaluation. */
@@ -69,7 +67,7 @@ export function compileCel(environment: Environment, expression: string, resultT
     return {
       expression,
       references: (variable) => references(root, variable),
-      estimate: (variables) => estimateCost(root, variables),
+      estimate: (variables, types) => estimateCost(root, variables, types),
       inferType: (scope) => inferType(root, scope),
       get cost() {
         return meter.cost;
@@ -90,13 +88,13 @@ export function compileCel(environment: Environment, expression: string, resultT
       },
     };
   } catch (error) {
-    throw asCelError(error);
+    throw error instanceof ParseError ? new CelError(syntaxIssue(error, expression)) : asCelError(error);
   }
 }
 
 function asCelError(error: unknown): CelError {
   if (error instanceof CelError) return error;
-  if (error instanceof EvaluationError || error instanceof ParseError || error instanceof CelTypeError)
+  if (error instanceof EvaluationError || error instanceof CelTypeError)
     return new CelError(error.code === 'no_such_key' ? `no such key: ${keyOf(error.summary)}` : error.summary);
   return new CelError(error instanceof Error ? error.message : String(error));
 }

@@ -1,301 +1,210 @@
 /**
- * Static cost estimation: the worst-case cost of an expression, given the largest values that the types of its variables allow
- * (google/cel-go checker/cost.go).
+ * Static cost estimation: the worst-case cost of an expression, given the largest values that its variables allow (google/cel-go
+ * checker/cost.go). The estimate decides which CRDs are accepted, so it follows upstream also where that is too low or too high.
  */
-import {
-  callOf,
-  type Fold,
-  isLiteral,
-  isNode,
-  type Call,
-  type CelNode,
-  type CheckedType,
-  type Comprehension,
-} from './cel-ast.ts';
-import {
-  ACCESS_COST,
-  APPEND_COST,
-  callCost,
-  charactersCost,
-  COUNT_COST,
-  foldCost,
-  joinedCharacters,
-  LIST_COST,
-  loopCosts,
-  MAP_COST,
-  mayBe,
-  type LoopCost,
-  type Operand,
-} from './cost-model.ts';
-import {
-  dynType,
-  keyType,
-  opened,
-  scalarType,
-  textOf,
-  unboundedProduct,
-  UNBOUNDED,
-  undeclared,
-  unionOf,
-  unknownSize,
-  type Size,
-  type SizedType,
-} from './sized-type.ts';
+import { estimateCall, type Sized } from './call-estimate.ts';
+import { callOf, foldOf, isLiteral, isNode, type Call, type CelNode, type Fold } from './cel-ast.ts';
+import { ACCESS_COST, APPEND_COST, foldCost, LIST_COST, MAP_COST } from './cost-model.ts';
+import { typeOf, type RuleType } from './rule-type.ts';
+import { exactly, scalarType, UNBOUNDED, unionOf, unknownSize, type Size, type SizedType } from './sized-type.ts';
+
+/** A variable and the steps from it to a value: the first `length` of `names`. */
+interface Path {
+  readonly names: string[];
+  readonly length: number;
+}
+
+const noPath: Path = { names: [], length: 0 };
+const [ITEMS, KEYS, INDICES] = ['@items', '@keys', '@indices'];
+
+/**
+ * Upstream appends to a Go slice, whose capacity is a power of two. Below the capacity, a later step from the same value overwrites
+ * this one: `self.a.all(x, x.list.all(y, x.n > 0))` takes the size of `x.n` as the number of inner iterations.
+ */
+function extended({ names, length }: Path, name: string): Path {
+  const shared = (length & (length - 1)) === 0 ? names.slice(0, length) : names;
+  shared[length] = name;
+  return { names: shared, length: length + 1 };
+}
 
 interface Estimate {
   readonly cost: number;
-  readonly type: SizedType;
+  readonly path?: Path | undefined;
+  /** The size, if it follows from the expression instead of the path. */
+  readonly size?: Size | undefined;
+  /** The same for the elements of a list or the values of a map. */
+  readonly entry?: Size | undefined;
 }
 
-type Scope = ReadonlyMap<string, SizedType>;
-
-export class UndefinedFieldError extends Error {}
-
-function checkField({ isClosed, fields }: SizedType, name: string): void {
-  if (isClosed === true && fields?.has(name) !== true) throw new UndefinedFieldError(`undefined field '${name}'`);
-}
-
-/** Returns the worst-case cost of an expression, capped at UNBOUNDED. */
-export function estimateCost(root: CelNode, variables: Scope): number {
-  return Math.min(estimate(root, variables).cost, UNBOUNDED);
-}
+type Scope = ReadonlyMap<string, Estimate>;
 
 const sum = (estimates: readonly Estimate[]): number => estimates.reduce((total, { cost }) => total + cost, 0);
-const all = (nodes: readonly CelNode[], scope: Scope): readonly Estimate[] =>
-  nodes.map((node) => estimate(node, scope));
+const unionOfEntries = (a: Estimate, b: Estimate): Size | undefined => a.entry && b.entry && unionOf(a.entry, b.entry);
+const scalars: ReadonlySet<string> = new Set(
+  'bool int uint double google.protobuf.Duration google.protobuf.Timestamp'.split(' '),
+);
 
-function estimate(node: CelNode, scope: Scope): Estimate {
-  const { macro, alternate } = node.meta;
-  if (macro !== undefined) return estimateMacro(node, scope);
-  if (alternate?.op === 'comprehension') return estimateLoop(node, alternate.args as Comprehension, scope);
-  if (alternate !== undefined) return { cost: 0, type: scalarType };
-  if (isLiteral(node)) return { cost: 0, type: literalType(node.args) };
-  switch (node.op) {
-    case 'id':
-      return { cost: ACCESS_COST, type: scope.get(node.args as string) ?? dynType };
-    case '.':
-    case '.?':
-    case '[]':
-    case '[?]':
-      return estimateAccess(node, scope);
-    case '?:': {
-      const [condition, first, second] = node.args as readonly [CelNode, CelNode, CelNode];
-      const [a, b] = [estimate(first, scope), estimate(second, scope)];
-      return { cost: estimate(condition, scope).cost + Math.max(a.cost, b.cost), type: unionOf(a.type, b.type) };
+function sizeOfType({ name, parameters: [element] }: RuleType): Size | undefined {
+  if (name === 'optional' && element !== undefined) return sizeOfType(element);
+  return scalars.has(name) ? scalarType.size : undefined;
+}
+
+function sizeOfLiteral(value: unknown): Size {
+  if (typeof value === 'string') return exactly(Array.from(value).length);
+  return value instanceof Uint8Array ? exactly(value.length) : scalarType.size;
+}
+
+/** Returns the worst-case cost of an expression, capped at UNBOUNDED. Without `types`, it uses those of cel-js and of the variables. */
+export function estimateCost(
+  root: CelNode,
+  variables: ReadonlyMap<string, SizedType>,
+  types?: ReadonlyMap<CelNode, RuleType>,
+): number {
+  return Math.min(new Estimator(variables, types).estimate(root, new Map()).cost, UNBOUNDED);
+}
+
+class Estimator {
+  readonly #variables: ReadonlyMap<string, SizedType>;
+  readonly #types: ReadonlyMap<CelNode, RuleType> | undefined;
+
+  constructor(variables: ReadonlyMap<string, SizedType>, types: ReadonlyMap<CelNode, RuleType> | undefined) {
+    this.#variables = variables;
+    this.#types = types;
+  }
+
+  estimate(node: CelNode, scope: Scope): Estimate {
+    const { op, args, meta } = node;
+    const fold = foldOf(node);
+    if (fold !== undefined) return this.#fold(fold, scope);
+    if (meta.macro?.hasOperand !== undefined) return { cost: this.estimate(meta.macro.hasOperand, scope).cost };
+    if (meta.macro?.bindCtx !== undefined) {
+      const value = this.#sized(meta.macro['val'] as CelNode, scope);
+      const inner = new Map(scope).set(meta.macro['var'] as string, value);
+      const { cost, size, entry } = this.#sized(meta.macro['exp'] as CelNode, inner);
+      return { cost: LIST_COST + value.cost + cost, size, entry };
     }
-    case 'list': {
-      const items = all(node.args as readonly CelNode[], scope);
-      return { cost: LIST_COST + sum(items), type: { kind: 'list', size: exactly(items.length), ...itemsOf(items) } };
+    if (isLiteral(node)) return { cost: 0, size: sizeOfLiteral(args) };
+    switch (op) {
+      case 'id':
+        return { ...(scope.get(args as string) ?? { path: extended(noPath, args as string) }), cost: ACCESS_COST };
+      case '.':
+      case '.?':
+      case '[]':
+      case '[?]':
+        return this.#access(node, scope);
+      case '?:': {
+        const [condition, first, second] = args as readonly [CelNode, CelNode, CelNode];
+        const { cost } = this.estimate(condition, scope);
+        const [a, b] = [this.#sized(first, scope), this.#sized(second, scope)];
+        // `optional.none()` has the size of the type that the other branch gives it.
+        const ofType = sizeOfType(this.#typeOf(node, undefined)) ?? unknownSize;
+        const size = [a, b].map((each) => (each.size === unknownSize ? ofType : each.size)).reduce(unionOf);
+        return { cost: cost + Math.max(a.cost, b.cost), size, entry: unionOfEntries(a, b) };
+      }
+      case 'list':
+      case 'map': {
+        const parts = (args as readonly CelNode[][]).flat().map((each) => this.#sized(each, scope));
+        const sizes = parts.filter((_part, i) => op === 'list' || i % 2 === 1).map(({ size }) => size);
+        const entry = sizes.reduce(unionOf, sizes[0] ?? exactly(0));
+        return { cost: (op === 'list' ? LIST_COST : MAP_COST) + sum(parts), size: exactly(sizes.length), entry };
+      }
+      default: {
+        const call = callOf(node);
+        return call === undefined ? { cost: 0 } : this.#call(node, call, scope);
+      }
     }
-    case 'map': {
-      const entries = node.args as readonly (readonly [CelNode, CelNode])[];
-      const values = entries.map(([, value]) => estimate(value, scope));
-      const keys = entries.map(([key]) => estimate(key, scope));
-      const type: SizedType = { kind: 'map', size: exactly(entries.length), ...itemsOf(values) };
-      return { cost: MAP_COST + sum(keys) + sum(values), type };
+  }
+
+  /**
+   * As upstream, a path that starts at no variable is looked up in the first one, without its first step. An element of a computed
+   * list therefore has the size of `self`.
+   */
+  #declared({ names, length }: Path = noPath): SizedType | undefined {
+    const [first, ...steps] = names.slice(0, length);
+    if (first === undefined) return undefined;
+    return steps.reduce<SizedType | undefined>(
+      (type, step) => (step === ITEMS ? type?.items : step === KEYS ? type?.keys : type?.fields?.get(step)),
+      this.#variables.get(first) ?? this.#variables.values().next().value,
+    );
+  }
+
+  #typeOf(node: CelNode, path: Path | undefined): RuleType {
+    const inferred = this.#types?.get(node);
+    if (inferred !== undefined) return inferred;
+    const { kind = 'dyn', name = kind, valueType } = node.checkedType ?? {};
+    if (kind !== 'dyn')
+      return typeOf(kind === 'list' || kind === 'map' ? kind : name, typeOf(valueType?.name ?? 'dyn'));
+    const declared = this.#variables.has(path?.names[0] ?? '') ? this.#declared(path) : undefined;
+    const nameOf = (type: SizedType | undefined): string => (type?.kind === 'scalar' ? 'int' : (type?.kind ?? 'dyn'));
+    return typeOf(nameOf(declared), typeOf(nameOf(declared?.items)));
+  }
+
+  #sized(node: CelNode, scope: Scope, estimate = this.estimate(node, scope)): Estimate & Sized {
+    const { path } = estimate;
+    const type = this.#typeOf(node, path);
+    const declared = this.#declared(path);
+    const size = estimate.size ?? declared?.size ?? sizeOfType(type) ?? unknownSize;
+    return { ...estimate, node, type, size, itemSize: declared?.items?.size ?? unknownSize };
+  }
+
+  #access({ op, args }: CelNode, scope: Scope): Estimate {
+    const [target, key] = args as readonly [CelNode, CelNode | string];
+    const { cost, type, entry, path = noPath } = this.#sized(target, scope);
+    if (op === '.') {
+      // The name of a type, such as google.protobuf.Duration, is one identifier.
+      if (path.names[0] === 'google') return { cost, path };
+      const isFree = type.name === 'dyn' || type.name === 'optional';
+      return { cost: cost + (isFree ? 0 : ACCESS_COST), path: extended(path, key as string) };
     }
-    default: {
-      const call = callOf(node);
-      return call === undefined ? { cost: 0, type: dynType } : estimateCall(node, call, scope);
+    const total = cost + ACCESS_COST + (isNode(key) ? this.estimate(key, scope).cost : 0);
+    if (op !== '[]' || type.name === 'optional') return { cost: total };
+    const found = extended(path, ITEMS);
+    return { cost: total, path: found, size: entry ?? this.#declared(found)?.size };
+  }
+
+  #call(node: CelNode, { name, operands: nodes }: Call, scope: Scope): Estimate {
+    // The receiver comes last, which matters for the paths that the operands share.
+    const isMethod = node.op === 'rcall' && !name.includes('.');
+    const given = nodes.slice(isMethod ? 1 : 0).map((each) => this.#sized(each, scope));
+    const operands = [...nodes.slice(0, isMethod ? 1 : 0).map((each) => this.#sized(each, scope)), ...given];
+    const [first, second] = operands;
+    const { cost, size } = estimateCall(name, operands, node.op === 'call');
+    const total = sum(operands) + Math.min(cost, UNBOUNDED);
+    if (name === 'dyn') return { cost: total, size: first?.size, entry: first?.entry };
+    return { cost: total, size, entry: name === '+' && first && second ? unionOfEntries(first, second) : undefined };
+  }
+
+  #fold({ name, range, variables, bodies }: Fold, scope: Scope): Estimate {
+    const found = this.estimate(range, scope);
+    const { path = noPath } = found;
+    const isList = this.#typeOf(range, path).name === 'list';
+    const isOptional = name.startsWith('opt');
+    const steps = variables.length === 1 ? [isList ? ITEMS : KEYS] : [isList ? INDICES : KEYS, ITEMS];
+    const inner = new Map(scope);
+    for (const [i, variable] of variables.entries())
+      inner.set(variable, { cost: 0, path: isOptional ? undefined : extended(path, steps[i] ?? ITEMS) });
+    const parts = bodies.map((body) => this.#sized(body, inner));
+    // `sortBy` binds its range to a variable, whose path takes precedence.
+    const bound = name === 'sortBy' ? this.#declared(path)?.size : undefined;
+    const { cost, size, type } = this.#sized(range, scope, { ...found, size: bound ?? found.size });
+    // The macro reads its receiver twice: `r.hasValue() ? optional.of(cel.bind(v, r.value(), body)) : optional.none()`.
+    if (isOptional) return { cost: 2 * (cost + 1) + LIST_COST + sum(parts) + (name === 'optMap' ? 1 : 0) };
+    const last = parts.at(-1);
+    if (name === 'sortBy' && last !== undefined) {
+      const keys = { ...last, size, type: typeOf('list', last.type) };
+      const sorted = estimateCall('sort', [keys], false);
+      const mapped = 2 * LIST_COST + 3 * ACCESS_COST + size.max * (APPEND_COST + last.cost);
+      return { cost: cost + mapped + sorted.cost, size: sorted.size };
     }
-  }
-}
-
-const exactly = (size: number): Size => ({ min: size, max: size });
-
-function itemsOf(estimates: readonly Estimate[]): { readonly items?: SizedType } {
-  const [first, ...others] = estimates.map(({ type }) => type);
-  return first === undefined ? {} : { items: others.reduce(unionOf, first) };
-}
-
-function literalType(value: unknown): SizedType {
-  if (typeof value === 'string') return textOf(exactly(Array.from(value).length));
-  return value instanceof Uint8Array ? { kind: 'bytes', size: exactly(value.length) } : scalarType;
-}
-
-function estimateAccess(node: CelNode, scope: Scope): Estimate {
-  const [operand, key] = node.args as readonly [CelNode, CelNode | string];
-  const { cost, type } = estimate(operand, scope);
-  if (isNode(key)) {
-    const items = type.items ?? dynType;
-    const found = node.op === '[]' ? items : undeclared(items);
-    return { cost: cost + estimate(key, scope).cost + ACCESS_COST, type: found };
-  }
-  checkField(type, key);
-  const field = type.fields?.get(key);
-  if (field !== undefined) return { cost: cost + ACCESS_COST, type: node.op === '.' ? field : undeclared(field) };
-  // As upstream, selecting a map value by field name drops the schema's size bounds, and selecting on `dyn` is free.
-  const isFree = node.op === '.' && type.kind === 'dyn';
-  return { cost: cost + (isFree ? 0 : ACCESS_COST), type: type.items === undefined ? dynType : undeclared(type.items) };
-}
-
-function estimateMacro(node: CelNode, scope: Scope): Estimate {
-  const { macro } = node.meta;
-  if (macro?.hasOperand !== undefined) {
-    const { cost, type } = estimate(macro.hasOperand, scope);
-    checkField(type, macro.hasField ?? '');
-    return { cost, type: scalarType };
-  }
-  if (macro?.fold !== undefined) return estimateFold(node, macro.fold, scope);
-  if (macro?.bindCtx !== undefined) {
-    const value = estimate(macro['val'] as CelNode, scope);
-    const inner = new Map(scope).set(macro['var'] as string, value.type);
-    const result = estimate(macro['exp'] as CelNode, inner);
-    return { cost: LIST_COST + value.cost + result.cost, type: result.type };
-  }
-  const parts = all(Object.values(macro ?? {}).filter((part) => isNode(part) && part !== node) as CelNode[], scope);
-  const [first = { cost: 0, type: dynType }, ...others] = parts;
-  return { cost: ACCESS_COST + sum(parts), type: others.map(({ type }) => type).reduce(unionOf, first.type) };
-}
-
-function estimateLoop(node: CelNode, loop: Comprehension, scope: Scope): Estimate {
-  const [name, , args] = node.args as readonly [string, CelNode, readonly CelNode[]];
-  const range = estimate(loop.iterable, scope);
-  const element = range.type.kind === 'map' ? keyType : (range.type.items ?? dynType);
-  const inner = new Map(scope).set(args[0]?.args as string, element);
-  const bodies = all(args.slice(1), inner);
-  const [body = { cost: 0, type: dynType }, transform = body] = bodies;
-  const isList = name === 'map' || name === 'filter';
-  const fixed: LoopCost = isList ? loopCosts.list : loopCosts[name as 'all' | 'exists' | 'exists_one'];
-  const own: Readonly<Record<string, number>> = {
-    exists_one: COUNT_COST,
-    map: APPEND_COST,
-    filter: APPEND_COST + ACCESS_COST,
-  };
-  const round = fixed.condition + fixed.step + sum(bodies) + (own[name] ?? 0);
-  const { size } = range.type;
-  const cost = range.cost + (isList ? LIST_COST : 0) + fixed.result + unboundedProduct(size.max, round);
-  if (!isList) return { cost, type: scalarType };
-  const items = name === 'map' ? transform.type : element;
-  const isWhole = name === 'map' && bodies.length === 1;
-  return { cost, type: { kind: 'list', size: isWhole ? size : { min: 0, max: size.max }, items } };
-}
-
-function estimateFold(node: CelNode, { name, range, variables, bodies }: Fold, scope: Scope): Estimate {
-  const { cost, type } = estimate(range, scope);
-  const value = type.items ?? dynType;
-  const key = type.kind === 'list' ? scalarType : keyType;
-  const types = variables.length > 1 ? [key, value] : [type.kind === 'map' ? key : value];
-  const inner = new Map(scope);
-  for (const [i, variable] of variables.entries()) inner.set(variable, types[i] ?? dynType);
-  const estimates = all(bodies, inner);
-  const own = foldCost(name, type.size.max);
-  const rounds = name.startsWith('opt') ? 1 : type.size.max;
-  const body = estimates.at(-1)?.type ?? dynType;
-  return {
-    cost: cost + own.result + unboundedProduct(rounds, own.round + sum(estimates)),
-    type: foldedType(name, type, body) ?? checkedType(node.checkedType),
-  };
-}
-
-function foldedType(name: string, range: SizedType, body: SizedType): SizedType | undefined {
-  const size = { min: 0, max: range.size.max };
-  switch (name) {
-    case 'transformList':
-      return { kind: 'list', size, items: body };
-    case 'transformMap':
-      return { kind: 'map', size, items: body };
-    case 'sortBy':
-      return range;
-    case 'optMap':
-    case 'optFlatMap':
-      return body;
-    default:
-      return undefined;
-  }
-}
-
-function estimateCall(node: CelNode, { name, operands }: Call, scope: Scope): Estimate {
-  const estimates = all(operands, scope);
-  const types = estimates.map(({ type }) => type);
-  const sized = types.map(operandOf);
-  const [first, second] = sized;
-  const own =
-    name === 'join' && first !== undefined
-      ? // Upstream's runtime cost is twice this estimate.
-        charactersCost(joinedCharacters(first, second))
-      : callCost(name, sized);
-  return { cost: sum(estimates) + Math.min(own, UNBOUNDED), type: resultType(node, name, types) };
-}
-
-/** The largest value of a type, as an operand for the cost model. */
-function operandOf({ kind, size: { max }, items }: SizedType): Operand {
-  const isText = items !== undefined && mayBe(items, 'string', 'bytes');
-  const itemSize = isText ? items.size.max : 0;
-  return {
-    kind,
-    size: max,
-    traversal: () => unboundedProduct(max, 1 + charactersCost(itemSize)),
-    characters: () => unboundedProduct(max, itemSize),
-    patternSize: () => max,
-  };
-}
-
-function resultType(node: CelNode, name: string, types: readonly SizedType[]): SizedType {
-  const [first = dynType, second = dynType, third = dynType] = types;
-  const upTo = (max: number): Size => ({ min: 0, max: Math.min(max, UNBOUNDED) });
-  switch (name) {
-    case '+': {
-      if (first.kind === 'scalar' || second.kind === 'scalar') return scalarType;
-      const size = { min: first.size.min + second.size.min, max: upTo(first.size.max + second.size.max).max };
-      return { ...unionOf(first, second), size };
-    }
-    case 'lowerAscii':
-    case 'upperAscii':
-    case 'substring':
-    case 'trim':
-      return textOf(first.size);
-    case 'replace':
-      return textOf(upTo(replacedMax(first.size, second.size, third.size)));
-    case 'join':
-      return textOf(upTo(joinedCharacters(operandOf(first), types.length > 1 ? operandOf(second) : undefined)));
-    case 'find':
-      return textOf(upTo(first.size.max));
-    case 'split':
-    case 'findAll':
-      return { kind: 'list', size: upTo(first.size.max), items: textOf(unknownSize) };
-    case 'bytes':
-      return { kind: 'bytes', size: upTo(first.size.max * 4) };
-    case 'string':
-      return textOf(first.kind === 'bytes' ? upTo(first.size.max) : unknownSize);
-    case 'dyn':
-      return opened(first);
-    case 'reverse':
-    case 'slice':
-    case 'distinct':
-    case 'sort':
-      return first;
-    case 'min':
-    case 'max':
-    case 'first':
-    case 'last':
-      return first.items ?? checkedType(node.checkedType);
-    default:
-      return checkedType(node.checkedType);
-  }
-}
-
-/** An upper bound on the length of the result of `replace()`. */
-function replacedMax(text: Size, from: Size, to: Size): number {
-  if (from.min === 0) return unboundedProduct(text.max + 1, to.max) + text.max;
-  if (to.max <= from.min) return text.max;
-  return unboundedProduct(Math.ceil(text.max / from.min), to.max);
-}
-
-/** Converts a type inferred by the cel-js checker to a SizedType with unknown sizes. */
-function checkedType(type: CheckedType | undefined): SizedType {
-  if (type === undefined) return dynType;
-  switch (type.kind) {
-    case 'list':
-      return { kind: 'list', size: unknownSize, items: checkedType(type.valueType) };
-    case 'map':
-      return { kind: 'map', size: unknownSize, items: checkedType(type.valueType) };
-    case 'optional':
-      return checkedType(type.valueType);
-    case 'dyn':
-      return dynType;
-    default:
-      if (type.name === 'string') return textOf(unknownSize);
-      return type.name === 'bytes' ? { kind: 'bytes', size: unknownSize } : scalarType;
+    const own = foldCost(name, size.max);
+    const element = (): Size => {
+      const { path: at } = inner.get(variables[0] ?? '') ?? {};
+      return this.#declared(at)?.size ?? sizeOfType(type.parameters[0] ?? type) ?? unknownSize;
+    };
+    const round = own.round + sum(parts) + (name === 'filter' ? ACCESS_COST : 0);
+    const total = cost + own.result + Math.min(size.max * round, UNBOUNDED);
+    if (/^(?:all|exists)/u.test(name)) return { cost: total };
+    const entry = name.startsWith('transformMap') ? undefined : name === 'filter' ? element() : last?.size;
+    return { cost: total, size, entry: entry && { min: 0, max: entry.max } };
   }
 }

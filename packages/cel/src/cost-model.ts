@@ -1,7 +1,7 @@
 /**
  * The cost model, in upstream's units (google/cel-go interpreter/runtimecost.go, k8s.io/apiserver/pkg/cel/library/cost.go). An
  * access or a call costs about 1; traversing a string or list costs more. The same formulas give the runtime cost
- * (`cost-meter.ts`) and the static estimate (`cost-estimate.ts`).
+ * (`cost-meter.ts`) and the static estimate (`call-estimate.ts`).
  */
 
 /** Runtime cost limit for one evaluation of an expression. */
@@ -72,15 +72,15 @@ const isText = (operand: Operand): boolean => mayBe(operand, 'string', 'bytes');
 const textCost = (operand: Operand): number => (operand.kind === 'string' ? charactersCost(operand.size) : 0);
 const order: CallCost = (a, b) => (isText(a) && isText(b) ? equality(a, b) : CALL_COST);
 /** The length of the result of `join`. */
-export const joinedCharacters = (list: Operand, separator: Operand | undefined): number =>
+const joinedCharacters = (list: Operand, separator: Operand | undefined): number =>
   list.characters() + (separator?.size ?? 0) * Math.max(list.size - 1, 0);
 const conversionFrom =
   (kind: OperandKind): CallCost =>
   (value) =>
     mayBe(value, kind) ? charactersCost(value.size) : CALL_COST;
 
-/** The cost of comparing every element with every other. */
-const quadratic: CallCost = ({ size }) => LIST_COST + CALL_COST + 2 * size * size;
+/** The cost of a call that creates a list in this many steps. */
+export const allocationCost = (steps: number): number => LIST_COST + CALL_COST + Math.ceil(steps);
 
 const each = (names: string, cost: CallCost): readonly (readonly [string, CallCost])[] =>
   names.split(' ').map((name) => [name, cost] as const);
@@ -100,9 +100,9 @@ const callCosts: ReadonlyMap<string, CallCost> = new Map<string, CallCost>([
   ...each('url lowerAscii upperAscii substring trim ip cidr isIP isCIDR quantity isQuantity format', perCharacter),
   ...each('semver isSemver strings.quote', perCharacter),
   ...each('fieldSelector labelSelector', (_check, text) => LIST_COST + charactersCost(text.size) + text.size * 40),
-  ...each('slice flatten reverse', ({ size }) => LIST_COST + CALL_COST + size),
-  ...each('distinct sort', quadratic),
-  ['lists.range', fixed(LIST_COST + CALL_COST)],
+  ...each('slice flatten reverse', ({ size }) => allocationCost(size)),
+  ...each('distinct sort', ({ size }) => allocationCost(2 * size * size)),
+  ['lists.range', fixed(allocationCost(0))],
   ['jsonpatch.escapeKey', perCharacter],
   ...each('ip.isCanonical replace split', perCharacterTwice),
   // The cost is proportional to the length of the result.
@@ -131,7 +131,7 @@ export function callCost(name: string, operands: readonly Operand[]): number {
 }
 
 /** The overhead of a comprehension macro, excluding the expressions passed to it. */
-export interface LoopCost {
+interface LoopCost {
   /** The cost of the loop condition, per element. */
   readonly condition: number;
   /** The cost of reading the accumulator, per element. */
@@ -152,7 +152,7 @@ export const loopCosts = {
   list: { condition: 0, step: 0, result: ACCESS_COST },
 } as const satisfies Record<string, LoopCost>;
 
-/** The overhead of a macro from `folds.ts`: `result` is charged once, `round` per element. `size` is the size of the range. */
+/** The overhead of a comprehension macro: `result` is charged once, `round` per element. `size` is the size of the range. */
 export function foldCost(name: string, size: number): { readonly result: number; readonly round: number } {
   switch (name) {
     case 'all':
@@ -160,11 +160,13 @@ export function foldCost(name: string, size: number): { readonly result: number;
       const { condition, step, result } = loopCosts[name];
       return { result, round: condition + step };
     }
+    case 'exists_one':
     case 'existsOne':
       return { result: loopCosts.exists_one.result, round: COUNT_COST };
     case 'transformMap':
-    case 'transformMapEntry':
       return { result: ACCESS_COST + MAP_COST, round: 2 * ACCESS_COST + CALL_COST };
+    case 'transformMapEntry':
+      return { result: ACCESS_COST + MAP_COST, round: ACCESS_COST + CALL_COST };
     case 'sortBy':
       return { result: ACCESS_COST + 3 * LIST_COST, round: APPEND_COST + 2 * size };
     case 'optMap':

@@ -63,6 +63,7 @@ export function registerListFunctions(environment: Environment): void {
   const contains = (list: readonly unknown[], value: unknown): boolean => list.some((each) => equal(each, value));
   registerSpace(environment, 'sets', 'kubernetes.Sets');
   registerSpace(environment, 'lists', 'kubernetes.ListFunctions');
+  // No result is `list<A>`, because cel-js leaves `A` unbound for a `dyn` receiver and then refuses to select from the elements.
   environment
     .registerFunction('list.isSorted(): bool', (list: readonly unknown[]) =>
       list.every((each, i) => i === 0 || compare(list[i - 1], each) <= 0),
@@ -79,12 +80,12 @@ export function registerListFunctions(environment: Environment): void {
     .registerFunction('kubernetes.ListFunctions.range(int): list<int>', (_space: FunctionSpace, end: bigint) =>
       range(end),
     )
-    .registerFunction('list<A>.slice(int, int): list<A>', slice)
+    .registerFunction('list.slice(int, int): list', slice)
     .registerFunction('list.flatten(): list', (list: readonly unknown[]) => flatten(list))
     .registerFunction('list.flatten(int): list', flatten)
-    .registerFunction('list<A>.distinct(): list<A>', distinct)
-    .registerFunction('list<A>.reverse(): list<A>', (list: readonly unknown[]) => list.toReversed())
-    .registerFunction('list<A>.sort(): list<A>', (list: readonly unknown[]) => list.toSorted(compare))
+    .registerFunction('list.distinct(): list', distinct)
+    .registerFunction('list.reverse(): list', (list: readonly unknown[]) => list.toReversed())
+    .registerFunction('list.sort(): list', (list: readonly unknown[]) => list.toSorted(compare))
     .registerFunction(
       'kubernetes.Sets.contains(list, list): bool',
       (_space: FunctionSpace, list: readonly unknown[], wanted: readonly unknown[]) =>

@@ -34,6 +34,6 @@ export function registerOptionalFunctions(environment: Environment): void {
       present(list),
     )
     .registerFunction('list.unwrapOpt(): list', present)
-    .registerFunction('list<A>.first(): optional<A>', (list: readonly unknown[]) => Optional.of(list[0]))
-    .registerFunction('list<A>.last(): optional<A>', (list: readonly unknown[]) => Optional.of(list.at(-1)));
+    .registerFunction('list.first(): optional<dyn>', (list: readonly unknown[]) => Optional.of(list[0]))
+    .registerFunction('list.last(): optional<dyn>', (list: readonly unknown[]) => Optional.of(list.at(-1)));
 }

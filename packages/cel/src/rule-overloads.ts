@@ -1,6 +1,6 @@
 /** Resolves a call in a rule to its result type. */
 import { celEnvironment, objectTypes } from './cel-environment.ts';
-import { bool, commonType, dyn, int, isCompatible, string, typeOf, type RuleType } from './rule-type.ts';
+import { bool, commonType, dyn, int, isCompatible, string, typeOf, unbound, type RuleType } from './rule-type.ts';
 
 /** Returns the result type, or undefined if no overload takes the operands. */
 type Overloads = (a: RuleType, b: RuleType) => RuleType | undefined;
@@ -27,6 +27,7 @@ const optionalOf = (element: RuleType): RuleType => typeOf('optional', element);
 const equality: Overloads = (a, b) => ifCompatible(a, b, bool);
 const ofSets = ofList((element, other) => ifCompatible(listOf(element), other, bool));
 const extreme = ofList((element) => element, ordered);
+const present = ofList((element) => listOf(elementOf('optional', element) ?? dyn));
 const position = ofList((element, other) => ifCompatible(element, other, int));
 
 /** Functions with type parameters. cel-js declares them more loosely than cel-go, or not at all. */
@@ -49,6 +50,9 @@ const generic: Readonly<Record<string, Overloads>> = {
   first: ofList(optionalOf),
   last: ofList(optionalOf),
   join: ofList((_element, separator) => ifCompatible(separator, string, string), ['string', 'dyn']),
+  unwrapOpt: present,
+  'optional.unwrap': present,
+  'optional.none': () => optionalOf(unbound),
   'optional.of': optionalOf,
   'optional.ofNonZeroValue': optionalOf,
   hasValue: (a) => elementOf('optional', a) && bool,
@@ -65,6 +69,7 @@ const genericForLists: Readonly<Record<string, Overloads>> = {
   '+': commonType,
   indexOf: position,
   lastIndexOf: position,
+  flatten: ofList((element, depth) => listOf((depth === dyn && elementOf('list', element)) || dyn)),
   reverse: ofList(listOf),
   slice: ofList(listOf),
 };
@@ -122,16 +127,17 @@ function declaredResultOf({ name, form, operands }: TypedCall): RuleType | undef
   };
   const { valid, type = 'dyn' } = environment.check(expressions[form]);
   if (!valid) return undefined;
-  // With a `dyn` operand, arithmetic has several possible result types.
-  const isOpen = form === 'operator' && type !== 'bool' && operands.some((each) => declarationOf(each) === 'dyn');
-  return isOpen ? dyn : parseType(type);
+  if (form !== 'operator' || type === 'bool' || operands.every((each) => declarationOf(each) !== 'dyn'))
+    return parseType(type);
+  // Arithmetic on a `dyn` operand has a known result only if the other operand selects a single overload.
+  return operands.find((each) => ['int', 'uint', 'double', 'string', 'bytes'].includes(each.name)) ?? dyn;
 }
 
-/** Reads a cel-js type such as `list<string>`. The parameters of a map are not needed, and become `dyn`. */
+/** Reads a cel-js type such as `list<string>`. The key type of a map becomes `dyn`. */
 function parseType(text: string): RuleType {
   const [, name = 'dyn', inner = 'dyn'] = /^([\w.]+)(?:<(.*)>)?$/u.exec(text) ?? [];
   // A single letter is a type parameter.
   if (name.length === 1) return dyn;
-  if (name === 'map') return typeOf(name, dyn, dyn);
+  if (name === 'map') return typeOf(name, dyn, parseType(inner.replace(/^\w+, /u, '')));
   return name === 'list' || name === 'optional' ? typeOf(name, parseType(inner)) : typeOf(name);
 }

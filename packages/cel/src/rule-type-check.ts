@@ -2,9 +2,20 @@
  * Checks the types in a CRD rule, as cel-go's checker and validators do (google/cel-go checker/checker.go, cel/validator.go). The
  * rule has already compiled with `dyn` variables, which is how it is evaluated.
  */
-import { callOf, isNode, type Call, type CelNode, type Fold } from './cel-ast.ts';
+import { callOf, foldOf, isNode, type Call, type CelNode, type Fold } from './cel-ast.ts';
 import { elementOf, type RuleOverloads, type TypedCall } from './rule-overloads.ts';
-import { bool, commonType, dyn, formatType, int, isCompatible, string, typeOf, type RuleType } from './rule-type.ts';
+import {
+  bool,
+  commonType,
+  dyn,
+  formatType,
+  int,
+  isCompatible,
+  string,
+  typeOf,
+  unbound,
+  type RuleType,
+} from './rule-type.ts';
 import { isNull } from './untyped-literals.ts';
 
 export class RuleTypeError extends Error {}
@@ -14,6 +25,8 @@ export interface TypeScope {
   readonly overloads: RuleOverloads;
   /** Returns why a function cannot take a string literal as its last argument, if it cannot. */
   readonly literalProblem: (name: string, literal: string) => string | undefined;
+  /** Receives the type of each subexpression. */
+  readonly types?: Map<CelNode, RuleType>;
   /** Whether list and map literals may mix types, as in the arguments of `format`. */
   readonly allowsMixed?: boolean;
 }
@@ -40,12 +53,16 @@ const withVariables = (scope: TypeScope, names: readonly string[], types: readon
 
 /** Returns the type of an expression. @throws RuleTypeError. */
 export function inferType(node: CelNode, scope: TypeScope): RuleType {
+  const type = nodeType(node, scope);
+  scope.types?.set(node, type);
+  return type;
+}
+
+function nodeType(node: CelNode, scope: TypeScope): RuleType {
   const { op, args, meta } = node;
+  const fold = foldOf(node);
+  if (fold !== undefined) return foldType(fold, scope);
   if (meta.macro !== undefined) return macroType(node, scope);
-  if (meta.alternate?.op === 'comprehension') {
-    const [name, range, [variable, ...bodies]] = args as readonly [string, CelNode, readonly CelNode[]];
-    return foldType({ name, range, variables: [variable?.args as string], bodies }, scope);
-  }
   switch (op) {
     case 'value':
       return typeOf(isNull(node) ? 'null' : (node.checkedType?.name ?? 'dyn'));
@@ -77,7 +94,7 @@ export function inferType(node: CelNode, scope: TypeScope): RuleType {
 }
 
 function literalElementType(nodes: readonly CelNode[], scope: TypeScope): RuleType {
-  const [first = dyn, ...others] = nodes.map((each) => inferType(each, scope));
+  const [first = unbound, ...others] = nodes.map((each) => inferType(each, scope));
   return others.reduce((a, b) => commonType(a, b) ?? (scope.allowsMixed === true ? dyn : mismatch(a, b)), first);
 }
 
@@ -103,7 +120,9 @@ function indexedType(target: RuleType, index: RuleType): RuleType {
 }
 
 function selectedType(target: RuleType, name: string): RuleType {
-  if (target.field !== undefined) return target.field(name);
+  const field = target.field?.(name);
+  if (field !== undefined) return field;
+  if (target.field !== undefined) throw new RuleTypeError(`undefined field '${name}'`);
   if (target.name === 'map' || target.name === 'dyn') return target.parameters[1] ?? dyn;
   throw new RuleTypeError(`type '${formatType(target)}' does not support field selection`);
 }
@@ -125,7 +144,6 @@ function callType(node: CelNode, { name, operands: nodes }: Call, scope: TypeSco
 
 function macroType(node: CelNode, scope: TypeScope): RuleType {
   const { macro } = node.meta;
-  if (macro?.fold !== undefined) return foldType(macro.fold, scope);
   if (macro?.bindCtx !== undefined) {
     const value = inferType(macro['val'] as CelNode, scope);
     return inferType(macro['exp'] as CelNode, withVariables(scope, [macro['var'] as string], [value]));

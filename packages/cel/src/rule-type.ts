@@ -7,14 +7,16 @@ export interface RuleType {
   readonly name: string;
   /** The element type of a list or an optional; the key and value types of a map. */
   readonly parameters: readonly RuleType[];
-  /** Set for an object type. Returns `dyn` for an unknown field. */
-  readonly field?: (name: string) => RuleType;
+  /** Set for an object type. Returns undefined for a field that rules cannot access. */
+  readonly field?: (name: string) => RuleType | undefined;
 }
 
 export const typeOf = (name: string, ...parameters: RuleType[]): RuleType => ({ name, parameters });
 
 /** Also stands for a type that could not be inferred, so it never causes an error. */
 export const dyn = typeOf('dyn');
+/** The element type of `[]`, `{}` and `optional.none()`: `dyn`, unless it is combined with another type. */
+export const unbound = typeOf('dyn');
 export const bool = typeOf('bool');
 export const int = typeOf('int');
 export const string = typeOf('string');
@@ -23,6 +25,15 @@ const [timestamp, duration] = ['google.protobuf.Timestamp', 'google.protobuf.Dur
 const scalars: Readonly<Record<string, string>> = { boolean: 'bool', integer: 'int', number: 'double' };
 const formats: Readonly<Record<string, string>> = { byte: 'bytes', date: timestamp, 'date-time': timestamp, duration };
 const notNullable: ReadonlySet<string> = new Set('bool bytes double int list map string type uint'.split(' '));
+
+/** Whether rules can access the values of a schema. */
+function hasType(schema: JsonSchema | undefined): boolean {
+  if (schema === undefined) return false;
+  if (schema['x-kubernetes-int-or-string'] === true) return true;
+  const additional = additionalOf(schema);
+  if (additional !== undefined) return hasType(additional);
+  return schema.type === 'array' ? hasType(schema.items) : schema.type !== undefined;
+}
 
 export function schemaRuleType(schema: JsonSchema | undefined, path = 'self'): RuleType {
   if (schema === undefined || schema['x-kubernetes-int-or-string'] === true) return dyn;
@@ -33,17 +44,18 @@ export function schemaRuleType(schema: JsonSchema | undefined, path = 'self'): R
   const additional = additionalOf(schema);
   if (additional !== undefined) return typeOf('map', string, schemaRuleType(additional, `${path}.@elem`));
   const { properties = {} } = schema['x-kubernetes-embedded-resource'] === true ? withMetadata(schema) : schema;
-  const field = (name: string): RuleType => {
-    const key = Object.hasOwn(properties, name)
-      ? name
-      : Object.keys(properties).find((each) => celNamesOf(each).includes(name));
-    return key === undefined ? dyn : schemaRuleType(properties[key], `${path}.${key}`);
+  const field = (name: string): RuleType | undefined => {
+    const isNamed = (each: string): boolean => celNamesOf(each).includes(name);
+    const key = Object.hasOwn(properties, name) && isNamed(name) ? name : Object.keys(properties).find(isNamed);
+    const schema = key === undefined ? undefined : properties[key];
+    return hasType(schema) ? schemaRuleType(schema, `${path}.${key}`) : undefined;
   };
   return { name: path, parameters: [], field };
 }
 
 /** The type of an expression that can have either type, or undefined if the two are incompatible. */
 export function commonType(a: RuleType, b: RuleType): RuleType | undefined {
+  if (a === unbound || b === unbound) return a === unbound ? b : a;
   if (a.name === 'dyn' || b.name === 'dyn') return dyn;
   if (a.name === 'null' || b.name === 'null')
     return notNullable.has(a.name) || notNullable.has(b.name) ? undefined : dyn;

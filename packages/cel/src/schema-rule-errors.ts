@@ -12,9 +12,9 @@ import {
   type FieldError,
   type JsonSchema,
 } from '@naru/api';
+import type { CelNode } from './cel-ast.ts';
 import { celEnvironment } from './cel-environment.ts';
 import { CelError, compileCel, type CelProgram } from './cel-program.ts';
-import { UndefinedFieldError } from './cost-estimate.ts';
 import { DEFINITION_ESTIMATE_MAX, RULE_ESTIMATE_MAX } from './cost-model.ts';
 import { RuleOverloads } from './rule-overloads.ts';
 import { RuleTypeError } from './rule-type-check.ts';
@@ -153,8 +153,9 @@ class RuleReview {
   }
 
   #check({ path, name, text, program, type, ruleTypes, times }: Checked): void {
+    const failed = name === 'rule' ? 'compilation failed' : `${name} compilation failed`;
     if (program instanceof CelError) {
-      this.errors.push(fieldInvalid(path, text ?? '', `compilation failed: ${program.message}`));
+      this.errors.push(fieldInvalid(path, text ?? '', `${failed}: ${program.message}`));
       return;
     }
     if (this.#isUnchanged || type === undefined) return;
@@ -162,14 +163,13 @@ class RuleReview {
       ['self', type],
       ['oldSelf', type],
     ]);
-    let cost: number;
+    const types = new Map<CelNode, RuleType>();
     let result: RuleType;
     try {
-      cost = program.estimate(variables) * times;
-      result = program.inferType({ variables: ruleTypes, overloads: this.#overloads, literalProblem });
+      result = program.inferType({ variables: ruleTypes, overloads: this.#overloads, literalProblem, types });
     } catch (error) {
-      if (!(error instanceof UndefinedFieldError || error instanceof RuleTypeError)) throw error;
-      this.errors.push(fieldInvalid(path, text ?? '', `compilation failed: ${error.message}`));
+      if (!(error instanceof RuleTypeError)) throw error;
+      this.errors.push(fieldInvalid(path, text ?? '', `${failed}: ${error.message}`));
       return;
     }
     const [subject, wanted] = name === 'rule' ? ['cel expression', 'bool'] : [name, 'string'];
@@ -177,6 +177,7 @@ class RuleReview {
       this.errors.push(fieldInvalid(path, text ?? '', `${subject} must evaluate to a ${wanted}`));
       return;
     }
+    const cost = program.estimate(variables, types) * times;
     this.#costs.push({ path, cost });
     if (cost > RULE_ESTIMATE_MAX)
       this.errors.push(fieldForbidden(path, excess(`estimated ${name} cost`, cost / RULE_ESTIMATE_MAX)));

@@ -1,7 +1,7 @@
 /** Types with size bounds for cost estimation, derived from schemas as in k8s.io/apiserver/pkg/cel/common. */
 import { additionalOf, type JsonSchema } from '@naru/api';
 import type { OperandKind } from './cost-model.ts';
-import { celNamesOf, withMetadata } from './schema-values.ts';
+import { escapedName, withMetadata } from './schema-values.ts';
 
 export interface Size {
   readonly min: number;
@@ -13,9 +13,9 @@ export interface SizedType {
   readonly size: Size;
   /** The type of a list's elements or a map's values. */
   readonly items?: SizedType | undefined;
+  /** The type of a map's keys. */
+  readonly keys?: SizedType;
   readonly fields?: ReadonlyMap<string, SizedType>;
-  /** Whether an expression may select only `fields`. */
-  readonly isClosed?: boolean | undefined;
 }
 
 export interface SchemaType extends SizedType {
@@ -25,9 +25,9 @@ export interface SchemaType extends SizedType {
 
 /** Stands for an unknown size or cost, larger than any request. Products saturate at this value. */
 export const UNBOUNDED = 2 ** 64;
-export const unboundedProduct = (a: number, b: number): number => Math.min(a * b, UNBOUNDED);
 export const unknownSize: Size = { min: 0, max: UNBOUNDED };
-export const dynType: SizedType = { kind: 'dyn', size: unknownSize };
+export const exactly = (size: number): Size => ({ min: size, max: size });
+export const unionOf = (a: Size, b: Size): Size => ({ min: Math.min(a.min, b.min), max: Math.max(a.max, b.max) });
 /** The type of a computed number, boolean or other scalar. */
 export const scalarType: SizedType = { kind: 'scalar', size: { min: 1, max: 1 } };
 export const textOf = (size: Size): SizedType => ({ kind: 'string', size });
@@ -92,18 +92,20 @@ function objectType(schema: JsonSchema, maxProperties: number | undefined): Sche
     if (items === undefined) return undefined;
     // Each entry also needs a key, its quotes, a colon and a comma.
     const max = maxProperties ?? Math.floor(TEXT_MAX / (items.minSerializedSize + 6));
-    return { ...declared('map', max, 2), items };
+    return { ...declared('map', max, 2), items, keys: keyType };
   }
   const fields = new Map<string, SchemaType>();
   let minSerializedSize = 2;
   for (const [name, each] of Object.entries(schema.properties ?? {})) {
     const type = schemaType(each);
     if (type === undefined) continue;
-    for (const celName of celNamesOf(name)) fields.set(celName, type);
+    // As upstream, a reserved word such as `namespace` has its size bounds only in its escaped form.
+    const celName = escapedName(name);
+    if (celName !== undefined) fields.set(celName, type);
     if (schema.required?.includes(name) === true && each.default === undefined)
       minSerializedSize += name.length + type.minSerializedSize + 4;
   }
-  return { ...declared('object', 0, minSerializedSize), fields, isClosed: true };
+  return { ...declared('object', 0, minSerializedSize), fields };
 }
 
 const charactersMax = (maxLength: number | undefined): number =>
@@ -111,40 +113,8 @@ const charactersMax = (maxLength: number | undefined): number =>
 
 function longestOf(values: readonly unknown[] | undefined): number {
   if (values === undefined || values.length === 0) return TEXT_MAX;
-  return values.reduce((max: number, each) => (typeof each === 'string' ? Math.max(max, each.length) : max), 0);
-}
-
-/** Returns the same type without the size bounds from its schema. */
-export function undeclared(type: SizedType): SizedType {
-  const { kind, items, fields, isClosed } = type;
-  return {
-    kind,
-    isClosed,
-    size: kind === 'scalar' ? scalarType.size : unknownSize,
-    ...(items === undefined ? {} : { items: undeclared(items) }),
-    ...(fields === undefined
-      ? {}
-      : { fields: new Map([...fields].map(([name, each]) => [name, undeclared(each)] as const)) }),
-  };
-}
-
-/** Returns the same type, but with any field selectable at any depth, as after `dyn()`. */
-export function opened({ kind, size, items, fields }: SizedType): SizedType {
-  const open = fields && new Map([...fields].map(([name, each]) => [name, opened(each)] as const));
-  return { kind, size, items: items && opened(items), ...(open && { fields: open }) };
-}
-
-export function unionOf(a: SizedType, b: SizedType): SizedType {
-  const size = { min: Math.min(a.size.min, b.size.min), max: Math.max(a.size.max, b.size.max) };
-  if (a.kind !== b.kind) return { kind: 'dyn', size };
-  const items = unionOfItems(a, b);
-  // In a well-typed expression both sides have the same object type, so the fields of `a` suffice.
-  return { kind: a.kind, size, ...(items === undefined ? {} : { items }), ...(a.fields && { fields: a.fields }) };
-}
-
-/** The union of two element types. An empty list or map does not constrain it. */
-function unionOfItems(a: SizedType, b: SizedType): SizedType | undefined {
-  if (a.size.max === 0) return b.items;
-  if (b.size.max === 0) return a.items;
-  return a.items === undefined || b.items === undefined ? undefined : unionOf(a.items, b.items);
+  return values.reduce(
+    (max: number, each) => (typeof each === 'string' ? Math.max(max, Buffer.byteLength(each)) : max),
+    0,
+  );
 }

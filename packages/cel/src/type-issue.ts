@@ -1,5 +1,6 @@
 /** Type-checks an expression and reports errors in cel-go's wording and format. */
 import { ParseError, TypeError as CelTypeError, type Environment } from '@marcbachmann/cel-js';
+import { pointedAt, syntaxIssue } from './syntax-issue.ts';
 
 /** The type of an expression, or its type-checking error. */
 type TypeCheck = { readonly type: string } | { readonly issue: string };
@@ -8,8 +9,8 @@ export function checkTypes(environment: Environment, expression: string): TypeCh
   const { valid, type = 'dyn', error } = environment.check(expression);
   if (valid) return { type };
   const message = error instanceof CelTypeError ? messageOf(error) : (error?.message.split('\n')[0] ?? 'invalid');
-  const at = error instanceof CelTypeError || error instanceof ParseError ? placeOf(error, expression) : 0;
-  return { issue: pointedAt(expression, at, message) };
+  const at = error instanceof CelTypeError ? placeOf(error, expression) : 0;
+  return { issue: error instanceof ParseError ? syntaxIssue(error, expression) : pointedAt(expression, at, message) };
 }
 
 interface Problem {
@@ -53,10 +54,3 @@ function placeOf({ node, range }: Problem, expression: string): number {
 
 const endOf = (node: unknown): number =>
   typeof node === 'object' && node !== null && 'end' in node && typeof node.end === 'number' ? node.end : 0;
-
-function pointedAt(expression: string, at: number, message: string): string {
-  const before = expression.slice(0, at).split('\n');
-  const column = before.at(-1)?.length ?? 0;
-  const line = expression.split('\n')[before.length - 1] ?? '';
-  return `ERROR: <input>:${before.length}:${column + 1}: ${message}\n | ${line}\n | ${'.'.repeat(column)}^`;
-}

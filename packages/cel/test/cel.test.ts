@@ -4,6 +4,7 @@ import {
   AuthorizerValue,
   celEnvironment,
   CelError,
+  checkTypes,
   compileCel,
   compileSchemaRules,
   fromCel,
@@ -249,6 +250,44 @@ await t.test('rules of a schema', (t) => {
   t.same(problems({ ...good, ratio: 7, max: 3 }, { ...good, ratio: 7 }), [], 'what does not change may stay wrong');
   t.match(problems({ max: 1 }), [/^spec: Invalid value: "object": no such key: min evaluating rule: min must/u]);
   t.equal(compileSchemaRules({ type: 'object' }), undefined);
+  t.end();
+});
+
+await t.test('a syntax error has the position that kube-apiserver reports', (t) => {
+  const table = {
+    "self.s = 'x'": '1:8',
+    'self.b and true': '1:8',
+    'self.': '1:6',
+    '(self.b': '1:8',
+    '{1 2}': '1:4',
+    'self.s == "a': '1:11',
+    "self.s == 'a\\q'": '1:11',
+    "self.s == 'a\nb'": '1:11',
+    "'한😀' == $": '1:9',
+    'self.b &&\n  self.i = 1': '2:10',
+  };
+  for (const [expression, position] of Object.entries(table))
+    t.throws(() => evaluate(expression), new RegExp(`^ERROR: <input>:${position}: Syntax error: `, 'u'), expression);
+  const issue = "ERROR: <input>:1:8: Syntax error: unexpected input '='\n | self.s = 'x'\n | .......^";
+  t.strictSame(checkTypes(environment, "self.s = 'x'"), { issue });
+  const validations = [{ rule: "self.s = 'x'" }, { rule: 'true', messageExpression: "self.s = 'x'" }];
+  t.strictSame(
+    schemaRuleErrors({ type: 'object', 'x-kubernetes-validations': validations }, '').map(({ detail }) => detail),
+    [`compilation failed: ${issue}`, `messageExpression compilation failed: ${issue}`],
+  );
+  t.throws(
+    () => evaluate('if == 1'),
+    /^ERROR: <input>:1:1: Reserved identifier/u,
+    'a reserved word is no syntax error',
+  );
+  t.end();
+});
+
+await t.test('the elements of a list that a function returns have fields', (t) => {
+  const program = (expression: string): unknown =>
+    compileCel(environment, expression).evaluate({ self: toCel([{ n: 1 }, { n: 2 }]) });
+  for (const first of ['first().value()', 'reverse().last().value()', 'distinct()[0]', 'slice(0, 1)[0]'])
+    t.equal(program(`self.${first}.n`), 1n, first);
   t.end();
 });
 

@@ -14,6 +14,7 @@ import {
   keyType,
   PER_CALL_COST_MAX,
   scalarType,
+  schemaRuleErrors,
   schemaType,
   type SizedType,
   textOf,
@@ -104,10 +105,16 @@ const check =
   "authorizer.group('apps').resource('deployments').subresource('status').namespace('test').name('backend')";
 
 await t.test("runtime and estimated costs of Kubernetes' functions match upstream", (t) => {
+  // kube-apiserver knows the size of a list's strings only if a schema declares the list.
+  const unknown = 2 ** 64;
   const table: readonly (readonly [expression: string, cost: number, estimate: number])[] = [
     ['[1, 2, 3, 4, 5].sum()', 15, 15],
     ['[1.0, 2.0, 3.0, 4.0, 5.0].max()', 15, 15],
-    ["['012345678901', '012345678901', '012345678901', '012345678901', '012345678901'].isSorted()", 15, 25],
+    [
+      "['012345678901', '012345678901', '012345678901', '012345678901', '012345678901'].isSorted()",
+      15,
+      5 * (unknown * 0.1),
+    ],
     ['[1, 2, 3, 4, 5].indexOf(3)', 15, 15],
     ["'01234567890123456789012345678901234567890123456789'.indexOf('123')", 5, 5],
     ["url('https://a.kubernetes.io/').getScheme()", 4, 4],
@@ -116,8 +123,8 @@ await t.test("runtime and estimated costs of Kubernetes' functions match upstrea
     ["ip('192.168.0.1') == ip('192.168.0.1')", 5, 5],
     ["ip.isCanonical('2001:db8:3333:4444:5555:6666:7777:8888')", 8, 8],
     ["cidr('192.168.0.0/16').prefixLength()", 3, 3],
-    ["cidr('192.168.0.0/16').containsCIDR('192.0.0.0/30')", 7, 7],
-    ["cidr('192.168.0.0/16').containsIP('192.0.0.1')", 4, 4],
+    ["cidr('192.168.0.0/16').containsCIDR('192.0.0.0/30')", 7, 11],
+    ["cidr('192.168.0.0/16').containsIP('192.0.0.1')", 4, 7],
     ["'ABCDEFGHIJ abcdefghij'.lowerAscii()", 3, 3],
     ["'ABCDEFGHIJ abcdefghij'.upperAscii() == 'abcdefghij ABCDEFGHIJ'.upperAscii()", 9, 9],
     ["'abc 123 def 123'.replace('123', '456')", 3, 3],
@@ -125,8 +132,8 @@ await t.test("runtime and estimated costs of Kubernetes' functions match upstrea
     ["'abc 123 def 123'.split(' ')", 3, 3],
     ["'abc 123 def 123'.substring(5, 8)", 2, 2],
     ["'  abc 123 def 123  '.trim()", 2, 2],
-    ["['aa', 'bb', 'cc', 'd', 'e', 'f', 'g', 'h', 'i', 'j'].join(' ')", 15, 13],
-    ["['aa', 'bb', 'cc', 'd', 'e', 'f', 'g', 'h', 'i', 'j'].join()", 13, 12],
+    ["['aa', 'bb', 'cc', 'd', 'e', 'f', 'g', 'h', 'i', 'j'].join(' ')", 15, unknown * 0.1],
+    ["['aa', 'bb', 'cc', 'd', 'e', 'f', 'g', 'h', 'i', 'j'].join()", 13, unknown * 0.1],
     ["'abc 123 def 123'.find('123')", 2, 2],
     ["'abc 123 def 123'.findAll('123', 1)", 2, 2],
     ["jsonpatch.escapeKey('abc/def~ abc/def~')", 2, 2],
@@ -250,10 +257,28 @@ await t.test('an optional list keeps its size bounds', (t) => {
   };
   const self = schemaType(schema) as SizedType;
   const estimate = (rule: string): number => compile(rule, { self }).estimate(new Map([['self', self]]));
-  // The condition and `[]` are 11, each of 10 rounds 5 and a text of 256 bytes.
-  t.equal(estimate('(has(self.a) ? self.a : []).exists(k, k.contains("/"))'), 11 + 1 + 10 * (5 + 26));
+  // The condition and `[]` are 11, each of 10 rounds 5. As upstream, an element of a computed list has the size of `self`, here 0.
+  t.equal(estimate('(has(self.a) ? self.a : []).exists(k, k.contains("/"))'), 11 + 1 + 10 * 5);
   t.equal(estimate('self.a.all(i, k, k.contains("/"))'), 2 + 1 + 10 * (4 + 26));
   t.equal(estimate('self.a.transformList(i, k, i)'), 2 + 11 + 10 * (12 + 1));
+  t.end();
+});
+
+await t.test('a CRD rule is refused only if upstream estimates too high a cost', (t) => {
+  const numbers = array(of('integer'))(50);
+  const properties = { a: numbers, b: numbers, names: strings(50), text: string() };
+  const errorsOf = (rule: string): unknown[] =>
+    schemaRuleErrors({ type: 'object', properties, 'x-kubernetes-validations': [{ rule }] }, '').map(
+      ({ detail }) => detail,
+    );
+  for (const rule of [
+    'self.a.sum() + self.b.sum() <= 100',
+    'self.a.max() - self.b.min() == self.a.sum() * self.b.sum()',
+    "self.names.filter(n, n != '').all(n, n.matches('^[a-z]+$'))",
+    "self.text.split('/')[0].contains(self.text)",
+  ])
+    t.strictSame(errorsOf(rule), [], rule);
+  t.match(errorsOf('self.text.contains(self.text)'), [/exceeds budget by factor of more than 100x/u]);
   t.end();
 });
 

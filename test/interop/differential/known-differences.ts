@@ -103,7 +103,8 @@ const behaviour: readonly KnownDifference[] = [
 
 const rules: readonly KnownDifference[] = [
   {
-    reason: 'Each server quotes the error of its own CEL compiler. Only upstream adds an excerpt of the source.',
+    reason:
+      'Each server quotes the error of its own CEL compiler. naru adds an excerpt of the source only to a parse error.',
     why: 'choice',
     at: /^message$/u,
     upstream: /(compilation failed: ERROR: <input>|must evaluate to bool but got)/u,

@@ -1,0 +1,13 @@
+import t from 'tap';
+import { compareLive } from './comparison.ts';
+import { celCostsComparison } from './differential/cel-costs-comparison.ts';
+import { withoutUpstream as skip } from './upstream-programs.ts';
+
+await t.test('the cost of CRD rules is estimated as by kube-apiserver 1.34', { skip }, async (t) => {
+  await compareLive(t, celCostsComparison());
+});
+
+await t.test('so is the cost of 7,200 more expressions, which are not recorded', { skip }, async (t) => {
+  const comparison = celCostsComparison([2, 3], 100);
+  await compareLive(t, comparison, comparison.requests);
+});
