@@ -158,7 +158,8 @@ node
 + create resource.k8s.io:resourceslices /x
 + get,update,patch,delete resource.k8s.io:resourceslices /mine
 - get,update,patch,delete resource.k8s.io:resourceslices /others
-+ list,watch,deletecollection resource.k8s.io:resourceslices ?nodeName=n1
++ list,watch,deletecollection resource.k8s.io:resourceslices ?spec.nodeName=n1
+- list,watch,deletecollection resource.k8s.io:resourceslices ?spec.nodeName=n2
 - list,watch,deletecollection resource.k8s.io:resourceslices
 + get resource.k8s.io:resourceclaims team/gpu
 - get resource.k8s.io:resourceclaims team/other

@@ -112,7 +112,7 @@ export class NodeAuthorizer implements Authorizer, ObjectObserver {
       case 'list':
       case 'watch':
       case 'deletecollection':
-        return selects(attributes, 'nodeName', node)
+        return selects(attributes, 'spec.nodeName', node)
           ? allow
           : noOpinion('can only list/watch/deletecollection resourceslices with nodeName field selector');
       default:

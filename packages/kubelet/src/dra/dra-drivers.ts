@@ -163,7 +163,7 @@ export class DraDrivers implements PluginHandler, Disposable {
       await unlessGone(client.deleteCollection(resourceSlices, { fieldSelector, signal }));
       return true;
     } catch (error) {
-      logger.debug({ fieldSelector, err: messageOf(error) }, 'failed to delete ResourceSlices, retrying');
+      if (!signal.aborted) logger.warn({ fieldSelector, err: messageOf(error) }, 'failed to delete ResourceSlices, retrying');
       return false;
     }
   }
