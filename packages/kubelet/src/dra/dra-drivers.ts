@@ -163,7 +163,8 @@ export class DraDrivers implements PluginHandler, Disposable {
       await unlessGone(client.deleteCollection(resourceSlices, { fieldSelector, signal }));
       return true;
     } catch (error) {
-      if (!signal.aborted) logger.warn({ fieldSelector, err: messageOf(error) }, 'failed to delete ResourceSlices, retrying');
+      if (!signal.aborted)
+        logger.warn({ fieldSelector, err: messageOf(error) }, 'failed to delete ResourceSlices, retrying');
       return false;
     }
   }
