@@ -67,7 +67,7 @@ export interface KubeletOptions extends SharedRuntimeOptions {
    *     pod-logs/, container-logs/ logs in the CRI format, and links to them
    *     image-pulls/               which Secrets pulled each image
    *     device-plugins/            the registration socket and the device allocations
-   *     dra.json                   the prepared ResourceClaims
+   *     dra/                       the prepared ResourceClaims
    *     plugins_registry/          plugin sockets
    *     plugins/kubernetes.io/csi/ staged CSI volumes
    *     local-volumes/NAME         provisioned PersistentVolumes, kept until deleted by name

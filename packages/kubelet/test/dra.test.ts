@@ -275,7 +275,7 @@ await t.test('the next kubelet knows the prepared claims, also those of pods tha
 
   for (const [i, damaged] of ['[{"name"', '[{}]'].entries()) {
     await node.restart(() => {
-      writeFileSync(join(node.dir, 'dra.json'), damaged);
+      writeFileSync(join(node.dir, 'dra', 'claims.json'), damaged);
       node.runtime.end(`stays-${i + 2}`, 1);
     });
     await node.until(() => injected(node).length === i + 5);

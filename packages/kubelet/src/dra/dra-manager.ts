@@ -217,6 +217,6 @@ export class DraManager {
 
   #save(): void {
     const text = JSON.stringify([...this.#claims.values()]);
-    writeDurablySync(this.#options.file, text, { mode: 0o600, createDirectory: false });
+    writeDurablySync(this.#options.file, text, { mode: 0o600 });
   }
 }

@@ -110,7 +110,14 @@ export function createHostParts(
       if ((pod.spec?.resourceClaims ?? pod.status?.extendedResourceClaimStatus) !== undefined) wake(uid);
   };
   const draDrivers = new DraDrivers({ client, nodeName, onRegistered, clock, logger, signal });
-  const dra = new DraManager({ file: join(rootDir, 'dra.json'), drivers: draDrivers, client, clock, logger, signal });
+  const dra = new DraManager({
+    file: join(rootDir, 'dra', 'claims.json'),
+    drivers: draDrivers,
+    client,
+    clock,
+    logger,
+    signal,
+  });
   const prober = new Prober({ runtime, userAgent });
   const probeMetrics = new ProbeMetrics();
   const probes = new ProbeManager({

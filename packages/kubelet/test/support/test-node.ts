@@ -364,7 +364,7 @@ export class TestNode implements AsyncDisposable {
       require: (name) => this.#draDrivers().require(name),
       call: async (...args) => await clock.track(this.#draDrivers().call(...args)),
     };
-    const dra = new DraManager({ file: join(dir, 'dra.json'), drivers, client, clock, logger, signal });
+    const dra = new DraManager({ file: join(dir, 'dra', 'claims.json'), drivers, client, clock, logger, signal });
     const holdsDevices = (uid: string): boolean => dra.isUsedBy(uid);
     const statuses = new StatusManager({ client, holdsDevices, clock, random, logger, signal });
     this.#statuses = statuses;

@@ -17,7 +17,7 @@ export type Entry = 'file' | 'tree' | 'tree-with-mounts' | Layout;
 
 const kubeletRoot: Layout = {
   'pods|plugins|runtime': 'tree-with-mounts',
-  'container-logs|device-plugins|image-pulls|local-volumes|network|pki|plugins_registry|pod-logs': 'tree',
+  'container-logs|device-plugins|dra|image-pulls|local-volumes|network|pki|plugins_registry|pod-logs': 'tree',
 };
 
 const containerd: Layout = {
