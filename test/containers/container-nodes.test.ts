@@ -6,6 +6,7 @@ import { copyAndMove } from '../e2e/moved-data-dir.ts';
 import { BUSYBOX_IMAGE } from './busybox-image.ts';
 import { startContainerCluster } from './container-cluster.ts';
 import { testAutoscaling } from './subjects/autoscaling.ts';
+import { testDevices } from './subjects/devices.ts';
 import { testImages } from './subjects/images.ts';
 import { testIngress } from './subjects/ingress.ts';
 import { testLandingExample } from './subjects/landing.ts';
@@ -18,6 +19,7 @@ import { testTopology } from './subjects/topology.ts';
 const subjects: Readonly<Record<string, (t: Test, cluster: ProcessCluster) => Promise<void>>> = {
   images: testImages,
   pods: testPods,
+  'dynamic resource allocation': testDevices,
   Services: testServices,
   'network topology': testTopology,
   'examples/landing.yaml': testLandingExample,

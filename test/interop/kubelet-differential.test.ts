@@ -10,6 +10,7 @@ import { allocatable } from '../../packages/kubelet/src/plan/node-allocatable.ts
 import { ensureContainerd } from '../../scripts/programs.ts';
 import { CaseRunner } from './kubelets/case-runner.ts';
 import { CSI_DRIVER, startCsiDriver } from './kubelets/csi-driver.ts';
+import { draCases } from './kubelets/dra-cases.ts';
 import { IMAGE, KubeletCluster, nodeNames, upstreamReservation } from './kubelets/kubelet-cluster.ts';
 import { lifecycleCases } from './kubelets/lifecycle-cases.ts';
 import { probeCases } from './kubelets/probe-cases.ts';
@@ -33,6 +34,7 @@ const allCases = [
   ...lifecycleCases,
   ...statusCases,
   ...probeCases,
+  ...draCases,
 ];
 const cases = allCases.filter(({ name }) => new RegExp(process.env['CASES'] ?? '', 'u').test(name));
 
