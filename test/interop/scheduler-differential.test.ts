@@ -7,7 +7,12 @@ import { text as readText } from 'node:stream/consumers';
 import { RestClient } from '@naru/client';
 import { parseConfig, defaultConfig, type SchedulerConfig } from '@naru/scheduler';
 import t from 'tap';
-import { invalidConfigs, orderedConfigs, validConfigs } from '../../packages/scheduler/test/config-cases.ts';
+import {
+  invalidConfigs,
+  notPortableConfigs,
+  orderedConfigs,
+  validConfigs,
+} from '../../packages/scheduler/test/config-cases.ts';
 import { ScenarioCluster } from '../../packages/scheduler/test/scenario-cluster.ts';
 import { scenarios } from '../../packages/scheduler/test/scenarios.ts';
 import { UpstreamParts } from './upstream-parts.ts';
@@ -68,7 +73,8 @@ await t.test('kube-scheduler accepts the valid files and refuses the invalid one
     return await runScheduler(`--config=${path}`, `--write-config-to=${written}`).exited;
   };
   for (const [name, text] of Object.entries(validConfigs)) t.equal(await exitCode(text), 0, name);
-  for (const [name, [text]] of Object.entries(invalidConfigs)) t.equal(await exitCode(text), 1, name);
+  for (const [name, [text]] of Object.entries({ ...invalidConfigs, ...notPortableConfigs }))
+    t.equal(await exitCode(text), 1, name);
 });
 
 /** The names of the plugins that kube-scheduler runs with this file, by extension point. */
@@ -95,24 +101,20 @@ await t.test('filters run in the order of kube-scheduler', async (t) => {
     );
 });
 
-await t.test('a plugin can be enabled at the points where kube-scheduler runs it', async (t) => {
+await t.test('enabling a plugin is portable at the points where kube-scheduler runs it', async (t) => {
   const { multiPoint: _, ...byPoint } = await upstreamPlugins(orderedConfigs.defaults);
   // It scores since 1.35.
   byPoint['score']?.push('DynamicResources');
   const all = [...new Set(Object.values(byPoint).flat())];
   t.equal(Object.keys(byPoint).length, 12);
   for (const [point, expected] of Object.entries(byPoint)) {
-    const isAccepted = (name: string): boolean => {
-      try {
-        parseConfig(
-          `${orderedConfigs.defaults}profiles: [{ plugins: { ${point}: { enabled: [{ name: ${name} }] } } }]`,
-        );
-        return true;
-      } catch {
-        return false;
-      }
+    const isPortable = (name: string): boolean => {
+      const { warnings = [] } = parseConfig(
+        `${orderedConfigs.defaults}profiles: [{ plugins: { ${point}: { enabled: [{ name: ${name} }] } } }]`,
+      );
+      return !warnings.some((warning) => warning.includes('not portable'));
     };
-    t.same(new Set(all.filter(isAccepted)), new Set(expected), point);
+    t.same(new Set(all.filter(isPortable)), new Set(expected), point);
   }
 });
 

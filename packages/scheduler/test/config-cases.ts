@@ -95,6 +95,17 @@ export const invalidConfigs: Readonly<Record<string, readonly [string, string]>>
   otherLock: [file('leaderElection: { resourceLock: endpoints }'), 'resourceLock'],
   noParallelism: [file('parallelism: 0'), 'parallelism'],
   emptySchedulerName: [file("profiles: [{ schedulerName: '' }]"), 'schedulerName'],
+  wildcardEnabled: [plugins("filter: { enabled: [{ name: '*' }] }"), 'does not exist'],
+  volumeShape: [args('VolumeBinding', '{ shape: [{ utilization: 0, score: 1 }] }'), 'shape'],
+  inheritedPercentage: [file('percentageOfNodesToScore: 101'), 'percentageOfNodesToScore'],
+  emptyShape: [
+    args('NodeResourcesFit', '{ scoringStrategy: { type: RequestedToCapacityRatio, requestedToCapacityRatio: {} } }'),
+    'shape',
+  ],
+};
+
+/** Files that kube-scheduler refuses and release 022c0b7a accepts, each with the field that the warning names. */
+export const notPortableConfigs = {
   unnamedProfile: [file('profiles: [{ schedulerName: a }, {}]'), 'profiles[1].schedulerName'],
   unusedPercentage: [
     file('percentageOfNodesToScore: 101\nprofiles: [{ percentageOfNodesToScore: 1 }]'),
@@ -109,10 +120,9 @@ export const invalidConfigs: Readonly<Record<string, readonly [string, string]>>
     ),
     'profiles[1].plugins.queueSort',
   ],
-  filterAsScore: [plugins('score: { enabled: [{ name: NodePorts }] }'), 'does not extend score'],
-  scoreAsFilter: [plugins('filter: { enabled: [{ name: ImageLocality }] }'), 'does not extend filter'],
-  permitPlugin: [plugins('permit: { enabled: [{ name: NodeAffinity }] }'), 'does not extend permit'],
-  wildcardEnabled: [plugins("filter: { enabled: [{ name: '*' }] }"), 'does not exist'],
+  filterAsScore: [plugins('score: { enabled: [{ name: NodePorts }] }'), 'score.enabled[0]'],
+  scoreAsFilter: [plugins('filter: { enabled: [{ name: ImageLocality }] }'), 'filter.enabled[0]'],
+  permitPlugin: [plugins('permit: { enabled: [{ name: NodeAffinity }] }'), 'permit.enabled[0]'],
   repeatedPlugin: [plugins('filter: { enabled: [{ name: NodeName }, { name: NodeName }] }'), 'filter.enabled[1]'],
   repeatedInMultiPoint: [
     plugins('multiPoint: { enabled: [{ name: NodeName }, { name: NodeName }] }'),
@@ -125,5 +135,4 @@ export const invalidConfigs: Readonly<Record<string, readonly [string, string]>>
     'shape',
   ],
   strategyWithoutType: [args('NodeResourcesFit', '{ scoringStrategy: { resources: [{ name: cpu }] } }'), 'type'],
-  volumeShape: [args('VolumeBinding', '{ shape: [{ utilization: 0, score: 1 }] }'), 'shape'],
-};
+} as const;

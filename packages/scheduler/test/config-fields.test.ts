@@ -66,9 +66,11 @@ function ignoredFields(schema: Schema, root: string, read: (value: object) => Ou
     JSON.stringify(effect, (_key, value: unknown) => (value instanceof Set ? [...value] : value));
   return leaves.filter((leaf) => {
     const name = leaf.replace(/^\.|\[0\]$/gu, '');
-    if (base.warnings.some((warning) => warning.startsWith(`${name}: `))) return false;
+    const isNamed = (warnings: readonly string[]): boolean => warnings.some((each) => each.startsWith(`${name}: `));
+    if (isNamed(base.warnings)) return false;
     try {
-      const { effect } = read(build(schema, root, leaf) as object);
+      const { effect, warnings } = read(build(schema, root, leaf) as object);
+      if (isNamed(warnings)) return false;
       return fixed.test(leaf) || show(effect) === show(base.effect);
     } catch (error) {
       if (fixed.test(leaf)) return false;
@@ -100,28 +102,19 @@ await t.test('every argument of a plugin takes effect or causes a warning', (t) 
   t.end();
 });
 
-await t.test('disabling a plugin at any extension point takes effect, causes a warning or is refused', (t) => {
+await t.test('disabling a plugin at any extension point takes effect or causes a warning', (t) => {
   const { profiles: defaults, warnings: none } = parse({});
   t.same(none, []);
   const [filters, scorers] = [defaults[0]?.filters ?? [], defaults[0]?.scorers ?? []];
   const builtIn = ['SchedulingGates', 'PrioritySort', 'DefaultPreemption', 'DefaultBinder'];
   const names = new Set([...builtIn, ...[...filters, ...scorers.map(({ plugin }) => plugin)].map(({ name }) => name)]);
-  const [refused, ignored]: [string[], string[]] = [[], []];
+  const ignored: string[] = [];
   for (const point of Object.keys(pluginsSchema.properties ?? {}))
-    for (const name of names)
-      try {
-        const { profiles, warnings = [] } = parse({ profiles: [{ plugins: { [point]: { disabled: [{ name }] } } }] });
-        const isNamed = warnings.some((warning) => warning.includes(`"${name}"`));
-        if (!isNamed && JSON.stringify(profiles) === JSON.stringify(defaults)) ignored.push(`${point} ${name}`);
-      } catch {
-        refused.push(`${point} ${name}`);
-      }
-  t.same(refused, [
-    'queueSort PrioritySort',
-    'bind DefaultBinder',
-    'multiPoint PrioritySort',
-    'multiPoint DefaultBinder',
-  ]);
+    for (const name of names) {
+      const { profiles, warnings = [] } = parse({ profiles: [{ plugins: { [point]: { disabled: [{ name }] } } }] });
+      const isNamed = warnings.some((warning) => warning.includes(`"${name}"`));
+      if (!isNamed && JSON.stringify(profiles) === JSON.stringify(defaults)) ignored.push(`${point} ${name}`);
+    }
   t.same(ignored, ['preScore VolumeBinding', 'score VolumeBinding'], 'this score is absent anyway');
   t.end();
 });

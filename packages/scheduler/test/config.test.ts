@@ -7,7 +7,7 @@ import t from 'tap';
 import { defaultConfig, parseConfig } from '../src/config/config.ts';
 import { flags, toOptions } from '../src/flags.ts';
 import type { Profile } from '../src/framework/framework.ts';
-import { invalidConfigs, orderedConfigs, validConfigs } from './config-cases.ts';
+import { invalidConfigs, notPortableConfigs, orderedConfigs, validConfigs } from './config-cases.ts';
 import { appSelector, cacheOf, infoOf, newFramework } from './fixtures.ts';
 
 const head = 'apiVersion: kubescheduler.config.k8s.io/v1\nkind: KubeSchedulerConfiguration\n';
@@ -174,6 +174,40 @@ await t.test('zero values mean the defaults, and entries without effect cause a 
   t.same(parseConfig(validConfigs.argsOfOtherPlugin).warnings, [
     'profiles[0].pluginConfig: plugin "Coscheduling" takes no configuration',
   ]);
+  t.end();
+});
+
+await t.test('a file that only kube-scheduler refuses causes a warning, and its mistake has no effect', (t) => {
+  for (const [name, [text, field]] of Object.entries(notPortableConfigs)) {
+    const { warnings = [] } = parseConfig(text);
+    t.ok(
+      warnings.some((each) => each.includes(`${field}: not portable: kube-scheduler refuses`)),
+      name,
+    );
+  }
+  const profiles = (name: keyof typeof notPortableConfigs) => parseConfig(notPortableConfigs[name][0]).profiles;
+  const summary = ([profile]: readonly Profile[]) => ({
+    ...profile,
+    filters: profile?.filters.map(({ name }) => name).toSorted(),
+    scorers: profile?.scorers.map(({ plugin, weight }) => [plugin.name, weight]),
+  });
+  const defaults = summary(defaultConfig().profiles);
+  for (const name of [
+    'noQueueSort',
+    'noBinder',
+    'filterAsScore',
+    'scoreAsFilter',
+    'permitPlugin',
+    'repeatedPlugin',
+    'repeatedInMultiPoint',
+  ] as const)
+    t.strictSame(summary(profiles(name)), defaults, name);
+  t.strictSame(summary(profiles('noPlugins')), { ...defaults, filters: [], scorers: [], preempts: false });
+  t.same(
+    profiles('unnamedProfile').map(({ schedulerName }) => schedulerName),
+    ['a', 'default-scheduler'],
+  );
+  t.equal(profiles('unusedPercentage')[0]?.percentageOfNodesToScore, 1);
   t.end();
 });
 

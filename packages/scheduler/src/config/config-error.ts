@@ -4,6 +4,9 @@ import { fieldError } from '@naru/component/configuration';
 /** Reports a setting that has no effect. */
 export type Warn = (path: string, why: string) => void;
 
+/** The warning for a setting that kube-scheduler refuses. Released versions accept it, so it must not be an error. */
+export const notPortable = (why: string): string => `not portable: kube-scheduler refuses this file: ${why}`;
+
 /** A usage error for one field of the `--config` file. */
 export const configError = (path: string, why: string): UsageError => fieldError('--config', path, why);
 

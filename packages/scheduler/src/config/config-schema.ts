@@ -80,7 +80,7 @@ export const configSchema = named(
       resourceNamespace: string,
     }),
     parallelism: integer({ minimum: 1 }),
-    percentageOfNodesToScore: percentage,
+    percentageOfNodesToScore: integer(),
     podInitialBackoffSeconds: integer({ minimum: 1 }),
     podMaxBackoffSeconds: integer(),
     enableProfiling: boolean,
@@ -100,14 +100,11 @@ export const nodeResourcesFitArgs = named(
     ...typeMeta,
     ignoredResources: strings,
     ignoredResourceGroups: strings,
-    scoringStrategy: object(
-      {
-        type: enumOf(['LeastAllocated', 'MostAllocated', 'RequestedToCapacityRatio']),
-        resources: resources(100),
-        requestedToCapacityRatio: object({ shape: array(object({ utilization: integer(), score: integer() })) }),
-      },
-      { required: ['type'] },
-    ),
+    scoringStrategy: object({
+      type: enumOf(['LeastAllocated', 'MostAllocated', 'RequestedToCapacityRatio']),
+      resources: resources(100),
+      requestedToCapacityRatio: object({ shape: array(object({ utilization: integer(), score: integer() })) }),
+    }),
   }),
 );
 

@@ -7,7 +7,7 @@ import { readExtenders, resourcesOfExtenders, type ExtenderConfig } from '../ext
 import { defaultPlugins } from '../plugins/default-plugins.ts';
 import { DEFAULT_BINDING_TIMEOUT_MS } from '../plugins/dynamic-resources.ts';
 import { defaultFitOptions } from '../plugins/node-resources-fit.ts';
-import { configError, type Warn } from './config-error.ts';
+import { configError, notPortable, type Warn } from './config-error.ts';
 import { configSchema, type profile as profileSchema } from './config-schema.ts';
 import { ExtensionPoints } from './extension-points.ts';
 import { API_VERSION, readPluginConfig, takesArgs } from './plugin-config.ts';
@@ -22,7 +22,7 @@ export interface SchedulerConfig {
   readonly podMaxBackoffMs: number;
   readonly profiles: readonly Profile[];
   readonly extenders: readonly ExtenderConfig[];
-  /** Entries that are valid but have no effect, each with its field path. */
+  /** Entries that have no effect or that kube-scheduler refuses, each with its field path. */
   readonly warnings?: readonly string[];
 }
 
@@ -58,18 +58,25 @@ function configOf(config: Config): SchedulerConfig {
   const { extenders = [] } = config;
   const entries: readonly ProfileConfig[] =
     config.profiles === undefined || config.profiles.length === 0 ? [{}] : config.profiles;
-  for (const [i, { schedulerName, plugins }] of entries.entries()) {
-    if (schedulerName === undefined && entries.length > 1)
-      throw configError(`profiles[${i}].schedulerName`, 'is required if there are several profiles');
-    if (!equalJson(queueSortOf(plugins), queueSortOf(entries[0]?.plugins)))
-      throw configError(`profiles[${i}].plugins.queueSort`, 'must be the same in all profiles');
-  }
   const warnings: string[] = [];
   const warn: Warn = (path, why) => void warnings.push(`${path}: ${why}`);
+  const { percentageOfNodesToScore = 0 } = config;
+  if (percentageOfNodesToScore < 0 || percentageOfNodesToScore > 100) {
+    const why = 'not in valid range [0-100]';
+    if (entries.some((profile) => profile.percentageOfNodesToScore === undefined))
+      throw configError('percentageOfNodesToScore', why);
+    warn('percentageOfNodesToScore', notPortable(why));
+  }
+  for (const [i, { schedulerName, plugins }] of entries.entries()) {
+    if (schedulerName === undefined && entries.length > 1)
+      warn(`profiles[${i}].schedulerName`, notPortable('a name is required if there are several profiles'));
+    if (!equalJson(queueSortOf(plugins), queueSortOf(entries[0]?.plugins)))
+      warn(`profiles[${i}].plugins.queueSort`, notPortable('must be the same in all profiles'));
+  }
   warnOfUnsupported(config, warn);
   const profiles = entries.map((profile, i) =>
     profileOf(profile, `profiles[${i}]`, {
-      percentageOfNodesToScore: config.percentageOfNodesToScore ?? 0,
+      percentageOfNodesToScore,
       ignoredResources: resourcesOfExtenders(extenders),
       warn,
     }),

@@ -3,7 +3,7 @@ import type { ValueOf } from '@naru/component/configuration';
 import type { Profile } from '../framework/framework.ts';
 import type { Plugin } from '../framework/plugin.ts';
 import { defaultScoreWeights } from '../plugins/default-plugins.ts';
-import { checkUnique, configError, type Warn } from './config-error.ts';
+import { configError, notPortable, type Warn } from './config-error.ts';
 import type { plugins as pluginsSchema } from './config-schema.ts';
 
 type PluginsConfig = ValueOf<typeof pluginsSchema>;
@@ -39,22 +39,16 @@ export class ExtensionPoints {
   readonly #names: readonly string[];
   readonly #path: string;
 
-  /** @throws UsageError for what kube-scheduler refuses */
+  /** @throws UsageError if an enabled plugin does not exist */
   constructor(config: PluginsConfig, plugins: readonly Plugin[], path: string) {
     this.#config = config;
     this.#plugins = new Map(plugins.map((plugin) => [plugin.name, plugin]));
     this.#names = ['SchedulingGates', 'PrioritySort', ...this.#plugins.keys(), 'DefaultPreemption', 'DefaultBinder'];
     this.#path = path;
-    for (const point of allPoints) {
-      const enabled = this.#listed(point, 'enabled');
-      checkUnique(`${path}.${point}.enabled`, enabled);
-      for (const name of enabled) {
-        const problem = this.#misplaced(name, point);
-        if (problem !== undefined) throw configError(`${path}.${point}`, problem);
-      }
-    }
-    for (const point of ['queueSort', 'bind'] as const)
-      if (this.#configured(point).length === 0) throw configError(`${path}.${point}`, 'a plugin is required');
+    for (const point of allPoints)
+      for (const name of this.#listed(point, 'enabled'))
+        if (!this.#names.includes(name))
+          throw configError(`${path}.${point}`, `plugin ${JSON.stringify(name)} does not exist`);
   }
 
   get profile(): Pick<Profile, 'filters' | 'scorers' | 'preempts'> {
@@ -71,8 +65,21 @@ export class ExtensionPoints {
   }
 
   warnOfIgnored(warn: Warn): void {
+    this.#warnOfNotPortable(warn);
     this.#warnOfIdleEntries(warn);
     this.#warnOfDeviations(warn);
+  }
+
+  #warnOfNotPortable(warn: Warn): void {
+    for (const point of allPoints) {
+      const enabled = this.#listed(point, 'enabled');
+      for (const [i, name] of enabled.entries()) {
+        const problem = enabled.indexOf(name) < i ? `plugin "${name}" is listed twice` : this.#misplaced(name, point);
+        if (problem !== undefined) warn(`${this.#path}.${point}.enabled[${i}]`, notPortable(problem));
+      }
+    }
+    for (const point of ['queueSort', 'bind'] as const)
+      if (this.#configured(point).length === 0) warn(`${this.#path}.${point}`, notPortable('a plugin is required'));
   }
 
   /** Upstream ignores these entries too, so that one file can serve several versions. They may also be mistakes. */
@@ -81,7 +88,7 @@ export class ExtensionPoints {
       for (const list of ['enabled', 'disabled'] as const)
         for (const [i, { name, weight = 0 }] of (this.#config[point]?.[list] ?? []).entries()) {
           const at = `${this.#path}.${point}.${list}`;
-          const problem = name === '*' ? undefined : this.#misplaced(name, point);
+          const problem = list === 'enabled' || name === '*' ? undefined : this.#misplaced(name, point);
           if (problem !== undefined) warn(at, problem);
           const mayScore = list === 'enabled' && (point === 'score' || point === 'multiPoint');
           if (weight !== 0 && !(mayScore && this.#running('score').includes(name)))
@@ -92,7 +99,7 @@ export class ExtensionPoints {
   #warnOfDeviations(warn: Warn): void {
     for (const point of points) {
       const [configured, running] = [this.#configured(point), this.#running(point)];
-      const enabled = this.#listed(point, 'enabled');
+      const enabled = this.#listed(point, 'enabled').filter((name) => this.#extends(name, point));
       const at = `${this.#path}.${point}`;
       for (const name of running)
         if (!configured.includes(name)) warn(at, `plugin "${name}" cannot be disabled at this point`);

@@ -6,7 +6,7 @@ import type { PluginOptions } from '../plugins/default-plugins.ts';
 import { defaultFitOptions, type UtilizationShapePoint } from '../plugins/node-resources-fit.ts';
 import { systemDefaultConstraints } from '../plugins/pod-topology-spread.ts';
 import { readAddedAffinity } from './added-affinity.ts';
-import { checkField, checkUnique, configError, type Warn } from './config-error.ts';
+import { checkField, checkUnique, configError, notPortable, type Warn } from './config-error.ts';
 import {
   balancedAllocationArgs,
   defaultPreemptionArgs,
@@ -55,8 +55,13 @@ export const readers: Readonly<Record<string, ArgsReader>> = {
     const shape = points.map(({ utilization = 0, score = 0 }) => ({ utilization, score }));
     const ratioPath = `${path}.scoringStrategy.requestedToCapacityRatio`;
     const usesRatio = strategy === 'RequestedToCapacityRatio';
+    if (scoringStrategy !== undefined && scoringStrategy.type === undefined)
+      warn(`${path}.scoringStrategy.type`, notPortable('a type is required'));
     if (usesRatio || ratio !== undefined) {
-      checkUtilizationShape(shape, `${ratioPath}.shape`);
+      for (const [at, why] of shapeProblems(shape, `${ratioPath}.shape`)) {
+        if (usesRatio) throw configError(at, why);
+        warn(at, notPortable(why));
+      }
       if (!usesRatio) warn(ratioPath, `the type is ${strategy}`);
     }
     return {
@@ -130,22 +135,21 @@ export const readers: Readonly<Record<string, ArgsReader>> = {
 export const takesArgs = (plugin: string): boolean => Object.hasOwn(readers, plugin);
 
 /** Both fields are optional in a plugin's arguments. */
-function checkTypeMeta(args: { apiVersion?: string; kind?: string }, kind: string, path: string): void {
+function warnOfTypeMeta(args: { apiVersion?: string; kind?: string }, kind: string, path: string, warn: Warn): void {
   for (const [field, expected] of [
     ['apiVersion', API_VERSION],
     ['kind', kind],
   ] as const)
-    if (![expected, ''].includes(args[field] ?? '')) throw configError(`${path}.${field}`, `must be ${expected}`);
+    if (![expected, ''].includes(args[field] ?? '')) warn(`${path}.${field}`, notPortable(`must be ${expected}`));
 }
 
-function checkUtilizationShape(shape: readonly UtilizationShapePoint[], path: string): void {
-  if (shape.length === 0) throw configError(path, 'at least one point must be specified');
+function* shapeProblems(shape: readonly UtilizationShapePoint[], path: string): Generator<[path: string, why: string]> {
+  if (shape.length === 0) yield [path, 'at least one point must be specified'];
   for (const [i, { utilization, score }] of shape.entries()) {
-    if (!(utilization >= 0 && utilization <= 100))
-      throw configError(`${path}[${i}].utilization`, 'not in valid range [0, 100]');
-    if (!(score >= 0 && score <= 10)) throw configError(`${path}[${i}].score`, 'not in valid range [0, 10]');
+    if (!(utilization >= 0 && utilization <= 100)) yield [`${path}[${i}].utilization`, 'not in valid range [0, 100]'];
+    if (!(score >= 0 && score <= 10)) yield [`${path}[${i}].score`, 'not in valid range [0, 10]'];
     if (i > 0 && utilization <= (shape[i - 1]?.utilization ?? 0))
-      throw configError(`${path}[${i}].utilization`, 'utilization values must be sorted in increasing order');
+      yield [`${path}[${i}].utilization`, 'utilization values must be sorted in increasing order'];
   }
 }
 
@@ -164,7 +168,7 @@ export function readPluginConfig(
     if (!takesArgs(name)) continue;
     const at = `${path}[${i}].args`;
     options = { ...options, ...readers[name]?.read(args ?? {}, at, warn) };
-    checkTypeMeta(args ?? {}, `${name}Args`, at);
+    warnOfTypeMeta(args ?? {}, `${name}Args`, at, warn);
   }
   return options;
 }
