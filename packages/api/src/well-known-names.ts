@@ -51,6 +51,8 @@ export const wellKnownFinalizers = {
   pvProtection: 'kubernetes.io/pv-protection',
   pvcProtection: 'kubernetes.io/pvc-protection',
   vacProtection: 'kubernetes.io/vac-protection',
+  /** Keeps an allocated ResourceClaim. */
+  claimProtection: 'resource.kubernetes.io/delete-protection',
 } as const;
 
 export const secretTypes = {

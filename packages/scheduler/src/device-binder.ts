@@ -1,4 +1,4 @@
-import { equalJson, formatTime, keyOf, resourceClaims, type Node, type Stored } from '@naru/api';
+import { equalJson, formatTime, keyOf, resourceClaims, wellKnownFinalizers, type Node, type Stored } from '@naru/api';
 import type { Client, EventRecorder } from '@naru/client';
 import type { Clock, Logger } from '@naru/component';
 import type { DeviceCache } from './cache/device-cache.ts';
@@ -8,8 +8,6 @@ import { bindingStateOf, isReservedFor, type Claim } from './devices/pod-claims.
 import type { Diagnosis } from './framework/diagnosis.ts';
 import type { PodInfo } from './framework/pod-info.ts';
 import { podClaimsOf, type ClaimRejection } from './plugins/dynamic-resources.ts';
-
-const FINALIZER = 'resource.kubernetes.io/delete-protection';
 
 /** The claims of an assumed pod. */
 export interface AssumedDevices {
@@ -79,7 +77,7 @@ export class DeviceBinder {
         if (!equalJson(reserved.status?.allocation, claim.status?.allocation)) throw allocatedElsewhere(claim);
         continue;
       }
-      const current = await this.#patch(claim, { metadata: { finalizers: [FINALIZER] } });
+      const current = await this.#patch(claim, { metadata: { finalizers: [wellKnownFinalizers.claimProtection] } });
       if (current.status?.allocation !== undefined) throw allocatedElsewhere(claim);
       const { resourceVersion } = current.metadata;
       await this.#patch(claim, { metadata: { resourceVersion }, status: { allocation, reservedFor } });

@@ -5,6 +5,7 @@ import {
   hasFinalizer,
   isControlledBy,
   safeEncodeString,
+  wellKnownFinalizers,
   type Pod,
   type ResourceClaim,
   type ResourceClaimTemplate,
@@ -13,7 +14,7 @@ import {
 import { isPodActive, isPodTerminal } from '../pod/plan/pod-state.ts';
 
 /** The scheduler adds it before it allocates a claim. Without it, the allocation is another controller's. */
-export const CLAIM_FINALIZER = 'resource.kubernetes.io/delete-protection';
+export const CLAIM_FINALIZER = wellKnownFinalizers.claimProtection;
 /** Names the entry of `spec.resourceClaims` that a claim was generated for. */
 const ENTRY_ANNOTATION = 'resource.kubernetes.io/pod-claim-name';
 const CONSUMERS_MAX = 256;
