@@ -225,7 +225,7 @@ const literalParsers: ReadonlyMap<string, string> = new Map([
   ...['matches', 'find', 'findAll'].map((name) => [name, "''.matches(a)"] as const),
 ]);
 
-function literalProblem(name: string, literal: string): string | undefined {
+export function literalProblem(name: string, literal: string): string | undefined {
   const parser = literalParsers.get(name);
   try {
     if (parser !== undefined) compileCel(celEnvironment(['a']), parser).evaluate({ a: literal });

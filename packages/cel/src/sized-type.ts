@@ -15,7 +15,7 @@ export interface SizedType {
   readonly items?: SizedType | undefined;
   /** The type of a map's keys. */
   readonly keys?: SizedType;
-  readonly fields?: ReadonlyMap<string, SizedType>;
+  readonly fields?: Pick<ReadonlyMap<string, SizedType>, 'get'>;
 }
 
 export interface SchemaType extends SizedType {

@@ -1,5 +1,6 @@
 /** Validators that claims, classes and slices of dynamic resource allocation share. */
 import {
+  fieldForbidden,
   fieldInvalid,
   fieldRequired,
   fieldTooLong,
@@ -18,7 +19,7 @@ import {
   maxBytes,
   maxItems,
 } from '@naru/api/rules';
-import { celEnvironment, CelError, compileCel } from '@naru/cel';
+import { CelError, compileDeviceSelector, isAffordableSelector } from '@naru/cel';
 
 /** The limit of most lists: requests, constraints, selectors, configurations and results. */
 export const ITEMS_MAX = 32;
@@ -95,8 +96,8 @@ export function validateSelectors(path: string, selectors: readonly DeviceSelect
     const { expression = '' } = cel;
     if (Buffer.byteLength(expression) > TEXT_BYTES_MAX) return [fieldTooLong(`${at}.cel.expression`, TEXT_BYTES_MAX)];
     try {
-      compileCel(celEnvironment(['device']), expression, 'bool');
-      return [];
+      if (isAffordableSelector(compileDeviceSelector(expression))) return [];
+      return [fieldForbidden(`${at}.cel.expression`, 'too complex, exceeds cost limit')];
     } catch (error) {
       if (!(error instanceof CelError)) throw error;
       return [fieldInvalid(`${at}.cel.expression`, expression, `compilation failed: ${error.message}`)];
