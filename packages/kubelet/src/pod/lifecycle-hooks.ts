@@ -1,7 +1,8 @@
 import { namespaceOf, type Container } from '@naru/api';
-import { kubernetesRelease, messageOf, type Clock } from '@naru/component';
+import type { EventRecorder } from '@naru/client';
+import { formatHostPort, kubernetesRelease, messageOf, type Clock } from '@naru/component';
 import { goMessageOf } from '../errors.ts';
-import { HttpProber, NOT_TLS, type HttpTarget } from '../probe/http-probe.ts';
+import { HttpProber, NOT_TLS, readSome, type HttpTarget } from '../probe/http-probe.ts';
 import { httpTarget, type ProbeTarget } from '../probe/prober.ts';
 import type { RuntimeService } from '../runtime-service.ts';
 
@@ -17,9 +18,15 @@ export type Hooks = Pick<LifecycleHooks, 'run'>;
 export class LifecycleHooks implements AsyncDisposable {
   readonly #runtime: RuntimeService;
   readonly #clock: Clock;
+  readonly #recorder: Pick<EventRecorder, 'event'> | undefined;
   readonly #http: HttpProber;
 
-  constructor(options: { readonly runtime: RuntimeService; readonly clock: Clock }) {
+  constructor(options: {
+    readonly runtime: RuntimeService;
+    readonly clock: Clock;
+    readonly recorder?: Pick<EventRecorder, 'event'>;
+  }) {
+    this.#recorder = options.recorder;
     this.#runtime = options.runtime;
     this.#clock = options.clock;
     this.#http = new HttpProber({ userAgent: `kube-lifecycle/${kubernetesRelease.major}.${kubernetesRelease.minor}` });
@@ -51,7 +58,7 @@ export class LifecycleHooks implements AsyncDisposable {
       }
     } else if (httpGet !== undefined) {
       try {
-        await this.#get(httpTarget(httpGet, target), options.timeoutMs ?? HTTP_HOOK_TIMEOUT_MS);
+        await this.#get(pod, httpTarget(httpGet, target), options.timeoutMs ?? HTTP_HOOK_TIMEOUT_MS);
       } catch (error) {
         throw failure(`HTTP lifecycle hook (${httpGet.path ?? ''})`, error);
       }
@@ -62,13 +69,19 @@ export class LifecycleHooks implements AsyncDisposable {
   }
 
   /** As upstream, any response is a success, and a server without TLS is asked again over HTTP, without credentials. */
-  async #get(target: HttpTarget, timeoutMs: number): Promise<void> {
+  async #get(pod: ProbeTarget['pod'], target: HttpTarget, timeoutMs: number): Promise<void> {
+    const discard: typeof readSome = async (body) => await readSome(body).catch(() => '');
     try {
-      await this.#http.get(target, timeoutMs);
+      await this.#http.get(target, timeoutMs, discard);
     } catch (error) {
       if (!messageOf(error).endsWith(NOT_TLS)) throw error;
       const headers = target.headers.filter(({ name }) => name.toLowerCase() !== 'authorization');
-      await this.#http.get({ ...target, scheme: 'http', headers }, timeoutMs);
+      const retry = await this.#http
+        .get({ ...target, scheme: 'http', headers }, timeoutMs, discard)
+        .catch(() => undefined);
+      if (retry === undefined) throw error;
+      const message = `request to HTTPS lifecycle hook ${formatHostPort(target)} got HTTP response, retry with HTTP succeeded`;
+      this.#recorder?.event(pod, { type: 'Warning', reason: 'LifecycleHTTPFallback', message });
     }
   }
 

@@ -44,7 +44,11 @@ export class HttpProber implements AsyncDisposable {
   }
 
   /** Follows redirects to the same host. @throws Error with the message of Go's HTTP client if there is no final response */
-  async get(target: HttpTarget, timeoutMs: number): Promise<{ readonly statusCode: number; readonly text: string }> {
+  async get(
+    target: HttpTarget,
+    timeoutMs: number,
+    read = readSome,
+  ): Promise<{ readonly statusCode: number; readonly text: string }> {
     const origin = `${target.scheme}://${formatHostPort(target)}`;
     // As upstream, a host in the path (`//host/path`) is dropped: it must not redirect the probe.
     const { pathname, search } = new URL(target.path.startsWith('/') ? target.path : `/${target.path}`, origin);
@@ -55,7 +59,7 @@ export class HttpProber implements AsyncDisposable {
     try {
       for (let requests = 0; requests < REDIRECTS_MAX; requests++) {
         const { statusCode, headers, body } = await request(url, options);
-        const text = await readSome(body);
+        const text = await read(body);
         const { location } = headers;
         if (!redirectCodes.has(statusCode) || typeof location !== 'string') return { statusCode, text };
         const next = new URL(location, url);
@@ -68,16 +72,19 @@ export class HttpProber implements AsyncDisposable {
     throw new Error(`Get "${shown}": stopped after ${REDIRECTS_MAX} redirects`);
   }
 
-  /** Names and values in turn. A header may be repeated, and an empty value removes a default header. */
+  /** Names and values in turn. A header may be repeated, and an empty value removes a default header. Only the first `Host` counts. */
   #headers({ headers }: HttpTarget): string[] {
     const defaults = new Map([
       ['user-agent', this.#userAgent],
       ['accept', '*/*'],
     ]);
     const own = headers.map(({ name, value }) => [name.toLowerCase(), value] as const);
+    const firstHost = own.findIndex(([name]) => name === 'host');
     return [
       ...[...defaults].filter(([name]) => !own.some(([each]) => each === name)),
-      ...own.filter(([name, value]) => value !== '' || !defaults.has(name)),
+      ...own.filter(([name, value], i) =>
+        name === 'host' ? i === firstHost && value !== '' : value !== '' || !defaults.has(name),
+      ),
     ].flat();
   }
 
@@ -86,7 +93,7 @@ export class HttpProber implements AsyncDisposable {
   }
 }
 
-async function readSome(body: AsyncIterable<Uint8Array>): Promise<string> {
+export async function readSome(body: AsyncIterable<Uint8Array>): Promise<string> {
   const chunks: Uint8Array[] = [];
   let bytes = 0;
   for await (const chunk of body) {

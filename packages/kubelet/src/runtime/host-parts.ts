@@ -128,7 +128,7 @@ export function createHostParts(
     onWarning: ({ pod, container }, event) =>
       containerEvents(recorder, pod, container.name)({ type: 'Warning', ...event }),
   });
-  const hooks = new LifecycleHooks({ runtime, clock });
+  const hooks = new LifecycleHooks({ runtime, clock, recorder });
   const inputs = new ContainerInputs({
     objects,
     services: services(),
