@@ -1,4 +1,13 @@
-import { equalJson, formatTime, keyOf, resourceClaims, wellKnownFinalizers, type Node, type Stored } from '@naru/api';
+import {
+  equalJson,
+  formatTime,
+  isNotFound,
+  keyOf,
+  resourceClaims,
+  wellKnownFinalizers,
+  type Node,
+  type Stored,
+} from '@naru/api';
 import type { Client, EventRecorder } from '@naru/client';
 import type { Clock, Logger } from '@naru/component';
 import type { DeviceCache } from './cache/device-cache.ts';
@@ -58,7 +67,7 @@ export class DeviceBinder {
       claim,
       allocation: { ...allocationOf(claim, outcome[i] ?? [], { nodeName, uuid }), allocationTimestamp },
     }));
-    for (const { claim, allocation } of fresh) cache.setInFlight(claim, allocation);
+    for (const { claim, allocation } of fresh) cache.addInFlight(claim, allocation);
     const mayWait = [...fresh, ...state.allocated.map(({ status }) => status)].some((each) =>
       each?.allocation?.devices?.results?.some(({ bindingConditions }) => bindingConditions !== undefined),
     );
@@ -80,8 +89,13 @@ export class DeviceBinder {
       const current = await this.#patch(claim, { metadata: { finalizers: [wellKnownFinalizers.claimProtection] } });
       if (current.status?.allocation !== undefined) throw allocatedElsewhere(claim);
       const { resourceVersion } = current.metadata;
-      await this.#patch(claim, { metadata: { resourceVersion }, status: { allocation, reservedFor } });
-      cache.setInFlight(claim, undefined);
+      try {
+        await this.#patch(claim, { metadata: { resourceVersion }, status: { allocation, reservedFor } });
+      } catch (error) {
+        await this.#reread(pod, claim);
+        throw error;
+      }
+      cache.removeInFlight(claim, allocation);
     }
     if (!assumed.mayWait || this.#isReady(pod, assumed, options)) return;
     const message = `waiting for binding conditions for device on node ${assumed.nodeName}`;
@@ -90,9 +104,12 @@ export class DeviceBinder {
   }
 
   /** Undoes a failed binding. Allocations that were written stay, for the pod's next attempt. */
-  async forget({ pod }: PodInfo, { claims }: AssumedDevices): Promise<void> {
-    const { cache, logger } = this.#options;
-    for (const { claim, allocation } of claims) if (allocation !== undefined) cache.setInFlight(claim, undefined);
+  async forget(info: PodInfo, { claims }: AssumedDevices): Promise<void> {
+    const { cache, logger, podExists } = this.#options;
+    const { pod } = info;
+    for (const { claim, allocation } of claims) if (allocation !== undefined) cache.removeInFlight(claim, allocation);
+    // The controller removes the reservations of a deleted pod, and then deallocates.
+    if (!podExists(info)) return;
     const status = { reservedFor: [{ $patch: 'delete', uid: pod.metadata.uid }] };
     for (const { claim } of claims) {
       const latest = this.#latest(claim);
@@ -116,6 +133,19 @@ export class DeviceBinder {
     const { resourceVersion } = claim.metadata;
     const status = { allocation: null, reservedFor: null, devices: null };
     await this.#patch(claim, { metadata: { resourceVersion }, status });
+  }
+
+  /** A write that failed may have been applied, so its devices are not released until the claim has been read. */
+  async #reread(pod: PodInfo, { metadata: { name } }: Claim): Promise<void> {
+    const { client, cache, podExists } = this.#options;
+    do {
+      try {
+        return cache.setWritten(await client.get(resourceClaims, name, { namespace: pod.namespace }));
+      } catch (error) {
+        if (isNotFound(error)) return;
+      }
+      await this.#changes.wait();
+    } while (podExists(pod));
   }
 
   #latest({ metadata }: Claim): Claim | undefined {

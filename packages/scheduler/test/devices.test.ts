@@ -203,3 +203,31 @@ await t.test('a device that is not attached in ten minutes is given up', async (
   await cluster.clock.advance(10_000);
   t.equal(await cluster.outcome('p'), 'b d0');
 });
+
+await t.test('identical shared devices are not tried in every order', async (t) => {
+  await using cluster = new GpuCluster();
+  cluster.addDevices(
+    'a',
+    times(12, () => ({ allowMultipleAllocations: true, capacity: { memory: { value: '1Gi' } } })),
+  );
+  cluster.addPod(
+    'p',
+    times(13, () => exactly()),
+  );
+  t.match(await cluster.outcome('p'), '1 cannot allocate all claims');
+});
+
+await t.test('listing the candidates of a huge claim counts toward the limit of the search', async (t) => {
+  await using cluster = new GpuCluster();
+  cluster.addDevices(
+    'a',
+    times(128, () => ({})),
+  );
+  const firstAvailable = times(8, (i) => ({ name: `s${i}`, deviceClassName: 'gpu' }));
+  cluster.addPod(
+    'p',
+    times(32, () => ({ firstAvailable })),
+    times(32, (i) => ({ matchAttribute: `${driver}/a${i}` })),
+  );
+  t.match(await cluster.outcome('p'), '1 timed out trying to allocate devices');
+});

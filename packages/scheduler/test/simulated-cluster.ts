@@ -183,6 +183,10 @@ export class SimulatedCluster {
       return this.write(resource, name, patch);
     };
     return {
+      get: async (resource: Resource, name: string) =>
+        await (this.get(resource, name)
+          ? Promise.resolve(this.get(resource, name))
+          : Promise.reject(newNotFound(resource, name))),
       createSubresource: async (_resource: Resource, name: string, _subresource: string, { target }: Binding) =>
         await request(pods, name, { spec: { nodeName: target.name } }),
       patch: async (resource: Resource, name: string, _type: string, patch: ResourceClaim) => {

@@ -40,6 +40,7 @@ export class DeviceCache implements DeviceSnapshot {
   readonly #counted = new Map<string, readonly DeviceResult[]>();
   readonly #users = new Map<string, readonly DeviceResult[]>();
   readonly #listeners: ((claim: Claim, freesDevices: boolean) => void)[] = [];
+  #poolsByNode = new WeakMap<Node, readonly Pool[]>();
   #selectors: DeviceSelectors | undefined;
   #hasSeenClaim = false;
 
@@ -67,11 +68,15 @@ export class DeviceCache implements DeviceSnapshot {
   }
 
   poolsOf(node: Node): readonly Pool[] {
+    const known = this.#poolsByNode.get(node);
+    if (known !== undefined) return known;
     const slices = [node.metadata.name ?? '', ''].flatMap((key) => this.#slices.byIndex(BY_NODE, key));
-    return [...new Set(slices.map(poolOf))]
+    const pools = [...new Set(slices.map(poolOf))]
       .flatMap((id) => this.#pool(id) ?? [])
       .filter(({ reach }) => reach.some((each) => selectsNode(each, node)))
       .sort(comparePools);
+    this.#poolsByNode.set(node, pools);
+    return pools;
   }
 
   usersOf(id: string): readonly DeviceResult[] {
@@ -87,10 +92,16 @@ export class DeviceCache implements DeviceSnapshot {
     return this.#clock.now();
   }
 
-  /** Counts the devices as used while the allocation is being written; undefined ends that. */
-  setInFlight(claim: Claim, allocation: Allocation | undefined): void {
-    if (allocation === undefined) this.#inFlight.delete(claim.metadata.uid);
-    else this.#inFlight.set(claim.metadata.uid, allocation);
+  /** Counts the devices as used while the allocation is being written. */
+  addInFlight(claim: Claim, allocation: Allocation): void {
+    this.#inFlight.set(claim.metadata.uid, allocation);
+    this.#changed(claim);
+  }
+
+  /** Does nothing if the claim has since been deallocated and assumed for another pod. */
+  removeInFlight(claim: Claim, allocation: Allocation): void {
+    if (this.#inFlight.get(claim.metadata.uid) !== allocation) return;
+    this.#inFlight.delete(claim.metadata.uid);
     this.#changed(claim);
   }
 
@@ -114,6 +125,7 @@ export class DeviceCache implements DeviceSnapshot {
     const classChanged = (): void => queue.moveOnEvent({ kind: 'DeviceClassChange' });
     const sliceChanged = (slice: ResourceSlice, old = slice): void => {
       for (const each of [slice, old]) this.#pools.delete(poolOf(each));
+      this.#poolsByNode = new WeakMap();
       queue.moveOnEvent({ kind: 'ResourceSliceChange' });
     };
     const claimChanged = (claim: Claim, old = claim): void => {

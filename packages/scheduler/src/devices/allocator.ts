@@ -11,11 +11,13 @@ import { appliesTo, requestsOf, type Alternative } from './requests.ts';
 
 const CLAIM_DEVICES_MAX = 32;
 /**
- * The search blocks the event loop, so it is limited by steps instead of upstream's ten seconds per node. Each node has some
- * steps of its own, and the nodes of one scheduling attempt share a reserve. A step takes about a microsecond.
+ * The search blocks the event loop, so it is limited by steps instead of upstream's ten seconds per node. Each node has a few
+ * steps of its own, and may use half of what is left of the scheduling attempt's reserve. A step takes about a microsecond.
  */
-const NODE_STEPS = 10_000;
+const NODE_STEPS = 1000;
 const RESERVE_STEPS = 2_000_000;
+/** What it takes to pass over a device, or to look up a selector's cached verdict. */
+const LOOKUP_STEPS = 0.1;
 
 /** The choices for each claim, or why there are none. */
 export type Outcome = readonly (readonly Choice[])[] | 'unavailable' | 'timeout';
@@ -65,14 +67,15 @@ export class Allocator {
   }
 
   #search(node: Node, pools: readonly Pool[]): Outcome {
-    const search = new Search(node, pools, this.#snapshot, NODE_STEPS + this.#reserve);
+    const extra = this.#reserve / 2;
+    const search = new Search(node, pools, this.#snapshot, NODE_STEPS + extra);
     try {
       return search.run(this.#claims) ?? 'unavailable';
     } catch (error) {
       if (error instanceof OutOfSteps) return 'timeout';
       throw error;
     } finally {
-      this.#reserve = Math.max(0, Math.min(this.#reserve, search.stepsLeft));
+      this.#reserve -= Math.max(0, extra - Math.max(0, search.stepsLeft));
     }
   }
 }
@@ -120,6 +123,7 @@ class Search {
   }
 
   #optionOf(claim: ResourceClaim, alternative: Alternative): Option {
+    this.#spend(this.#devices.length * LOOKUP_STEPS);
     const candidates = this.#devices.flatMap((target) => this.#candidateOf(claim, alternative, target) ?? []);
     if (alternative.allocationMode !== 'All') return { alternative, candidates, count: alternative.count ?? 1 };
     const unusable = this.#pools.find(({ problem }) => problem !== undefined);
@@ -141,7 +145,9 @@ class Search {
     const isShared = device.allowMultipleAllocations === true;
     const consumed = isShared || alternative.capacity ? consumptionOf(alternative.capacity?.requests, target) : {};
     if (consumed === undefined) return undefined;
-    const values = (claim.spec.devices?.constraints ?? []).map(({ requests, matchAttribute, distinctAttribute }) =>
+    const { constraints = [] } = claim.spec.devices ?? {};
+    this.#spend(1 + constraints.length + Object.keys(consumed).length);
+    const values = constraints.map(({ requests, matchAttribute, distinctAttribute }) =>
       appliesTo(requests, alternative)
         ? (JSON.stringify(lookUp(device.attributes, matchAttribute ?? distinctAttribute ?? '', pool.driver)) as
             | string
@@ -162,7 +168,7 @@ class Search {
   #matches(owner: string, { selectors = [] }: DeviceClass['spec'], target: PoolDevice): boolean | Error {
     for (const [i, { cel }] of selectors.entries()) {
       const { verdict, cost } = this.#snapshot.evaluate(cel?.expression ?? '', target);
-      this.#spend(cost);
+      this.#spend(Math.max(cost, LOOKUP_STEPS));
       if (verdict instanceof Error)
         return new Error(`${owner}: selector #${i} on device ${target.id}: CEL runtime error: ${verdict.message}`);
       if (!verdict) return false;
@@ -219,15 +225,24 @@ class Search {
    */
   #kindOf(target: PoolDevice): string {
     if (this.#kinds === undefined) {
-      const kinds = new Map(this.#devices.map((each) => [each, String(this.#snapshot.usersOf(each.id).length)]));
+      const kinds = new Map(
+        this.#devices.map((each) => {
+          const { allowMultipleAllocations: isShared, capacity } = each.device;
+          const uses = this.#snapshot.usersOf(each.id).map(({ consumedCapacity = {} }) => consumedCapacity);
+          return [each, JSON.stringify(isShared === true ? [uses, capacity] : uses.length)];
+        }),
+      );
       for (const [i, { candidates }] of this.#requests.flatMap(({ options }) => options).entries())
-        for (const { target, error, isTainted, values } of candidates)
-          kinds.set(target, `${kinds.get(target) ?? ''} ${i}:${error === undefined}:${isTainted}:${values.join()}`);
+        for (const { target, error, isTainted, values, share } of candidates)
+          kinds.set(
+            target,
+            (kinds.get(target) ?? '') + JSON.stringify([i, error === undefined, isTainted, values, share]),
+          );
       const firstOfKind = new Map([...kinds].map(([{ id }, kind]) => [kind, id]));
       this.#kinds = new Map([...kinds].map(([each, kind]) => [each, `like ${firstOfKind.get(kind) ?? ''}`]));
     }
-    const isPlain = target.counters.size === 0 && target.device.allowMultipleAllocations !== true;
-    return isPlain && this.#takersOf(target).length === 0 ? (this.#kinds.get(target) ?? '') : target.id;
+    const isPlain = target.counters.size === 0 && this.#takersOf(target).length === 0;
+    return isPlain ? (this.#kinds.get(target) ?? '') : target.id;
   }
 
   #takersOf(target: PoolDevice): readonly Candidate[] {
@@ -250,7 +265,7 @@ class Search {
       ...this.#snapshot.usersOf(target.id).map(({ consumedCapacity = {} }) => consumedCapacity),
       ...this.#takersOf(target).map((each) => each.share ?? {}),
     ];
-    this.#spend(shares.length);
+    this.#spend(shares.length * Object.keys(share).length);
     return hasCapacityFor(shares, target);
   }
 
