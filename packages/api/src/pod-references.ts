@@ -52,10 +52,22 @@ export function claimNameOf(pod: Pod, { name, ephemeral, persistentVolumeClaim }
   return ephemeral === undefined ? persistentVolumeClaim?.claimName : `${pod.metadata.name ?? ''}-${name}`;
 }
 
-function resourceClaimsOf({ spec, status }: Pod): readonly Name[] {
-  const made = new Map((status?.resourceClaimStatuses ?? []).map((each) => [each.name, each.resourceClaimName]));
+/**
+ * What names the ResourceClaim of an entry of `spec.resourceClaims`: the entry itself, or its status. Undefined until the claim of
+ * a template has been created. A status without a name means that the entry needs no claim.
+ */
+export function resolveResourceClaim(
+  { status }: Pod,
+  entry: { readonly name: string; readonly resourceClaimName?: string },
+): { readonly resourceClaimName?: string } | undefined {
+  if (entry.resourceClaimName !== undefined) return entry;
+  return status?.resourceClaimStatuses?.find(({ name }) => name === entry.name);
+}
+
+function resourceClaimsOf(pod: Pod): readonly Name[] {
+  const { spec, status } = pod;
   return [
-    ...(spec?.resourceClaims ?? []).map(({ name, resourceClaimName }) => resourceClaimName ?? made.get(name)),
+    ...(spec?.resourceClaims ?? []).map((entry) => resolveResourceClaim(pod, entry)?.resourceClaimName),
     status?.extendedResourceClaimStatus?.resourceClaimName,
   ];
 }

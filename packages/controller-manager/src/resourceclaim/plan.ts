@@ -4,6 +4,7 @@ import {
   fnv32a,
   hasFinalizer,
   isControlledBy,
+  resolveResourceClaim,
   safeEncodeString,
   wellKnownFinalizers,
   type Pod,
@@ -27,8 +28,6 @@ type Entry = NonNullable<NonNullable<Pod['spec']>['resourceClaims']>[number];
 type Consumer = NonNullable<NonNullable<ResourceClaim['status']>['reservedFor']>[number];
 
 const isBound = ({ spec }: Pod): boolean => (spec?.nodeName ?? '') !== '';
-const statusOf = ({ status }: Pod, entry: Entry): { resourceClaimName?: string } | undefined =>
-  status?.resourceClaimStatuses?.find(({ name }) => name === entry.name);
 
 /** Whether no container of the pod runs, or will run. */
 export function isPodDone(pod: Pod): boolean {
@@ -37,7 +36,7 @@ export function isPodDone(pod: Pod): boolean {
 
 /** Undefined until the claim of a template is recorded in the pod's status. */
 export function claimNameOf(pod: Pod, entry: Entry): string | undefined {
-  return entry.resourceClaimName ?? statusOf(pod, entry)?.resourceClaimName;
+  return resolveResourceClaim(pod, entry)?.resourceClaimName;
 }
 
 export function podConsumersOf({ status }: ResourceClaim): readonly Consumer[] {
@@ -49,7 +48,7 @@ export function entriesWithoutClaim(pod: Pod, claimOf: (name: string) => Resourc
   if (!isPodActive(pod)) return [];
   return (pod.spec?.resourceClaims ?? []).filter((entry) => {
     if (entry.resourceClaimTemplateName === undefined) return false;
-    const status = statusOf(pod, entry);
+    const status = resolveResourceClaim(pod, entry);
     if (status === undefined) return true;
     // A status without a name says that the entry needs no claim.
     if (status.resourceClaimName === undefined) return false;

@@ -1,5 +1,13 @@
 import { existsSync, readFileSync } from 'node:fs';
-import { isControlledBy, namespaceOf, resourceClaims, type Container, type Pod, type Stored } from '@naru/api';
+import {
+  isControlledBy,
+  namespaceOf,
+  resolveResourceClaim,
+  resourceClaims,
+  type Container,
+  type Pod,
+  type Stored,
+} from '@naru/api';
 import type { Client } from '@naru/client';
 import { messageOf, writeDurablySync, type Clock, type Logger } from '@naru/component';
 import type { ClaimReference, DraDrivers, DraMethod, PreparedDevice } from './dra-drivers.ts';
@@ -38,11 +46,13 @@ function parseCheckpoint(text: string): readonly ClaimInfo[] {
 
 /** The name of the ResourceClaim behind an entry of `spec.resourceClaims`; undefined if the entry needs none. */
 function claimNameOf(pod: Pod, entry: string): string | undefined {
-  const direct = pod.spec?.resourceClaims?.find(({ name }) => name === entry)?.resourceClaimName;
-  const generated = pod.status?.resourceClaimStatuses?.find(({ name }) => name === entry);
-  if (direct === undefined && generated === undefined)
+  const resolved = resolveResourceClaim(
+    pod,
+    pod.spec?.resourceClaims?.find(({ name }) => name === entry) ?? { name: entry },
+  );
+  if (resolved === undefined)
     throw new Error(`pod "${namespaceOf(pod)}/${pod.metadata.name}": ResourceClaim not created yet`);
-  return direct ?? generated?.resourceClaimName;
+  return resolved.resourceClaimName;
 }
 
 /** The pod's claims. The scheduler adds one for the extended resources that a DeviceClass provides. */

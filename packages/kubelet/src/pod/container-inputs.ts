@@ -66,7 +66,9 @@ export class ContainerInputs {
     const plugins = (await this.#options.devices?.prepare(pod, container)) ?? [];
     const envs = override(await this.#environment(request), Object.assign({}, ...plugins.map((each) => each.envs)));
     const claimed = (await this.#options.dra?.cdiDevices(pod, container)) ?? [];
-    const CDIDevices = [...claimed, ...plugins.flatMap(({ cdiDevices }) => cdiDevices)];
+    // Device plugins often offer CDI names in addition to device nodes.
+    const offered = plugins.flatMap(({ cdiDevices }) => cdiDevices.map(({ name }) => ({ name, isOptional: true })));
+    const CDIDevices = [...claimed, ...offered];
     return {
       config: {
         envs,

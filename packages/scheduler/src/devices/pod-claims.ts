@@ -1,5 +1,5 @@
 /** The ResourceClaims of a pod, and their state. */
-import { isControlledBy, type Pod, type ResourceClaim, type Stored } from '@naru/api';
+import { isControlledBy, resolveResourceClaim, type Pod, type ResourceClaim, type Stored } from '@naru/api';
 import type { DeviceSnapshot } from '../framework/plugin.ts';
 import { deviceId } from './pool.ts';
 
@@ -10,11 +10,9 @@ export function claimsOf(pod: Stored<Pod>, snapshot: DeviceSnapshot): readonly C
   const { namespace = '', name: podName } = pod.metadata;
   const claims = new Set<Claim>();
   for (const entry of pod.spec?.resourceClaims ?? []) {
-    const generated = pod.status?.resourceClaimStatuses?.find(({ name }) => name === entry.name);
-    if (entry.resourceClaimName === undefined && generated === undefined)
-      return `pod "${namespace}/${podName}": ResourceClaim not created yet`;
-    const name = entry.resourceClaimName ?? generated?.resourceClaimName;
-    // A status entry without a claim name means that the template needs no claim.
+    const resolved = resolveResourceClaim(pod, entry);
+    if (resolved === undefined) return `pod "${namespace}/${podName}": ResourceClaim not created yet`;
+    const { resourceClaimName: name } = resolved;
     if (name === undefined) continue;
     const claim = snapshot.claim(namespace, name);
     if (claim === undefined) return `could not find ResourceClaim "${namespace}/${name}"`;

@@ -267,7 +267,8 @@ export class CriRuntime implements RuntimeService {
   }
 
   /** Rejects CDI devices if containerd would silently start the container without them. */
-  async #checkCDIDevices([device]: ContainerConfig['CDIDevices'] = []): Promise<void> {
+  async #checkCDIDevices(devices: ContainerConfig['CDIDevices'] = []): Promise<void> {
+    const device = devices.find(({ isOptional }) => isOptional !== true);
     const { runtimeName, runtimeVersion } = this.version;
     if (device === undefined || runtimeName !== 'containerd') return;
     const needs = (what: string): RuntimeError =>

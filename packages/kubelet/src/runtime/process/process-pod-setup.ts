@@ -47,7 +47,7 @@ export class ProcessPodSetup implements PodSetup {
 
   async containerConfig(request: ContainerRequest, images: ContainerImages): Promise<RuntimeContainerConfig> {
     const inputs = await this.#options.inputs.resolve(request);
-    const [device] = inputs.config.CDIDevices ?? [];
+    const device = inputs.config.CDIDevices?.find(({ isOptional }) => isOptional !== true);
     if (device !== undefined)
       throw new Error(`the process runtime cannot inject CDI device ${device.name}; run the pod on a container node`);
     const { volumeMounts, otherMounts, devices } = await inputs.prepareMounts({
