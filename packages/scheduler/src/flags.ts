@@ -33,7 +33,8 @@ export const flags = {
 export async function toOptions(values: FlagValues<typeof flags>, environment: Environment): Promise<SchedulerOptions> {
   const { config: path, master } = values;
   const config = path === undefined ? defaultConfig() : await loadConfigurationFile('config', path, parseConfig);
-  for (const entry of config.warnings ?? []) environment.logger.warn({ entry }, 'ignoring an entry of --config');
+  for (const entry of config.warnings ?? [])
+    environment.logger.warn({ entry }, 'an entry of --config has no effect or is not portable');
   return {
     config: { ...config, leaderElection: leaderElectionOf(values, config.leaderElection) },
     api: await apiAccessFromFlags(

@@ -32,7 +32,7 @@ await t.test(
     const bind = server.reactor;
     server.reactor = (request, response) => {
       const isAffected =
-        /claims\/p\/status$/u.test(request.path) || (request.method === 'GET' && request.path.endsWith('claims/p'));
+        request.path.endsWith('claims/p/status') || (request.method === 'GET' && request.path.endsWith('claims/p'));
       if (!isDown || !isAffected) return bind?.(request, response) ?? false;
       response.writeHead(503).end();
       return true;
