@@ -17,6 +17,7 @@ import t from 'tap';
 import type { UserInfo } from '../src/authentication/authenticator.ts';
 import { createAuthorizer } from '../src/authorization/cluster-authorizer.ts';
 import { admit, cluster, newPod, plugins, type AdmissionRequest } from './admission-fixture.ts';
+import { ApiFixture, startVirtualStore } from './api-fixture.ts';
 import { refusalOf, type MemoryObjects } from './object-fixture.ts';
 
 const n1: UserInfo = { name: 'system:node:n1', groups: ['system:nodes', 'system:authenticated'] };
@@ -216,3 +217,24 @@ await t.test('a kubelet that is authorized to delete a CertificateSigningRequest
     admit(plugins(), store(), { resource: certificateSigningRequests, operation: 'DELETE', oldObject, user: n1 }),
   );
 });
+
+await t.test(
+  "a kubelet cannot read another node's pod by deleting it again, and its stale update conflicts",
+  async (t) => {
+    await using storage = await startVirtualStore();
+    const tokens = 'admin,admin,admin,"system:masters"\nn1,system:node:n1,n1,"system:nodes"\n';
+    await using api = await ApiFixture.start(storage, { tokens });
+    const path = '/api/v1/namespaces/default/pods';
+    await api.request('POST', path, {
+      body: { metadata: { name: 'p' }, spec: { nodeName: 'n2', containers: [{ name: 'c', image: 'i' }] } },
+    });
+    t.equal((await api.request('DELETE', `${path}/p`)).status, 200);
+    t.equal((await api.request('DELETE', `${path}/p`, { token: 'n1' })).status, 403);
+    const { body } = await api.request('POST', '/api/v1/nodes', { token: 'n1', body: { metadata: { name: 'n1' } } });
+    await api.request('PATCH', '/api/v1/nodes/n1', {
+      type: 'application/merge-patch+json',
+      body: { spec: { taints: null } },
+    });
+    t.equal((await api.request('PUT', '/api/v1/nodes/n1', { token: 'n1', body })).status, 409);
+  },
+);

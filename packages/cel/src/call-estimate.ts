@@ -53,6 +53,7 @@ function operandOf({ type, size: { max }, itemSize }: Sized): Operand {
 function literalOf({ node }: Sized): number | undefined {
   if (node === undefined || !isLiteral(node)) return undefined;
   const magnitude = Math.min(Number(node.op === 'value' ? node.args : (node.args as CelNode).args), UNBOUNDED);
+  if (Number.isNaN(magnitude)) return undefined;
   return node.op === 'value' ? magnitude : -magnitude;
 }
 

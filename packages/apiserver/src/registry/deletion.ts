@@ -23,6 +23,7 @@ import {
   type UpdatedObject,
   type UpdateStep,
 } from './generic-registry.ts';
+import { isNode } from '../authorization/node-authorizer.ts';
 import type { RequestContext } from '../request/request-context.ts';
 import { isNamespace } from './admission.ts';
 
@@ -68,12 +69,14 @@ export async function deleteObject(
   const step: UpdateStep = async (old) => {
     const object = cloneJson(old);
     checkDeletion(registry.resource, object, options);
-    if (isPending(registry.resource, old, options)) return { object };
-    if (context.isAdmitted !== true) {
+    const isRepeated = isPending(registry.resource, old, options);
+    // The response holds the object, and only admission keeps a node from deleting other nodes' pods.
+    if (context.isAdmitted !== true && (!isRepeated || isNode(context.user))) {
       const attributes = registry.attributes('DELETE', '', undefined, old, { ...context, options });
       await registry.admit(attributes);
       await registry.validateAdmission(attributes);
     }
+    if (isRepeated) return { object };
     if (old.metadata.deletionTimestamp === undefined) {
       registry.strategy.prepareForDelete?.(object, strategyContext(context));
       // A strategy that sets the timestamp itself has marked the object completely.

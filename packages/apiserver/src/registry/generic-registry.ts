@@ -22,6 +22,7 @@ import {
   type UnstructuredObject,
 } from '@naru/api';
 import { validateObjectMeta } from '@naru/api/rules';
+import { isNode } from '../authorization/node-authorizer.ts';
 import type { AdmissionChain } from './admission-chain.ts';
 import type { AdmissionAttributes } from './admission.ts';
 import type { CachedObject } from '../cache/cached-object.ts';
@@ -424,6 +425,8 @@ export class GenericRegistry {
     ensureNamespace(object, resource, context.namespace);
     strategy.applyDefaults?.(object);
     await this.#trackFields(object, old, context);
+    // A kubelet retries a conflict, but NodeRestriction would refuse its stale Node for changing the taints.
+    if (isNode(context.user)) checkPreconditions(resource, old, undefined, object.metadata.resourceVersion);
     const attributes = this.attributes('UPDATE', subresource, object, old, context);
     if (context.ownAdmission === undefined) await this.admit(attributes);
     if (strategy.allowUnconditionalUpdate === false && (object.metadata.resourceVersion ?? '') === '')
