@@ -213,8 +213,10 @@ export interface ContainerConfig {
   readonly mounts: readonly Mount[];
   /** Devices to expose, for CRI runtimes. Other runtimes' containers see the host's devices. */
   readonly devices?: readonly Device[];
-  /** Container Device Interface names, which the runtime resolves. */
-  /** `isOptional` is not part of CRI: the container may start without such a device if the runtime lacks CDI. */
+  /**
+   * Container Device Interface names, which the runtime resolves. `isOptional` is not part of CRI: the container may start without
+   * such a device if the runtime lacks CDI.
+   */
   readonly CDIDevices?: readonly { readonly name: string; readonly isOptional?: boolean }[];
   readonly labels: StringMap;
   readonly annotations: StringMap;
