@@ -1,3 +1,4 @@
+import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
 import type * as Protobuf from 'protobufjs';
 
@@ -36,7 +37,7 @@ export async function methodsOf(service: GrpcService): Promise<(name: string) =>
 const roots = new Map<string, Promise<Protobuf.Root>>();
 
 async function load(proto: string): Promise<Protobuf.Root> {
-  const { default: protobuf } = await import('protobufjs');
+  const protobuf = createRequire(import.meta.url)('#protobufjs') as typeof Protobuf;
   const root = new protobuf.Root();
   await root.load(fileURLToPath(import.meta.resolve(`#kubelet/proto/${proto}`)), { keepCase: false });
   root.resolveAll();

@@ -1,3 +1,4 @@
+import { createRequire } from 'node:module';
 import type * as Protobuf from 'protobufjs';
 import { permissionTypes } from '../auth/permission.ts';
 
@@ -86,7 +87,7 @@ export class EtcdRecords {
 
   /** Loads protobufjs lazily, because a running member may never need it. */
   static async load(): Promise<EtcdRecords> {
-    const { default: protobuf } = await import('protobufjs');
+    const protobuf = createRequire(import.meta.url)('#protobufjs') as typeof Protobuf;
     return new EtcdRecords(protobuf.parse(PROTO).root);
   }
 

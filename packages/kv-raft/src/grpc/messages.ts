@@ -1,3 +1,4 @@
+import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { messageOf } from '@naru/component';
@@ -19,7 +20,7 @@ export class Messages {
 
   /** Parses the .proto files. protobufjs is imported lazily, so that a member that serves no gRPC never loads it. */
   static async load(): Promise<Messages> {
-    const { default: protobuf } = await import('protobufjs');
+    const protobuf = createRequire(import.meta.url)('#protobufjs') as typeof Protobuf;
     const dir = fileURLToPath(import.meta.resolve('#kv-raft/proto'));
     const root = new protobuf.Root();
     root.resolvePath = (_origin, target) => join(dir, target);
