@@ -164,8 +164,8 @@ class Generator {
         `"other.example.com" in device.attributes`,
         `device.attributes["other.example.com"].?fast.orValue(false)`,
         `size(device.attributes["none.example.com"]) == 0`,
-        // This one fails for some devices, so the result depends on their order.
-        ...(this.#isOrdered ? [`${own}.numa == 1`] : []),
+        // This one fails for some devices, so the result depends on their order. 1.34 also tries other nodes' partitions.
+        ...(this.#isOrdered && this.#feature !== 'DRAPartitionableDevices' ? [`${own}.numa == 1`] : []),
       ]),
     );
   }
@@ -201,13 +201,17 @@ class Generator {
     });
     const scope = () => this.#some(0.5, () => ({ requests: [...new Set(times(2, () => random.pick(names)))] }));
     const attribute = random.pick([`${this.#driver}/numa`, `${this.#driver}/firmware`, 'other.example.com/fast']);
-    const kind =
-      this.#feature === 'DRAConsumableCapacity' && random.chance(0.5) ? 'distinctAttribute' : 'matchAttribute';
+    // 1.34 does not apply distinctAttribute to subrequests.
+    const mayBeDistinct = this.#feature === 'DRAConsumableCapacity' && names.length === requests.length;
+    const kind = mayBeDistinct && random.chance(0.7) ? 'distinctAttribute' : 'matchAttribute';
+    // 1.34 does not give back the counters of a device that fails a constraint. Whether a constraint on all devices is an error
+    // depends on their order.
+    const mayConstrain =
+      this.#feature !== 'DRAPartitionableDevices' && (this.#isOrdered || !JSON.stringify(requests).includes('"All"'));
     const opaque = { driver: this.#driver, parameters: { from: 'claim' } };
     return {
       requests,
-      // 1.34 does not give back the counters of a device that fails a constraint.
-      ...this.#some(this.#feature === 'DRAPartitionableDevices' ? 0 : 0.4, () => ({
+      ...this.#some(mayConstrain ? 0.4 : 0, () => ({
         constraints: [{ [kind]: attribute, ...scope() }],
       })),
       ...this.#some(0.3, () => ({ config: [{ opaque, ...scope() }] })),

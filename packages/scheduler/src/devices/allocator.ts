@@ -184,33 +184,37 @@ class Search {
     return options.some(({ alternative, candidates, count }) => {
       if (count === 0 || claim.chosen.length + count > CLAIM_DEVICES_MAX) return false;
       this.#spend(candidates.length);
-      const free = candidates.filter((each) => this.#isFree(each, claim));
-      return this.#choose({ index, claim, free, needsAll: alternative.allocationMode === 'All' }, 0, count);
+      if (alternative.allocationMode === 'All') return this.#takeAll(index, claim, candidates);
+      return this.#choose({ index, claim, free: candidates.filter((each) => this.#isFree(each, claim)) }, 0, count);
     });
   }
 
+  /** Takes all the candidates, and then satisfies the later requests. */
+  #takeAll(index: number, claim: Claim, [candidate, ...rest]: readonly Candidate[]): boolean {
+    if (candidate === undefined) return this.#satisfy(index + 1);
+    if (!this.#isFree(candidate, claim) || !this.#isUsable(candidate)) return false;
+    if (!this.#meetsConstraints(candidate, claim))
+      throw new Error(
+        `claim ${keyOf(claim.object)}, request ${candidate.alternative.name}: cannot add device ${candidate.target.id} because a claim constraint would not be satisfied`,
+      );
+    this.#take(candidate, claim);
+    if (this.#takeAll(index, claim, rest)) return true;
+    this.#undo(candidate, claim);
+    return false;
+  }
+
   /** Chooses `count` more devices from `free`, beginning at `start`, and then satisfies the later requests. */
-  #choose(
-    request: { index: number; claim: Claim; free: readonly Candidate[]; needsAll: boolean },
-    start: number,
-    count: number,
-  ): boolean {
-    const { index, claim, free, needsAll } = request;
+  #choose(request: { index: number; claim: Claim; free: readonly Candidate[] }, start: number, count: number): boolean {
+    const { index, claim, free } = request;
     if (count === 0) return this.#satisfy(index + 1);
     let failedKinds: Set<string | undefined> | undefined;
     for (let i = start; i < free.length; i++) {
       this.#spend(1);
       const candidate = free[i] as Candidate;
       if (candidate.error !== undefined) throw candidate.error;
-      if (free.length - i < count || candidate.isTainted) continue;
+      if (free.length - i < count) continue;
       if (failedKinds?.has(this.#kindOf(candidate.target)) === true) continue;
-      if (!this.#hasCapacity(candidate) || !this.#hasCounters(candidate)) continue;
-      if (!this.#meetsConstraints(candidate, claim)) {
-        if (!needsAll) continue;
-        throw new Error(
-          `claim ${keyOf(claim.object)}, request ${candidate.alternative.name}: cannot add device ${candidate.target.id} because a claim constraint would not be satisfied`,
-        );
-      }
+      if (!this.#isUsable(candidate) || !this.#meetsConstraints(candidate, claim)) continue;
       this.#take(candidate, claim);
       if (this.#choose(request, i + 1, count - 1)) return true;
       this.#undo(candidate, claim);
@@ -258,6 +262,10 @@ class Search {
     return users.length === 0 && this.#takersOf(target).length === 0;
   }
 
+  #isUsable(candidate: Candidate): boolean {
+    return !candidate.isTainted && this.#hasCapacity(candidate) && this.#hasCounters(candidate);
+  }
+
   #hasCapacity({ target, share }: Candidate): boolean {
     if (share === undefined) return true;
     const shares: Amounts[] = [
@@ -269,9 +277,11 @@ class Search {
     return hasCapacityFor(shares, target);
   }
 
-  /** Whether the device does not yet consume its counters. It does so once, however many allocations it has. */
+  /** Whether another allocation consumes the device's counters. A shared device consumes them only once. */
   #needsCounters(target: PoolDevice): boolean {
-    return target.counters.size > 0 && this.#takersOf(target).length + this.#snapshot.usersOf(target.id).length === 0;
+    if (target.counters.size === 0) return false;
+    const uses = this.#takersOf(target).length + this.#snapshot.usersOf(target.id).length;
+    return uses === 0 || target.device.allowMultipleAllocations !== true;
   }
 
   #hasCounters({ target }: Candidate): boolean {
