@@ -155,7 +155,8 @@ export async function testPods(t: Test, cluster: ProcessCluster): Promise<void> 
         t.equal((await cluster.kubectl('logs', 'all-read-only')).trim(), 'read-only');
         const isRecursive = 'containerStatuses[0].volumeMounts[?(@.name=="scratch")].recursiveReadOnly';
         t.equal(await status('all-read-only', isRecursive), 'Enabled');
-        t.equal(await status('strict-groups', 'containerStatuses[0].user.linux.supplementalGroups'), '[7]');
+        t.equal((await cluster.kubectl('logs', 'strict-groups')).trim(), '0 7');
+        t.equal(await status('strict-groups', 'containerStatuses[0].user.linux.supplementalGroups'), '[0,7]');
       });
       if (!isSupported) {
         const says = async (expected: string, ask: () => Promise<string>): Promise<void> => {
