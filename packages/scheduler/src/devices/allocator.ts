@@ -277,7 +277,7 @@ class Search {
     return hasCapacityFor(shares, target);
   }
 
-  /** Whether another allocation consumes the device's counters. A shared device consumes them only once. */
+  /** Whether one more allocation of the device would consume its counters. A shared device consumes them only once. */
   #needsCounters(target: PoolDevice): boolean {
     if (target.counters.size === 0) return false;
     const uses = this.#takersOf(target).length + this.#snapshot.usersOf(target.id).length;
