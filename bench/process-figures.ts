@@ -19,6 +19,16 @@ export async function residentMiBOf(pid: number | undefined): Promise<number> {
   return await statusMiBOf(pid, 'VmRSS');
 }
 
+/** The highest resident memory of a process so far, in MiB, less the other processes' part of the pages that it now shares. */
+export async function peakProportionalMiBOf(pid: number | undefined): Promise<number> {
+  const [peak, resident, proportional] = await Promise.all([
+    statusMiBOf(pid, 'VmHWM'),
+    residentMiBOf(pid),
+    proportionalMiBOf(pid),
+  ]);
+  return peak - (resident - proportional);
+}
+
 /** By how many MiB the resident memory of a process peaks above its current size during `work`. */
 export async function peakGrowthMiBOf(pid: number | undefined, work: () => Promise<void>): Promise<number> {
   // 5 resets the high-water mark; see proc(5).

@@ -27,13 +27,13 @@ interface Apiserver {
   readonly program: Program;
 }
 
-/** One member of a store, and apiservers on it: ours on kv-raft, or kube-apiserver 1.34 on etcd, with the same flags. */
+/** A store, and apiservers on it: ours on kv-raft, or kube-apiserver 1.34 on etcd, with the same flags. */
 export class ApiSystem implements AsyncDisposable {
   readonly side: Side;
   readonly folder: string;
   /** How long the store took to start and elect itself. */
   readonly storeStartMs: number;
-  readonly #store: StoreCluster;
+  readonly store: StoreCluster;
   readonly #agent = new Agent({
     connect: { rejectUnauthorized: false },
     connections: CONNECTIONS,
@@ -45,16 +45,16 @@ export class ApiSystem implements AsyncDisposable {
   private constructor(side: Side, folder: string, store: StoreCluster, storeStartMs: number) {
     this.side = side;
     this.folder = folder;
-    this.#store = store;
+    this.store = store;
     this.storeStartMs = storeStartMs;
   }
 
   /** The store and certificates; no apiserver yet. */
-  static async prepare(side: Side): Promise<ApiSystem> {
+  static async prepare(side: Side, storeMembers = 1): Promise<ApiSystem> {
     const folder = await mkdtemp(join(tmpdir(), 'naru-bench-apiserver-'));
     await writeCertificates(folder);
     const startMs = performance.now();
-    const store = await startStoreCluster(side === 'ours' ? 'kv-raft' : 'etcd', 1);
+    const store = await startStoreCluster(side === 'ours' ? 'kv-raft' : 'etcd', storeMembers);
     return new ApiSystem(side, folder, store, performance.now() - startMs);
   }
 
@@ -81,10 +81,6 @@ export class ApiSystem implements AsyncDisposable {
     return this.#apiservers[0]?.program.child.pid;
   }
 
-  get storePid(): number | undefined {
-    return this.#store.members[0]?.child?.pid;
-  }
-
   get url(): string {
     return this.urls[0] ?? '';
   }
@@ -92,13 +88,12 @@ export class ApiSystem implements AsyncDisposable {
   /** Starts one more apiserver; resolves when /readyz says ok. @returns how long that took, in milliseconds */
   async startApiserver(): Promise<number> {
     const [port = 0] = await freePorts(1);
-    const { clientUrl } = await this.#store.leader();
     const command =
       this.side === 'ours'
         ? (await componentCommand(console.error))('apiserver')
         : ([upstreamProgram('kube-apiserver')] as const);
     const started = performance.now();
-    const program = startProgram([...command, ...flagsOf(port, clientUrl)], { cwd: this.folder });
+    const program = startProgram([...command, ...flagsOf(port, this.store.urls.join())], { cwd: this.folder });
     const url = `https://127.0.0.1:${port}`;
     this.#apiservers.push({ url, program });
     while (!(await this.#isReady(url))) {
@@ -174,11 +169,11 @@ export class ApiSystem implements AsyncDisposable {
   }
 
   async storeCpuSeconds(): Promise<number> {
-    return await membersCpuSeconds(this.#store);
+    return await membersCpuSeconds(this.store);
   }
 
   async storeResidentMiB(): Promise<number> {
-    const [member = Number.NaN] = await membersResidentMiB(this.#store);
+    const [member = Number.NaN] = await membersResidentMiB(this.store);
     return member;
   }
 
@@ -190,7 +185,9 @@ export class ApiSystem implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all(this.#apiservers.map(async ({ program }) => await endProgram(program, 'SIGTERM')));
     await this.#agent.destroy();
-    await this.#store[Symbol.asyncDispose]();
+    // Only a process that exits by itself writes its CPU profile.
+    if (this.side === 'ours') await this.store.stopAll('SIGTERM');
+    await this.store[Symbol.asyncDispose]();
     await rm(this.folder, { recursive: true, force: true });
   }
 }

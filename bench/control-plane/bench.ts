@@ -51,8 +51,9 @@ const measures: Readonly<Record<string, (effort: Effort) => Promise<readonly Row
         work: `control plane: ${pods.toLocaleString('en')} hollow pods Running`,
         unit: 's',
         ...(figures['readySeconds'] ?? none),
+        must: { kind: 'at most', ratio: 0.4 },
       },
-      { work: '  all deleted', unit: 's', ...(figures['goneSeconds'] ?? none) },
+      { work: '  all deleted', unit: 's', ...(figures['goneSeconds'] ?? none), must: { kind: 'at most', ratio: 0.3 } },
     ];
   },
 };

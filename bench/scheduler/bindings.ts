@@ -30,8 +30,6 @@ async function schedulerCommand(side: Side, kubeconfig: string): Promise<readonl
     // Its default, protobuf, costs our API server more, which both share the cores with.
     '--kube-api-content-type=application/json',
     ...unlimitedClientFlags,
-    // Our API server has no ResourceClaims.
-    '--feature-gates=DynamicResourceAllocation=false',
   ];
 }
 
