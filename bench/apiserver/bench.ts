@@ -6,6 +6,7 @@ import type { Bench } from '../bench.ts';
 import { print } from '../machine.ts';
 import type { Row } from '../row.ts';
 import { ApiSystem } from './api-system.ts';
+import { compareServers, serverNames } from './compare-servers.ts';
 import { measureProtocols } from './go-protocols.ts';
 import {
   configMapCreates,
@@ -56,7 +57,7 @@ async function writeCompileCache(): Promise<void> {
 
 /** From the start of the process until /readyz is ok, on an empty store and on one that another apiserver has filled. */
 async function measureStart(effort: Effort): Promise<readonly Row[]> {
-  const figures = await compareSides(effort.starts, async (side) => {
+  const figures = await compareServers(effort.starts, async (side) => {
     await using system = await ApiSystem.prepare(side);
     const first = await system.startApiserver();
     await system.stopApiserver();
@@ -81,7 +82,7 @@ async function measureCold(effort: Effort): Promise<readonly Row[]> {
     ['create ConfigMap', configMapCreates, 1.2, 2],
     ['create Pod', podCreates, 2, 3],
   ] as const) {
-    const figures = await compareSides(effort.starts, async (side) => {
+    const figures = await compareServers(effort.starts, async (side) => {
       await using system = await ApiSystem.start(side);
       return await load(system, requests(0), COLD_SECONDS);
     });
@@ -170,7 +171,7 @@ class ApiserverBench {
 export const apiserverBench: Bench = {
   names,
   usage,
-  sides: { ours: 'naru', theirs: 'kube-apiserver' },
+  sides: serverNames,
   async measure(options, rows) {
     if (withoutUpstream !== false) throw new Error(withoutUpstream);
     await ensureEtcd();

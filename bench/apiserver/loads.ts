@@ -1,10 +1,11 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { runProgram } from '@naru/testkit';
-import { compareSides, none, type Figures, type Side } from '../compare.ts';
+import { none, type Figures, type Side } from '../compare.ts';
 import type { Row } from '../row.ts';
 import { wrk } from '../wrk.ts';
 import { TOKEN, type ApiSystem } from './api-system.ts';
+import { compareServers } from './compare-servers.ts';
 import { configMap, NAMESPACE, pod, statusPatch, TURN } from './objects.ts';
 import type { WatchLoadOptions, WatchLoadResult } from './watch-load.ts';
 
@@ -27,6 +28,8 @@ const PODS_PATH = `/api/v1/namespaces/${NAMESPACE}/pods`;
 const WATCHERS = 500;
 const LOOKING = 25;
 const CHANGES_PER_SECOND = 200;
+/** The target for creates per second, as a multiple of kube-apiserver's. */
+const CREATE_RATIO_MIN = 2.2;
 const json = 'application/json';
 const table = 'application/json;as=Table;v=v1;g=meta.k8s.io';
 const strategicMerge = 'application/strategic-merge-patch+json';
@@ -82,7 +85,7 @@ export async function load(
 
 async function compare(systems: Systems, effort: Effort, requests: (round: number) => Requests): Promise<Figures> {
   const round = { ours: 0, theirs: 0 };
-  return await compareSides(
+  return await compareServers(
     effort.rounds,
     async (side) => await load(systems[side], requests(round[side]++), effort.seconds),
   );
@@ -124,11 +127,16 @@ type Measure = (systems: Systems, effort: Effort) => Promise<readonly Row[]>;
 export const writeLoads = {
   configmap: async (systems, effort) => {
     const figures = await compare(systems, effort, configMapCreates);
-    const [first, p50, p99, ...rest] = throughput('create ConfigMap (1 KB), 32 connections', figures, 1.8, 3);
+    const [first, p50, p99, ...rest] = throughput(
+      'create ConfigMap (1 KB), 32 connections',
+      figures,
+      CREATE_RATIO_MIN,
+      3,
+    );
     return [first, p50, { ...p99, must: { kind: 'at most', ratio: 1 } }, ...rest] as Row[];
   },
   pod: async (systems, effort) =>
-    throughput('create Pod, 32 connections', await compare(systems, effort, podCreates), 2, 3),
+    throughput('create Pod, 32 connections', await compare(systems, effort, podCreates), CREATE_RATIO_MIN, 3),
 } as const satisfies Readonly<Record<string, Measure>>;
 
 /** What is created here is deleted with the systems. */
@@ -140,7 +148,7 @@ export async function warmUp(systems: Systems, effort: Effort): Promise<void> {
 
 async function listRow(systems: Systems, effort: Effort, name: string, query: string, accept: string): Promise<Row[]> {
   const requests: Requests = { method: 'GET', path: `/api/v1/pods${query}`, contentType: accept, connections: 1 };
-  const figures = await compareSides(1, async (side) => await load(systems[side], requests, effort.listSeconds));
+  const figures = await compareServers(1, async (side) => await load(systems[side], requests, effort.listSeconds));
   return [
     {
       work: `list ${PODS.toLocaleString('en')} Pods, ${name}`,
@@ -177,7 +185,7 @@ export const podLoads = {
     return throughput('PATCH Pod status, 32 connections', figures, 1.5, 3);
   },
   watch: async (systems, effort) => {
-    const figures = await compareSides(1, async (side) => await fanOut(systems[side], effort.watchSeconds));
+    const figures = await compareServers(1, async (side) => await fanOut(systems[side], effort.watchSeconds));
     return [
       {
         work: `${WATCHERS} watchers of Pods, ${CHANGES_PER_SECOND} changes/s, delay p99`,
@@ -185,6 +193,12 @@ export const podLoads = {
         ...(figures['p99Ms'] ?? none),
         must: { kind: 'at most', ratio: 1 },
         aim: { kind: 'at most', ratio: 0.2 },
+      },
+      {
+        work: '  watchers dropped',
+        unit: 'watchers',
+        ...(figures['dropped'] ?? none),
+        must: { kind: 'below', bound: 0 },
       },
       { work: '  delay p50', unit: 'ms', ...(figures['p50Ms'] ?? none) },
       {
@@ -220,9 +234,16 @@ async function fanOut(system: ApiSystem, seconds: number): Promise<Readonly<Reco
   const { stdout } = await runProgram(process.execPath, [join(import.meta.dirname, 'watch-load.ts'), file], {
     timeoutMs: 180_000,
   });
-  const { p50Ms, p99Ms, bytes } = JSON.parse(stdout) as WatchLoadResult;
-  const events = options.changes * WATCHERS;
-  return { p50Ms, p99Ms, cpuMicros: (((await system.cpuSeconds()) - cpu) * 1e6) / events, eventBytes: bytes / events };
+  const { p50Ms, p99Ms, dropped, bytes } = JSON.parse(stdout) as WatchLoadResult;
+  // The number of events that dropped watchers got is unknown.
+  const events = dropped === 0 ? options.changes * WATCHERS : Number.NaN;
+  return {
+    p50Ms: p50Ms ?? Number.NaN,
+    p99Ms: p99Ms ?? Number.NaN,
+    dropped,
+    cpuMicros: (((await system.cpuSeconds()) - cpu) * 1e6) / events,
+    eventBytes: bytes / events,
+  };
 }
 
 /** One and two apiservers of each side. */
@@ -242,7 +263,7 @@ export async function measureScaling(systems: Systems, effort: Effort): Promise<
       ['create ConfigMap', (): Requests => configMapCreates(round)],
     ] as const) {
       round++;
-      const figures = await compareSides(1, async (side) => {
+      const figures = await compareServers(1, async (side) => {
         const system = systems[side];
         return await load(system, requests(), effort.seconds, system.urls.slice(0, apiservers));
       });

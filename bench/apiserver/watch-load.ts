@@ -26,8 +26,11 @@ export interface WatchLoadOptions {
 }
 
 export interface WatchLoadResult {
-  readonly p50Ms: number;
-  readonly p99Ms: number;
+  /** Of the events that arrived; null if none did. */
+  readonly p50Ms: number | null;
+  readonly p99Ms: number | null;
+  /** Watches that the server ended, or that did not get all events in time. */
+  readonly dropped: number;
   /** Bytes that all watchers got, encrypted. */
   readonly bytes: number;
 }
@@ -76,6 +79,7 @@ class StampReader {
 class Wire extends Duplex {
   bytes = 0;
   dropping = false;
+  isClosed = false;
   readonly #socket: Socket;
 
   constructor(host: string, port: number) {
@@ -93,8 +97,12 @@ class Wire extends Duplex {
         },
       },
     });
-    this.#socket.on('close', () => fail('a watch closed unexpectedly'));
-    this.#socket.on('error', (error) => fail(error.message));
+    this.#socket.on('close', () => {
+      this.isClosed = true;
+      this.destroy();
+    });
+    // A reset also closes the socket.
+    this.#socket.on('error', () => undefined);
   }
 
   override _read(): void {
@@ -111,13 +119,18 @@ async function openWatch(options: WatchLoadOptions, stamp: ((sentMs: number) => 
   const { hostname, port } = new URL(options.url);
   const wire = new Wire(hostname, Number(port));
   const secure: TLSSocket = connectTls({ socket: wire, rejectUnauthorized: false, ALPNProtocols: ['http/1.1'] });
-  secure.on('error', (error) => fail(error.message));
+  let isAnswered = false;
+  const failUnanswered = (error?: unknown): void => {
+    if (!isAnswered) fail(error instanceof Error ? error.message : 'a watch closed without a response');
+  };
+  secure.on('error', failUnanswered);
+  wire.on('close', failUnanswered);
+  // With `connection: close`, the end of a watch shows without decrypting it.
   secure.write(
     `GET ${options.path}?watch=1&resourceVersion=${options.resourceVersion} HTTP/1.1\r\nhost: ${hostname}\r\n` +
-      `authorization: Bearer ${options.token}\r\naccept: application/json\r\n\r\n`,
+      `authorization: Bearer ${options.token}\r\naccept: application/json\r\nconnection: close\r\n\r\n`,
   );
   await new Promise<void>((resolve) => {
-    let isAnswered = false;
     const reader = stamp === undefined ? undefined : new StampReader(stamp);
     secure.on('data', (chunk: Buffer) => {
       if (!isAnswered) {
@@ -135,9 +148,15 @@ async function openWatch(options: WatchLoadOptions, stamp: ((sentMs: number) => 
 async function measure(options: WatchLoadOptions): Promise<WatchLoadResult> {
   const { watchers, looking, objects, changes, changesPerSecond } = options;
   const delays: number[] = [];
-  const note = (sentMs: number): void => void delays.push(performance.now() - sentMs);
-  const wires: Wire[] = [];
-  for (let i = 0; i < watchers; i++) wires.push(await openWatch(options, i < looking ? note : undefined));
+  const watches: { readonly wire: Wire; readonly missing: () => number }[] = [];
+  for (let i = 0; i < watchers; i++) {
+    let missing = i < looking ? changes : 0;
+    const note = (sentMs: number): void => {
+      missing--;
+      delays.push(performance.now() - sentMs);
+    };
+    watches.push({ wire: await openWatch(options, i < looking ? note : undefined), missing: () => missing });
+  }
   const agent = new Agent({ connect: { rejectUnauthorized: false, timeout: 60_000 }, connections: 32, allowH2: false });
   const change = async (i: number): Promise<void> => {
     const stamp = (performance.now() * 1000).toFixed(0).padStart(STAMP_DIGITS, '0');
@@ -158,14 +177,13 @@ async function measure(options: WatchLoadOptions): Promise<WatchLoadResult> {
   }
   await Promise.all(waiting);
   const deadline = performance.now() + ARRIVAL_DEADLINE_MS;
-  while (delays.length < changes * looking) {
-    if (performance.now() > deadline) fail(`${delays.length} of ${changes * looking} events arrived`);
+  while (performance.now() < deadline && watches.some(({ wire, missing }) => !wire.isClosed && missing() > 0))
     await delay(5);
-  }
   return {
     p50Ms: percentile(delays, 50),
     p99Ms: percentile(delays, 99),
-    bytes: wires.reduce((sum, each) => sum + each.bytes, 0),
+    dropped: watches.filter(({ wire, missing }) => wire.isClosed || missing() > 0).length,
+    bytes: watches.reduce((sum, { wire }) => sum + wire.bytes, 0),
   };
 }
 
