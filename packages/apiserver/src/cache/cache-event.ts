@@ -51,9 +51,12 @@ export function encodePut(
   stored: Buffer,
   revision: number,
 ): { frame: Buffer; bytes: Buffer } {
-  const head = frameHead(type);
-  const frame = spliceRevision(stored, revision, head, frameTail);
-  return { frame, bytes: frame.subarray(head.length, frame.length - frameTail.length) };
+  const frame = spliceRevision(stored, revision, frameHead(type), frameTail);
+  return { frame, bytes: objectIn(frame, type) };
+}
+
+function objectIn(frame: Buffer, type: CacheEventType): Buffer {
+  return frame.subarray(frameHead(type).length, frame.length - frameTail.length);
 }
 
 /**
@@ -65,16 +68,18 @@ export class CacheEvent {
   readonly revision: number;
   /** The object after the change. For DELETED, its last state with the revision of the deletion. */
   readonly object: CachedObject;
-  /** The object before the change; undefined for ADDED. */
+  /** The object before the change; undefined for ADDED. For DELETED, it may have the revision of the deletion. */
   readonly previous: CachedObject | undefined;
-  readonly #frames = new Map<string, Buffer>();
+  /** The JSON frame of the event's own type, which most watchers get. */
+  #frame: Buffer | undefined;
+  #otherFrames: Map<string, Buffer> | undefined;
 
   constructor(type: CacheEventType, object: CachedObject, previous: CachedObject | undefined, frame?: Buffer) {
     this.type = type;
     this.revision = object.revision;
     this.object = object;
     this.previous = previous;
-    if (frame !== undefined) this.#frames.set(type, frame);
+    this.#frame = frame;
   }
 
   /** Bytes of object data that the event retains. */
@@ -84,12 +89,13 @@ export class CacheEvent {
 
   /** Returns the cached frame for a watch that sees the event as `type`. Without an `encoder`, the frame is plain JSON. */
   frame(type: CacheEventType, encoder: FrameEncoder | undefined): Buffer {
+    if (encoder === undefined && type === this.type) return (this.#frame ??= encodeFrame(type, this.object.bytes));
     const key = encoder === undefined ? type : `${type} ${encoder.key}`;
-    let frame = this.#frames.get(key);
+    let frame = this.#otherFrames?.get(key);
     if (frame === undefined) {
       const object = type === 'DELETED' && this.type !== 'DELETED' ? this.#previousAtRevision() : this.object;
       frame = encoder === undefined ? encodeFrame(type, object.bytes) : encoder.encode(type, object);
-      this.#frames.set(key, frame);
+      (this.#otherFrames ??= new Map()).set(key, frame);
     }
     return frame;
   }
@@ -100,8 +106,16 @@ export class CacheEvent {
   }
 }
 
+/** The event of an object's deletion. It holds one copy of the bytes, which is what the history's size limit counts. */
+export function deletionOf(last: CachedObject, revision: number): CacheEvent {
+  const deleted = atRevision(last, revision);
+  const frame = encodeFrame('DELETED', deleted.bytes);
+  const object = { ...deleted, bytes: objectIn(frame, 'DELETED') };
+  return new CacheEvent('DELETED', object, object, frame);
+}
+
 /** The same object with another resourceVersion. */
-export function atRevision(object: CachedObject, revision: number): CachedObject {
+function atRevision(object: CachedObject, revision: number): CachedObject {
   const from = `"resourceVersion":"${object.revision}"`;
   const at = object.bytes.indexOf(from);
   const to = `"resourceVersion":"${revision}"`;

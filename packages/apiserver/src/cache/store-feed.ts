@@ -1,5 +1,5 @@
 /**
- * Keeps all watch caches in sync with the store. It lists each resource at one revision, then opens a single watch on all keys.
+ * Keeps all watch caches in sync with the store. It lists all resources in one scan, then opens a single watch on all keys.
  * That watch sees every write, so its last event gives the revision that all caches have reached. A consistent read compares this
  * with the store's revision and needs no progress notification.
  *
@@ -12,7 +12,7 @@ import type { EtcdClient } from '@naru/etcd-client';
 import { newExpired, newStatusError } from '@naru/api';
 import type { CorruptObjectError } from '../storage/corrupt-object.ts';
 import type { ObjectStore } from '../storage/object-store.ts';
-import { scanRange } from '../storage/range-scan.ts';
+import { scanPrefixes } from '../storage/range-scan.ts';
 import type { WatchCache } from './watch-cache.ts';
 
 /** How long a read waits for the caches to reach its revision. */
@@ -92,7 +92,7 @@ export class StoreFeed {
       this.#filling.set(prefix, events);
       try {
         const { revision } = await this.#options.store.readHeader({ signal });
-        await this.#load(cache, revision, signal);
+        await this.#load([cache], revision, signal);
         // Wait until the watch passes the list's revision. Older events would roll the new cache back.
         await this.waitFor(revision);
         if (generation.aborted) continue;
@@ -241,11 +241,9 @@ export class StoreFeed {
   async #list(signal: AbortSignal): Promise<void> {
     const { logger, store } = this.#options;
     const { revision, clusterId } = await store.readHeader({ signal });
-    let count = 0;
-    for (const cache of this.#caches.values()) {
-      await this.#load(cache, revision, signal);
-      count += cache.size;
-    }
+    const caches = [...this.#caches.values()];
+    await this.#load(caches, revision, signal);
+    const count = caches.reduce((sum, cache) => sum + cache.size, 0);
     this.#clusterId = clusterId;
     this.#lastEvent = undefined;
     this.#generation = new AbortController();
@@ -257,11 +255,12 @@ export class StoreFeed {
     logger.info({ revision, count }, 'listed the store');
   }
 
-  async #load(cache: WatchCache, revision: number, signal: AbortSignal): Promise<void> {
-    const loader = cache.load();
-    for await (const { items } of scanRange(this.#options.store, cache.prefix, { revision, signal })) loader.add(items);
-    loader.finish(revision);
-    for (const error of cache.readErrors({ namespace: '' })) this.#logUnreadable(error);
+  async #load(caches: readonly WatchCache[], revision: number, signal: AbortSignal): Promise<void> {
+    const loaders = new Map(caches.map((cache) => [cache.prefix, cache.load()]));
+    for await (const { items } of scanPrefixes(this.#options.store, [...loaders.keys()].sort(), { revision, signal }))
+      for (const item of items) this.#lookUp(loaders, item.key)?.add([item]);
+    for (const loader of loaders.values()) loader.finish(revision);
+    for (const cache of caches) for (const error of cache.readErrors({ namespace: '' })) this.#logUnreadable(error);
   }
 
   #logUnreadable({ key, description }: CorruptObjectError): void {
@@ -314,7 +313,7 @@ export class StoreFeed {
       if (revision <= this.#revision) continue;
       const key = event.kv.key.toString();
       if (this.#filling.size > 0) this.#bufferForFilling(key, event);
-      const cache = this.#cacheOf(key);
+      const cache = this.#lookUp(this.#caches, key);
       if (cache === undefined) continue;
       this.#applyTo(cache, event, key);
       this.#touched.add(cache);
@@ -365,14 +364,15 @@ export class StoreFeed {
     for (const waiter of ready) waiter.resolve();
   }
 
-  #cacheOf(key: string): WatchCache | undefined {
+  /** The entry for the prefix of the key's resource. */
+  #lookUp<T>(byPrefix: ReadonlyMap<string, T>, key: string): T | undefined {
     if (!key.startsWith(this.#prefix)) return undefined;
     const first = key.indexOf('/', this.#prefix.length);
     if (first === -1) return undefined;
-    const cache = this.#caches.get(key.slice(0, first + 1));
-    if (cache !== undefined) return cache;
+    const entry = byPrefix.get(key.slice(0, first + 1));
+    if (entry !== undefined) return entry;
     const second = key.indexOf('/', first + 1);
-    return second === -1 ? undefined : this.#caches.get(key.slice(0, second + 1));
+    return second === -1 ? undefined : byPrefix.get(key.slice(0, second + 1));
   }
 }
 

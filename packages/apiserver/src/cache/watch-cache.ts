@@ -11,9 +11,10 @@ import { CorruptObjectError, newStorageReadError } from '../storage/corrupt-obje
 import { readObject, spliceRevision } from '../storage/object-codec.ts';
 import { prefixEnd } from '../storage/keys.ts';
 import type { RangeItem } from '../storage/range-scan.ts';
-import { atRevision, CacheEvent, encodePut, type CacheEventType } from './cache-event.ts';
+import { CacheEvent, deletionOf, encodePut, type CacheEventType } from './cache-event.ts';
 import { newCachedObject, type CachedObject, type SelectableFields } from './cached-object.ts';
 import type { CacheWatcher } from './cache-watcher.ts';
+import { OwnWrites } from './own-writes.ts';
 import { covers, WatcherIndex, type WatchScope } from './watcher-index.ts';
 
 // The package is CommonJS: its default export is a property of the module.
@@ -54,7 +55,7 @@ export interface CachePage {
   readonly objects: CachedObject[];
   /** The first key of the next page; undefined on the last page. */
   readonly nextKey: string | undefined;
-  /** Number of objects from `nextKey` on, ignoring selectors. */
+  /** Number of objects from `nextKey` on. Not counted for a page with selectors. */
   readonly remaining: number;
 }
 
@@ -65,7 +66,7 @@ export interface PageOptions {
   /** Maximum number of objects; 0 means no limit. */
   readonly limit: number;
   readonly matches?: ((object: CachedObject) => boolean) | undefined;
-  /** The only name that `matches` accepts, if any. Unreadable objects with other names then do not fail the page. */
+  /** The only name that `matches` accepts, if any. Objects with other names are then not read, and may be unreadable. */
   readonly name?: string | undefined;
 }
 
@@ -86,6 +87,7 @@ interface KeptSnapshot {
 
 export class WatchCache {
   readonly prefix: string;
+  readonly ownWrites = new OwnWrites();
   readonly #selectable: SelectableFields;
   readonly #watchers: WatcherIndex;
   readonly #historyEventsMax: number;
@@ -139,6 +141,7 @@ export class WatchCache {
 
   /** The unreadable objects in a scope. */
   readErrors(scope: WatchScope): CorruptObjectError[] {
+    if (this.#unreadable.size === 0) return [];
     return [...this.#unreadable.values()].filter(({ key }) => covers(scope, parseKey(this.prefix, key)));
   }
 
@@ -164,17 +167,21 @@ export class WatchCache {
   /** Begins to replace the contents. Lists and watches must not be served until the loader has finished. */
   load(): CacheLoader {
     this.expire();
-    const gone = new Set(this.#objects.keys());
-    this.#unreadable.clear();
+    const gone = new Set([...this.#objects.keys(), ...this.#unreadable.keys()]);
     return {
       add: (items) => {
         for (const item of items) {
           gone.delete(item.key);
+          this.#unreadable.delete(item.key);
           this.#set(item, (value) => spliceRevision(value, item.modRevision));
         }
       },
       finish: (revision) => {
-        for (const key of gone) this.#remove(key);
+        this.ownWrites.clear();
+        for (const key of gone) {
+          this.#unreadable.delete(key);
+          this.#remove(key);
+        }
         this.#clearHistory(revision);
       },
     };
@@ -202,7 +209,7 @@ export class WatchCache {
     const previous = this.#objects.get(key);
     try {
       if (value instanceof CorruptObjectError) throw value;
-      const parsed = readObject(key, item);
+      const parsed = this.ownWrites.takePut(key, value, modRevision) ?? readObject(key, item);
       const object = newCachedObject(key, modRevision, encode(value), parsed, this.#selectable);
       this.#objects.set(key, object);
       this.#onChange?.(previous === undefined ? 'ADDED' : 'MODIFIED', parsed);
@@ -224,7 +231,8 @@ export class WatchCache {
     if (previous === undefined) return undefined;
     this.#objects.delete(key);
     this.#tree.delete(key);
-    this.#onChange?.('DELETED', parseBytes(previous));
+    const own = this.ownWrites.takeDelete(key, previous.revision);
+    this.#onChange?.('DELETED', own ?? parseBytes(previous));
     return previous;
   }
 
@@ -250,7 +258,7 @@ export class WatchCache {
     const previous = this.#remove(key);
     // An unreadable object has no active watches and no DELETED event, so clients that resume across this revision must relist.
     if (this.#unreadable.delete(key)) this.#clearHistory(revision);
-    else if (previous !== undefined) this.#publish(new CacheEvent('DELETED', atRevision(previous, revision), previous));
+    else if (previous !== undefined) this.#publish(deletionOf(previous, revision));
   }
 
   #publish(event: CacheEvent): void {
@@ -318,14 +326,13 @@ export class WatchCache {
 
   /** @throws StatusError StorageReadError if the scope covers an unreadable object. Selectors cannot be evaluated on one. */
   checkReadable(scope: WatchScope): void {
-    if (this.#unreadable.size === 0) return;
     const errors = this.readErrors(scope);
     if (errors.length > 0) throw newStorageReadError(errors);
   }
 
   /** The last readable version of each object in a namespace ('': in all). */
   lastReadable(namespace: string): readonly CachedObject[] {
-    return pageOf(this.#tree, this.prefix, { namespace, limit: 0 }).objects;
+    return this.size === 0 ? [] : pageOf(this.#tree, this.prefix, { namespace, limit: 0 }).objects;
   }
 
   /** Snapshots the current state, which must be the store's at `revision`, for the later pages of a paginated list. */
@@ -393,21 +400,26 @@ function inScope(object: CachedObject, scope: WatchScope): boolean {
 function pageOf(tree: Tree, prefix: string, options: PageOptions): CachePage {
   const scope = options.namespace === '' ? prefix : `${prefix}${options.namespace}/`;
   const low = options.startKey !== undefined && options.startKey > scope ? options.startKey : scope;
-  const { limit, matches } = options;
+  const { limit, matches, name } = options;
+  if (name !== undefined && !name.includes('/')) {
+    // Across namespaces, several objects can have the name, and none has this key.
+    const object = tree.get(scope + name);
+    if (object !== undefined || options.namespace !== '') {
+      const isListed = object !== undefined && object.key >= low && (matches?.(object) ?? true);
+      return { objects: isListed ? [object] : [], nextKey: undefined, remaining: 0 };
+    }
+  }
   const objects: CachedObject[] = [];
   let nextKey: string | undefined;
   let remaining = 0;
   tree.forRange(low, prefixEnd(scope), false, (key, object) => {
-    if (nextKey !== undefined) {
-      remaining++;
-      return;
+    if (limit <= 0 || objects.length < limit) {
+      if (matches === undefined || matches(object)) objects.push(object);
+      return undefined;
     }
-    if (limit > 0 && objects.length === limit) {
-      nextKey = key;
-      remaining = 1;
-      return;
-    }
-    if (matches === undefined || matches(object)) objects.push(object);
+    nextKey ??= key;
+    remaining++;
+    return matches === undefined ? undefined : { break: 0 };
   });
   return { objects, nextKey, remaining };
 }

@@ -1,7 +1,6 @@
 /** The generic registry implements create, get, update and patch for every kind (k8s.io/apiserver/pkg/registry/generic). */
 import {
   apiVersionOf,
-  cloneJson,
   equalJson,
   fieldInvalid,
   formatTime,
@@ -28,11 +27,12 @@ import type { AdmissionAttributes } from './admission.ts';
 import type { CachedObject } from '../cache/cached-object.ts';
 import type { WatchCache } from '../cache/watch-cache.ts';
 import { objectKey } from '../storage/keys.ts';
-import { decodeObject, encodeObject, readObject, spliceRevision } from '../storage/object-codec.ts';
+import { decodeObject, encodeObject, readObject, responseBytes } from '../storage/object-codec.ts';
 import type { ObjectStore, StoredValue, WriteResult } from '../storage/object-store.ts';
 import { isTooLarge } from '../storage/storage-errors.ts';
 import {
   clearObjectMeta,
+  cloneObject,
   dropDuplicateOwners,
   ensureNamespace,
   fillObjectMeta,
@@ -58,6 +58,7 @@ const UPDATE_TRIES_MAX = 64;
 
 /** An object as it was stored, or would have been in a dry run. */
 export interface WrittenObject {
+  /** Shares its contents with the watch cache, so it must not be modified. */
   readonly object: UnstructuredObject;
   /** The object's JSON, including its resourceVersion. */
   readonly bytes: Buffer;
@@ -85,6 +86,9 @@ export type UpdateStep = (
 type WriteContext = Pick<RequestContext, 'dryRun' | 'fieldManager'>;
 
 interface PendingWrite {
+  readonly key: string;
+  /** The stored object, if the write deletes it. */
+  readonly removed?: UnstructuredObject | undefined;
   readonly object: UnstructuredObject;
   /** The object in the storage version. */
   readonly toStore: UnstructuredObject;
@@ -173,7 +177,7 @@ export class GenericRegistry {
     const generated = (metadata.name ?? '') === '' && (metadata.generateName ?? '') !== '';
     if (!generated) return await this.#createOnce(object, context);
     for (let tries = 1; ; tries++) {
-      const candidate = tries === GENERATE_NAME_TRIES_MAX ? object : cloneJson(object);
+      const candidate = tries === GENERATE_NAME_TRIES_MAX ? object : cloneObject(object);
       candidate.metadata.name = generateName(metadata.generateName ?? '', this.#options.random);
       const written = await this.#createOnce(candidate, context, tries < GENERATE_NAME_TRIES_MAX);
       if (written !== undefined) return written;
@@ -227,7 +231,7 @@ export class GenericRegistry {
       dry.object.metadata.resourceVersion = resourceVersion;
       return { ...dry, bytes: Buffer.from(JSON.stringify(dry.object)) };
     }
-    const { result, value } = await this.#write({ object, toStore, transition }, context, async (bytes) =>
+    const { result, value } = await this.#write({ key, object, toStore, transition }, context, async (bytes) =>
       this.#withLease(async (lease) => await this.store.create(key, bytes, { lease })),
     );
     if (!result.succeeded) {
@@ -270,7 +274,7 @@ export class GenericRegistry {
   async #dryWritten(object: UnstructuredObject, value: Buffer, revision: number | undefined): Promise<WrittenObject> {
     const { storageVersion } = this.#options;
     if (storageVersion === undefined)
-      return { object, bytes: revision === undefined ? value : spliceRevision(value, revision) };
+      return { object, bytes: revision === undefined ? value : responseBytes(value, revision) };
     const stored = await this.#fromStored(decodeObject(value, revision ?? 0));
     if (revision === undefined) delete stored.metadata.resourceVersion;
     return { object: stored, bytes: Buffer.from(JSON.stringify(stored)) };
@@ -289,12 +293,16 @@ export class GenericRegistry {
     context: WriteContext,
     write: (bytes: Buffer) => Promise<WriteResult>,
   ): Promise<{ readonly result: WriteResult; readonly value: Buffer }> {
-    const { object, toStore, transition } = pending;
+    const { key, object, toStore, transition, removed } = pending;
+    const { ownWrites } = this.cache;
     const value = encodeObject(toStore);
+    if (removed === undefined) ownWrites.expectPut(key, toStore, value);
+    else if (this.#options.storageVersion === undefined) ownWrites.expectDelete(key, removed);
     let result: WriteResult;
     try {
       result = await write(this.resource.schema === undefined ? toStoredValue(value) : value);
     } catch (error) {
+      ownWrites.cancel(key);
       if (!isTooLarge(error)) throw error;
       // As upstream, an object that is too large loses its managedFields, unless it is applied.
       if (toStore.metadata.managedFields !== undefined && context.fieldManager?.applies !== true) {
@@ -307,8 +315,8 @@ export class GenericRegistry {
       await transition?.rollback();
       throw error;
     }
-    if (result.succeeded) await transition?.commit();
-    else await transition?.rollback();
+    if (!result.succeeded) ownWrites.cancel(key);
+    await (result.succeeded ? transition?.commit() : transition?.rollback());
     return { result, value };
   }
 
@@ -374,15 +382,16 @@ export class GenericRegistry {
       equalJson(before, toStore) || (before !== old && this.resource.schema === undefined && equalJson(old, object));
     if (!remove && isSame && !(await this.store.isStale(key))) {
       await transition?.rollback();
-      return { object, bytes: spliceRevision(encodeObject(object), stored.modRevision), effect: 'none' };
+      return { object, bytes: responseBytes(encodeObject(object), stored.modRevision), effect: 'none' };
     }
     if (context.dryRun) {
       await transition?.rollback();
       const value = encodeObject(toStore);
-      if (remove) return { object, bytes: spliceRevision(value, stored.modRevision), effect: 'removed' };
+      if (remove) return { object, bytes: responseBytes(value, stored.modRevision), effect: 'removed' };
       return { ...(await this.#dryWritten(object, value, stored.modRevision)), effect: 'updated' };
     }
-    const { result, value } = await this.#write({ object, toStore, transition }, context, async (bytes) =>
+    const pending = { key, object, toStore, transition, removed: remove ? old : undefined };
+    const { result, value } = await this.#write(pending, context, async (bytes) =>
       remove
         ? this.store.delete(key, stored.modRevision)
         : this.#withLease(async (lease) => await this.store.update(key, stored.modRevision, bytes, { lease })),
@@ -582,7 +591,7 @@ function newNameTaken(resource: Resource, name: string, stored: unknown): Status
 
 function written(object: UnstructuredObject, value: Buffer, revision: number): WrittenObject {
   object.metadata.resourceVersion = String(revision);
-  return { object, bytes: spliceRevision(value, revision) };
+  return { object, bytes: responseBytes(value, revision) };
 }
 
 export function strategyContext(context: RequestContext): StrategyContext {

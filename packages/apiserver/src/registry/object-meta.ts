@@ -1,5 +1,6 @@
 /** Prepares ObjectMeta before a write, and validates its updates (k8s.io/apiserver/pkg/registry/rest). */
 import {
+  cloneJson,
   fieldForbidden,
   fieldInvalid,
   newBadRequest,
@@ -96,4 +97,13 @@ export function keepObjectMeta(meta: ObjectMeta, old: ObjectMeta): void {
 function copy(meta: ObjectMeta, old: ObjectMeta, field: keyof ObjectMeta): void {
   if (old[field] === undefined) delete meta[field];
   else Object.assign(meta, { [field]: old[field] });
+}
+
+/** A deep copy of an object, except that it shares the field sets of managedFields. They are large, and never modified. */
+export function cloneObject<T extends UnstructuredObject>(object: T): T {
+  const { managedFields } = object.metadata;
+  if (managedFields === undefined) return cloneJson(object);
+  const copied = cloneJson({ ...object, metadata: { ...object.metadata, managedFields: [] } }) as T;
+  copied.metadata.managedFields = managedFields.map((entry) => ({ ...entry }));
+  return copied;
 }

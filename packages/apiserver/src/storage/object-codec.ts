@@ -33,12 +33,30 @@ function spliceOffset(stored: Buffer): number {
  * `encodeObject`; any other JSON object is parsed and re-encoded.
  */
 export function spliceRevision(stored: Buffer, revision: number, head = '', tail = ''): Buffer {
+  // Bypass Node's buffer pool, because a long-lived frame would keep its whole slab alive.
+  return splice(stored, revision, head, tail, ownMemory);
+}
+
+/** Like `spliceRevision`, for bytes that are dropped with the request. They come from Node's buffer pool, which is cheaper. */
+export function responseBytes(stored: Buffer, revision: number): Buffer {
+  return splice(stored, revision, '', '', pooledMemory);
+}
+
+const ownMemory = (size: number): Buffer => Buffer.allocUnsafeSlow(size);
+const pooledMemory = (size: number): Buffer => Buffer.allocUnsafe(size);
+
+function splice(
+  stored: Buffer,
+  revision: number,
+  head: string,
+  tail: string,
+  allocate: (size: number) => Buffer,
+): Buffer {
   const offset = spliceOffset(stored);
   if (offset === -1) return spliceParsed(stored, revision, head, tail);
   const insert = `"resourceVersion":"${revision}"${stored[offset] === openQuote ? ',' : ''}`;
   const size = head.length + stored.length + insert.length + tail.length;
-  // Bypass Node's buffer pool, because a long-lived frame would keep its whole slab alive.
-  const bytes = Buffer.allocUnsafeSlow(size);
+  const bytes = allocate(size);
   let position = bytes.write(head, 0, 'latin1');
   position += stored.copy(bytes, position, 0, offset);
   position += bytes.write(insert, position, 'latin1');

@@ -55,13 +55,28 @@ interface ScanOptions {
 }
 
 /** The keys below a prefix in order, all at one revision. @throws EtcdError, such as `compacted`. */
-export async function* scanRange(
+export function scanRange(
   store: RangeReader,
   prefix: string,
   options: ScanOptions = {},
 ): AsyncGenerator<RangePage, void, undefined> {
-  const end = prefixEnd(prefix);
-  let { start = prefix, revision = 0 } = options;
+  return scanPrefixes(store, [prefix], options);
+}
+
+/**
+ * Like `scanRange` for several prefixes, which must be sorted and disjoint. Prefixes with few keys share a page, so a page may
+ * also hold keys that lie between them. The rest of such a gap is skipped.
+ */
+export async function* scanPrefixes(
+  store: RangeReader,
+  prefixes: readonly string[],
+  options: ScanOptions = {},
+): AsyncGenerator<RangePage, void, undefined> {
+  const [firstPrefix] = prefixes;
+  if (firstPrefix === undefined) return;
+  const lastEnd = prefixEnd(prefixes.at(-1) ?? firstPrefix);
+  let { start = firstPrefix, revision = 0 } = options;
+  let end = lastEnd;
   let limit = PAGE_KEYS_FIRST;
   for (;;) {
     let page: RangePage;
@@ -78,8 +93,12 @@ export async function* scanRange(
     if (revision === 0) ({ revision } = page);
     yield page;
     const last = page.items.at(-1);
-    if (!page.more || last === undefined) return;
-    start = `${last.key}\0`;
+    const next = page.more && last !== undefined ? `${last.key}\0` : end;
+    const prefix = prefixes.find((each) => prefixEnd(each) > next);
+    if (prefix === undefined) return;
+    start = prefix > next ? prefix : next;
+    // The store counts the whole range for each page, so a prefix that fills pages is read on its own.
+    end = page.items[0]?.key.startsWith(prefix) === true ? prefixEnd(prefix) : lastEnd;
     const fitting = Math.floor((PAGE_BYTES * page.items.length) / Math.max(1, page.bytes));
     limit = Math.max(1, Math.min(fitting, limit * 2, PAGE_KEYS_MAX));
   }

@@ -1,11 +1,12 @@
 import { PassThrough } from 'node:stream';
 import { setImmediate as turn } from 'node:timers/promises';
 import t from 'tap';
-import { isGone } from '@naru/api';
+import { isGone, type UnstructuredObject } from '@naru/api';
 import { settle } from '@naru/testkit';
 import { CacheWatcher } from '../../src/cache/cache-watcher.ts';
 import { WatchCache, type WatchCacheOptions } from '../../src/cache/watch-cache.ts';
 import type { CachedObject } from '../../src/cache/cached-object.ts';
+import { OWN_WRITES_MAX } from '../../src/cache/own-writes.ts';
 import type { WatchScope } from '../../src/cache/watcher-index.ts';
 import { encodeObject } from '../../src/storage/object-codec.ts';
 
@@ -363,4 +364,63 @@ await t.test('a new list ends the watches and tells the observer of what changed
   t.strictSame(changes, ['ADDED x', 'ADDED y', 'ADDED z', 'MODIFIED x', 'DELETED y', 'DELETED z']);
   t.equal(client.watcher.ended, true);
   t.throws(() => new Client(cache, 8), /too old resource version/u);
+});
+
+await t.test('an object that this server wrote is not parsed again, if the event has its bytes', async (t) => {
+  const seen: UnstructuredObject[] = [];
+  const cache = newCache({ onChange: (_type, object) => void seen.push(object) });
+  const key = `${prefix}a/x`;
+  const own = { kind: 'Pod', apiVersion: 'v1', metadata: { name: 'x', namespace: 'a' }, spec: { nodeName: 'n' } };
+  const wasReused = (): boolean => seen.at(-1)?.['spec'] === own.spec;
+
+  cache.ownWrites.expectPut(key, own, encodeObject(own));
+  cache.put(key, encodeObject(own), 2);
+  t.equal(wasReused(), true);
+  t.equal(seen.at(-1)?.metadata.resourceVersion, '2');
+  t.strictSame(own.metadata, { name: 'x', namespace: 'a' }, "the writer's object is unchanged");
+
+  cache.ownWrites.expectPut(key, own, encodeObject(own));
+  cache.put(key, pod('a', 'x', { node: 'm' }), 3);
+  t.equal(cache.get(key)?.fields['spec.nodeName'], 'm', 'another server won the race');
+
+  cache.ownWrites.expectDelete(key, { ...own, metadata: { ...own.metadata, resourceVersion: '2' } });
+  cache.delete(key, 4);
+  t.strictSame(seen.at(-1)?.['spec'], { nodeName: 'm' }, 'another version was deleted');
+
+  cache.put(key, encodeObject(own), 5);
+  cache.ownWrites.expectDelete(key, { ...own, metadata: { ...own.metadata, resourceVersion: '5' } });
+  cache.delete(key, 6);
+  t.equal(wasReused(), true);
+
+  for (let i = 0; i < OWN_WRITES_MAX; i++) cache.ownWrites.expectDelete(`${prefix}b/${i}`, own);
+  cache.ownWrites.expectPut(key, own, encodeObject(own));
+  cache.put(key, encodeObject(own), 7);
+  t.equal(wasReused(), false, 'announcements are bounded');
+  t.strictSame(seen.at(-1)?.['spec'], own.spec);
+});
+
+await t.test('a page for one name in a namespace looks at no other object', async (t) => {
+  const cache = newCache();
+  for (const [i, path] of ['a/x', 'a/y', 'b/x'].entries())
+    cache.put(prefix + path, pod(path.slice(0, 1), path.slice(2)), i + 2);
+  const looked: string[] = [];
+  const keysOf = (namespace: string, name: string): string[] => {
+    const matches = (object: CachedObject): boolean => looked.push(object.key) > 0 && object.name === name;
+    return cache.page({ namespace, name, limit: 0, matches }).objects.map(({ key }) => key.slice(prefix.length));
+  };
+  t.strictSame(keysOf('a', 'y'), ['a/y']);
+  t.strictSame(keysOf('b', 'y'), []);
+  t.strictSame(looked, [`${prefix}a/y`]);
+  t.strictSame(keysOf('', 'x'), ['a/x', 'b/x']);
+  t.strictSame(keysOf('', 'a/x'), []);
+});
+
+await t.test('an unreadable object stays known while the cache is relisted', async (t) => {
+  const cache = newCache();
+  const key = `${prefix}a/x`;
+  cache.put(key, Buffer.from('{'), 2);
+  const loader = cache.load();
+  t.ok(cache.readError(key), 'admission still fails closed');
+  loader.finish(3);
+  t.equal(cache.readError(key), undefined);
 });

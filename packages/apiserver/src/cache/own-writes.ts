@@ -1,0 +1,68 @@
+import type { Stored, UnstructuredObject } from '@naru/api';
+
+/** Writes whose events have not arrived yet. Further ones are parsed, so a stalled store watch cannot fill the memory. */
+export const OWN_WRITES_MAX = 1024;
+/** Larger objects are parsed. */
+const VALUE_BYTES_MAX = 64 * 1024;
+
+interface OwnWrite {
+  readonly object: UnstructuredObject;
+  /** The JSON that is put; undefined for a deletion. */
+  readonly value: Buffer | undefined;
+}
+
+/**
+ * The objects that this server is writing, so that the watch cache need not parse them when the store reports the change. An object
+ * is used only if the event proves that it is the stored one. Only the object and its `metadata` are copied: the writer must not
+ * modify anything below them.
+ */
+export class OwnWrites {
+  readonly #writes = new Map<string, OwnWrite>();
+
+  /** Announces a put of `value`, which encodes `object`. */
+  expectPut(key: string, object: UnstructuredObject, value: Buffer): void {
+    if (value.length <= VALUE_BYTES_MAX) this.#expect(key, object, value);
+  }
+
+  /** Announces the deletion of an object, which has the resourceVersion that it was read at. */
+  expectDelete(key: string, object: UnstructuredObject): void {
+    this.#expect(key, object, undefined);
+  }
+
+  #expect(key: string, object: UnstructuredObject, value: Buffer | undefined): void {
+    if (this.#writes.size < OWN_WRITES_MAX)
+      this.#writes.set(key, { object: { ...object, metadata: { ...object.metadata } }, value });
+  }
+
+  /** Withdraws the announcement of a write that failed. */
+  cancel(key: string): void {
+    this.#writes.delete(key);
+  }
+
+  clear(): void {
+    this.#writes.clear();
+  }
+
+  /** The object that a put at `revision` stored, if this server announced the same bytes. */
+  takePut(key: string, value: Buffer, revision: number): Stored<UnstructuredObject> | undefined {
+    const write = this.#take(key);
+    if (write?.value?.equals(value) !== true) return undefined;
+    write.object.metadata.resourceVersion = String(revision);
+    return write.object as Stored<UnstructuredObject>;
+  }
+
+  /** The last state of a deleted object, if this server announced the deletion of the version at `revision`. */
+  takeDelete(key: string, revision: number): Stored<UnstructuredObject> | undefined {
+    const write = this.#take(key);
+    if (write === undefined || write.value !== undefined) return undefined;
+    return write.object.metadata.resourceVersion === String(revision)
+      ? (write.object as Stored<UnstructuredObject>)
+      : undefined;
+  }
+
+  #take(key: string): OwnWrite | undefined {
+    const write = this.#writes.get(key);
+    if (write !== undefined) this.#writes.delete(key);
+    return write;
+  }
+}
