@@ -34,12 +34,9 @@ const layouts: Readonly<Record<'Time' | 'MicroTime', readonly Element[]>> = {
     zone,
   ],
 };
-const valid = /^\d{4}-(?:0[1-9]|1[0-2])-(?:0[1-9]|1\d|2[0-8])T(?:[01]\d|2[0-3]):[0-5]\d:[0-5]\d(\.\d{6})?Z$/u;
 
 /** time.Parse's error for a metav1.Time (RFC 3339) or metav1.MicroTime (six fractional digits), or undefined if valid. */
 export function timeError(text: string, type: 'Time' | 'MicroTime'): string | undefined {
-  const plain = valid.exec(text);
-  if (plain !== null && (type === 'Time' || plain[1] !== undefined)) return undefined;
   const elements = layouts[type];
   let rest = text;
   let outOfRange: string | undefined;

@@ -11,6 +11,7 @@ import { base64Error, timeError } from './decode-scalars.ts';
 import { canonicalQuantity, QuantityError } from './quantity.ts';
 import type { FieldType, ModelSchema } from './schema.ts';
 import { schemaOf } from './schemas.ts';
+import { canonicalMicroTime, canonicalTime } from './time-patterns.ts';
 import { canonicalMicroTimeOf, canonicalTimeOf } from './time.ts';
 import { normalizeZeroValues } from './zero-values.ts';
 
@@ -150,11 +151,13 @@ function decodeQuantity(value: unknown, context: Context): unknown {
 
 function decodeTime(type: 'Time' | 'MicroTime'): Decode {
   const canonical = type === 'Time' ? canonicalTimeOf : canonicalMicroTimeOf;
+  const stored = type === 'Time' ? canonicalTime : canonicalMicroTime;
   return (value, context) => {
     if (typeof value !== 'string') {
       context.fail(`json: cannot unmarshal ${describe(value)} into Go value of type string`);
       return value;
     }
+    if (stored.test(value)) return value;
     const error = timeError(value, type);
     if (error !== undefined) context.fail(error);
     return canonical(value) ?? value;

@@ -28,8 +28,36 @@ function endOfString(json: string, start: number): number {
   }
 }
 
-/** Paths such as `spec.replicas` of the fields that occur more than once, in document order. `json` must be valid JSON. */
-export function duplicateFields(json: string): string[] {
+/** An upper bound of the keys in a JSON text: the colon of each follows a quote or white space. */
+function keysInText(json: string): number {
+  let count = 0;
+  for (let at = json.indexOf(':'); at !== -1; at = json.indexOf(':', at + 1))
+    if (json.charCodeAt(at - 1) <= QUOTE) count++;
+  return count;
+}
+
+function keysInValue(root: unknown): number {
+  let count = 0;
+  const pending = [root];
+  while (pending.length > 0) {
+    const value = pending.pop() as Record<string, unknown> | unknown[] | null;
+    if (Array.isArray(value)) {
+      for (const item of value) if (typeof item === 'object') pending.push(item);
+    } else if (typeof value === 'object')
+      for (const key in value) {
+        count++;
+        if (typeof value[key] === 'object') pending.push(value[key]);
+      }
+  }
+  return count;
+}
+
+/**
+ * Paths such as `spec.replicas` of the fields that occur more than once, in document order. `json` must be valid JSON. `parsed` is
+ * its unmodified value: if that has as many keys as the text, none was lost, and the text is not scanned.
+ */
+export function duplicateFields(json: string, parsed?: unknown): string[] {
+  if (parsed !== undefined && keysInText(json) === keysInValue(parsed)) return [];
   const found = new Set<string>();
   const frames: Frame[] = [];
   for (let i = 0; i < json.length; i++) {

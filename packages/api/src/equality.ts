@@ -6,12 +6,28 @@ const own = (object: JsonObject, key: string): unknown => (Object.hasOwn(object,
 /** Whether two JSON values are deeply equal. Field order is ignored, and undefined fields count as absent. */
 export function equalJson(a: unknown, b: unknown): boolean {
   if (a === b) return true;
-  if (Array.isArray(a)) return Array.isArray(b) && a.length === b.length && a.every((each, i) => equalJson(each, b[i]));
-  if (!isJsonObject(a) || !isJsonObject(b)) return isSameLargeInteger(a, b);
-  return (
-    Object.keys(a).every((key) => equalJson(a[key], own(b, key))) &&
-    Object.keys(b).every((key) => b[key] === undefined || Object.hasOwn(a, key))
-  );
+  if (typeof a !== 'object' && typeof b !== 'object') return false;
+  if (Array.isArray(a)) return Array.isArray(b) && equalLists(a, b);
+  return isJsonObject(a) && isJsonObject(b) ? equalObjects(a, b) : isSameLargeInteger(a, b);
+}
+
+// These run several times for each write, so they allocate nothing.
+function equalLists(a: readonly unknown[], b: readonly unknown[]): boolean {
+  if (a.length !== b.length) return false;
+  for (let i = 0; i < a.length; i++) if (!equalJson(a[i], b[i])) return false;
+  return true;
+}
+
+function equalObjects(a: JsonObject, b: JsonObject): boolean {
+  let fields = 0;
+  for (const key in a) {
+    const value = a[key];
+    if (value === undefined) continue;
+    if (!equalJson(value, own(b, key))) return false;
+    fields++;
+  }
+  for (const key in b) if (b[key] !== undefined) fields--;
+  return fields === 0;
 }
 
 /**

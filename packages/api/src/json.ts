@@ -17,8 +17,12 @@ export function jsonTypeOf(value: unknown): string {
 export function cloneJson<T>(value: T): T {
   if (Array.isArray(value)) return value.map(cloneJson) as T;
   if (!isJsonObject(value)) return value;
-  const copy: JsonObject = {};
-  for (const key of Object.keys(value)) setOwn(copy, key, cloneJson(value[key]));
+  // A spread keeps the object's shape, and copies a field named `__proto__` as an own property.
+  const copy: JsonObject = { ...value };
+  for (const key in copy) {
+    const field = copy[key];
+    if (typeof field === 'object') copy[key] = cloneJson(field);
+  }
   return copy as T;
 }
 

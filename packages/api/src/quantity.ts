@@ -51,8 +51,23 @@ function divideUp(value: bigint, by: bigint): bigint {
 
 const shape = /^([+-]?)0*([0-9]*)(?:\.([0-9]*))?([eEinumkKMGTP]*[-+]?[0-9]*)$/u;
 
+/** Fast path: a small whole number with a common suffix, which needs neither rounding nor a cap. */
+const wholeAmount = /^([0-9]{1,6})([mkMG]?|[KMG]i)$/u;
+const nanosPerUnit: ReadonlyMap<string, bigint> = new Map(
+  [...suffixes].map(([text, { base, exponent }]) => [
+    text,
+    base === 2 ? NANO << BigInt(exponent) : 10n ** BigInt(exponent + 9),
+  ]),
+);
+
 /** Parses a quantity into nano-units, rounded away from zero. Returns an error message if the text is invalid. */
 function parseNanos(text: string): { readonly nanos: bigint; readonly format: QuantityFormat } | string {
+  const whole = wholeAmount.exec(text);
+  if (whole !== null) {
+    const unit = whole[2] ?? '';
+    const nanos = BigInt(Number(whole[1])) * (nanosPerUnit.get(unit) ?? NANO);
+    return { nanos, format: unit.length === 2 ? 'BinarySI' : 'DecimalSI' };
+  }
   const match = text === '' ? null : shape.exec(text);
   if (match === null) return formatError;
   const [, sign, integer = '', fraction = '', suffixText = ''] = match;

@@ -1,4 +1,5 @@
 /** metav1.Time and metav1.MicroTime: RFC 3339 in UTC, with seconds or microseconds. */
+import { canonicalTime } from './time-patterns.ts';
 
 /** Formats epoch milliseconds as a metav1.Time (`2006-01-02T15:04:05Z`), truncated to seconds. */
 export function formatTime(ms: number): string {
@@ -12,7 +13,6 @@ export function formatMicroTime(ms: number): string {
 }
 
 const rfc3339 = /^(\d{4})-(\d{2})-(\d{2})T(\d{2}):(\d{2}):(\d{2})(?:[.,](\d+))?(Z|[+-]\d{2}:\d{2})$/u;
-const canonicalTime = /^\d{4}-(?:0[1-9]|1[0-2])-(?:0[1-9]|1\d|2[0-8])T(?:[01]\d|2[0-3]):[0-5]\d:[0-5]\dZ$/u;
 
 /** Parses an RFC 3339 time into epoch milliseconds. Returns NaN if it is missing or invalid. */
 export function parseTime(text: string | undefined): number {

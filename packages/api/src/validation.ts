@@ -36,6 +36,7 @@ const percent = '[0-9]+%';
 
 const patterns = {
   qualifiedName: whole(qualifiedName),
+  prefixedName: whole(`(${dns1123Subdomain}/)?${qualifiedName}`),
   labelValue: whole(labelValue),
   dns1123Label: whole(dns1123Label),
   dns1123Subdomain: whole(dns1123Subdomain),
@@ -55,6 +56,7 @@ const subdomainMessage =
 
 /** Validates a label key, annotation key or finalizer: `name` or `example.com/name`. */
 export function isQualifiedName(value: string): string[] {
+  if (value.length <= QUALIFIED_NAME_BYTES_MAX && patterns.prefixedName.test(value)) return [];
   const message =
     "must consist of alphanumeric characters, '-', '_' or '.', and must start and end with an alphanumeric character";
   const nameError = regexError(message, qualifiedName, 'MyName', 'my.name', '123-abc');

@@ -263,6 +263,8 @@ await t.test('duplicate fields are found wherever they stand', (t) => {
     ['[1,[{"x":"a","x":"b"}]]', ['[1][0].x']],
   ];
   for (const [json, paths] of table) t.strictSame(duplicateFields(json), paths, json);
+  for (const [json, paths] of [...table, ['{"a" :1,"a"\n:2}', ['a']], ['{"a":"\\":"}', []]] as const)
+    t.strictSame(duplicateFields(json, JSON.parse(json)), paths, `${json}, with its value`);
   fc.assert(
     fc.property(fc.json(), (json) => duplicateFields(json).length === 0),
     { seed: 1 },

@@ -105,6 +105,10 @@ await t.test('times are stored in UTC with seconds or microseconds', (t) => {
   t.equal(canonicalMicroTimeOf('2023-11-15T00:13:20.1234567+02:00'), '2023-11-14T22:13:20.123456Z');
   t.equal(canonicalMicroTimeOf('2023-11-14T22:13:20Z'), '2023-11-14T22:13:20.000000Z');
   t.equal(canonicalTimeOf('2024-02-29T00:00:00Z'), '2024-02-29T00:00:00Z');
+  const lastDays = ['01', '02', '03', '04', '05', '06', '07', '08', '09', '10', '11', '12'].map((month) =>
+    [28, 29, 30, 31, 32].findLast((day) => canonicalTimeOf(`2023-${month}-${day}T00:00:00Z`) !== undefined),
+  );
+  t.strictSame(lastDays, [31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31]);
   for (const text of ['', '2023-02-29T00:00:00Z', '2023-11-14', '2023-13-01T00:00:00Z', '2023-11-14T25:00:00Z'])
     t.equal(canonicalTimeOf(text), undefined, text);
   t.end();

@@ -22,11 +22,12 @@ export function text(name: string, value: string): string {
   return value === '' ? '' : `,"${name}":${JSON.stringify(value)}`;
 }
 
+/** Concatenates, because `join` would copy the items. */
 export function list(name: string, items: readonly string[]): string {
-  return items.length === 0 ? '' : `,"${name}":[${items.join(',')}]`;
+  return items.length === 0 ? '' : `,"${name}":[${items.reduce((all, item) => `${all},${item}`)}]`;
 }
 
-/** Wraps encoded fields in a JSON object. */
-export function object(members: string): string {
-  return `{${members.slice(1)}}`;
+/** Wraps encoded fields in a JSON object. Dropping the first comma copies `members`, so fields with values belong in `large`. */
+export function object(members: string, large = ''): string {
+  return members === '' ? `{${large.slice(1)}}` : `{${members.slice(1)}${large}}`;
 }

@@ -87,8 +87,8 @@ export function decodeRangeRequest(value: unknown): RangeRequest {
 
 export function encodePutRequest(request: PutRequest): string {
   return object(
-    bytes('key', request.key) +
-      bytes('value', request.value) +
+    bytes('key', request.key),
+    bytes('value', request.value) +
       integer('lease', request.lease) +
       boolean('prev_kv', request.prevKv) +
       boolean('ignore_value', request.ignoreValue) +
@@ -189,8 +189,8 @@ function decodeRequestOp(value: unknown): RequestOp {
 
 export function encodeTxnRequest(request: TxnRequest): string {
   return object(
-    list('compare', (request.compare ?? []).map(encodeCompare)) +
-      list('success', (request.success ?? []).map(encodeRequestOp)) +
+    list('compare', (request.compare ?? []).map(encodeCompare)),
+    list('success', (request.success ?? []).map(encodeRequestOp)) +
       list('failure', (request.failure ?? []).map(encodeRequestOp)),
   );
 }

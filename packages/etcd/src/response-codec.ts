@@ -85,10 +85,8 @@ function header(response: { readonly header: ResponseHeader }): string {
 
 export function encodeRangeResponse(response: RangeResponse): string {
   return object(
-    header(response) +
-      list('kvs', response.kvs.map(encodeKeyValue)) +
-      boolean('more', response.more) +
-      integer('count', response.count),
+    header(response),
+    list('kvs', response.kvs.map(encodeKeyValue)) + boolean('more', response.more) + integer('count', response.count),
   );
 }
 
@@ -197,8 +195,8 @@ export function encodeWatchResponse(
       boolean('canceled', response.canceled) +
       integer('compact_revision', response.compactRevision) +
       text('cancel_reason', response.cancelReason) +
-      boolean('fragment', response.fragment) +
-      list('events', events),
+      boolean('fragment', response.fragment),
+    list('events', events),
   );
 }
 

@@ -36,7 +36,7 @@ export function* changesIn(
   const type = typeIn(owner, apiVersion);
   const before = old === undefined ? {} : ownedPart(yield* inVersion(old, apiVersion), owner);
   const after = ownedPart(yield* inVersion(object, apiVersion), owner);
-  dropEqual(before, after);
+  shareEqual(before, after);
   return { changed: changedFields(before, after, type), removed: removedFields(before, after, type) };
 }
 
@@ -63,11 +63,10 @@ export function withoutOverwrittenFields(entry: Entry, changesBy: ChangesByVersi
   return [{ ...entry, set: difference(entry.set, union(changes.changed, changes.removed)) }];
 }
 
-/** Removes equal top-level fields from both objects. Most writes change little, so this avoids comparing them twice. */
-function dropEqual(before: Record<string, unknown>, after: Record<string, unknown>): void {
+/** Makes equal top-level fields identical. Most writes change little, so this avoids comparing them twice. */
+function shareEqual(before: Record<string, unknown>, after: Record<string, unknown>): void {
   for (const field of Object.keys(before))
     if (equalJson(before[field], after[field])) {
-      delete before[field];
-      delete after[field];
+      after[field] = before[field];
     }
 }

@@ -3,7 +3,7 @@
  */
 import type { ObjectMeta, UnstructuredObject } from '../object.ts';
 import { equalJson } from '../equality.ts';
-import { isJsonObject, type JsonObject } from '../json.ts';
+import { isJsonObject, setOwn, type JsonObject } from '../json.ts';
 import type { JsonSchema } from '../structural/structural-schema.ts';
 import { LEAF, parseFieldsV1, sorted, union, type FieldSet } from './field-set.ts';
 import { structuralType, type Typed } from './shape.ts';
@@ -70,14 +70,18 @@ export const ignoredMeta = new Set(Object.keys(ignored['f:metadata'] ?? {}).map(
 
 /** The fields of an object that this write can own: all except the ignored metadata and `resetFields`. */
 export function ownedPart(object: UnstructuredObject, { resetFields }: FieldOwnership): Record<string, unknown> {
-  const { apiVersion: _apiVersion, kind: _kind, metadata, ...rest } = object;
-  const meta: Record<string, unknown> = {};
-  for (const [field, value] of Object.entries(metadata)) if (!ignoredMeta.has(field)) meta[field] = value;
-  const part: Record<string, unknown> = Object.keys(meta).length === 0 ? rest : { metadata: meta, ...rest };
+  const { metadata }: { readonly metadata: JsonObject } = object;
+  const part: JsonObject = {};
+  let meta: JsonObject | undefined;
+  for (const field in metadata) if (!ignoredMeta.has(field)) (meta ??= {})[field] = metadata[field];
+  if (meta !== undefined && !resetFields.includes('metadata')) part['metadata'] = meta;
+  for (const field in object)
+    if (field !== 'apiVersion' && field !== 'kind' && field !== 'metadata' && !resetFields.includes(field))
+      setOwn(part, field, object[field]);
   for (const path of resetFields) {
-    const [field = '', below] = path.split('.', 2);
-    if (below === undefined) delete part[field];
-    else if (isJsonObject(part[field])) part[field] = without(part[field], below);
+    if (!path.includes('.')) continue;
+    const [field = '', below = ''] = path.split('.', 2);
+    if (isJsonObject(part[field])) part[field] = without(part[field], below);
   }
   return part;
 }

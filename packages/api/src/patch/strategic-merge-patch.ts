@@ -222,8 +222,13 @@ function mergeMap(original: JsonObject, patch: JsonObject, schema: Schema): Json
  * for malformed directives and, as upstream, a 500 without a reason for a list element that lacks its merge key.
  */
 export function applyStrategicMergePatch(document: JsonObject, patch: unknown, model: string): JsonObject {
-  if (patch === null) return cloneJson(document);
+  return applyStrategicMergePatchTo(cloneJson(document), patch, model);
+}
+
+/** Like `applyStrategicMergePatch`, but modifies the document. The items of a list without a merge strategy are never modified. */
+export function applyStrategicMergePatchTo(document: JsonObject, patch: unknown, model: string): JsonObject {
+  if (patch === null) return document;
   if (!isJsonObject(patch))
     throw newBadRequest(`json: cannot unmarshal ${jsonTypeOf(patch)} into Go value of type map[string]interface {}`);
-  return mergeMap(cloneJson(document), cloneJson(patch), { type: 'ref', ref: model });
+  return mergeMap(document, cloneJson(patch), { type: 'ref', ref: model });
 }

@@ -81,6 +81,7 @@ function outside(addresses: readonly Address[], ranges: readonly Cidr[]): Addres
  */
 export function loopbackAddresses(allowed: readonly string[]): AdmissionPlugin {
   const ranges = parseAll(allowed);
+  let ofNodes: { readonly revision: number; readonly ranges: readonly Cidr[] } | undefined;
   return {
     name: 'LoopbackAddresses',
     handles: (operation, resource, subresource) =>
@@ -98,9 +99,13 @@ export function loopbackAddresses(allowed: readonly string[]): AdmissionPlugin {
       const unknown = outside(loopback, ranges);
       if (unknown.length === 0) return;
       const stored = new Set([...addressesOf(resource.resource, oldObject)].map(([, text]) => text));
-      const errors = outside(unknown, parseAll(nodeRanges(store)))
-        .filter(([, text]) => !stored.has(text))
-        .map(([path, text]) => fieldInvalid(path, text, 'may not be in the loopback range (127.0.0.0/8, ::1/128)'));
+      const added = unknown.filter(([, text]) => !stored.has(text));
+      if (added.length === 0) return;
+      const revision = store.changedRevision(nodes);
+      if (ofNodes?.revision !== revision) ofNodes = { revision, ranges: parseAll(nodeRanges(store)) };
+      const errors = outside(added, ofNodes.ranges).map(([path, text]) =>
+        fieldInvalid(path, text, 'may not be in the loopback range (127.0.0.0/8, ::1/128)'),
+      );
       if (errors.length > 0) throw newInvalid(resource, name, errors);
     },
   };

@@ -17,8 +17,16 @@ interface Binding {
   readonly subjects: readonly Subject[];
 }
 
+/** A binding as it applies to one of its subjects. */
+interface Grant {
+  readonly binding: Binding;
+  readonly subject: string;
+  /** The reason of a decision to allow, once one was made. */
+  reason?: string;
+}
+
 /**
- * In-memory RBAC authorizer. Bindings are indexed by subject, so the cost of a request depends only on the user's own bindings.
+ * In-memory RBAC authorizer. Bindings are indexed by namespace and subject, so a request costs only the bindings that apply to it.
  */
 export class RbacAuthorizer implements Authorizer, ObjectObserver {
   readonly resources: readonly GroupResource[] = ['clusterroles', 'clusterrolebindings', 'roles', 'rolebindings'].map(
@@ -27,8 +35,8 @@ export class RbacAuthorizer implements Authorizer, ObjectObserver {
   /** `namespace/name` -> rules; ClusterRoles have the namespace ''. */
   readonly #roles = new Map<string, readonly PolicyRule[]>();
   readonly #bindings = new Map<string, Binding>();
-  /** Subject -> bindings by key. */
-  readonly #bySubject = new Map<string, Map<string, Binding>>();
+  /** `namespace/subject` -> grants by the key of their binding. ClusterRoleBindings have the namespace ''. */
+  readonly #bySubject = new Map<string, Map<string, Grant>>();
 
   observe({ type, resource, object }: ObjectChange): void {
     const key = `${namespaceOf(object)}/${object.metadata.name}`;
@@ -43,14 +51,15 @@ export class RbacAuthorizer implements Authorizer, ObjectObserver {
 
   authorize(attributes: AuthorizationAttributes): { readonly decision: Decision; readonly reason: string } {
     const missing: string[] = [];
-    for (const { binding, subject } of this.#bindingsOf(attributes.user, attributes.namespace)) {
+    for (const grant of this.#grantsOf(attributes.user, attributes.namespace)) {
+      const { binding, subject } = grant;
       const rules = this.#rulesOf(binding);
       if (rules === undefined) {
         missing.push(
           `${binding.roleRef.kind.toLowerCase()}.${group} ${JSON.stringify(binding.roleRef.name)} not found`,
         );
       } else if (rules.some((rule) => ruleAllows(rule, attributes))) {
-        return { decision: 'allow', reason: allowedBy(binding, subject) };
+        return { decision: 'allow', reason: (grant.reason ??= allowedBy(binding, subject)) };
       }
     }
     return {
@@ -61,7 +70,7 @@ export class RbacAuthorizer implements Authorizer, ObjectObserver {
 
   /** All rules that apply to a user in a namespace. The namespace '' yields only cluster-wide rules. */
   rulesFor(user: UserInfo, namespace: string): PolicyRule[] {
-    return [...this.#bindingsOf(user, namespace)].flatMap(({ binding }) => this.#rulesOf(binding) ?? []);
+    return [...this.#grantsOf(user, namespace)].flatMap(({ binding }) => this.#rulesOf(binding) ?? []);
   }
 
   /** Returns the rules of a role, or undefined if it does not exist. The namespace is ignored for ClusterRoles. */
@@ -69,15 +78,14 @@ export class RbacAuthorizer implements Authorizer, ObjectObserver {
     return this.#roles.get(`${roleRef.kind === 'ClusterRole' ? '' : namespace}/${roleRef.name}`);
   }
 
-  *#bindingsOf(user: UserInfo, namespace: string): Generator<{ binding: Binding; subject: string }> {
+  *#grantsOf(user: UserInfo, namespace: string): Generator<Grant> {
     const subjects = [`User ${user.name}`, ...user.groups.map((name) => `Group ${name}`)];
     const scopes = namespace === '' ? [''] : ['', namespace];
-    for (const scope of scopes) {
-      for (const subject of subjects) {
-        for (const binding of this.#bySubject.get(subject)?.values() ?? [])
-          if (binding.namespace === scope) yield { binding, subject };
-      }
-    }
+    for (const scope of scopes)
+      for (const subject of subjects)
+        for (const grant of this.#bySubject.get(`${scope}/${subject}`)?.values() ?? [])
+          // The namespace of a request can contain a slash, and so mimic another key.
+          if (grant.binding.namespace === scope) yield grant;
   }
 
   #rulesOf(binding: Binding): readonly PolicyRule[] | undefined {
@@ -92,10 +100,11 @@ export class RbacAuthorizer implements Authorizer, ObjectObserver {
       subjects: object.subjects ?? [],
     };
     this.#bindings.set(key, binding);
-    for (const subject of binding.subjects) {
-      const name = subjectKey(subject, binding.namespace);
-      const known = this.#bySubject.get(name) ?? new Map<string, Binding>();
-      known.set(key, binding);
+    for (const each of binding.subjects) {
+      const subject = subjectKey(each, binding.namespace);
+      const name = `${binding.namespace}/${subject}`;
+      const known = this.#bySubject.get(name) ?? new Map<string, Grant>();
+      known.set(key, { binding, subject });
       this.#bySubject.set(name, known);
     }
   }
@@ -105,7 +114,7 @@ export class RbacAuthorizer implements Authorizer, ObjectObserver {
     if (binding === undefined) return;
     this.#bindings.delete(key);
     for (const subject of binding.subjects) {
-      const name = subjectKey(subject, binding.namespace);
+      const name = `${binding.namespace}/${subjectKey(subject, binding.namespace)}`;
       const known = this.#bySubject.get(name);
       known?.delete(key);
       if (known?.size === 0) this.#bySubject.delete(name);

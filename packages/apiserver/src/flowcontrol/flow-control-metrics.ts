@@ -1,35 +1,12 @@
 /** Metrics of API Priority and Fairness. The request path only updates plain numbers; labels are resolved at scrape time. */
 import { Counter, Gauge, type Registry } from 'prom-client';
+import { PlainHistogram, registerPlainHistograms } from './plain-histogram.ts';
 
 /** Upstream's histogram buckets, in seconds. */
 const durationBuckets = [0, 0.005, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 30];
 
 const rejectionReasons = ['queue-full', 'concurrency-limit', 'time-out', 'cancelled'] as const;
 export type RejectionReason = (typeof rejectionReasons)[number];
-
-/** A histogram without labels, which is cheap to update on the request path. */
-class PlainHistogram {
-  readonly buckets: readonly number[];
-  readonly counts: number[];
-  sum = 0;
-  count = 0;
-
-  constructor(buckets: readonly number[]) {
-    this.buckets = buckets;
-    this.counts = buckets.map(() => 0);
-  }
-
-  observe(value: number): void {
-    this.sum += value;
-    this.count++;
-    for (let i = 0; i < this.buckets.length; i++) {
-      if (value <= (this.buckets[i] ?? 0)) {
-        this.counts[i] = (this.counts[i] ?? 0) + 1;
-        return;
-      }
-    }
-  }
-}
 
 /** Request counts and durations of one FlowSchema at one priority level. */
 export class FlowStats {
@@ -177,25 +154,12 @@ function registerHistograms(registry: Registry, prefix: string, source: FlowCont
     name: string,
     help: string,
     of: (stats: FlowStats) => readonly (readonly [Readonly<Record<string, string>>, PlainHistogram])[],
-  ): void => {
-    const metric = {
-      name: `${prefix}_${name}`,
-      get: () => ({
-        name: `${prefix}_${name}`,
-        help,
-        type: 'histogram',
-        aggregator: 'sum',
-        values: [...source.flowStats()].flatMap((stats) =>
-          of(stats).flatMap(([labels, histogram]) =>
-            histogramValues(`${prefix}_${name}`, { ...stats.labels, ...labels }, histogram),
-          ),
-        ),
-      }),
-      reset: () => undefined,
-    };
-    // prom-client's histograms cannot be set to given values, but its registry accepts any object with a `get` method.
-    registry.registerMetric(metric as unknown as Gauge);
-  };
+  ): void =>
+    registerPlainHistograms(registry, { name: `${prefix}_${name}`, help }, () =>
+      [...source.flowStats()].flatMap((stats) =>
+        of(stats).map(([labels, histogram]) => [{ ...stats.labels, ...labels }, histogram] as const),
+      ),
+    );
   register('request_wait_duration_seconds', 'Length of time a request spent waiting in its queue', ({ waits }) => [
     [{ execute: 'true' }, waits.true],
     [{ execute: 'false' }, waits.false],
@@ -208,22 +172,4 @@ function registerHistograms(registry: Registry, prefix: string, source: FlowCont
       [{ type: 'watch' }, executions.watch],
     ],
   );
-}
-
-function histogramValues(
-  name: string,
-  labels: Readonly<Record<string, string>>,
-  { buckets, counts, sum, count }: PlainHistogram,
-): { readonly metricName: string; readonly labels: Record<string, string | number>; readonly value: number }[] {
-  if (count === 0) return [];
-  let total = 0;
-  return [
-    ...buckets.map((le, i) => {
-      total += counts[i] ?? 0;
-      return { metricName: `${name}_bucket`, labels: { ...labels, le }, value: total };
-    }),
-    { metricName: `${name}_bucket`, labels: { ...labels, le: '+Inf' }, value: count },
-    { metricName: `${name}_sum`, labels: { ...labels }, value: sum },
-    { metricName: `${name}_count`, labels: { ...labels }, value: count },
-  ];
 }

@@ -1,3 +1,4 @@
+import type { Resource } from '@naru/api';
 import type { StoredObjects } from '../cache/stored-objects.ts';
 import type { AdmissionAttributes, AdmissionPlugin } from './admission.ts';
 
@@ -5,23 +6,33 @@ import type { AdmissionAttributes, AdmissionPlugin } from './admission.ts';
 export class AdmissionChain {
   readonly #plugins: readonly AdmissionPlugin[];
   readonly #store: StoredObjects;
+  /** The plugins that handle a request, by resource and then by operation and subresource. */
+  readonly #handling = new WeakMap<Resource, Map<string, readonly AdmissionPlugin[]>>();
 
   constructor(plugins: readonly AdmissionPlugin[], store: StoredObjects) {
     this.#plugins = plugins;
     this.#store = store;
   }
 
+  #pluginsFor({ operation, resource, subresource }: AdmissionAttributes): readonly AdmissionPlugin[] {
+    let byRequest = this.#handling.get(resource);
+    if (byRequest === undefined) this.#handling.set(resource, (byRequest = new Map()));
+    const key = operation + subresource;
+    let plugins = byRequest.get(key);
+    if (plugins === undefined) {
+      plugins = this.#plugins.filter((plugin) => plugin.handles(operation, resource, subresource));
+      byRequest.set(key, plugins);
+    }
+    return plugins;
+  }
+
   async admit(attributes: AdmissionAttributes): Promise<void> {
-    const { operation, resource, subresource } = attributes;
-    for (const plugin of this.#plugins)
-      if (plugin.admit !== undefined && plugin.handles(operation, resource, subresource))
-        await plugin.admit(attributes, this.#store);
+    for (const plugin of this.#pluginsFor(attributes))
+      if (plugin.admit !== undefined) await plugin.admit(attributes, this.#store);
   }
 
   async validate(attributes: AdmissionAttributes): Promise<void> {
-    const { operation, resource, subresource } = attributes;
-    for (const plugin of this.#plugins)
-      if (plugin.validate !== undefined && plugin.handles(operation, resource, subresource))
-        await plugin.validate(attributes, this.#store);
+    for (const plugin of this.#pluginsFor(attributes))
+      if (plugin.validate !== undefined) await plugin.validate(attributes, this.#store);
   }
 }

@@ -67,7 +67,9 @@ export async function deleteObject(
   context: DeleteContext,
 ): Promise<UpdatedObject> {
   const step: UpdateStep = async (old) => {
-    const object = cloneJson(old);
+    // Only a strategy modifies anything below the top level and the metadata.
+    const object =
+      registry.strategy.prepareForDelete === undefined ? { ...old, metadata: { ...old.metadata } } : cloneJson(old);
     checkDeletion(registry.resource, object, options);
     const isRepeated = isPending(registry.resource, old, options);
     // The response holds the object, and only admission keeps a node from deleting other nodes' pods.

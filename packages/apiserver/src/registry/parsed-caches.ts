@@ -36,8 +36,8 @@ function isPolicy(resource: Resource): boolean {
  */
 export class ParsedCaches implements StoredObjects {
   readonly #caches: ReadonlyMap<string, WatchCache>;
+  readonly #byResource = new WeakMap<Resource, WatchCache>();
   readonly #store: ObjectStore;
-
   readonly #etcdPrefix: string;
   readonly #clock: Clock;
 
@@ -144,8 +144,11 @@ export class ParsedCaches implements StoredObjects {
   }
 
   #cacheOf(resource: Resource): WatchCache {
-    const cache = this.#caches.get(resourcePrefix(resource, this.#etcdPrefix));
+    let cache = this.#byResource.get(resource);
+    if (cache !== undefined) return cache;
+    cache = this.#caches.get(resourcePrefix(resource, this.#etcdPrefix));
     if (cache === undefined) throw newNotFound(resource, '');
+    this.#byResource.set(resource, cache);
     return cache;
   }
 }

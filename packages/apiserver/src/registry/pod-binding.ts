@@ -1,6 +1,5 @@
 /** The pods/binding subresource assigns an unbound pod to a node. */
 import {
-  cloneJson,
   fieldRequired,
   fieldNotSupported,
   formatFieldError,
@@ -44,7 +43,7 @@ export async function bindPod(
   const texts = errors.map(formatFieldError);
   if (texts.length > 0) throw newUnknownError(texts.length === 1 ? (texts[0] ?? '') : `[${texts.join(', ')}]`);
   return await pods.guaranteedUpdate(context.namespace, name, context, async (old) => {
-    const object = cloneJson(old);
+    const object = { ...old, metadata: { ...old.metadata } };
     checkPreconditions(pods.resource, object, binding.metadata.uid, binding.metadata.resourceVersion);
     const pod = object as unknown as BoundPod;
     if (object.metadata.deletionTimestamp !== undefined)
@@ -56,7 +55,7 @@ export async function bindPod(
     const attributes = pods.attributes('CREATE', 'binding', binding, old, context);
     await pods.admit(attributes);
     await pods.validateAdmission(attributes);
-    pod.spec.nodeName = node;
+    pod.spec = { ...pod.spec, nodeName: node };
     const { annotations, labels } = binding.metadata;
     if (annotations !== undefined) object.metadata.annotations = { ...object.metadata.annotations, ...annotations };
     if (labels !== undefined) object.metadata.labels = { ...object.metadata.labels, ...labels };

@@ -1,5 +1,6 @@
 import { collectProcessMetrics } from '@naru/component';
-import { Counter, Gauge, Histogram, Registry } from 'prom-client';
+import { Counter, Gauge, Registry } from 'prom-client';
+import { PlainHistogram, registerPlainHistograms } from '../flowcontrol/plain-histogram.ts';
 import type { RequestInfo } from '../request/request-info.ts';
 
 /** Upstream's histogram buckets, in seconds. */
@@ -11,11 +12,18 @@ const requestLabels = ['verb', 'group', 'version', 'resource', 'subresource', 's
 
 type ResourceLabels = Pick<RequestInfo, 'group' | 'version' | 'resource'>;
 
+/** The finished requests with the same labels. */
+interface RequestStats {
+  readonly labels: Readonly<Record<string, string>>;
+  readonly countsByCode: Map<number, number>;
+  readonly durations: PlainHistogram;
+}
+
 /** The server's metrics, by upstream's names. */
 export class ServerMetrics {
   readonly registry = new Registry();
-  readonly #requests: Counter;
-  readonly #durations: Histogram;
+  /** Plain numbers, because prom-client would hash the labels of each request twice. */
+  readonly #requests = new Map<string, RequestStats>();
   readonly #inflight = { mutating: 0, readOnly: 0 };
   readonly #longRunning: Gauge;
   /** Plain numbers, because a Counter would hash its labels for each event and watcher. */
@@ -24,19 +32,28 @@ export class ServerMetrics {
   constructor() {
     const registers = [this.registry];
     collectProcessMetrics(this.registry);
-    this.#requests = new Counter({
-      name: 'apiserver_request_total',
-      help: 'Counter of apiserver requests broken out for each verb, dry run value, group, version, resource, scope, component, and HTTP response code.',
-      labelNames: [...requestLabels, 'code', 'dry_run'],
-      registers,
-    });
-    this.#durations = new Histogram({
-      name: 'apiserver_request_duration_seconds',
-      help: 'Response latency distribution in seconds for each verb, dry run value, group, version, resource, subresource, scope and component.',
-      labelNames: [...requestLabels, 'dry_run'],
-      buckets: durationBuckets,
-      registers,
-    });
+    const requests = this.#requests;
+    this.registry.registerMetric(
+      new Counter({
+        name: 'apiserver_request_total',
+        help: 'Counter of apiserver requests broken out for each verb, dry run value, group, version, resource, scope, component, and HTTP response code.',
+        labelNames: [...requestLabels, 'code', 'dry_run'],
+        registers: [],
+        collect(): void {
+          this.reset();
+          for (const { labels, countsByCode } of requests.values())
+            for (const [code, count] of countsByCode) this.inc({ ...labels, code }, count);
+        },
+      }),
+    );
+    registerPlainHistograms(
+      this.registry,
+      {
+        name: 'apiserver_request_duration_seconds',
+        help: 'Response latency distribution in seconds for each verb, dry run value, group, version, resource, subresource, scope and component.',
+      },
+      () => [...requests.values()].map(({ labels, durations }) => [labels, durations]),
+    );
     const inflight = this.#inflight;
     this.registry.registerMetric(
       new Gauge({
@@ -98,22 +115,30 @@ export class ServerMetrics {
       readonly longRunning: boolean;
     },
   ): void {
-    const labels = labelsOf(info);
+    const { code, seconds, longRunning } = outcome;
+    const { verb, group, version, resource, subresource } = info;
     const dryRun = outcome.dryRun ? 'All' : '';
-    this.#requests.inc({ ...labels, code: outcome.code, dry_run: dryRun });
-    if (outcome.longRunning) this.#longRunning.dec(labels);
-    else this.#durations.observe({ ...labels, dry_run: dryRun }, outcome.seconds);
+    const key = `${verb} ${group}/${version}/${resource}/${subresource} ${scopeOf(info)} ${dryRun}`;
+    let stats = this.#requests.get(key);
+    if (stats === undefined) {
+      const labels = { ...labelsOf(info), dry_run: dryRun };
+      stats = { labels, countsByCode: new Map(), durations: new PlainHistogram(durationBuckets) };
+      this.#requests.set(key, stats);
+    }
+    stats.countsByCode.set(code, (stats.countsByCode.get(code) ?? 0) + 1);
+    if (longRunning) this.#longRunning.dec(labelsOf(info));
+    else stats.durations.observe(seconds);
   }
 }
 
+function scopeOf({ isResourceRequest, verb, namespace, name }: RequestInfo): string {
+  if (!isResourceRequest) return '';
+  if (name !== '' || verb === 'create') return 'resource';
+  return namespace === '' ? 'cluster' : 'namespace';
+}
+
 function labelsOf(info: RequestInfo): Record<(typeof requestLabels)[number], string> {
-  const { verb, group, version, resource, subresource, namespace, name } = info;
-  const scope = !info.isResourceRequest
-    ? ''
-    : name !== '' || verb === 'create'
-      ? 'resource'
-      : namespace === ''
-        ? 'cluster'
-        : 'namespace';
+  const { verb, group, version, resource, subresource } = info;
+  const scope = scopeOf(info);
   return { verb: verb.toUpperCase(), group, version, resource, subresource, scope, component: 'apiserver' };
 }

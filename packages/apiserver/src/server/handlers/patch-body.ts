@@ -3,7 +3,6 @@ import {
   apiVersionOf,
   builtInResources,
   conversionOf,
-  duplicateFields,
   fieldInvalid,
   isJsonObject,
   isStatusError,
@@ -16,7 +15,7 @@ import {
   type UnstructuredObject,
 } from '@naru/api';
 import { checkObject, type BodyKind, type DecodeOptions } from '../../registry/object-decoder.ts';
-import { parseJsonBody } from '../negotiation/object-body.ts';
+import { duplicatesOf, parseJsonBody } from '../negotiation/object-body.ts';
 import type { RequestBody } from '../negotiation/request-body.ts';
 import { conversionChangesSpec, convertRemovedVersion } from './removed-versions.ts';
 import { newMissingName } from './request-checks.ts';
@@ -85,8 +84,8 @@ function convert(object: UnstructuredObject, from: Resource, to: BodyKind): Unst
 /** Matches the errors of `checkObject` for an undecodable object, and captures the cause. */
 const decodeFailure = /^(?:\S+ in version "[^"]*" cannot be handled as a \S+: |(?=couldn't get version\/kind))(.*)$/su;
 
-function strictErrorsOf(patch: unknown, { bytes, mediaType }: RequestBody): string[] {
-  const duplicates = duplicateFields(bytes.toString()).map((path) => `duplicate field ${JSON.stringify(path)}`);
+function strictErrorsOf(patch: unknown, { bytes, mediaType }: RequestBody): readonly string[] {
+  const duplicates = duplicatesOf(bytes, patch);
   if (mediaType !== patchTypes.json) return duplicates;
   return [...unknownOperationFields(patch ?? []), ...duplicates].map((each) => `json patch ${each}`);
 }

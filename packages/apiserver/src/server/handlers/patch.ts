@@ -5,7 +5,7 @@ import {
   applyConfiguration,
   applyJsonPatch,
   applyMergePatch,
-  applyStrategicMergePatch,
+  applyStrategicMergePatchTo,
   cloneJson,
   formatTime,
   isStatusError,
@@ -19,6 +19,7 @@ import {
 import type { GenericRegistry } from '../../registry/generic-registry.ts';
 import { runWithConversion } from '../../registry/kind-versions.ts';
 import type { RequestContext } from '../../request/request-context.ts';
+import { cloneObject } from '../../registry/object-meta.ts';
 import { resetFieldsOf } from '../../registry/reset-fields.ts';
 import { requiredBody, type ApiRequest } from '../api-request.ts';
 import { parseConfiguration, unsupportedMediaType, type ObjectBody } from '../negotiation/object-body.ts';
@@ -186,9 +187,9 @@ function applierOf(type: string, kind: BodyKind): Apply {
       return applyJsonPatch;
     case patchTypes.merge:
       // Clone first. Otherwise the result shares unpatched parts with the old object, and defaulting could mutate them.
-      return (old, patch) => applyMergePatch(cloneJson(old), patch);
+      return (old, patch) => applyMergePatch(cloneObject(old), patch);
     case patchTypes.strategicMerge:
-      return (old, patch) => applyStrategicMergePatch(old, patch, kind.model);
+      return (old, patch) => applyStrategicMergePatchTo(cloneObject(old), patch, kind.model);
     default:
       throw unsupportedMediaType([patchTypes.json, patchTypes.merge, patchTypes.strategicMerge, patchTypes.apply]);
   }

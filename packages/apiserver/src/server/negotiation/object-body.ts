@@ -28,7 +28,7 @@ export function unsupportedMediaType(accepted: readonly string[]): Error {
 /** A parsed request body, before schema validation. */
 export interface ObjectBody {
   readonly value: Record<string, unknown>;
-  /** Returns the duplicate key errors for field validation, in upstream's wording. */
+  /** Returns the duplicate key errors for field validation, in upstream's wording. Call it before modifying `value`. */
   strictErrors(): readonly string[];
 }
 
@@ -47,7 +47,10 @@ export function decodeObjectBody(body: RequestBody, kind: BodyKind, options: Dec
 export function parseBody({ bytes: body, mediaType: type, yaml }: RequestBody, kind: string): ObjectBody {
   const { value, strictErrors } = naming(kind, body, () => {
     if (yaml !== undefined) return parseConverted(yaml);
-    if (jsonTypes.has(type)) return { value: parseJsonObject(body), strictErrors: () => duplicatesOf(body) };
+    if (jsonTypes.has(type)) {
+      const parsed = parseJsonObject(body);
+      return { value: parsed, strictErrors: () => duplicatesOf(body, parsed) };
+    }
     if (type === protobufType) return { value: protobufCodec.decode(body), strictErrors: noErrors };
     throw unsupportedMediaType(['application/json', 'application/yaml', protobufType]);
   });
@@ -101,8 +104,9 @@ function parseJsonObject(body: Buffer): unknown {
   }
 }
 
-function duplicatesOf(body: Buffer): readonly string[] {
-  return duplicateFields(body.toString()).map((path) => `duplicate field ${JSON.stringify(path)}`);
+/** The strict decoding errors for the duplicate keys of a JSON body. `parsed` is its unmodified value. */
+export function duplicatesOf(body: Buffer, parsed: unknown): readonly string[] {
+  return duplicateFields(body.toString(), parsed).map((path) => `duplicate field ${JSON.stringify(path)}`);
 }
 
 /** Translates a JSON.parse error to the wording of Go's decoder, where an equivalent exists. */

@@ -17,6 +17,7 @@ const [QUOTE, OPEN_LIST, CLOSE_LIST, OPEN_OBJECT, CLOSE_OBJECT] = Buffer.from('"
 /** Whether a JSON body exceeds the nesting limit. Bodies that do not start with `{` or `[` are not checked. */
 export function isTooDeep(body: Buffer): boolean {
   if (body.length <= DEPTH_MAX || (body[0] !== OPEN_OBJECT && body[0] !== OPEN_LIST)) return false;
+  if (!hasManyBrackets(body)) return false;
   let depth = 0;
   for (let i = 0; i < body.length; i++) {
     const byte = body[i];
@@ -26,6 +27,14 @@ export function isTooDeep(body: Buffer): boolean {
     } else if (byte === CLOSE_OBJECT || byte === CLOSE_LIST) depth--;
   }
   return false;
+}
+
+/** Few bodies have enough opening brackets to be too deep, and counting them is cheaper than skipping strings. */
+function hasManyBrackets(body: Buffer): boolean {
+  let count = 0;
+  for (let i = 0; i < body.length && count <= DEPTH_MAX; i++)
+    if (body[i] === OPEN_OBJECT || body[i] === OPEN_LIST) count++;
+  return count > DEPTH_MAX;
 }
 
 export interface RequestBody {
