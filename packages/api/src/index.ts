@@ -42,6 +42,7 @@ export * from './patch/merge-patch.ts';
 export * from './patch/patch-types.ts';
 export * from './patch/strategic-merge-patch.ts';
 export * from './pod-containers.ts';
+export * from './node-group.ts';
 export { setPodSpecDefaults, setVolumeSourceDefaults } from './pod-defaults.ts';
 export * from './pod-phase.ts';
 export * from './pod-qos.ts';

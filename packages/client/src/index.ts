@@ -8,6 +8,7 @@ export { withFailover } from './failover.ts';
 export { Http2Pool, type PooledConnection } from './http2/http2-pool.ts';
 export { Indexer, type IndexFunction } from './indexer.ts';
 export type * from './informer.ts';
+export { InformerPartitions } from './informer-partitions.ts';
 export { InstanceRegistry, type Instance, type InstanceRegistryOptions } from './instance-registry.ts';
 export { newInstanceSlice, updatedSlice } from './instance-slice.ts';
 export {

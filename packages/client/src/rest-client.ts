@@ -136,7 +136,11 @@ export class RestClient implements Client, AsyncDisposable {
   readonly #calls: RenewedConnections<Dispatcher>;
   readonly #watches: RenewedConnections<Dispatcher>;
 
-  constructor(options: RestClientOptions) {
+  /** @param view only for `impersonating` */
+  constructor(
+    options: RestClientOptions,
+    view?: { readonly of: RestClient; readonly headers: Readonly<Record<string, string>> },
+  ) {
     this.#options = options;
     const url = new URL(options.server);
     this.#origin = url.origin;
@@ -145,7 +149,14 @@ export class RestClient implements Client, AsyncDisposable {
       accept: 'application/json',
       'user-agent': options.userAgent ?? 'naru',
       ...(options.bearerToken === undefined ? {} : { authorization: `Bearer ${options.bearerToken}` }),
+      ...view?.headers,
     };
+    if (view !== undefined) {
+      this.#tokenFile = view.of.#tokenFile;
+      this.#calls = view.of.#calls;
+      this.#watches = view.of.#watches;
+      return;
+    }
     this.#tokenFile =
       options.bearerTokenFile === undefined
         ? undefined
@@ -174,6 +185,12 @@ export class RestClient implements Client, AsyncDisposable {
     };
     this.#calls = new RenewedConnections(tls, (material) => poolOf(material, false));
     this.#watches = new RenewedConnections(tls, (material) => poolOf(material, true));
+  }
+
+  /** A client that acts as another user, over this client's connections. */
+  impersonating(user: { readonly name: string; readonly group: string }): Client {
+    const headers = { 'impersonate-user': user.name, 'impersonate-group': user.group };
+    return new RestClient(this.#options, { of: this, headers });
   }
 
   async #headersNow(): Promise<Readonly<Record<string, string>>> {

@@ -72,6 +72,7 @@ export {
 } from './process/health-checks.ts';
 export { HealthServer, type HealthServerOptions } from './process/health-server.ts';
 export { formatHostPort, parseHostPort, type HostPort } from './process/host-port.ts';
+export { Restartable } from './process/restartable.ts';
 export { openLog } from './process/log-destination.ts';
 export { createLogger, logLevels, silentLogger, type Logger, type LogLevel } from './process/logger.ts';
 export {

@@ -1,33 +1,31 @@
 /** The components that are clients of the API server: the controller manager, the scheduler and the kubelets. */
 import type { RestClientOptions } from '@naru/client';
-import { messageOf, type Component, type Environment } from '@naru/component';
+import { messageOf, Restartable, type Component, type Environment } from '@naru/component';
 import {
   start as startControllerManager,
   type ServerOptions as ControllerManagerOptions,
 } from '@naru/controller-manager';
-import { start as startKubelet } from '@naru/kubelet';
+import { HollowNodes, type RunningKubelet } from '@naru/kubelet';
 import { start as startScheduler } from '@naru/scheduler';
 import type { ClusterCredentials } from './cluster-credentials.ts';
-import { LOOPBACK, nodeName } from './cluster-defaults.ts';
-import type { ClusterShape } from './cluster-shape.ts';
-import { controllerManagerOptions, kubeletOptions, schedulerOptions } from './component-options.ts';
-import { Restartable } from './restartable.ts';
+import { hollowNodesIdentity } from './cluster-defaults.ts';
+import { runsController, type ClusterShape } from './cluster-shape.ts';
+import { controllerManagerOptions, hollowNodesOptions, podCidrOf, schedulerOptions } from './component-options.ts';
 
 type ControllerManager = Awaited<ReturnType<typeof startControllerManager>>;
 type Scheduler = Awaited<ReturnType<typeof startScheduler>>;
-type Kubelet = Awaited<ReturnType<typeof startKubelet>>;
 
 export interface ClientTokens {
   readonly controllerManager: string;
   readonly scheduler: string;
-  readonly nodes: readonly string[];
+  readonly nodes: string;
 }
 
 export interface ClusterClients extends Component {
   readonly controllerManager: Restartable<ControllerManager>;
   readonly scheduler: Restartable<Scheduler>;
   /** By node name. */
-  readonly kubelets: ReadonlyMap<string, Restartable<Kubelet>>;
+  readonly kubelets: ReadonlyMap<string, Restartable<RunningKubelet>>;
   /** Rejects with an error that names the component. */
   readonly failed: Promise<never>;
 }
@@ -42,13 +40,11 @@ export interface ClientsOptions extends ClusterShape {
 }
 
 /** Creates a token for each client's usual identity. Call it before the API server starts. */
-export function newClientTokens(credentials: ClusterCredentials, nodes: number): ClientTokens {
+export function newClientTokens(credentials: ClusterCredentials): ClientTokens {
   return {
     controllerManager: credentials.newToken({ user: 'system:kube-controller-manager' }),
     scheduler: credentials.newToken({ user: 'system:kube-scheduler' }),
-    nodes: Array.from({ length: nodes }, (_, i) =>
-      credentials.newToken({ user: `system:node:${nodeName(i + 1)}`, groups: ['system:nodes'] }),
-    ),
+    nodes: credentials.newToken(hollowNodesIdentity),
   };
 }
 
@@ -68,55 +64,62 @@ export async function startClients(
   const { signal } = new AbortController();
   const restartable = <T extends Component>(
     name: string,
-    bearerToken: string,
-    launch: (api: RestClientOptions, environment: Environment) => Promise<T>,
+    launch: (environment: Environment) => Promise<T>,
   ): Restartable<T> =>
     new Restartable(
-      async () => await launch({ ...access, bearerToken }, { ...environmentOf(name), signal }),
+      async () => await launch({ ...environmentOf(name), signal }),
       (cause) => failure.reject(componentFailure(name, cause)),
     );
+  const apiAs = (bearerToken: string): RestClientOptions => ({ ...access, bearerToken });
 
   const controllerManager = restartable(
     'controller-manager',
-    tokens.controllerManager,
-    async (api, own) =>
+    async (own) =>
       await startControllerManager(
-        { ...controllerManagerOptions(api, credentials, options), ...options.serviceAccounts },
+        {
+          ...controllerManagerOptions(apiAs(tokens.controllerManager), credentials, options),
+          ...options.serviceAccounts,
+        },
         own,
       ),
   );
   const scheduler = restartable(
     'scheduler',
-    tokens.scheduler,
-    async (api, own) => await startScheduler(schedulerOptions(api), own),
+    async (own) => await startScheduler(schedulerOptions(apiAs(tokens.scheduler)), own),
   );
-  const serving = credentials.issue({ hosts: [LOOPBACK] });
+  await using stack = new AsyncDisposableStack();
+  const hollowNodes = stack.use(
+    await HollowNodes.start(hollowNodesOptions(apiAs(tokens.nodes), credentials, options), environmentOf('kubelet')),
+  );
+  // Without the controller, a node would never get a pod CIDR. With it, a CIDR in the registration saves two writes per node.
+  const allocatesCidrs = runsController(options, 'node-ipam-controller');
   const kubelets = new Map(
-    tokens.nodes.map((token, i) => {
+    options.nodes.map((node, i) => {
       // A restarted kubelet takes its former port if that is still free, so that its Node does not change.
       let port = 0;
-      const kubelet = restartable(`kubelet-${i + 1}`, token, async (api, own) => {
-        const node = kubeletOptions(api, i + 1, serving, options);
-        const started = await startKubelet({ ...node, port }, own).catch(async (error: unknown) => {
+      const kubelet = restartable(`kubelet-${i + 1}`, async (own) => {
+        const cidr = podCidrOf(i, options);
+        const settings = {
+          ...node,
+          ...(allocatesCidrs ? { initialPodCIDR: port === 0 ? cidr : undefined } : { podCIDR: cidr }),
+        };
+        const started = await hollowNodes.startNode({ ...settings, port }, own).catch(async (error: unknown) => {
           if ((error as NodeJS.ErrnoException).code !== 'EADDRINUSE') throw error;
-          return await startKubelet(node, own);
+          return await hollowNodes.startNode(settings, own);
         });
         ({ port } = started);
         return started;
       });
-      return [nodeName(i + 1), kubelet];
+      return [node.name, kubelet];
     }),
   );
 
   const all = [controllerManager, scheduler, ...kubelets.values()];
-  const dispose = async (): Promise<void> => {
+  stack.defer(async () => {
     await Promise.all(all.map(async (each) => await each[Symbol.asyncDispose]()));
-  };
-  try {
-    await Promise.all(all.map(async (each) => await each.start()));
-  } catch (error) {
-    await dispose();
-    throw error;
-  }
+  });
+  await Promise.all(all.map(async (each) => await each.start()));
+  const running = stack.move();
+  const dispose = async (): Promise<void> => await running.disposeAsync();
   return { controllerManager, scheduler, kubelets, failed: failure.promise, [Symbol.asyncDispose]: dispose };
 }

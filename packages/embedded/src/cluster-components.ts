@@ -38,7 +38,7 @@ export async function startComponents(
   });
   const credentials = new ClusterCredentials();
   const adminToken = credentials.newToken(admin);
-  const tokens = newClientTokens(credentials, options.nodes);
+  const tokens = newClientTokens(credentials);
 
   const kv = stack.use(await startInMemory(environmentOf('kv'), (writes) => options.time.stored(writes)));
   const network = stack.use(new InProcessNetwork());

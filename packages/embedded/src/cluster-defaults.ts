@@ -4,20 +4,23 @@ export const LOOPBACK = '127.0.0.1';
 
 export const nodeName = (i: number): string => `node-${i}`;
 
-/** Nodes are spread over three zones. */
-export const nodeTopology = (i: number): Readonly<Record<string, string>> => ({
-  'topology.kubernetes.io/region': 'local',
-  'topology.kubernetes.io/zone': `zone-${((i - 1) % 3) + 1}`,
-});
-
 /** The prefix length of the cluster's pod CIDR. It is large because hollow nodes run many pods. */
 export const POD_CIDR_BITS = 15;
 
 /** The prefix length of a hollow node's pod CIDR: as short as the number of nodes allows. */
 export function hollowNodeCidrMaskSize(nodes: number): number {
   const bits = Math.ceil(Math.log2(Math.max(2, nodes)));
-  return Math.min(24, Math.max(18, POD_CIDR_BITS + bits));
+  return Math.max(18, POD_CIDR_BITS + bits);
 }
+
+/** The default pod capacity of a hollow node. In a cluster of more than 512 nodes, it is the number of addresses in the node's CIDR. */
+export function hollowMaxPods(nodes: number): number {
+  const maskSize = hollowNodeCidrMaskSize(nodes);
+  return maskSize <= 24 ? 5000 : 2 ** (32 - maskSize) - 2;
+}
+
+/** The identity with which a process of hollow nodes watches the cluster, registers the Nodes and impersonates them. */
+export const hollowNodesIdentity = { user: 'system:hollow-nodes', groups: ['system:masters'] } as const;
 
 /** The address ranges of a cluster without a network of its own. All are within 127.BLOCK.0.0/14. */
 export function loopbackRanges(block: number) {

@@ -1,27 +1,40 @@
+import {
+  countNodes,
+  HOLLOW_NODES_MAX,
+  nodeGroupProblem,
+  nodesOfGroups,
+  type GroupedNode,
+  type NodeGroup,
+} from '@naru/api';
 import { UsageError } from '@naru/component';
 import { selectedControllerNames } from '@naru/controller-manager';
-import { defaultControllers, POD_CIDR_BITS } from './cluster-defaults.ts';
-
-/** Each node needs at least a /24 of the pod CIDR. */
-const NODES_MAX = 2 ** (24 - POD_CIDR_BITS);
+import { defaultControllers } from './cluster-defaults.ts';
 
 /** What a cluster consists of, besides its store, API server and scheduler. */
 export interface ClusterShape {
-  readonly nodes: number;
+  readonly nodes: readonly GroupedNode[];
   /** As the controller manager's `--controllers`. */
   readonly controllers: readonly string[];
 }
 
-/** @throws UsageError for an invalid number of nodes or an unknown controller. */
+/** @throws UsageError for an invalid number or group of nodes, or an unknown controller. */
 export function shapeOf(options: {
   readonly nodes: number;
+  readonly nodeGroups?: readonly NodeGroup[] | undefined;
   readonly controllers?: readonly string[] | undefined;
 }): ClusterShape {
-  const { nodes, controllers = defaultControllers } = options;
-  if (!Number.isInteger(nodes) || nodes < 0 || nodes > NODES_MAX)
-    throw new UsageError(`nodes must be an integer from 0 to ${NODES_MAX}, not ${nodes}`);
+  const { nodes, nodeGroups = [], controllers = defaultControllers } = options;
+  if (!Number.isInteger(nodes) || nodes < 0 || nodes > HOLLOW_NODES_MAX)
+    throw new UsageError(`nodes must be an integer from 0 to ${HOLLOW_NODES_MAX}, not ${nodes}`);
+  for (const [i, group] of nodeGroups.entries()) {
+    const problem = nodeGroupProblem(group);
+    if (problem !== undefined) throw new UsageError(`nodeGroups[${i}]: ${problem}`);
+  }
+  const groups = [{ count: nodes }, ...nodeGroups];
+  if (countNodes(groups) > HOLLOW_NODES_MAX)
+    throw new UsageError(`a cluster has at most ${HOLLOW_NODES_MAX} nodes, not ${countNodes(groups)}`);
   selectedControllerNames(controllers);
-  return { nodes, controllers };
+  return { nodes: nodesOfGroups(groups), controllers };
 }
 
 /** @param name a controller's canonical name */

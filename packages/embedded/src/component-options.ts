@@ -4,17 +4,16 @@ import { apiserverFlags, toOptions, type ApiserverStartOptions } from '@naru/api
 import { defaultLeaderElection, type RestClientOptions } from '@naru/client';
 import { parseFlags, type Connect } from '@naru/component';
 import type { ServerOptions as ControllerManagerOptions } from '@naru/controller-manager';
-import { hollowNodeOptions, type StartOptions as KubeletOptions } from '@naru/kubelet';
+import { hollowNodeOptions, type HollowNodesOptions } from '@naru/kubelet';
 import { defaultConfig, type SchedulerOptions } from '@naru/scheduler';
-import type { ClusterCredentials, IssuedCertificate } from './cluster-credentials.ts';
+import type { ClusterCredentials } from './cluster-credentials.ts';
 import {
   apiserverPolicyFlags,
   DEFAULT_STORAGE_CLASS,
+  hollowMaxPods,
   hollowNodeCidrMaskSize,
   LOOPBACK,
   loopbackRanges,
-  nodeName,
-  nodeTopology,
 } from './cluster-defaults.ts';
 import { runsController, type ClusterShape } from './cluster-shape.ts';
 
@@ -84,7 +83,7 @@ export function controllerManagerOptions(
     leaderElection: { ...defaultLeaderElection('kube-controller-manager'), leaderElect: false },
     allocateNodeCidrs: true,
     clusterCidr: ranges.podCidr,
-    nodeCidrMaskSize: hollowNodeCidrMaskSize(nodes),
+    nodeCidrMaskSize: hollowNodeCidrMaskSize(nodes.length),
     loadBalancerCidr: parseCidr(ranges.loadBalancerCidr),
     localStorageClass: DEFAULT_STORAGE_CLASS,
     rootCa: { ca: ca.cert },
@@ -101,19 +100,16 @@ export function schedulerOptions(api: RestClientOptions): SchedulerOptions {
   return { api, config: { ...config, leaderElection: { ...config.leaderElection, leaderElect: false } } };
 }
 
-/** The options of node `i`, counted from 1. */
-export function kubeletOptions(
+export function hollowNodesOptions(
   api: RestClientOptions,
-  i: number,
-  { cert, key, ca }: IssuedCertificate,
-  shape: ClusterShape,
-): KubeletOptions {
+  credentials: ClusterCredentials,
+  { nodes }: ClusterShape,
+): HollowNodesOptions {
+  const { cert, key, ca } = credentials.issue({ hosts: [LOOPBACK] });
   return {
-    ...hollowNodeOptions(nodeName(i)),
+    ...hollowNodeOptions(''),
     api,
-    labels: nodeTopology(i),
-    // A node without a pod CIDR never becomes Ready.
-    podCIDR: runsController(shape, 'node-ipam-controller') ? undefined : podCidrOf(i, shape),
+    maxPods: hollowMaxPods(nodes.length),
     tls: { cert, key },
     clientCA: { ca },
     authenticateByWebhook: true,
@@ -121,8 +117,9 @@ export function kubeletOptions(
   };
 }
 
-function podCidrOf(i: number, { nodes }: ClusterShape): string {
-  const bits = hollowNodeCidrMaskSize(nodes);
+/** The pod CIDR of the node with index `i`. */
+export function podCidrOf(i: number, { nodes }: ClusterShape): string {
+  const bits = hollowNodeCidrMaskSize(nodes.length);
   const first = parseCidr(ranges.podCidr)?.number ?? 0n;
-  return `${formatIp({ family: 4, number: first + (BigInt(i - 1) << BigInt(32 - bits)) })}/${bits}`;
+  return `${formatIp({ family: 4, number: first + (BigInt(i) << BigInt(32 - bits)) })}/${bits}`;
 }

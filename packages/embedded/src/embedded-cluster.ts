@@ -1,5 +1,6 @@
+import type { NodeGroup } from '@naru/api';
 import { RestClient, type RestClientOptions } from '@naru/client';
-import { UsageError, type Component, type Environment } from '@naru/component';
+import { UsageError, type Component, type Environment, type Restartable } from '@naru/component';
 import { admin, startComponents } from './cluster-components.ts';
 import type { CertificateSubject, Identity, IssuedCertificate } from './cluster-credentials.ts';
 import { LOOPBACK } from './cluster-defaults.ts';
@@ -7,13 +8,14 @@ import { shapeOf } from './cluster-shape.ts';
 import { kubeconfigOf } from './kubeconfig.ts';
 import { OperationQueue } from './operation-queue.ts';
 import { untilUsable } from './readiness.ts';
-import type { Restartable } from './restartable.ts';
 import { Snapshots, type EmbeddedSnapshot } from './snapshot/snapshots.ts';
 import { ClusterTime, type SettleOptions, type TimeOptions } from './time/cluster-time.ts';
 
 export interface EmbeddedOptions extends TimeOptions {
   /** The number of hollow nodes, named `node-1` and so on. */
   readonly nodes: number;
+  /** More hollow nodes. */
+  readonly nodeGroups?: readonly NodeGroup[] | undefined;
   /** As the controller manager's `--controllers`. Default: those of `naru up`. */
   readonly controllers?: readonly string[] | undefined;
 }

@@ -1,6 +1,5 @@
 import { nodes, serviceAccounts, type KubeObject, type Node, type Resource } from '@naru/api';
 import type { Client } from '@naru/client';
-import { nodeName } from './cluster-defaults.ts';
 import { runsController, type ClusterShape } from './cluster-shape.ts';
 
 /** Resolves when objects with all of `names` exist and satisfy `isReady`. @throws the signal's reason. */
@@ -28,7 +27,7 @@ function isNodeReady({ spec, status }: Node): boolean {
 
 /** Resolves when pods can be created and scheduled. @throws the signal's reason. */
 export async function untilUsable(client: Client, shape: ClusterShape, signal: AbortSignal): Promise<void> {
-  const nodeNames = Array.from({ length: shape.nodes }, (_, i) => nodeName(i + 1));
+  const nodeNames = shape.nodes.map(({ name }) => name);
   const accounts = runsController(shape, 'serviceaccount-controller') ? ['default'] : [];
   await Promise.all([
     untilAll(client, { resource: nodes, names: nodeNames }, isNodeReady, signal),

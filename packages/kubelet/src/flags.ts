@@ -1,8 +1,23 @@
 import { hostname } from 'node:os';
 import { join, resolve } from 'node:path';
-import { parseCidr, parseIp, parseQuantity, type Taint } from '@naru/api';
+import {
+  countNodes,
+  HOLLOW_NODES_MAX,
+  NODE_GROUP_SEPARATOR,
+  NODE_GROUP_SYNTAX,
+  nodesOfGroups,
+  parseCapacity,
+  parseCidr,
+  parseIp,
+  parseLabel,
+  parseNodeGroup,
+  parseTaint,
+  taintEffects,
+  type GroupedNode,
+} from '@naru/api';
 import { apiServersFlag } from '@naru/client';
 import {
+  changedFlags,
   DynamicTls,
   featureGateFlags,
   formatHostPort,
@@ -92,6 +107,11 @@ export const flags = {
     values: runtimeNames,
     description:
       'process runs containers as host processes; hollow only reports them as running; remote uses a CRI runtime such as containerd.',
+  },
+  'hollow-nodes': {
+    type: 'list',
+    separator: new RegExp(NODE_GROUP_SEPARATOR, 'u'),
+    description: `Run a group of hollow nodes in this process, instead of one node: ${NODE_GROUP_SYNTAX}. Repeatable. Needs --port=0, and an administrator's --kubeconfig.`,
   },
   'container-runtime-endpoint': {
     type: 'string',
@@ -316,49 +336,44 @@ function parseIP(flag: string, value: string): string {
   return value;
 }
 
-function parseLabels(values: readonly string[] | undefined): Record<string, string> {
-  return Object.fromEntries(
-    (values ?? []).map((each) => {
-      const [, key, value] = /^([^=]+)=(.*)$/u.exec(each) ?? [];
-      if (key === undefined || value === undefined) throw invalidArgument('node-labels', each, 'must be key=value');
-      return [key, value];
-    }),
-  );
-}
-
-function isAmount(text: string): boolean {
-  try {
-    parseQuantity(text);
-    return !text.startsWith('-');
-  } catch {
-    return false;
-  }
-}
-
-function parseCapacity(values: readonly string[] | undefined): Record<string, string> {
-  return Object.fromEntries(
-    (values ?? []).map((each) => {
-      const [, name, quantity = ''] = /^([^=]+)=(.+)$/u.exec(each) ?? [];
-      if (name === undefined || !isAmount(quantity))
-        throw invalidArgument('node-capacity', each, 'must be resource=quantity');
-      return [name, quantity];
-    }),
-  );
-}
-
-const taintEffects = ['NoSchedule', 'PreferNoSchedule', 'NoExecute'];
-
-function parseTaints(values: readonly string[] | undefined): Taint[] {
-  return (values ?? []).map((each) => {
-    const [, key, value, effect] = /^([^=:]+)(?:=([^:]*))?:(\w+)$/u.exec(each) ?? [];
-    if (key === undefined || effect === undefined || !taintEffects.includes(effect))
-      throw invalidArgument(
-        'register-with-taints',
-        each,
-        `must be key=value:effect, where effect is one of ${taintEffects.join(', ')}`,
-      );
-    return { key, effect, ...(value === undefined ? {} : { value }) };
+function parseEach<T>(
+  flag: string,
+  texts: readonly string[] | undefined,
+  parse: (text: string) => T | undefined,
+  form: string,
+): T[] {
+  return (texts ?? []).map((text) => {
+    const parsed = parse(text);
+    if (parsed === undefined) throw invalidArgument(flag, text, `must be ${form}`);
+    return parsed;
   });
+}
+
+/** The flags that describe one node. */
+const singleNodeFlags: ReadonlySet<string> = new Set([
+  'hostname-override',
+  'pod-cidr',
+  'cni-config-file',
+  'bootstrap-kubeconfig',
+  'rotate-certificates',
+  'rotate-server-certificates',
+]);
+
+/** The nodes of `--hollow-nodes`; undefined without the flag. @throws UsageError */
+export function hollowNodesOf(values: Values): readonly GroupedNode[] | undefined {
+  const groups = (values['hollow-nodes'] ?? []).map((text) => {
+    const group = parseNodeGroup(text);
+    if (typeof group === 'string') throw invalidArgument('hollow-nodes', text, group);
+    return group;
+  });
+  if (groups.length === 0) return undefined;
+  if (runtimeOptions(values).runtime !== 'hollow')
+    throw new UsageError('--hollow-nodes needs --container-runtime=hollow');
+  if (values.port !== 0) throw new UsageError('--hollow-nodes needs --port=0, because each node has its own port');
+  if (countNodes(groups) > HOLLOW_NODES_MAX) throw new UsageError(`--hollow-nodes: at most ${HOLLOW_NODES_MAX} nodes`);
+  const conflict = changedFlags(flags, values).find((name) => singleNodeFlags.has(name));
+  if (conflict !== undefined) throw new UsageError(`--${conflict} cannot be used with --hollow-nodes`);
+  return nodesOfGroups(groups);
 }
 
 async function readServingCertificate(values: Values): Promise<DynamicTls | undefined> {
@@ -483,8 +498,13 @@ function nodeOptions(values: Values) {
   return {
     nodeName: nodeNameOf(values),
     nodeIP,
-    labels: parseLabels(values['node-labels']),
-    taints: parseTaints(values['register-with-taints']),
+    labels: Object.fromEntries(parseEach('node-labels', values['node-labels'], parseLabel, 'key=value')),
+    taints: parseEach(
+      'register-with-taints',
+      values['register-with-taints'],
+      parseTaint,
+      `key=value:effect, where effect is one of ${taintEffects.join(', ')}`,
+    ),
     rootDir: resolve(values['root-dir']),
     address: values.address === undefined ? nodeIP : parseIP('address', values.address),
     port: values.port,
@@ -502,7 +522,7 @@ function nodeOptions(values: Values) {
     staticPodPath: values['pod-manifest-path'] === undefined ? undefined : resolve(values['pod-manifest-path']),
     capacity: {
       ...(runtime.runtime === 'hollow' ? hollowCapacity : {}),
-      ...parseCapacity(values['node-capacity']),
+      ...Object.fromEntries(parseEach('node-capacity', values['node-capacity'], parseCapacity, 'resource=quantity')),
     },
     statusUpdateMs: values['node-status-update-frequency'],
     certDir: values['cert-dir'] ?? join(resolve(values['root-dir']), 'pki'),

@@ -1,4 +1,5 @@
 export { hollowNodeOptions } from './hollow-node.ts';
+export { HollowNodes, type HollowNode, type HollowNodesOptions } from './hollow-nodes.ts';
 export { Kubelet, kubeletVersion, type KubeletOptions } from './kubelet.ts';
 export * from './runtime-service.ts';
 export { start, type RunningKubelet, type StartOptions } from './server.ts';

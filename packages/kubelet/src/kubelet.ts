@@ -25,6 +25,7 @@ import { logind } from './node/logind.ts';
 import { ShutdownManager, type ShutdownPolicy } from './node/shutdown-manager.ts';
 import { measureVolumes } from './node/volume-usage.ts';
 import { UsageReader } from './node/usage-reader.ts';
+import type { SharedObjects } from './object-cache.ts';
 import type { DirectApiAccess } from './plan/api-endpoint.ts';
 import { admit, admitResize, competesWithOthers, refuseOperatingSystem, type Refusal } from './plan/admit.ts';
 import { refuseSysctls } from './plan/sysctl-allowlist.ts';
@@ -38,9 +39,10 @@ import type { SharedRuntimeOptions } from './runtime/cri/shared-runtime.ts';
 import { openRuntime, type OpenedRuntime, type RuntimeName } from './runtime/open-runtime.ts';
 import type { RuntimeParts } from './runtime/runtime-parts.ts';
 import type { StoredImage } from './runtime-service.ts';
-import { newKubeletAuthenticator } from './server/kubelet-authenticator.ts';
 import { KubeletAuthorizer } from './server/kubelet-authorizer.ts';
 import { KubeletServer, type KubeletServerOptions } from './server/kubelet-server.ts';
+import type { NodeApi, NodeListener } from './server/node-api.ts';
+import { serverOptions } from './server/server-options.ts';
 
 /** The version that the kubelet reports: the Kubernetes version with naru's version appended. */
 export const kubeletVersion = gitVersion;
@@ -50,10 +52,21 @@ const WORKERS_TIMEOUT_MS = 5000;
 /** How often the node's images are listed, as upstream. */
 const IMAGES_MS = 30_000;
 
+/** What the hollow kubelets of one process share. */
+export interface SharedParts {
+  readonly pods: (nodeName: string) => Informer<Pod>;
+  readonly object: SharedObjects;
+  readonly listen: (port: number, api: () => NodeApi) => Promise<NodeListener>;
+  /** Registers the Node. Unlike a node, it may set any label. */
+  readonly registrationClient: Client;
+}
+
 export interface KubeletOptions extends SharedRuntimeOptions {
   readonly client: Client;
   /** A separate client for the Node and its Lease, so that other requests cannot delay heartbeats. */
   readonly heartbeatClient: Client;
+  /** Replaces the kubelet's own watches and server. */
+  readonly shared?: SharedParts;
   /** The registry behind /metrics. Default: a new one. */
   readonly registry?: Registry;
   readonly nodeName: string;
@@ -86,6 +99,8 @@ export interface KubeletOptions extends SharedRuntimeOptions {
   readonly reserved?: Reserved;
   /** Overrides the Node's spec.podCIDR. */
   readonly podCIDR?: string | undefined;
+  /** The spec.podCIDR with which the Node is first registered. Default: the control plane allocates one. */
+  readonly initialPodCIDR?: string | undefined;
   /** A CNI configuration list to keep in line with the pod CIDR. */
   readonly cniConfigFile?: string | undefined;
   readonly runtime: RuntimeName;
@@ -193,7 +208,7 @@ export class Kubelet implements AsyncDisposable, Suspendable {
   readonly #cniConfig: CniConfigFile | undefined;
   #pods: PodStack;
   #imageGC: ImageGCManager | undefined;
-  #server: KubeletServer | undefined;
+  #server: AsyncDisposable | undefined;
   #port = 0;
   #nodeAgent: NodeAgent | undefined;
   #podCIDR: string | undefined;
@@ -211,7 +226,9 @@ export class Kubelet implements AsyncDisposable, Suspendable {
     this.#clock = clock;
     this.#random = random;
     this.#informers = new SharedInformerFactory({ client, clock, random, logger });
-    this.#nodeInformer = this.#informers.informer(nodes, { fieldSelector: `metadata.name=${nodeName}` });
+    this.#nodeInformer =
+      options.shared?.object(nodes, nodeName) ??
+      this.#informers.informer(nodes, { fieldSelector: `metadata.name=${nodeName}` });
     this.#recorder = new EventRecorder({ client, component: 'kubelet', host: nodeName, logger, clock });
     if (options.runtime !== 'hollow') mkdirSync(join(options.rootDir, 'pods'), { recursive: true, mode: 0o750 });
     this.#cniConfig = options.cniConfigFile === undefined ? undefined : new CniConfigFile(options.cniConfigFile);
@@ -239,9 +256,9 @@ export class Kubelet implements AsyncDisposable, Suspendable {
     const { signal } = this.#stop;
     await this.#opened.start();
     await this.#parts.devices?.start();
-    if (this.#options.podCIDR !== undefined) this.#setPodCIDR(this.#options.podCIDR);
-    this.#server = new KubeletServer(await this.#serverOptions());
-    this.#port = await this.#server.start();
+    const podCIDR = this.#options.podCIDR ?? this.#options.initialPodCIDR;
+    if (podCIDR !== undefined) this.#setPodCIDR(podCIDR);
+    await this.#serve();
     this.#informers.start(signal);
     this.#nodeAgent = this.#makeNodeAgent(this.#port);
     this.#nodeInformer.addHandlers({
@@ -263,6 +280,7 @@ export class Kubelet implements AsyncDisposable, Suspendable {
     this.#pods.stop.abort(reason);
     await this.#server?.[Symbol.asyncDispose]();
     await this.#pods.cleanup.disposeAsync();
+    await this.#nodeInformer[Symbol.asyncDispose]();
     await this.#informers[Symbol.asyncDispose]();
     await this.#recorder[Symbol.asyncDispose]();
   }
@@ -313,7 +331,8 @@ export class Kubelet implements AsyncDisposable, Suspendable {
     cleanup.use(opened.runtime);
     const recorder = cleanup.use(new EventRecorder({ client, component: 'kubelet', host: nodeName, logger, clock }));
     const informers = this.#informers.scope();
-    const informer = informers.informer(pods, { fieldSelector: `spec.nodeName=${nodeName}` });
+    const informer =
+      options.shared?.pods(nodeName) ?? informers.informer(pods, { fieldSelector: `spec.nodeName=${nodeName}` });
     const holdsDevices = (uid: string): boolean => parts.pods.dra?.isUsedBy(uid) === true;
     const statuses = new StatusManager({ client, holdsDevices, ...environment });
     const parts = cleanup.use(
@@ -321,6 +340,7 @@ export class Kubelet implements AsyncDisposable, Suspendable {
         ...environment,
         client,
         recorder,
+        sharedObjects: options.shared?.object,
         services: () => informers.informer(services),
         node: () => this.#nodeAgent?.node,
         updateNodeStatus: async () => await this.#nodeAgent?.updateStatus(),
@@ -330,6 +350,7 @@ export class Kubelet implements AsyncDisposable, Suspendable {
       }),
     );
     cleanup.use(informers);
+    cleanup.use(informer);
     const workers = createPodWorkers(
       {
         runtime: opened.runtime,
@@ -369,7 +390,7 @@ export class Kubelet implements AsyncDisposable, Suspendable {
       workers.watchRuntime();
       staticPods.start();
     }
-    await this.#informers.synced({ signal });
+    for (const each of [this.#informers, this.#nodeInformer, informer]) await each.synced({ signal });
     signal.throwIfAborted();
     opened.restore(informer.list());
     await workers.start(informer);
@@ -508,6 +529,8 @@ export class Kubelet implements AsyncDisposable, Suspendable {
     const { runtime } = this.#opened;
     return new NodeAgent({
       client: this.#options.heartbeatClient,
+      registrationClient: this.#options.shared?.registrationClient ?? this.#options.heartbeatClient,
+      initialPodCIDR: this.#options.initialPodCIDR,
       informer: this.#nodeInformer,
       recorder: this.#recorder,
       clock: this.#clock,
@@ -537,36 +560,33 @@ export class Kubelet implements AsyncDisposable, Suspendable {
     });
   }
 
-  async #serverOptions(): Promise<KubeletServerOptions> {
-    const { address, port, tls, clientCA, nodeName, nodeIP, rootDir, logger } = this.#options;
-    const { certDir = join(rootDir, 'pki') } = this.#options;
-    const selfSigned = async (): Promise<DynamicTls> => {
-      // Imported lazily because the module is large.
-      const { selfSignedCertificate } = await import('./server/serving-certificate.ts');
-      return new DynamicTls(await selfSignedCertificate(certDir, { nodeName, nodeIP }));
-    };
+  async #serve(): Promise<void> {
+    const { shared, port } = this.#options;
+    let built: NodeApi | undefined;
+    const api = (): NodeApi => (built ??= this.#nodeApi());
+    if (shared !== undefined) {
+      const listener = await shared.listen(port, api);
+      [this.#server, this.#port] = [listener, listener.port];
+      return;
+    }
+    const server = new KubeletServer(await serverOptions({ ...this.#options, clock: this.#clock }), api);
+    this.#server = server;
+    this.#port = await server.start();
+  }
+
+  #nodeApi(): NodeApi {
     return {
-      host: address,
-      port,
-      tls: tls ?? (await selfSigned()),
-      tlsPolicy: this.#options.tlsPolicy,
-      enablesDebugging: this.#options.enablesDebugging,
-      clientCA,
-      authenticator: newKubeletAuthenticator({ ...this.#options, clock: this.#clock }),
       authorizer:
         this.#options.authorizeByWebhook === true
           ? new KubeletAuthorizer({ ...this.#options, clock: this.#clock })
           : undefined,
       registry: this.registry,
-      clock: this.#clock,
-      logger,
       pods: () => [...this.#workers.workers].map((worker) => worker.pod),
       usage: async () => await this.#usage.read(),
       details: async () => await this.#parts.details?.read(this.#workers.active.map(({ pod }) => pod)),
       probeRegistry: this.#parts.probeRegistry ?? new Registry(),
       machine: this.#parts.machine,
       localVolumes: this.#parts.localVolumes,
-      systemLogFolder: this.#options.systemLogFolder,
       streamTargets: this.#parts.streamTargets,
       containerLog: async ({ namespace, pod: name, container }, { previous }) => {
         const worker = this.#workers.find(namespace, name);

@@ -2,7 +2,12 @@ import { configMaps, secrets, type ConfigMap, type KubeObject, type Resource, ty
 import { SharedInformer, unlessGone, type Client, type Informer } from '@naru/client';
 import type { Clock, Logger } from '@naru/component';
 
+/** Returns an informer of one object, by `NAMESPACE/NAME`, from a watch on all objects of the resource. */
+export type SharedObjects = <T extends KubeObject>(resource: Resource<T>, key: string) => Informer<T>;
+
 interface ObjectCacheOptions {
+  /** Replaces the watch per object. */
+  readonly shared?: SharedObjects | undefined;
   readonly client: Client;
   readonly clock: Clock;
   readonly random: () => number;
@@ -65,7 +70,8 @@ export class ObjectCache implements AsyncDisposable {
     watched.podUids.add(pod.uid);
     const { informer, fetched } = watched;
     const cached = (): T | undefined => informer.get(pod.namespace, name) as T | undefined;
-    if (informer.hasSynced) return cached();
+    // A shared watch may be behind that of the pods, and so lack an object that was created before the pod.
+    if (informer.hasSynced && (this.#options.shared === undefined || cached() !== undefined)) return cached();
     // Until the watch has synced, a GET avoids waiting and surfaces the server's error.
     const options = { namespace: pod.namespace, ...(signal === undefined ? {} : { signal }) };
     const found = await unlessGone(this.#options.client.get(resource, name, options));
@@ -77,12 +83,14 @@ export class ObjectCache implements AsyncDisposable {
     const key = `${resource.resource}/${pod.namespace}/${name}`;
     const known = this.#watched.get(key);
     if (known !== undefined) return known;
-    const { client, clock, random, logger } = this.#options;
-    const informer = new SharedInformer(
-      resource,
-      { namespace: pod.namespace, fieldSelector: `metadata.name=${name}` },
-      { client, clock, random, logger },
-    );
+    const { shared, client, clock, random, logger } = this.#options;
+    const informer =
+      shared?.(resource, `${pod.namespace}/${name}`) ??
+      new SharedInformer(
+        resource,
+        { namespace: pod.namespace, fieldSelector: `metadata.name=${name}` },
+        { client, clock, random, logger },
+      );
     const watched: Watched = { informer, podUids: new Set(), fetched: new Set() };
     const changed = (): void => {
       if (informer.hasSynced) this.#options.onChange([...watched.podUids]);

@@ -6,7 +6,8 @@ import {
   type MainOptions,
 } from '@naru/component';
 import { cleanupCommand } from './cleanup-command.ts';
-import { flags, toCleanupOptions, toOptions } from './flags.ts';
+import { flags, hollowNodesOf, toCleanupOptions, toOptions } from './flags.ts';
+import { startHollowNodes } from './hollow-nodes-server.ts';
 import { inspectRuntime } from './runtime/cri/inspect-runtime.ts';
 import { start } from './server.ts';
 
@@ -23,6 +24,8 @@ async function run(values: FlagValues<typeof flags>, environment: Environment): 
   }
   if (!values.cleanup) {
     const options = await toOptions(values);
+    const group = hollowNodesOf(values);
+    if (group !== undefined) return await startHollowNodes(options, group, environment);
     // Containers read the kubelet's files as any user. The root directory and the keys have restrictive modes of their own.
     if (options.runtime === 'remote') process.umask(0o022);
     return await start({ ...options, ...inherited }, environment);

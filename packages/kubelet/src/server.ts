@@ -16,12 +16,12 @@ import { CertificateManager } from './certificate/certificate-manager.ts';
 import { CertificateStore } from './certificate/certificate-store.ts';
 import { clientCertificateStore, followCredentials, type KubeconfigAccess } from './certificate/kubeconfig-access.ts';
 import { Kubelet, type KubeletOptions } from './kubelet.ts';
-import { RENEW_MS } from './node/node-agent.ts';
+import { heartbeatOptions } from './node/node-agent.ts';
 
 /** The options that describe the node, without credentials. */
 export interface NodeOptions extends Omit<
   KubeletOptions,
-  keyof Environment | 'client' | 'heartbeatClient' | 'registry' | 'directApiAccess' | 'tls' | 'clientCA'
+  keyof Environment | 'client' | 'heartbeatClient' | 'shared' | 'registry' | 'directApiAccess' | 'tls' | 'clientCA'
 > {
   /** Directory of the self-signed and issued certificates. */
   readonly certDir: string;
@@ -76,8 +76,7 @@ export async function start(options: StartOptions, environment: Environment): Pr
     metrics: new RestClientMetrics(registry),
   };
   const client = stack.use(new RestClient(api));
-  const timeoutMs = Math.min(options.statusUpdateMs, RENEW_MS);
-  const heartbeatClient = stack.use(new RestClient({ ...api, connections: 2, leavesFailingServer: true, timeoutMs }));
+  const heartbeatClient = stack.use(new RestClient({ ...api, ...heartbeatOptions(options), connections: 2 }));
 
   const rotate = (store: CertificateStore, purpose: 'client' | 'server', used: DynamicTls | undefined): void => {
     const hosts = purpose === 'client' ? [] : [nodeName, nodeIP];

@@ -43,7 +43,7 @@ const stop = new AbortController();
 const app = fastify({ https: await selfSignedCertificate(dir, { nodeName: 'node-1', nodeIP: '127.0.0.1' }) });
 const find = (namespace: string, name: string) =>
   namespace === 'default' && name === 'pod' ? { uid: 'uid' } : undefined;
-serveStreams(app, { targets: new StreamTargets({ runtime, find }), stop: stop.signal });
+serveStreams(app, { targets: () => new StreamTargets({ runtime, find }), stop: stop.signal });
 await app.listen({ host: '127.0.0.1', port: 0 });
 const { port } = app.addresses()[0] as { port: number };
 

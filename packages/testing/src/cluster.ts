@@ -15,9 +15,30 @@ export interface AbortSignalLike {
   removeEventListener(type: 'abort', listener: () => void): void;
 }
 
+/** Hollow nodes with the same settings. */
+export interface NodeGroup {
+  readonly count: number;
+  /** The nodes are named `NAME-1`, `NAME-2` and so on; groups with the same name share one sequence. Default: `node`. */
+  readonly name?: string | undefined;
+  /** The nodes are spread over these zones. Default: `zone-1` to `zone-3`. */
+  readonly zones?: readonly string[] | undefined;
+  readonly labels?: Readonly<Record<string, string>> | undefined;
+  readonly taints?:
+    | readonly {
+        readonly key: string;
+        readonly value?: string;
+        readonly effect: 'NoSchedule' | 'PreferNoSchedule' | 'NoExecute';
+      }[]
+    | undefined;
+  /** Overrides the default capacity, such as `{ cpu: '8', 'nvidia.com/gpu': '4' }`. */
+  readonly capacity?: Readonly<Record<string, string>> | undefined;
+}
+
 export interface StartClusterOptions {
-  /** The number of hollow nodes, named `node-1`, `node-2` and so on. Default: 1. */
+  /** The number of hollow nodes, named `node-1`, `node-2` and so on. Default: 1, or 0 with `nodeGroups`. */
   readonly nodes?: number | undefined;
+  /** More hollow nodes, with settings of their own. A cluster has at most 2,000 nodes. */
+  readonly nodeGroups?: readonly NodeGroup[] | undefined;
   /** The controllers to run, as in kube-controller-manager's `--controllers`: `['*', '-cronjob-controller']`. Default: all. */
   readonly controllers?: readonly string[] | undefined;
   /** Runs each component as a process, as `naru up` does, with three store members. Linux only. Default: false. */

@@ -1,18 +1,43 @@
 import { ClusterError } from './cluster-error.ts';
-import type { Cluster, Snapshot, StartClusterOptions } from './cluster.ts';
+import type { Cluster, NodeGroup, Snapshot, StartClusterOptions } from './cluster.ts';
 import { KubeconfigFile } from './kubeconfig-file.ts';
 import { cloneableReference, objectMethods } from './object-methods.ts';
 import { operatorMethods } from './operator-methods.ts';
-import { boolean, checkOptions, integer, oneOf, texts } from './option-rules.ts';
+import { boolean, checkOptions, checkValue, integer, oneOf, record, text, texts, type Rule } from './option-rules.ts';
 import { timeMethods } from './time-methods.ts';
 import { WorkerConnection } from './worker-connection.ts';
 
-/** The same limit as `naru up --nodes`. */
-const NODES_MAX = 500;
+/** The same limit as `naru up --nodes`. This module is loaded in the caller's thread, so it does not import the API package. */
+const NODES_MAX = 2000;
+
+const textsByName: Rule = {
+  expected: 'an object whose values are strings',
+  accepts: (value) => record.accepts(value) && Object.values(value as object).every((each) => typeof each === 'string'),
+};
+const records: Rule = {
+  expected: 'an array of objects',
+  accepts: (value) => Array.isArray(value) && value.every(record.accepts),
+};
+
+/** Checks the types; the worker checks the values. */
+function checkNodeGroup(group: NodeGroup): void {
+  const count = integer(0, NODES_MAX);
+  checkOptions(group, { count, name: text, zones: texts, labels: textsByName, taints: records, capacity: textsByName });
+  checkValue('the count of a node group', group.count, count);
+  for (const taint of group.taints ?? []) {
+    checkOptions(taint, {
+      key: text,
+      value: { expected: 'a string', accepts: (value) => typeof value === 'string' },
+      effect: text,
+    });
+    checkValue('the key of a taint', taint.key, text);
+  }
+}
 
 function checkStartOptions(options: StartClusterOptions): void {
   checkOptions(options, {
     nodes: integer(0, NODES_MAX),
+    nodeGroups: records,
     controllers: texts,
     processes: boolean,
     time: oneOf(['flowing', 'frozen']),
@@ -23,6 +48,7 @@ function checkStartOptions(options: StartClusterOptions): void {
       accepts: (value) => typeof (value as Partial<AbortSignal> | null)?.addEventListener === 'function',
     },
   });
+  for (const group of options.nodeGroups ?? []) checkNodeGroup(group);
   if (options.processes === true && (options.time === 'frozen' || options.seed !== undefined))
     throw new ClusterError('frozen time and the option "seed" are not available with { processes: true }');
   if (options.processes === true && process.platform !== 'linux')
@@ -65,7 +91,10 @@ export async function startCluster(workerFile: string, options: StartClusterOpti
   checkStartOptions(options);
   const { signal, ...rest } = options;
   if (signal?.aborted === true) throw signal.reason;
-  const connection = new WorkerConnection(workerFile, { ...rest, nodes: rest.nodes ?? 1 });
+  const connection = new WorkerConnection(workerFile, {
+    ...rest,
+    nodes: rest.nodes ?? (rest.nodeGroups === undefined ? 1 : 0),
+  });
   let file: KubeconfigFile | undefined;
   const stop = async (): Promise<void> => {
     signal?.removeEventListener('abort', onAbort);

@@ -40,7 +40,7 @@ export async function startControlPlane(
     logger: environment.logger.child({ component }),
   });
   const credentials = new ClusterCredentials();
-  const tokens = newClientTokens(credentials, nodes);
+  const tokens = newClientTokens(credentials);
   let isUsable = false;
   const checkUsable = (): void => {
     if (!isUsable) throw new Error('the controllers and nodes are starting');

@@ -19,7 +19,8 @@ export interface EmbeddedSnapshot {
 /** How long the writes in flight may wait for webhooks before a restore fails those calls, in real time. */
 const WEBHOOK_GRACE_MS = 1000;
 
-const isComponent = (user: string): boolean => /^system:(?:kube-controller-manager$|kube-scheduler$|node:)/u.test(user);
+const isComponent = (user: string): boolean =>
+  /^system:(?:kube-controller-manager$|kube-scheduler$|hollow-nodes$|node:)/u.test(user);
 
 /** The Events of components are rejected, because new controllers report old news, such as the registration of each node. */
 const holdUsers: WriteRule = (request) => {

@@ -11,7 +11,7 @@ import {
   type Node,
   type Stored,
 } from '@naru/api';
-import type { Client, EventRecorder, Informer } from '@naru/client';
+import type { Client, EventRecorder, Informer, RestClientOptions } from '@naru/client';
 import { backoffMs, messageOf, type Clock, type Logger } from '@naru/component';
 import {
   newNode,
@@ -28,16 +28,23 @@ import type { Pressure } from '../plan/eviction.ts';
 const LEASE_NAMESPACE = 'kube-node-lease';
 /** Upstream's nodeLeaseDurationSeconds; renewed at a quarter of it. */
 const LEASE_DURATION_SECONDS = 40;
-export const RENEW_MS = (LEASE_DURATION_SECONDS * 1000) / 4;
+const RENEW_MS = (LEASE_DURATION_SECONDS * 1000) / 4;
 /** An unchanged status is written this often: upstream's nodeStatusReportFrequency. */
 const REPORT_MS = 300_000;
 const retry = { baseMs: 200, factor: 1.5, maxMs: 7000, jitter: 0.1 };
+
+/** The options of a client for heartbeats, which abandons a request in time for the next, and leaves a failing server. */
+export function heartbeatOptions(options: { readonly statusUpdateMs: number }): Partial<RestClientOptions> {
+  return { leavesFailingServer: true, timeoutMs: Math.min(options.statusUpdateMs, RENEW_MS) };
+}
 
 interface NodeAgentOptions extends Pick<
   NodeFacts,
   'name' | 'nodeIP' | 'labels' | 'taints' | 'maxPods' | 'capacity' | 'reservation' | 'kubeletVersion' | 'port'
 > {
   readonly client: Client;
+  readonly registrationClient: Client;
+  readonly initialPodCIDR: string | undefined;
   /** An informer that watches only this Node. */
   readonly informer: Informer<Node>;
   readonly recorder: Pick<EventRecorder, 'event'>;
@@ -65,6 +72,8 @@ interface NodeAgentOptions extends Pick<
 export class NodeAgent {
   readonly #options: NodeAgentOptions;
   #lease: Lease | undefined;
+  /** The Node that `start` has created. It stands in for the cached one in the first status update. */
+  #created: Stored<Node> | undefined;
   #lastReportAt = -Infinity;
   #updating: Promise<void> | undefined;
   #updateAgain = false;
@@ -83,7 +92,7 @@ export class NodeAgent {
     const { clock, random, logger, signal } = this.#options;
     for (let failures = 0; ; failures++) {
       try {
-        await this.#register();
+        this.#created = await this.#register(this.#options.initialPodCIDR);
         break;
       } catch (error) {
         if (signal.aborted) return;
@@ -91,7 +100,15 @@ export class NodeAgent {
         await clock.sleep(backoffMs(failures, { ...retry, random }), { signal, kind: 'retry' });
       }
     }
-    this.#every(RENEW_MS, async () => await this.#renewLease());
+    let owner = this.#created;
+    if (owner !== undefined) this.#lastReportAt = clock.monotonic();
+    this.#every(RENEW_MS, async () => {
+      const created = owner;
+      owner = undefined;
+      await (created === undefined
+        ? this.#renewLease()
+        : this.#createLease(created).catch(async () => await this.#renewLease()));
+    });
     this.#every(this.#options.statusUpdateMs, async () => await this.updateStatus());
   }
 
@@ -156,12 +173,14 @@ export class NodeAgent {
     };
   }
 
-  async #register(): Promise<void> {
-    const { client, signal, name, logger } = this.#options;
+  /** @returns the Node, if it was created */
+  async #register(podCIDR?: string): Promise<Stored<Node> | undefined> {
+    const { registrationClient: client, signal, name, logger } = this.#options;
     const facts = this.#facts();
     try {
-      await client.create(nodes, newNode(facts), { signal });
+      const node = await client.create(nodes, newNode(facts, podCIDR), { signal });
       logger.info({ node: name }, 'node registered');
+      return node;
     } catch (error) {
       if (!isAlreadyExists(error)) throw error;
       const node = await client.get(nodes, name, { signal });
@@ -172,6 +191,7 @@ export class NodeAgent {
       };
       if (!equalJson({ ...node.metadata, ...metadata }, node.metadata))
         await client.patch(nodes, name, 'strategic', { metadata: wanted }, { signal });
+      return undefined;
     }
   }
 
@@ -192,8 +212,9 @@ export class NodeAgent {
     // A restarted kubelet must know its runtime and its pod CIDR first: reporting NotReady would make all of its pods unready.
     await this.#options.runtimeChecked;
     if (!informer.hasSynced) await informer.synced({ signal });
-    const cached = informer.get('', name);
-    const node = cached ?? (await this.#getOrRegister());
+    const known = informer.get('', name) ?? this.#created;
+    this.#created = undefined;
+    const node = known ?? (await this.#getOrRegister());
     const facts = this.#facts();
     const status = nodeStatus(facts, node.status);
     const now = clock.monotonic();
@@ -214,28 +235,36 @@ export class NodeAgent {
     }
   }
 
+  #leaseSpec(): NonNullable<Lease['spec']> {
+    const { name, clock } = this.#options;
+    return {
+      holderIdentity: name,
+      leaseDurationSeconds: LEASE_DURATION_SECONDS,
+      renewTime: formatMicroTime(clock.now()),
+    };
+  }
+
   async #renewLease(): Promise<void> {
-    const { client, signal, name, clock } = this.#options;
-    const renewTime = formatMicroTime(clock.now());
+    const { client, signal, name } = this.#options;
     try {
       const lease = this.#lease ?? (await client.get(leases, name, { namespace: LEASE_NAMESPACE, signal }));
-      const spec = { ...lease.spec, holderIdentity: name, leaseDurationSeconds: LEASE_DURATION_SECONDS, renewTime };
+      const spec = { ...lease.spec, ...this.#leaseSpec() };
       this.#lease = await client.update(leases, { ...lease, spec }, { namespace: LEASE_NAMESPACE, signal });
     } catch (error) {
       this.#lease = undefined;
       if (!isNotFound(error)) throw error;
-      const node = this.node ?? (await client.get(nodes, name, { signal }));
-      const ownerReferences = [{ apiVersion: 'v1', kind: 'Node', name, uid: node.metadata.uid }];
-      this.#lease = await client.create(
-        leases,
-        {
-          apiVersion: 'coordination.k8s.io/v1',
-          kind: 'Lease',
-          metadata: { name, namespace: LEASE_NAMESPACE, ownerReferences },
-          spec: { holderIdentity: name, leaseDurationSeconds: LEASE_DURATION_SECONDS, renewTime },
-        },
-        { namespace: LEASE_NAMESPACE, signal },
-      );
+      await this.#createLease(this.node ?? (await client.get(nodes, name, { signal })));
     }
+  }
+
+  async #createLease({ metadata: { name, uid } }: Stored<Node>): Promise<void> {
+    const { client, signal } = this.#options;
+    const metadata = {
+      name,
+      namespace: LEASE_NAMESPACE,
+      ownerReferences: [{ apiVersion: 'v1', kind: 'Node', name, uid }],
+    };
+    const lease = { apiVersion: 'coordination.k8s.io/v1', kind: 'Lease', metadata, spec: this.#leaseSpec() } as const;
+    this.#lease = await client.create(leases, lease, { signal });
   }
 }

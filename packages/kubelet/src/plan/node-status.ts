@@ -63,12 +63,16 @@ function largestImages(images: readonly StoredImage[]): NonNullable<NodeStatus['
 }
 
 /** The Node as the kubelet registers it. */
-export function newNode(facts: NodeFacts): Node {
+export function newNode(facts: NodeFacts, podCIDR?: string): Node {
+  const spec = {
+    ...(facts.taints.length === 0 ? {} : { taints: [...facts.taints] }),
+    ...(podCIDR === undefined ? {} : { podCIDR, podCIDRs: [podCIDR] }),
+  };
   return {
     apiVersion: 'v1',
     kind: 'Node',
     metadata: { name: facts.name, labels: nodeLabels(facts), annotations: nodeAnnotations },
-    ...(facts.taints.length === 0 ? {} : { spec: { taints: [...facts.taints] } }),
+    ...(Object.keys(spec).length === 0 ? {} : { spec }),
     status: nodeStatus(facts, undefined),
   };
 }

@@ -7,6 +7,7 @@ import type { FindContainerLog } from '../log/container-log.ts';
 import type { DetailsReader } from '../node/details-reader.ts';
 import type { EvictionManagerOptions } from '../node/eviction-manager.ts';
 import type { UsageSource } from '../node/usage-reader.ts';
+import type { SharedObjects } from '../object-cache.ts';
 import type { DirectApiAccess } from '../plan/api-endpoint.ts';
 import type { Machine } from '../plan/node-status.ts';
 import type { PodParts } from '../pod/create-pod-workers.ts';
@@ -43,6 +44,8 @@ export interface RuntimeParts extends AsyncDisposable {
 export interface PartsDependencies extends Omit<Environment, 'uuid'> {
   readonly client: Client;
   readonly recorder: PodRecorder;
+  /** Set if hollow kubelets share their watches. */
+  readonly sharedObjects?: SharedObjects | undefined;
   /** Call it while creating the parts. A runtime that does not need Services saves their watch. */
   readonly services: () => Lister<Service>;
   /** The kubelet's Node, once the informer has it. */

@@ -4,7 +4,7 @@ import { CertificateAuthority, type Clock, type DynamicTls } from '@naru/compone
 /** The default of `--authentication-token-webhook-cache-ttl`. */
 export const TOKEN_TTL_MS = 120_000;
 
-interface KubeletAuthenticatorOptions {
+export interface KubeletAuthenticatorOptions {
   readonly client: Pick<Client, 'create'>;
   readonly clock: Clock;
   readonly clientCA?: DynamicTls | undefined;

@@ -1,6 +1,8 @@
 import { once } from 'node:events';
+import type { IncomingMessage } from 'node:http';
+import type { Socket } from 'node:net';
 import type { SecureContextOptions } from 'node:tls';
-import { isDns1123Subdomain, type Pod } from '@naru/api';
+import { isDns1123Subdomain } from '@naru/api';
 import type { DelegatingAuthenticator } from '@naru/client';
 import {
   defaultTlsPolicy,
@@ -18,16 +20,13 @@ import {
 } from '@naru/component';
 import { fastify, type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
 import type { Registry } from 'prom-client';
-import type { ContainerLog, FindContainerLog } from '../log/container-log.ts';
+import type { ContainerLog } from '../log/container-log.ts';
 import { readLog } from '../log/log-reader.ts';
-import type { LocalVolumes } from '../volume/local-volumes.ts';
-import type { Machine } from '../plan/node-status.ts';
-import { statsSummary, type Details } from '../plan/stats-summary.ts';
-import { cadvisorMetrics, resourceMetrics, type Usage } from '../plan/usage.ts';
+import { statsSummary } from '../plan/stats-summary.ts';
+import { cadvisorMetrics, resourceMetrics } from '../plan/usage.ts';
 import { queryOf, serveStreams } from '../streaming/streaming.ts';
-import type { StreamTargets } from '../streaming/stream-targets.ts';
-import type { KubeletAuthorizer } from './kubelet-authorizer.ts';
 import { parseLogQuery, type LogQuery } from './log-query.ts';
+import type { NodeApi } from './node-api.ts';
 import { serveSystemLogs } from './system-logs.ts';
 
 /** The limit on a request's URL and headers, as upstream. The URL of an exec request contains the whole command. */
@@ -45,28 +44,10 @@ export interface KubeletServerOptions {
   readonly clientCA?: DynamicTls | undefined;
   /** Without an authenticator, anonymous requests are allowed, as upstream. */
   readonly authenticator?: Pick<DelegatingAuthenticator, 'authenticate'> | undefined;
-  /** Without an authorizer, every authenticated request is allowed. */
-  readonly authorizer?: Pick<KubeletAuthorizer, 'allows'> | undefined;
-  readonly registry: Registry;
-  /** The series of /metrics/probes. */
-  readonly probeRegistry: Registry;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly pods: () => readonly Pod[];
-  /** Reads the resource usage of the node and its pods. */
-  readonly usage: () => Promise<Usage>;
-  /** Reads the rest of /stats/summary. */
-  readonly details: () => Promise<Details | undefined>;
-  readonly machine: () => Machine;
-  readonly localVolumes: Pick<LocalVolumes, 'create' | 'delete'>;
-  /** Finds a container's log file, or resolves with an HTTP error status and message. */
-  readonly containerLog: (
-    target: { readonly namespace: string; readonly pod: string; readonly container: string },
-    options: { readonly previous: boolean },
-  ) => ReturnType<FindContainerLog>;
   /** The directory served at /logs/. Default: the endpoint is disabled. */
   readonly systemLogFolder?: string | undefined;
-  readonly streamTargets: StreamTargets;
 }
 
 interface LogRoute {
@@ -77,10 +58,12 @@ interface LogRoute {
 export class KubeletServer implements AsyncDisposable {
   readonly #app: FastifyInstance;
   readonly #options: KubeletServerOptions;
+  readonly #nodeOf: (request: IncomingMessage) => NodeApi;
   readonly #stop = new AbortController();
 
-  constructor(options: KubeletServerOptions) {
+  constructor(options: KubeletServerOptions, nodeOf: (request: IncomingMessage) => NodeApi) {
     this.#options = options;
+    this.#nodeOf = nodeOf;
     const { tls, clientCA, authenticator } = options;
     const context = (): SecureContextOptions => {
       const { cert, key } = tls.current;
@@ -109,19 +92,25 @@ export class KubeletServer implements AsyncDisposable {
     });
     this.#app.get('/healthz', async (request, reply) => {
       void reply.type('text/plain; charset=utf-8');
-      return (await runHealthChecks({ endpoint: 'healthz', query: queryOf(request) }, pingChecks, options.registry))
-        ?.text;
+      const { registry } = nodeOf(request.raw);
+      return (await runHealthChecks({ endpoint: 'healthz', query: queryOf(request) }, pingChecks, registry))?.text;
     });
-    this.#app.get('/pods', async () => ({ kind: 'PodList', apiVersion: 'v1', metadata: {}, items: options.pods() }));
-    for (const [path, registry] of Object.entries({
-      '/metrics': options.registry,
-      '/metrics/probes': options.probeRegistry,
-      '/metrics/slis': healthMetricsOf(options.registry).registry,
-    }))
-      this.#app.get(path, async (_request, reply) => {
+    this.#app.get('/pods', ({ raw }) => ({
+      kind: 'PodList',
+      apiVersion: 'v1',
+      metadata: {},
+      items: nodeOf(raw).pods(),
+    }));
+    const serveMetrics = (path: string, registryOf: (node: NodeApi) => Registry): void => {
+      this.#app.get(path, async ({ raw }, reply) => {
+        const registry = registryOf(nodeOf(raw));
         void reply.type(registry.contentType);
         return await registry.metrics();
       });
+    };
+    serveMetrics('/metrics', ({ registry }) => registry);
+    serveMetrics('/metrics/probes', ({ probeRegistry }) => probeRegistry);
+    serveMetrics('/metrics/slis', ({ registry }) => healthMetricsOf(registry).registry);
     this.#serveUsage();
     this.#serveLocalVolumes();
     if (options.enablesDebugging === false) this.#refuseDebugging();
@@ -142,23 +131,24 @@ export class KubeletServer implements AsyncDisposable {
       '/containerLogs/:namespace/:pod/:container',
       async (request, reply) => await this.#containerLogs(request, reply),
     );
-    serveStreams(this.#app, { targets: options.streamTargets, stop: this.#stop.signal });
+    serveStreams(this.#app, { targets: (request) => this.#nodeOf(request).streamTargets, stop: this.#stop.signal });
   }
 
   #serveUsage(): void {
-    const { usage, details, machine } = this.#options;
-    const text = async (reply: FastifyReply, write: (usage: Usage) => string): Promise<string> => {
-      void reply.type('text/plain; version=0.0.4; charset=utf-8');
-      return write(await usage());
+    const nodeOf = this.#nodeOf;
+    const serveText = (path: string, write: (node: NodeApi) => Promise<string>): void => {
+      this.#app.get(path, async ({ raw }, reply) => {
+        void reply.type('text/plain; version=0.0.4; charset=utf-8');
+        return await write(nodeOf(raw));
+      });
     };
-    this.#app.get('/metrics/resource', async (_request, reply) => await text(reply, resourceMetrics));
-    this.#app.get('/metrics/cadvisor', async (_request, reply) => {
-      return await text(reply, (each) => cadvisorMetrics(each, machine()));
-    });
+    serveText('/metrics/resource', async ({ usage }) => resourceMetrics(await usage()));
+    serveText('/metrics/cadvisor', async ({ usage, machine }) => cadvisorMetrics(await usage(), machine()));
     this.#app.route({
       method: 'GET',
       url: '/stats/summary',
       async handler(request) {
+        const { usage, details } = nodeOf(request.raw);
         if (queryOf(request).get('only_cpu_and_memory') !== 'true')
           return statsSummary(...(await Promise.all([usage(), details()])));
         const { node, pods } = await usage();
@@ -169,21 +159,21 @@ export class KubeletServer implements AsyncDisposable {
 
   /** A naru extension: the endpoints through which the local volume provisioner creates and deletes volumes. */
   #serveLocalVolumes(): void {
-    const { localVolumes } = this.#options;
-    const serve = (method: 'PUT' | 'DELETE', run: (name: string) => object | Promise<object>): void => {
+    type Run = (volumes: NodeApi['localVolumes'], name: string) => object | Promise<object>;
+    const serve = (method: 'PUT' | 'DELETE', run: Run): void => {
       this.#app.route<{ Params: { name: string } }>({
         method,
         url: '/localVolumes/:name',
-        handler: async ({ params: { name } }, reply) => {
+        handler: async ({ params: { name }, raw }, reply) => {
           const [problem] = isDns1123Subdomain(name);
-          if (problem === undefined) return await run(name);
+          if (problem === undefined) return await run(this.#nodeOf(raw).localVolumes, name);
           return await reply.code(400).type('text/plain; charset=utf-8').send(`invalid volume name: ${problem}`);
         },
       });
     };
-    serve('PUT', (name) => ({ path: localVolumes.create(name) }));
-    serve('DELETE', async (name) => {
-      await localVolumes.delete(name);
+    serve('PUT', (volumes, name) => ({ path: volumes.create(name) }));
+    serve('DELETE', async (volumes, name) => {
+      await volumes.delete(name);
       return {};
     });
   }
@@ -193,7 +183,8 @@ export class KubeletServer implements AsyncDisposable {
     const refuse = async (code: number, message: string): Promise<void> => {
       await reply.code(code).type('text/plain; charset=utf-8').send(message);
     };
-    const { authenticator, authorizer, logger } = this.#options;
+    const { authenticator, logger } = this.#options;
+    const { authorizer } = this.#nodeOf(request.raw);
     const caller = await authenticator?.authenticate(request.raw).catch((error: unknown) => {
       logger.warn({ err: error }, 'failed to authenticate request');
       return undefined;
@@ -210,6 +201,15 @@ export class KubeletServer implements AsyncDisposable {
       logger.warn({ err: error, user: caller.name }, 'failed to authorize request');
       await refuse(500, 'Authorization error');
     }
+  }
+
+  /** Prepares for `accept`, without a port of its own. */
+  async ready(): Promise<void> {
+    await this.#app.ready();
+  }
+
+  accept(socket: Socket): void {
+    this.#app.server.emit('connection', socket);
   }
 
   /** Binds and logs one `listening` line. Returns the port. */
@@ -232,7 +232,7 @@ export class KubeletServer implements AsyncDisposable {
       await reply.code(code).type('text/plain; charset=utf-8').send(`${message}\n`);
     const query = parseLogQuery(queryOf(request), this.#options.clock.now());
     if (typeof query === 'string') return await text(400, query);
-    const log = await this.#options.containerLog(request.params, { previous: query.previous });
+    const log = await this.#nodeOf(request.raw).containerLog(request.params, { previous: query.previous });
     if ('status' in log) return await text(log.status, log.message);
     reply.hijack();
     await this.#stream(log, query, reply);

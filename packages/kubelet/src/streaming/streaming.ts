@@ -28,7 +28,7 @@ const UNSENT_BYTES_MAX = 1024 * 1024;
 const KEEP_ALIVE_MS = 30_000;
 
 interface StreamingOptions {
-  readonly targets: StreamTargets;
+  readonly targets: (request: IncomingMessage) => StreamTargets;
   readonly stop: AbortSignal;
 }
 
@@ -112,7 +112,7 @@ class Streaming {
     const command = query.getAll('command');
     if (command.length === 0) throw new StreamRefusal(400, 'you must specify at least one command for the container');
     const streams = streamsOf(query);
-    const { targets } = this.#options;
+    const targets = this.#options.targets(request.raw);
     const id = await targets.container(request.params);
     const connection = await this.#channels(request, reply, streams);
     try {
@@ -134,7 +134,7 @@ class Streaming {
 
   async #attach(request: FastifyRequest<ContainerRoute>, reply: FastifyReply): Promise<void> {
     const streams = streamsOf(queryOf(request));
-    const { targets } = this.#options;
+    const targets = this.#options.targets(request.raw);
     const id = await targets.container(request.params);
     const connection = await this.#channels(request, reply, streams);
     try {
@@ -159,7 +159,7 @@ class Streaming {
 
   async #portForward(request: FastifyRequest<PodRoute>, reply: FastifyReply): Promise<void> {
     const { namespace, pod } = request.params;
-    const connect = await this.#options.targets.ports(namespace, pod);
+    const connect = await this.#options.targets(request.raw).ports(namespace, pod);
     const { raw } = request;
     const { 'sec-websocket-protocol': offered = '', ...headers } = raw.headers;
     if (offered.split(',').some((each) => each.trim() === portForwardTunnel)) {

@@ -80,13 +80,13 @@ Examples:
   stopsPods: true,
   async run({ values, context: { cwd, line }, backend }) {
     const byFlag: Readonly<Record<string, unknown>> = values;
-    const plain = optionTable.map(({ flag, option, check }) => {
+    const plain = optionTable.map(({ flag, option, check, savedSeparator }) => {
       const value = byFlag[flag];
       for (const each of [value].flat()) {
         const problem = typeof each === 'string' && each !== '' ? check?.(each) : undefined;
         if (problem !== undefined) throw invalidArgument(flag, each as string, problem);
       }
-      return [option, Array.isArray(value) ? value.join() : value];
+      return [option, Array.isArray(value) ? value.join(savedSeparator) : value];
     });
     const hostRuntime = parseHostRuntimeFlags(values, cwd);
     const chosen = Object.fromEntries(plain) as ChosenOptions;

@@ -14,6 +14,7 @@ import type { Topology } from '../spec/topology.ts';
 import { describeDegraded, storeCommands } from '../store/store-advice.ts';
 import type { ClusterStatus } from '../supervisor/supervisor.ts';
 import { dashboardLine } from './dashboard/host-dashboard.ts';
+import { sharesProcess } from '../spec/shared-nodes.ts';
 
 interface ReadyCluster {
   readonly dataDir: string;
@@ -84,6 +85,9 @@ function rootlessNotice(place: Place): readonly string[] {
   ];
 }
 
+/** From this many hollow nodes on, their processes take more memory than the control plane. */
+const MANY_NODES = 10;
+
 /**
  * The lines that name the runtime and its limits on this machine.
  * @param host the lowest port that the cluster may bind, and the command that starts a cluster whose nodes run images
@@ -96,7 +100,13 @@ export function runtimeNotice(
   const pulls = 'Runtime: containerd. Nodes pull images from registries.';
   switch (nodes.kind) {
     case 'hollow':
-      return ['Runtime: hollow. Pods are reported as Running, but nothing is executed.', forImages];
+      return [
+        'Runtime: hollow. Pods are reported as Running, but nothing is executed.',
+        forImages,
+        ...(options.nodes >= MANY_NODES && !sharesProcess(options)
+          ? [`Each node has two processes. With --nodes 0 --node-group count=${options.nodes}, all share one.`]
+          : []),
+      ];
     case 'process':
       return [
         'Runtime: process. Pods run as host processes, without isolation; images such as nginx do not run.',

@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import type { Writable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { setTimeout as delay } from 'node:timers/promises';
+import { formatNodeGroup } from '@naru/api';
 import { bundleOf } from '@naru/bundler';
 import { messageOf } from '@naru/component/message-of';
 import { removeTree, unmountTree } from '@naru/node';
@@ -103,7 +104,12 @@ async function guard(options: WorkerOptions, ended: Promise<void>): Promise<void
   report({ dataDir });
   await runSupervisor(
     dataDir,
-    [`--port-base=${portBase}`, `--nodes=${options.nodes}`, ...extraConfigOf(options)],
+    [
+      `--port-base=${portBase}`,
+      `--nodes=${options.nodes}`,
+      ...(options.nodeGroups ?? []).map((each) => `--node-group=${formatNodeGroup(each)}`),
+      ...extraConfigOf(options),
+    ],
     ended,
   );
 }

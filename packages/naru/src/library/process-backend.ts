@@ -5,15 +5,15 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { isNotFound, serviceAccounts } from '@naru/api';
+import { isNotFound, NODE_DOWN_ANNOTATION, nodes, serviceAccounts } from '@naru/api';
 import { loadKubeconfig, RestClient, type RestClientOptions } from '@naru/client';
 import { encodeYaml } from '@naru/component/configuration';
 import { runsController, shapeOf } from '@naru/embedded';
-import { nodeName } from '@naru/embedded/cluster-defaults';
 import { kubeconfigOf } from '@naru/embedded/kubeconfig';
 import { ClusterError } from '@naru/testing';
 import type { Backend, ProcessControl, WorkerOptions } from '@naru/testing/worker';
 import { CertificateAuthority } from '../pki/certificate-authority.ts';
+import { HOLLOW_NODES } from '../spec/shared-nodes.ts';
 import { ControlClient } from '../supervisor/control-client.ts';
 import type { GuardMessage } from './guard.ts';
 
@@ -117,8 +117,19 @@ export async function startProcesses(options: WorkerOptions, stopped: AbortSigna
   const authority = await CertificateAuthority.load({ cert: ca, key: await read('pki', 'ca.key') });
   const processes = processControl(control, signal);
   const checkNode = (name: string): string => {
-    if (Array.from({ length: options.nodes }, (_, i) => nodeName(i + 1)).includes(name)) return name;
+    if (shape.nodes.some((each) => each.name === name)) return name;
     throw new ClusterError(`the cluster has no node ${JSON.stringify(name)}`);
+  };
+  const isShared = (await control.status()).processes.some(({ name }) => name === HOLLOW_NODES);
+  const annotate = async (name: string, value: 'true' | null): Promise<void> => {
+    await using client = new RestClient(api);
+    await client.patch(
+      nodes,
+      name,
+      'merge',
+      { metadata: { annotations: { [NODE_DOWN_ANNOTATION]: value } } },
+      { signal },
+    );
   };
   const running = stack.move();
   return {
@@ -136,10 +147,12 @@ export async function startProcesses(options: WorkerOptions, stopped: AbortSigna
       return encodeYaml(kubeconfigOf(api.server, user, { ...pair, ca }));
     },
     async stopNode(name) {
-      await processes.kill(checkNode(name));
+      checkNode(name);
+      await (isShared ? annotate(name, 'true') : processes.kill(name));
     },
     async startNode(name) {
       checkNode(name);
+      if (isShared) return await annotate(name, null);
       const status = await control.status();
       if (status.processes.some(({ node, state }) => node === name && state === 'killed'))
         await processes.restart(name);

@@ -13,7 +13,9 @@ import {
   type Logger,
 } from '@naru/component';
 import { encodeYaml } from '@naru/component/configuration';
+import { hollowNodesIdentity } from '@naru/embedded/cluster-defaults';
 import { CLUSTER_NAME, kubeconfigOf } from '@naru/embedded/kubeconfig';
+import { HOLLOW_NODES } from '../spec/shared-nodes.ts';
 import { syncMachineContexts, type NamedServer } from './admin-contexts.ts';
 import {
   CERTIFICATE_VALIDITY_MS,
@@ -39,6 +41,8 @@ export interface ClusterPkiOptions {
   readonly apiserverHosts: readonly string[];
   readonly storeMembers: readonly { readonly name: string; readonly hosts: readonly string[] }[];
   readonly nodes: readonly { readonly name: string; readonly number: number; readonly hosts: readonly string[] }[];
+  /** The address of the hollow nodes that share a process, if there are any. */
+  readonly sharedNodesAddress?: string | undefined;
   /** The validity period of all certificates except the CAs. Default: a year. */
   readonly certificateValidityMs?: number | undefined;
   /** Default: the current time. */
@@ -189,6 +193,16 @@ export async function ensureClusterPki(options: ClusterPkiOptions): Promise<void
     ...options.nodes.map(({ name, number }) =>
       kubeconfig(`kubelet-${number}`, `system:node:${name}`, ['system:nodes']),
     ),
+    ...(options.sharedNodesAddress === undefined
+      ? []
+      : [
+          issue(join(dir, HOLLOW_NODES), ca, {
+            commonName: HOLLOW_NODES,
+            hosts: [options.sharedNodesAddress],
+            usages: ['server'],
+          }),
+          kubeconfig(HOLLOW_NODES, hollowNodesIdentity.user, hollowNodesIdentity.groups),
+        ]),
     kubeconfig('controller-manager', 'system:kube-controller-manager', []),
     kubeconfig('scheduler', 'system:kube-scheduler', []),
     kubeconfig('kube-proxy', 'system:kube-proxy', []),

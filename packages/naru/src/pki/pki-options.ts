@@ -1,6 +1,8 @@
 import { hostname } from 'node:os';
 import { nodeName } from '@naru/embedded/cluster-defaults';
 import { addressesOf } from '../host/host-addresses.ts';
+import { sharedNodesAddress } from '../spec/placement.ts';
+import { sharesProcess } from '../spec/shared-nodes.ts';
 import type { Topology } from '../spec/topology.ts';
 import type { ClusterPkiOptions } from './cluster-pki.ts';
 
@@ -29,6 +31,7 @@ export function pkiOptions(topology: Topology): ClusterPkiOptions {
     }),
     storeMembers: topology.members.map(({ name }) => ({ name, hosts: [...localHosts, name, ...exposed] })),
     ...(machine === undefined ? {} : { nodes: [{ name: machine.name, number: 1, hosts: [machine.address] }] }),
+    sharedNodesAddress: sharesProcess(options) ? sharedNodesAddress(options.portBase) : undefined,
     machines: machines === undefined ? [] : [machines.self, ...machines.others],
     certificateValidityMs: options.certificateValidityMs,
   };

@@ -30,7 +30,7 @@ const logsOf = (processes: string): Layout => ({ [`(supervisor|${processes})\\.l
 const keyPairs = (names: string): Layout => ({ [`(${names})\\.(crt|key)`]: 'file' });
 const replacedKeys: Layout = { '(ca|front-proxy-ca|sa)\\.(crt|key|pub)\\.before-restore': 'file' };
 const supervisor: Layout = { 'processes\\.json|naru\\.(sock|reserve)': 'file' };
-const CLIENTS = 'controller-manager|scheduler|cluster-dns|ingress|metrics-server|kubelet-\\d+';
+const CLIENTS = 'controller-manager|scheduler|cluster-dns|ingress|metrics-server|hollow-nodes|kubelet-\\d+';
 
 export const layouts = {
   cluster: {
@@ -39,7 +39,7 @@ export const layouts = {
     [`(admin|dashboard|monitoring|kube-proxy|${CLIENTS})\\.kubeconfig`]: 'file',
     logs: logsOf(`${CLIENTS}|(kv|apiserver|containerd|kube-proxy)-\\d+|kube-proxy-host|compact`),
     pki: {
-      ...keyPairs('ca|front-proxy-(ca|client)|apiserver(-etcd-client|-kubelet-client)?|kubelet-\\d+'),
+      ...keyPairs('ca|front-proxy-(ca|client)|apiserver(-etcd-client|-kubelet-client)?|hollow-nodes|kubelet-\\d+'),
       'sa\\.(key|pub)': 'file',
       ...replacedKeys,
       etcd: { ...keyPairs('ca|kv-\\d+|external-(ca|client)'), ...replacedKeys },

@@ -1,7 +1,14 @@
 /** The options of a cluster, as cluster.json has them, and their flags. Pure. The published declarations include this file. */
 import { isIP, isIPv4 } from 'node:net';
 import { join } from 'node:path';
-import { isDns1123Subdomain, isWildcardDns1123Subdomain } from '@naru/api';
+import {
+  HOLLOW_NODES_MAX,
+  isDns1123Subdomain,
+  isWildcardDns1123Subdomain,
+  NODE_GROUP_SEPARATOR,
+  NODE_GROUP_SYNTAX,
+  parseNodeGroup,
+} from '@naru/api';
 import type { FlagDefinition } from '@naru/component';
 import type { LauncherSettings } from '../base/launcher-settings.ts';
 import type { HostRuntime } from './host-runtime.ts';
@@ -64,6 +71,8 @@ export interface ClusterOptions {
   /** Whether the components share one process. Requires one store member and one API server. */
   readonly compact?: boolean | undefined;
   readonly nodes: number;
+  /** More hollow nodes, in the format of the kubelet's --hollow-nodes, separated by semicolons. */
+  readonly nodeGroups?: string | undefined;
   readonly runtime: ContainerRuntime;
   /** An additional host address on which the API, the ingress and NodePorts are served; 0.0.0.0 for all addresses. */
   readonly listen?: string | undefined;
@@ -131,8 +140,9 @@ const isCertificateName = (value: string): boolean =>
   isIP(value) !== 0 || [isDns1123Subdomain, isWildcardDns1123Subdomain].some((rule) => rule(value).length === 0);
 
 interface OptionFlag {
-  /** A list is saved with commas. */
   readonly option: keyof ChosenOptions;
+  /** What separates the saved elements of a list. Default: a comma. */
+  readonly savedSeparator?: string;
   /** The option cannot be changed after the cluster is created. */
   readonly isFixed?: true;
   /** A machine that joins the control plane copies the option. */
@@ -143,7 +153,25 @@ interface OptionFlag {
 
 /** The flags of `naru up` that set one option each. Parsing, saving and the report of changes derive from this table. */
 export const optionFlags = {
-  nodes: { option: 'nodes', type: 'integer', min: 0, max: 500, description: 'Number of nodes. (default 2)' },
+  nodes: {
+    option: 'nodes',
+    type: 'integer',
+    min: 0,
+    max: HOLLOW_NODES_MAX,
+    description:
+      'Number of nodes. More than 500 must be hollow, and share one process. (default 2, or 0 with --node-group)',
+  },
+  'node-group': {
+    option: 'nodeGroups',
+    type: 'list',
+    separator: new RegExp(NODE_GROUP_SEPARATOR, 'u'),
+    savedSeparator: NODE_GROUP_SEPARATOR,
+    check(value) {
+      const group = parseNodeGroup(value);
+      return typeof group === 'string' ? group : undefined;
+    },
+    description: `More hollow nodes: ${NODE_GROUP_SYNTAX}. Repeatable; replaces the saved groups. All nodes then share one process.`,
+  },
   compact: {
     option: 'compact',
     type: 'boolean',

@@ -4,6 +4,7 @@ import { LOOPBACK, loopbackRanges } from '@naru/embedded/cluster-defaults';
 import type { ClusterSpec } from './cluster-spec.ts';
 import { containerNetwork, type ContainerNetwork } from './container-network.ts';
 import { ANY_ADDRESS, portOffsets, PORTS_PER_CLUSTER } from './ports.ts';
+import { sharesProcess } from './shared-nodes.ts';
 
 export interface Placement extends ClusterSpec {
   /** Directory of the certificates. */
@@ -51,6 +52,11 @@ export interface Placement extends ClusterSpec {
 
 export const LOOPBACK_BLOCKS = 62;
 
+const blockOf = (portBase: number): number => 4 * (1 + (Math.floor(portBase / PORTS_PER_CLUSTER) % LOOPBACK_BLOCKS));
+
+/** The address of all hollow nodes that share a process. */
+export const sharedNodesAddress = (portBase: number): string => `127.${blockOf(portBase)}.238.1`;
+
 /** The address ranges of a cluster whose pods are processes. All are within 127.BLOCK.0.0/14. */
 export function loopbackNetwork(block: number, nodes: number) {
   return {
@@ -79,8 +85,7 @@ function networkOf({
 }: ClusterSpec): ReturnType<typeof loopbackNetwork> & { readonly hostAddress?: string } {
   const { portBase, machine } = options;
   if (nodes.kind === 'containerd') return { ...routedNetwork(nodes.network), hostAddress: nodes.network.hostAddress };
-  if (nodes.kind !== 'host')
-    return loopbackNetwork(4 * (1 + (Math.floor(portBase / PORTS_PER_CLUSTER) % LOOPBACK_BLOCKS)), options.nodes);
+  if (nodes.kind !== 'host') return loopbackNetwork(blockOf(portBase), sharesProcess(options) ? 0 : options.nodes);
   const ranges = routedNetwork(containerNetwork({ portBase, nodes: 0 }));
   const { nodeIp } = nodes.node.options;
   return {

@@ -20,6 +20,8 @@ export interface ProcessSpec {
   readonly role: Role;
   /** Name of the node that the process belongs to, for kubelets and kube-proxies. */
   readonly node?: string;
+  /** The names of the hollow nodes that a kubelet runs instead of one node. */
+  readonly sharedNodes?: readonly string[];
   /** The component's directory under packages/, or the name of a host program such as containerd. */
   readonly package: string;
   readonly args: readonly string[];
@@ -89,4 +91,9 @@ export function configure(spec: ProcessSpec, extraConfig: readonly string[]): Pr
 export function withApiServers(spec: ProcessSpec, dataDir: string): ProcessSpec {
   if (flagValue(spec.args, 'kubeconfig') === undefined) return spec;
   return { ...spec, args: [...spec.args, `--api-servers-file=${join(dataDir, files.apiServers)}`] };
+}
+
+/** The names of the nodes that a process registers. */
+export function registeredNodes({ role, node, sharedNodes = [] }: ProcessSpec): readonly string[] {
+  return role === 'kubelet' && node !== undefined ? [node] : sharedNodes;
 }

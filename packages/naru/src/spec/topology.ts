@@ -4,15 +4,16 @@
  */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
+import { formatNodeGroup, NODE_GROUP_SEPARATOR, nodesOfGroups, nodeTopology } from '@naru/api';
 import { formatHostPort } from '@naru/component';
 import {
   apiserverPolicyFlags,
   DEFAULT_STORAGE_CLASS,
   defaultControllers,
+  hollowMaxPods,
   hollowNodeCidrMaskSize,
   LOOPBACK,
   nodeName,
-  nodeTopology,
 } from '@naru/embedded/cluster-defaults';
 import { specOf } from './cluster-spec.ts';
 import { resolvConfOf, type ContainerNetwork } from './container-network.ts';
@@ -26,7 +27,7 @@ import {
   type RuntimeSettings,
 } from './node-processes.ts';
 import type { ClusterOptions, EtcdOptions } from './options.ts';
-import { machinePlacement, type Placement } from './placement.ts';
+import { machinePlacement, sharedNodesAddress, type Placement } from './placement.ts';
 import { ANY_ADDRESS, KUBE_PROXY_HEALTH_PORT, KUBELET_HEALTH_PORT, KUBELET_PORT, portOffsets } from './ports.ts';
 import {
   configure,
@@ -37,6 +38,7 @@ import {
   type ProcessSpec,
   type Role,
 } from './process-spec.ts';
+import { allGroups, HOLLOW_NODES, nodeCount, sharesProcess } from './shared-nodes.ts';
 import type { StoreMember } from './store-members.ts';
 
 interface StoreEndpoints {
@@ -88,10 +90,10 @@ const maySpanMachines = ({ options, place }: Placement): boolean =>
 export function describePlacement(placement: Placement): Topology {
   const base = { ...placement, ...storeEndpointsOf(placement) };
   const { options, nodes, members, hostProxy } = base;
-  const hasNodes = options.nodes > 0 || base.expectsJoinedNodes;
+  const hasNodes = nodeCount(options) > 0 || base.expectsJoinedNodes;
   // Hollow pods send and receive no traffic, so a node can have many.
   const [maskSize, hasTraffic] =
-    nodes.kind === 'hollow' ? [hollowNodeCidrMaskSize(options.nodes), false] : [24, hasNodes];
+    nodes.kind === 'hollow' ? [hollowNodeCidrMaskSize(nodeCount(options)), false] : [24, hasNodes];
   return {
     ...base,
     containers: nodes.kind === 'containerd' ? nodes.network : undefined,
@@ -105,6 +107,7 @@ export function describePlacement(placement: Placement): Topology {
       ...(hasTraffic ? [clusterDnsProcess(base), ingressProcess(base)] : []),
       ...(hostProxy === undefined ? [] : [hostProxyProcess(base, hostProxy)]),
       ...base.nodeAddresses.flatMap((address, i) => localNodeProcesses(base, i + 1, address)),
+      ...hollowNodesProcess(base),
     ]
       .map((spec) => (maySpanMachines(base) ? withApiServers(spec, options.dataDir) : spec))
       .map((spec) => (options.compact === true ? inCompactProcess(spec) : spec))
@@ -343,7 +346,10 @@ function runtimeSettings(base: Placement, i: number, address: string): RuntimeSe
       return { kubelet: { 'container-runtime': 'process', 'cluster-dns': resolver }, kubeProxy };
     }
     case 'hollow':
-      return { kubelet: { 'container-runtime': 'hollow', 'max-pods': '5000' }, kubeProxy };
+      return {
+        kubelet: { 'container-runtime': 'hollow', 'max-pods': String(hollowMaxPods(nodeCount(options))) },
+        kubeProxy,
+      };
     case 'host': {
       const own = hostNodeSettings(nodes.node);
       return {
@@ -387,6 +393,42 @@ function localNodeProcesses(base: Placement, i: number, address: string): readon
   };
   const [node, labels] = [machine?.name ?? nodeName(i), machine?.labels ?? nodeLabels(i)];
   return nodeProcesses({ ...settings, kubelet, node, suffix: `-${i}`, dataDir, address, labels });
+}
+
+/** The kubelet of the nodes that share a process. They have no kube-proxy. */
+function hollowNodesProcess({ options, pki }: Placement): readonly ProcessSpec[] {
+  if (!sharesProcess(options)) return [];
+  const groups = allGroups(options);
+  const names = nodesOfGroups(groups).map(({ name }) => name);
+  const address = sharedNodesAddress(options.portBase);
+  const health = `${address}:${KUBELET_HEALTH_PORT}`;
+  const flags = {
+    kubeconfig: join(options.dataDir, `${HOLLOW_NODES}.kubeconfig`),
+    'container-runtime': 'hollow',
+    'hollow-nodes': groups.map(formatNodeGroup).join(NODE_GROUP_SEPARATOR),
+    'node-ip': address,
+    port: '0',
+    'max-pods': String(hollowMaxPods(nodeCount(options))),
+    ...(options.nodeCapacity === undefined ? {} : { 'node-capacity': options.nodeCapacity }),
+    'eviction-hard': EVICTION_HARD,
+    'tls-cert-file': join(pki, `${HOLLOW_NODES}.crt`),
+    'tls-private-key-file': join(pki, `${HOLLOW_NODES}.key`),
+    'client-ca-file': join(pki, 'ca.crt'),
+    'authentication-token-webhook': 'true',
+    'authorization-mode': 'Webhook',
+    'healthz-bind-address': health,
+  };
+  const role = 'kubelet';
+  return [
+    {
+      name: HOLLOW_NODES,
+      role,
+      sharedNodes: names,
+      package: role,
+      args: toArgs(flags),
+      healthUrl: `http://${health}/healthz`,
+    },
+  ];
 }
 
 /** A kube-proxy for the control plane's host, so that it can reach Services and pods and serve NodePorts like a node. */

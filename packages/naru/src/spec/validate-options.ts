@@ -1,8 +1,10 @@
 /** The rules for the options of a start. Pure. */
+import { HOLLOW_NODES_MAX } from '@naru/api';
 import { UsageError } from '@naru/component';
 import { CONTAINER_NODES_MAX } from './container-network.ts';
 import type { ClusterOptions, EtcdOptions } from './options.ts';
 import { ANY_ADDRESS } from './ports.ts';
+import { nodeCount, savedGroups, SEPARATE_NODES_MAX } from './shared-nodes.ts';
 
 /** A socket's path has at most 107 bytes. RootlessKit's and the kubelets' sockets are in the data directory. */
 const ROOTLESS_DATA_DIR_BYTES_MAX = 70;
@@ -72,6 +74,20 @@ function nodeProblems(
   return byRuntime[runtime];
 }
 
+function sharedNodeProblems(options: ClusterOptions): readonly Problem[] {
+  const { runtime, nodes, nodeGroups } = options;
+  if (runtime !== 'hollow')
+    return [
+      nodeGroups && '--node-group requires --runtime hollow',
+      nodes > SEPARATE_NODES_MAX && `--nodes ${nodes}: more than ${SEPARATE_NODES_MAX} nodes require --runtime hollow`,
+    ];
+  const total = nodeCount(options);
+  return [
+    ...savedGroups(options).map((group) => typeof group === 'string' && `--node-group: ${group}`),
+    total > HOLLOW_NODES_MAX && `a cluster has at most ${HOLLOW_NODES_MAX} nodes, not ${total}`,
+  ];
+}
+
 function machineProblems({ machine, machines, nodes, listen }: ClusterOptions): readonly Problem[] {
   const address = machines?.self.address ?? machine?.address;
   return [
@@ -100,6 +116,7 @@ export function validateOptions(options: ClusterOptions, given: Given): void {
     ...storeProblems(options, given),
     ...machineProblems(options),
     ...nodeProblems(options, given),
+    ...sharedNodeProblems(options),
     ...(options.rootless === undefined ? [] : rootlessProblems(options)),
   ].find((each) => typeof each === 'string');
   if (problem !== undefined) throw new UsageError(problem);

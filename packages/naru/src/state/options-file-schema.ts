@@ -36,6 +36,7 @@ export const clusterFileSchema = named(
       apiservers: integer({ minimum: 0 }),
       compact: boolean,
       nodes: integer({ minimum: 0 }),
+      nodeGroups: string,
       runtime: enumOf(containerRuntimes),
       listen: string,
       tlsSans: string,

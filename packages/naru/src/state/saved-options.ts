@@ -8,6 +8,7 @@ import { mergeExtraConfig } from '../spec/extra-config.ts';
 import { describeJoinedNode, type JoinOptions } from '../spec/joined-node.ts';
 import type { MachineList } from '../spec/machines.ts';
 import { defaultOptions, optionTable, type ChosenOptions, type ClusterOptions } from '../spec/options.ts';
+import { canGrow, nodeCount } from '../spec/shared-nodes.ts';
 import { describeCluster, type Topology } from '../spec/topology.ts';
 import { clusterFileSchema, machinesFileSchema, nodeFileSchema } from './options-file-schema.ts';
 import { lastGoodOf, readLastGood, readOptionsFile, writeOptionsFile } from './options-file.ts';
@@ -34,6 +35,11 @@ export async function resolveOptions(dataDir: string, chosen: ChosenOptions): Pr
     if (isFixed && made !== undefined && made[option] !== options[option])
       throw fixedOptionError(dataDir, flag, made[option] as string);
   }
+  const before = made && merge(dataDir, {}, made);
+  if (options.runtime === 'hollow' && before !== undefined && !canGrow(before, options))
+    throw new UsageError(
+      `the ${nodeCount(before)} existing nodes leave too few pod addresses for ${nodeCount(options)}; choose another --data-dir, or start with --nodes 0 --node-group '' and delete the Nodes first`,
+    );
   return { ...options, machines: await readMachineList(dataDir) };
 }
 
@@ -61,6 +67,7 @@ function merge(dataDir: string, chosen: ChosenOptions, made: ChosenOptions = {})
     ...Object.fromEntries(['dataDir', ...Object.keys(made)].map((name) => [name, undefined])),
     ...defaultOptions,
     ...(chosen.runtime === 'remote' ? { nodes: 1 } : {}),
+    ...(chosen.nodeGroups ? { nodes: 0 } : {}),
     ...made,
     ...(chosen.compact === true ? { kv: made.kv ?? 1, apiservers: 1 } : {}),
     ...Object.fromEntries(given.map(([name, value]) => [name, value === '' ? undefined : value])),

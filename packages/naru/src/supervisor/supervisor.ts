@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { NODE_DOWN_ANNOTATION } from '@naru/api';
 import { messageOf, type Logger } from '@naru/component';
 import { RefusedError } from '../base/errors.ts';
 import { installedVersion } from '../base/installation.ts';
@@ -14,7 +15,7 @@ import { sharedPortArgs } from '../process/shared-port.ts';
 import type { Verdict } from '../spec/agreement.ts';
 import { files } from '../spec/data-dir-layout.ts';
 import { settingName } from '../spec/extra-config.ts';
-import type { ProcessSpec } from '../spec/process-spec.ts';
+import { registeredNodes, type ProcessSpec } from '../spec/process-spec.ts';
 import { releaseReserve, reserveSpace } from '../state/disk-space.ts';
 import { boundLog, logFileOf, prepareLogs, SUPERVISOR_LOG } from '../state/log-files.ts';
 import { leaderOf, quorumOf, type StoreStatus } from '../store/store-status.ts';
@@ -260,15 +261,11 @@ export class Supervisor implements AsyncDisposable {
   /** With `isFailing`, some process is not running, which explains why the nodes are not Ready. */
   async #examine(managed: ManagedProcess, { isFailing }: { readonly isFailing: boolean }): Promise<readonly Finding[]> {
     const { spec, state } = managed;
-    const { name, role, node = '' } = spec;
+    const { name, role } = spec;
     // A server may have failed since it passed its health check.
     const isChecked = state === 'starting' || (state === 'running' && (role === 'kv' || role === 'apiserver'));
-    const isNodeLate = !isFailing && role === 'kubelet' && !this.#readyNodes.includes(node);
-    const check = isChecked
-      ? await this.#probe?.whyUnhealthy(spec)
-      : isNodeLate
-        ? `the node ${node} is not Ready`
-        : undefined;
+    const lateNode = isFailing ? undefined : registeredNodes(spec).find((each) => !this.#readyNodes.includes(each));
+    const check = isChecked ? await this.#probe?.whyUnhealthy(spec) : lateNode && `the node ${lateNode} is not Ready`;
     if (state === 'running' && check === undefined) return [];
     const saved = managed.status().exit === USAGE_EXIT ? (this.#options.extraConfig ?? []) : [];
     const settings = [...new Set(saved.filter((each) => each.startsWith(`${role}.`)).map(settingName))];
@@ -452,6 +449,11 @@ export class Supervisor implements AsyncDisposable {
     const chosen = [...this.#processes.values()].filter(
       ({ spec, isCompact }) => spec.name === target || spec.node === target || (isCompact && target === COMPACT),
     );
+    const host = this.#options.processes.find(({ sharedNodes }) => sharedNodes?.includes(target));
+    if (host !== undefined)
+      throw new RefusedError(
+        `${name} shares the process ${host.name} with other nodes; to stop it alone, annotate its Node with ${NODE_DOWN_ANNOTATION}=true`,
+      );
     if (chosen.length === 0)
       throw new UnknownProcessError(`unknown process or node: ${name}; \`naru status\` lists the processes`);
     return chosen;
@@ -496,8 +498,7 @@ export class Supervisor implements AsyncDisposable {
   }
 
   async #watchHealth(probe: Probe, started: number, grace: StoreGrace | undefined): Promise<void> {
-    const { processes } = this.#options;
-    const nodes = processes.flatMap(({ role, node }) => (role === 'kubelet' && node !== undefined ? [node] : []));
+    const nodes = this.#options.processes.flatMap(registeredNodes);
     let servingSince: number | undefined;
     while (!this.#stop.signal.aborted) {
       const starting = [...this.#processes.values()].filter((each) => each.state === 'starting');
@@ -522,7 +523,9 @@ export class Supervisor implements AsyncDisposable {
             this.#readySeconds = (now - started) / 1000;
         }
       }
-      await delay(HEALTH_POLL_MS, undefined, { signal: this.#stop.signal }).catch(() => undefined);
+      // Each poll lists all Nodes.
+      const pollMs = Math.max(HEALTH_POLL_MS, this.#readySeconds === undefined ? nodes.length / 2 : 0);
+      await delay(pollMs, undefined, { signal: this.#stop.signal }).catch(() => undefined);
     }
   }
 

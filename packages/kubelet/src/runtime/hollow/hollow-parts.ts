@@ -90,7 +90,7 @@ export function createHollowParts(
   const onChange = (uids: readonly string[]): void => {
     for (const uid of uids) wake(uid);
   };
-  const objects = new ObjectCache({ client, clock, random, logger, onChange });
+  const objects = new ObjectCache({ shared: dependencies.sharedObjects, client, clock, random, logger, onChange });
   const recorder: PodRecorder = {
     event(pod, note, options) {
       if (!routineEvents.has(note.reason)) dependencies.recorder.event(pod, note, options);

@@ -1,4 +1,4 @@
-import type { Component } from '@naru/component';
+import type { Component } from './run-main.ts';
 
 /** A component that can be stopped and started again. Calls take effect in the order in which they were made. */
 export class Restartable<T extends Component = Component> implements AsyncDisposable {

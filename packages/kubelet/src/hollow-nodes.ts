@@ -1,0 +1,141 @@
+import { nodes, pods, type GroupedNode, type KubeObject, type Node, type Resource } from '@naru/api';
+import {
+  InformerPartitions,
+  RestClient,
+  SharedInformerFactory,
+  withoutManagedFields,
+  type Informer,
+  type RestClientOptions,
+} from '@naru/client';
+import { DynamicTls, type Environment, type TlsMaterial } from '@naru/component';
+import { heartbeatOptions } from './node/node-agent.ts';
+import { Kubelet, type SharedParts } from './kubelet.ts';
+import type { NodeOptions, RunningKubelet } from './server.ts';
+import { serverOptions } from './server/server-options.ts';
+import { SharedKubeletServer } from './server/shared-kubelet-server.ts';
+
+/** The concurrent requests of all nodes. The API server batches concurrent writes, so more of them cost less each. */
+const REQUESTS_MAX = 128;
+/** The concurrent heartbeats. With 2,000 nodes, each may take 160 ms. */
+const HEARTBEATS_MAX = 32;
+
+export interface HollowNodesOptions extends NodeOptions {
+  /** An identity that can list Nodes, pods, ConfigMaps and Secrets, register Nodes, and impersonate them. */
+  readonly api: RestClientOptions;
+  /** The serving certificate of all nodes. Default: a self-signed one. */
+  readonly tls?: TlsMaterial | DynamicTls | undefined;
+  /** Its `ca` verifies the client certificates of callers of the kubelet API. */
+  readonly clientCA?: TlsMaterial | DynamicTls | undefined;
+}
+
+/** The settings that differ between the nodes. */
+export type HollowNode = GroupedNode & Partial<Pick<NodeOptions, 'port' | 'podCIDR' | 'initialPodCIDR'>>;
+
+/**
+ * Runs the kubelets of many hollow nodes. They share the connections, one watch per resource, and the server of the kubelet API.
+ * Each writes as its own user, by impersonation, so admission and authorization apply as to a separate kubelet.
+ */
+export class HollowNodes implements AsyncDisposable {
+  /** All Nodes of the cluster. */
+  readonly nodes: Informer<Node>;
+  readonly client: RestClient;
+  readonly #options: Omit<HollowNodesOptions, 'tls' | 'clientCA'>;
+  readonly #heartbeatClient: RestClient;
+  readonly #shared: SharedParts;
+  readonly #resources: AsyncDisposableStack;
+
+  static async start(options: HollowNodesOptions, environment: Environment): Promise<HollowNodes> {
+    await using stack = new AsyncDisposableStack();
+    const api = { ...options.api, userAgent: 'kubelet', clock: environment.clock };
+    const client = stack.use(new RestClient({ ...api, connections: REQUESTS_MAX }));
+    const heartbeatClient = stack.use(
+      new RestClient({ ...api, ...heartbeatOptions(options), connections: HEARTBEATS_MAX }),
+    );
+    const [tls, clientCA] = [options.tls, options.clientCA].map((each) => each && DynamicTls.of(each));
+    const server = stack.use(
+      new SharedKubeletServer(await serverOptions({ ...options, ...environment, client, tls, clientCA })),
+    );
+    await server.start();
+    return new HollowNodes(options, { client, heartbeatClient, server, resources: stack.move() }, environment);
+  }
+
+  private constructor(
+    { tls: _tls, clientCA: _clientCA, ...options }: HollowNodesOptions,
+    parts: {
+      readonly client: RestClient;
+      readonly heartbeatClient: RestClient;
+      readonly server: SharedKubeletServer;
+      readonly resources: AsyncDisposableStack;
+    },
+    { clock, random, logger }: Environment,
+  ) {
+    const { client, server, resources } = parts;
+    this.#options = options;
+    this.client = client;
+    this.#heartbeatClient = parts.heartbeatClient;
+    this.#resources = resources;
+    const { signal } = resources.adopt(new AbortController(), (stop) => stop.abort());
+    const informers = resources.use(
+      new SharedInformerFactory({ client, clock, random, logger, transform: withoutManagedFields }),
+    );
+    const bound = informers.informer(pods, {
+      fieldSelector: 'spec.nodeName!=',
+      indexers: { node: ({ spec }) => [spec?.nodeName ?? ''] },
+    });
+    const podsByNode = new InformerPartitions(bound, {
+      partitionOf: ({ spec }) => spec?.nodeName ?? '',
+      members: (name) => bound.byIndex('node', name),
+      logger,
+    });
+    const byKey = new Map<Resource, InformerPartitions<KubeObject>>();
+    this.nodes = informers.informer(nodes);
+    this.#shared = {
+      pods: (nodeName) => podsByNode.partition(nodeName),
+      // A resource is watched from its first use on, since many clusters have no pod with a ConfigMap or a Secret.
+      object<T extends KubeObject>(resource: Resource<T>, key: string): Informer<T> {
+        let partitions = byKey.get(resource);
+        if (partitions === undefined) {
+          partitions = InformerPartitions.byKey(informers.informer<KubeObject>(resource), logger);
+          byKey.set(resource, partitions);
+          informers.start(signal);
+        }
+        return partitions.partition(key) as Informer<T>;
+      },
+      listen: async (port, api) => await server.listen(port, api),
+      registrationClient: parts.heartbeatClient,
+    };
+    informers.start(signal);
+  }
+
+  /** Starts one node's kubelet. Its labels, taints and capacity add to those of the options. Dispose of it before this object. */
+  async startNode({ name, ...node }: HollowNode, environment: Environment): Promise<RunningKubelet> {
+    const options = this.#options;
+    const { clock, random, logger } = environment;
+    const user = { name: `system:node:${name}`, group: 'system:nodes' };
+    const kubelet = new Kubelet({
+      ...options,
+      ...node,
+      nodeName: name,
+      labels: { ...options.labels, ...node.labels },
+      taints: [...options.taints, ...node.taints],
+      capacity: { ...options.capacity, ...node.capacity },
+      client: this.client.impersonating(user),
+      heartbeatClient: this.#heartbeatClient.impersonating(user),
+      shared: this.#shared,
+      clock,
+      random,
+      logger,
+    });
+    try {
+      await kubelet.start();
+    } catch (error) {
+      await kubelet[Symbol.asyncDispose]();
+      throw error;
+    }
+    return kubelet;
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#resources.disposeAsync();
+  }
+}

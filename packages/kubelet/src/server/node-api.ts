@@ -1,0 +1,36 @@
+import type { Pod } from '@naru/api';
+import type { Registry } from 'prom-client';
+import type { FindContainerLog } from '../log/container-log.ts';
+import type { Machine } from '../plan/node-status.ts';
+import type { Details } from '../plan/stats-summary.ts';
+import type { Usage } from '../plan/usage.ts';
+import type { StreamTargets } from '../streaming/stream-targets.ts';
+import type { LocalVolumes } from '../volume/local-volumes.ts';
+import type { KubeletAuthorizer } from './kubelet-authorizer.ts';
+
+/** What the kubelet API serves of one node. */
+export interface NodeApi {
+  /** Without an authorizer, every authenticated request is allowed. */
+  readonly authorizer?: Pick<KubeletAuthorizer, 'allows'> | undefined;
+  readonly registry: Registry;
+  /** The series of /metrics/probes. */
+  readonly probeRegistry: Registry;
+  readonly pods: () => readonly Pod[];
+  /** Reads the resource usage of the node and its pods. */
+  readonly usage: () => Promise<Usage>;
+  /** Reads the rest of /stats/summary. */
+  readonly details: () => Promise<Details | undefined>;
+  readonly machine: () => Machine;
+  readonly localVolumes: Pick<LocalVolumes, 'create' | 'delete'>;
+  /** Finds a container's log file, or resolves with an HTTP error status and message. */
+  readonly containerLog: (
+    target: { readonly namespace: string; readonly pod: string; readonly container: string },
+    options: { readonly previous: boolean },
+  ) => ReturnType<FindContainerLog>;
+  readonly streamTargets: StreamTargets;
+}
+
+/** A node's API on a port. Disposal closes the port and its connections. */
+export interface NodeListener extends AsyncDisposable {
+  readonly port: number;
+}

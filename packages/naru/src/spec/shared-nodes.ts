@@ -1,0 +1,35 @@
+/** The hollow nodes that share one process. Pure. */
+import { countNodes, NODE_GROUP_SEPARATOR, parseNodeGroup, type NodeGroup } from '@naru/api';
+import { hollowNodeCidrMaskSize, POD_CIDR_BITS } from '@naru/embedded/cluster-defaults';
+import type { ClusterOptions } from './options.ts';
+
+/** The name of their process, and of its certificates and log. */
+export const HOLLOW_NODES = 'hollow-nodes';
+
+/** Up to this many nodes can have processes of their own. */
+export const SEPARATE_NODES_MAX = 500;
+
+type NodeOptions = Pick<ClusterOptions, 'nodes' | 'nodeGroups'>;
+
+/** Whether the nodes share a process. Otherwise each has its own kubelet and kube-proxy. */
+export const sharesProcess = ({ nodes, nodeGroups }: NodeOptions): boolean =>
+  nodeGroups !== undefined || nodes > SEPARATE_NODES_MAX;
+
+/** The saved values of `--node-group`: each a group, or what is wrong with it. */
+export function savedGroups({ nodeGroups }: NodeOptions): readonly (NodeGroup | string)[] {
+  return nodeGroups?.split(NODE_GROUP_SEPARATOR).map(parseNodeGroup) ?? [];
+}
+
+/** All nodes that start with the cluster. */
+export function allGroups(options: NodeOptions): readonly NodeGroup[] {
+  return [{ count: options.nodes }, ...savedGroups(options).filter((each) => typeof each !== 'string')];
+}
+
+export const nodeCount = (options: NodeOptions): number => countNodes(allGroups(options));
+
+/** Whether the pod range has room for more hollow nodes. The existing Nodes keep their CIDRs, which are larger. */
+export function canGrow(before: NodeOptions, after: NodeOptions): boolean {
+  const [old, wanted] = [nodeCount(before), nodeCount(after)];
+  const share = (nodes: number): number => 2 ** (POD_CIDR_BITS - hollowNodeCidrMaskSize(nodes));
+  return old * share(old) + (wanted - old) * share(wanted) <= 1 || wanted <= old;
+}
