@@ -1,13 +1,20 @@
-const ENTRIES_MAX = 10_000;
+const RESPONSES_MAX = 10_000;
 /** Size limit of a query plus its response; larger ones are not cached. */
 const ENTRY_BYTES_MAX = 1024;
+/** Responses with more records to rotate are not cached. */
+const ORDERS_MAX = 64;
 const ID_BYTES = 2;
 
-interface Entry {
+interface QueryFacts {
   /** The record type of the query. */
   readonly type: number;
-  /** The response as a latin1 string, because a Buffer would retain the whole pool that it was sliced from. */
-  readonly bytes: string;
+  /** The number of orders in which the records rotate; 1 if they do not. */
+  readonly orders: number;
+}
+
+interface Entry extends QueryFacts {
+  /** The responses by order, as latin1 strings, because a Buffer would retain the whole pool that it was sliced from. */
+  readonly responses: (string | undefined)[];
 }
 
 const keyOf = (query: Buffer): string => query.toString('latin1', ID_BYTES);
@@ -17,25 +24,37 @@ export class AnswerCache {
   readonly #entries = new Map<string, Entry>();
   readonly #cluster: { readonly changes: number };
   #changes = 0;
+  #responses = 0;
 
   constructor(cluster: { readonly changes: number }) {
     this.#cluster = cluster;
   }
 
-  /** Returns the cached response with its message ID set to the query's. */
-  get(query: Buffer): { readonly type: number; readonly answer: Buffer } | undefined {
-    if (this.#changes !== this.#cluster.changes) this.#entries.clear();
-    this.#changes = this.#cluster.changes;
+  /** Returns the response for this value of the rotation counter, with its message ID set to the query's. */
+  get(query: Buffer, rotation: number): (QueryFacts & { readonly answer: Buffer }) | undefined {
+    if (this.#changes !== this.#cluster.changes) this.#clear();
     const entry = this.#entries.get(keyOf(query));
-    if (entry === undefined) return undefined;
-    const answer = Buffer.from(entry.bytes, 'latin1');
+    const response = entry?.responses[rotation % entry.orders];
+    if (entry === undefined || response === undefined) return undefined;
+    const answer = Buffer.from(response, 'latin1');
     answer.writeUInt16BE(query.readUInt16BE(0));
-    return { type: entry.type, answer };
+    return { type: entry.type, orders: entry.orders, answer };
   }
 
-  set(query: Buffer, type: number, answer: Buffer): void {
-    if (query.length + answer.length > ENTRY_BYTES_MAX) return;
-    if (this.#entries.size >= ENTRIES_MAX) this.#entries.clear();
-    this.#entries.set(keyOf(query), { type, bytes: answer.toString('latin1') });
+  /** Stores the response that `get` has just missed. */
+  set(query: Buffer, rotation: number, { type, orders, answer }: QueryFacts & { readonly answer: Buffer }): void {
+    if (query.length + answer.length > ENTRY_BYTES_MAX || orders > ORDERS_MAX) return;
+    if (this.#responses >= RESPONSES_MAX) this.#clear();
+    const key = keyOf(query);
+    const entry: Entry = this.#entries.get(key) ?? { type, orders, responses: [] };
+    entry.responses[rotation % orders] = answer.toString('latin1');
+    this.#entries.set(key, entry);
+    this.#responses++;
+  }
+
+  #clear(): void {
+    this.#entries.clear();
+    this.#responses = 0;
+    this.#changes = this.#cluster.changes;
   }
 }

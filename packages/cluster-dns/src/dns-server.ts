@@ -1,4 +1,4 @@
-import { createSocket, type Socket as UdpSocket } from 'node:dgram';
+import { createSocket, type RemoteInfo, type Socket as UdpSocket } from 'node:dgram';
 import { createServer, type Server, type Socket } from 'node:net';
 import type { HostPort, Logger } from '@naru/component';
 import type { Protocol } from './forwarder.ts';
@@ -21,10 +21,17 @@ interface BindAddress extends HostPort {
   readonly reusePort: boolean;
 }
 
+interface Datagram {
+  readonly message: Buffer;
+  readonly client: RemoteInfo;
+}
+
 /** Serves DNS on one address, over UDP and TCP on the same port. */
 export class DnsServer implements AsyncDisposable {
   readonly #options: DnsServerOptions;
   readonly #connections = new Set<Socket>();
+  /** The datagrams of this turn of the event loop, in which Node reads at most 32 from a socket. */
+  #received: Datagram[] = [];
   #udp: UdpSocket | undefined;
   #tcp: Server | undefined;
 
@@ -59,6 +66,7 @@ export class DnsServer implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
+    this.#answerDatagrams();
     this.#udp?.close();
     this.#udp = undefined;
     const tcp = this.#tcp;
@@ -82,15 +90,30 @@ export class DnsServer implements AsyncDisposable {
       });
     });
     this.#udp = socket;
-    const { resolve, logger } = this.#options;
-    socket.on('error', (error) => logger.warn({ err: error }, 'socket error'));
-    socket.on('message', (message, client) =>
-      resolve(message, 'udp', (answer) => {
-        // Drop the response if the socket has been closed, or if the query's source port is 0, which cannot be replied to.
-        if (this.#udp === socket && client.port !== 0) socket.send(answer, client.port, client.address);
-      }),
-    );
+    socket.on('error', (error) => this.#options.logger.warn({ err: error }, 'socket error'));
+    socket.on('message', (message, client) => {
+      if (this.#received.push({ message, client }) === 1) setImmediate(() => this.#answerDatagrams());
+    });
     return socket.address().port;
+  }
+
+  /** Reading, resolving and sending each run in a loop of their own, which keeps their code in the CPU's caches. */
+  #answerDatagrams(): void {
+    const [socket, received] = [this.#udp, this.#received];
+    this.#received = [];
+    const send = (answer: Buffer, { port, address }: RemoteInfo): void => {
+      // Drop the response if the socket has been closed, or if the query's source port is 0, which cannot be replied to.
+      if (this.#udp === socket && port !== 0) socket?.send(answer, port, address);
+    };
+    const ready: Datagram[] = [];
+    let isResolving = true;
+    for (const { message, client } of received)
+      this.#options.resolve(message, 'udp', (answer) => {
+        if (isResolving) ready.push({ message: answer, client });
+        else send(answer, client);
+      });
+    isResolving = false;
+    for (const { message, client } of ready) send(message, client);
   }
 
   async #listenTcp({ host, port, reusePort }: BindAddress): Promise<void> {

@@ -2,6 +2,8 @@ import { Counter, Histogram, type Registry } from 'prom-client';
 import { rcodes, recordTypes } from './message/resource-record.ts';
 
 const typeNames = new Map<number, string>(Object.entries(recordTypes).map(([name, type]) => [type, name]));
+/** No record has this type. */
+const OTHER_TYPE = 0;
 const rcodeNames: Readonly<Record<number, string>> = {
   [rcodes.noError]: 'NOERROR',
   [rcodes.formErr]: 'FORMERR',
@@ -11,28 +13,56 @@ const rcodeNames: Readonly<Record<number, string>> = {
   [rcodes.refused]: 'REFUSED',
 };
 
+/** Counts by numeric code between two scrapes, because a Counter would hash its labels for each query. */
+class Tally {
+  readonly #counts = new Map<number, number>();
+
+  add(code: number): void {
+    this.#counts.set(code, (this.#counts.get(code) ?? 0) + 1);
+  }
+
+  drain(): readonly (readonly [code: number, count: number])[] {
+    const counts = [...this.#counts];
+    this.#counts.clear();
+    return counts;
+  }
+}
+
 /** The DNS server's metrics; names are CoreDNS's. */
 export class DnsMetrics {
-  readonly #requests: Counter;
-  readonly #responses: Counter;
+  readonly #requests = { udp: new Tally(), tcp: new Tally() };
+  readonly #responses = new Tally();
   readonly #duration: Histogram;
   readonly #cacheRequests: Counter;
   readonly #cacheHits: Counter;
 
   constructor(registry: Registry) {
     const registers = [registry];
-    this.#requests = new Counter({
-      name: 'coredns_dns_requests_total',
-      help: 'Number of DNS queries, by protocol and record type.',
-      labelNames: ['proto', 'type'],
-      registers,
-    });
-    this.#responses = new Counter({
-      name: 'coredns_dns_responses_total',
-      help: 'Number of DNS responses, by response code.',
-      labelNames: ['rcode'],
-      registers,
-    });
+    const [requests, responses] = [this.#requests, this.#responses];
+    registry.registerMetric(
+      new Counter({
+        name: 'coredns_dns_requests_total',
+        help: 'Number of DNS queries, by protocol and record type.',
+        labelNames: ['proto', 'type'],
+        registers: [],
+        collect(): void {
+          for (const [proto, tally] of Object.entries(requests))
+            for (const [type, count] of tally.drain()) this.inc({ proto, type: typeNames.get(type) ?? 'other' }, count);
+        },
+      }),
+    );
+    registry.registerMetric(
+      new Counter({
+        name: 'coredns_dns_responses_total',
+        help: 'Number of DNS responses, by response code.',
+        labelNames: ['rcode'],
+        registers: [],
+        collect(): void {
+          for (const [rcode, count] of responses.drain())
+            this.inc({ rcode: rcodeNames[rcode] ?? String(rcode) }, count);
+        },
+      }),
+    );
     this.#duration = new Histogram({
       name: 'coredns_dns_request_duration_seconds',
       help: 'Duration of DNS queries, in seconds.',
@@ -58,11 +88,11 @@ export class DnsMetrics {
   }
 
   request(proto: 'udp' | 'tcp', type: number): void {
-    this.#requests.inc({ proto, type: typeNames.get(type) ?? 'other' });
+    this.#requests[proto].add(typeNames.has(type) ? type : OTHER_TYPE);
   }
 
   response(rcode: number, ms: number): void {
-    this.#responses.inc({ rcode: rcodeNames[rcode] ?? String(rcode) });
+    this.#responses.add(rcode);
     this.#duration.observe(ms / 1000);
   }
 }

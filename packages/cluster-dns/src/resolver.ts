@@ -15,6 +15,11 @@ const ALIASES_MAX = 8;
 
 type Upstream = Pick<Forwarder, 'forward'>;
 
+interface LocalAnswer extends Answer {
+  /** The number of orders in which the records rotate. Default: 1. */
+  readonly orders?: number;
+}
+
 interface ResolverOptions {
   readonly view: ClusterView & { readonly hasSynced: boolean; readonly changes: number };
   readonly zone: ZoneOptions;
@@ -48,19 +53,25 @@ export class Resolver {
 
   /** Calls `reply` with the response. Messages that are not queries get no reply, and a query that fails gets SERVFAIL. */
   resolve(message: Buffer, protocol: Protocol, reply: (answer: Buffer) => void): void {
-    const { clock, metrics, logger } = this.#options;
+    const { clock, metrics } = this.#options;
     const startMs = clock.monotonic();
     const send = (answer: Buffer): void => {
       metrics.response(answer.readUInt16BE(2) & 0xf, clock.monotonic() - startMs);
       reply(answer);
     };
-    const cache = protocol === 'udp' ? this.#datagrams : undefined;
-    const known = cache?.get(message);
-    if (known !== undefined) {
-      metrics.request(protocol, known.type);
-      send(known.answer);
+    const known = protocol === 'udp' ? this.#datagrams.get(message, this.#rotation) : undefined;
+    if (known === undefined) {
+      this.#resolveUncached(message, protocol, send);
       return;
     }
+    if (known.orders > 1) this.#rotation++;
+    metrics.request(protocol, known.type);
+    send(known.answer);
+  }
+
+  #resolveUncached(message: Buffer, protocol: Protocol, send: (answer: Buffer) => void): void {
+    const { metrics, logger } = this.#options;
+    const rotation = this.#rotation;
     const query = readQuery(message);
     if (query === undefined) return;
     metrics.request(protocol, query.type);
@@ -79,8 +90,8 @@ export class Resolver {
         return;
       }
       written = this.#write(query, protocol, answer);
-      // Responses with several records are not cached, because their order rotates.
-      if (answer.authoritative && (answer.answers?.length ?? 0) < 2) cache?.set(message, query.type, written);
+      if (protocol === 'udp' && answer.authoritative)
+        this.#datagrams.set(message, rotation, { type: query.type, orders: answer.orders ?? 1, answer: written });
     } catch (error) {
       written = failed(error);
     }
@@ -95,7 +106,7 @@ export class Resolver {
     return writeAnswer(query, answer, { bytesMax, recursionAvailable });
   }
 
-  #answer(query: Query, protocol: Protocol): Answer | Promise<Answer | Buffer> {
+  #answer(query: Query, protocol: Protocol): LocalAnswer | Promise<Answer | Buffer> {
     if (query.isMalformed) return failure(rcodes.formErr);
     if (query.opcode !== 0) return failure(rcodes.notImp);
     // Unsupported EDNS version: `writeAnswer` reports BADVERS in the OPT record.
@@ -113,7 +124,8 @@ export class Resolver {
           const answers = [...aliases, ...this.#rotate(result.answers)];
           const authorities = result.answers.length === 0 ? [soaRecord(zone)] : [];
           const { additionals = [] } = result;
-          return { rcode: rcodes.noError, authoritative: true, answers, authorities, additionals };
+          const orders = Math.max(1, result.answers.length);
+          return { rcode: rcodes.noError, authoritative: true, answers, authorities, additionals, orders };
         }
         case 'nxDomain':
           return { rcode: rcodes.nxDomain, authoritative: true, answers: aliases, authorities: [soaRecord(zone)] };
