@@ -5,6 +5,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { pods as podResource, type Pod } from '@naru/api';
 import { loadKubeconfig, RestClient } from '@naru/client';
 import { eventually, ProcessCluster } from '@naru/testkit';
+import { CriClient } from '../../packages/kubelet/src/runtime/cri/cri-client.ts';
 import { ensureContainerd } from '../../scripts/programs.ts';
 import { BUSYBOX_IMAGE as IMAGE, loadBusybox } from '../../test/containers/busybox-image.ts';
 import { median, print } from '../machine.ts';
@@ -22,7 +23,7 @@ const sizes = [
   { name: '20-pods', count: 20, rounds: 3 },
   { name: '100-pods', count: 100, rounds: 1 },
 ] as const;
-const burstTargets = { must: { kind: 'at most', ratio: 1.3 }, aim: { kind: 'at most', ratio: 1.1 } } as const;
+const burstTarget = { must: { kind: 'at most', ratio: 1.25 } } as const;
 const names = [...sizes.map(({ name }) => name), 'idle'];
 
 const usage = `usage: npm run bench -- containers [--quick] [--only NAME[,NAME…]]
@@ -35,10 +36,12 @@ NAME: ${names.join(', ')}
 /** Pods of one node, by the API: each is created, scheduled and started, and told to be Running. */
 class ApiPods {
   readonly #client: RestClient;
+  readonly #socket: string;
   #count = 0;
 
-  constructor(client: RestClient) {
+  constructor(client: RestClient, socket: string) {
     this.#client = client;
+    this.#socket = socket;
   }
 
   /** @returns how long it took until all were Running, in milliseconds */
@@ -68,6 +71,11 @@ class ApiPods {
     await eventually(async () => (await this.#client.list(podResource, { namespace: 'default' })).items.length === 0, {
       deadlineMs: GONE_MS,
     });
+    // The kubelet removes a sandbox after its pod has left the API. As in the baseline, that must not overlap the next round.
+    using runtime = new CriClient(this.#socket);
+    const sandboxes = async () =>
+      await runtime.call<{ readonly items: readonly unknown[] }>('RuntimeService', 'ListPodSandbox');
+    await eventually(async () => (await sandboxes()).items.length === 0, { deadlineMs: GONE_MS });
   }
 }
 
@@ -115,7 +123,8 @@ export async function benchContainers(args: readonly string[]): Promise<void> {
   const cluster = stack.use(await ProcessCluster.start({ flags }));
   await loadBusybox(async (...args) => await cluster.naru(...args));
   const client = stack.use(new RestClient(await loadKubeconfig(cluster.kubeconfig)));
-  const api = new ApiPods(client);
+  const socket = `/run/naru-${cluster.portBase}/${NODE}/containerd.sock`;
+  const api = new ApiPods(client, socket);
   const rows: Row[] = [];
   // The first of each compile code.
   await api.start(1);
@@ -124,11 +133,7 @@ export async function benchContainers(args: readonly string[]): Promise<void> {
   await cluster.naru('pause', 'kubelet-1');
   const theirs: { readonly plain: number; readonly secured: number }[] = [];
   {
-    await using cri = await CriPods.open({
-      folder,
-      socket: `/run/naru-${cluster.portBase}/${NODE}/containerd.sock`,
-      image: IMAGE,
-    });
+    await using cri = await CriPods.open({ folder, socket, image: IMAGE });
     await cri.start(1);
     for (const { count, rounds } of wanted) {
       print(`starting ${count} pods through CRI`);
@@ -160,7 +165,7 @@ export async function benchContainers(args: readonly string[]): Promise<void> {
     const { plain = Number.NaN, secured = Number.NaN } = theirs[i] ?? {};
     const ours = { unit: 'ms', ours: median(figures) };
     rows.push(
-      { work, ...ours, theirs: plain, ...(count === 20 ? burstTargets : {}) },
+      { work, ...ours, theirs: plain, ...(count === 20 ? burstTarget : {}) },
       { work: '  with the same security contexts in the CRI calls', ...ours, theirs: secured },
     );
   }

@@ -8,10 +8,13 @@ export const commonOptions = {
   'grpc.enable_channelz': 0,
 } as const;
 
+let loaded: typeof Grpc | undefined;
+
 /** Loads grpc-js at first use. It has its own bundle, so a kubelet that needs no gRPC never reads it. */
 export function grpcLibrary(): typeof Grpc {
-  const grpc = createRequire(import.meta.url)('#grpc-js') as typeof Grpc;
+  if (loaded !== undefined) return loaded;
+  loaded = createRequire(import.meta.url)('#grpc-js') as typeof Grpc;
   // grpc-js would write plain text between the JSON log lines.
-  grpc.setLogVerbosity(grpc.logVerbosity.NONE);
-  return grpc;
+  loaded.setLogVerbosity(loaded.logVerbosity.NONE);
+  return loaded;
 }

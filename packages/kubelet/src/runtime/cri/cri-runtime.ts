@@ -187,7 +187,7 @@ export class CriRuntime implements RuntimeService {
   }
 
   async containerStatus(containerId: string): Promise<ContainerStatus> {
-    const [summary] = await this.#list({}, containerId);
+    const summary = this.#seen.get(containerId) ?? (await this.#list({}, containerId))[0];
     if (summary === undefined) throw new RuntimeError('not-found', `container ${containerId} not found`);
     return await this.#status(containerId, summary.podSandboxId);
   }
