@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { networkPolicies, nodes, pods, type Pod } from '@naru/api';
 import { RestClient, SharedInformerFactory } from '@naru/client';
 import { parseFlags } from '@naru/component';
-import { readNetworkPolicyState, writeNetworkPolicyState } from '@naru/node';
-import { FakeApiServer, testEnvironment, VirtualClock } from '@naru/testkit';
+import { readNetworkPolicyState, recordSandboxAddress, writeNetworkPolicyState } from '@naru/node';
+import { eventually, FakeApiServer, testEnvironment, VirtualClock } from '@naru/testkit';
 import { Registry } from 'prom-client';
 import t, { type Test } from 'tap';
 import { flags, toOptions } from '../src/flags.ts';
@@ -161,6 +161,60 @@ await t.test(
     t.same(kernel.deleted, [ADDRESS]);
   },
 );
+
+const withoutAddress = (name: string, spec: object = {}): Pod => ({
+  ...pod(name, '', spec),
+  status: { phase: 'Pending' },
+});
+
+await t.test('a pod is covered at the address that the kubelet records, until its status has one', async (t) => {
+  const { client, clock, kernel, stateFile, connect, sync, createPod, owner } = await setUp(t);
+  const update = async (patch: object): Promise<void> => {
+    kernel.transactions.length = 0;
+    await client.patch(pods, 'a', 'merge', patch, { namespace, ...('status' in patch && { subresource: 'status' }) });
+    await sync();
+  };
+  await client.create(networkPolicies, policy({}), { namespace });
+  const uid = await createPod(withoutAddress('a'));
+  connect();
+  await sync();
+  recordSandboxAddress(stateFile, uid, ADDRESS);
+  // The clock does not wait for inotify.
+  const startMs = clock.monotonic();
+  await eventually(async () => {
+    await clock.advance(10);
+    return (await owner()) === uid;
+  });
+  t.ok(clock.monotonic() - startMs < 10_000, 'the change of the file causes the sync, before the periodic one');
+  t.match(kernel.transactions.join(), `ingress-pods { ${ADDRESS} : goto`);
+  await update({ metadata: { labels: { app: 'b' } } });
+  t.match(kernel.transactions.join(), `ingress-pods { ${ADDRESS} : accept`, 'its labels are followed');
+  await update({ status: { podIP: ADDRESS } });
+  t.same([kernel.transactions, kernel.deleted], [[], []], 'the same address in the status changes nothing');
+  await update({ status: { podIP: '10.244.0.3' } });
+  t.equal(await owner(), undefined);
+});
+
+await t.test('a recorded address counts only for a known local pod, and not while another pod has it', async (t) => {
+  const { client, stateFile, kernel, connect, sync, createPod, owner } = await setUp(t);
+  await client.create(networkPolicies, policy({}), { namespace });
+  const remote = await createPod(withoutAddress('remote', { nodeName: 'other' }));
+  connect();
+  for (const uid of ['unknown', remote]) {
+    recordSandboxAddress(stateFile, uid, ADDRESS);
+    await createPod(withoutAddress(`causes-sync-${uid}`));
+    await sync();
+    t.notMatch(kernel.transactions.join(), ADDRESS);
+  }
+  await createPod(pod('old', ADDRESS));
+  const uid = await createPod(withoutAddress('a'));
+  recordSandboxAddress(stateFile, uid, ADDRESS);
+  await sync();
+  t.equal(await owner(), undefined);
+  await client.delete(pods, 'old', { namespace });
+  await sync();
+  t.equal(await owner(), uid);
+});
 
 await t.test('an invalid policy gets a warning event, and the rules of other policies are written', async (t) => {
   const { client, kernel, events, health, connect, sync, createPod } = await setUp(t);

@@ -41,7 +41,10 @@ export const inputOf = ({ networkPolicies, pods, namespaces = [], endpointSlices
   bridge: BRIDGE,
   podCIDRs: podCIDRs.flatMap((each) => checkedRange(each) ?? []),
   policies: networkPolicies.map(checkPolicy),
-  endpoints: [...withoutContested(pods.flatMap(podEndpoints)), ...endpointSlices.flatMap(peerEndpoints)],
+  endpoints: [
+    ...withoutContested(pods.flatMap((each) => podEndpoints(each))),
+    ...endpointSlices.flatMap(peerEndpoints),
+  ],
   namespaces: new Map(namespaces.map(({ metadata }) => [metadata.name ?? '', metadata.labels ?? {}])),
   dns: endpointSlices.flatMap(dnsEndpoints),
   hash: hashName,

@@ -13,7 +13,6 @@ import {
   type Logger,
   type Suspendable,
 } from '@naru/component';
-import { readNetworkPolicyState } from '@naru/node';
 import { Gauge, Registry } from 'prom-client';
 import { abortableClock, unlessAborted } from './abort.ts';
 import { logDirectories } from './log/log-path.ts';
@@ -31,6 +30,7 @@ import { admit, admitResize, competesWithOthers, refuseOperatingSystem, type Ref
 import { refuseSysctls } from './plan/sysctl-allowlist.ts';
 import type { Reserved } from './plan/node-allocatable.ts';
 import { createPodWorkers } from './pod/create-pod-workers.ts';
+import { policyFiles } from './pod/network-policy-gate.ts';
 import type { LinuxPodsOptions } from './pod/linux-pods.ts';
 import { StaticPods } from './pod/static-pods.ts';
 import type { PodWorkers } from './pod/pod-workers.ts';
@@ -357,7 +357,7 @@ export class Kubelet implements AsyncDisposable, Suspendable {
         features: () => opened.features(),
         networkNotReady: () => opened.notReadyReason() ?? this.#podCIDRPending(),
         hasOutdatedIP: ({ ip }) => this.#cniConfig?.isOutdated(ip) === true,
-        readPolicyState: stateFile === undefined ? undefined : async () => await readNetworkPolicyState(stateFile),
+        policyChannel: stateFile === undefined ? undefined : policyFiles(stateFile),
         statuses,
         hostIP: nodeIP,
         podLogsDir: logDirectories(options).pods,

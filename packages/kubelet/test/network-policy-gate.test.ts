@@ -55,6 +55,52 @@ await t.test('in a cluster without policies, a stopped kube-proxy delays a pod o
   t.equal(starts(node), 1);
 });
 
+await t.test(
+  'without policies, the address reaches kube-proxy and the container starts before a status has it',
+  async (t) => {
+    await using node = new TestNode();
+    node.policyState = { enforces: true, hasPolicies: false, pods: {} };
+    await node.start();
+    const { uid } = node.create('p', {}).metadata;
+    await node.clock.advance(100);
+    t.same([addressOf(node), starts(node)], ['', 0]);
+    const pods = Object.fromEntries(node.sandboxAddresses ?? []);
+    node.policyState = { enforces: true, hasPolicies: false, pods };
+    await node.clock.advance(100);
+    t.equal(node.status('p').phase, 'Running');
+    t.strictSame(pods, { [addressOf(node)]: uid });
+    await node.clock.advance(3000);
+    t.equal(node.status('p').phase, 'Running', 'the deferred status is not written afterwards');
+  },
+);
+
+await t.test('the status gets the address at once if there are policies, or if it cannot be recorded', async (t) => {
+  for (const hasPolicies of [true, false]) {
+    await using node = new TestNode();
+    node.policyState = { enforces: true, hasPolicies, pods: {} };
+    if (!hasPolicies) node.sandboxAddresses = undefined;
+    await node.start();
+    node.create('p', {});
+    await node.clock.advance(100);
+    t.match(addressOf(node), /^10\./u);
+    t.equal(starts(node), 0);
+  }
+});
+
+await t.test('the status gets the address while the first container is slow to start', async (t) => {
+  await using node = new TestNode();
+  node.policyState = { enforces: true, hasPolicies: false, pods: {} };
+  const created = Promise.withResolvers<void>();
+  const create = node.runtime.createContainer.bind(node.runtime);
+  node.runtime.createContainer = async (...args) => await created.promise.then(async () => await create(...args));
+  await node.start();
+  node.create('p', {});
+  await node.clock.advance(2100);
+  t.match(addressOf(node), /^10\./u);
+  t.equal(starts(node), 0);
+  created.resolve();
+});
+
 await t.test('hostNetwork pods and static pods do not wait', async (t) => {
   await using node = new TestNode();
   node.policyState = undefined;

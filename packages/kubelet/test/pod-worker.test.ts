@@ -519,26 +519,31 @@ await t.test('static pods run by files, without the API, which shows them by mir
   t.equal(node.workers.size, 0);
 });
 
-await t.test('a normal start reads the runtime three times, and only real changes cause further syncs', async (t) => {
-  await using node = new TestNode();
-  await node.start();
-  node.runtime.programs['main'] = { startMs: 100 };
-  const list = node.runtime.listContainers.bind(node.runtime);
-  let reads = 0;
-  node.runtime.listContainers = async (filter) => {
-    if (filter?.labelSelector !== undefined) reads++;
-    return await list(filter);
-  };
-  const readsAfter = async (change: () => unknown): Promise<number> => {
-    reads = 0;
-    change();
-    await node.clock.advance(200);
-    return reads;
-  };
-  t.equal(await readsAfter(() => node.create('p', {})), 3, 'at first, after the sandbox and after the container');
-  t.match(node.status('p'), { phase: 'Running', containerStatuses: [{ ready: true }] });
-  const label = () => node.update('p', (pod) => ({ ...pod, metadata: { ...pod.metadata, labels: { a: 'b' } } }));
-  t.equal(await readsAfter(label), 1, 'a label may be in a downward API volume');
-  const event = { containerId: 'unknown', podUid: 'uid-0', type: 'CONTAINER_STARTED_EVENT' } as const;
-  t.equal(await readsAfter(() => node.workers.find('default', 'p')?.containerChanged(event)), 1);
-});
+await t.test(
+  'a normal start lists containers and sandboxes twice, and only real changes cause further syncs',
+  async (t) => {
+    await using node = new TestNode();
+    await node.start();
+    node.runtime.programs['main'] = { startMs: 100 };
+    const list = node.runtime.listContainers.bind(node.runtime);
+    let reads = 0;
+    node.runtime.listContainers = async (filter) => {
+      if (filter?.labelSelector !== undefined) reads++;
+      return await list(filter);
+    };
+    const readsAfter = async (change: () => unknown): Promise<number> => {
+      reads = 0;
+      change();
+      await node.clock.advance(200);
+      return reads;
+    };
+    const sandboxLists = t.capture(node.runtime, 'listPodSandbox', node.runtime.listPodSandbox.bind(node.runtime));
+    t.equal(await readsAfter(() => node.create('p', {})), 2, 'at first and after the container');
+    t.equal(sandboxLists.calls.length, 2, 'at first and after the sandbox');
+    t.match(node.status('p'), { phase: 'Running', containerStatuses: [{ ready: true }] });
+    const label = () => node.update('p', (pod) => ({ ...pod, metadata: { ...pod.metadata, labels: { a: 'b' } } }));
+    t.equal(await readsAfter(label), 1, 'a label may be in a downward API volume');
+    const event = { containerId: 'unknown', podUid: 'uid-0', type: 'CONTAINER_STARTED_EVENT' } as const;
+    t.equal(await readsAfter(() => node.workers.find('default', 'p')?.containerChanged(event)), 1);
+  },
+);

@@ -37,5 +37,6 @@ export { allowPortCommand, hasCapability, lowestBindablePort } from './privilege
 export { readOrEmpty } from './read-or-empty.ts';
 export { removeFolder, removeTree } from './remove-tree.ts';
 export { removeRoutes, setRoute } from './routes.ts';
+export { readSandboxAddresses, recordSandboxAddress, watchSandboxAddresses } from './sandbox-addresses.ts';
 export { ensureSlice, hasSystemd, removeCgroupOrSlice, slicePath } from './slices.ts';
 export { attachmentNameOf, uniqueVolumeNameOf } from './volume-attachment.ts';

@@ -15,7 +15,12 @@ import {
 } from '@naru/api';
 import type { EventRecorder, Informer, InformerFactory, InformerHandlers } from '@naru/client';
 import type { Cancel, Clock, Logger } from '@naru/component';
-import { readNetworkPolicyState, writeNetworkPolicyState } from '@naru/node';
+import {
+  readNetworkPolicyState,
+  readSandboxAddresses,
+  watchSandboxAddresses,
+  writeNetworkPolicyState,
+} from '@naru/node';
 import { hashName } from '../hash-name.ts';
 import type { ProxyMetrics } from '../metrics.ts';
 import type { Nft } from '../nftables/nft.ts';
@@ -23,7 +28,13 @@ import { checkPolicy } from '../plan/checked-policy.ts';
 import { checkedRange } from '../plan/checked-values.ts';
 import type { IPFamily } from '../plan/endpoints.ts';
 import { planNetworkPolicies, type PolicyInput } from '../plan/network-policy.ts';
-import { dnsEndpoints, peerEndpoints, podEndpoints, withoutContested } from '../plan/policy-endpoints.ts';
+import {
+  dnsEndpoints,
+  peerEndpoints,
+  podEndpoints,
+  withoutContested,
+  type PolicyEndpoint,
+} from '../plan/policy-endpoints.ts';
 import { removePolicyTable, replacePolicyTable, updatePolicyTable, type PolicyTable } from '../plan/policy-table.ts';
 import type { SyncStatus } from '../proxy-health.ts';
 import { RuleWriter } from '../rule-writer.ts';
@@ -73,7 +84,9 @@ export class PolicyEnforcer implements AsyncDisposable {
   readonly #writer: RuleWriter;
   readonly #released: ReleasedAddresses;
   readonly #checkPolicy = memoize(checkPolicy);
-  readonly #podEndpoints = memoize(podEndpoints);
+  readonly #podEndpoints = memoize((pod: Pod) => podEndpoints(pod));
+  /** The addresses that the kubelet has recorded, by pod UID, as of the last sync. */
+  #sandboxAddresses: ReadonlyMap<string, string> = new Map();
   /** The table last applied for each IP family; a missing entry means that the kernel's state is unknown. */
   readonly #applied = new Map<IPFamily, PolicyTable | undefined>();
   /** Pod UIDs by address, as of the last write; undefined before the first. */
@@ -120,10 +133,11 @@ export class PolicyEnforcer implements AsyncDisposable {
       deleted: changed,
     });
     this.#policies.addHandlers(when(({ spec }) => spec));
-    this.#pods.addHandlers(when(this.#podEndpoints));
+    this.#pods.addHandlers(when((pod) => this.#endpointsOf(pod)));
     this.#namespaces.addHandlers(when(({ metadata }) => metadata.labels));
     this.#slices.addHandlers(when((slice) => [dnsEndpoints(slice), peerEndpoints(slice)]));
     this.#nodes.addHandlers(when(podCIDRsOf));
+    this.#watchSandboxAddresses(signal);
     warnOfInvalidPolicies({ ...this.#options, signal });
     for (const informer of this.#informers) informer.synced({ signal }).then(changed, () => undefined);
     this.#resyncLater();
@@ -134,6 +148,24 @@ export class PolicyEnforcer implements AsyncDisposable {
     this.#stop();
     await this.#writer[Symbol.asyncDispose]();
     await this.#released[Symbol.asyncDispose]();
+  }
+
+  #watchSandboxAddresses(signal: AbortSignal): void {
+    const { stateFile, logger } = this.#options;
+    if (stateFile === undefined) return;
+    const failed = (error: unknown): void =>
+      logger.warn({ err: error }, 'failed to watch sandbox addresses; new pods wait until their status has an address');
+    try {
+      watchSandboxAddresses(stateFile, () => this.#changed(), signal).on('error', failed);
+    } catch (error) {
+      failed(error);
+    }
+  }
+
+  #endpointsOf(pod: Pod): readonly PolicyEndpoint[] {
+    const isLocal = pod.spec?.nodeName === this.#options.nodeName;
+    const address = isLocal ? this.#sandboxAddresses.get(pod.metadata.uid ?? '') : undefined;
+    return address === undefined ? this.#podEndpoints(pod) : podEndpoints(pod, address);
   }
 
   #stop(): void {
@@ -160,13 +192,14 @@ export class PolicyEnforcer implements AsyncDisposable {
   }
 
   async #write(): Promise<void> {
-    const { clock } = this.#options;
+    const { clock, stateFile } = this.#options;
     const startMs = clock.monotonic();
     if (this.#isResyncDue) {
       this.#isResyncDue = false;
       this.#published = undefined;
       for (const [family, table] of this.#applied) if (table !== undefined) this.#applied.delete(family);
     }
+    if (stateFile !== undefined) this.#sandboxAddresses = readSandboxAddresses(stateFile);
     const input = this.#input();
     for (const family of families)
       await this.#apply(family, input.policies.length === 0 ? undefined : planNetworkPolicies(input, family));
@@ -179,12 +212,13 @@ export class PolicyEnforcer implements AsyncDisposable {
   #input(): PolicyInput {
     const { nodeName, bridge } = this.#options;
     const slices = this.#slices.list('kube-system');
+    const ofPods = this.#pods.list().flatMap((pod) => this.#endpointsOf(pod));
     return {
       nodeName,
       bridge,
       podCIDRs: podCIDRsOf(this.#nodes.get('', nodeName)).flatMap((text) => checkedRange(text) ?? []),
       policies: this.#policies.list().map(this.#checkPolicy),
-      endpoints: [...withoutContested(this.#pods.list().flatMap(this.#podEndpoints)), ...slices.flatMap(peerEndpoints)],
+      endpoints: [...withoutContested(ofPods), ...slices.flatMap(peerEndpoints)],
       namespaces: new Map(this.#namespaces.list().map(({ metadata }) => [metadata.name, metadata.labels ?? {}])),
       dns: slices.flatMap(dnsEndpoints),
       hash: hashName,

@@ -34,8 +34,11 @@ export interface PolicyEndpoint {
   readonly pod: { readonly uid: string; readonly nodeName: string } | undefined;
 }
 
-/** Omits hostNetwork pods, to which policies do not apply, and finished pods, whose status keeps an address they have released. */
-export function podEndpoints(pod: Pod): readonly PolicyEndpoint[] {
+/**
+ * Omits hostNetwork pods, to which policies do not apply, and finished pods, whose status keeps an address they have released.
+ * @param sandboxAddress the address according to the kubelet, which counts until the status has one
+ */
+export function podEndpoints(pod: Pod, sandboxAddress?: string): readonly PolicyEndpoint[] {
   const { metadata, spec, status } = pod;
   if (spec?.hostNetwork === true || isTerminalPhase(status?.phase)) return [];
   const ports = longRunningContainers(spec)
@@ -43,7 +46,7 @@ export function podEndpoints(pod: Pod): readonly PolicyEndpoint[] {
     .flatMap(({ name, protocol, containerPort: port }) => portOf({ name, protocol, port }));
   const rest = { namespace: namespaceOf(pod), labels: metadata.labels ?? {}, ports };
   const owner = { uid: metadata.uid ?? '', nodeName: spec?.nodeName ?? '' };
-  const addresses = [status?.podIP, ...(status?.podIPs ?? []).map(({ ip }) => ip)];
+  const addresses = [status?.podIP ?? sandboxAddress, ...(status?.podIPs ?? []).map(({ ip }) => ip)];
   return checkedAddresses(addresses).map((address) => ({ address, ...rest, pod: owner }));
 }
 

@@ -1,6 +1,5 @@
 import type { Pod, Stored } from '@naru/api';
 import { messageOf, type Environment } from '@naru/component';
-import type { NetworkPolicyState } from '@naru/node';
 import type { DeviceManager } from '../devices/device-manager.ts';
 import type { DraManager } from '../dra/dra-manager.ts';
 import type { Refusal } from '../plan/admit.ts';
@@ -9,7 +8,7 @@ import type { PodSandbox, RuntimeFeatures, RuntimeService } from '../runtime-ser
 import { ContainerKiller } from './container-killer.ts';
 import { ContainerStarter } from './container-starter.ts';
 import type { Hooks } from './lifecycle-hooks.ts';
-import { NetworkPolicyGate } from './network-policy-gate.ts';
+import { NetworkPolicyGate, type PolicyChannel } from './network-policy-gate.ts';
 import type { PodRecorder } from './pod-events.ts';
 import { PodReporter } from './pod-reporter.ts';
 import { PodResizer } from './pod-resizer.ts';
@@ -39,7 +38,7 @@ interface NodeOptions {
   readonly networkNotReady: () => string | undefined;
   readonly hasOutdatedIP?: (sandbox: PodSandbox) => boolean;
   /** If set, containers wait until kube-proxy has applied their pod's NetworkPolicies. */
-  readonly readPolicyState: (() => Promise<NetworkPolicyState | undefined>) | undefined;
+  readonly policyChannel: PolicyChannel | undefined;
   readonly statuses: StatusManager;
   readonly hostIP: string;
   readonly podLogsDir: string;
@@ -54,7 +53,7 @@ export function createPodWorkers(
     features,
     networkNotReady,
     hasOutdatedIP,
-    readPolicyState,
+    policyChannel,
     statuses,
     hostIP,
     podLogsDir,
@@ -67,7 +66,7 @@ export function createPodWorkers(
   const sandboxes = new PodSandboxes({ runtime, setup, dra, networkNotReady, podLogsDir, recorder });
   const killer = new ContainerKiller({ runtime, hooks, recorder, clock, logger, signal });
   const starter = new ContainerStarter({ runtime, setup, sandboxes, killer, hooks, logger, signal });
-  const policyGate = readPolicyState && new NetworkPolicyGate({ readState: readPolicyState, recorder, clock });
+  const policyGate = policyChannel && new NetworkPolicyGate({ channel: policyChannel, recorder, clock });
   const resizerOptions = { runtime, limits: setup.limits, admitResize, recorder, clock };
   const runtimeName = (): string => runtime.version.runtimeName;
   const reporterOptions = { statuses, probes, storage, runtimeName, features, hostIP, clock };

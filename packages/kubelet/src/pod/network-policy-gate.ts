@@ -1,6 +1,6 @@
 import type { Pod, Stored } from '@naru/api';
 import type { Clock } from '@naru/component';
-import type { NetworkPolicyState } from '@naru/node';
+import { readNetworkPolicyState, recordSandboxAddress, type NetworkPolicyState } from '@naru/node';
 import { specOf } from '../plan/pod-spec.ts';
 import { isStaticPod } from '../plan/static-pod.ts';
 import type { PodRecorder } from './pod-events.ts';
@@ -14,14 +14,45 @@ const WAIT_MS_MAX = 10_000;
  */
 const WAIT_WITHOUT_POLICIES_MS = 2000;
 
-interface NetworkPolicyGateOptions {
+/** The kubelet's exchange with its node's kube-proxy. */
+export interface PolicyChannel {
   /** Reads what kube-proxy last published; undefined if it has not synced since the node started. */
-  readonly readState: () => Promise<NetworkPolicyState | undefined>;
+  readState(): Promise<NetworkPolicyState | undefined>;
+  /** Tells kube-proxy a pod's address. @returns false on failure */
+  recordAddress(podUid: string, podIP: string): boolean;
+}
+
+/** The exchange through `--network-policy-state-file`. */
+export function policyFiles(stateFile: string): PolicyChannel {
+  return {
+    readState: async () => await readNetworkPolicyState(stateFile),
+    recordAddress(podUid, podIP) {
+      try {
+        recordSandboxAddress(stateFile, podUid, podIP);
+        return true;
+      } catch {
+        return false;
+      }
+    },
+  };
+}
+
+interface WaitOptions {
+  /** Writes the pod's address to its status now, if that is still pending. */
+  readonly reportAddress: () => void;
+  readonly signal: AbortSignal;
+}
+
+interface NetworkPolicyGateOptions {
+  readonly channel: PolicyChannel;
   readonly recorder: PodRecorder;
   readonly clock: Clock;
 }
 
-/** Delays a sandbox's first container until kube-proxy has applied the NetworkPolicies for this pod at this address. */
+/**
+ * Delays a sandbox's first container until kube-proxy has applied the NetworkPolicies for this pod at this address. A kube-proxy
+ * that misses the recorded address, such as one of an earlier release, learns it from the pod's status.
+ */
 export class NetworkPolicyGate {
   readonly #options: NetworkPolicyGateOptions;
 
@@ -30,13 +61,21 @@ export class NetworkPolicyGate {
   }
 
   /** Resolves with whether containers may start: false after a long wait, or when `signal` aborts. */
-  async wait(pod: Stored<Pod>, podIP: string, { signal }: { readonly signal: AbortSignal }): Promise<boolean> {
-    const { readState, recorder, clock } = this.#options;
+  async wait(pod: Stored<Pod>, podIP: string, { reportAddress, signal }: WaitOptions): Promise<boolean> {
+    const { channel, recorder, clock } = this.#options;
+    if (specOf(pod).hostNetwork === true) return true;
+    // A static pod's address is recorded too, so that kube-proxy does not attribute it to a former pod.
+    const isRecorded = channel.recordAddress(pod.metadata.uid, podIP);
     // Static pods must start without an API server, which is how kube-proxy learns of pods.
-    if (specOf(pod).hostNetwork === true || isStaticPod(pod)) return true;
+    if (isStaticPod(pod)) {
+      reportAddress();
+      return true;
+    }
     const startMs = clock.monotonic();
     while (!signal.aborted) {
-      const state = await readState();
+      const state = await channel.readState();
+      // The policies of other nodes admit the pod only once its status has the address.
+      if (!isRecorded || state?.enforces !== true || state.hasPolicies) reportAddress();
       const waitedMs = clock.monotonic() - startMs;
       if (state?.enforces === false || state?.pods[podIP] === pod.metadata.uid) return true;
       if (state?.hasPolicies === false && waitedMs >= WAIT_WITHOUT_POLICIES_MS) return true;

@@ -33,6 +33,8 @@ import type { StatusManager } from './status-manager.ts';
 const retry = { baseMs: 1000, maxMs: 60_000, jitter: 0.2 };
 /** The retry interval after a container fails to start. A change to a referenced object triggers an earlier retry. */
 const START_RETRY_MS = 10_000;
+/** How long the status with a new pod's address waits for the one with its containers, which makes it unnecessary. */
+const ADDRESS_REPORT_DELAY_MS = 2000;
 const BACKOFF_EVENT_REASON = 'BackOff';
 
 /** A failed start of a container. */
@@ -101,6 +103,8 @@ export class PodWorker {
   #running: Promise<void> | undefined;
   /** The timers of the next sync. */
   readonly #timers: Cancel[] = [];
+  /** Set while the status with the pod's address is deferred. */
+  #cancelAddressReport: Cancel | undefined;
   /** The progress of the `stopMs` for which a deleted pod keeps running. */
   #stopDelay: 'waiting' | 'over' | undefined;
   /** Counts the changes that allow a failed start to be repeated at once. */
@@ -328,9 +332,10 @@ export class PodWorker {
     return this.#stopDelay === 'waiting';
   }
 
-  async #readRuntime(): Promise<RuntimePod> {
+  /** @param known the parts that the worker's last action cannot have changed, which are not read again */
+  async #readRuntime(known: Partial<RuntimePod> = {}): Promise<RuntimePod> {
     const { runtime, hasOutdatedIP } = this.#options;
-    const { sandboxes, containers } = await readRuntimePod(runtime, this.uid);
+    const { sandboxes, containers } = await readRuntimePod(runtime, this.uid, known);
     const judge = (each: PodSandbox): PodSandbox =>
       hasOutdatedIP?.(each) === true ? { ...each, state: 'SANDBOX_NOTREADY' } : each;
     this.#lastRead = { sandboxes, containers };
@@ -346,6 +351,8 @@ export class PodWorker {
   }
 
   #report(runtime: RuntimePod, { isTerminated = false } = {}): void {
+    this.#cancelAddressReport?.();
+    this.#cancelAddressReport = undefined;
     if (this.#hasFinalStatus) return;
     const { reporter, resizer } = this.#options;
     const wasOver = isTerminalPhase(this.status.phase);
@@ -443,7 +450,7 @@ export class PodWorker {
     if (volumes === undefined) return undefined;
     if (actions.createSandbox !== undefined) {
       await sandboxes.create(this.#pod, actions.createSandbox.attempt);
-      return await this.#again();
+      return await this.#again(runtime);
     }
     if (sandbox === undefined) return undefined;
     if (!(await this.#awaitNetworkPolicies(runtime, sandbox))) return this.#options.clock.now();
@@ -454,10 +461,17 @@ export class PodWorker {
   }
 
   /** Whether containers may start in the sandbox. Only its first one waits, so that restarts do not depend on kube-proxy. */
-  async #awaitNetworkPolicies({ containers }: RuntimePod, { id, ip }: PodSandbox): Promise<boolean> {
+  async #awaitNetworkPolicies(runtime: RuntimePod, { id, ip }: PodSandbox): Promise<boolean> {
     const { policyGate, signal } = this.#options;
-    if (policyGate === undefined || containers.some(({ podSandboxId }) => podSandboxId === id)) return true;
-    return await policyGate.wait(this.#pod, ip, { signal: AbortSignal.any([signal, this.#terminating.signal]) });
+    if (policyGate === undefined || runtime.containers.some(({ podSandboxId }) => podSandboxId === id)) return true;
+    return await policyGate.wait(this.#pod, ip, {
+      reportAddress: () => this.#reportAddress(runtime),
+      signal: AbortSignal.any([signal, this.#terminating.signal]),
+    });
+  }
+
+  #reportAddress(runtime: RuntimePod): void {
+    if (this.#cancelAddressReport !== undefined) this.#report(runtime);
   }
 
   /** Kills a container in the background, so that other containers and a deletion are not delayed. Its exit wakes the worker. */
@@ -473,10 +487,17 @@ export class PodWorker {
   }
 
   /** Syncs again immediately, so that containers start after sandbox creation without waiting for an event. */
-  async #again(): Promise<number | undefined> {
-    const runtime = await this.#readRuntime();
-    this.#report(runtime);
-    return await this.#act(runtime);
+  async #again(before: RuntimePod): Promise<number | undefined> {
+    const { policyGate, clock } = this.#options;
+    const runtime = await this.#readRuntime(before.containers.length === 0 ? { containers: [] } : {});
+    // Only the gate knows whether the address is needed before the containers run.
+    if (policyGate === undefined || this.status.podIP !== undefined) this.#report(runtime);
+    else this.#cancelAddressReport = clock.after(ADDRESS_REPORT_DELAY_MS, () => this.#report(runtime));
+    try {
+      return await this.#act(runtime);
+    } finally {
+      this.#reportAddress(runtime);
+    }
   }
 
   async #startContainers(
@@ -518,7 +539,8 @@ export class PodWorker {
       started = true;
     }
     if (!started && actions.containersToStart.length === 0) return next;
-    const runtime = await this.#readRuntime();
+    // A start can fail because the sandbox has stopped.
+    const runtime = await this.#readRuntime(this.#waiting.size === 0 ? { sandboxes: this.#lastRead.sandboxes } : {});
     this.#syncProbes(runtime);
     this.#report(runtime);
     // A started sidecar can unblock the next containers without any runtime event, so sync again.

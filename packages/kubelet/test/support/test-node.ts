@@ -111,6 +111,8 @@ export class TestNode implements AsyncDisposable {
   features: RuntimeFeatures = { handlers: [] };
   /** What kube-proxy has published. */
   policyState: NetworkPolicyState | undefined = { enforces: false };
+  /** Pod UIDs by the addresses recorded for kube-proxy. Set it to undefined to make recording fail. */
+  sandboxAddresses: Map<string, string> | undefined = new Map();
   draDrivers: DraDrivers | undefined;
   workers: PodWorkers;
   readonly #pods = new Map<string, Stored<Pod>>();
@@ -409,7 +411,10 @@ export class TestNode implements AsyncDisposable {
         runtime,
         features,
         networkNotReady: () => undefined,
-        readPolicyState: async () => this.policyState,
+        policyChannel: {
+          readState: async () => this.policyState,
+          recordAddress: (uid, ip) => this.sandboxAddresses?.set(ip, uid) !== undefined,
+        },
         statuses,
         hostIP,
         podLogsDir,
