@@ -26,7 +26,8 @@ export function parseWork(metrics: string): WorkCounts {
     const label = (name: string): string => new RegExp(`\\b${name}="([^"]*)"`, 'u').exec(labels)?.[1] ?? '';
     if (background.has(label('resource')) || label('verb') === 'WATCH') continue;
     const path = [label('resource'), label('subresource')].filter((each) => each !== '').join('/');
-    const name = metric === 'request' ? `request: ${label('verb')} ${path}` : `watch event: ${path}`;
+    const failure = Number(label('code')) >= 400 ? ` (${label('code')})` : '';
+    const name = metric === 'request' ? `request: ${label('verb')} ${path}${failure}` : `watch event: ${path}`;
     counts.set(name, (counts.get(name) ?? 0) + Number(value));
   }
   return counts;

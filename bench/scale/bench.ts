@@ -1,3 +1,4 @@
+import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { ensureEtcd } from '../../scripts/programs.ts';
 import { withoutUpstream } from '../../test/interop/upstream-programs.ts';
@@ -9,6 +10,7 @@ import { components, HOLLOW_NODES, Run, sideNames, timedPhases, type FigureName 
 import { PODS_PER_NODE } from './workloads.ts';
 
 const usage = `usage: npm run bench -- scale [--quick] [--nodes COUNT[,COUNT…]] [--side naru|kubernetes] [--timeout SECONDS] [--verbose]
+  [--profile DIRECTORY]
 
 Creates, scales, rolls and deletes ${PODS_PER_NODE} pods per hollow node, on naru's control plane and on that of Kubernetes 1.34.
 --nodes: the cluster sizes; default: 100,1000.
@@ -16,7 +18,7 @@ Creates, scales, rolls and deletes ${PODS_PER_NODE} pods per hollow node, on nar
 --side: runs only that side.
 --timeout: after how long a phase fails; default: 900.
 --verbose: also prints the process IDs, and the requests and watch events per pod.
-For CPU profiles of naru's processes, named by process ID, set NODE_OPTIONS='--cpu-prof --cpu-prof-dir=/ABSOLUTE/PATH'.
+--profile: writes CPU profiles of naru's processes, named by process ID, to the directory.
 `;
 
 /** The runs at one cluster size. */
@@ -106,6 +108,7 @@ export async function benchScale(args: readonly string[]): Promise<void> {
       side: { type: 'string' },
       timeout: { type: 'string', default: '900' },
       verbose: { type: 'boolean', default: false },
+      profile: { type: 'string' },
       help: { type: 'boolean', default: false },
     },
   });
@@ -123,6 +126,8 @@ export async function benchScale(args: readonly string[]): Promise<void> {
   }
   // Fills the code cache.
   await (await startControlPlane('ours'))[Symbol.asyncDispose]();
+  if (values.profile !== undefined)
+    process.env['NODE_OPTIONS'] = `--cpu-prof --cpu-prof-dir=${JSON.stringify(resolve(values.profile))}`;
   for (const { nodes, runs } of sizes)
     for (const side of sides) {
       const run = new Run({ side, nodes, singlePods: quick ? 40 : 200, phaseTimeoutSeconds, verbose });
