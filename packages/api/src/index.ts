@@ -23,7 +23,9 @@ export {
   withGoEscapes,
   type JsonObject,
 } from './json.ts';
+export * from './label-index.ts';
 export * from './label-selector.ts';
+export * from './share-json.ts';
 export * from './addons.ts';
 export * from './load-balancer-pool.ts';
 export { applyConfiguration, newTypedPatchError } from './managed-fields/apply.ts';

@@ -1,4 +1,5 @@
-import { equalJson, semanticDeepEqual } from '@naru/api';
+import { cloneJson, equalJson, semanticDeepEqual, shareJson } from '@naru/api';
+import fc from 'fast-check';
 import t from 'tap';
 
 await t.test('two notions of equality: the same JSON, and the same to the API', (t) => {
@@ -42,5 +43,26 @@ await t.test('two notions of equality: the same JSON, and the same to the API', 
       t.equal(semanticDeepEqual(left, right), semantic, `${names} to the API`);
     }
   }
+  t.end();
+});
+
+await t.test('shareJson keeps the value, and takes its equal parts from the model', (t) => {
+  const { json } = fc.letrec((tie) => ({
+    json: fc.oneof(
+      { maxDepth: 2 },
+      fc.constantFrom(null, 0, 'x'),
+      fc.array(tie('json'), { maxLength: 2 }),
+      fc.dictionary(fc.constantFrom('a', '0', '__proto__'), tie('json'), { maxKeys: 2 }),
+    ),
+  }));
+  fc.assert(
+    fc.property(json, json, (value, model) => equalJson(shareJson(cloneJson(value), model), value)),
+    { numRuns: 500 },
+  );
+  const model = { same: [{ a: 1 }], other: [{ a: 1 }, 1] };
+  const shared = shareJson({ same: [{ a: 1 }], other: [{ a: 1 }, 2] }, model);
+  t.equal(shared.same, model.same);
+  t.equal(shared.other[0], model.other[0]);
+  t.equal(shareJson(cloneJson(model), model), model);
   t.end();
 });

@@ -1,11 +1,13 @@
 import {
   formatLabelSelector,
-  type LabelSelector,
+  LabelIndex,
   labelSelectorFrom,
   parseFieldSelector,
   parseLabelSelector,
   selectorFromSet,
+  SelectorIndex,
   StatusError,
+  type LabelSelector,
 } from '@naru/api';
 import fc from 'fast-check';
 import t from 'tap';
@@ -189,5 +191,50 @@ await t.test('field selectors', (t) => {
     messageOf(() => parseFieldSelector('a=b\\')),
     'invalid field selector: invalid escape sequence: \\',
   );
+  t.end();
+});
+
+await t.test('the label and selector indexes find every match', (t) => {
+  const namespace = fc.constantFrom('x', 'y');
+  const labels = fc.dictionary(fc.constantFrom('a', 'b'), fc.constantFrom('', '1', '2'));
+  const requirement = fc.constantFrom('a=1', 'a=', 'b==2', 'a in (1)', 'b in (1,2)', 'a!=1', 'b notin (2)', 'a', '!b');
+  const selector = fc.array(requirement, { maxLength: 3 }).map((each) => parseLabelSelector(each.join()));
+  const many = <T>(item: fc.Arbitrary<T>) => fc.array(item, { maxLength: 6 });
+  fc.assert(
+    fc.property(many(fc.record({ namespace, labels })), many(fc.record({ namespace, selector })), (objects, owners) => {
+      const byLabel = new LabelIndex<object>();
+      const bySelector = new SelectorIndex<object>();
+      for (const each of objects) byLabel.add(each, each.namespace, each.labels);
+      for (const each of owners) bySelector.set(each, each.namespace, each.selector.requirements);
+      return objects.every((object) =>
+        owners.every((owner) => {
+          const found = [
+            byLabel.candidates(owner.namespace, owner.selector.requirements).has(object),
+            bySelector.candidates(object.namespace, object.labels).includes(owner),
+          ];
+          if (object.namespace !== owner.namespace) return !found.includes(true);
+          return !owner.selector.matches(object.labels) || !found.includes(false);
+        }),
+      );
+    }),
+  );
+  t.end();
+});
+
+await t.test('a label that all objects share does not widen a search', (t) => {
+  const byLabel = new LabelIndex<number>();
+  const bySelector = new SelectorIndex<number>();
+  const labelsOf = (i: number) => ({ all: 'x', app: String(i) });
+  const requirementsOf = (i: number) => selectorFromSet(labelsOf(i)).requirements;
+  for (let i = 0; i < 20; i++) {
+    byLabel.add(i, 'n', labelsOf(i));
+    bySelector.set(i, 'n', requirementsOf(i));
+  }
+  t.same([...byLabel.candidates('n', requirementsOf(7))], [7]);
+  t.same(bySelector.candidates('n', labelsOf(7)), [0, 7], 'only the first selector is filed under the shared label');
+  byLabel.delete(7, 'n', labelsOf(7));
+  bySelector.set(0, 'other', requirementsOf(0));
+  bySelector.delete(7);
+  t.same([[...byLabel.candidates('n', requirementsOf(7))], bySelector.candidates('n', labelsOf(7))], [[], []]);
   t.end();
 });

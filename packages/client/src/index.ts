@@ -1,5 +1,6 @@
 export { patchTypes } from './client.ts';
 export type * from './client.ts';
+export { newCompactingTransform } from './compacting-transform.ts';
 export { Controller, type ControllerOptions, type ReconcileResult } from './controller.ts';
 export { DelegatingAuthenticator, type Caller } from './delegating-authenticator.ts';
 export { DelegatingAuthorizer } from './delegating-authorizer.ts';
@@ -30,6 +31,7 @@ export { listAll, listPages, PAGE_SIZE } from './list-pages.ts';
 export { RestClient, type RestClientOptions } from './rest-client.ts';
 export { serveSecurely, type SecureServingOptions } from './secure-serving.ts';
 export { healthServingOf, secureServingFlags } from './secure-serving-flags.ts';
+export { SelectorCache } from './selector-cache.ts';
 export { ServicePublisher } from './service-publisher.ts';
 export {
   isUnserved,

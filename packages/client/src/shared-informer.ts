@@ -20,8 +20,8 @@ export interface SharedInformerDependencies {
   readonly logger: Logger;
   /** The random source for jitter; default Math.random. */
   readonly random?: () => number;
-  /** Applied to every received object, before an informer's own `transform`. */
-  readonly transform?: <T extends KubeObject>(object: T) => T;
+  /** Applied to every received object, before an informer's own `transform`. `previous` is the cached version. */
+  readonly transform?: <T extends KubeObject>(object: T, previous?: T) => T;
   /** Whether the first list must show the latest state. By default any state will do, so a store without a quorum does not block it. */
   readonly consistentStart?: boolean;
   /** Called when a list or watch gets a 404 for the resource, whose version may no longer be served. */
@@ -254,14 +254,14 @@ export class SharedInformer<T extends KubeObject> implements Informer<T> {
     };
   }
 
-  #transform(received: Stored<T>): Stored<T> {
-    const object = this.#dependencies.transform?.(received) ?? received;
+  #transform(received: Stored<T>, previous: Stored<T> | undefined): Stored<T> {
+    const object = this.#dependencies.transform?.(received, previous) ?? received;
     return (this.#guarded('transform', object, () => this.#options.transform?.(object)) ?? object) as Stored<T>;
   }
 
   #upsert(received: Stored<T>): void {
-    const object = this.#transform(received);
-    const old = this.#indexer.getByKey(keyOf(object));
+    const old = this.#indexer.getByKey(keyOf(received));
+    const object = this.#transform(received, old);
     if (old === undefined) {
       this.#indexer.set(object);
       for (const { added } of this.#handlers) this.#guarded('handler', object, () => added?.(object));
@@ -277,7 +277,7 @@ export class SharedInformer<T extends KubeObject> implements Informer<T> {
   #remove(key: string, received?: Stored<T>): void {
     const old = this.#indexer.delete(key);
     if (old === undefined) return;
-    const last = received === undefined ? old : this.#transform(received);
+    const last = received === undefined ? old : this.#transform(received, old);
     for (const { deleted } of this.#handlers) this.#guarded('handler', last, () => deleted?.(last));
   }
 

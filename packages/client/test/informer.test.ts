@@ -1,10 +1,10 @@
 import type { ServerResponse } from 'node:http';
 import { pino } from 'pino';
 import t from 'tap';
-import { configMaps, namespaces, networkPolicies, type ConfigMap } from '@naru/api';
+import { configMaps, namespaces, networkPolicies, pods, type ConfigMap } from '@naru/api';
 import { silentLogger } from '@naru/component';
 import { FakeApiServer, settle, VirtualClock } from '@naru/testkit';
-import { RestClient, SharedInformerFactory } from '@naru/client';
+import { newCompactingTransform, RestClient, SharedInformerFactory } from '@naru/client';
 
 function configMap(name: string, value: string): ConfigMap {
   return { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name, namespace: 'default' }, data: { value } };
@@ -285,3 +285,25 @@ await t.test(
     t.equal(server.requests.filter(({ method, query }) => method === 'GET' && !query.has('watch')).length, 1);
   },
 );
+
+await t.test('compacted pods are complete, and share parts with other pods and their previous version', async (t) => {
+  const clock = new VirtualClock();
+  await using server = new FakeApiServer({ clock });
+  await using client = new RestClient(server.access);
+  const transform = newCompactingTransform();
+  await using factory = new SharedInformerFactory({ client, clock, logger: silentLogger(), transform });
+  const informer = factory.informer(pods);
+  factory.start(new AbortController().signal);
+  const namespace = 'default';
+  for (const name of ['a', 'b']) {
+    const spec = { hostname: name, containers: [{ name: 'main', image: 'web' }] };
+    await client.create(pods, { apiVersion: 'v1', kind: 'Pod', metadata: { name, namespace }, spec });
+  }
+  await settle();
+  const before = informer.get(namespace, 'a');
+  const patched = await client.patch(pods, 'a', 'merge', { metadata: { labels: { x: 'y' } } }, { namespace });
+  await settle();
+  t.strictSame(informer.get(namespace, 'a'), patched);
+  t.equal(informer.get(namespace, 'a')?.spec, before?.spec);
+  t.equal(informer.get(namespace, 'b')?.spec?.containers, before?.spec?.containers);
+});

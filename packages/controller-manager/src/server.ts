@@ -5,11 +5,11 @@ import {
   defaultLeaderElection,
   EventRecorder,
   LeaderElector,
+  newCompactingTransform,
   newLeaderElectionClient,
   RestClient,
   serveSecurely,
   SharedInformerFactory,
-  withoutManagedFields,
   type LeaderElectionConfig,
   type RestClientOptions,
   type SecureServingOptions,
@@ -31,6 +31,7 @@ import { Registry } from 'prom-client';
 import type { ControllerContext } from './controller-context.ts';
 import { selectControllers } from './controllers.ts';
 import { LoopStarter } from './loop-starter.ts';
+import { NodePatcher } from './node-patcher.ts';
 import { defaultOptions, type ControllerManagerOptions } from './options.ts';
 
 const NAME = 'kube-controller-manager';
@@ -104,7 +105,7 @@ export async function start(serverOptions: ServerOptions, environment: Environme
       clock,
       random,
       logger,
-      transform: withoutManagedFields,
+      transform: newCompactingTransform(),
       consistentStart: true,
     });
     await suspender.run(async (active) => {
@@ -162,7 +163,7 @@ async function leadWheneverElected(
 /** Runs the controllers until `signal` aborts, then waits for in-flight work to finish. */
 async function runControllers(
   make: ReturnType<typeof selectControllers>,
-  base: Omit<ControllerContext, 'recorder'>,
+  base: Omit<ControllerContext, 'recorder' | 'nodePatcher'>,
   signal: AbortSignal,
 ): Promise<void> {
   const { client, clock, logger } = base;
@@ -170,6 +171,7 @@ async function runControllers(
   const recorders = new Map<string, EventRecorder>();
   const context: ControllerContext = {
     ...base,
+    nodePatcher: new NodePatcher(client),
     recorder(component) {
       const recorder = recorders.get(component) ?? stack.use(new EventRecorder({ client, component, logger, clock }));
       recorders.set(component, recorder);

@@ -217,6 +217,34 @@ await t.test('the garbage collector', async (t) => {
     ...facts,
   });
 
+  await t.test('deletes the dependent of a deleted owner without reading it', async (t) => {
+    await configMap('unread', [reference(await configMap('first-owner'))]);
+    await settle();
+    await client.delete(configMaps, 'first-owner', { namespace: 'default' });
+    await settle();
+    t.same(
+      running.server.requests.filter(({ path }) => path.endsWith('/unread')).map(({ method }) => method),
+      ['DELETE'],
+    );
+  });
+
+  await t.test('keeps a dependent that has a new owner which the cache does not show yet', async (t) => {
+    const heir = await configMap('heir');
+    await configMap('adopted', [reference(await configMap('second-owner'))]);
+    await settle();
+    const { server } = running;
+    server.holdWatches();
+    await client.delete(configMaps, 'second-owner', { namespace: 'default' });
+    server.releaseWatches();
+    server.holdWatches();
+    const patch = { metadata: { ownerReferences: [reference(heir)] } };
+    await client.patch(configMaps, 'adopted', 'merge', patch, { namespace: 'default' });
+    await settle();
+    server.releaseWatches();
+    t.ok(server.requests.some(({ method, path }) => method === 'DELETE' && path.endsWith('/adopted')));
+    t.ok(await exists(configMaps, 'adopted'));
+  });
+
   await t.test('keeps a cluster-scoped object with a namespaced owner, and records an event', async (t) => {
     const owner = await configMap('owner');
     await configMap('sibling', [reference(owner)]);

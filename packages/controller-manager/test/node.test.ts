@@ -21,6 +21,7 @@ import { CidrSet } from '../src/node-ipam/plan.ts';
 import { NodeIpamController } from '../src/node-ipam/node-ipam-controller.ts';
 import { planPodGc } from '../src/pod-gc/plan.ts';
 import { ttlSeconds } from '../src/ttl/plan.ts';
+import { TtlController } from '../src/ttl/ttl-controller.ts';
 import { Running } from './running.ts';
 
 const now = '2026-01-01T00:10:00Z';
@@ -312,4 +313,39 @@ await t.test('a node stays Ready if it sends heartbeats while the Lease watch is
   t.ok(await isReady());
   await clock.advance(120_000);
   t.notOk(await isReady(), 'the heartbeats have stopped');
+});
+
+await t.test('the controllers of a new node', async (t) => {
+  await using running = await Running.start(
+    (context) => [new NodeLifecycleController(context), new NodeIpamController(context), new TtlController(context)],
+    { clusterCidr: '10.0.0.0/16' },
+  );
+  const { client, server } = running;
+  const register = async (name: string): Promise<Node> =>
+    await client.create(
+      nodes,
+      node(name, 'True', { taints: [{ key: 'node.kubernetes.io/not-ready', effect: 'NoSchedule' }] }),
+    );
+  const stateOf = async (name: string): Promise<unknown> => {
+    const { metadata, spec } = await client.get(nodes, name);
+    return [spec?.taints, spec?.podCIDR !== undefined, metadata.annotations?.['node.alpha.kubernetes.io/ttl']];
+  };
+
+  await t.test('share one write, also when more nodes register than there are workers', async (t) => {
+    const names = Array.from({ length: 40 }, (_, i) => `n${i}`);
+    server.holdWatches();
+    await Promise.all(names.map(register));
+    server.releaseWatches();
+    await settle();
+    t.equal(server.requests.filter(({ method }) => method === 'PATCH').length, names.length);
+    t.same(await stateOf('n39'), [undefined, true, '0']);
+  });
+
+  await t.test('do not block each other if one patch is rejected', async (t) => {
+    server.reactor = ({ body }, response) =>
+      JSON.stringify(body ?? '').includes('podCIDR') && response.writeHead(403).end().writableEnded;
+    await register('denied');
+    await running.clock.advance(1000);
+    t.same(await stateOf('denied'), [undefined, false, '0']);
+  });
 });

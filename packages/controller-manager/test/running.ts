@@ -4,6 +4,7 @@ import { EventRecorder, listAll, RestClient, SharedInformerFactory } from '@naru
 import { FakeApiServer, settle, VirtualClock } from '@naru/testkit';
 import { Registry } from 'prom-client';
 import type { ControllerContext, ControlLoop } from '../src/controller-context.ts';
+import { NodePatcher } from '../src/node-patcher.ts';
 import { defaultOptions, type ControllerManagerOptions } from '../src/options.ts';
 
 const STEP_MS = 500;
@@ -40,6 +41,7 @@ export class Running implements AsyncDisposable {
     running.#context = {
       client,
       informers,
+      nodePatcher: new NodePatcher(client),
       clock,
       logger,
       random,

@@ -10,6 +10,7 @@ import {
   replicaSets,
   replicationControllers,
   reservedSpec,
+  selectorFromSet,
   services,
   statefulSets,
   type KubeObject,
@@ -17,9 +18,10 @@ import {
   type Namespace,
   type Node,
   type Pod,
+  type Service,
   type Stored,
 } from '@naru/api';
-import type { Informer, InformerFactory, Lister } from '@naru/client';
+import { SelectorCache, type Informer, type InformerFactory, type Lister } from '@naru/client';
 import type { DeviceCache } from './cache/device-cache.ts';
 import { SchedulerCache } from './cache/scheduler-cache.ts';
 import { VolumeCache } from './cache/volume-cache.ts';
@@ -29,6 +31,7 @@ import {
   compileLabelSelector,
   compileLabelSet,
   matchAll,
+  matcherOf,
   type LabelMatcher,
   type Labels,
 } from './framework/selector.ts';
@@ -49,16 +52,19 @@ export class ClusterState {
   readonly #informers: InformerFactory;
   readonly #nominator: Nominator;
   readonly #owners: ReadonlyMap<string, Lister<WithSelector>>;
-  readonly #services: Lister<WithSelector>;
-  /** Compiled selectors of Services and pod owners, cached per object version. */
+  readonly #services: SelectorCache<Service>;
+  /** Compiled selectors of pod owners, cached per object version. */
   readonly #compiled = new WeakMap<object, LabelMatcher>();
 
   constructor(informers: InformerFactory, devices: DeviceCache, nominator: Nominator) {
     this.devices = devices;
     this.#informers = informers;
     this.#nominator = nominator;
-    this.pods = informers.informer(pods, { fieldSelector: LIVE_PODS, transform: withoutManagedFields });
-    this.#services = informers.informer(services, { transform: onlySelector });
+    this.pods = informers.informer(pods, { fieldSelector: LIVE_PODS });
+    this.#services = new SelectorCache(informers.informer(services, { transform: onlySelector }), ({ spec }) => {
+      const selector = selectorFromSet(spec?.selector);
+      return selector.empty ? undefined : selector;
+    });
     this.#owners = new Map<string, Lister<WithSelector>>([
       ['apps/v1 ReplicaSet', informers.informer(replicaSets, { transform: onlySelector })],
       ['apps/v1 StatefulSet', informers.informer(statefulSets, { transform: onlySelector })],
@@ -134,7 +140,7 @@ export class ClusterState {
   }
 
   #attachNodes(queue: SchedulingQueue): void {
-    this.#informers.informer(nodes, { transform: withoutManagedFields }).addHandlers({
+    this.#informers.informer(nodes).addHandlers({
       added: (node) => {
         this.cache.setNode(node);
         queue.moveOnEvent({ kind: 'NodeAdd', node });
@@ -187,11 +193,7 @@ export class ClusterState {
   }
 
   #defaultSelector(pod: PodInfo): LabelMatcher | undefined {
-    const matchers = this.#services
-      .list(pod.namespace)
-      .filter(({ spec }) => Object.keys(spec?.selector ?? {}).length > 0)
-      .map((service) => this.#compile(service, () => compileLabelSet((service.spec?.selector ?? {}) as Labels)))
-      .filter((matcher) => matcher.matches(pod.labels));
+    const matchers = this.#services.matching(pod.pod).map(({ selector }) => matcherOf(selector));
     const ref = controllerOf(pod.pod);
     const owner = ref && this.#owners.get(`${ref.apiVersion} ${ref.kind}`)?.get(pod.namespace, ref.name);
     const selector = owner?.spec?.selector;
@@ -227,11 +229,6 @@ function placementChanged(pod: Stored<Pod>, old: Stored<Pod>): boolean {
     !equalJson(pod.metadata.labels, old.metadata.labels) ||
     !equalJson(reservedSpec(pod), reservedSpec(old))
   );
-}
-
-function withoutManagedFields<T extends KubeObject>(object: T): T {
-  const { managedFields: _dropped, ...metadata } = object.metadata;
-  return { ...object, metadata };
 }
 
 /** Trims a Service or workload to its identity and selector before it is cached. */

@@ -3,13 +3,14 @@ import { Registry } from 'prom-client';
 import {
   EventRecorder,
   LeaderElector,
+  newCompactingTransform,
   newLeaderElectionClient,
   RestClient,
   serveSecurely,
   SharedInformerFactory,
+  type LeaderElectionConfig,
   type RestClientOptions,
   type SecureServingOptions,
-  type LeaderElectionConfig,
 } from '@naru/client';
 import {
   checkpointMetrics,
@@ -119,7 +120,7 @@ interface Candidacy {
 /** Starts the informers and runs for election. Pods are scheduled from the election until leadership ends. */
 function startCandidacy(parts: CandidacyParts, signal: AbortSignal): Candidacy {
   const { config, client, identity, registry, clock, random, logger } = parts;
-  const shared = new SharedInformerFactory({ client, clock, random, logger });
+  const shared = new SharedInformerFactory({ client, clock, random, logger, transform: newCompactingTransform() });
   let hasSynced = false;
   const run = async (active: AbortSignal): Promise<'lost' | 'stopped'> => {
     await using cleanup = new AsyncDisposableStack();

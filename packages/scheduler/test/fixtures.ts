@@ -153,5 +153,9 @@ export const appSelector: CacheSources['defaultSelector'] = ({ labels, namespace
   const app = labels['app'];
   if (app === undefined) return undefined;
   const selector = selectorFromSet({ app });
-  return { key: `${namespace} ${selector.toString()}`, matches: (other) => selector.matches(other) };
+  return {
+    key: `${namespace} ${selector.toString()}`,
+    requirements: selector.requirements,
+    matches: (other) => selector.matches(other),
+  };
 };

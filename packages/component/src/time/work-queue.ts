@@ -49,8 +49,13 @@ export class WorkQueue<K extends string | number> {
   readonly #baseDelayMs: number;
   readonly #maxDelayMs: number;
   readonly #metrics: WorkQueueMetrics | undefined;
-  /** The queued keys. A Set keeps insertion order and removes the first key in constant time. */
+  /** The queued keys, in insertion order. */
   readonly #waiting = new Set<K>();
+  /**
+   * Yields the oldest queued key. A new iterator would first step over the slots of all keys that were removed since the Set last
+   * shrank. Invariant: it is advanced only while a key is queued, so it never finishes.
+   */
+  readonly #head = this.#waiting.values();
   readonly #processing = new Set<K>();
   /** Keys that were added while being processed, to be requeued by `done`. */
   readonly #again = new Set<K>();
@@ -139,7 +144,8 @@ export class WorkQueue<K extends string | number> {
   /** Waits for the next key and marks it as being processed until `done`. Returns undefined once the queue is shut down. */
   async get(): Promise<K | undefined> {
     if (this.#shutDown) return undefined;
-    for (const key of this.#waiting) {
+    const key = this.#waiting.size === 0 ? undefined : this.#head.next().value;
+    if (key !== undefined) {
       this.#waiting.delete(key);
       this.#begin(key);
       return key;

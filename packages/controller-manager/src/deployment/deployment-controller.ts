@@ -105,7 +105,7 @@ export class DeploymentController extends KeyedLoop {
       ownerResource: deployments,
       resource: replicaSets,
       selector,
-      candidates: claimCandidates(this.#replicaSets, deployment),
+      candidates: claimCandidates(this.#replicaSets, deployment, selector),
       signal,
     });
     const withRunningPods = new Set(

@@ -1,6 +1,7 @@
 import {
   controllerOf,
   deployments,
+  equalJson,
   formatTime,
   keyOf,
   labelSelectorFrom,
@@ -22,10 +23,11 @@ import {
   type Selector,
   type StatefulSet,
 } from '@naru/api';
-import { unlessGone, type EventRecorder, type Informer, type ReconcileResult } from '@naru/client';
+import { SelectorCache, unlessGone, type EventRecorder, type Informer, type ReconcileResult } from '@naru/client';
 import { messageOf } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
+import { labelIndex, selectedBy } from '../label-lookup.ts';
 import { isPodReady } from '../pod/plan/pod-state.ts';
 import { ScaleClient } from '../scale-client.ts';
 import { dependsOnScale, planDisruption } from './plan.ts';
@@ -56,27 +58,28 @@ export class DisruptionController extends KeyedLoop {
     this.#cleaner = new StaleConditionCleaner(context);
     this.#scales = new ScaleClient(context.client);
     this.#budgets = context.informers.informer(podDisruptionBudgets);
-    this.#pods = context.informers.informer(pods);
+    this.#pods = context.informers.informer(pods, { indexers: labelIndex });
     this.#deployments = context.informers.informer(deployments);
     this.#replicaSets = context.informers.informer(replicaSets);
     this.#statefulSets = context.informers.informer(statefulSets);
     this.#replicationControllers = context.informers.informer(replicationControllers);
     const enqueue = (budget: PodDisruptionBudget): void => this.queue.add(keyOf(budget));
     this.#budgets.addHandlers({ added: enqueue, updated: enqueue });
+    const selectors = new SelectorCache(this.#budgets, ({ spec }) => labelSelectorFrom(spec?.selector));
     const podChanged = (pod: Pod): void => {
-      const budgets = this.#budgetsOf(pod);
-      for (const budget of budgets) enqueue(budget);
+      const budgets = selectors.matching(pod);
+      for (const { key } of budgets) this.queue.add(key);
       if (budgets.length < 2) return;
       const { namespace, name } = pod.metadata;
-      const message = `Pod "${namespace}"/"${name}" matches multiple PodDisruptionBudgets.  Chose "${budgets[0]?.metadata.name}" arbitrarily.`;
+      const message = `Pod "${namespace}"/"${name}" matches multiple PodDisruptionBudgets.  Chose "${splitKey(budgets[0]?.key ?? '').name}" arbitrarily.`;
       this.#recorder.event(pod, { type: 'Warning', reason: 'MultiplePodDisruptionBudgets', message });
     };
     this.#pods.addHandlers({
       added: podChanged,
       updated: (pod, old) => {
-        if (facts(pod) === facts(old)) return;
+        if (equalJson(facts(pod), facts(old))) return;
         podChanged(pod);
-        for (const budget of this.#budgetsOf(old)) enqueue(budget);
+        for (const { key } of selectors.matching(old)) this.queue.add(key);
       },
       deleted: podChanged,
     });
@@ -101,19 +104,13 @@ export class DisruptionController extends KeyedLoop {
     await Promise.all([super[Symbol.asyncDispose](), this.#cleaner[Symbol.asyncDispose]()]);
   }
 
-  #budgetsOf({ metadata }: Pod): readonly PodDisruptionBudget[] {
-    return this.#budgets
-      .list(metadata.namespace)
-      .filter(({ spec }) => labelSelectorFrom(spec?.selector).matches(metadata.labels));
-  }
-
   protected override async reconcile(key: string, signal: AbortSignal): Promise<ReconcileResult> {
     const { client, clock } = this.context;
     const { namespace, name } = splitKey(key);
     const budget = this.#budgets.get(namespace, name);
     if (budget === undefined) return {};
     const selector = labelSelectorFrom(budget.spec?.selector);
-    const selected = this.#pods.list(namespace).filter(({ metadata }) => selector.matches(metadata.labels));
+    const selected = selectedBy(this.#pods, namespace, selector);
     if (selected.length === 0)
       this.#recorder.event(budget, { type: 'Normal', reason: 'NoPods', message: 'No matching pods found' });
     const nowMs = clock.now();
@@ -196,7 +193,7 @@ export class DisruptionController extends KeyedLoop {
 }
 
 /** Serializes the pod fields that affect a budget's status. */
-function facts(pod: Pod): string {
+function facts(pod: Pod): readonly unknown[] {
   const { labels, deletionTimestamp, ownerReferences } = pod.metadata;
-  return JSON.stringify([labels, deletionTimestamp, ownerReferences, isPodReady(pod)]);
+  return [labels, deletionTimestamp, ownerReferences, isPodReady(pod)];
 }

@@ -4,7 +4,6 @@ import {
   keyOf,
   namespaceOf,
   pods,
-  selectorFromSet,
   services,
   splitKey,
   wellKnownAnnotations,
@@ -15,9 +14,10 @@ import {
 } from '@naru/api';
 import { unlessGone, type Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
-import { enqueueAffectedServices } from '../endpointslice/service-selection.ts';
+import { enqueueAffectedServices, podSelectorOf } from '../endpointslice/service-selection.ts';
 import { TriggerTimes } from '../endpointslice/trigger-times.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
+import { labelIndex, selectedBy } from '../label-lookup.ts';
 import { isNamespaceTerminating } from '../namespace/terminating.ts';
 import { planEndpoints } from './plan.ts';
 
@@ -31,7 +31,7 @@ export class EndpointsController extends KeyedLoop {
   constructor(context: ControllerContext) {
     super(context, { name: 'endpoint', workers: context.options.concurrentSyncs.endpoint });
     this.#services = context.informers.informer(services);
-    this.#pods = context.informers.informer(pods);
+    this.#pods = context.informers.informer(pods, { indexers: labelIndex });
     this.#endpoints = context.informers.informer(endpoints);
     const { queue } = this;
     enqueueAffectedServices(this.#services, this.#pods, (key) => queue.add(key));
@@ -60,10 +60,9 @@ export class EndpointsController extends KeyedLoop {
       await unlessGone(client.delete(endpoints, name, { namespace, signal }));
       return;
     }
-    const { selector, type } = service.spec ?? {};
-    if (type === 'ExternalName' || selector === undefined || Object.keys(selector).length === 0) return;
-    const matching = selectorFromSet(selector);
-    const selected = this.#pods.list(namespace).filter(({ metadata }) => matching.matches(metadata.labels));
+    const selector = podSelectorOf(service);
+    if (selector === undefined) return;
+    const selected = selectedBy(this.#pods, namespace, selector);
     const plan = planEndpoints(service, selected, present, this.#triggerTimes.next(service, selected));
     try {
       if (plan.type === 'create') await client.create(endpoints, plan.endpoints, { signal });

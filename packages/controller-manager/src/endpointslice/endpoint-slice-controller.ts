@@ -4,7 +4,6 @@ import {
   keyOf,
   nodes,
   pods,
-  selectorFromSet,
   serviceKeyOf,
   services,
   splitKey,
@@ -19,9 +18,10 @@ import type { EventRecorder, Informer, ReconcileResult } from '@naru/client';
 import { messageOf } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
+import { labelIndex, selectedBy } from '../label-lookup.ts';
 import { isNamespaceTerminating } from '../namespace/terminating.ts';
 import { CONTROLLER_NAME, planEndpointSlices, type EndpointSlicePlan, type TopologyOutcome } from './plan.ts';
-import { enqueueAffectedServices } from './service-selection.ts';
+import { enqueueAffectedServices, podSelectorOf } from './service-selection.ts';
 import { SliceTracker } from './slice-tracker.ts';
 import { isTopologyAware, zoneCapacityOf } from './plan/topology-hints.ts';
 import { TriggerTimes } from './trigger-times.ts';
@@ -49,7 +49,9 @@ export class EndpointSliceController extends KeyedLoop {
     this.#services = context.informers.informer(services, {
       indexers: { [TOPOLOGY_AWARE]: (service) => (isTopologyAware(service) ? ['true'] : []) },
     });
-    this.#pods = context.informers.informer(pods, { indexers: { [BY_NODE]: ({ spec }) => [spec?.nodeName ?? ''] } });
+    this.#pods = context.informers.informer(pods, {
+      indexers: { ...labelIndex, [BY_NODE]: ({ spec }) => [spec?.nodeName ?? ''] },
+    });
     this.#nodes = context.informers.informer(nodes);
     this.#slices = context.informers.informer(endpointSlices, {
       indexers: { [BY_SERVICE]: (slice) => (isManaged(slice) ? [serviceKeyOf(slice)] : []) },
@@ -106,15 +108,14 @@ export class EndpointSliceController extends KeyedLoop {
       }
       return {};
     }
-    const { selector, type } = service.spec ?? {};
-    if (type === 'ExternalName' || selector === undefined || Object.keys(selector).length === 0) return {};
+    const selector = podSelectorOf(service);
+    if (selector === undefined) return {};
     const slices = this.#slices
       .byIndex(BY_SERVICE, key)
       .filter(({ metadata }) => metadata.deletionTimestamp === undefined);
     // The cache does not reflect the last write yet. The write's watch event will requeue the key.
     if (this.#tracker.isStale(key, slices)) return {};
-    const matching = selectorFromSet(selector);
-    const selected = this.#pods.list(namespace).filter(({ metadata }) => matching.matches(metadata.labels));
+    const selected = selectedBy(this.#pods, namespace, selector);
     const plan = planEndpointSlices({
       service,
       pods: selected,

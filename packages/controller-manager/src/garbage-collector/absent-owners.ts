@@ -1,7 +1,7 @@
 import { identityKey, type Identity } from './plan/identity.ts';
 
-/** Cache capacity (upstream's value). */
-const ABSENT_MAX = 500;
+/** Cache capacity. When many owners are deleted at once, each must stay until its dependents leave the queue. */
+const ABSENT_MAX = 10_000;
 
 /**
  * LRU cache of owners confirmed absent. Entries never go stale, because UIDs are not reused. The key is the full identity: a

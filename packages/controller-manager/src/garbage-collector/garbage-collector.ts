@@ -1,4 +1,4 @@
-import { isNotFound, namespaceOf, type OwnerReference, type Resource, type Stored } from '@naru/api';
+import { isConflict, isNotFound, namespaceOf, type OwnerReference, type Resource, type Stored } from '@naru/api';
 import { Controller, isUnserved, type EventRecorder, type ReconcileResult } from '@naru/client';
 import { realTime } from '@naru/component';
 import type { ControllerContext, ControlLoop } from '../controller-context.ts';
@@ -21,6 +21,12 @@ const START_RETRY_MS = 2000;
 const INITIAL_SYNC_MS = 30_000;
 /** Delay between attempts to orphan while the graph is incomplete. */
 const ORPHAN_RETRY_MS = 500;
+
+interface Dependent {
+  readonly identity: Identity;
+  readonly object: Stored;
+  readonly states: ReadonlyMap<OwnerReference, OwnerState>;
+}
 
 /**
  * Deletes objects whose owners are gone, and implements foreground and orphan deletion. The caches only trigger checks: an
@@ -134,6 +140,7 @@ export class GarbageCollector implements ControlLoop {
     // Copy the identity before the request, because a watch event may change the node meanwhile.
     const identity = this.#identityOf(node);
     if (identity === undefined) return;
+    if (await this.#deleteAsObserved(node, identity, signal)) return;
     const live = await this.#getNode(node, signal);
     if (live === undefined) {
       this.#notFound(identity);
@@ -144,22 +151,48 @@ export class GarbageCollector implements ControlLoop {
       await this.#finishForeground(node, live, signal);
       return;
     }
-    const { client } = this.#context;
-    const { resource } = node;
-    if (resource === undefined) return;
     const states = await this.#ownerStates(live, signal);
-    if (states === undefined) return;
-    const plan = planDependent(node, live.metadata, states);
-    const { name, namespace, resourceVersion } = live.metadata;
+    if (states !== undefined) await this.#collect(node, { identity, object: live, states }, signal);
+  }
+
+  /**
+   * Deletes a dependent without reading it first, if all its owners are known to be absent. The delete's preconditions confirm the
+   * observed state. Resolves with false if the dependent must be read.
+   */
+  async #deleteAsObserved(node: GraphNode, identity: Identity, signal: AbortSignal): Promise<boolean> {
+    const { metadata, owners, namespace, apiVersion, kind } = node;
+    if (metadata?.resourceVersion === undefined || node.beingDeleted || owners.length === 0) return false;
+    if (!owners.every((reference) => this.#isKnownAbsent(reference, namespace))) return false;
+    const states = new Map(owners.map((reference) => [reference, 'dangling'] as const));
+    try {
+      await this.#collect(node, { identity, object: { apiVersion, kind, metadata }, states }, signal);
+      return true;
+    } catch (error) {
+      if (isConflict(error)) return false;
+      throw error;
+    }
+  }
+
+  #isKnownAbsent(reference: OwnerReference, namespace: string): boolean {
+    return this.#absent.has(identityOf(reference, namespace)) || this.#absent.has(identityOf(reference, ''));
+  }
+
+  /** Keeps, updates or deletes a dependent according to the states of its owners. */
+  async #collect(node: GraphNode, { identity, object, states }: Dependent, signal: AbortSignal): Promise<void> {
+    const { client } = this.#context;
+    const { resource, uid } = node;
+    if (resource === undefined) return;
+    const plan = planDependent(node, object.metadata, states);
+    const { name, namespace, resourceVersion } = object.metadata;
     switch (plan.type) {
       case 'keep':
         return;
       case 'dropOwners':
-        await this.#patchMetadata(resource, live, { ownerReferences: plan.ownerReferences }, signal);
+        await this.#patchMetadata(resource, object, { ownerReferences: plan.ownerReferences }, signal);
         return;
       case 'delete': {
         if (plan.unblock !== undefined)
-          await this.#patchMetadata(resource, live, { ownerReferences: plan.unblock }, signal);
+          await this.#patchMetadata(resource, object, { ownerReferences: plan.unblock }, signal);
         // The resourceVersion precondition guards against a concurrent adoption.
         const preconditions =
           plan.unblock === undefined && resourceVersion !== undefined ? { uid, resourceVersion } : { uid };
@@ -270,7 +303,7 @@ export class GarbageCollector implements ControlLoop {
     const namespace = namespaceOf({ metadata });
     for (const reference of metadata.ownerReferences ?? []) {
       // Check the cache first, so that an owner counts as absent even after its kind has stopped being served.
-      if ([namespace, ''].some((each) => this.#absent.has(identityOf(reference, each)))) {
+      if (this.#isKnownAbsent(reference, namespace)) {
         states.set(reference, 'dangling');
         continue;
       }

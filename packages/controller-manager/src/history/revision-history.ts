@@ -74,13 +74,14 @@ export class RevisionHistory<O extends Versioned> {
       collisionCount: object.status?.collisionCount,
       hashLabel: this.#hashLabel,
     };
+    const selector = labelSelectorFrom(object.spec?.selector);
     const claimed = await claim({
       client: this.#client,
       owner: object,
       ownerResource: this.#resource,
       resource: controllerRevisions,
-      selector: labelSelectorFrom(object.spec?.selector),
-      candidates: claimCandidates(this.#revisions, object),
+      selector,
+      candidates: claimCandidates(this.#revisions, object, selector),
       signal,
     });
     const plan = planHistory(owner, claimed);

@@ -3,7 +3,10 @@ import type { EventRecorder, Informer } from '@naru/client';
 import { messageOf, UsageError } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
+import { NODE_WORKERS } from '../node-patcher.ts';
 import { CidrSet } from './plan.ts';
+
+const UNALLOCATED = 'unallocated';
 
 /** Allocates a pod CIDR to each node. */
 export class NodeIpamController extends KeyedLoop {
@@ -12,7 +15,7 @@ export class NodeIpamController extends KeyedLoop {
   readonly #recorder: EventRecorder;
 
   constructor(context: ControllerContext) {
-    super(context, { name: 'cidrallocator_node' });
+    super(context, { name: 'cidrallocator_node', workers: NODE_WORKERS });
     const { clusterCidr, nodeCidrMaskSize, serviceCidrs } = context.options;
     try {
       this.#cidrs = new CidrSet(clusterCidr, nodeCidrMaskSize, serviceCidrs);
@@ -22,8 +25,9 @@ export class NodeIpamController extends KeyedLoop {
       });
     }
     this.#recorder = context.recorder('cidrAllocator');
-    this.#nodes = context.informers.informer(nodes);
-    // The controller has a single worker, so each CIDR is allocated before the next node is processed.
+    this.#nodes = context.informers.informer(nodes, {
+      indexers: { [UNALLOCATED]: (node) => (cidrsOf(node).length === 0 ? ['true'] : []) },
+    });
     const changed = (node: Stored<Node>): void => {
       const cidrs = cidrsOf(node);
       for (const cidr of cidrs) this.#cidrs.occupy(cidr);
@@ -35,7 +39,7 @@ export class NodeIpamController extends KeyedLoop {
       deleted: (node) => {
         for (const cidr of cidrsOf(node)) this.#cidrs.release(cidr);
         // A CIDR was released, so retry the nodes that have none.
-        for (const each of this.#nodes.list()) if (cidrsOf(each).length === 0) this.queue.add(each.metadata.name);
+        for (const each of this.#nodes.byIndex(UNALLOCATED, 'true')) this.queue.add(each.metadata.name);
       },
     });
   }
@@ -51,7 +55,7 @@ export class NodeIpamController extends KeyedLoop {
     }
     const patch = { metadata: { uid: node.metadata.uid }, spec: { podCIDR: cidr, podCIDRs: [cidr] } };
     try {
-      const patched = await this.context.client.patch(nodes, name, 'merge', patch, { signal });
+      const patched = await this.context.nodePatcher.patch(name, patch, signal);
       // The node may already have had a CIDR that the cache did not show. That one stays.
       if (!cidrsOf(patched).includes(cidr)) this.#cidrs.release(cidr);
     } catch (error) {

@@ -13,6 +13,7 @@ import {
 import { listAll, unlessGone, type EventRecorder, type Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
+import { NODE_WORKERS } from '../node-patcher.ts';
 import { isPodReady } from '../pod/plan/pod-state.ts';
 import { observeHealth, planConditions, planEvictionRates, zoneOf, type NodeHealth } from './plan.ts';
 import { planLabels } from './plan/labels.ts';
@@ -43,7 +44,7 @@ export class NodeLifecycleController extends KeyedLoop {
   #monitoring: Promise<void> | undefined;
 
   constructor(context: ControllerContext) {
-    super(context, { name: 'node_lifecycle_controller', workers: 8 });
+    super(context, { name: 'node_lifecycle_controller', workers: NODE_WORKERS });
     this.#recorder = context.recorder('node-controller');
     this.#nodes = context.informers.informer(nodes);
     this.#leases = context.informers.informer(leases, { namespace: LEASE_NAMESPACE });
@@ -169,7 +170,7 @@ export class NodeLifecycleController extends KeyedLoop {
   }
 
   protected async reconcile(name: string, signal: AbortSignal): Promise<void> {
-    const { clock, client } = this.context;
+    const { clock, nodePatcher } = this.context;
     const node = this.#nodes.get('', name);
     if (node === undefined) return;
     const ready = findCondition(node.status?.conditions, 'Ready')?.status;
@@ -184,7 +185,7 @@ export class NodeLifecycleController extends KeyedLoop {
         metadata: { uid, resourceVersion, ...(labels === undefined ? {} : { labels }) },
         ...(isTainted ? { spec: { taints: taints.length === 0 ? null : taints } } : {}),
       };
-      await unlessGone(client.patch(nodes, name, 'merge', patch, { signal }));
+      await unlessGone(nodePatcher.patch(name, patch, signal));
     }
     if (ready !== undefined && ready !== 'True') await this.#markPodsNotReady(name, signal);
   }

@@ -2,6 +2,7 @@ import {
   controllerOf,
   isInvalid,
   isNotFound,
+  labelTerms,
   namespaceOf,
   newControllerRef,
   type KubeObject,
@@ -10,19 +11,20 @@ import {
   type Stored,
 } from '@naru/api';
 import type { Client, Lister } from '@naru/client';
+import { selectedBy } from '../label-lookup.ts';
 import { planClaims } from './plan.ts';
 
 const CONTROLLER = 'controller';
+const ORPHANS = 'orphans';
 
-function orphansOf(namespace: string): string {
-  return `orphans of ${namespace}`;
-}
-
-/** Indexes objects by their controller's UID. Orphans are indexed by namespace. */
+/** Indexes objects by their controller's UID, and orphans by their labels. */
 export const controllerIndex = {
-  [CONTROLLER]: (object: KubeObject): readonly string[] => [
-    controllerOf(object)?.uid ?? orphansOf(namespaceOf(object)),
-  ],
+  [CONTROLLER]: (object: KubeObject): readonly string[] => {
+    const controller = controllerOf(object);
+    return controller === undefined ? [] : [controller.uid];
+  },
+  [ORPHANS]: (object: KubeObject): readonly string[] =>
+    controllerOf(object) === undefined ? labelTerms(namespaceOf(object), object.metadata.labels) : [],
 };
 
 /** The objects that `owner` controls. The informer must have the `controllerIndex`. */
@@ -30,9 +32,13 @@ export function controlledBy<T extends KubeObject>(lister: Lister<T>, owner: Sto
   return lister.byIndex(CONTROLLER, owner.metadata.uid);
 }
 
-/** The objects that `owner` controls, plus the orphans in its namespace. */
-export function claimCandidates<T extends KubeObject>(lister: Lister<T>, owner: Stored): readonly Stored<T>[] {
-  return [...controlledBy(lister, owner), ...lister.byIndex(CONTROLLER, orphansOf(namespaceOf(owner)))];
+/** The objects that `owner` controls, plus the orphans that its selector matches. */
+export function claimCandidates<T extends KubeObject>(
+  lister: Lister<T>,
+  owner: Stored,
+  selector: Selector,
+): readonly Stored<T>[] {
+  return [...controlledBy(lister, owner), ...selectedBy(lister, namespaceOf(owner), selector, ORPHANS)];
 }
 
 interface ClaimOptions<O extends KubeObject, T extends KubeObject> {

@@ -11,7 +11,7 @@ import {
   type Selector,
   type Stored,
 } from '@naru/api';
-import type { Informer } from '@naru/client';
+import { SelectorCache, type Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import type { Expectations } from '../expectations.ts';
 import { claim, claimCandidates, controlledBy, controllerIndex } from './claim.ts';
@@ -36,10 +36,12 @@ export class OwnedPods<O extends KubeObject> {
   readonly informer: Informer<Pod>;
   readonly #context: ControllerContext;
   readonly #options: OwnedPodsOptions<O>;
+  readonly #selectors: SelectorCache<O>;
 
   constructor(context: ControllerContext, options: OwnedPodsOptions<O>) {
     this.#context = context;
     this.#options = options;
+    this.#selectors = new SelectorCache(options.owners, options.selectorOf);
     this.informer = context.informers.informer(pods, { indexers: controllerIndex });
     this.informer.addHandlers({
       added: (pod) => this.#added(pod),
@@ -65,13 +67,14 @@ export class OwnedPods<O extends KubeObject> {
     filter: (pod: Stored<Pod>) => boolean = () => true,
   ): Promise<Stored<Pod>[]> {
     const { ownerResource, selectorOf, finalizers } = this.#options;
+    const selector = selectorOf(owner);
     return await claim({
       client: this.#context.client,
       owner,
       ownerResource,
       resource: pods,
-      selector: selectorOf(owner),
-      candidates: claimCandidates(this.informer, owner).filter(filter),
+      selector,
+      candidates: claimCandidates(this.informer, owner, selector).filter(filter),
       signal,
       ...(finalizers === undefined ? {} : { finalizers }),
     });
@@ -128,8 +131,6 @@ export class OwnedPods<O extends KubeObject> {
 
   /** Enqueues every owner whose selector matches the orphan, so that one can adopt it. */
   #enqueueSelecting(pod: Stored<Pod>): void {
-    const { owners, selectorOf, enqueue } = this.#options;
-    for (const owner of owners.list(pod.metadata.namespace))
-      if (selectorOf(owner).matches(pod.metadata.labels)) enqueue(keyOf(owner));
+    for (const { key } of this.#selectors.matching(pod)) this.#options.enqueue(key);
   }
 }

@@ -22,6 +22,7 @@ import { unlessGone, type EventRecorder, type Informer, type ReconcileResult } f
 import { messageOf } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
+import { labelIndex, selectedBy } from '../label-lookup.ts';
 import { ScaleClient, type Scale } from '../scale-client.ts';
 import { decide, recordScaleEvent, type Condition, type History } from './plan/behavior.ts';
 import { MetricError, replicasForMetric, type MetricProposal, type MetricStatus } from './metric-replicas.ts';
@@ -64,7 +65,7 @@ export class HorizontalPodAutoscalerController extends KeyedLoop {
     this.#scales = new ScaleClient(context.client);
     this.#metrics = new MetricsReader(context.client, this.#scales);
     this.#autoscalers = context.informers.informer(horizontalPodAutoscalers);
-    this.#pods = context.informers.informer(pods);
+    this.#pods = context.informers.informer(pods, { indexers: labelIndex });
     this.#apiServices = context.clock.virtual === undefined ? undefined : context.informers.informer(apiServices);
     this.#autoscalers.addHandlers({
       added: (autoscaler) => this.queue.add(keyOf(autoscaler)),
@@ -221,7 +222,7 @@ export class HorizontalPodAutoscalerController extends KeyedLoop {
       selector,
       specReplicas,
       statusReplicas: scale.status?.replicas ?? 0,
-      pods: this.#pods.list(namespace).filter(({ metadata }) => matching.matches(metadata.labels)),
+      pods: selectedBy(this.#pods, namespace, matching),
     };
     this.#selectors.set(keyOf(autoscaler), matching);
     const rivals = this.#countedBy(target.pods, namespace);

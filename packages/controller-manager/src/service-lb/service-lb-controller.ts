@@ -18,6 +18,7 @@ import { PoolLease } from './pool-lease.ts';
 
 /** The queue key of the pool's Lease. A Service's key has a slash. */
 const LEASE_KEY = 'lease';
+const BALANCED = 'balanced';
 
 const addressesOf = ({ status }: Node): readonly string[] => (status?.addresses ?? []).map(({ address }) => address);
 
@@ -39,7 +40,9 @@ export class ServiceLbController extends KeyedLoop {
     this.#cidr = cidr;
     this.#pool = pool ?? [];
     this.#recorder = context.recorder('service-controller');
-    this.#services = context.informers.informer(services);
+    this.#services = context.informers.informer(services, {
+      indexers: { [BALANCED]: (service) => (isBalanced(service) ? ['true'] : []) },
+    });
     const changed = (service: Service): void => {
       if (balancerAddresses(service).includes(this.#allocated.get(keyOf(service)) ?? ''))
         this.#allocated.delete(keyOf(service));
@@ -47,7 +50,7 @@ export class ServiceLbController extends KeyedLoop {
     };
     const released = (): void => {
       // An IP may have been released, so retry the Services that wait for one.
-      for (const each of this.#services.list())
+      for (const each of this.#balancedServices())
         if (isOurs(each) && this.#mayBeWaiting(each)) this.queue.add(keyOf(each));
     };
     this.#services.addHandlers({
@@ -69,13 +72,17 @@ export class ServiceLbController extends KeyedLoop {
     const nodeChanged = (node: Node, old?: Node): void => {
       const inPool = (each?: Node): string =>
         (each === undefined ? [] : addressesOf(each)).filter((address) => rangesContain(pool, address)).join();
-      if (inPool(node) !== inPool(old)) for (const each of this.#services.list()) this.queue.add(keyOf(each));
+      if (inPool(node) !== inPool(old)) for (const each of this.#balancedServices()) this.queue.add(keyOf(each));
     };
     this.#nodes.addHandlers({
       added: (node) => nodeChanged(node),
       updated: nodeChanged,
       deleted: (node) => nodeChanged(node),
     });
+  }
+
+  #balancedServices(): readonly Stored<Service>[] {
+    return this.#services.byIndex(BALANCED, 'true');
   }
 
   #mayBeWaiting(service: Service): boolean {
@@ -91,8 +98,8 @@ export class ServiceLbController extends KeyedLoop {
     if (key === LEASE_KEY) return await this.#lease?.reconcile(signal);
     const { namespace, name } = splitKey(key);
     const service = this.#services.get(namespace, name);
-    if (service === undefined || this.#allocated.has(key)) return;
-    const others = this.#services.list().filter((each) => keyOf(each) !== key);
+    if (service === undefined || !isBalanced(service) || this.#allocated.has(key)) return;
+    const others = this.#balancedServices().filter((each) => keyOf(each) !== key);
     const taken = new Set([
       ...others.flatMap(balancerAddresses),
       ...this.#allocated.values(),
@@ -139,4 +146,9 @@ export class ServiceLbController extends KeyedLoop {
       this.context.client.patch(services, name, 'merge', patch, { namespace, subresource: 'status', signal }),
     );
   }
+}
+
+/** Whether the Service needs or has a load balancer address. */
+function isBalanced(service: Service): boolean {
+  return isOurs(service) || balancerAddresses(service).length > 0;
 }

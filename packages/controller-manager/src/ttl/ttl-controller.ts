@@ -2,6 +2,7 @@ import { nodes, type Node, type Stored } from '@naru/api';
 import { unlessGone, type Informer, type ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
+import { NODE_WORKERS } from '../node-patcher.ts';
 import { ttlSeconds } from './plan.ts';
 
 const TTL = 'node.alpha.kubernetes.io/ttl';
@@ -9,10 +10,12 @@ const TTL = 'node.alpha.kubernetes.io/ttl';
 /** Annotates nodes with the TTL for which kubelets may cache Secrets and ConfigMaps. */
 export class TtlController extends KeyedLoop {
   readonly #nodes: Informer<Node>;
+  #nodeCount = 0;
 
   constructor(context: ControllerContext) {
-    super(context, { name: 'ttlcontroller' });
+    super(context, { name: 'ttlcontroller', workers: NODE_WORKERS });
     this.#nodes = context.informers.informer(nodes);
+    this.#nodes.addHandlers({ added: () => this.#nodeCount++, deleted: () => this.#nodeCount-- });
     const enqueue = ({ metadata }: Stored<Node>): void => this.queue.add(metadata.name);
     // Nodes are updated regularly, so a change in cluster size reaches all of them without a full resync.
     this.#nodes.addHandlers({ added: enqueue, updated: enqueue });
@@ -22,12 +25,10 @@ export class TtlController extends KeyedLoop {
     const node = this.#nodes.get('', name);
     if (node === undefined) return {};
     const annotated = node.metadata.annotations?.[TTL];
-    const seconds = String(
-      ttlSeconds(this.#nodes.list().length, annotated === undefined ? undefined : Number(annotated)),
-    );
+    const seconds = String(ttlSeconds(this.#nodeCount, annotated === undefined ? undefined : Number(annotated)));
     if (annotated === seconds) return {};
     const metadata = { uid: node.metadata.uid, annotations: { [TTL]: seconds } };
-    await unlessGone(this.context.client.patch(nodes, name, 'merge', { metadata }, { signal }));
+    await unlessGone(this.context.nodePatcher.patch(name, { metadata }, signal));
     return {};
   }
 }

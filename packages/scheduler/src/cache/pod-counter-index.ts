@@ -1,3 +1,4 @@
+import { SelectorIndex } from '@naru/api';
 import type { PodInfo } from '../framework/pod-info.ts';
 import type { PodQuery } from '../framework/plugin.ts';
 
@@ -21,14 +22,14 @@ type NodeLabel = (nodeName: string, key: string) => string | undefined;
 export class PodCounterIndex {
   readonly #nodeLabel: NodeLabel;
   readonly #counters = new Map<string, Counter>();
-  /** Counters by the namespace that their query is limited to; queries that span namespaces are under ''. */
-  readonly #byNamespace = new Map<string, Set<Counter>>();
+  /** The counters by their queries' labels. Queries that span namespaces are under ''. */
+  readonly #bySelector = new SelectorIndex<Counter>();
 
   constructor(nodeLabel: NodeLabel) {
     this.#nodeLabel = nodeLabel;
   }
 
-  /** The number of matching pods per node. A new query is initialized by scanning `pods`. */
+  /** The number of matching pods per node. A new query is initialized by scanning `pods`, which must include its matches. */
   counts(query: PodQuery, pods: () => Iterable<readonly [PodInfo, string]>): ReadonlyMap<string, number> {
     return this.#counter(query, pods).podsByNode;
   }
@@ -80,15 +81,13 @@ export class PodCounterIndex {
     const counter: Counter = { query, podsByNode: new Map(), byTopology: new Map() };
     for (const [pod, nodeName] of pods()) if (query.matches(pod)) increase(counter.podsByNode, nodeName, 1);
     this.#counters.set(query.key, counter);
-    const namespace = query.namespace ?? '';
-    const siblings = this.#byNamespace.get(namespace) ?? new Set();
-    this.#byNamespace.set(namespace, siblings.add(counter));
+    this.#bySelector.set(counter, query.namespace ?? '', query.requirements ?? []);
     return counter;
   }
 
   #count(pod: PodInfo, nodeName: string, by: 1 | -1): void {
     for (const namespace of [pod.namespace, ''])
-      for (const { query, podsByNode, byTopology } of this.#byNamespace.get(namespace) ?? []) {
+      for (const { query, podsByNode, byTopology } of this.#bySelector.candidates(namespace, pod.labels)) {
         if (!query.matches(pod)) continue;
         increase(podsByNode, nodeName, by);
         for (const [key, domains] of byTopology) increase(domains, this.#nodeLabel(nodeName, key), by);
@@ -96,11 +95,8 @@ export class PodCounterIndex {
   }
 
   #drop(counter: Counter): void {
-    const namespace = counter.query.namespace ?? '';
     this.#counters.delete(counter.query.key);
-    const siblings = this.#byNamespace.get(namespace);
-    siblings?.delete(counter);
-    if (siblings?.size === 0) this.#byNamespace.delete(namespace);
+    this.#bySelector.delete(counter);
   }
 }
 

@@ -1,4 +1,4 @@
-import { equalJson, wellKnownLabels, type Node, type Stored } from '@naru/api';
+import { equalJson, LabelIndex, wellKnownLabels, type Node, type Stored } from '@naru/api';
 import { NodeInfo } from '../framework/node-info.ts';
 import type { PodInfo } from '../framework/pod-info.ts';
 import type {
@@ -42,6 +42,7 @@ export class SchedulerCache implements Snapshot {
   /** Includes placeholders for nodes that have pods but no Node object. */
   readonly #nodes = new Map<string, NodeInfo>();
   readonly #pods = new Map<string, PlacedPod>();
+  readonly #podsByLabel = new LabelIndex<PlacedPod>();
   readonly #counters = new PodCounterIndex((name, key) => this.#nodes.get(name)?.labels[key]);
   readonly #terms = new TermIndex();
   readonly #images = new Map<string, number>();
@@ -81,11 +82,11 @@ export class SchedulerCache implements Snapshot {
   }
 
   podCounts(query: PodQuery): ReadonlyMap<string, number> {
-    return this.#counters.counts(query, () => this.#placements());
+    return this.#counters.counts(query, () => this.#placements(query));
   }
 
   podCountsByDomain(query: PodQuery, topologyKey: string): ReadonlyMap<string, number> {
-    return this.#counters.domainCounts(query, topologyKey, () => this.#placements());
+    return this.#counters.domainCounts(query, topologyKey, () => this.#placements(query));
   }
 
   termUsages(kind: TermKind): Iterable<TermUsage> {
@@ -166,13 +167,16 @@ export class SchedulerCache implements Snapshot {
     this.#topologies = undefined;
   }
 
-  #placements(): Iterable<readonly [PodInfo, string]> {
-    return this.#pods.values().map(({ info, nodeName }) => [info, nodeName] as const);
+  /** The pods that the query may match, with their nodes. */
+  #placements({ namespace, requirements = [] }: PodQuery): Iterable<readonly [PodInfo, string]> {
+    const candidates = namespace === undefined ? this.#pods : this.#podsByLabel.candidates(namespace, requirements);
+    return candidates.values().map(({ info, nodeName }) => [info, nodeName] as const);
   }
 
   #place(placed: PlacedPod): void {
     const { info, nodeName } = placed;
     this.#pods.set(info.uid, placed);
+    this.#podsByLabel.add(placed, info.namespace, info.labels);
     this.#nodeInfo(nodeName).addPod(info);
     this.#counters.add(info, nodeName);
     this.#terms.add(info, nodeName);
@@ -183,6 +187,7 @@ export class SchedulerCache implements Snapshot {
     if (placed === undefined) return undefined;
     const { info, nodeName } = placed;
     this.#pods.delete(uid);
+    this.#podsByLabel.delete(placed, info.namespace, info.labels);
     this.#counters.remove(info, nodeName);
     this.#terms.remove(info, nodeName);
     const node = this.#nodes.get(nodeName);

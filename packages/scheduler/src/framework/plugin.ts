@@ -3,6 +3,7 @@ import type {
   CSINode,
   CSIStorageCapacity,
   DeviceClass,
+  LabelRequirement,
   Node,
   PersistentVolume,
   PersistentVolumeClaim,
@@ -38,6 +39,8 @@ export interface PodQuery {
   readonly key: string;
   /** Set if only pods in this one namespace can match. */
   readonly namespace?: string;
+  /** The labels of every matching pod meet these. They serve to narrow the search within `namespace`. */
+  readonly requirements?: readonly LabelRequirement[];
   /** Whether the result depends on namespace labels. */
   readonly usesNamespaceLabels?: boolean;
   matches(pod: PodInfo): boolean;

@@ -1,4 +1,12 @@
-import { isStatusError, labelSelectorFrom, selectorFromSet, type LabelSelector, type Labels } from '@naru/api';
+import {
+  isStatusError,
+  labelSelectorFrom,
+  selectorFromSet,
+  type LabelRequirement,
+  type Labels,
+  type LabelSelector,
+  type Selector,
+} from '@naru/api';
 
 export type { Labels };
 
@@ -6,17 +14,18 @@ export type { Labels };
 export interface LabelMatcher {
   /** A cache key that is equal for identical selectors. It is '' for the empty selector. */
   readonly key: string;
+  /** Every matching set of labels meets these. They serve to narrow a search. */
+  readonly requirements: readonly LabelRequirement[];
   matches(labels: Labels | undefined): boolean;
 }
 
-const nothing: LabelMatcher = { key: '!', matches: () => false };
+const nothing: LabelMatcher = { key: '!', requirements: [], matches: () => false };
 
 /** Compiles a metav1.LabelSelector. An undefined or invalid selector matches nothing; an empty one matches everything. */
 export function compileLabelSelector(selector: LabelSelector | undefined): LabelMatcher {
   if (selector === undefined) return nothing;
   try {
-    const compiled = labelSelectorFrom(selector);
-    return { key: compiled.toString(), matches: (labels) => compiled.matches(labels) };
+    return matcherOf(labelSelectorFrom(selector));
   } catch (error) {
     if (isStatusError(error)) return nothing;
     throw error;
@@ -25,8 +34,15 @@ export function compileLabelSelector(selector: LabelSelector | undefined): Label
 
 /** Compiles an equality-based selector, such as a Service's. */
 export function compileLabelSet(labels: Labels): LabelMatcher {
-  const compiled = selectorFromSet(labels);
-  return { key: compiled.toString(), matches: (others) => compiled.matches(others) };
+  return matcherOf(selectorFromSet(labels));
+}
+
+export function matcherOf(selector: Selector): LabelMatcher {
+  return {
+    key: selector.toString(),
+    requirements: selector.requirements,
+    matches: (labels) => selector.matches(labels),
+  };
 }
 
 /** Combines matchers with a logical AND. */
@@ -35,6 +51,7 @@ export function matchAll(matchers: readonly LabelMatcher[]): LabelMatcher {
   if (matchers.length === 1 && only !== undefined) return only;
   return {
     key: [...new Set(matchers.map((each) => each.key))].sort().join(';'),
+    requirements: matchers.flatMap((each) => each.requirements),
     matches: (labels) => matchers.every((each) => each.matches(labels)),
   };
 }

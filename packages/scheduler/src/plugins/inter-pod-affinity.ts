@@ -93,6 +93,7 @@ function queryOf(terms: readonly AffinityTerm[], snapshot: Snapshot): PodQuery {
   return {
     key: `affinity|${terms.map(({ key }) => key).join('&')}`,
     ...(single ? { namespace } : {}),
+    requirements: terms.flatMap(({ selector }) => selector.requirements),
     usesNamespaceLabels: terms.some(({ namespaceSelector }) => namespaceSelector !== undefined),
     matches: (other) =>
       terms.every((term) => termMatches(term, other, (namespace) => snapshot.namespaceLabels(namespace))),

@@ -170,6 +170,7 @@ function queryOf(selector: LabelMatcher, { namespace }: PodInfo): PodQuery {
   return {
     key: `spread|${namespace}|${selector.key}`,
     namespace,
+    requirements: selector.requirements,
     matches: (other) =>
       selector.key !== '' && other.namespace === namespace && !other.terminating && selector.matches(other.labels),
   };

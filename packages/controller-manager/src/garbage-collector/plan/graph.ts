@@ -9,6 +9,8 @@ export const FOREGROUND_FINALIZER = 'foregroundDeletion';
 export interface GraphNode extends Identity {
   /** Undefined while the node is virtual. */
   resource: Resource | undefined;
+  /** As last observed; undefined while the node is virtual. */
+  metadata: Stored['metadata'] | undefined;
   /** A virtual node takes its apiVersion, kind, namespace and name from the first reference to it. */
   apiVersion: string;
   kind: string;
@@ -27,6 +29,7 @@ export interface GraphNode extends Identity {
 
 const unobserved = {
   resource: undefined,
+  metadata: undefined,
   beingDeleted: false,
   deletingDependents: false,
   orphaning: false,
@@ -98,6 +101,7 @@ export class ObjectGraph {
     const first = node.virtual;
     node.virtual = false;
     node.resource = resource;
+    node.metadata = metadata;
     node.apiVersion = apiVersionOf(resource);
     node.kind = resource.kind;
     node.namespace = namespaceOf({ metadata });
