@@ -8,12 +8,14 @@ import {
   type TlsMaterial,
 } from '@naru/component';
 import type { JwtOptions } from './auth-token-flag.ts';
+import { ScratchFile } from './disk/scratch-file.ts';
 import type { Member } from './driver/member.ts';
 import { openMember, type OpenMemberOptions } from './driver/open-member.ts';
 import { quotaWithinHeap } from './heap-quota.ts';
 import { fetchHash } from './peer/cluster-client.ts';
 import { HttpDiscovery } from './peer/http-discovery.ts';
 import { HttpTransport } from './peer/http-transport.ts';
+import { EntryArchive } from './raft/entry-archive.ts';
 import type { CorruptionCheckOptions } from './server/corruption-checker.ts';
 import { SignedTokens } from './server/signed-tokens.ts';
 import { hashForPeer } from './state-machine/key-space-hash.ts';
@@ -78,6 +80,7 @@ export async function start(options: KvRaftOptions, environment: Environment): P
   await using stack = new AsyncDisposableStack();
   const stop = stack.adopt(new AbortController(), (controller) => controller.abort());
   for (const each of [tls, peerTls]) void each.follow(environment, stop.signal);
+  const logScratch = stack.use(new ScratchFile(join(dataDir, 'member', 'log-scratch'), logger));
   let member: Member<CommandResult> | undefined;
   const server = await Server.start({
     ...options,
@@ -94,6 +97,7 @@ export async function start(options: KvRaftOptions, environment: Environment): P
         ...options.member,
         electionTimeoutMs,
         stateMachine,
+        entryArchive: new EntryArchive(logScratch),
         discovery: new HttpDiscovery(peerPort),
         transport: (ids) =>
           new HttpTransport({

@@ -138,7 +138,7 @@ export class ScratchFile implements Disposable {
       if (!this.#isFailing)
         this.#logger.warn(
           { err: error, path: this.#path },
-          'failed to write scratch file, keeping old versions in memory',
+          'failed to write scratch file, keeping its contents in memory',
         );
       this.#isFailing = true;
     }

@@ -7,6 +7,7 @@ import type { Discovery } from '../peer/discovery.ts';
 import type { Transport } from '../peer/transport.ts';
 import { emptyConfState, encodeConfChange } from '../raft/conf-change.ts';
 import type { Entry, HardState, SnapshotMetadata } from '../raft/message.ts';
+import type { EntryArchive } from '../raft/entry-archive.ts';
 import { Raft } from '../raft/raft.ts';
 import { SnapshotStore } from '../snapshot/snapshot-store.ts';
 import type { SnapshotMark, WalMetadata } from '../wal/record.ts';
@@ -41,6 +42,8 @@ export interface OpenMemberOptions<R> {
   readonly snapshotCount?: number;
   /** Number of entries before a snapshot to retain for slightly lagging followers; default 5000. */
   readonly snapshotCatchUpEntries?: number;
+  /** Takes the data of applied entries. Default: it stays in memory. */
+  readonly entryArchive?: EntryArchive;
   /** Upstream's `--strict-reconfig-check`; default true. */
   readonly strictReconfigCheck?: boolean;
   /** Default 64 MiB. */
@@ -109,7 +112,7 @@ async function openLocked<R>(options: OpenMemberOptions<R>, disk: Disk, lock: As
       applyBytesMax: batchBytesMax,
       random: ports.random,
     },
-    { hardState: replay.hardState, snapshot, entries: entriesAfter(snapshot, replay) },
+    { hardState: replay.hardState, snapshot, entries: entriesAfter(snapshot, replay), archive: options.entryArchive },
   );
   return new Member({
     clusterId,

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import type { ArchivedEntry, EntryArchive } from './entry-archive.ts';
 import type { Entry, SnapshotMetadata } from './message.ts';
 import { SlabAllocator } from './slab-allocator.ts';
 
@@ -15,14 +16,19 @@ interface PendingWrite {
 }
 
 /**
- * The in-memory Raft log after its compacted prefix, with the stable, committed and applied indexes.
+ * The Raft log after its compacted prefix, with the stable, committed and applied indexes.
  *
  * Invariant: compactedIndex <= applied <= committed <= lastIndex; stableIndex <= lastIndex. Only entries that are both committed
  * and stable are returned for applying.
  */
 export class RaftLog {
   /** Entry i of the log is at #entries[i - compactedIndex - 1]. */
-  #entries: Entry[];
+  #entries: (Entry | ArchivedEntry)[];
+  readonly #archive: EntryArchive | undefined;
+  /** Invariant: exactly the entries up to this index are archived or compacted. */
+  #archivedIndex: number;
+  /** Size of the applied entries after #archivedIndex. */
+  #appliedBytes = 0;
   readonly #slabs = new SlabAllocator();
   #compactedIndex: number;
   #compactedTerm: number;
@@ -41,8 +47,10 @@ export class RaftLog {
   /** A received snapshot that has not been returned in a Ready yet. */
   #incoming: SnapshotMetadata | undefined;
 
-  constructor(snapshot: SnapshotMetadata, entries: readonly Entry[]) {
+  constructor(snapshot: SnapshotMetadata, entries: readonly Entry[], archive?: EntryArchive) {
     this.snapshot = snapshot;
+    this.#archive = archive;
+    this.#archivedIndex = snapshot.index;
     this.#compactedIndex = snapshot.index;
     this.#compactedTerm = snapshot.term;
     this.committed = snapshot.index;
@@ -148,17 +156,24 @@ export class RaftLog {
     while (end < stop) {
       const entry = this.#entries[end];
       if (entry === undefined) break;
-      bytes += entryBytes(entry);
+      bytes += 'data' in entry ? entryBytes(entry) : entry.length + ENTRY_OVERHEAD_BYTES;
       if (bytes > bytesMax && end > start) break;
       end++;
     }
-    return this.#entries.slice(start, end);
+    return this.#read(start, end);
+  }
+
+  /** The entries between two positions of #entries, with their data. */
+  #read(start: number, end?: number): readonly Entry[] {
+    return this.#entries
+      .slice(start, end)
+      .map((entry) => ('data' in entry ? entry : (this.#archive as EntryArchive).unpack(entry)));
   }
 
   /** Returns the configuration changes at the start of the log, which add the initial members. Empty after compaction. */
   bootstrapEntries(): readonly Entry[] {
     const end = this.#entries.findIndex(({ type }) => type !== 'conf-change');
-    return this.#compactedIndex > 0 ? [] : this.#entries.slice(0, end === -1 ? undefined : end);
+    return this.#compactedIndex > 0 ? [] : this.#read(0, end === -1 ? undefined : end);
   }
 
   /** Whether an entry in [from, to] changes the configuration. */
@@ -174,7 +189,7 @@ export class RaftLog {
 
   /** Returns the entries and snapshot that need persisting, and tracks them as write `id`. */
   takeUnwritten(id: number): { readonly entries: readonly Entry[]; readonly snapshot: SnapshotMetadata | undefined } {
-    const entries = this.#writing < this.lastIndex ? this.#entries.slice(this.#writing - this.#compactedIndex) : [];
+    const entries = this.#writing < this.lastIndex ? this.#read(this.#writing - this.#compactedIndex) : [];
     const snapshot = this.#incoming;
     this.#incoming = undefined;
     this.#writing = this.lastIndex;
@@ -210,13 +225,37 @@ export class RaftLog {
   appliedTo(index: number): void {
     if (index <= this.applied) return;
     assert(index <= this.#applying, 'the applied index must not exceed the entries handed to the state machine');
+    this.#appliedBytes += this.#bytesInMemory(this.applied, index);
     this.applied = index;
+    const archive = this.#archive;
+    if (archive === undefined) return;
+    while (this.#appliedBytes > archive.keptBytesMax) {
+      const at = this.#archivedIndex++ - this.#compactedIndex;
+      const entry = this.#entries[at] as Entry;
+      this.#appliedBytes -= entry.data.length;
+      this.#entries[at] = archive.pack(entry);
+    }
+  }
+
+  /** Size of the data of the entries in (after, to] that are neither archived nor compacted. */
+  #bytesInMemory(after: number, to: number): number {
+    let bytes = 0;
+    for (let index = Math.max(after, this.#archivedIndex); index < to; index++)
+      bytes += (this.#entries[index - this.#compactedIndex] as Entry).data.length;
+    return bytes;
+  }
+
+  #releaseArchived(entries: readonly (Entry | ArchivedEntry)[]): void {
+    for (const entry of entries) if (!('data' in entry)) this.#archive?.release(entry);
   }
 
   /** Replaces the whole log with a snapshot from the leader. */
   restore(snapshot: SnapshotMetadata): void {
     assert(snapshot.index > this.committed, 'a snapshot must not roll back committed entries');
+    this.#releaseArchived(this.#entries);
     this.#entries = [];
+    this.#archivedIndex = snapshot.index;
+    this.#appliedBytes = 0;
     this.#compactedIndex = snapshot.index;
     this.#compactedTerm = snapshot.term;
     this.snapshot = snapshot;
@@ -241,6 +280,9 @@ export class RaftLog {
     assert(index <= this.snapshot.index && index <= this.stableIndex, 'compaction must not pass the snapshot index');
     const term = this.term(index);
     assert(term !== undefined, 'the compaction index must be within the log');
+    this.#appliedBytes -= this.#bytesInMemory(this.#compactedIndex, index);
+    this.#archivedIndex = Math.max(this.#archivedIndex, index);
+    this.#releaseArchived(this.#entries.slice(0, index - this.#compactedIndex));
     this.#entries = this.#entries.slice(index - this.#compactedIndex);
     this.#compactedIndex = index;
     this.#compactedTerm = term;

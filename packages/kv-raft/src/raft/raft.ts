@@ -48,6 +48,7 @@ import {
 import { hup, shortenFirstElectionTimeout, suspectLeader, tickElection } from './election.ts';
 import { RaftLog } from './log.ts';
 import { NONE, type ConfState, type Entry, type HardState, type Message, type Proposal } from './message.ts';
+import type { EntryArchive } from './entry-archive.ts';
 import type { Role, SnapshotMetadata } from './message.ts';
 import { propose, type ProposeOutcome } from './proposals.ts';
 import { requestRead } from './read-index.ts';
@@ -65,6 +66,8 @@ export interface RaftStart {
   readonly entries: readonly Entry[];
   /** Overrides the snapshot's configuration, for a cluster that is being bootstrapped. */
   readonly confState?: ConfState;
+  /** Takes the data of applied entries. Default: it stays in memory. */
+  readonly archive?: EntryArchive | undefined;
 }
 
 /**
@@ -120,7 +123,7 @@ export class Raft {
   constructor(options: RaftOptions, start: RaftStart) {
     assert(options.id !== NONE, 'the member ID must not be zero');
     assert(options.electionTicks > options.heartbeatTicks, 'the election timeout must exceed the heartbeat interval');
-    const log = new RaftLog(start.snapshot, start.entries);
+    const log = new RaftLog(start.snapshot, start.entries, start.archive);
     const commit = Math.max(start.snapshot.index, Math.min(start.hardState.commit, log.lastIndex));
     log.commitTo(commit);
     const confState = start.confState ?? start.snapshot.confState;

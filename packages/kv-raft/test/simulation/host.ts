@@ -4,7 +4,8 @@ import type { CommandEntry, StateMachine } from '../../src/consensus.ts';
 import type { Member } from '../../src/driver/member.ts';
 import { openMember } from '../../src/driver/open-member.ts';
 import type { Message } from '../../src/raft/message.ts';
-import { newArchive } from '../mvcc/memory-scratch.ts';
+import { EntryArchive } from '../../src/raft/entry-archive.ts';
+import { MemoryScratch, newArchive } from '../mvcc/memory-scratch.ts';
 import { Replica, Services } from '../../src/server/services.ts';
 import type { CommandResult, KvStateMachine } from '../../src/state-machine/state-machine.ts';
 import { inspect, isDeepStrictEqual } from 'node:util';
@@ -143,6 +144,7 @@ export class Host {
       electionTimeoutMs: ELECTION_TIMEOUT_MS,
       snapshotCount,
       snapshotCatchUpEntries: snapshotCount >> 2,
+      entryArchive: new EntryArchive(new MemoryScratch(), { keptBytesMax: 200 }),
       walSegmentBytes: 10_000,
       batchBytesMax,
       stateMachine: machine,
