@@ -14,6 +14,7 @@ import {
   newNotFound,
   newUnknownError,
   normalizeZeroValues,
+  pods,
   StatusError,
   type FieldError,
   type Resource,
@@ -49,6 +50,7 @@ import type { StorageVersion } from './storage-version.ts';
 import { toStoredValue } from './stored-formats.ts';
 import type { ResourceRegistration, Strategy, StrategyContext } from './strategy.ts';
 import { dropDisabledFields } from './strategies/unused-fields.ts';
+import { TemplateFields } from './template-fields.ts';
 import { trackFields } from './track-fields.ts';
 
 /** Maximum attempts to create an object whose generated name collides with an existing one. */
@@ -135,6 +137,7 @@ export class GenericRegistry {
   readonly #options: GenericRegistryOptions;
   readonly versions: KindVersions;
   readonly #hasStatus: boolean;
+  readonly #templateFields: TemplateFields | undefined;
 
   constructor(options: GenericRegistryOptions) {
     this.#options = options;
@@ -145,6 +148,7 @@ export class GenericRegistry {
     this.store = options.store;
     this.hooks = options.hooks ?? {};
     this.versions = options.versions ?? builtInVersions(this.resource);
+    this.#templateFields = this.resource === pods ? new TemplateFields() : undefined;
     this.#hasStatus = this.resource.subresources.some((each) => each.name === 'status');
   }
 
@@ -171,7 +175,8 @@ export class GenericRegistry {
     clearObjectMeta(object.metadata);
     // Defaults, field ownership and mutations come before the name is generated, so they do not depend on it.
     this.strategy.applyDefaults?.(object);
-    await this.#trackFields(object, undefined, context);
+    const track = async (): Promise<void> => await this.#trackFields(object, undefined, context);
+    await (this.#templateFields?.set(object, context, track) ?? track());
     await this.admit(this.attributes('CREATE', '', object, undefined, context));
     const { metadata } = object;
     const generated = (metadata.name ?? '') === '' && (metadata.generateName ?? '') !== '';

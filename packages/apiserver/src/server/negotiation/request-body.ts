@@ -31,9 +31,10 @@ export function isTooDeep(body: Buffer): boolean {
 
 /** Few bodies have enough opening brackets to be too deep, and counting them is cheaper than skipping strings. */
 function hasManyBrackets(body: Buffer): boolean {
+  const text = body.toString('latin1');
   let count = 0;
-  for (let i = 0; i < body.length && count <= DEPTH_MAX; i++)
-    if (body[i] === OPEN_OBJECT || body[i] === OPEN_LIST) count++;
+  for (const bracket of ['{', '['])
+    for (let at = text.indexOf(bracket); at !== -1 && count <= DEPTH_MAX; at = text.indexOf(bracket, at + 1)) count++;
   return count > DEPTH_MAX;
 }
 
