@@ -2,10 +2,17 @@ import { Controller, type ReconcileResult } from '@naru/client';
 import type { WorkQueue } from '@naru/component';
 import type { ControllerContext, ControlLoop } from './controller-context.ts';
 
+/** A sync that reads fewer objects than this never delays the next one. */
+const PACED_OBJECTS_MIN = 100;
+const PACE_MS_PER_OBJECT = 0.2;
+const PACE_MS_MAX = 500;
+
 /** Base class for controllers that reconcile keys from a single work queue. */
 export abstract class KeyedLoop implements ControlLoop {
   protected readonly context: ControllerContext;
   readonly #controller: Controller;
+  /** The monotonic time before which `enqueuePaced` starts no sync, by key. */
+  readonly #pausedUntilMs = new Map<string, number>();
 
   constructor(context: ControllerContext, options: { readonly name: string; readonly workers?: number }) {
     this.context = context;
@@ -20,6 +27,24 @@ export abstract class KeyedLoop implements ControlLoop {
 
   protected get queue(): WorkQueue<string> {
     return this.#controller.queue;
+  }
+
+  /** Records that the key's sync has read this many objects. */
+  protected pace(key: string, objects: number): void {
+    if (objects < PACED_OBJECTS_MIN) return;
+    const nowMs = this.context.clock.monotonic();
+    for (const [each, untilMs] of this.#pausedUntilMs) if (untilMs <= nowMs) this.#pausedUntilMs.delete(each);
+    this.#pausedUntilMs.set(key, nowMs + Math.min(objects * PACE_MS_PER_OBJECT, PACE_MS_MAX));
+  }
+
+  /**
+   * Enqueues a key after a pause that is proportional to the size of its last sync. A single change is handled at once, and a burst
+   * in batches, so that the cost of a change does not grow with the number of objects.
+   */
+  protected enqueuePaced(key: string): void {
+    const leftMs = (this.#pausedUntilMs.get(key) ?? -Infinity) - this.context.clock.monotonic();
+    if (leftMs > 0) this.queue.addAfter(key, leftMs, 'retry');
+    else this.queue.add(key);
   }
 
   start(signal: AbortSignal): void {

@@ -270,10 +270,11 @@ await t.test('a Service without pods has one empty slice', (t) => {
   slices.sync([]);
   t.same(slices.addresses, [[]]);
   t.equal(writes(slices.sync([])), 0);
-  slices.sync([pod('1')]);
+  t.equal(writes(slices.sync([pod('1')])), 1);
   t.same(slices.addresses, [['10.1.0.1']]);
-  slices.sync([]);
+  t.equal(writes(slices.sync([])), 1);
   t.same(slices.addresses, [[]]);
+  t.equal(slices.slices[0]?.metadata.name, 'e0', 'it is the same slice throughout');
   t.end();
 });
 

@@ -349,4 +349,7 @@ await t.test('pods that become ready in a burst share a status update', async (t
   t.ok(server.requests.filter(({ method }) => method === 'PUT').length <= 2, 'only a running and a queued sync write');
   await running.clock.advance(500);
   t.equal(cached()?.readyReplicas, 20);
+  for (const each of (await running.pods()).slice(20, 22)) await running.report(each, pod('ready').status ?? {});
+  await settle();
+  t.equal(cached()?.readyReplicas, 22, 'the batch ends as soon as few pods are unready');
 });

@@ -217,3 +217,26 @@ await t.test('Endpoints follow the changes made before the cache had them', asyn
     [['kept', 1]],
   );
 });
+
+await t.test('a large Service gets a single change at once, and a burst in one write', async (t) => {
+  await using running = await Running.start((context) => [new EndpointsController(context)]);
+  const { client, server, clock } = running;
+  const labels = { app: 'a' };
+  const addPod = async (i: number): Promise<void> => {
+    await client.create(pods, { ...pod(`p${i}`, { labels }), status: { podIP: `10.1.0.${i}` } });
+  };
+  await Promise.all(Array.from({ length: 100 }, async (_, i) => await addPod(i)));
+  const spec = { selector: labels, ports: [{ port: 80 }] };
+  await client.create(services, { apiVersion: 'v1', kind: 'Service', metadata: { name: 'a', namespace }, spec });
+  await settle();
+  await clock.advance(1000);
+  const updates = (): number => server.requests.filter(({ method }) => method === 'PUT').length;
+  for (let i = 100; i < 105; i++) {
+    await addPod(i);
+    await settle();
+  }
+  t.equal(updates(), 1);
+  await clock.advance(1000);
+  t.equal(updates(), 2);
+  t.equal((await client.get(endpoints, 'a', { namespace })).subsets?.[0]?.notReadyAddresses?.length, 105);
+});

@@ -54,7 +54,7 @@ export class DaemonSetController extends KeyedLoop {
       enqueue: (key) => this.queue.add(key),
     });
     this.#nodes = context.informers.informer(nodes);
-    const enqueue = (daemonSet: Stored<DaemonSet>): void => this.queue.add(keyOf(daemonSet));
+    const enqueue = (daemonSet: Stored<DaemonSet>): void => this.enqueuePaced(keyOf(daemonSet));
     this.#daemonSets.addHandlers({
       added: enqueue,
       updated: enqueue,
@@ -75,7 +75,7 @@ export class DaemonSetController extends KeyedLoop {
       ownerResource: daemonSets,
       selectorOf: ({ spec }) => labelSelectorFrom(spec?.selector),
       expectations: this.#expectations,
-      enqueue: (key) => this.queue.add(key),
+      enqueue: (key) => this.enqueuePaced(key),
     });
   }
 
@@ -102,6 +102,7 @@ export class DaemonSetController extends KeyedLoop {
       nowMs,
       backoffLeftMs: (node) => this.#backoff.leftMs(backoffKey(daemonSet, node), nowMs),
     };
+    this.pace(key, observed.nodes.length);
     const plan = planDaemonSet(observed);
     const failure =
       satisfied && !isBeingDeleted(daemonSet) ? await this.#applyPlan(key, observed, plan, signal) : undefined;

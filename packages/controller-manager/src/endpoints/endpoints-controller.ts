@@ -33,12 +33,11 @@ export class EndpointsController extends KeyedLoop {
     this.#services = context.informers.informer(services);
     this.#pods = context.informers.informer(pods, { indexers: labelIndex });
     this.#endpoints = context.informers.informer(endpoints);
-    const { queue } = this;
-    enqueueAffectedServices(this.#services, this.#pods, (key) => queue.add(key));
+    enqueueAffectedServices(this.#services, this.#pods, (key) => this.enqueuePaced(key));
     // Restore Endpoints that another client changed or deleted. `start` handles those of Services deleted during downtime.
     const present = (each: Stored<Endpoints>): void => {
       if (this.#services.get(namespaceOf(each), each.metadata.name)?.spec?.selector !== undefined)
-        queue.add(keyOf(each));
+        this.enqueuePaced(keyOf(each));
     };
     this.#endpoints.addHandlers({ added: present, updated: present, deleted: present });
   }
@@ -63,6 +62,7 @@ export class EndpointsController extends KeyedLoop {
     const selector = podSelectorOf(service);
     if (selector === undefined) return;
     const selected = selectedBy(this.#pods, namespace, selector);
+    this.pace(key, selected.length);
     const plan = planEndpoints(service, selected, present, this.#triggerTimes.next(service, selected));
     try {
       if (plan.type === 'create') await client.create(endpoints, plan.endpoints, { signal });

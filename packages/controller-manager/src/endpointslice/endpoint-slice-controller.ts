@@ -57,7 +57,7 @@ export class EndpointSliceController extends KeyedLoop {
       indexers: { [BY_SERVICE]: (slice) => (isManaged(slice) ? [serviceKeyOf(slice)] : []) },
     });
     const { queue } = this;
-    const podChanged = enqueueAffectedServices(this.#services, this.#pods, (key) => queue.add(key));
+    const podChanged = enqueueAffectedServices(this.#services, this.#pods, (key) => this.enqueuePaced(key));
     this.#slices.addHandlers({
       added: (slice) => this.#sliceChanged(slice),
       updated: (slice) => this.#sliceChanged(slice),
@@ -87,7 +87,7 @@ export class EndpointSliceController extends KeyedLoop {
   }
 
   #sliceChanged(slice: Stored<EndpointSlice>): void {
-    if (isManaged(slice) && this.#tracker.observed(serviceKeyOf(slice), slice)) this.queue.add(serviceKeyOf(slice));
+    if (isManaged(slice) && this.#tracker.observed(serviceKeyOf(slice), slice)) this.enqueuePaced(serviceKeyOf(slice));
   }
 
   #sliceDeleted(slice: Stored<EndpointSlice>): void {
@@ -116,6 +116,7 @@ export class EndpointSliceController extends KeyedLoop {
     // The cache does not reflect the last write yet. The write's watch event will requeue the key.
     if (this.#tracker.isStale(key, slices)) return {};
     const selected = selectedBy(this.#pods, namespace, selector);
+    this.pace(key, selected.length);
     const plan = planEndpointSlices({
       service,
       pods: selected,

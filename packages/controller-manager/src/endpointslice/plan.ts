@@ -150,10 +150,19 @@ function planAddressType(
   for (const [key, present] of byPorts) if (!groups.has(key)) remove.push(...present);
   // A Service without endpoints keeps one empty placeholder slice.
   const left = slices.length - remove.length + create.length;
-  if (left > 0) return { create, update, remove };
+  if (left > 0) return withReusedSlices({ create, update, remove });
   const placeholder = remove.find(({ ports = [], endpoints }) => ports.length === 0 && (endpoints ?? []).length === 0);
   if (placeholder !== undefined) return { create, update, remove: remove.filter((each) => each !== placeholder) };
-  return { create: [newSlice(observed.service, type, [], [])], update, remove };
+  return withReusedSlices({ create: [newSlice(observed.service, type, [], [])], update, remove });
+}
+
+/** Turns each pair of a creation and a deletion into one update, as upstream. The slices must have one owner and address type. */
+function withReusedSlices({ create, update, remove }: EndpointSlicePlan): EndpointSlicePlan {
+  const reused = remove.flatMap(({ metadata }, i) => {
+    const slice = create[i];
+    return slice === undefined ? [] : [{ ...slice, metadata: { ...metadata, ...slice.metadata } }];
+  });
+  return { create: create.slice(reused.length), update: [...update, ...reused], remove: remove.slice(reused.length) };
 }
 
 /** Packs endpoints with the same ports into slices. Existing endpoints are updated in place; new ones fill free capacity. */

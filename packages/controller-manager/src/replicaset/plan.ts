@@ -176,10 +176,11 @@ export function availabilityRequeueMs(
 
 /**
  * How long to collect changes before the next sync, which reads all pods and writes the status. The delay is 1 ms per unready pod,
- * so it shrinks toward the end of a burst. Scaling and rollouts in small steps are not delayed.
+ * so it shrinks toward the end of a burst. Scaling and rollouts in small steps are not delayed. `newlyReady` counts
+ * the pods that have become ready since the last sync.
  */
-export function batchDelayMs({ replicas, generation, status }: ReplicaOwnerView): number {
+export function batchDelayMs({ replicas, generation, status }: ReplicaOwnerView, newlyReady = 0): number {
   if (status.observedGeneration !== generation || status.replicas !== replicas) return 0;
-  const unready = replicas - (status.readyReplicas ?? 0);
+  const unready = replicas - (status.readyReplicas ?? 0) - newlyReady;
   return unready < BATCH_UNREADY_PODS_MIN ? 0 : Math.min(unready, BATCH_MS_MAX);
 }

@@ -17,7 +17,7 @@ import { controllerIndex } from '../ownership/claim.ts';
 import { OwnedPods } from '../ownership/owned-pods.ts';
 import { PodControl } from '../pod/pod-control.ts';
 import { podFromTemplate } from '../pod/plan/pod-from-template.ts';
-import { isPodActive, isPodTerminating } from '../pod/plan/pod-state.ts';
+import { isPodActive, isPodReady, isPodTerminating } from '../pod/plan/pod-state.ts';
 import {
   availabilityRequeueMs,
   batchDelayMs,
@@ -35,6 +35,8 @@ export class ReplicaSetController<T extends KubeObject> extends KeyedLoop {
   readonly #owned: OwnedPods<T>;
   readonly #expectations: Expectations;
   readonly #podControl: PodControl;
+  /** The number of pods that have become ready since each owner's last sync. */
+  readonly #newlyReady = new Map<string, number>();
 
   constructor(context: ControllerContext, kind: ReplicaKind<T>, workers: number) {
     super(context, { name: kind.resource.singular === 'replicaset' ? 'replicaset' : 'replicationmanager', workers });
@@ -55,17 +57,27 @@ export class ReplicaSetController<T extends KubeObject> extends KeyedLoop {
       expectations: this.#expectations,
       enqueue: (key) => this.#enqueueBatched(key),
     });
+    this.#owned.informer.addHandlers({
+      updated: (pod, old) => {
+        const owner = isPodReady(pod) && !isPodReady(old) ? this.#owned.ownerOf(pod) : undefined;
+        if (owner === undefined) return;
+        const key = keyOf(owner);
+        this.#newlyReady.set(key, (this.#newlyReady.get(key) ?? 0) + 1);
+        this.#enqueueBatched(key);
+      },
+    });
   }
 
   #enqueueBatched(key: string): void {
     const { namespace, name } = splitKey(key);
     const owner = this.#owners.get(namespace, name);
-    const delayMs = owner === undefined ? 0 : batchDelayMs(this.#kind.view(owner));
+    const delayMs = owner === undefined ? 0 : batchDelayMs(this.#kind.view(owner), this.#newlyReady.get(key));
     if (delayMs === 0) this.queue.add(key);
     else this.queue.addAfter(key, delayMs, 'retry');
   }
 
   protected override async reconcile(key: string, signal: AbortSignal): Promise<ReconcileResult> {
+    this.#newlyReady.delete(key);
     const { namespace, name } = splitKey(key);
     const owner = this.#owners.get(namespace, name);
     if (owner === undefined) return {};

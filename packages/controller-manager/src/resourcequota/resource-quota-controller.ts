@@ -66,7 +66,7 @@ export class ResourceQuotaController extends KeyedLoop {
   }
 
   #recount(kind: GroupResource, namespace?: string): void {
-    for (const key of this.#counting(kind, namespace)) this.queue.add(key);
+    for (const key of this.#counting(kind, namespace)) this.enqueuePaced(key);
   }
 
   /** The keys of the quotas that count a resource, in one namespace or in all. */
@@ -84,7 +84,7 @@ export class ResourceQuotaController extends KeyedLoop {
     const nowMs = this.context.clock.now();
     for (const quota of this.#quotas.list(object.metadata.namespace)) {
       const usageOf = (each: KubeObject): unknown => textsOf(quotaUsage(quota, evaluator, [each], nowMs));
-      if (!equalJson(usageOf(object), usageOf(old))) this.queue.add(keyOf(quota));
+      if (!equalJson(usageOf(object), usageOf(old))) this.enqueuePaced(keyOf(quota));
     }
   }
 
@@ -98,8 +98,10 @@ export class ResourceQuotaController extends KeyedLoop {
     const { client, clock, options } = this.context;
     const usage = new Map<string, Quantity>();
     let fallsWithTime = false;
+    let counted = 0;
     for (const kind of countedKinds(quota)) {
       const objects = await this.#objects.list(kind, namespace, signal);
+      counted += objects.length;
       const evaluator = quotaEvaluator(kind);
       const nowMs = clock.now();
       addAmounts(usage, quotaUsage(quota, evaluator, objects, nowMs));
@@ -108,6 +110,7 @@ export class ResourceQuotaController extends KeyedLoop {
       const usageAt = (ms: number): unknown => textsOf(quotaUsage(quota, evaluator, terminating, ms));
       fallsWithTime ||= !equalJson(usageAt(nowMs), usageAt(Infinity));
     }
+    this.pace(key, counted);
     const status = planStatus(quota, usage);
     const requeueKind = fallsWithTime ? undefined : 'periodic';
     const resync = { requeueAfterMs: options.resourceQuotaSyncPeriodMs, requeueKind } as const;
