@@ -58,6 +58,9 @@ function rowsOf(size: Size): readonly Row[] {
     ...components.map((name) => row(`  ${name}`, unit, [`${figure}: ${name}`])),
     row(`  ${HOLLOW_NODES}, not counted`, unit, [`${figure}: ${HOLLOW_NODES}`]),
   ];
+  // The CPU time and memory of a failed run cover only part of the work.
+  const isComplete = Object.values(runs).every(({ failure }) => failure === undefined);
+  const partial = isComplete ? '' : ', until the failure';
   const title = `${nodes.toLocaleString('en')} nodes`;
   return [
     ...Object.values(runs).flatMap(({ failure }) =>
@@ -65,11 +68,11 @@ function rowsOf(size: Size): readonly Row[] {
     ),
     row(`${title}, ${(nodes * PODS_PER_NODE).toLocaleString('en')} pods: time`, 's', phaseSeconds, atMost(0.4)),
     ...timedPhases.map((phase) => row(`  ${phase}`, 's', [`seconds: ${phase}`])),
-    row(`${title}: CPU`, 's', cpuSeconds),
+    row(`${title}: CPU${partial}`, 's', cpuSeconds),
     ...details('CPU seconds', 's'),
     rowOf(`${title}: CPU per pod`, 'ms', (side) => perPod(size, side, cpuSeconds) * 1000),
     rowOf('  write requests', 'per pod', (side) => perPod(size, side, ['write requests'])),
-    row(`${title}: peak memory`, 'MiB', peaksMiB, atMost(0.3)),
+    row(`${title}: peak memory${partial}`, 'MiB', peaksMiB, isComplete ? atMost(0.3) : undefined),
     ...details('peak MiB', 'MiB'),
     ...(['writes', 'reads'] as const).flatMap((kind) => [
       row(`${title}: p99 of ${kind === 'reads' ? 'single reads' : kind}`, 'ms', [`probe p99 ms: ${kind}`], below(1000)),
