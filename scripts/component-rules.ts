@@ -48,6 +48,7 @@ const systemUsers: Readonly<Record<string, readonly string[]>> = {
     'component/pki/tls.ts',
     'etcd-client/endpoints.ts',
     'etcd-client/hang-detector.ts',
+    'etcd-client/txn-batcher.ts',
     'etcd-client/watch-stream.ts',
     'kube-proxy/userspace/userspace-proxier.ts',
     'kubelet/grpc/grpc-client.ts',

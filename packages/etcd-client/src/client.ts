@@ -143,7 +143,7 @@ export class EtcdClient implements AsyncDisposable {
     return etcd.decodeDeleteRangeResponse(await this.#call('/v3/kv/deleterange', body, 'write', options));
   }
 
-  /** On kv-raft, the transactions of one event loop turn share a request, unless they have a signal or a response limit. */
+  /** On kv-raft, concurrent transactions share a request, unless they have a signal or a response limit. */
   async txn(request: TxnRequest, options: CallOptions = {}): Promise<TxnResponse> {
     const response = await this.#call(TXN_PATH, etcd.encodeTxnRequest(request), 'write', options);
     return etcd.decodeTxnResponse(response);

@@ -3,6 +3,8 @@ import type { PostResponse } from './post.ts';
 import { MissingRoute } from './wire-error.ts';
 
 export const TXN_PATH = '/v3/kv/txn';
+/** The longest time that transactions wait for the response to the previous request. */
+const HOLD_MS_MAX = 20;
 const ENVELOPE_BYTES = encodeBatchRequest([]).length;
 
 /** The response that the transaction would have had alone, except that an error may come with status 200. */
@@ -16,8 +18,9 @@ interface Pending extends PromiseWithResolvers<TxnResult> {
 }
 
 /**
- * Sends one member the transactions of an event loop turn in one request. If that request fails, each transaction fails with the
- * same error, and its caller handles that like the failure of a single call.
+ * Sends one member the transactions of an event loop turn in one request. While that is in flight, further ones are collected for
+ * the next (group commit), because a request costs the members far more than a transaction in it. If a request fails, each
+ * transaction fails with the same error, and its caller handles that like the failure of a single call.
  */
 export class TxnBatcher {
   /** Whether the member has advertised the batch call. */
@@ -25,6 +28,9 @@ export class TxnBatcher {
   readonly #post: (path: string, body: string) => Promise<PostResponse>;
   #pending: Pending[] = [];
   #bytes = ENVELOPE_BYTES;
+  /** The transactions of the latest request, until it ends. */
+  #inFlight: readonly Pending[] | undefined;
+  #holdTimer: NodeJS.Timeout | undefined;
 
   constructor(post: (path: string, body: string) => Promise<PostResponse>) {
     this.#post = post;
@@ -34,18 +40,32 @@ export class TxnBatcher {
   send(txn: string): Promise<TxnResult> {
     if (!this.isSupported) return this.#post(TXN_PATH, txn);
     if (this.#pending.length === BATCH_TXNS_MAX || this.#bytes + txn.length > BATCH_BYTES_MAX) this.#flush();
-    // A tick runs when the microtask queue is empty, so every task that can proceed without I/O has added its write by then.
-    if (this.#pending.length === 0) process.nextTick(() => this.#flush());
+    if (this.#pending.length === 0) this.#schedule();
     const { promise, resolve, reject } = Promise.withResolvers<TxnResult>();
     this.#pending.push({ promise, resolve, reject, txn });
     this.#bytes += txn.length + ','.length;
     return promise;
   }
 
+  #schedule(): void {
+    // A tick runs when the microtask queue is empty, so every task that can proceed without I/O has added its write by then.
+    if (this.#inFlight === undefined) process.nextTick(() => this.#flush());
+    else this.#holdTimer = setTimeout(() => this.#flush(), HOLD_MS_MAX);
+  }
+
   #flush(): void {
     const batch = this.#pending;
+    if (batch.length === 0) return;
+    clearTimeout(this.#holdTimer);
     this.#pending = [];
     this.#bytes = ENVELOPE_BYTES;
+    this.#inFlight = batch;
+    const ended = (): void => {
+      if (this.#inFlight !== batch) return;
+      this.#inFlight = undefined;
+      this.#flush();
+    };
+    batch[0]?.promise.then(ended, ended);
     if (batch.length > 1) void this.#sendTogether(batch);
     else this.#sendEach(batch);
   }

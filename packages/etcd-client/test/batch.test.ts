@@ -1,11 +1,13 @@
 import { once } from 'node:events';
 import { request, type IncomingMessage } from 'node:http';
 import { text } from 'node:stream/consumers';
+import { setImmediate } from 'node:timers/promises';
 import t, { type Test } from 'tap';
 import { BATCH_BYTES_MAX, BATCH_PATH, BATCH_TXNS_MAX, type TxnRequest, type TxnResponse } from '@naru/etcd';
 import { EtcdClient } from '@naru/etcd-client';
 import { startStore, StoreRecorder } from '@naru/testkit';
-import { TXN_PATH } from '../src/txn-batcher.ts';
+import type { PostResponse } from '../src/post.ts';
+import { TXN_PATH, TxnBatcher } from '../src/txn-batcher.ts';
 
 const store = await startStore('in-memory');
 t.teardown(async () => await store[Symbol.asyncDispose]());
@@ -47,6 +49,24 @@ await t.test('concurrent txns share a request, and each has its own revision and
     { value: { succeeded: true, header: { revision: revision + 1 } } },
   ]);
   t.same(writes(), [BATCH_PATH]);
+});
+
+await t.test('txns are collected while a request is in flight, but not for as long as it hangs', async (t) => {
+  const bodies: string[] = [];
+  const responses = Array.from({ length: 2 }, () => Promise.withResolvers<PostResponse>());
+  const batcher = new TxnBatcher(async (_path, body) => await (responses[bodies.push(body) - 1]?.promise ?? ok));
+  const ok = { statusCode: 200, body: Buffer.from('{}'), hasBatchCall: true };
+  batcher.isSupported = true;
+  for (const txn of ['1', '2', '3']) {
+    void batcher.send(txn);
+    await new Promise<void>((resolve) => process.nextTick(resolve));
+  }
+  t.strictSame(bodies, ['1']);
+  responses[0]?.resolve(ok);
+  await setImmediate();
+  t.strictSame(bodies, ['1', '{"txns":[2,3]}']);
+  await batcher.send('4');
+  t.strictSame(bodies, ['1', '{"txns":[2,3]}', '4']);
 });
 
 await t.test('a batch is bounded in txns', async (t) => {
