@@ -1,9 +1,17 @@
 /** metav1.Time and metav1.MicroTime: RFC 3339 in UTC, with seconds or microseconds. */
 import { canonicalTime } from './time-patterns.ts';
 
+/** The last result of `formatTime`. A write formats the same second several times, and `toISOString` is slow. */
+const formatted = { second: Number.NaN, text: '' };
+
 /** Formats epoch milliseconds as a metav1.Time (`2006-01-02T15:04:05Z`), truncated to seconds. */
 export function formatTime(ms: number): string {
-  return `${new Date(ms).toISOString().slice(0, 19)}Z`;
+  const second = Math.floor(Math.trunc(ms) / 1000);
+  if (second !== formatted.second) {
+    formatted.text = `${new Date(ms).toISOString().slice(0, 19)}Z`;
+    formatted.second = second;
+  }
+  return formatted.text;
 }
 
 /** Formats epoch milliseconds as a metav1.MicroTime (`2006-01-02T15:04:05.000000Z`). */

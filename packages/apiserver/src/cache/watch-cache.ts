@@ -14,6 +14,7 @@ import type { RangeItem } from '../storage/range-scan.ts';
 import { CacheEvent, deletionOf, encodePut, type CacheEventType } from './cache-event.ts';
 import { newCachedObject, type CachedObject, type SelectableFields } from './cached-object.ts';
 import type { CacheWatcher } from './cache-watcher.ts';
+import { FieldIndex } from './field-index.ts';
 import { OwnWrites } from './own-writes.ts';
 import { covers, WatcherIndex, type WatchScope } from './watcher-index.ts';
 
@@ -39,7 +40,7 @@ export interface WatchCacheOptions {
   /** The key prefix of the resource's objects, with a trailing slash. */
   readonly prefix: string;
   readonly selectableFields?: SelectableFields;
-  /** Fields that watchers are indexed by, such as spec.nodeName. An event reaches only the watchers of its field value. */
+  /** Fields that objects and watchers are indexed by, such as spec.nodeName. An event reaches only the watchers of its field value. */
   readonly triggerFields?: readonly string[];
   readonly historyEventsMax?: number;
   readonly historyBytesMax?: number;
@@ -68,6 +69,8 @@ export interface PageOptions {
   readonly matches?: ((object: CachedObject) => boolean) | undefined;
   /** The only name that `matches` accepts, if any. Objects with other names are then not read, and may be unreadable. */
   readonly name?: string | undefined;
+  /** A trigger field and the only value of it that `matches` accepts, if any. */
+  readonly trigger?: WatchScope['trigger'];
 }
 
 /** Replaces a cache's contents page by page, so that old and new are never both in memory. */
@@ -87,7 +90,9 @@ interface KeptSnapshot {
 
 export class WatchCache {
   readonly prefix: string;
+  readonly triggerFields: readonly string[];
   readonly ownWrites = new OwnWrites();
+  readonly #indexes: ReadonlyMap<string, FieldIndex>;
   readonly #selectable: SelectableFields;
   readonly #watchers: WatcherIndex;
   readonly #historyEventsMax: number;
@@ -110,7 +115,9 @@ export class WatchCache {
   constructor(options: WatchCacheOptions) {
     this.prefix = options.prefix;
     this.#selectable = options.selectableFields ?? {};
-    this.#watchers = new WatcherIndex(options.triggerFields ?? []);
+    this.triggerFields = options.triggerFields ?? [];
+    this.#indexes = new Map(this.triggerFields.map((field) => [field, new FieldIndex(field)]));
+    this.#watchers = new WatcherIndex(this.triggerFields);
     this.#historyEventsMax = options.historyEventsMax ?? HISTORY_EVENTS_MAX;
     this.#historyBytesMax = options.historyBytesMax ?? HISTORY_BYTES_MAX;
     this.#onChange = options.onChange;
@@ -214,6 +221,7 @@ export class WatchCache {
       this.#objects.set(key, object);
       this.#onChange?.(previous === undefined ? 'ADDED' : 'MODIFIED', parsed);
       this.#tree.set(key, object);
+      for (const index of this.#indexes.values()) index.update(previous, object);
       return object;
     } catch (error) {
       // Indexes and observers throw on an object whose fields have the wrong types.
@@ -231,6 +239,7 @@ export class WatchCache {
     if (previous === undefined) return undefined;
     this.#objects.delete(key);
     this.#tree.delete(key);
+    for (const index of this.#indexes.values()) index.update(previous, undefined);
     const own = this.ownWrites.takeDelete(key, previous.revision);
     this.#onChange?.('DELETED', own ?? parseBytes(previous));
     return previous;
@@ -321,7 +330,18 @@ export class WatchCache {
   /** A page of the current state. @throws StatusError StorageReadError, even if the unreadable object is on a later page. */
   page(options: PageOptions): CachePage {
     this.checkReadable(options);
-    return pageOf(this.#tree, this.prefix, options);
+    return this.#indexedPage(options) ?? pageOf(this.#tree, this.prefix, options);
+  }
+
+  /** The whole list from an index; undefined if none applies, or the list may need several pages. */
+  #indexedPage({ trigger, namespace, startKey, limit, matches }: PageOptions): CachePage | undefined {
+    const keys = trigger && this.#indexes.get(trigger.field)?.keysOf(trigger.value);
+    if (keys === undefined || startKey !== undefined || (limit > 0 && keys.size > limit)) return undefined;
+    const objects = [...keys]
+      .sort(compareKeys)
+      .flatMap((key) => this.#objects.get(key) ?? [])
+      .filter((object) => inScope(object, { namespace }) && (matches?.(object) ?? true));
+    return { objects, nextKey: undefined, remaining: 0 };
   }
 
   /** @throws StatusError StorageReadError if the scope covers an unreadable object. Selectors cannot be evaluated on one. */

@@ -35,14 +35,15 @@ const verbByMethod: Readonly<Record<string, string>> = {
 /** `query` is needed for `watch` and for selectors. @throws URIError for bad escapes. */
 export function requestInfoOf(method: string, rawPath: string, query: URLSearchParams): RequestInfo {
   const path = rawPath.includes('%') ? decodeURIComponent(rawPath) : rawPath;
-  const none = { path, group: '', version: '', namespace: '', resource: '', name: '', subresource: '', rest: '' };
   const segments = rawPath.split('/');
   // Segments are decoded one by one, so that an encoded slash stays in its segment.
   const parts = (rawPath.includes('%') ? segments.map(decodeURIComponent) : segments).filter((each) => each !== '');
   const isCore = parts[0] === 'api';
   const prefixLength = isCore ? 2 : 3;
-  if ((!isCore && parts[0] !== 'apis') || parts.length <= prefixLength)
-    return { ...none, isResourceRequest: false, verb: method.toLowerCase() };
+  if ((!isCore && parts[0] !== 'apis') || parts.length <= prefixLength) {
+    const none = { group: '', version: '', namespace: '', resource: '', name: '', subresource: '', rest: '' };
+    return { isResourceRequest: false, path, verb: method.toLowerCase(), ...none };
+  }
   const group = isCore ? '' : (parts[1] ?? '');
   const version = parts[prefixLength - 1] ?? '';
   let where = parts.slice(prefixLength);
@@ -59,7 +60,6 @@ export function requestInfoOf(method: string, rawPath: string, query: URLSearchP
   // Legacy watch paths do not always honor selectors, so authorization ignores their selectors.
   const selectors = isWatchPath || !verbsWithSelectors.has(verb) ? {} : parseSelectors(query);
   return {
-    ...selectors,
     isResourceRequest: true,
     path,
     verb,
@@ -70,6 +70,8 @@ export function requestInfoOf(method: string, rawPath: string, query: URLSearchP
     name: name === '' && verb !== 'deletecollection' ? selectedName(selectors) : name,
     subresource,
     rest: rest.join('/'),
+    // A spread at the start of a literal would make V8 add each further field separately.
+    ...selectors,
   };
 }
 

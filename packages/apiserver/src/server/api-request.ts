@@ -76,6 +76,7 @@ export function requestContextOf(request: ApiRequest): RequestContext {
 
 function userAgentPrefix(userAgent: string): string {
   const [prefix = ''] = userAgent.split('/', 1);
+  if (prefix.length <= FIELD_MANAGER_BYTES_MAX && /^[ -~]*$/u.test(prefix)) return prefix;
   let name = '';
   let bytes = 0;
   for (const character of prefix.replaceAll(/\p{C}/gu, '')) {

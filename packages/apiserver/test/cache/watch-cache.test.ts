@@ -424,3 +424,25 @@ await t.test('an unreadable object stays known while the cache is relisted', asy
   loader.finish(3);
   t.equal(cache.readError(key), undefined);
 });
+
+await t.test('a page for one node looks only at the pods of that node, in key order', async (t) => {
+  const cache = newCache();
+  let revision = 1;
+  const put = (path: string, node: string): void =>
+    cache.put(prefix + path, pod(path.slice(0, 1), path.slice(2), { node }), ++revision);
+  for (const path of ['b/x', 'a/y', 'a/x', 'a/moved', 'a/gone']) put(path, 'n');
+  put('a/moved', 'm');
+  cache.delete(`${prefix}a/gone`, ++revision);
+  let looked = 0;
+  const pathsOf = (value: string, { namespace = '', limit = 0 } = {}): string[] => {
+    const matches = (object: CachedObject): boolean => ++looked > 0 && object.fields['spec.nodeName'] === value;
+    const { objects } = cache.page({ namespace, trigger: { field: 'spec.nodeName', value }, limit, matches });
+    return objects.map(({ key }) => key.slice(prefix.length));
+  };
+  t.strictSame(pathsOf('n'), ['a/x', 'a/y', 'b/x']);
+  t.strictSame(pathsOf('m'), ['a/moved']);
+  t.strictSame(pathsOf('other'), []);
+  t.equal(looked, 4);
+  t.strictSame(pathsOf('n', { namespace: 'b' }), ['b/x']);
+  t.strictSame(pathsOf('n', { limit: 2 }), ['a/x', 'a/y']);
+});

@@ -9,7 +9,14 @@ import { CorruptObjectError, newStorageReadError } from '../../storage/corrupt-o
 import { readObject, spliceRevision } from '../../storage/object-codec.ts';
 import type { ObjectStore } from '../../storage/object-store.ts';
 import { scanRange, type RangeItem } from '../../storage/range-scan.ts';
-import { decodeContinue, encodeContinue, expiredContinue, predicateOf, type ListOptions } from './list-options.ts';
+import {
+  decodeContinue,
+  encodeContinue,
+  expiredContinue,
+  predicateOf,
+  scopeOf,
+  type ListOptions,
+} from './list-options.ts';
 import type { ObjectConverter } from '../negotiation/object-converter.ts';
 
 export interface ListResult {
@@ -54,10 +61,9 @@ export class CacheReads {
     selectable: SelectableFields,
   ): Promise<ListResult> {
     const matches = predicateOf(options, '');
-    const name = options.fieldSelector?.requiresExactMatch('metadata.name');
     // As upstream, a list with resourceVersion=0 ignores the limit, because it is served from memory.
     const limit = options.resourceVersion === 0 && options.continue === '' ? 0 : options.limit;
-    const page = { namespace, name, limit, matches };
+    const page = { ...scopeOf(options, namespace, cache.triggerFields), limit, matches };
     if (options.continue !== '') {
       if (options.resourceVersion !== undefined && options.resourceVersion !== 0)
         throw newBadRequest('specifying resource version is not allowed when using continue');

@@ -152,7 +152,7 @@ export function predicateOf(options: ListOptions, name: string): ((object: Cache
     (fieldSelector === undefined || fieldSelector.matches((field) => object.fields[field] ?? ''));
 }
 
-/** Derives a watch's scope from its field selector. `triggers` are the fields that watches are indexed by. */
+/** Derives the scope of a list or watch from its field selector. `triggers` are the fields that the cache indexes. */
 export function scopeOf(options: ListOptions, namespace: string, triggers: readonly string[]): WatchScope {
   const name = options.fieldSelector?.requiresExactMatch('metadata.name');
   if (name !== undefined) return { namespace, name };

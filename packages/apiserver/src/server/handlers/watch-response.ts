@@ -95,7 +95,7 @@ export async function serveWatch(
   let remove: (() => void) | undefined;
   try {
     const revision = startsNow ? reads.revision : (resourceVersion ?? 0);
-    const page = { namespace, name: scope.name, limit: 0, matches: converter === undefined ? matches : undefined };
+    const page = { ...scope, limit: 0, matches: converter === undefined ? matches : undefined };
     const initial = wantsInitial ? cache.page(page).objects : undefined;
     remove = cache.watch(watcher, scope, revision);
     const converted = initial === undefined ? undefined : await converter?.objects(initial);
