@@ -31,6 +31,9 @@ export const NODE_DOWN_ANNOTATION = 'hollow.naru.dev/down';
 
 export const taintEffects: readonly string[] = ['NoSchedule', 'PreferNoSchedule', 'NoExecute'];
 
+/** With its number, a node's name must fit the value of the hostname label. */
+const NAME_LENGTH_MAX = 63 - `-${HOLLOW_NODES_MAX}`.length;
+
 const defaultZones = ['zone-1', 'zone-2', 'zone-3'];
 
 /** The region and zone labels of a group's node, counted from 1. */
@@ -48,6 +51,8 @@ export function parseLabel(text: string): readonly [key: string, value: string] 
 }
 
 const isAmount = (text: string): boolean => tryParseQuantity(text) !== undefined && !text.startsWith('-');
+
+const isCounted = (resource: string): boolean => resource === 'pods' || resource.includes('/');
 
 /** Parses `RESOURCE=QUANTITY`. */
 export function parseCapacity(text: string): readonly [resource: string, quantity: string] | undefined {
@@ -69,11 +74,12 @@ export function nodeGroupProblem(group: NodeGroup): string | undefined {
     rule(value).map((problem) => `${what} ${JSON.stringify(value)}: ${problem}`);
   const unless = (isValid: boolean, problem: string): readonly string[] => (isValid ? [] : [problem]);
   return [
-    unless(count >= 0 && count <= HOLLOW_NODES_MAX, `count must be an integer from 0 to ${HOLLOW_NODES_MAX}`),
-    // The name becomes the value of the hostname label.
-    check('name', `${name}-${HOLLOW_NODES_MAX}`, isDns1123Label).map((each) =>
-      each.replace(`-${HOLLOW_NODES_MAX}`, ''),
+    unless(
+      Number.isInteger(count) && count >= 0 && count <= HOLLOW_NODES_MAX,
+      `count must be an integer from 0 to ${HOLLOW_NODES_MAX}`,
     ),
+    check('name', name, isDns1123Label),
+    unless(name.length <= NAME_LENGTH_MAX, `name must be no more than ${NAME_LENGTH_MAX} characters`),
     unless(zones.length > 0 && !zones.includes(''), 'a zone needs a name'),
     ...zones.map((zone) => check('zone', zone, isValidLabelValue)),
     ...Object.entries(labels).flatMap(([key, value]) => [
@@ -89,6 +95,10 @@ export function nodeGroupProblem(group: NodeGroup): string | undefined {
     ...Object.entries(capacity).flatMap(([resource, quantity]) => [
       check('resource', resource, isQualifiedName),
       unless(isAmount(quantity), `capacity of ${resource}: ${JSON.stringify(quantity)} is not a quantity`),
+      unless(
+        !isCounted(resource) || Number.isInteger(tryParseQuantity(quantity)?.toNumber()),
+        `capacity of ${resource} must be an integer`,
+      ),
     ]),
   ].flat()[0];
 }

@@ -330,7 +330,7 @@ export class RestClient implements Client, AsyncDisposable {
     name: string,
     options: NamespaceOptions & { readonly body?: DeleteOptions } = {},
   ): Promise<void> {
-    await this.#call('DELETE', pathOf(resource, { namespace: options.namespace, name }), options);
+    await this.#call('DELETE', pathOf(resource, { namespace: options.namespace, name }), { ...options, read: discard });
   }
 
   async deleteCollection<T extends KubeObject>(

@@ -92,25 +92,11 @@ export async function startClients(
     await HollowNodes.start(hollowNodesOptions(apiAs(tokens.nodes), credentials, options), environmentOf('kubelet')),
   );
   // Without the controller, a node would never get a pod CIDR. With it, a CIDR in the registration saves two writes per node.
-  const allocatesCidrs = runsController(options, 'node-ipam-controller');
+  const cidrOption = runsController(options, 'node-ipam-controller') ? 'initialPodCIDR' : 'podCIDR';
   const kubelets = new Map(
     options.nodes.map((node, i) => {
-      // A restarted kubelet takes its former port if that is still free, so that its Node does not change.
-      let port = 0;
-      const kubelet = restartable(`kubelet-${i + 1}`, async (own) => {
-        const cidr = podCidrOf(i, options);
-        const settings = {
-          ...node,
-          ...(allocatesCidrs ? { initialPodCIDR: port === 0 ? cidr : undefined } : { podCIDR: cidr }),
-        };
-        const started = await hollowNodes.startNode({ ...settings, port }, own).catch(async (error: unknown) => {
-          if ((error as NodeJS.ErrnoException).code !== 'EADDRINUSE') throw error;
-          return await hollowNodes.startNode(settings, own);
-        });
-        ({ port } = started);
-        return started;
-      });
-      return [node.name, kubelet];
+      const settings = { ...node, [cidrOption]: podCidrOf(i, options) };
+      return [node.name, restartable(`kubelet-${i + 1}`, async (own) => await hollowNodes.startNode(settings, own))];
     }),
   );
 

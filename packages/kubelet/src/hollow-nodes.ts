@@ -29,7 +29,7 @@ export interface HollowNodesOptions extends NodeOptions {
 }
 
 /** The settings that differ between the nodes. */
-export type HollowNode = GroupedNode & Partial<Pick<NodeOptions, 'port' | 'podCIDR' | 'initialPodCIDR'>>;
+export type HollowNode = GroupedNode & Partial<Pick<NodeOptions, 'podCIDR' | 'initialPodCIDR'>>;
 
 /**
  * Runs the kubelets of many hollow nodes. They share the connections, one watch per resource, and the server of the kubelet API.
@@ -43,6 +43,8 @@ export class HollowNodes implements AsyncDisposable {
   readonly #heartbeatClient: RestClient;
   readonly #shared: SharedParts;
   readonly #resources: AsyncDisposableStack;
+  /** The latest port of each node. */
+  readonly #ports = new Map<string, number>();
 
   static async start(options: HollowNodesOptions, environment: Environment): Promise<HollowNodes> {
     await using stack = new AsyncDisposableStack();
@@ -108,7 +110,19 @@ export class HollowNodes implements AsyncDisposable {
   }
 
   /** Starts one node's kubelet. Its labels, taints and capacity add to those of the options. Dispose of it before this object. */
-  async startNode({ name, ...node }: HollowNode, environment: Environment): Promise<RunningKubelet> {
+  async startNode(node: HollowNode, environment: Environment): Promise<RunningKubelet> {
+    // A restarted kubelet takes its former port if that is still free, so that its Node does not change.
+    const port = this.#ports.get(node.name) ?? 0;
+    const settings = port === 0 ? node : { ...node, initialPodCIDR: undefined };
+    const kubelet = await this.#start(settings, port, environment).catch(async (error: unknown) => {
+      if ((error as NodeJS.ErrnoException).code !== 'EADDRINUSE') throw error;
+      return await this.#start(settings, 0, environment);
+    });
+    this.#ports.set(node.name, kubelet.port);
+    return kubelet;
+  }
+
+  async #start({ name, ...node }: HollowNode, port: number, environment: Environment): Promise<Kubelet> {
     const options = this.#options;
     const { clock, random, logger } = environment;
     const user = { name: `system:node:${name}`, group: 'system:nodes' };
@@ -116,6 +130,7 @@ export class HollowNodes implements AsyncDisposable {
       ...options,
       ...node,
       nodeName: name,
+      port,
       labels: { ...options.labels, ...node.labels },
       taints: [...options.taints, ...node.taints],
       capacity: { ...options.capacity, ...node.capacity },

@@ -8,7 +8,7 @@ import { nodes, pods } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { parseFlags, systemClock } from '@naru/component';
 import { FakeApiServer, selfSignedCertificate, settle, testEnvironment, VirtualClock } from '@naru/testkit';
-import { flags, toOptions } from '../src/flags.ts';
+import { flags, hollowNodesOf, toOptions } from '../src/flags.ts';
 import { hollowNodeOptions, start, type StartOptions } from '../src/index.ts';
 
 await using server = new FakeApiServer();
@@ -104,4 +104,22 @@ await t.test('the flags that restrict the kubelet API take effect', async (t) =>
   t.equal(await get('/healthz', { minVersion: 'TLSv1.3' }), 200);
   t.equal(await get('/healthz', { maxVersion: 'TLSv1.2', ciphers: 'AES256' }), 200);
   await t.rejects(get('/healthz', { maxVersion: 'TLSv1.2', ciphers: 'AES128' }), /handshake failure/u);
+});
+
+await t.test('--hollow-nodes refuses the flags that describe one node', async (t) => {
+  const base = [
+    '--container-runtime=hollow',
+    '--port=0',
+    '--hollow-nodes=count=1;count=1',
+    '--hollow-nodes=count=1,name=a',
+  ];
+  const nodesWith = (...more: readonly string[]) => hollowNodesOf(parseFlags(flags, [...base, ...more]));
+  t.same(
+    nodesWith()?.map(({ name }) => name),
+    ['node-1', 'node-2', 'a-1'],
+  );
+  t.throws(() => nodesWith('--container-runtime=process'), /needs --container-runtime=hollow/u);
+  t.throws(() => nodesWith('--port=10250'), /needs --port=0/u);
+  t.throws(() => nodesWith('--hostname-override=a'), /--hostname-override cannot be used with --hollow-nodes/u);
+  t.throws(() => nodesWith('--hollow-nodes=count=2000'), /at most 2000 nodes/u);
 });

@@ -1,0 +1,48 @@
+import t from 'tap';
+import type { ChosenOptions } from '../src/spec/options.ts';
+import { flagValue, registeredNodes } from '../src/spec/process-spec.ts';
+import { describeCluster } from '../src/spec/topology.ts';
+import { validateOptions } from '../src/spec/validate-options.ts';
+import { resolveOptions, saveOptions } from '../src/state/saved-options.ts';
+
+const given = { kv: false, endpoint: false, registryFlag: undefined };
+
+await t.test('hollow nodes share a process if there are groups or more than 500', async (t) => {
+  const dataDir = t.testdir();
+  const nodeProcesses = async (chosen: ChosenOptions) =>
+    describeCluster(await resolveOptions(dataDir, { runtime: 'hollow', ...chosen })).processes.filter(({ role }) =>
+      ['kubelet', 'kube-proxy'].includes(role),
+    );
+  t.equal((await nodeProcesses({ nodes: 500 })).length, 1000);
+  const many = await nodeProcesses({ nodes: 1000 });
+  t.same(
+    many.map(({ name, args }) => [name, flagValue(args, 'max-pods')]),
+    [['hollow-nodes', '126']],
+  );
+  t.equal(many.flatMap(registeredNodes).length, 1000);
+  const nodeGroups = 'count=1,name=gpu;count=1';
+  t.same((await nodeProcesses({ nodeGroups })).map(registeredNodes), [['gpu-1', 'node-1']]);
+  t.same((await nodeProcesses({ nodeGroups, nodes: 1 })).map(registeredNodes), [['node-1', 'gpu-1', 'node-2']]);
+});
+
+await t.test('options that cannot work are refused', async (t) => {
+  const dataDir = t.testdir();
+  for (const [chosen, problem] of [
+    [{ nodeGroups: 'count=1' }, /^--node-group requires --runtime hollow$/u],
+    [{ nodes: 501 }, /more than 500 nodes require --runtime hollow$/u],
+    [{ runtime: 'hollow', nodes: 1, nodeGroups: 'count=2000' }, /at most 2000 nodes, not 2001$/u],
+    [{ runtime: 'hollow', nodeGroups: 'size=1' }, /^--node-group: must be count=N/u],
+  ] as const) {
+    const options = await resolveOptions(dataDir, chosen);
+    t.throws(() => validateOptions(options, given), problem);
+  }
+});
+
+await t.test('a cluster grows only as far as the CIDRs of its existing nodes leave room', async (t) => {
+  const dataDir = t.testdir();
+  await saveOptions(await resolveOptions(dataDir, { runtime: 'hollow' }));
+  t.equal((await resolveOptions(dataDir, { nodes: 770 })).nodes, 770);
+  await t.rejects(resolveOptions(dataDir, { nodes: 771 }), /the 2 existing nodes leave too few pod addresses for 771/u);
+  await saveOptions(await resolveOptions(dataDir, { nodes: 0 }));
+  t.equal((await resolveOptions(dataDir, { nodes: 1000 })).nodes, 1000);
+});
