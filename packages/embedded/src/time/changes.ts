@@ -28,7 +28,7 @@ function withoutHeartbeat(value: string): string {
  */
 export class Changes {
   readonly #now: () => number;
-  /** By name, the result of `withoutHeartbeat`. */
+  /** The stored Nodes, by name. */
   readonly #nodes = new Map<string, string>();
   #hasKubelet: (name: string) => boolean = () => true;
   /** Undefined for a change that `mayHaveWork` has not dated yet. */
@@ -81,7 +81,9 @@ export class Changes {
     if (name === undefined) return true;
     const before = this.#nodes.get(name);
     if (version === 0) this.#nodes.delete(name);
-    else this.#nodes.set(name, withoutHeartbeat(value));
-    return this.#nodes.get(name) !== before;
+    else this.#nodes.set(name, value);
+    // With an undated change pending, the comparison would not matter.
+    if (version === 0 || before === undefined || this.#latestMs === undefined) return true;
+    return withoutHeartbeat(value) !== withoutHeartbeat(before);
   }
 }
