@@ -1,9 +1,9 @@
 import { nodes, pods, type GroupedNode, type KubeObject, type Node, type Resource } from '@naru/api';
 import {
   InformerPartitions,
+  newCompactingTransform,
   RestClient,
   SharedInformerFactory,
-  withoutManagedFields,
   type Informer,
   type RestClientOptions,
 } from '@naru/client';
@@ -78,7 +78,7 @@ export class HollowNodes implements AsyncDisposable {
     this.#resources = resources;
     const { signal } = resources.adopt(new AbortController(), (stop) => stop.abort());
     const informers = resources.use(
-      new SharedInformerFactory({ client, clock, random, logger, transform: withoutManagedFields }),
+      new SharedInformerFactory({ client, clock, random, logger, transform: newCompactingTransform() }),
     );
     const bound = informers.informer(pods, {
       fieldSelector: 'spec.nodeName!=',
