@@ -186,7 +186,8 @@ await t.test('while a resource cannot be listed, the garbage collector deletes b
 });
 
 await t.test('the garbage collector', async (t) => {
-  const resources = [configMaps, namespaces, secrets];
+  const widgets: Resource = { ...configMaps, group: 'example.com', resource: 'widgets', kind: 'Widget' };
+  const resources = [configMaps, namespaces, secrets, widgets];
   await using running = await Running.start(
     (context) => [new GarbageCollector(context)],
     {},
@@ -225,6 +226,19 @@ await t.test('the garbage collector', async (t) => {
     t.same(
       running.server.requests.filter(({ path }) => path.endsWith('/unread')).map(({ method }) => method),
       ['DELETE'],
+    );
+  });
+
+  await t.test('reads a dependent first if its API server may ignore preconditions', async (t) => {
+    const ownerReferences = [reference(await configMap('widget-owner'))];
+    const metadata = { name: 'extension', namespace: 'default', ownerReferences };
+    await client.create(widgets, { apiVersion: 'example.com/v1', kind: 'Widget', metadata });
+    await settle();
+    await client.delete(configMaps, 'widget-owner', { namespace: 'default' });
+    await settle();
+    t.same(
+      running.server.requests.filter(({ path }) => path.endsWith('/extension')).map(({ method }) => method),
+      ['GET', 'DELETE'],
     );
   });
 

@@ -192,8 +192,7 @@ export class DependencyWatcher implements AsyncDisposable {
 
   /** A built-in resource is never removed, so its informer can be a shared one, which outlives a suspension. */
   #builtInInformer(resource: Resource, signal: AbortSignal): Informer<KubeObject> | undefined {
-    if (!builtInResources.some((each) => each.group === resource.group && each.resource === resource.resource))
-      return undefined;
+    if (!isBuiltIn(resource)) return undefined;
     const informer = this.#context.informers.informer(resource, { metadataOnly: true, transform: metadataOnly });
     informer.start(signal);
     return informer;
@@ -233,4 +232,8 @@ function metadataOnly({ apiVersion, kind, metadata }: Stored): Stored {
       ...(deletionTimestamp === undefined ? {} : { deletionTimestamp }),
     },
   };
+}
+
+export function isBuiltIn({ group, resource }: Resource): boolean {
+  return builtInResources.some((each) => each.group === group && each.resource === resource);
 }
