@@ -1,5 +1,6 @@
 import t from 'tap';
 import { daemonSets, nodes, type DaemonSet, type Node, type Pod, type Stored } from '@naru/api';
+import { settle } from '@naru/testkit';
 import { DaemonSetController } from '../src/daemonset/daemon-set-controller.ts';
 import { targetNodeOf, templateForNode } from '../src/daemonset/plan/placement.ts';
 import { planDaemonSet } from '../src/daemonset/plan.ts';
@@ -193,4 +194,28 @@ await t.test('a kubelet that refuses its pods is asked less and less often', asy
   }
   t.ok(uids.size >= 4 && uids.size <= 9, `${uids.size} pods in a minute`);
   t.ok((await running.reasons('agent')).includes('FailedDaemonPod'));
+});
+
+await t.test('under virtual time, a DaemonSet on many nodes needs no timer for its next step', async (t) => {
+  await using running = await Running.start((context) => [new DaemonSetController(context)]);
+  const { client } = running;
+  const addNode = async (_: unknown, i: number): Promise<Node> =>
+    await client.create(nodes, { apiVersion: 'v1', kind: 'Node', metadata: { name: `n${i}`, labels: { n: `${i}` } } });
+  await Promise.all(Array.from({ length: 100 }, addNode));
+  await client.create(daemonSets, {
+    apiVersion: 'apps/v1',
+    kind: 'DaemonSet',
+    metadata: { name: 'agent', namespace: 'default' },
+    spec: {
+      selector: { matchLabels: { app: 'agent' } },
+      template: {
+        metadata: { labels: { app: 'agent' } },
+        spec: { nodeSelector: { n: '0' }, containers: [{ name: 'c', image: 'i' }] },
+      },
+    },
+  });
+  await settle();
+  for (const each of await running.pods()) await running.report(each, pod('ready').status ?? {});
+  await settle();
+  t.equal((await client.get(daemonSets, 'agent', { namespace: 'default' })).status?.numberReady, 1);
 });

@@ -102,7 +102,8 @@ export class DaemonSetController extends KeyedLoop {
       nowMs,
       backoffLeftMs: (node) => this.#backoff.leftMs(backoffKey(daemonSet, node), nowMs),
     };
-    this.pace(key, observed.nodes.length);
+    // Each step of a rollout would wait for a timer, and an embedded cluster fires only a few of those when it settles.
+    if (clock.virtual === undefined) this.pace(key, observed.nodes.length);
     const plan = planDaemonSet(observed);
     const failure =
       satisfied && !isBeingDeleted(daemonSet) ? await this.#applyPlan(key, observed, plan, signal) : undefined;

@@ -192,7 +192,7 @@ export class DisruptionController extends KeyedLoop {
   }
 }
 
-/** Serializes the pod fields that affect a budget's status. */
+/** The pod fields that affect a budget's status. */
 function facts(pod: Pod): readonly unknown[] {
   const { labels, deletionTimestamp, ownerReferences } = pod.metadata;
   return [labels, deletionTimestamp, ownerReferences, isPodReady(pod)];
