@@ -1,9 +1,16 @@
+import { once } from 'node:events';
+import { createServer } from 'node:net';
+import { silentLogger } from '@naru/component';
 import t from 'tap';
+import { reservePortBase } from '../src/library/port-base.ts';
 import type { ChosenOptions } from '../src/spec/options.ts';
+import { sharedNodesAddress } from '../src/spec/placement.ts';
+import { KUBELET_HEALTH_PORT } from '../src/spec/ports.ts';
 import { flagValue, registeredNodes } from '../src/spec/process-spec.ts';
 import { describeCluster } from '../src/spec/topology.ts';
 import { validateOptions } from '../src/spec/validate-options.ts';
 import { resolveOptions, saveOptions } from '../src/state/saved-options.ts';
+import { Supervisor } from '../src/supervisor/supervisor.ts';
 
 const given = { kv: false, endpoint: false, registryFlag: undefined };
 
@@ -45,4 +52,33 @@ await t.test('a cluster grows only as far as the CIDRs of its existing nodes lea
   await t.rejects(resolveOptions(dataDir, { nodes: 771 }), /the 2 existing nodes leave too few pod addresses for 771/u);
   await saveOptions(await resolveOptions(dataDir, { nodes: 0 }));
   t.equal((await resolveOptions(dataDir, { nodes: 1000 })).nodes, 1000);
+});
+
+await t.test('a node does not hide a process of the same name', async (t) => {
+  const common = { package: 'none', args: [], healthUrl: 'http://127.0.0.1:1' };
+  await using supervisor = new Supervisor({
+    dataDir: t.testdir(),
+    processes: [
+      { ...common, name: 'kv-1', role: 'kv' },
+      { ...common, name: 'hollow-nodes', role: 'kubelet', sharedNodes: ['kv-1', 'node-1'] },
+    ],
+    command: () => ['true'],
+    env: process.env,
+    logger: silentLogger(),
+  });
+  t.same(await supervisor.kill('kv-1'), ['kv-1']);
+  await t.rejects(supervisor.kill('node-1'), /node-1 shares the process hollow-nodes/u);
+});
+
+await t.test("startCluster skips a port base whose shared nodes' address is in use", async (t) => {
+  const nodes = { nodes: 0, nodeGroups: 'count=1' };
+  await using other = createServer();
+  let taken: number;
+  {
+    using first = await reservePortBase(nodes);
+    taken = first.portBase;
+    await once(other.listen(KUBELET_HEALTH_PORT, sharedNodesAddress(taken)), 'listening');
+  }
+  using second = await reservePortBase(nodes);
+  t.not(second.portBase, taken);
 });

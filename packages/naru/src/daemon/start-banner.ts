@@ -10,11 +10,11 @@ import { files } from '../spec/data-dir-layout.ts';
 import type { HostNode } from '../spec/host-node.ts';
 import { builtInImagesOf, loadCommandOf } from '../spec/host-runtime.ts';
 import { DNS_PORT } from '../spec/ports.ts';
+import { sharesProcess } from '../spec/shared-nodes.ts';
 import type { Topology } from '../spec/topology.ts';
 import { describeDegraded, storeCommands } from '../store/store-advice.ts';
 import type { ClusterStatus } from '../supervisor/supervisor.ts';
 import { dashboardLine } from './dashboard/host-dashboard.ts';
-import { sharesProcess } from '../spec/shared-nodes.ts';
 
 interface ReadyCluster {
   readonly dataDir: string;

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import type { Writable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { setTimeout as delay } from 'node:timers/promises';
-import { formatNodeGroup } from '@naru/api';
+import { formatNodeGroup, NODE_GROUP_SEPARATOR } from '@naru/api';
 import { bundleOf } from '@naru/bundler';
 import { messageOf } from '@naru/component/message-of';
 import { removeTree, unmountTree } from '@naru/node';
@@ -93,7 +93,8 @@ async function runSupervisor(dataDir: string, flags: readonly string[], ended: P
 
 async function guard(options: WorkerOptions, ended: Promise<void>): Promise<void> {
   await using stack = new AsyncDisposableStack();
-  const { portBase } = stack.use(await reservePortBase(options.nodes));
+  const nodeGroups = options.nodeGroups?.map(formatNodeGroup).join(NODE_GROUP_SEPARATOR) || undefined;
+  const { portBase } = stack.use(await reservePortBase({ nodes: options.nodes, nodeGroups }));
   const dataDir = await mkdtemp(join(tmpdir(), 'naru-cluster-'));
   stack.defer(async () => {
     await unmountTree(dataDir);
@@ -107,7 +108,7 @@ async function guard(options: WorkerOptions, ended: Promise<void>): Promise<void
     [
       `--port-base=${portBase}`,
       `--nodes=${options.nodes}`,
-      ...(options.nodeGroups ?? []).map((each) => `--node-group=${formatNodeGroup(each)}`),
+      ...(nodeGroups === undefined ? [] : [`--node-group=${nodeGroups}`]),
       ...extraConfigOf(options),
     ],
     ended,

@@ -1,7 +1,7 @@
 import { createServer, type Server } from 'node:net';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import { describePortConflict } from '../host/port-conflict.ts';
-import { defaultOptions } from '../spec/options.ts';
+import { defaultOptions, type ClusterOptions } from '../spec/options.ts';
 import { LOOPBACK_BLOCKS } from '../spec/placement.ts';
 import { PORTS_PER_CLUSTER } from '../spec/ports.ts';
 import { describeCluster } from '../spec/topology.ts';
@@ -22,12 +22,14 @@ async function tryListen(port: number): Promise<Server | undefined> {
  * does not use, so that clusters that start at the same time choose different ranges.
  * @throws Error if all are taken
  */
-export async function reservePortBase(nodes: number): Promise<Disposable & { readonly portBase: number }> {
+export async function reservePortBase(
+  nodes: Pick<ClusterOptions, 'nodes' | 'nodeGroups'>,
+): Promise<Disposable & { readonly portBase: number }> {
   for (let i = 0; i < LOOPBACK_BLOCKS; i++) {
     const portBase = FIRST_PORT_BASE + i * PORTS_PER_CLUSTER;
     const lock = await tryListen(portBase + PORTS_PER_CLUSTER - 1);
     if (lock === undefined) continue;
-    const { processes } = describeCluster({ ...defaultOptions, dataDir: '/', runtime: 'hollow', portBase, nodes });
+    const { processes } = describeCluster({ ...defaultOptions, dataDir: '/', runtime: 'hollow', portBase, ...nodes });
     if ((await describePortConflict(processes, portBase)) === undefined)
       return { portBase, [Symbol.dispose]: () => void lock.close() };
     lock.close();

@@ -76,6 +76,6 @@ export class NodeCleanup {
     this.#listeners.delete(shorten);
     clearTimeout(timer);
     if (failure !== undefined && errors.length === 0) errors.push(`kubelet --cleanup failed: ${failure}`);
-    return errors.map((each) => `${kubelet.node}: ${each}`);
+    return errors.map((each) => `${kubelet.node ?? kubelet.name}: ${each}`);
   }
 }

@@ -449,14 +449,13 @@ export class Supervisor implements AsyncDisposable {
     const chosen = [...this.#processes.values()].filter(
       ({ spec, isCompact }) => spec.name === target || spec.node === target || (isCompact && target === COMPACT),
     );
+    if (chosen.length > 0) return chosen;
     const host = this.#options.processes.find(({ sharedNodes }) => sharedNodes?.includes(target));
     if (host !== undefined)
       throw new RefusedError(
         `${name} shares the process ${host.name} with other nodes; to stop it alone, annotate its Node with ${NODE_DOWN_ANNOTATION}=true`,
       );
-    if (chosen.length === 0)
-      throw new UnknownProcessError(`unknown process or node: ${name}; \`naru status\` lists the processes`);
-    return chosen;
+    throw new UnknownProcessError(`unknown process or node: ${name}; \`naru status\` lists the processes`);
   }
 
   /** @throws RefusedError if a signal would also reach components that `name` does not select */
