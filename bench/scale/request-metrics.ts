@@ -1,7 +1,7 @@
 /** Figures from an API server's `apiserver_request_duration_seconds`. */
 
 /** kube-apiserver reports POST and PUT, and naru's API server CREATE and UPDATE. */
-export const writeVerbs = ['POST', 'PUT', 'CREATE', 'UPDATE', 'PATCH', 'APPLY', 'DELETE'] as const;
+export const writeVerbs = ['POST', 'PUT', 'PATCH', 'APPLY', 'DELETE'] as const;
 
 /** The number of resource requests with these verbs, and the upper bound of the bucket that holds their p99. */
 export function requestsIn(

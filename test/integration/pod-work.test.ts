@@ -19,11 +19,11 @@ for (const replicas of [1, 50])
     await deploy(client, replicas);
     const counts = workSince(before, await settledCounts());
     t.strictSame(Object.fromEntries([...counts].filter(([name]) => /^request: \w+ (?:pods|\w+\/token)/u.test(name))), {
-      'request: CREATE pods': replicas,
-      'request: CREATE pods/binding': replicas,
+      'request: POST pods': replicas,
+      'request: POST pods/binding': replicas,
       'request: PATCH pods/status': replicas,
     });
     t.equal(counts.get('watch event: pods'), replicas * 8, '3 each for scheduler and controllers, 2 for the kubelet');
     // The Deployment has one Event. Those of the ReplicaSet are combined from the tenth on.
-    t.equal(counts.get('request: CREATE events'), replicas + 1 + Math.min(replicas, 10));
+    t.equal(counts.get('request: POST events'), replicas + 1 + Math.min(replicas, 10));
   });

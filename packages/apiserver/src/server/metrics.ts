@@ -137,8 +137,19 @@ function scopeOf({ isResourceRequest, verb, namespace, name }: RequestInfo): str
   return namespace === '' ? 'cluster' : 'namespace';
 }
 
+/** As upstream, writes are labeled with their HTTP method. */
+const methods: Readonly<Record<string, string>> = { create: 'POST', update: 'PUT', deletecollection: 'DELETE' };
+
 function labelsOf(info: RequestInfo): Record<(typeof requestLabels)[number], string> {
   const { verb, group, version, resource, subresource } = info;
   const scope = scopeOf(info);
-  return { verb: verb.toUpperCase(), group, version, resource, subresource, scope, component: 'apiserver' };
+  return {
+    verb: methods[verb] ?? verb.toUpperCase(),
+    group,
+    version,
+    resource,
+    subresource,
+    scope,
+    component: 'apiserver',
+  };
 }
