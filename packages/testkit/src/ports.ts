@@ -9,7 +9,7 @@ import { createServer } from 'node:net';
 export async function reservePortBase(): Promise<Disposable & { readonly portBase: number }> {
   // Loaded at first use, because it imports much of the CLI.
   const { reservePortBase: reserve } = await import('@naru/naru/port-base');
-  return await reserve(2);
+  return await reserve({ nodes: 2 });
 }
 
 async function isFree(port: number): Promise<boolean> {

@@ -121,15 +121,16 @@ export async function startProcesses(options: WorkerOptions, stopped: AbortSigna
     throw new ClusterError(`the cluster has no node ${JSON.stringify(name)}`);
   };
   const isShared = (await control.status()).processes.some(({ name }) => name === HOLLOW_NODES);
-  const annotate = async (name: string, value: 'true' | null): Promise<void> => {
+  const setDown = async (name: string, value: 'true' | null): Promise<void> => {
     await using client = new RestClient(api);
-    await client.patch(
-      nodes,
-      name,
-      'merge',
-      { metadata: { annotations: { [NODE_DOWN_ANNOTATION]: value } } },
-      { signal },
-    );
+    const patch = { metadata: { annotations: { [NODE_DOWN_ANNOTATION]: value } } };
+    await client.patch(nodes, name, 'merge', patch, { signal });
+    const answers = async (): Promise<boolean> =>
+      await client.raw('GET', `/api/v1/nodes/${name}/proxy/healthz`, { signal }).then(
+        () => true,
+        () => false,
+      );
+    await pollUntil(`the kubelet of ${name}`, async () => (await answers()) === (value === null), signal);
   };
   const running = stack.move();
   return {
@@ -148,11 +149,11 @@ export async function startProcesses(options: WorkerOptions, stopped: AbortSigna
     },
     async stopNode(name) {
       checkNode(name);
-      await (isShared ? annotate(name, 'true') : processes.kill(name));
+      await (isShared ? setDown(name, 'true') : processes.kill(name));
     },
     async startNode(name) {
       checkNode(name);
-      if (isShared) return await annotate(name, null);
+      if (isShared) return await setDown(name, null);
       const status = await control.status();
       if (status.processes.some(({ node, state }) => node === name && state === 'killed'))
         await processes.restart(name);
