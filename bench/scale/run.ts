@@ -13,7 +13,8 @@ import { requestsIn, writeVerbs } from './request-metrics.ts';
 import { PODS_PER_NODE, workloadsOf } from './workloads.ts';
 
 const PROBE_INTERVAL_MS = 100;
-const layout: Layout = { storeMembers: 3, clusterCidr: '127.224.0.0/11', nodeCidrMaskSize: 24 };
+/** kube-apiserver refuses loopback endpoints. Nothing connects to the pods' addresses. */
+const layout: Layout = { storeMembers: 3, clusterCidr: '10.128.0.0/11', nodeCidrMaskSize: 24 };
 
 export const sideNames = { ours: 'naru', theirs: 'Kubernetes' } as const;
 export const timedPhases = ['nodes Ready', 'create', 'scale', 'roll', 'delete'] as const;
