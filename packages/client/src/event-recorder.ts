@@ -74,8 +74,8 @@ export class EventRecorder implements AsyncDisposable {
   readonly #tokens = new Map<string, { tokens: number; atMs: number }>();
   readonly #stop = new AbortController();
   #sending: Promise<void> | undefined;
-  /** Whether `event` or `noteActivity` was called since the last batch was taken. */
-  #isBusy = false;
+  /** Whether `event` was called since the last batch was taken. */
+  #hasNewEvents = false;
   #sequence = 0;
   #dropped = 0;
 
@@ -92,7 +92,7 @@ export class EventRecorder implements AsyncDisposable {
   /** Queues an event about `object`. `fieldPath` names a part of the object, such as `spec.containers{web}`. */
   event(object: KubeObject, note: EventNote, options: { readonly fieldPath?: string } = {}): void {
     if (this.#stop.signal.aborted) return;
-    this.#isBusy = true;
+    this.#hasNewEvents = true;
     const event = this.#build(object, note, options.fieldPath);
     if (this.#queue.length >= QUEUE_LENGTH_MAX || !this.#takeToken(event)) {
       this.#dropped++;
@@ -102,11 +102,6 @@ export class EventRecorder implements AsyncDisposable {
     this.#sending ??= this.#send().finally(() => {
       this.#sending = undefined;
     });
-  }
-
-  /** Keeps the backlog from being sent in batches, as a new event does. Call it for work that records no events. */
-  noteActivity(): void {
-    this.#isBusy = true;
   }
 
   /** Resolves once every queued event has been sent or dropped. */
@@ -158,8 +153,8 @@ export class EventRecorder implements AsyncDisposable {
     // Yield first, so that sending never starts synchronously inside `event`.
     await Promise.resolve();
     while (this.#queue.length > 0 && !this.#stop.signal.aborted) {
-      const batch = this.#takeBatch(this.#isBusy ? 1 : BATCH_EVENTS_MAX);
-      this.#isBusy = false;
+      const batch = this.#takeBatch(this.#hasNewEvents ? 1 : BATCH_EVENTS_MAX);
+      this.#hasNewEvents = false;
       await Promise.all(batch.map(async (event) => await this.#sendOne(event)));
     }
   }

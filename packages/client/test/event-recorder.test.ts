@@ -127,15 +127,14 @@ await t.test('a backlog is sent in bounded batches, with one event per object', 
   await using recorder = new EventRecorder({ client, clock, component: 'test', logger: silentLogger() });
   const record = (name: string, reason = 'First'): void =>
     recorder.event({ ...pod, metadata: { name } }, { type: 'Normal', reason, message: '' });
-  for (let i = 0; i < 21; i++) record(`pod-${i}`);
+  for (let i = 0; i < 20; i++) record(`pod-${i}`);
   await clock.settle();
-  record('pod-20', 'Second');
+  record('pod-19', 'Second');
   const sizes: number[] = [];
   while (pending.length > 0) {
     sizes.push(pending.length);
-    if (sizes.length === 3) recorder.noteActivity();
     for (const respond of pending.splice(0)) respond();
     await clock.settle();
   }
-  t.same(sizes, [1, 1, 16, 1, 2, 1], 'batches need a pause in new events and other activity');
+  t.same(sizes, [1, 1, 16, 2, 1], 'batches begin when no new event has arrived');
 });

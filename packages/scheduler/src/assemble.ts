@@ -39,9 +39,6 @@ export function assemble(parts: Parts, cleanup: AsyncDisposableStack): Assembly 
   const { config, informers, registry, clock } = parts;
   const nominator = new Nominator((pod) => queue.moveOnEvent({ kind: 'AssignedPodDelete', pod }));
   const state = new ClusterState(informers, new DeviceCache(parts.deviceInformers, parts), nominator);
-  // A burst leaves a backlog of Scheduled events, which should not compete with the pods' status updates or deletions.
-  const podChanged = (): void => parts.recorder.noteActivity();
-  state.pods.addHandlers({ updated: podChanged, deleted: podChanged });
   const frameworks = new Map(
     config.profiles.map((profile) => [
       profile.schedulerName,

@@ -161,7 +161,7 @@ export class SimulatedCluster {
       client: this.#client(),
       informers,
       deviceInformers: informers,
-      recorder: { event: () => undefined, noteActivity: () => undefined } as unknown as EventRecorder,
+      recorder: { event: () => undefined } as unknown as EventRecorder,
       registry: new Registry(),
       clock: this.clock,
       random: () => 0,
