@@ -20,8 +20,13 @@ export interface Refusal {
 }
 
 /** A pod's request for a resource: millicores for cpu, whole units otherwise. */
+/** Each admission adds up the requests of all other pods on the node, so they are parsed once per version of a pod. */
+const parsedRequests = new WeakMap<Pod, ReturnType<typeof podRequests>>();
+
 function requested(pod: Pod, resource: string): number {
-  const quantity = podRequests(pod.spec).get(resource) ?? zeroQuantity;
+  let requests = parsedRequests.get(pod);
+  if (requests === undefined) parsedRequests.set(pod, (requests = podRequests(pod.spec)));
+  const quantity = requests.get(resource) ?? zeroQuantity;
   return resource === 'cpu' ? quantity.milliValue() : quantity.value();
 }
 
