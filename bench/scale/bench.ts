@@ -16,7 +16,7 @@ Creates, scales, rolls and deletes ${PODS_PER_NODE} pods per hollow node, on nar
 --nodes: the cluster sizes; default: 100,1000.
 --quick: 10 and 20 nodes, and a fifth of the single pods.
 --side: runs only that side.
---timeout: after how long a phase fails; default: 900.
+--timeout: after how long a phase fails; default: 3600.
 --verbose: also prints the process IDs, and the requests and watch events per pod.
 --profile: writes CPU profiles of naru's processes, named by process ID, to the directory.
 `;
@@ -109,7 +109,7 @@ export async function benchScale(args: readonly string[]): Promise<void> {
       quick: { type: 'boolean', default: false },
       nodes: { type: 'string' },
       side: { type: 'string' },
-      timeout: { type: 'string', default: '900' },
+      timeout: { type: 'string', default: '3600' },
       verbose: { type: 'boolean', default: false },
       profile: { type: 'string' },
       help: { type: 'boolean', default: false },

@@ -16,7 +16,8 @@ import type { Row, Target } from '../row.ts';
 import type { Figures } from './test-process.ts';
 
 const root = join(import.meta.dirname, '..', '..');
-const names = ['start', 'restore', 'day', 'idle', 'explore'];
+const names = ['start', 'nodes', 'restore', 'day', 'idle', 'explore'];
+const MANY_NODES = 1000;
 const example = pathToFileURL(join(root, 'examples', 'operator', '/')).href;
 
 const usage = `usage: npm run bench -- testing [--quick] [--only NAME[,NAME…]]
@@ -30,8 +31,9 @@ const below = (bound: number): Target => ({ kind: 'below', bound });
 const atMost = (ratio: number): Target => ({ kind: 'at most', ratio });
 
 /** Runs the test process in `dir`, with `cacheDir` as its home, cache and temporary directory. */
-async function run(dir: string, cacheDir: string, measurement: string): Promise<Figures> {
-  const args = [join(dir, 'test-process.mjs'), pathToFileURL(bundleOf(root, 'index')).href, measurement, example];
+async function run(dir: string, cacheDir: string, measurement: string, nodes = 2): Promise<Figures> {
+  const entry = pathToFileURL(bundleOf(root, 'index')).href;
+  const args = [join(dir, 'test-process.mjs'), entry, measurement, example, String(nodes)];
   const env = { HOME: cacheDir, TMPDIR: cacheDir };
   const { stdout } = await promisify(execFile)(process.execPath, args, { env });
   return JSON.parse(stdout) as Figures;
@@ -79,6 +81,20 @@ async function medians(dir: string, measurement: string, rounds: number): Promis
 
 const measurements: Readonly<Record<string, (dir: string, rounds: number) => Promise<readonly Row[]>>> = {
   start: measureStart,
+  async nodes(dir, rounds) {
+    // Fills the code cache.
+    await run(dir, dir, 'start');
+    const { start = none, resident = none } = await compareSides(
+      rounds,
+      async (side) => await run(dir, dir, 'start', side === 'ours' ? MANY_NODES : 2),
+    );
+    const work = `start of ${MANY_NODES.toLocaleString('en')} nodes, to that of 2`;
+    return [
+      { work, unit: 'x', ours: start.ours / start.theirs, must: below(5) },
+      { work: '  until all are Ready', unit: 'ms', ours: start.ours },
+      { work: '  resident memory', unit: 'MiB', ours: resident.ours },
+    ];
+  },
   async restore(dir, rounds) {
     const of = await medians(dir, 'restore', rounds);
     return [

@@ -9,7 +9,6 @@ import type * as Example from '../../examples/operator/src/controller.ts';
 
 export type Figures = Readonly<Record<string, number>>;
 
-const NODES = 2;
 /** The restore undoes this many creations, updates and deletions each. */
 const CHANGES_PER_TYPE = 25;
 const RESTORES = 7;
@@ -128,10 +127,10 @@ const measurements: Readonly<Record<string, (cluster: Naru.Cluster) => Promise<F
   explore: measureExplore,
 };
 
-const [entryUrl = '', measurement = '', exampleUrl = ''] = process.argv.slice(2);
+const [entryUrl = '', measurement = '', exampleUrl = '', nodes = ''] = process.argv.slice(2);
 const startMs = performance.now();
 const { startCluster } = (await import(entryUrl)) as typeof Naru;
-await using cluster = await startCluster({ nodes: NODES });
+await using cluster = await startCluster({ nodes: Number(nodes) });
 const start = performance.now() - startMs;
 await cluster.settle();
 const resident = process.memoryUsage.rss() / 2 ** 20;
