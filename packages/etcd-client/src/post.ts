@@ -21,6 +21,7 @@ export interface PostResponse {
 }
 
 const headers = ['content-type', 'application/json'];
+const closedPoolCodes: ReadonlySet<string | undefined> = new Set(['UND_ERR_CLOSED', 'UND_ERR_DESTROYED']);
 
 /**
  * Posts JSON and buffers the response. It calls `dispatch` directly, because undici's `request` creates a stream for each body
@@ -82,7 +83,9 @@ export async function post(
       },
       onResponseError: (_controller, error) => {
         settle();
-        reject(error);
+        // A transaction can wait for its batch until after the member's pool was closed.
+        const isRefused = started === undefined && closedPoolCodes.has((error as NodeJS.ErrnoException).code);
+        reject(isRefused ? new EndpointRefusal(error.message) : error);
       },
     });
   });

@@ -26,6 +26,7 @@ async function connect(test: Test) {
   });
   await client.status();
   return {
+    client,
     recorder,
     send: (txns: readonly TxnRequest[]): Promise<TxnResponse>[] => txns.map(async (each) => await client.txn(each)),
     get: async (key: string) => (await client.range({ key: Buffer.from(key) })).kvs[0],
@@ -117,6 +118,16 @@ await t.test('txns that a member did not process fail over', async (t) => {
   recorder.faultOf = () => 'notFound';
   await Promise.all(send([put('moved/1'), put('moved/2')]));
   t.match([await get('moved/1'), await get('moved/2')], [{ version: 1 }, { version: 1 }]);
+});
+
+await t.test('a txn that waits for a member that is then removed fails over', async (t) => {
+  const { client, send, get } = await connect(t);
+  const first = send([put('held/1')]);
+  await setImmediate();
+  const held = send([put('held/2')]);
+  client.setEndpoints([store.clientUrl]);
+  await Promise.all([...first, ...held]);
+  t.match([await get('held/1'), await get('held/2')], [{ version: 1 }, { version: 1 }]);
 });
 
 await t.test('the store refuses an invalid batch whole, and a malformed txn alone', async (t) => {
