@@ -1,7 +1,7 @@
 import t from 'tap';
 import { pods, type UnstructuredObject } from '@naru/api';
 import { builtInVersions } from '../src/registry/kind-versions.ts';
-import { TemplateFields, TEMPLATES_MAX } from '../src/registry/template-fields.ts';
+import { TEMPLATE_LENGTH_MAX, TemplateFields, TEMPLATES_MAX } from '../src/registry/template-fields.ts';
 import { trackFields } from '../src/registry/track-fields.ts';
 
 await t.test('equal pods of one manager are tracked once, with the same result', async (t) => {
@@ -34,6 +34,8 @@ await t.test('equal pods of one manager are tracked once, with the same result',
   t.strictSame([await create(), await create()], [true, false]);
   t.equal(await create({ manager: 'b' }), true);
   t.equal(await create({ manager: 'b', container: 'other' }), true);
+  const large = { container: 'x'.repeat(TEMPLATE_LENGTH_MAX) };
+  t.strictSame([await create(large), await create(large)], [true, true], 'a large template is not kept');
   for (let i = 0; i < TEMPLATES_MAX; i++) await create({ generateName: `job-${i}-` });
   t.equal(await create({ manager: 'b', container: 'other' }), true, 'the oldest template was dropped');
 });

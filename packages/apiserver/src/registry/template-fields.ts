@@ -3,6 +3,8 @@ import type { RequestContext } from '../request/request-context.ts';
 
 /** Templates that are remembered. The oldest makes room for a new one. */
 export const TEMPLATES_MAX = 64;
+/** A pod with longer JSON is not remembered. Rejected requests and dry runs could otherwise fill the heap. */
+export const TEMPLATE_LENGTH_MAX = 32 * 1024;
 
 interface Template {
   /** The object before tracking, without its name. */
@@ -34,7 +36,7 @@ export class TemplateFields {
     }
     await track();
     const [entry] = object.metadata.managedFields ?? [];
-    if (entry === undefined) return;
+    if (entry === undefined || JSON.stringify(unnamed).length > TEMPLATE_LENGTH_MAX) return;
     this.#templates.delete(generateName);
     const [oldest = ''] = this.#templates.keys();
     if (this.#templates.size >= TEMPLATES_MAX) this.#templates.delete(oldest);
