@@ -1,6 +1,6 @@
 /** Figures from an API server's `apiserver_request_duration_seconds`. */
 
-/** kube-apiserver reports POST and PUT, and naru's API server CREATE and UPDATE. */
+/** The values of the `verb` label for writes. */
 export const writeVerbs = ['POST', 'PUT', 'PATCH', 'APPLY', 'DELETE'] as const;
 
 /** The number of resource requests with these verbs, and the upper bound of the bucket that holds their p99. */
