@@ -12,6 +12,21 @@ const requestLabels = ['verb', 'group', 'version', 'resource', 'subresource', 's
 
 type ResourceLabels = Pick<RequestInfo, 'group' | 'version' | 'resource'>;
 
+type Labeled = Pick<RequestInfo, 'isResourceRequest' | 'verb' | 'subresource' | 'namespace' | 'name'> & ResourceLabels;
+
+/** The labels come from the request's path, which any client chooses. Further combinations count as `otherRequests`. */
+export const REQUEST_SERIES_MAX = 10_000;
+const otherRequests: Labeled = {
+  isResourceRequest: false,
+  verb: 'other',
+  group: '',
+  version: '',
+  resource: '',
+  subresource: '',
+  namespace: '',
+  name: '',
+};
+
 /** The finished requests with the same labels. */
 interface RequestStats {
   readonly labels: Readonly<Record<string, string>>;
@@ -116,35 +131,45 @@ export class ServerMetrics {
     },
   ): void {
     const { code, seconds, longRunning } = outcome;
-    const { verb, group, version, resource, subresource } = info;
-    const dryRun = outcome.dryRun ? 'All' : '';
-    const key = `${verb} ${group}/${version}/${resource}/${subresource} ${scopeOf(info)} ${dryRun}`;
-    let stats = this.#requests.get(key);
-    if (stats === undefined) {
-      const labels = { ...labelsOf(info), dry_run: dryRun };
-      stats = { labels, countsByCode: new Map(), durations: new PlainHistogram(durationBuckets) };
-      this.#requests.set(key, stats);
-    }
+    const stats = this.#statsOf(info, outcome.dryRun ? 'All' : '');
     stats.countsByCode.set(code, (stats.countsByCode.get(code) ?? 0) + 1);
     if (longRunning) this.#longRunning.dec(labelsOf(info));
     else stats.durations.observe(seconds);
   }
+
+  #statsOf(info: Labeled, dryRun: string): RequestStats {
+    const { group, version, resource, subresource } = info;
+    const key = `${verbOf(info)} ${group}/${version}/${resource}/${subresource} ${scopeOf(info)} ${dryRun}`;
+    let stats = this.#requests.get(key);
+    if (stats !== undefined) return stats;
+    if (this.#requests.size >= REQUEST_SERIES_MAX && info !== otherRequests) return this.#statsOf(otherRequests, '');
+    const labels = { ...labelsOf(info), dry_run: dryRun };
+    stats = { labels, countsByCode: new Map(), durations: new PlainHistogram(durationBuckets) };
+    this.#requests.set(key, stats);
+    return stats;
+  }
 }
 
-function scopeOf({ isResourceRequest, verb, namespace, name }: RequestInfo): string {
+function scopeOf({ isResourceRequest, verb, namespace, name }: Labeled): string {
   if (!isResourceRequest) return '';
   if (name !== '' || verb === 'create') return 'resource';
   return namespace === '' ? 'cluster' : 'namespace';
 }
 
 /** As upstream, writes are labeled with their HTTP method. */
-const methods: Readonly<Record<string, string>> = { create: 'POST', update: 'PUT', deletecollection: 'DELETE' };
+const methods: ReadonlyMap<string, string> = new Map([
+  ['create', 'POST'],
+  ['update', 'PUT'],
+  ['deletecollection', 'DELETE'],
+]);
 
-function labelsOf(info: RequestInfo): Record<(typeof requestLabels)[number], string> {
-  const { verb, group, version, resource, subresource } = info;
+const verbOf = ({ verb }: Labeled): string => methods.get(verb) ?? verb.toUpperCase();
+
+function labelsOf(info: Labeled): Record<(typeof requestLabels)[number], string> {
+  const { group, version, resource, subresource } = info;
   const scope = scopeOf(info);
   return {
-    verb: methods[verb] ?? verb.toUpperCase(),
+    verb: verbOf(info),
     group,
     version,
     resource,
