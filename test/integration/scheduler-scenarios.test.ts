@@ -12,7 +12,7 @@ import { scenarios } from '../../packages/scheduler/test/scenarios.ts';
 // The parts of an embedded cluster, because each scenario creates its objects before the scheduler starts.
 const environment = testEnvironment();
 using time = new ClusterTime({ time: 'frozen', seed: 1 }, environment, new OperationQueue());
-await using components = await startComponents({ nodes: [], controllers: [], time }, environment);
+await using components = await startComponents({ nodes: 0, hollowNodes: [], controllers: [], time }, environment);
 await using client = new RestClient(components.api);
 await time.start(() => false);
 await components.scheduler.stop();

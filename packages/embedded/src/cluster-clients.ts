@@ -94,7 +94,7 @@ export async function startClients(
   // Without the controller, a node would never get a pod CIDR. With it, a CIDR in the registration saves two writes per node.
   const cidrOption = runsController(options, 'node-ipam-controller') ? 'initialPodCIDR' : 'podCIDR';
   const kubelets = new Map(
-    options.nodes.map((node, i) => {
+    options.hollowNodes.map((node, i) => {
       const settings = { ...node, [cidrOption]: podCidrOf(i, options) };
       return [node.name, restartable(`kubelet-${i + 1}`, async (own) => await hollowNodes.startNode(settings, own))];
     }),

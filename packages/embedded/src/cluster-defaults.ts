@@ -1,5 +1,7 @@
 /** The settings that an embedded cluster shares with `naru up`. This module imports no component. */
 
+export { nodeTopology } from '@naru/api';
+
 export const LOOPBACK = '127.0.0.1';
 
 export const nodeName = (i: number): string => `node-${i}`;

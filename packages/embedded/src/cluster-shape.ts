@@ -12,7 +12,9 @@ import { defaultControllers } from './cluster-defaults.ts';
 
 /** What a cluster consists of, besides its store, API server and scheduler. */
 export interface ClusterShape {
-  readonly nodes: readonly GroupedNode[];
+  /** The number of `hollowNodes`. */
+  readonly nodes: number;
+  readonly hollowNodes: readonly GroupedNode[];
   /** As the controller manager's `--controllers`. */
   readonly controllers: readonly string[];
 }
@@ -34,10 +36,10 @@ export function shapeOf(options: {
   if (countNodes(groups) > HOLLOW_NODES_MAX)
     throw new UsageError(`a cluster has at most ${HOLLOW_NODES_MAX} nodes, not ${countNodes(groups)}`);
   selectedControllerNames(controllers);
-  return { nodes: nodesOfGroups(groups), controllers };
+  return { nodes: countNodes(groups), hollowNodes: nodesOfGroups(groups), controllers };
 }
 
 /** @param name a controller's canonical name */
-export function runsController({ controllers }: ClusterShape, name: string): boolean {
+export function runsController({ controllers }: Pick<ClusterShape, 'controllers'>, name: string): boolean {
   return selectedControllerNames(controllers).includes(name);
 }

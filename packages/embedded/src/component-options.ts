@@ -83,7 +83,7 @@ export function controllerManagerOptions(
     leaderElection: { ...defaultLeaderElection('kube-controller-manager'), leaderElect: false },
     allocateNodeCidrs: true,
     clusterCidr: ranges.podCidr,
-    nodeCidrMaskSize: hollowNodeCidrMaskSize(nodes.length),
+    nodeCidrMaskSize: hollowNodeCidrMaskSize(nodes),
     loadBalancerCidr: parseCidr(ranges.loadBalancerCidr),
     localStorageClass: DEFAULT_STORAGE_CLASS,
     rootCa: { ca: ca.cert },
@@ -109,7 +109,7 @@ export function hollowNodesOptions(
   return {
     ...hollowNodeOptions(''),
     api,
-    maxPods: hollowMaxPods(nodes.length),
+    maxPods: hollowMaxPods(nodes),
     tls: { cert, key },
     clientCA: { ca },
     authenticateByWebhook: true,
@@ -119,7 +119,7 @@ export function hollowNodesOptions(
 
 /** The pod CIDR of the node with index `i`. */
 export function podCidrOf(i: number, { nodes }: ClusterShape): string {
-  const bits = hollowNodeCidrMaskSize(nodes.length);
+  const bits = hollowNodeCidrMaskSize(nodes);
   const first = parseCidr(ranges.podCidr)?.number ?? 0n;
   return `${formatIp({ family: 4, number: first + (BigInt(i) << BigInt(32 - bits)) })}/${bits}`;
 }

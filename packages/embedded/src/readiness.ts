@@ -27,7 +27,7 @@ function isNodeReady({ spec, status }: Node): boolean {
 
 /** Resolves when pods can be created and scheduled. @throws the signal's reason. */
 export async function untilUsable(client: Client, shape: ClusterShape, signal: AbortSignal): Promise<void> {
-  const nodeNames = shape.nodes.map(({ name }) => name);
+  const nodeNames = shape.hollowNodes.map(({ name }) => name);
   const accounts = runsController(shape, 'serviceaccount-controller') ? ['default'] : [];
   await Promise.all([
     untilAll(client, { resource: nodes, names: nodeNames }, isNodeReady, signal),

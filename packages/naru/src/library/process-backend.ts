@@ -117,7 +117,7 @@ export async function startProcesses(options: WorkerOptions, stopped: AbortSigna
   const authority = await CertificateAuthority.load({ cert: ca, key: await read('pki', 'ca.key') });
   const processes = processControl(control, signal);
   const checkNode = (name: string): string => {
-    if (shape.nodes.some((each) => each.name === name)) return name;
+    if (shape.hollowNodes.some((each) => each.name === name)) return name;
     throw new ClusterError(`the cluster has no node ${JSON.stringify(name)}`);
   };
   const isShared = (await control.status()).processes.some(({ name }) => name === HOLLOW_NODES);
