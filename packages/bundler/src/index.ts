@@ -95,6 +95,15 @@ const unusedOfUndici: Plugin = {
   },
 };
 
+/** prom-client loads OpenTelemetry's API, but calls it only for exemplars, which naru does not enable. */
+const withoutOpenTelemetry: Plugin = {
+  name: 'without-opentelemetry',
+  setup: ({ onResolve, onLoad }) => {
+    onResolve({ filter: /^@opentelemetry\/api$/ }, ({ path }) => ({ path, namespace: 'empty' }));
+    onLoad({ filter: /./, namespace: 'empty' }, () => ({ contents: 'module.exports = {};' }));
+  },
+};
+
 /** fastify never loads these, because every server passes `withoutSchemas`. A process keeps its bundle's whole source in memory. */
 const schemaCompilers = ['@fastify/ajv-compiler', '@fastify/fast-json-stringify-compiler'];
 
@@ -225,7 +234,7 @@ export async function makeBundles(root: string, onStart?: () => void): Promise<v
       // esbuild is needed only in checkouts, where it is installed.
       external: [...Object.keys(dependencies), 'esbuild', ...schemaCompilers],
       inject: [missingGlobal],
-      plugins: [unusedOfUndici],
+      plugins: [unusedOfUndici, withoutOpenTelemetry],
     };
     const results = await Promise.all([
       build({
