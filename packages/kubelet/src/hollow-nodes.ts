@@ -8,7 +8,7 @@ import {
   type RestClientOptions,
 } from '@naru/client';
 import { DynamicTls, type Environment, type TlsMaterial } from '@naru/component';
-import { heartbeatOptions } from './node/node-agent.ts';
+import { heartbeatTimeoutMs } from './node/node-agent.ts';
 import { Kubelet, type SharedParts } from './kubelet.ts';
 import type { NodeOptions, RunningKubelet } from './server.ts';
 import { serverOptions } from './server/server-options.ts';
@@ -16,8 +16,8 @@ import { SharedKubeletServer } from './server/shared-kubelet-server.ts';
 
 /** The concurrent requests of all nodes. The API server batches concurrent writes, so more of them cost less each. */
 const REQUESTS_MAX = 128;
-/** The concurrent heartbeats. With 2,000 nodes, each may take 160 ms. */
-const HEARTBEATS_MAX = 32;
+/** The concurrent heartbeats. Those of 2,000 nodes time out in the queue only if the API server takes over 2.5 s for each. */
+const HEARTBEATS_MAX = 256;
 
 export interface HollowNodesOptions extends NodeOptions {
   /** An identity that can list Nodes, pods, ConfigMaps and Secrets, register Nodes, and impersonate them. */
@@ -50,8 +50,9 @@ export class HollowNodes implements AsyncDisposable {
     await using stack = new AsyncDisposableStack();
     const api = { ...options.api, userAgent: 'kubelet', clock: environment.clock };
     const client = stack.use(new RestClient({ ...api, connections: REQUESTS_MAX }));
+    // Unlike a single kubelet's heartbeats, these use HTTP/2: one failure would otherwise replace hundreds of connections.
     const heartbeatClient = stack.use(
-      new RestClient({ ...api, ...heartbeatOptions(options), connections: HEARTBEATS_MAX }),
+      new RestClient({ ...api, timeoutMs: heartbeatTimeoutMs(options), connections: HEARTBEATS_MAX }),
     );
     const [tls, clientCA] = [options.tls, options.clientCA].map((each) => each && DynamicTls.of(each));
     const server = stack.use(
@@ -104,7 +105,7 @@ export class HollowNodes implements AsyncDisposable {
         return partitions.partition(key) as Informer<T>;
       },
       listen: async (port, api) => await server.listen(port, api),
-      registrationClient: parts.heartbeatClient,
+      registrationClient: client,
     };
     informers.start(signal);
   }

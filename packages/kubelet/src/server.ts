@@ -16,7 +16,7 @@ import { CertificateManager } from './certificate/certificate-manager.ts';
 import { CertificateStore } from './certificate/certificate-store.ts';
 import { clientCertificateStore, followCredentials, type KubeconfigAccess } from './certificate/kubeconfig-access.ts';
 import { Kubelet, type KubeletOptions } from './kubelet.ts';
-import { heartbeatOptions } from './node/node-agent.ts';
+import { heartbeatTimeoutMs } from './node/node-agent.ts';
 
 /** The options that describe the node, without credentials. */
 export interface NodeOptions extends Omit<
@@ -76,7 +76,8 @@ export async function start(options: StartOptions, environment: Environment): Pr
     metrics: new RestClientMetrics(registry),
   };
   const client = stack.use(new RestClient(api));
-  const heartbeatClient = stack.use(new RestClient({ ...api, ...heartbeatOptions(options), connections: 2 }));
+  const timeoutMs = heartbeatTimeoutMs(options);
+  const heartbeatClient = stack.use(new RestClient({ ...api, connections: 2, leavesFailingServer: true, timeoutMs }));
 
   const rotate = (store: CertificateStore, purpose: 'client' | 'server', used: DynamicTls | undefined): void => {
     const hosts = purpose === 'client' ? [] : [nodeName, nodeIP];

@@ -11,7 +11,7 @@ import {
   type Node,
   type Stored,
 } from '@naru/api';
-import type { Client, EventRecorder, Informer, RestClientOptions } from '@naru/client';
+import type { Client, EventRecorder, Informer } from '@naru/client';
 import { backoffMs, messageOf, type Clock, type Logger } from '@naru/component';
 import {
   newNode,
@@ -33,10 +33,9 @@ const RENEW_MS = (LEASE_DURATION_SECONDS * 1000) / 4;
 const REPORT_MS = 300_000;
 const retry = { baseMs: 200, factor: 1.5, maxMs: 7000, jitter: 0.1 };
 
-/** The options of a client for heartbeats, which abandons a request in time for the next, and leaves a failing server. */
-export function heartbeatOptions(options: { readonly statusUpdateMs: number }): Partial<RestClientOptions> {
-  return { leavesFailingServer: true, timeoutMs: Math.min(options.statusUpdateMs, RENEW_MS) };
-}
+/** A heartbeat is abandoned in time for the next. */
+export const heartbeatTimeoutMs = (options: { readonly statusUpdateMs: number }): number =>
+  Math.min(options.statusUpdateMs, RENEW_MS);
 
 interface NodeAgentOptions extends Pick<
   NodeFacts,
