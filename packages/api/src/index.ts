@@ -13,6 +13,7 @@ export { imageReferenceProblem } from './image-reference.ts';
 export * from './int-or-string.ts';
 export * from './int64.ts';
 export * from './ip.ts';
+export * from './object-addresses.ts';
 export * from './json-path.ts';
 export {
   cloneJson,

@@ -1,4 +1,4 @@
-/** Parsing and formatting of IP addresses and CIDRs, shared by all components. */
+/** IP addresses and CIDRs of both families: parsing, formatting and arithmetic. */
 
 type IpFamily = 4 | 6;
 
@@ -11,6 +11,17 @@ export interface IpAddress {
 export interface Cidr extends IpAddress {
   readonly prefixLength: number;
 }
+
+/** Consecutive addresses of one family, including both ends. */
+export interface IpRange {
+  readonly family: IpFamily;
+  readonly first: bigint;
+  readonly last: bigint;
+}
+
+/** The families as the API names them. */
+export const ipFamilyNames = ['IPv4', 'IPv6'] as const;
+export type IpFamilyName = (typeof ipFamilyNames)[number];
 
 export const ipBits = { 4: 32, 6: 128 } as const satisfies Record<IpFamily, number>;
 const GROUPS = 8;
@@ -87,3 +98,45 @@ export function cidrContains(cidr: Cidr, { family, number }: IpAddress): boolean
 export function cidrCovers(outer: Cidr, inner: Cidr): boolean {
   return inner.prefixLength >= outer.prefixLength && cidrContains(outer, inner);
 }
+
+/** The address at `offset` from the network address, as text. */
+export const addressAt = (cidr: Cidr, offset: bigint | number): string =>
+  formatIp({ family: cidr.family, number: maskedCidr(cidr).number + BigInt(offset) });
+
+/** The subnet with this index, among those of one prefix length. */
+export function subnetAt(cidr: Cidr, prefixLength: number, index: number): Cidr {
+  const size = cidrSize({ ...cidr, prefixLength });
+  return { family: cidr.family, number: maskedCidr(cidr).number + BigInt(index) * size, prefixLength };
+}
+
+/** All addresses except the network address and, in IPv4, the broadcast address. If there are none, `last` is below `first`. */
+export function usableRange(cidr: Cidr): IpRange {
+  const { family, number } = maskedCidr(cidr);
+  return { family, first: number + 1n, last: number + cidrSize(cidr) - (family === 4 ? 2n : 1n) };
+}
+
+/** The family of a valid address or CIDR. */
+export const familyOf = (text: string): IpFamilyName => (text.includes(':') ? 'IPv6' : 'IPv4');
+
+/** The first of these addresses or CIDRs that is of the family. */
+export const findOfFamily = <T extends string>(texts: readonly T[], family: IpFamilyName): T | undefined =>
+  texts.find((each) => familyOf(each) === family);
+
+/** The CIDR that contains only this address. */
+export const hostCidrOf = (address: string): string => `${address}/${familyOf(address) === 'IPv4' ? 32 : 128}`;
+
+/** The CIDR that contains every address of a family. */
+export const allAddresses = { IPv4: '0.0.0.0/0', IPv6: '::/0' } as const satisfies Record<IpFamilyName, string>;
+
+/** Splits a dual-stack list, which has one address or CIDR for each family, separated by a comma. The primary family comes first. */
+export const splitDualStack = (text = ''): string[] => (text === '' ? [] : text.split(',').map((each) => each.trim()));
+
+/** What is wrong with the elements of a dual-stack list; undefined if they are valid. */
+export function dualStackProblem(texts: readonly string[], kind: 'IP address' | 'CIDR'): string | undefined {
+  if (texts.some((each) => (kind === 'CIDR' ? parseCidr(each) : parseIp(each)) === undefined))
+    return kind === 'CIDR' ? 'must be a CIDR' : 'must be an IP address';
+  return new Set(texts.map(familyOf)).size < texts.length ? `must have at most one ${kind} per IP family` : undefined;
+}
+
+/** The valid CIDRs of a dual-stack list. */
+export const parseCidrs = (text: string): Cidr[] => splitDualStack(text).flatMap((each) => parseCidr(each) ?? []);

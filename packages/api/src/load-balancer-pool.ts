@@ -1,17 +1,10 @@
 /** The pool of LAN addresses for LoadBalancer Services, which the controller manager allocates and kube-proxy announces. */
-import { cidrSize, formatIp, maskedCidr, parseCidr, parseIp, type IpAddress } from './ip.ts';
+import { cidrSize, formatIp, maskedCidr, parseCidr, parseIp, type IpRange } from './ip.ts';
 
 /** The Lease that publishes the pool, and records which node announces each address. It exists only while there is a pool. */
 export const LOAD_BALANCER_LEASE = { namespace: 'kube-system', name: 'naru-load-balancer' } as const;
 /** The annotation of that Lease which holds the pool. */
 export const LOAD_BALANCER_POOL_ANNOTATION = 'naru.dev/load-balancer-pool';
-
-/** Consecutive addresses of one family, including both ends. */
-export interface IpRange {
-  readonly family: IpAddress['family'];
-  readonly first: bigint;
-  readonly last: bigint;
-}
 
 /** Parses an IPv4 CIDR, `FIRST-LAST` or a single address; undefined if it is invalid. */
 export function parsePoolRange(text: string): IpRange | undefined {

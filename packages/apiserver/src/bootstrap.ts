@@ -37,6 +37,21 @@ export async function createBootstrapObjects(
   options.logger.info({ created: counts.created, reconciled: counts.reconciled }, 'bootstrap objects reconciled');
 }
 
+/** As upstream, the only change to the default ServiceCIDR is that from single-stack to dual-stack. */
+async function addSecondFamily(
+  registry: GenericRegistry,
+  wanted: KubeObject,
+  context: RequestContext,
+): Promise<Outcome> {
+  const { name = '' } = wanted.metadata;
+  const cidrsOf = (object: object): readonly string[] => (object as { spec?: { cidrs?: string[] } }).spec?.cidrs ?? [];
+  const cached = registry.cache.get(registry.keyOf('', name));
+  const [cidrs, present] = [cidrsOf(wanted), cached === undefined ? [] : cidrsOf(registry.cache.parsed(cached))];
+  if (cidrs.length !== 2 || present.length !== 1 || present[0] !== cidrs[0]) return 'unchanged';
+  await registry.update(name, '', (old) => ({ ...cloneJson(old), spec: { cidrs } }), context);
+  return 'reconciled';
+}
+
 /** Creates or reconciles one object. If it had to be created, it is in the cache afterwards. */
 async function ensure(stack: ResourceStack, object: KubeObject, clock: Clock): Promise<Outcome> {
   const { namespace = '', name = '' } = object.metadata;
@@ -46,6 +61,7 @@ async function ensure(stack: ResourceStack, object: KubeObject, clock: Clock): P
   const context = loopbackContext(namespace, clock.now());
   const cached = registry.cache.get(registry.keyOf(namespace, name));
   if (cached !== undefined) {
+    if (object.kind === 'ServiceCIDR') return await addSecondFamily(registry, object, context);
     if (resource?.group !== 'rbac.authorization.k8s.io') return 'unchanged';
     // Check the cached copy first. Most of these many objects are up to date, and a store read for each would slow startup.
     const present = JSON.parse(cached.bytes.toString()) as UnstructuredObject;

@@ -1,4 +1,4 @@
-import { formatIp, maskedCidr, parseCidr } from '@naru/api';
+import { addressAt, parseCidrs } from '@naru/api';
 import type { DynamicTls } from '@naru/component';
 import { storedServingCertificate } from '@naru/component/self-signed-certificate';
 
@@ -7,8 +7,7 @@ export async function certificateIn(
   dir: string,
   { address, serviceRanges }: { readonly address: string; readonly serviceRanges: string },
 ): Promise<DynamicTls> {
-  const range = parseCidr(serviceRanges.split(',')[0] ?? '');
-  const serviceIps = range === undefined ? [] : [formatIp({ ...range, number: maskedCidr(range).number + 1n })];
+  const serviceIps = parseCidrs(serviceRanges).map((cidr) => addressAt(cidr, 1));
   return await storedServingCertificate(
     { dir, name: 'apiserver' },
     {

@@ -37,7 +37,7 @@ import { defaultEnabledGates, type ApiserverConfig } from './config.ts';
 import { ignoredRuntimeConfig } from './runtime-config.ts';
 import { parseEncryptionConfig } from './storage/encryption/encryption-config.ts';
 import { normalizePrefix } from './storage/keys.ts';
-import { parseCidr } from '@naru/api';
+import { familyOf, parseCidr, splitDualStack } from '@naru/api';
 
 const noEffect = 'Accepted for compatibility; has no effect.';
 
@@ -126,7 +126,7 @@ export const apiserverFlags = {
     type: 'string',
     default: '',
     description:
-      'IP address to publish in the endpoints of the kubernetes Service (default: the first bind address, or an IPv4 address of the host if that is a wildcard).',
+      'IP address to publish in the endpoints of the kubernetes Service (default: the first bind address, or an address of the host if that is a wildcard).',
   },
   'tls-cert-file': {
     type: 'string',
@@ -171,7 +171,8 @@ export const apiserverFlags = {
   'service-cluster-ip-range': {
     type: 'string',
     default: '10.0.0.0/24',
-    description: 'CIDR from which Service ClusterIPs are allocated.',
+    description:
+      'CIDR from which Service ClusterIPs are allocated; for dual-stack, one per IP family, the primary one first.',
   },
   'allowed-loopback-cidrs': {
     type: 'list',
@@ -586,14 +587,17 @@ async function readRequestHeader(flags: ApiserverFlags): Promise<ApiserverConfig
 }
 
 /**
- * Returns `--advertise-address`. It defaults to the bind address or, for a wildcard, the host's first non-loopback IPv4 address.
+ * Returns `--advertise-address`. It defaults to the bind address or, for a wildcard, the host's first global address in the primary
+ * family of Services.
  */
 function advertiseAddressOf(flags: ApiserverFlags): string {
   if (flags['advertise-address'] !== '') return flags['advertise-address'];
   const [bind = '0.0.0.0'] = flags['bind-address'];
   if (bind !== '0.0.0.0' && bind !== '::') return bind;
   const addresses = Object.values(networkInterfaces()).flatMap((each) => each ?? []);
-  return addresses.find((each) => each.family === 'IPv4' && !each.internal)?.address ?? '127.0.0.1';
+  const family = familyOf(splitDualStack(flags['service-cluster-ip-range'])[0] ?? '');
+  const found = addresses.find((each) => each.family === family && !each.internal && !each.scopeid);
+  return found?.address ?? (family === 'IPv4' ? '127.0.0.1' : '::1');
 }
 
 async function readConfiguration<T>(

@@ -2,18 +2,19 @@
 import type { Duplex } from 'node:stream';
 import { builtInResources, customResourceDefinitions, newStatusError, podDisruptionBudgets, services } from '@naru/api';
 import {
-  ServerList,
   acceptStream,
   backoffMs,
   DynamicTls,
+  formatHostPort,
   HealthServer,
-  pingChecks,
-  type HealthCheck,
-  type HealthEndpoint,
   kubernetesVersion,
+  pingChecks,
   realTime,
+  ServerList,
   type Component,
   type Environment,
+  type HealthCheck,
+  type HealthEndpoint,
 } from '@naru/component';
 import type { Http2Server } from '@naru/component/http2';
 import { EtcdClient } from '@naru/etcd-client';
@@ -267,7 +268,7 @@ export class KubeApiserver implements Component {
     const nonResources = new NonResourceHandler({
       documents: this.#documents,
       metrics: this.#metrics.registry,
-      address: () => `${config.advertiseAddress}:${this.#port}`,
+      address: () => formatHostPort({ host: config.advertiseAddress, port: this.#port }),
       checks: (endpoint) => this.#checks(endpoint),
       remoteOpenApiV3: async (path) => await this.#aggregator.openApiV3(path),
       issuerDiscovery,

@@ -62,7 +62,7 @@ const service = (name: string, spec: Record<string, unknown>): UnstructuredObjec
   apiVersion: 'v1',
   kind: 'Service',
   metadata: { name, namespace: 'ns' },
-  spec: { ports: [{ port: 80, protocol: 'TCP' }], ...spec },
+  spec: { ports: [{ port: 80, protocol: 'TCP' }], ipFamilies: ['IPv4'], ...spec },
 });
 const specOf = (object: UnstructuredObject) =>
   object['spec'] as { type?: string; clusterIP?: string; clusterIPs?: string[]; ports: { nodePort?: number }[] };
@@ -206,7 +206,7 @@ await t.test('repair releases what two passes find unused, and takes what is use
 });
 
 await t.test('bad ranges are refused with the flag’s name', async (t) => {
-  for (const range of ['x', '127.0.0.0/33', '127.0.0.1/32'])
+  for (const range of ['x', '', '127.0.0.0/33', '127.0.0.1/32', '10.0.0.0/24,10.1.0.0/24', '10.0.0.0/24,fd00::/128'])
     t.throws(() => serverOn(new MemoryStore(), 1, range), { message: /^service-cluster-ip-range: /u });
 });
 
@@ -227,6 +227,34 @@ await t.test('ServiceCIDR objects extend the range, as long as they are there', 
   t.equal(await address(wanted), '127.102.0.9');
   cidrs = [];
   await t.rejects(address({ clusterIP: '127.102.0.8', clusterIPs: ['127.102.0.8'] }), /not in the valid range/u);
+});
+
+await t.test('a Service gains and releases its secondary address, in a range of 2^64 addresses', async (t) => {
+  const store = new MemoryStore();
+  const { hooks, repair, defaultCidr } = serverOn(store, 1, '127.101.0.0/24,fd00::/64');
+  t.match(defaultCidr, { spec: { cidrs: ['127.101.0.0/24', 'fd00::/64'] } });
+  const single = service('a', {});
+  await hooks.beforeCreate(single, stored);
+  const update = async (old: UnstructuredObject, spec: object): Promise<UnstructuredObject> => {
+    const object = { ...old, spec: { ...specOf(old), ...spec } };
+    hooks.prepare(object, old);
+    await (await hooks.beforeUpdate(object, old, stored)).commit();
+    return object;
+  };
+  const keysOf = (object: UnstructuredObject) => specOf(object).clusterIPs?.map((ip) => `/registry/ipaddresses/${ip}`);
+  const dual = await update(single, { ipFamilyPolicy: 'RequireDualStack' });
+  t.match(specOf(dual).clusterIPs, [specOf(single).clusterIP, /^fd00::/u]);
+  t.same(store.allocated, keysOf(dual));
+  await update(dual, { ipFamilyPolicy: 'SingleStack' });
+  t.same(store.allocated, keysOf(single));
+
+  const spelled = (name: string, ip: string) =>
+    service(name, { ipFamilies: ['IPv6'], clusterIP: ip, clusterIPs: [ip] });
+  const last = spelled('last', 'FD00::FFFF:FFFF:FFFF:FFFF');
+  await hooks.beforeCreate(last, stored);
+  await store.create('/registry/services/specs/ns/last', Buffer.from(JSON.stringify(last)));
+  for (let pass = 0; pass < 2; pass++) await repair.repair();
+  await t.rejects(hooks.beforeCreate(spelled('b', 'fd00::ffff:ffff:ffff:ffff'), stored), /already allocated/u);
 });
 
 const preferring = (store: MemoryStore, preferredNodePortRange: string) =>

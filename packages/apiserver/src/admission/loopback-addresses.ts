@@ -1,11 +1,13 @@
 import {
   cidrContains,
   fieldInvalid,
+  hostCidrOf,
   newInvalid,
   nodes,
   parseCidr,
   parseIp,
   serviceKeyOf,
+  splitDualStack,
   type Cidr,
   type Endpoints,
   type EndpointSlice,
@@ -34,10 +36,11 @@ export function loopbackCidrsOf(config: {
   readonly allowedLoopbackCidrs?: readonly string[];
   readonly serviceClusterIpRange: string;
 }): readonly string[] {
-  const { allowedLoopbackCidrs: given = [], serviceClusterIpRange: serviceRange } = config;
+  const { allowedLoopbackCidrs: given = [], serviceClusterIpRange } = config;
   if (given.length > 0) return given;
+  const serviceRange = splitDualStack(serviceClusterIpRange).find((each) => each.startsWith('127.')) ?? '';
   const range = parseCidr(serviceRange);
-  if (range === undefined || !serviceRange.startsWith('127.')) return [];
+  if (range === undefined) return [];
   return [serviceRange.replace(/\d+$/u, String(Math.min(range.prefixLength, CLUSTER_BLOCK_BITS)))];
 }
 
@@ -61,9 +64,9 @@ function nodeRanges(store: StoredObjects): string[] {
     .list(nodes)
     .flatMap(({ spec, status }) => [
       ...(spec?.podCIDRs ?? []),
-      ...(status?.addresses ?? []).map(({ address }) => `${address}/32`),
+      ...(status?.addresses ?? []).map(({ address }) => hostCidrOf(address)),
     ])
-    .filter((text) => text.startsWith('127.'));
+    .filter((text) => text.startsWith('127.') || text === '::1/128');
 }
 
 const parseAll = (cidrs: readonly string[]): Cidr[] => cidrs.flatMap((text) => parseCidr(text) ?? []);

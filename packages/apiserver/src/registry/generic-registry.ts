@@ -208,6 +208,7 @@ export class GenericRegistry {
     if (tracksGeneration(resource)) object.metadata.generation = 1;
     if (strategy.prepareForCreate !== undefined) strategy.prepareForCreate(object, strategyContext(context));
     else if (this.#hasStatus) delete object['status'];
+    this.hooks.prepare?.(object, undefined);
     if (strategy.emptyStatus !== undefined) object['status'] ??= structuredClone(strategy.emptyStatus);
     if (resource.schema === undefined) normalizeZeroValues(resource.model, object);
     this.check(object, [
@@ -512,6 +513,7 @@ export class GenericRegistry {
       if (old['status'] === undefined) delete object['status'];
       else object['status'] = old['status'];
     }
+    this.hooks.prepare?.(object, old);
     this.#bumpGeneration(object, old, context);
   }
 

@@ -18,6 +18,8 @@ export interface HookContext {
  * validation and validating admission, may set fields of the object, and reject the request by throwing a StatusError.
  */
 export interface StorageHooks {
+  /** Runs before validation instead, to set the defaults that depend on the server's configuration. */
+  prepare?(object: UnstructuredObject, old: UnstructuredObject | undefined): void;
   beforeCreate?(object: UnstructuredObject, context: HookContext): Promise<Transition | undefined>;
   beforeUpdate?(object: UnstructuredObject, old: UnstructuredObject, context: HookContext): Promise<Transition>;
   /** Called after the object has been deleted from the store. */

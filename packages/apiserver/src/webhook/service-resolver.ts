@@ -8,6 +8,7 @@ import {
   wellKnownLabels,
   type EndpointSlice,
 } from '@naru/api';
+import { formatHostPort } from '@naru/component';
 import type { StoredObjects } from '../cache/stored-objects.ts';
 
 interface ServiceReference {
@@ -21,9 +22,7 @@ interface ServiceAddress {
   readonly port: number;
 }
 
-export function originOf({ host, port }: { readonly host: string; readonly port: number }): string {
-  return `https://${host.includes(':') ? `[${host}]` : host}:${port}`;
-}
+export const originOf = (address: ServiceAddress): string => `https://${formatHostPort(address)}`;
 
 export interface ServiceResolverOptions {
   readonly store: StoredObjects;

@@ -103,8 +103,6 @@ await t.test('defaults are upstream’s', (t) => {
         sessionAffinityConfig: { clientIP: { timeoutSeconds: 10_800 } },
         externalTrafficPolicy: 'Cluster',
         internalTrafficPolicy: 'Cluster',
-        ipFamilies: ['IPv4'],
-        ipFamilyPolicy: 'SingleStack',
       },
     ],
     [
@@ -394,14 +392,4 @@ await t.test('only a load balancer has addresses in its status', async (t) => {
   t.same(check('LoadBalancer', [{ hostname: '1.2.3.4' }]), [
     'status.loadBalancer.ingress[0].hostname: Invalid value: "1.2.3.4": must be a DNS name, not an IP address',
   ]);
-});
-
-await t.test('a Service without address and selector is of both families, as its endpoints may be', async (t) => {
-  const familiesOf = (fields: Json): unknown[] => {
-    const { ipFamilies, ipFamilyPolicy } = spec(create('Service', service({ clusterIP: 'None', ...fields })).object);
-    return [ipFamilyPolicy, ipFamilies];
-  };
-  t.same(familiesOf({ selector: undefined }), ['RequireDualStack', ['IPv4', 'IPv6']]);
-  t.same(familiesOf({ selector: undefined, ipFamilyPolicy: 'SingleStack' }), ['SingleStack', ['IPv4']]);
-  t.same(familiesOf({ selector: { a: 'b' } }), ['SingleStack', ['IPv4']]);
 });

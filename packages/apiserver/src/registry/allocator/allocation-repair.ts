@@ -1,17 +1,14 @@
-import { namespaceOf, services, type Service, type Stored } from '@naru/api';
+import { namespaceOf, parseIp, services, type Service, type Stored } from '@naru/api';
 import type { Clock, Logger } from '@naru/component';
 import { objectKey, resourcePrefix } from '../../storage/keys.ts';
 import { readObject } from '../../storage/object-codec.ts';
 import { scanRange } from '../../storage/range-scan.ts';
 import { WriteGate } from '../../storage/write-gate.ts';
 import type { AllocationStore } from './allocation-store.ts';
-import { ipToNumber } from './ip-range.ts';
-import type { NumberAllocator } from './number-allocator.ts';
-import { addressesOf, nodePortsOf } from './service-hooks.ts';
+import { addressesOf, nodePortsOf, type ServiceAllocators } from './service-hooks.ts';
+import { hasPort, isAllocatable } from './service-ranges.ts';
 
-interface AllocationRepairOptions {
-  readonly addresses: NumberAllocator;
-  readonly ports: NumberAllocator;
+interface AllocationRepairOptions extends ServiceAllocators {
   readonly store: AllocationStore;
   readonly etcdPrefix: string;
   readonly clock: Clock;
@@ -84,17 +81,16 @@ export class AllocationRepair {
   /** Allocates the Service's addresses and node ports if they are free, and adds them to `used`. */
   async #claim(service: Stored<Service>, used: Set<string>): Promise<void> {
     const { metadata, spec = {} } = service;
-    const { addresses, ports } = this.#options;
+    const { addresses, ports, cidrs, portRange } = this.#options;
     const owner = { namespace: namespaceOf(service), name: metadata.name };
     for (const address of addressesOf(spec)) {
       used.add(`${owner.namespace}/${owner.name}/${address}`);
-      const number = ipToNumber(address);
-      if (number !== undefined && addresses.contains(number))
-        await addresses.allocate(number, owner, { dryRun: false });
+      const ip = parseIp(address);
+      if (ip !== undefined && isAllocatable(cidrs(), ip)) await addresses.allocate(address, owner, { dryRun: false });
     }
     for (const port of nodePortsOf(spec)) {
       used.add(`${owner.namespace}/${owner.name}/${port}`);
-      if (ports.contains(port)) await ports.allocate(port, owner, { dryRun: false });
+      if (hasPort(portRange, port)) await ports.allocate(String(port), owner, { dryRun: false });
     }
   }
 }

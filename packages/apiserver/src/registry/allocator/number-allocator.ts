@@ -2,25 +2,31 @@ import { CorruptObjectError } from '../../storage/corrupt-object.ts';
 import { scanRange, type RangeItem } from '../../storage/range-scan.ts';
 import type { AllocationStore } from './allocation-store.ts';
 
+/** Consecutive ports or addresses. It takes no memory, however large it is. */
 export interface NumberRange {
-  readonly first: number;
-  readonly size: number;
+  readonly size: bigint;
+  /** The canonical text of the number at an offset. */
+  at(offset: bigint): string;
 }
 
-/** Describes ranges of numbers that have at most one owner each. Every allocated number is one key in the store. */
+/** Describes numbers that have at most one owner each. Every allocated number is one key in the store. */
 interface NumberAllocatorOptions {
   readonly store: AllocationStore;
-  /** The current ranges. Numbers are allocated from the first range that is not full. */
-  ranges(): readonly NumberRange[];
-  /** Part of a range that is used up before any other number is allocated. */
-  readonly preferred?: NumberRange | undefined;
+  /** The store key of a number is this prefix and its text. */
   readonly prefix: string;
-  /** The store key of a number, without `prefix`. */
-  keyOf(number: number): string;
   /** The value stored for an allocation. `ownerOf` decodes the owner from it. */
-  encode(number: number, owner: Owner): Buffer;
+  encode(number: string, owner: Owner): Buffer;
   ownerOf(value: Buffer): Owner | undefined;
   readonly random: () => number;
+}
+
+interface Choice {
+  /** Numbers are allocated from the first range that is not full. */
+  readonly ranges: readonly NumberRange[];
+  /** Part of a range that is used up before any other number is allocated. */
+  readonly preferred?: NumberRange | undefined;
+  readonly except?: ReadonlySet<string>;
+  readonly dryRun: boolean;
 }
 
 /** The Service that owns an allocation. */
@@ -43,14 +49,19 @@ const RESERVED_MAX = 256;
 const RESERVED_STEP = 16;
 
 /** Size of the static band at the start of a range. Dynamic allocation uses it only when the rest of the range is full. */
-function reservedOf({ size }: NumberRange): number {
-  if (size < RESERVED_MIN) return 0;
-  return Math.min(Math.max(RESERVED_MIN, Math.floor(size / RESERVED_STEP)), RESERVED_MAX);
+function reservedOf({ size }: NumberRange): bigint {
+  if (size < RESERVED_MIN) return 0n;
+  return BigInt(Math.min(Math.max(RESERVED_MIN, Math.floor(Number(size) / RESERVED_STEP)), RESERVED_MAX));
 }
 
-function* reservedLast(range: NumberRange): Generator<number> {
+function* reservedLast(range: NumberRange): Generator<string> {
   const reserved = reservedOf(range);
-  for (let i = 0; i < range.size; i++) yield range.first + ((reserved + i) % range.size);
+  for (let i = 0n; i < range.size; i++) yield range.at((reserved + i) % range.size);
+}
+
+/** From the top, so that low numbers stay free longest for static allocation. */
+function* descending(range: NumberRange): Generator<string> {
+  for (let i = range.size - 1n; i >= 0n; i--) yield range.at(i);
 }
 
 /** Allocates with create-if-absent transactions, so that API servers need no other coordination. */
@@ -61,73 +72,47 @@ export class NumberAllocator {
     this.#options = options;
   }
 
-  contains(number: number): boolean {
-    return this.#options.ranges().some(({ first, size }) => number >= first && number < first + size);
-  }
-
-  /** Allocates a specific number, which must be in range. Returns false if it is already allocated. */
-  async allocate(number: number, owner: Owner, { dryRun }: { readonly dryRun: boolean }): Promise<boolean> {
+  /** Allocates a specific number. Returns false if it is already allocated. */
+  async allocate(number: string, owner: Owner, { dryRun }: { readonly dryRun: boolean }): Promise<boolean> {
     const key = this.#key(number);
     const { store } = this.#options;
     if (dryRun) return (await store.get(key)) === undefined;
     return (await store.create(key, this.#options.encode(number, owner))).succeeded;
   }
 
-  /** Allocates any free number that is not in `except`. Returns undefined if there is none. */
-  async allocateNext(
-    owner: Owner,
-    options: { readonly dryRun: boolean; readonly except?: ReadonlySet<number> },
-  ): Promise<number | undefined> {
-    const { dryRun, except = new Set<number>() } = options;
-    const preferred = await this.#allocatePreferred(owner, { dryRun, except });
+  /** Allocates any free number. Returns undefined if there is none. */
+  async allocateNext(owner: Owner, choice: Choice): Promise<string | undefined> {
+    const preferred = choice.preferred && (await this.#allocateFirstFree(descending(choice.preferred), owner, choice));
     if (preferred !== undefined) return preferred;
-    for (const range of this.#options.ranges()) {
-      const number = await this.#allocateIn(range, owner, { dryRun, except });
+    for (const range of choice.ranges) {
+      const number = range.size > 0n ? await this.#allocateIn(range, owner, choice) : undefined;
       if (number !== undefined) return number;
     }
     return undefined;
   }
 
-  /** Allocates from the top of the preferred range, so that low numbers stay free longest for static allocation. */
-  async #allocatePreferred(
-    owner: Owner,
-    options: { readonly dryRun: boolean; readonly except: ReadonlySet<number> },
-  ): Promise<number | undefined> {
-    const { preferred } = this.#options;
-    if (preferred === undefined) return undefined;
-    const descending = Array.from({ length: preferred.size }, (_, i) => preferred.first + preferred.size - 1 - i);
-    return await this.#allocateFirstFree(descending, owner, options);
-  }
-
-  async #allocateIn(
-    range: NumberRange,
-    owner: Owner,
-    options: { readonly dryRun: boolean; readonly except: ReadonlySet<number> },
-  ): Promise<number | undefined> {
-    const { first, size } = range;
+  async #allocateIn(range: NumberRange, owner: Owner, choice: Choice): Promise<string | undefined> {
     const reserved = reservedOf(range);
-    for (let i = 0; i < RANDOM_TRIES_MAX; i++) {
-      const number = first + reserved + Math.floor(this.#options.random() * (size - reserved));
-      if (!options.except.has(number) && (await this.allocate(number, owner, options))) return number;
+    const dynamic = range.size - reserved;
+    const tries = dynamic > 0n ? RANDOM_TRIES_MAX : 0;
+    for (let i = 0; i < tries; i++) {
+      const number = range.at(reserved + (BigInt(Math.floor(this.#options.random() * Number(dynamic))) % dynamic));
+      if (choice.except?.has(number) !== true && (await this.allocate(number, owner, choice))) return number;
     }
-    return await this.#allocateFirstFree(reservedLast(range), owner, options);
+    return await this.#allocateFirstFree(reservedLast(range), owner, choice);
   }
 
-  async #allocateFirstFree(
-    candidates: Iterable<number>,
-    owner: Owner,
-    options: { readonly dryRun: boolean; readonly except: ReadonlySet<number> },
-  ): Promise<number | undefined> {
-    const taken = new Set((await this.list()).map(({ key }) => key));
+  async #allocateFirstFree(candidates: Iterable<string>, owner: Owner, choice: Choice): Promise<string | undefined> {
+    const taken = new Set((await this.list()).map(({ number }) => number));
     for (const number of candidates) {
-      if (options.except.has(number) || taken.has(this.#key(number))) continue;
-      if (await this.allocate(number, owner, options)) return number;
+      if (choice.except?.has(number) === true || taken.has(number)) continue;
+      if (await this.allocate(number, owner, choice)) return number;
     }
     return undefined;
   }
 
   /** Releases a number if `owner` owns it. */
-  async release(number: number, owner: Owner): Promise<void> {
+  async release(number: string, owner: Owner): Promise<void> {
     const { store } = this.#options;
     const stored = await store.get(this.#key(number));
     if (stored === undefined) return;
@@ -155,7 +140,7 @@ export class NumberAllocator {
     }
   }
 
-  #key(number: number): string {
-    return this.#options.prefix + this.#options.keyOf(number);
+  #key(number: string): string {
+    return this.#options.prefix + number;
   }
 }

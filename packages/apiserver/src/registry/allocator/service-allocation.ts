@@ -1,11 +1,11 @@
-import { parseCidr, type KubeObject } from '@naru/api';
+import { addressAt, familyOf, formatCidr, parseCidr, type Cidr, type KubeObject } from '@naru/api';
 import type { Clock, Logger } from '@naru/component';
 import { AllocationRepair } from './allocation-repair.ts';
 import type { AllocationStore } from './allocation-store.ts';
-import { firstAddress, ipRangeOf, parseIpRange, type IpRange } from './ip-range.ts';
 import { defaultServiceCidr } from './service-cidrs.ts';
-import { newIpAllocator, newPortAllocator, parsePortRange, parsePreferredPortRange } from './service-allocators.ts';
+import { newIpAllocator, newPortAllocator } from './service-allocators.ts';
 import { ServiceHooks } from './service-hooks.ts';
+import { parseClusterIpRanges, parsePortRange, parsePreferredPortRange } from './service-ranges.ts';
 
 interface ServiceAllocationOptions {
   readonly store: AllocationStore;
@@ -39,25 +39,22 @@ export interface ServiceAllocation {
 /** Sets up the allocation of ClusterIPs and node ports. @throws UsageError for an invalid range. */
 export function createServiceAllocation(options: ServiceAllocationOptions): ServiceAllocation {
   const { store, etcdPrefix, random, uuid, clock, logger } = options;
-  const ipRange = parseIpRange(options.clusterIpRange, 'service-cluster-ip-range');
+  const configured = parseClusterIpRanges(options.clusterIpRange);
+  const texts = configured.map(formatCidr);
+  const cidrs = (): readonly Cidr[] =>
+    [...new Set([...texts, ...(options.serviceCidrs?.() ?? [])])].flatMap((each) => parseCidr(each) ?? []);
   const portRange = parsePortRange(options.nodePortRange);
-  const ipRanges = (): readonly IpRange[] => [ipRange, ...additionalRanges(options.serviceCidrs?.() ?? [], ipRange)];
-  const addresses = newIpAllocator({ store, etcdPrefix, ranges: ipRanges, random, uuid, clock });
-  const preferred = parsePreferredPortRange(options.preferredNodePortRange, portRange);
-  const ports = newPortAllocator({ store, etcdPrefix, range: portRange, preferred, random });
-  return {
-    hooks: new ServiceHooks({ addresses, ports, ipRanges, portRange }),
-    repair: new AllocationRepair({ addresses, ports, store, etcdPrefix, clock, logger }),
-    defaultCidr: defaultServiceCidr(ipRange.cidr),
-    kubernetesServiceAddress: firstAddress(ipRange),
+  const preferredPorts = parsePreferredPortRange(options.preferredNodePortRange, portRange);
+  const allocators = {
+    addresses: newIpAllocator({ store, etcdPrefix, random, uuid, clock }),
+    ports: newPortAllocator({ store, etcdPrefix, random }),
+    cidrs,
+    portRange,
   };
-}
-
-/** The ServiceCIDR ranges other than `first`. IPv6 ranges are skipped, because Services have only IPv4 addresses. */
-function additionalRanges(cidrs: readonly string[], first: IpRange): readonly IpRange[] {
-  return cidrs
-    .map(parseCidr)
-    .filter((cidr) => cidr?.family === 4)
-    .map((cidr) => ipRangeOf(cidr as NonNullable<typeof cidr>))
-    .filter(({ cidr, size }) => size > 0 && cidr !== first.cidr);
+  return {
+    hooks: new ServiceHooks({ ...allocators, families: texts.map(familyOf), preferredPorts }),
+    repair: new AllocationRepair({ ...allocators, store, etcdPrefix, clock, logger }),
+    defaultCidr: defaultServiceCidr(texts),
+    kubernetesServiceAddress: addressAt(configured[0], 1),
+  };
 }

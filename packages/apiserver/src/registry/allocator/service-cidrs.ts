@@ -15,12 +15,12 @@ export function readyServiceCidrs(store: StoredObjects): readonly string[] {
 }
 
 /** The default ServiceCIDR object, which represents `--service-cluster-ip-range`. */
-export function defaultServiceCidr(clusterIpRange: string): KubeObject {
+export function defaultServiceCidr(cidrs: readonly string[]): KubeObject {
   const object = {
     apiVersion: 'networking.k8s.io/v1',
     kind: 'ServiceCIDR',
     metadata: { name: 'kubernetes' },
-    spec: { cidrs: [clusterIpRange] },
+    spec: { cidrs },
   };
   return object;
 }

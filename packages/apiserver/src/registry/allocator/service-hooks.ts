@@ -1,34 +1,47 @@
 import {
+  familyOf,
   fieldInvalid,
+  formatCidr,
+  formatIp,
   isHeadless,
   newInternalError,
   newInvalid,
+  parseIp,
+  type Cidr,
+  type IpFamilyName,
   type Service,
   type StatusError,
   type UnstructuredObject,
 } from '@naru/api';
 import type { HookContext, StorageHooks, Transition } from '../storage-hooks.ts';
 import { needsClusterIp, needsHealthCheckNodePort, needsNodePort } from '../strategies/core/service-fields.ts';
-import { ipToNumber, numberToIp, type IpRange } from './ip-range.ts';
+import { initIpFamilies } from '../strategies/core/service-families.ts';
 import type { NumberAllocator, Owner } from './number-allocator.ts';
-import type { PortRange } from './service-allocators.ts';
+import { addressesIn, hasPort, isAllocatable, portsIn, type PortRange } from './service-ranges.ts';
 
 type ServiceSpec = NonNullable<Service['spec']>;
 
-interface ServiceHooksOptions {
+export interface ServiceAllocators {
   readonly addresses: NumberAllocator;
   readonly ports: NumberAllocator;
-  readonly ipRanges: () => readonly IpRange[];
+  /** The current ranges of cluster IPs. */
+  readonly cidrs: () => readonly Cidr[];
   readonly portRange: PortRange;
+}
+
+interface ServiceHooksOptions extends ServiceAllocators {
+  /** The cluster's IP families, the primary one first. */
+  readonly families: readonly IpFamilyName[];
+  readonly preferredPorts: PortRange | undefined;
 }
 
 const serviceKind = { group: '', kind: 'Service' };
 const specOf = (object: UnstructuredObject): ServiceSpec => (object as unknown as Service).spec ?? {};
 
-/** A Service's ClusterIPs. Headless and ExternalName Services have none. */
+/** A Service's ClusterIPs in canonical form. Headless and ExternalName Services have none. */
 export function addressesOf(spec: ServiceSpec): string[] {
   if (!needsClusterIp(spec)) return [];
-  return (spec.clusterIPs ?? []).filter((each) => each !== 'None' && each !== '');
+  return (spec.clusterIPs ?? []).flatMap((each) => parseIp(each) ?? []).map(formatIp);
 }
 
 /** A Service's distinct node ports, including the health check port. Two protocols can share one node port. */
@@ -44,6 +57,11 @@ export class ServiceHooks implements StorageHooks {
 
   constructor(options: ServiceHooksOptions) {
     this.#options = options;
+  }
+
+  prepare(object: UnstructuredObject, old: UnstructuredObject | undefined): void {
+    const errors = initIpFamilies(specOf(object), old && specOf(old), this.#options.families);
+    if (errors.length > 0) throw newInvalid(serviceKind, object.metadata.name ?? '', errors);
   }
 
   async beforeCreate(object: UnstructuredObject, context: HookContext): Promise<Transition> {
@@ -106,33 +124,37 @@ class Allocation {
   async allocateAddresses(spec: ServiceSpec, old: ServiceSpec | undefined): Promise<void> {
     if (!needsClusterIp(spec) || isHeadless(spec)) return;
     const kept = old === undefined ? [] : addressesOf(old);
-    const wanted = addressesOf(spec);
-    if (wanted.length === 0) {
-      const number = await this.#options.addresses.allocateNext(this.#owner, this.#context);
-      if (number === undefined) throw newInternalError('failed to allocate a serviceIP: range is full');
-      const address = numberToIp(number);
-      this.#addresses.push(address);
-      spec.clusterIP = address;
-      spec.clusterIPs = [address];
-      return;
-    }
-    for (const address of wanted) if (!kept.includes(address)) await this.#allocateAddress(address, wanted);
+    for (const address of without(addressesOf(spec), kept)) await this.#allocateAddress(address, spec.clusterIPs);
+    const addresses = [...(spec.clusterIPs ?? [])];
+    for (const family of (spec.ipFamilies ?? []).slice(addresses.length))
+      addresses.push(await this.#allocateNextAddress(family));
+    spec.clusterIP = addresses[0] ?? '';
+    spec.clusterIPs = addresses;
   }
 
-  async #allocateAddress(address: string, wanted: readonly string[]): Promise<void> {
-    const { ipRanges, addresses } = this.#options;
+  #cidrsOf(family: string): readonly Cidr[] {
+    return this.#options.cidrs().filter((cidr) => `IPv${cidr.family}` === family);
+  }
+
+  async #allocateNextAddress(family: string): Promise<string> {
+    const choice = { ranges: this.#cidrsOf(family).map(addressesIn), dryRun: this.#context.dryRun };
+    const address = await this.#options.addresses.allocateNext(this.#owner, choice);
+    if (address === undefined) throw newInternalError('failed to allocate a serviceIP: range is full');
+    this.#addresses.push(address);
+    return address;
+  }
+
+  async #allocateAddress(address: string, wanted: readonly string[] | undefined): Promise<void> {
     const refuse = (why: string): StatusError =>
       newInvalid(serviceKind, this.#owner.name, [
         fieldInvalid('spec.clusterIPs', wanted, `failed to allocate IP ${address}: ${why}`),
       ]);
-    const number = ipToNumber(address);
-    if (number === undefined || !addresses.contains(number)) {
-      const ranges = ipRanges().map(({ cidr }) => cidr);
+    const [ip, cidrs] = [parseIp(address), this.#cidrsOf(familyOf(address))];
+    if (ip === undefined || !isAllocatable(cidrs, ip))
       throw refuse(
-        `the provided IP (${address}) is not in the valid range. The range of valid IPs is ${ranges.join(', ')}`,
+        `the provided IP (${address}) is not in the valid range. The range of valid IPs is ${cidrs.map(formatCidr).join(', ')}`,
       );
-    }
-    if (!(await addresses.allocate(number, this.#owner, this.#context)))
+    if (!(await this.#options.addresses.allocate(address, this.#owner, this.#context)))
       throw refuse('provided IP is already allocated');
     this.#addresses.push(address);
   }
@@ -160,21 +182,26 @@ class Allocation {
   async #allocatePort(port: number, allocated: Set<number>, refuse: (why: string) => StatusError): Promise<void> {
     const { ports, portRange } = this.#options;
     // As upstream, a dry run checks only that the port is free.
-    if (!ports.contains(port) && !this.#context.dryRun)
+    if (!hasPort(portRange, port) && !this.#context.dryRun)
       throw refuse(
-        `provided port is not in the valid range. The range of valid ports is ${portRange.first}-${portRange.first + portRange.size - 1}`,
+        `provided port is not in the valid range. The range of valid ports is ${portRange.first}-${portRange.last}`,
       );
-    if (!(await ports.allocate(port, this.#owner, this.#context))) throw refuse('provided port is already allocated');
+    if (!(await ports.allocate(String(port), this.#owner, this.#context)))
+      throw refuse('provided port is already allocated');
     allocated.add(port);
     this.#ports.push(port);
   }
 
   async #allocateNextPort(allocated: Set<number>): Promise<number> {
-    const port = await this.#options.ports.allocateNext(this.#owner, {
+    const { ports, portRange, preferredPorts } = this.#options;
+    const text = await ports.allocateNext(this.#owner, {
+      ranges: [portsIn(portRange)],
+      preferred: preferredPorts && portsIn(preferredPorts),
+      except: new Set(Array.from(allocated, String)),
       dryRun: this.#context.dryRun,
-      except: allocated,
     });
-    if (port === undefined) throw newInternalError('failed to allocate a nodePort: range is full');
+    if (text === undefined) throw newInternalError('failed to allocate a nodePort: range is full');
+    const port = Number(text);
     allocated.add(port);
     this.#ports.push(port);
     return port;
@@ -197,10 +224,7 @@ class Allocation {
 
   async release(addresses: readonly string[], ports: readonly number[]): Promise<void> {
     if (this.#context.dryRun) return;
-    for (const address of addresses) {
-      const number = ipToNumber(address);
-      if (number !== undefined) await this.#options.addresses.release(number, this.#owner);
-    }
-    for (const port of ports) await this.#options.ports.release(port, this.#owner);
+    for (const address of addresses) await this.#options.addresses.release(address, this.#owner);
+    for (const port of ports) await this.#options.ports.release(String(port), this.#owner);
   }
 }

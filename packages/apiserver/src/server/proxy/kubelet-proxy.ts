@@ -15,6 +15,7 @@ import { http, type DynamicTls, type RenewedConnections } from '@naru/component'
 import type { HttpRequest, HttpResponse } from '@naru/component/http2';
 import type { Agent, Dispatcher } from 'undici';
 import type { StoredObjects } from '../../cache/stored-objects.ts';
+import { originOf } from '../../webhook/service-resolver.ts';
 import { kubeletPortOf, nodeAddressOf } from './proxy-target.ts';
 import { kubeletConnections, ResourceProxy, type ResourceProxyOptions } from './resource-proxy.ts';
 import { isUpgrade, UpgradeTunnels } from './upgrade-tunnels.ts';
@@ -107,7 +108,7 @@ export class KubeletProxy implements AsyncDisposable {
   #originOf(nodeName: string): string {
     const node = this.#options.store.get(nodes, '', nodeName);
     if (node === undefined) throw newNotFound(nodes, nodeName);
-    return `https://${nodeAddressOf(node, this.#options.addressTypes)}:${kubeletPortOf(node)}`;
+    return originOf({ host: nodeAddressOf(node, this.#options.addressTypes), port: kubeletPortOf(node) });
   }
 
   async #request(nodeName: string, path: string, response: HttpResponse): Promise<Dispatcher.ResponseData> {

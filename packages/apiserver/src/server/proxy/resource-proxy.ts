@@ -3,7 +3,7 @@ import { Transform } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { createGunzip, createGzip } from 'node:zlib';
 import { newStatusError } from '@naru/api';
-import { RenewedConnections, type DynamicTls } from '@naru/component';
+import { formatHostPort, RenewedConnections, type DynamicTls } from '@naru/component';
 import type { HttpRequest, HttpResponse } from '@naru/component/http2';
 import { Agent, type Dispatcher } from 'undici';
 import type { ApiRequest } from '../api-request.ts';
@@ -82,7 +82,7 @@ export class ResourceProxy implements AsyncDisposable {
       return;
     }
     const target = await this.#targets.find(info.resource, info.namespace, info.name);
-    const origin = `${target.scheme}://${target.host.includes(':') ? `[${target.host}]` : target.host}:${target.port}`;
+    const origin = `${target.scheme}://${formatHostPort(target)}`;
     const path = `${rest === '' ? '/' : rest}${query}`;
     const headers = forwardedHeaders(raw, {
       uri: `${prefix}${rest}`,

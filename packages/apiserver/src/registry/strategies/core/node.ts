@@ -1,4 +1,5 @@
 import {
+  familyOf,
   fieldForbidden,
   fieldInvalid,
   semanticDeepEqual,
@@ -7,12 +8,14 @@ import {
   type UnstructuredObject,
 } from '@naru/api';
 import { cidr, duplicates, eachOf, validateResourceAmount, validateTaints } from '@naru/api/rules';
-import type { Strategy } from '../../strategy.ts';
+import type { Strategy, StrategyContext } from '../../strategy.ts';
 import { setNodeDefaults } from './defaults.ts';
 import { keepFields } from '../keep-fields.ts';
 import { statusOf } from '../spec-of.ts';
 
 type NodeStatus = NonNullable<Node['status']>;
+
+const CONTROLLER_MANAGER = 'system:kube-controller-manager';
 
 const nodeOf = (object: UnstructuredObject): NonNullable<Node['spec']> => (object as unknown as Node).spec ?? {};
 
@@ -22,7 +25,7 @@ function validateNode(object: UnstructuredObject): FieldError[] {
     ...validateTaints('metadata.taints', taints),
     ...validateNodeResources(object),
     ...eachOf('spec.podCIDRs', podCIDRs, cidr),
-    ...(new Set(podCIDRs.map((each) => each.includes(':'))).size < podCIDRs.length
+    ...(new Set(podCIDRs.map(familyOf)).size < podCIDRs.length
       ? [fieldInvalid('spec.podCIDRs', podCIDRs, 'may specify no more than one CIDR for each IP family')]
       : []),
   ];
@@ -42,11 +45,18 @@ function validateNodeStatus(object: UnstructuredObject): FieldError[] {
   return [...validateNodeResources(object), ...duplicates('status.addresses', addresses)];
 }
 
-function validateNodeUpdate(object: UnstructuredObject, oldObject: UnstructuredObject): FieldError[] {
+function validateNodeUpdate(
+  object: UnstructuredObject,
+  oldObject: UnstructuredObject,
+  context?: StrategyContext,
+): FieldError[] {
   const spec = nodeOf(object);
   const old = nodeOf(oldObject);
   const errors = validateNode(object);
-  const hasOtherNetworks = (old.podCIDRs ?? []).length > 0 && !semanticDeepEqual(spec.podCIDRs, old.podCIDRs);
+  const { podCIDRs: before = [] } = old;
+  // Unlike upstream, the controller manager may append the second family, so that nodes stay when a cluster becomes dual-stack.
+  const kept = context?.user?.name === CONTROLLER_MANAGER ? spec.podCIDRs?.slice(0, before.length) : spec.podCIDRs;
+  const hasOtherNetworks = before.length > 0 && !semanticDeepEqual(kept, before);
   const hasOtherProvider = (old.providerID ?? '') !== '' && spec.providerID !== old.providerID;
   if (hasOtherNetworks)
     errors.push(fieldForbidden('spec.podCIDRs', 'node updates may not change podCIDR except from "" to valid'));

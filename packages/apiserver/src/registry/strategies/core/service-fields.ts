@@ -18,23 +18,13 @@ export function needsHealthCheckNodePort({ type, externalTrafficPolicy }: Servic
  * does not use, if the client left them unchanged.
  */
 export function keepAllocatedFields(spec: ServiceSpec, old: ServiceSpec): void {
-  normalizeClusterIps(spec, old);
   if (needsClusterIp(spec) && needsClusterIp(old)) {
     if ((spec.clusterIP ?? '') === '' && old.clusterIP !== undefined) spec.clusterIP = old.clusterIP;
-    if ((spec.clusterIPs ?? []).length === 0 && spec.clusterIP === old.clusterIP && old.clusterIPs !== undefined)
-      spec.clusterIPs = old.clusterIPs;
+    if ((spec.clusterIPs ?? []).length === 0 && old.clusterIPs !== undefined) spec.clusterIPs = old.clusterIPs;
   }
+  normalizeClusterIps(spec, old);
   if (needsNodePort(spec) && needsNodePort(old)) keepNodePorts(spec, old);
   if (needsHealthCheckNodePort(old)) keepHealthCheckNodePort(spec, old);
-  if (spec.ipFamilyPolicy === undefined && old.ipFamilyPolicy !== undefined && needsClusterIp(spec))
-    spec.ipFamilyPolicy = old.ipFamilyPolicy;
-  // Changing the policy alone is enough to give up the secondary family.
-  if (
-    spec.ipFamilyPolicy === 'SingleStack' &&
-    spec.ipFamilies !== undefined &&
-    semanticDeepEqual(spec.ipFamilies, old.ipFamilies)
-  )
-    spec.ipFamilies = spec.ipFamilies.slice(0, 1);
   dropFieldsOfOldType(spec, old);
 }
 
@@ -44,7 +34,7 @@ function normalizeClusterIps(spec: ServiceSpec, old: ServiceSpec): void {
   if (!semanticDeepEqual(spec.clusterIPs, old.clusterIPs)) return;
   const address = spec.clusterIP ?? '';
   if (address === '') delete spec.clusterIPs;
-  else spec.clusterIPs = [address, ...(old.clusterIPs ?? []).slice(1)];
+  else spec.clusterIPs = [address];
 }
 
 function keepNodePorts(spec: ServiceSpec, old: ServiceSpec): void {

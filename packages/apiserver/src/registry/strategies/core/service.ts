@@ -6,7 +6,6 @@ import {
   isDns1123Subdomain,
   isHeadless,
   parseIp,
-  semanticDeepEqual,
   type FieldError,
   type Service,
   type ServicePort,
@@ -16,8 +15,6 @@ import {
   cidr,
   dnsLabel,
   dnsSubdomain,
-  duplicates,
-  eachOf,
   endpointAddress,
   immutableMessage,
   invalidAll,
@@ -32,6 +29,7 @@ import {
 import type { Strategy } from '../../strategy.ts';
 import { setServiceDefaults } from './defaults.ts';
 import { keepFields } from '../keep-fields.ts';
+import { validateIpFamilies, validateIpFamiliesUpdate } from './service-families.ts';
 import { keepAllocatedFields, needsHealthCheckNodePort } from './service-fields.ts';
 
 type ServiceSpec = NonNullable<Service['spec']>;
@@ -42,7 +40,6 @@ const sourceRangesAnnotation = 'service.beta.kubernetes.io/load-balancer-source-
 const protocols = ['SCTP', 'TCP', 'UDP'];
 const serviceTypes = ['ClusterIP', 'ExternalName', 'LoadBalancer', 'NodePort'];
 const trafficDistributions = ['PreferClose', 'PreferSameZone', 'PreferSameNode'];
-const familyPolicies = ['PreferDualStack', 'RequireDualStack', 'SingleStack'];
 
 const specOf = (object: UnstructuredObject): ServiceSpec => (object as unknown as Service).spec ?? {};
 
@@ -60,8 +57,7 @@ function validateService(object: UnstructuredObject): FieldError[] {
     ...validateSourceRanges(object, spec),
     ...validateTrafficPolicies(spec),
     ...validateHealthCheckNodePort(spec),
-    ...validateFamilies(spec),
-    ...validateClusterIps(spec),
+    ...validateIpFamilies(spec),
   );
   return errors;
 }
@@ -212,83 +208,12 @@ function validateHealthCheckNodePort(spec: ServiceSpec): FieldError[] {
       ];
 }
 
-/** Whether the Service is headless and has no selector. Its endpoints are user-managed, so it may use any IP family. */
-function isHeadlessWithoutSelector(spec: ServiceSpec): boolean {
-  return isHeadless(spec) && Object.keys(spec.selector ?? {}).length === 0;
-}
-
-function validateFamilies(spec: ServiceSpec): FieldError[] {
-  const errors = optionalOneOf('spec.ipFamilyPolicy', spec.ipFamilyPolicy, familyPolicies);
-  if ((spec.ipFamilies ?? []).length > 1 && spec.ipFamilyPolicy === 'SingleStack')
-    errors.push(
-      fieldInvalid(
-        'spec.ipFamilyPolicy',
-        spec.ipFamilyPolicy,
-        "must be 'RequireDualStack' or 'PreferDualStack' when multiple IP families are specified",
-      ),
-    );
-  errors.push(
-    ...eachOf('spec.ipFamilies', spec.ipFamilies, (path, family) => optionalOneOf(path, family, ['IPv4', 'IPv6'])),
-    ...duplicates('spec.ipFamilies', spec.ipFamilies),
-  );
-  if (isHeadlessWithoutSelector(spec)) return errors;
-  if (spec.ipFamilyPolicy === 'RequireDualStack' && spec.type !== 'ExternalName')
-    errors.push(
-      fieldInvalid(
-        'spec.ipFamilyPolicy',
-        spec.ipFamilyPolicy,
-        'this cluster is not configured for dual-stack services',
-      ),
-    );
-  for (const [i, family] of (spec.ipFamilies ?? []).entries())
-    if (family === 'IPv6') errors.push(fieldInvalid(`spec.ipFamilies[${i}]`, family, 'not configured on this cluster'));
-  return errors;
-}
-
-function validateClusterIps(spec: ServiceSpec): FieldError[] {
-  const addresses = spec.clusterIPs ?? [];
-  const errors: FieldError[] = [];
-  if (addresses.length > 0 && spec.clusterIP !== addresses[0])
-    errors.push(fieldInvalid('spec.clusterIPs', addresses, 'first value must match `clusterIP`'));
-  if (addresses.length > 1)
-    errors.push(fieldInvalid('spec.clusterIPs', addresses, 'may only hold one value on a single-stack cluster'));
-  for (const [i, address] of addresses.entries()) {
-    const path = `spec.clusterIPs[${i}]`;
-    if (address === 'None') continue;
-    errors.push(...ipAddress(path, address));
-    if (parseIp(address)?.family === 6)
-      errors.push(fieldInvalid('spec.ipFamilies[0]', 'IPv6', 'not configured on this cluster'));
-  }
-  return errors;
-}
-
-function dropsFamilyWithoutPolicy(spec: ServiceSpec, old: ServiceSpec): boolean {
-  return old.ipFamilies?.length === 2 && spec.ipFamilies?.length === 1 && spec.ipFamilyPolicy !== 'SingleStack';
-}
-
 function validateServiceUpdate(object: UnstructuredObject, oldObject: UnstructuredObject): FieldError[] {
   const spec = specOf(object);
   const old = specOf(oldObject);
-  const errors: FieldError[] = [];
-  const bothHaveOne = old.type !== 'ExternalName' && spec.type !== 'ExternalName' && (old.clusterIP ?? '') !== '';
-  if (bothHaveOne && !semanticDeepEqual(spec.clusterIPs, old.clusterIPs)) {
-    const isUnset = (spec.clusterIPs ?? []).length === 0;
-    errors.push(
-      isUnset
-        ? fieldInvalid('spec.clusterIPs[0]', [], 'primary clusterIP can not be unset')
-        : fieldInvalid('spec.clusterIPs[0]', spec.clusterIPs, 'may not change once set'),
-    );
-  }
+  const errors = validateIpFamiliesUpdate(spec, old);
   if (spec.type === 'LoadBalancer' && old.type === 'LoadBalancer' && spec.loadBalancerClass !== old.loadBalancerClass)
     errors.push(fieldInvalid('spec.loadBalancerClass', spec.loadBalancerClass ?? null, 'may not change once set'));
-  if (dropsFamilyWithoutPolicy(spec, old))
-    errors.push(
-      fieldInvalid(
-        'spec.ipFamilyPolicy',
-        spec.ipFamilyPolicy,
-        "must be 'SingleStack' to release the secondary IP family",
-      ),
-    );
   const hasHealthCheck = needsHealthCheckNodePort(spec) && needsHealthCheckNodePort(old);
   // A Service that was stored without the port gets one on its next update.
   if (hasHealthCheck && (old.healthCheckNodePort ?? 0) !== 0 && spec.healthCheckNodePort !== old.healthCheckNodePort)
@@ -316,24 +241,12 @@ function validateStatus(object: UnstructuredObject): FieldError[] {
   });
 }
 
-/** Defaults `clusterIPs`, `ipFamilyPolicy` and `ipFamilies` for a single-stack cluster. */
 function fillFields(spec: ServiceSpec): void {
   const address = spec.clusterIP ?? '';
   if (address !== '' && (spec.clusterIPs ?? []).length === 0) spec.clusterIPs = [address];
-  if (spec.type === 'ExternalName') {
-    // A valid policy is dropped, because it has no meaning without a cluster IP. Validation refuses any other.
-    if (['Cluster', 'Local'].includes(spec.internalTrafficPolicy ?? '')) delete spec.internalTrafficPolicy;
-    return;
-  }
-  if (isHeadlessWithoutSelector(spec)) {
-    spec.ipFamilyPolicy ??= 'RequireDualStack';
-    const [first = 'IPv4', ...others] = spec.ipFamilies ?? [];
-    const isSingle = spec.ipFamilyPolicy === 'SingleStack' || others.length > 0;
-    spec.ipFamilies = [first, ...(isSingle ? others : [first === 'IPv4' ? 'IPv6' : 'IPv4'])];
-    return;
-  }
-  spec.ipFamilyPolicy ??= 'SingleStack';
-  if ((spec.ipFamilies ?? []).length === 0) spec.ipFamilies = ['IPv4'];
+  // A valid policy is dropped, because it has no meaning without a cluster IP. Validation refuses any other.
+  if (spec.type === 'ExternalName' && ['Cluster', 'Local'].includes(spec.internalTrafficPolicy ?? ''))
+    delete spec.internalTrafficPolicy;
 }
 
 export const serviceStrategy: Strategy = {
@@ -348,7 +261,7 @@ export const serviceStrategy: Strategy = {
     if (specOf(object).type !== 'LoadBalancer')
       object['status'] = { ...(object['status'] as object), loadBalancer: {} };
     keepAllocatedFields(specOf(object), specOf(old));
-    if (!dropsFamilyWithoutPolicy(specOf(object), specOf(old))) fillFields(specOf(object));
+    fillFields(specOf(object));
   },
   validateUpdate: validateServiceUpdate,
   validateStatusUpdate: validateStatus,

@@ -53,8 +53,4 @@ export const serviceCidrStrategy: Strategy = {
       ? now.flatMap((each, i) => immutable(`spec.cidrs[${i}]`, each, before[i]))
       : immutable('spec.cidrs', now, before);
   },
-  warnings: ({ spec }) =>
-    ((spec as { cidrs?: string[] } | undefined)?.cidrs ?? []).flatMap((text, i) =>
-      parseCidr(text)?.family === 6 ? [`spec.cidrs[${i}]: has no effect: IPv6 Services are not supported`] : [],
-    ),
 };
