@@ -92,8 +92,9 @@ const controllers: Readonly<Record<string, MakeControlLoop>> = {
   'ttl-after-finished-controller': (context) => new TtlAfterFinishedController(context),
   'service-cidr-controller': (context) => new ServiceCidrsController(context),
   'service-lb-controller': (context) => {
-    const { loadBalancerCidr: cidr, loadBalancerPool: pool } = context.options;
-    return cidr === undefined && (pool ?? []).length === 0 ? undefined : new ServiceLbController(context, cidr, pool);
+    const { loadBalancerCidr = [], loadBalancerPool: pool } = context.options;
+    const cidrs = [loadBalancerCidr].flat();
+    return cidrs.length + (pool ?? []).length === 0 ? undefined : new ServiceLbController(context, cidrs, pool);
   },
   'resourcequota-controller': (context) => new ResourceQuotaController(context),
   'certificatesigningrequest-signing-controller': (context) =>

@@ -1,6 +1,16 @@
 import { createPrivateKey, type KeyObject } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
-import { parseCidr, parsePoolRange, POOL_RANGE_RULE, type Cidr, type IpRange } from '@naru/api';
+import {
+  dualStackProblem,
+  familyOf,
+  parseCidr,
+  parseCidrs,
+  parsePoolRange,
+  POOL_RANGE_RULE,
+  splitDualStack,
+  type IpFamilyName,
+  type IpRange,
+} from '@naru/api';
 import {
   defaultLeaderElection,
   apiAccessFromFlags,
@@ -22,11 +32,13 @@ import {
 } from '@naru/component';
 import { readSigningOptions, signingFlags } from './certificates/signing-flags.ts';
 import { selectControllers } from './controllers.ts';
-import type { ControllerManagerOptions } from './options.ts';
+import { nodeCidrMaskSizes, type ControllerManagerOptions } from './options.ts';
 import type { ServerOptions } from './server.ts';
 
 /** The subset of upstream's flags that applies here, plus naru's own. */
 export const legacyTokenGate = 'LegacyServiceAccountTokenNoAutoGeneration';
+
+const IPV4_MASK_SIZE_MAX = 30;
 
 export const controllerManagerFlags = {
   kubeconfig: { type: 'string', required: true, description: 'Kubeconfig file for connecting to the API server.' },
@@ -43,7 +55,7 @@ export const controllerManagerFlags = {
     default: false,
     description: 'Allocate a pod CIDR to each node from --cluster-cidr.',
   },
-  'cluster-cidr': { type: 'string', default: '', description: 'CIDR for pod IPs.' },
+  'cluster-cidr': { type: 'string', default: '', description: 'CIDR for pod IPs; for dual-stack, one per IP family.' },
   'service-cluster-ip-range': {
     type: 'list',
     description: 'CIDRs of ClusterIPs. Nodes get no pod CIDR that overlaps them.',
@@ -55,16 +67,27 @@ export const controllerManagerFlags = {
   },
   'node-cidr-mask-size': {
     type: 'integer',
-    default: 24,
     min: 8,
-    max: 30,
-    description: "Prefix length of each node's pod CIDR.",
+    max: 126,
+    description: "Prefix length of each node's pod CIDR in a single-stack cluster. (default 24 for IPv4, 64 for IPv6)",
+  },
+  'node-cidr-mask-size-ipv4': {
+    type: 'integer',
+    min: 8,
+    max: IPV4_MASK_SIZE_MAX,
+    description: "Prefix length of each node's IPv4 pod CIDR. (default 24)",
+  },
+  'node-cidr-mask-size-ipv6': {
+    type: 'integer',
+    min: 8,
+    max: 126,
+    description: "Prefix length of each node's IPv6 pod CIDR. (default 64)",
   },
   'load-balancer-cidr': {
     type: 'string',
     default: '',
     description:
-      'CIDR from which LoadBalancer Services without a loadBalancerClass get their IPs; empty leaves them to another controller.',
+      'CIDR, at most one per IP family, from which LoadBalancer Services without a loadBalancerClass get their IPs; empty leaves them to another controller.',
   },
   'load-balancer-pool': {
     type: 'list',
@@ -236,11 +259,25 @@ function parseLoadBalancerRange(text: string): IpRange {
   return range;
 }
 
-function parseLoadBalancerCidr(text: string): Cidr | undefined {
-  if (text === '') return undefined;
-  const cidr = parseCidr(text);
-  if (cidr === undefined) throw invalidArgument('load-balancer-cidr', text, 'must be a CIDR');
-  return cidr;
+function checkedCidrs(values: Values, flag: 'cluster-cidr' | 'load-balancer-cidr'): string {
+  const problem = dualStackProblem(splitDualStack(values[flag]), 'CIDR');
+  if (problem !== undefined) throw invalidArgument(flag, values[flag], problem);
+  return values[flag];
+}
+
+/** As upstream, --node-cidr-mask-size is for single-stack clusters, and cannot be combined with a family's own flag. */
+function maskSizeOf(values: Values, family: IpFamilyName): number {
+  const flag = family === 'IPv4' ? 'node-cidr-mask-size-ipv4' : 'node-cidr-mask-size-ipv6';
+  const { 'node-cidr-mask-size': general, [flag]: own } = values;
+  const families = splitDualStack(values['cluster-cidr']).map(familyOf);
+  if (families.length > 0 && own !== undefined && !families.includes(family))
+    throw new UsageError(`--${flag} requires an ${family} CIDR in --cluster-cidr`);
+  if (general === undefined || !families.includes(family)) return own ?? nodeCidrMaskSizes[family];
+  if (own !== undefined || families.length > 1)
+    throw new UsageError(`--node-cidr-mask-size cannot be used with --${flag}, or in a dual-stack cluster`);
+  if (family === 'IPv4' && general > IPV4_MASK_SIZE_MAX)
+    throw invalidArgument('node-cidr-mask-size', String(general), `must be at most ${IPV4_MASK_SIZE_MAX} for IPv4`);
+  return general;
 }
 
 async function controllerOptionsOf(values: Values): Promise<ControllerManagerOptions> {
@@ -274,10 +311,11 @@ async function controllerOptionsOf(values: Values): Promise<ControllerManagerOpt
     maxEndpointsPerSlice: values['max-endpoints-per-slice'],
     mirroringMaxEndpointsPerSubset: values['mirroring-max-endpoints-per-subset'],
     allocateNodeCidrs: values['allocate-node-cidrs'],
-    clusterCidr: values['cluster-cidr'],
+    clusterCidr: values['allocate-node-cidrs'] ? checkedCidrs(values, 'cluster-cidr') : values['cluster-cidr'],
     serviceCidrs,
-    nodeCidrMaskSize: values['node-cidr-mask-size'],
-    loadBalancerCidr: parseLoadBalancerCidr(values['load-balancer-cidr']),
+    nodeCidrMaskSize: maskSizeOf(values, 'IPv4'),
+    nodeCidrMaskSizeIpv6: maskSizeOf(values, 'IPv6'),
+    loadBalancerCidr: parseCidrs(checkedCidrs(values, 'load-balancer-cidr')),
     loadBalancerPool: (values['load-balancer-pool'] ?? []).map(parseLoadBalancerRange),
     localStorageClass: values['local-storage-class'],
     podAutoscaler: {

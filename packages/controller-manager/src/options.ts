@@ -3,6 +3,9 @@ import type { Cidr, IpRange } from '@naru/api';
 import type { DynamicTls } from '@naru/component';
 import type { SigningOptions } from './certificates/signing-flags.ts';
 
+/** The default prefix lengths of a node's pod CIDRs. */
+export const nodeCidrMaskSizes = { IPv4: 24, IPv6: 64 } as const;
+
 /** Controller settings, corresponding to the flags. Durations are in milliseconds. */
 export interface ControllerManagerOptions {
   readonly concurrentSyncs: {
@@ -28,12 +31,16 @@ export interface ControllerManagerOptions {
   readonly maxEndpointsPerSlice: number;
   readonly mirroringMaxEndpointsPerSubset: number;
   readonly allocateNodeCidrs: boolean;
+  /** One CIDR for each IP family, separated by a comma. */
   readonly clusterCidr: string;
   /** The ranges of ClusterIPs, which pod CIDRs must not overlap. Default: none. */
   readonly serviceCidrs?: readonly string[];
+  /** The prefix length of a node's IPv4 CIDR. */
   readonly nodeCidrMaskSize: number;
+  /** Default: 64. */
+  readonly nodeCidrMaskSizeIpv6?: number;
   /** Address pool for LoadBalancer Services. Undefined leaves them to another controller. */
-  readonly loadBalancerCidr: Cidr | undefined;
+  readonly loadBalancerCidr: Cidr | readonly Cidr[] | undefined;
   /** LAN addresses, which are allocated instead and published for the nodes to announce. Empty withdraws a published pool. */
   readonly loadBalancerPool?: readonly IpRange[];
   /** StorageClass whose volumes are provisioned as directories on nodes. '' disables the provisioner. */
@@ -88,7 +95,7 @@ export const defaultOptions: ControllerManagerOptions = {
   mirroringMaxEndpointsPerSubset: 1000,
   allocateNodeCidrs: false,
   clusterCidr: '',
-  nodeCidrMaskSize: 24,
+  nodeCidrMaskSize: nodeCidrMaskSizes.IPv4,
   loadBalancerCidr: undefined,
   localStorageClass: '',
   podAutoscaler: {

@@ -29,3 +29,29 @@ await t.test('a usage error names the flag', async (t) => {
       message,
     });
 });
+
+await t.test('each IP family has its own node CIDR mask size', async (t) => {
+  const kubeconfig = JSON.stringify({
+    clusters: [{ name: 'a', cluster: { server: 'http://127.0.0.1:1' } }],
+    contexts: [{ name: 'a', context: { cluster: 'a' } }],
+    'current-context': 'a',
+  });
+  const base = [`--kubeconfig=${t.testdir({ kubeconfig })}/kubeconfig`, '--allocate-node-cidrs'];
+  const stop = new AbortController();
+  t.teardown(() => stop.abort());
+  const sizes = async (cidrs: string, ...flags: readonly string[]): Promise<unknown> => {
+    const args = [...base, `--cluster-cidr=${cidrs}`, ...flags.map((each) => `--node-cidr-mask-size${each}`)];
+    const options = await toOptions(parseFlags(controllerManagerFlags, args), testEnvironment({ signal: stop.signal }));
+    return [options.nodeCidrMaskSize, options.nodeCidrMaskSizeIpv6];
+  };
+  const [ipv4, ipv6, dual] = ['10.0.0.0/16', 'fd00::/56', 'fd00::/56,10.0.0.0/16'];
+  t.same(await sizes(dual), [24, 64]);
+  t.same(await sizes(dual, '-ipv4=25', '-ipv6=66'), [25, 66]);
+  t.same(await sizes(ipv4, '=25'), [25, 64]);
+  t.same(await sizes(ipv6, '=66'), [24, 66]);
+  await t.rejects(sizes(dual, '=25'), /in a dual-stack cluster/u);
+  await t.rejects(sizes(ipv4, '=25', '-ipv4=25'), /cannot be used with --node-cidr-mask-size-ipv4/u);
+  await t.rejects(sizes(ipv4, '-ipv6=66'), /requires an IPv6 CIDR/u);
+  await t.rejects(sizes(ipv4, '=66'), /at most 30 for IPv4/u);
+  await t.rejects(sizes(`${ipv4},10.1.0.0/16`), /at most one CIDR per IP family/u);
+});

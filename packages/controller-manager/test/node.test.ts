@@ -166,7 +166,11 @@ await t.test('ranges of nodes', (t) => {
   const besideServices = new CidrSet('127.6.0.0/23', 24, ['127.6.0.128/25', 'fd00::/108']);
   besideServices.release('127.6.0.0/24');
   t.same([besideServices.allocate(), besideServices.allocate()], ['127.6.1.0/24', undefined]);
-  t.throws(() => new CidrSet('x', 24), /not an IPv4 CIDR/u);
+  t.throws(() => new CidrSet('x', 24), /not a CIDR/u);
+  const ipv6 = new CidrSet('fd00:1::/62', 64, ['fd00:1:0:1::/112', '10.0.0.0/8']);
+  ipv6.occupy('fd00:1::/64');
+  t.same([ipv6.allocate(), ipv6.allocate(), ipv6.allocate()], ['fd00:1:0:2::/64', 'fd00:1:0:3::/64', undefined]);
+  t.throws(() => new CidrSet('fd00::/32', 64), /too many node CIDRs/u);
   t.throws(() => new CidrSet('10.0.0.0/24', 16), /smaller than one node CIDR/u);
   t.end();
 });

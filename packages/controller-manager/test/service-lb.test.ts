@@ -4,10 +4,9 @@ import {
   LOAD_BALANCER_LEASE,
   LOAD_BALANCER_POOL_ANNOTATION,
   nodes,
-  parseCidr,
+  parseCidrs,
   parsePoolRange,
   services,
-  type Cidr,
   type IpRange,
   type Service,
 } from '@naru/api';
@@ -16,7 +15,7 @@ import { planLoadBalancer } from '../src/service-lb/plan.ts';
 import { ServiceLbController } from '../src/service-lb/service-lb-controller.ts';
 import { Running } from './running.ts';
 
-const pool = parseCidr('10.160.0.0/29') as Cidr;
+const cidrs = parseCidrs('10.160.0.0/29');
 
 function balanced(name: string, spec: object = {}, address?: string): Service {
   return {
@@ -31,46 +30,46 @@ function balanced(name: string, spec: object = {}, address?: string): Service {
 await t.test('what becomes of a Service’s address', (t) => {
   const all = ['1', '2', '3', '4', '5', '6'].map((last) => `10.160.0.${last}`);
   const cases: readonly [string, Service, readonly string[], object][] = [
-    ['the first that is free', balanced('a'), ['10.160.0.1'], { kind: 'set', address: '10.160.0.2' }],
+    ['the first that is free', balanced('a'), ['10.160.0.1'], { addresses: ['10.160.0.2'] }],
+    ['none is free', balanced('a'), all, { problem: 'all addresses in --load-balancer-cidr are allocated' }],
+    ['it has one', balanced('a', {}, '10.160.0.3'), [], {}],
+    ['it wants one', balanced('a', { loadBalancerIP: '10.160.0.4' }), [], { addresses: ['10.160.0.4'] }],
     [
-      'none is free',
-      balanced('a'),
-      all,
-      { kind: 'unavailable', message: 'all addresses in --load-balancer-cidr are allocated' },
+      'it wants another one',
+      balanced('a', { loadBalancerIP: '10.160.0.4' }, '10.160.0.3'),
+      [],
+      { addresses: ['10.160.0.4'] },
     ],
-    ['it has one', balanced('a', {}, '10.160.0.3'), [], { kind: 'none' }],
-    ['it wants one', balanced('a', { loadBalancerIP: '10.160.0.4' }), [], { kind: 'set', address: '10.160.0.4' }],
-    ['it wants another one', balanced('a', { loadBalancerIP: '10.160.0.4' }, '10.160.0.3'), [], { kind: 'set' }],
     [
       'another has it',
       balanced('a', { loadBalancerIP: '10.160.0.1' }),
       all,
-      { message: '10.160.0.1 is already allocated' },
+      { problem: '10.160.0.1 is already allocated' },
     ],
     [
       'nobody has it',
       balanced('a', { loadBalancerIP: '1.1.1.1' }),
       [],
-      { message: '1.1.1.1 is outside --load-balancer-cidr' },
+      { problem: '1.1.1.1 is outside --load-balancer-cidr' },
     ],
     [
       'another family',
       balanced('a', { ipFamilies: ['IPv6'] }),
       [],
-      { message: '--load-balancer-cidr has only IPv4 addresses' },
+      { problem: '--load-balancer-cidr has only IPv4 addresses' },
     ],
-    ['another controller’s', balanced('a', { loadBalancerClass: 'example.com/x' }), [], { kind: 'none' }],
-    ['the same, with an address', balanced('a', { loadBalancerClass: 'x' }, '10.160.0.3'), [], { kind: 'none' }],
-    ['not a load balancer any more', balanced('a', { type: 'ClusterIP' }, '10.160.0.3'), [], { kind: 'clear' }],
-    ['never was one', balanced('a', { type: 'ClusterIP' }), [], { kind: 'none' }],
+    ['another controller’s', balanced('a', { loadBalancerClass: 'example.com/x' }), [], {}],
+    ['the same, with an address', balanced('a', { loadBalancerClass: 'x' }, '10.160.0.3'), [], {}],
+    ['not a load balancer any more', balanced('a', { type: 'ClusterIP' }, '10.160.0.3'), [], { addresses: [] }],
+    ['never was one', balanced('a', { type: 'ClusterIP' }), [], {}],
   ];
   for (const [name, service, taken, expected] of cases)
-    t.match(planLoadBalancer(service, new Set(taken), pool), expected, name);
+    t.same(planLoadBalancer(service, new Set(taken), { cidrs, pool: [] }), expected, name);
   t.end();
 });
 
 await t.test('each Service gets a distinct address, and a released address is reused', async (t) => {
-  const running = await Running.start((context) => [new ServiceLbController(context, pool)]);
+  const running = await Running.start((context) => [new ServiceLbController(context, cidrs)]);
   t.teardown(async () => await running[Symbol.asyncDispose]());
   const { client } = running;
   const options = { namespace: 'default' };
@@ -95,36 +94,44 @@ const lan = ['192.0.2.8/31', '192.0.2.20-192.0.2.20'].map((each) => parsePoolRan
 
 await t.test('with a LAN pool, addresses come from it', (t) => {
   const all = ['192.0.2.8', '192.0.2.9', '192.0.2.20'];
-  const exhausted = { kind: 'unavailable', message: 'all addresses in --load-balancer-pool are allocated' };
+  const exhausted = { problem: 'all addresses in --load-balancer-pool are allocated' };
   const cases: readonly [string, Service, readonly string[], object][] = [
-    ["a CIDR's first address is used", balanced('a'), [], { kind: 'set', address: '192.0.2.8' }],
-    ['then the next range', balanced('a'), all.slice(0, 2), { kind: 'set', address: '192.0.2.20' }],
-    ['an address of the pool stays', balanced('a', {}, '192.0.2.9'), [], { kind: 'none' }],
-    ['unless a node has it', balanced('a', {}, '192.0.2.9'), ['192.0.2.9'], { kind: 'set', address: '192.0.2.8' }],
-    ['an internal address is replaced', balanced('a', {}, '10.160.0.3'), [], { kind: 'set', address: '192.0.2.8' }],
-    ['but kept if the pool is exhausted', balanced('a', {}, '10.160.0.3'), all, { ...exhausted, isStale: false }],
-    ['and if it was requested', balanced('a', { loadBalancerIP: '10.160.0.3' }, '10.160.0.3'), [], { kind: 'none' }],
-    [
-      "an earlier pool's address is replaced",
-      balanced('a', {}, '192.0.2.99'),
-      [],
-      { kind: 'set', address: '192.0.2.8' },
-    ],
-    ['or withdrawn', balanced('a', {}, '192.0.2.99'), all, { ...exhausted, isStale: true }],
+    ["a CIDR's first address is used", balanced('a'), [], { addresses: ['192.0.2.8'] }],
+    ['then the next range', balanced('a'), all.slice(0, 2), { addresses: ['192.0.2.20'] }],
+    ['an address of the pool stays', balanced('a', {}, '192.0.2.9'), [], {}],
+    ['unless a node has it', balanced('a', {}, '192.0.2.9'), ['192.0.2.9'], { addresses: ['192.0.2.8'] }],
+    ['an internal address is replaced', balanced('a', {}, '10.160.0.3'), [], { addresses: ['192.0.2.8'] }],
+    ['but kept if the pool is exhausted', balanced('a', {}, '10.160.0.3'), all, exhausted],
+    ['and if it was requested', balanced('a', { loadBalancerIP: '10.160.0.3' }, '10.160.0.3'), [], {}],
+    ["an earlier pool's address is replaced", balanced('a', {}, '192.0.2.99'), [], { addresses: ['192.0.2.8'] }],
+    ['or withdrawn', balanced('a', {}, '192.0.2.99'), all, { ...exhausted, addresses: [] }],
     [
       'also if it was requested',
       balanced('a', { loadBalancerIP: '192.0.2.99' }, '192.0.2.99'),
       [],
-      { kind: 'unavailable', message: '192.0.2.99 is outside --load-balancer-pool', isStale: true },
+      { problem: '192.0.2.99 is outside --load-balancer-pool', addresses: [] },
     ],
   ];
   for (const [name, service, taken, expected] of cases)
-    t.same(planLoadBalancer(service, new Set(taken), pool, lan), expected, name);
+    t.same(planLoadBalancer(service, new Set(taken), { cidrs, pool: lan }), expected, name);
   t.end();
 });
 
+await t.test('a dual-stack Service gets an address in each family that has a range', async (t) => {
+  const both = parseCidrs('10.160.0.0/29,fd00::/64');
+  const plan = (spec: object, present?: string, sources = { cidrs: both, pool: [] as IpRange[] }) =>
+    planLoadBalancer(balanced('a', { ipFamilies: ['IPv6', 'IPv4'], ...spec }, present), new Set(['fd00::1']), sources);
+  t.same(plan({}), { addresses: ['fd00::2', '10.160.0.1'] });
+  t.same(plan({}, '10.160.0.3'), { addresses: ['fd00::2', '10.160.0.3'] }, 'it keeps the one that it has');
+  t.same(plan({ loadBalancerIP: 'FD00::9' }), { addresses: ['fd00::9', '10.160.0.1'] });
+  t.same(plan({ loadBalancerIP: 'fd00::1' }), { addresses: ['10.160.0.1'], problem: 'fd00::1 is already allocated' });
+  t.same(plan({ ipFamilies: ['IPv4'] }, 'fd00::2'), { addresses: ['10.160.0.1'] }, 'it releases a family');
+  t.same(plan({}, undefined, { cidrs: both, pool: lan }), { addresses: ['fd00::2', '192.0.2.8'] });
+  t.same(plan({}, undefined, { cidrs, pool: [] }), { addresses: ['10.160.0.1'] });
+});
+
 await t.test("the pool is published, and a node's address is taken away from a Service", async (t) => {
-  await using running = await Running.start((context) => [new ServiceLbController(context, pool, lan)]);
+  await using running = await Running.start((context) => [new ServiceLbController(context, cidrs, lan)]);
   const { client } = running;
   const { namespace, name } = LOAD_BALANCER_LEASE;
   const published = async (): Promise<string | undefined> =>
@@ -161,7 +168,7 @@ await t.test('without a pool, the Lease of an earlier one is deleted', async (t)
     { apiVersion: 'coordination.k8s.io/v1', kind: 'Lease', metadata: LOAD_BALANCER_LEASE },
     { namespace },
   );
-  await using controller = new ServiceLbController(context, pool, []);
+  await using controller = new ServiceLbController(context, cidrs, []);
   controller.start(new AbortController().signal);
   await settle();
   t.same((await client.list(leases, { namespace })).items, []);

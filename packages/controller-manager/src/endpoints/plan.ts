@@ -1,8 +1,10 @@
 /** The Endpoints of a Service: its pods' addresses, grouped by the ports that they share. */
 import {
   clusterIPsOf,
+  findOfFamily,
   isBeingDeleted,
   namespaceOf,
+  podIPsOf,
   wellKnownLabels,
   type Endpoints,
   type Pod,
@@ -10,7 +12,7 @@ import {
   type Stored,
 } from '@naru/api';
 import { canonicalJson } from '../canonical-json.ts';
-import { endpointPorts, type EndpointPort } from '../endpointslice/plan.ts';
+import { addressTypes, endpointPorts, type EndpointPort } from '../endpointslice/plan.ts';
 import { withTriggerTime } from '../endpointslice/trigger-times.ts';
 import { isPodReady, isPodTerminal } from '../pod/plan/pod-state.ts';
 
@@ -72,7 +74,7 @@ function sorted(subsets: readonly Subset[]): string[] {
 
 function entryOf(service: Stored<Service>, pod: Stored<Pod>): Entry | undefined {
   const tolerant = service.spec?.publishNotReadyAddresses === true;
-  const ip = addressOf(service, pod);
+  const ip = findOfFamily(podIPsOf(pod), addressTypes(service)[0] ?? 'IPv4');
   if (ip === undefined || isPodTerminal(pod) || (isBeingDeleted(pod) && !tolerant)) return undefined;
   const { name, uid } = pod.metadata;
   const namespace = namespaceOf(pod);
@@ -87,13 +89,6 @@ function entryOf(service: Stored<Service>, pod: Stored<Pod>): Entry | undefined 
       targetRef: { kind: 'Pod', namespace, name, uid },
     },
   };
-}
-
-/** The pod's IP in the Service's primary IP family. */
-function addressOf({ spec }: Service, pod: Pod): string | undefined {
-  const v6 = (spec?.ipFamilies?.[0] ?? (spec?.clusterIP?.includes(':') === true ? 'IPv6' : 'IPv4')) === 'IPv6';
-  const ips = [...(pod.status?.podIPs?.map(({ ip }) => ip) ?? []), pod.status?.podIP ?? ''];
-  return ips.find((ip) => ip !== '' && ip.includes(':') === v6);
 }
 
 function subsetsOf(service: Stored<Service>, pods: readonly Stored<Pod>[]): { subsets: Subset[]; truncated: boolean } {

@@ -2,12 +2,16 @@
 import {
   clusterIPsOf,
   controllerOf,
+  familyOf,
+  findOfFamily,
   longRunningContainers,
   newControllerRef,
+  podIPsOf,
   semanticDeepEqual,
   services,
   wellKnownLabels,
   type EndpointSlice,
+  type IpFamilyName,
   type Node,
   type Pod,
   type Service,
@@ -28,7 +32,7 @@ const reserved: ReadonlySet<string> = new Set([
 
 export type Endpoint = NonNullable<EndpointSlice['endpoints']>[number];
 export type EndpointPort = NonNullable<EndpointSlice['ports']>[number];
-type AddressType = 'IPv4' | 'IPv6';
+type AddressType = IpFamilyName;
 
 interface ObservedService {
   readonly service: Stored<Service>;
@@ -87,10 +91,11 @@ export function planEndpointSlices(
   return { create: create.map(annotated), update: update.map(annotated), remove, topology };
 }
 
-function addressTypes({ spec }: Stored<Service>): readonly AddressType[] {
+/** The Service's IP families, the primary one first. */
+export function addressTypes({ spec }: Service): readonly AddressType[] {
   const families = spec?.ipFamilies ?? [];
   if (families.length > 0) return families as AddressType[];
-  return spec?.clusterIP?.includes(':') === true ? ['IPv6'] : ['IPv4'];
+  return [familyOf(spec?.clusterIP ?? '')];
 }
 
 interface PortGroup {
@@ -269,15 +274,9 @@ export function portsKey(ports: readonly EndpointPort[]): string {
     .join();
 }
 
-function podAddress(pod: Stored<Pod>, type: AddressType): string | undefined {
-  const ips = pod.status?.podIPs?.map(({ ip }) => ip) ?? [];
-  const all = ips.length > 0 ? ips : [pod.status?.podIP ?? ''];
-  return all.find((ip) => ip !== '' && ip.includes(':') === (type === 'IPv6'));
-}
-
 /** The pod's endpoint, or undefined if the pod is terminal or has no IP of this family. */
 function endpointOf({ service, nodeOf }: ObservedService, pod: Stored<Pod>, type: AddressType): Endpoint | undefined {
-  const address = podAddress(pod, type);
+  const address = findOfFamily(podIPsOf(pod), type);
   if (address === undefined || isPodTerminal(pod)) return undefined;
   const { name, namespace, uid, deletionTimestamp } = pod.metadata;
   const serving = isPodReady(pod);

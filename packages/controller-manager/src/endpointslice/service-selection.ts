@@ -1,4 +1,4 @@
-import { equalJson, keyOf, selectorFromSet, type Pod, type Selector, type Service } from '@naru/api';
+import { equalJson, keyOf, podIPsOf, selectorFromSet, type Pod, type Selector, type Service } from '@naru/api';
 import { SelectorCache, type Informer } from '@naru/client';
 import { isPodReady } from '../pod/plan/pod-state.ts';
 
@@ -36,9 +36,7 @@ export function enqueueAffectedServices(
 }
 
 /** A pod without an IP is in no Service's endpoints. */
-function hasIp({ status }: Pod): boolean {
-  return (status?.podIP ?? '') !== '' || (status?.podIPs ?? []).length > 0;
-}
+const hasIp = (pod: Pod): boolean => podIPsOf(pod).length > 0;
 
 /** Whether a pod update touches a field that its endpoint depends on. */
 export function endpointChanged(pod: Pod, old: Pod): boolean {

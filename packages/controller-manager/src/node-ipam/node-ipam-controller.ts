@@ -1,24 +1,45 @@
-import { isInvalid, isNotFound, nodes, type Node, type Stored } from '@naru/api';
+import {
+  familyOf,
+  findOfFamily,
+  isInvalid,
+  isNotFound,
+  nodes,
+  podCIDRsOf,
+  splitDualStack,
+  type IpFamilyName,
+  type Node,
+  type Stored,
+} from '@naru/api';
 import type { EventRecorder, Informer } from '@naru/client';
 import { messageOf, UsageError } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { NODE_WORKERS } from '../node-patcher.ts';
+import { nodeCidrMaskSizes } from '../options.ts';
 import { CidrSet } from './plan.ts';
 
 const UNALLOCATED = 'unallocated';
 
-/** Allocates a pod CIDR to each node. */
+/** Allocates to each node one pod CIDR for each of the cluster's IP families. */
 export class NodeIpamController extends KeyedLoop {
   readonly #nodes: Informer<Node>;
-  readonly #cidrs: CidrSet;
+  /** The primary family comes first. */
+  readonly #sets = new Map<IpFamilyName, CidrSet>();
   readonly #recorder: EventRecorder;
 
   constructor(context: ControllerContext) {
     super(context, { name: 'cidrallocator_node', workers: NODE_WORKERS });
-    const { clusterCidr, nodeCidrMaskSize, serviceCidrs } = context.options;
+    const {
+      clusterCidr,
+      nodeCidrMaskSize,
+      nodeCidrMaskSizeIpv6 = nodeCidrMaskSizes.IPv6,
+      serviceCidrs,
+    } = context.options;
+    const maskSizes = { IPv4: nodeCidrMaskSize, IPv6: nodeCidrMaskSizeIpv6 };
     try {
-      this.#cidrs = new CidrSet(clusterCidr, nodeCidrMaskSize, serviceCidrs);
+      if (clusterCidr === '') throw new Error('must be a CIDR');
+      for (const cidr of splitDualStack(clusterCidr))
+        this.#sets.set(familyOf(cidr), new CidrSet(cidr, maskSizes[familyOf(cidr)], serviceCidrs));
     } catch (error) {
       throw new UsageError(`--cluster-cidr: ${messageOf(error)}`, {
         cause: error,
@@ -26,46 +47,56 @@ export class NodeIpamController extends KeyedLoop {
     }
     this.#recorder = context.recorder('cidrAllocator');
     this.#nodes = context.informers.informer(nodes, {
-      indexers: { [UNALLOCATED]: (node) => (cidrsOf(node).length === 0 ? ['true'] : []) },
+      indexers: { [UNALLOCATED]: (node) => (this.#missingIn(node).length > 0 ? ['true'] : []) },
     });
     const changed = (node: Stored<Node>): void => {
-      const cidrs = cidrsOf(node);
-      for (const cidr of cidrs) this.#cidrs.occupy(cidr);
-      if (cidrs.length === 0) this.queue.add(node.metadata.name);
+      for (const cidr of podCIDRsOf(node)) this.#sets.get(familyOf(cidr))?.occupy(cidr);
+      if (this.#missingIn(node).length > 0) this.queue.add(node.metadata.name);
     };
     this.#nodes.addHandlers({
       added: changed,
       updated: changed,
       deleted: (node) => {
-        for (const cidr of cidrsOf(node)) this.#cidrs.release(cidr);
+        this.#release(podCIDRsOf(node));
         // A CIDR was released, so retry the nodes that have none.
         for (const each of this.#nodes.byIndex(UNALLOCATED, 'true')) this.queue.add(each.metadata.name);
       },
     });
   }
 
+  /** The ranges from which a node needs a CIDR. An allocated node needs one only if its cluster has become dual-stack. */
+  #missingIn(node: Node): readonly CidrSet[] {
+    const own = podCIDRsOf(node);
+    const missing = [...this.#sets].filter(([family]) => findOfFamily(own, family) === undefined);
+    return own.length > 0 && missing.length === this.#sets.size ? [] : missing.map(([, set]) => set);
+  }
+
+  #release(cidrs: readonly string[]): void {
+    for (const cidr of cidrs) this.#sets.get(familyOf(cidr))?.release(cidr);
+  }
+
   protected async reconcile(name: string, signal: AbortSignal): Promise<void> {
     const node = this.#nodes.get('', name);
-    if (node === undefined || cidrsOf(node).length > 0 || node.metadata.deletionTimestamp !== undefined) return;
-    const cidr = this.#cidrs.allocate();
-    if (cidr === undefined) {
+    if (node === undefined || node.metadata.deletionTimestamp !== undefined) return;
+    const missing = this.#missingIn(node);
+    if (missing.length === 0) return;
+    const added = missing.flatMap((set) => set.allocate() ?? []);
+    if (added.length < missing.length) {
+      this.#release(added);
       const message = `Node ${name} status is now: CIDRNotAvailable`;
       this.#recorder.event(node, { type: 'Normal', reason: 'CIDRNotAvailable', message });
       return;
     }
-    const patch = { metadata: { uid: node.metadata.uid }, spec: { podCIDR: cidr, podCIDRs: [cidr] } };
+    const podCIDRs = [...podCIDRsOf(node), ...added];
+    const patch = { metadata: { uid: node.metadata.uid }, spec: { podCIDR: podCIDRs[0], podCIDRs } };
     try {
-      const patched = await this.context.nodePatcher.patch(name, patch, signal);
-      // The node may already have had a CIDR that the cache did not show. That one stays.
-      if (!cidrsOf(patched).includes(cidr)) this.#cidrs.release(cidr);
+      const patched = podCIDRsOf(await this.context.nodePatcher.patch(name, patch, signal));
+      // The node may already have had CIDRs that the cache did not show. Those stay.
+      this.#release(added.filter((cidr) => !patched.includes(cidr)));
     } catch (error) {
-      this.#cidrs.release(cidr);
+      this.#release(added);
       // A CIDR is immutable, so the patch is invalid if the cache has not yet shown the node's own.
       if (!isNotFound(error) && !isInvalid(error)) throw error;
     }
   }
-}
-
-function cidrsOf({ spec }: Node): readonly string[] {
-  return spec?.podCIDRs ?? (spec?.podCIDR === undefined || spec.podCIDR === '' ? [] : [spec.podCIDR]);
 }

@@ -1,20 +1,12 @@
 /** Allocates per-node pod CIDRs from the cluster CIDR. */
-import { formatCidr, maskedCidr, parseCidr } from '@naru/api';
+import { cidrSize, formatCidr, maskedCidr, parseCidr, subnetAt, type Cidr } from '@naru/api';
 
-interface Range {
-  readonly base: number;
-  readonly bits: number;
-}
-
-/** Parses an IPv4 CIDR. Returns undefined for anything else. */
-function rangeOf(text: string): Range | undefined {
-  const cidr = parseCidr(text);
-  return cidr?.family === 4 ? { base: Number(maskedCidr(cidr).number), bits: cidr.prefixLength } : undefined;
-}
+/** Upstream's limit on how much longer the prefix of an IPv6 node CIDR may be than the cluster's. */
+const IPV6_INDEX_BITS_MAX = 16;
 
 /** Tracks which node CIDRs within the cluster CIDR are allocated. */
 export class CidrSet {
-  readonly #cluster: Range;
+  readonly #cluster: Cidr;
   readonly #maskSize: number;
   readonly #count: number;
   readonly #taken = new Set<number>();
@@ -23,18 +15,23 @@ export class CidrSet {
 
   /**
    * Node CIDRs that overlap one of `excluded` are never allocated.
-   * @throws RangeError if the cluster CIDR is not IPv4 or is smaller than one node CIDR.
+   * @throws RangeError if the cluster CIDR is invalid, or holds no node CIDR or too many.
    */
   constructor(clusterCidr: string, maskSize: number, excluded: readonly string[] = []) {
-    const cluster = rangeOf(clusterCidr);
-    if (cluster === undefined) throw new RangeError(`${JSON.stringify(clusterCidr)} is not an IPv4 CIDR`);
-    if (maskSize < cluster.bits)
+    const cluster = parseCidr(clusterCidr);
+    if (cluster === undefined) throw new RangeError(`${JSON.stringify(clusterCidr)} is not a CIDR`);
+    const bits = maskSize - cluster.prefixLength;
+    if (bits < 0)
       throw new RangeError(
         `${clusterCidr} is smaller than one node CIDR (/${maskSize}); widen it or raise --node-cidr-mask-size`,
       );
-    this.#cluster = cluster;
+    if (cluster.family === 6 && bits > IPV6_INDEX_BITS_MAX)
+      throw new RangeError(
+        `${clusterCidr} holds too many node CIDRs (/${maskSize}); the prefix lengths may differ by at most ${IPV6_INDEX_BITS_MAX}`,
+      );
+    this.#cluster = maskedCidr(cluster);
     this.#maskSize = maskSize;
-    this.#count = 2 ** (maskSize - cluster.bits);
+    this.#count = 2 ** bits;
     this.#excluded = new Set(excluded.flatMap((cidr) => this.#indexesOf(cidr)));
   }
 
@@ -54,18 +51,18 @@ export class CidrSet {
       if (this.#taken.has(index) || this.#excluded.has(index)) continue;
       this.#taken.add(index);
       this.#next = (index + 1) % this.#count;
-      const base = this.#cluster.base + index * 2 ** (32 - this.#maskSize);
-      return formatCidr({ family: 4, number: BigInt(base), prefixLength: this.#maskSize });
+      return formatCidr(subnetAt(this.#cluster, this.#maskSize, index));
     }
     return undefined;
   }
 
   #indexesOf(text: string): number[] {
-    const cidr = rangeOf(text);
-    if (cidr === undefined) return [];
-    const size = 2 ** (32 - this.#maskSize);
-    const first = Math.floor((cidr.base - this.#cluster.base) / size);
-    const last = Math.floor((cidr.base + 2 ** (32 - cidr.bits) - 1 - this.#cluster.base) / size);
+    const cidr = parseCidr(text);
+    if (cidr?.family !== this.#cluster.family) return [];
+    const size = cidrSize({ ...cidr, prefixLength: this.#maskSize });
+    const indexOf = (number: bigint): number => Number(number / size - this.#cluster.number / size);
+    const { number: base } = maskedCidr(cidr);
+    const [first, last] = [indexOf(base), indexOf(base + cidrSize(cidr) - 1n)];
     const from = Math.max(0, first);
     const to = Math.min(this.#count - 1, last);
     return Array.from({ length: Math.max(0, to - from + 1) }, (_, i) => from + i);

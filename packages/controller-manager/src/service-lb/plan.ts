@@ -1,23 +1,28 @@
 /** Allocates the IPs of LoadBalancer Services. */
 import {
   cidrContains,
-  cidrSize,
+  familyOf,
   formatIp,
-  maskedCidr,
   parseIp,
   rangesContain,
+  usableRange,
   type Cidr,
   type IpRange,
   type Service,
 } from '@naru/api';
 
-type LoadBalancerPlan =
-  | { readonly kind: 'none' }
-  | { readonly kind: 'set'; readonly address: string }
-  /** Release a pool address that the Service does not need anymore. */
-  | { readonly kind: 'clear' }
-  /** `isStale`: the Service has an address that this controller does not serve, such as one of an earlier pool. */
-  | { readonly kind: 'unavailable'; readonly message: string; readonly isStale?: boolean };
+interface LoadBalancerPlan {
+  /** The Service's new addresses; undefined if its status stays as it is. */
+  readonly addresses?: readonly string[];
+  /** Why the Service lacks an address, or the one that it requests. */
+  readonly problem?: string;
+}
+
+/** Where addresses come from. In a family with a `pool`, a Service gets an address of `cidrs` only by requesting it. */
+export interface AddressSources {
+  readonly cidrs: readonly Cidr[];
+  readonly pool: readonly IpRange[];
+}
 
 /** Whether this controller handles the Service. Services with a loadBalancerClass belong to another controller. */
 export function isOurs({ spec, metadata }: Service): boolean {
@@ -30,53 +35,65 @@ export function balancerAddresses({ status }: Service): readonly string[] {
   return (status?.loadBalancer?.ingress ?? []).flatMap(({ ip }) => (ip === undefined ? [] : [ip]));
 }
 
-/**
- * Plans a Service's load balancer IP. `taken` holds the IPs of all other Services and of the nodes. If there is a `pool`, a Service
- * gets an address of `cidr` only by requesting it.
- */
+function isServed({ cidrs, pool }: AddressSources, address: string): boolean {
+  const ip = parseIp(address);
+  return rangesContain(pool, address) || (ip !== undefined && cidrs.some((cidr) => cidrContains(cidr, ip)));
+}
+
+/** Plans one IP for each of a Service's families. `taken` holds the IPs of all other Services and of the nodes. */
 export function planLoadBalancer(
   service: Service,
   taken: ReadonlySet<string>,
-  cidr: Cidr | undefined,
-  pool: readonly IpRange[] = [],
+  sources: AddressSources,
 ): LoadBalancerPlan {
-  const isServed = (address: string): boolean => {
-    const ip = parseIp(address);
-    return rangesContain(pool, address) || (ip !== undefined && cidr !== undefined && cidrContains(cidr, ip));
-  };
-  const [present] = balancerAddresses(service).filter(isServed);
+  const present = balancerAddresses(service);
+  const served = present.filter((address) => isServed(sources, address));
+  const { loadBalancerIP = '', loadBalancerClass = '', ipFamilies = ['IPv4'] } = service.spec ?? {};
   if (!isOurs(service)) {
-    const hasOther = (service.spec?.loadBalancerClass ?? '') !== '';
-    return {
-      kind: present === undefined || hasOther || service.metadata.deletionTimestamp !== undefined ? 'none' : 'clear',
-    };
+    const isLeft = loadBalancerClass !== '' || service.metadata.deletionTimestamp !== undefined;
+    return served.length === 0 || isLeft ? {} : { addresses: [] };
   }
-  const { loadBalancerIP = '', ipFamilies = ['IPv4'] } = service.spec ?? {};
-  const hasPool = pool.length > 0;
-  const flag = hasPool ? '--load-balancer-pool' : '--load-balancer-cidr';
-  const family = hasPool || cidr?.family === 4 ? 'IPv4' : 'IPv6';
-  if (!ipFamilies.includes(family)) return { kind: 'unavailable', message: `${flag} has only ${family} addresses` };
-  const isStale = present === undefined && balancerAddresses(service).length > 0;
-  if (loadBalancerIP !== '') {
-    if (loadBalancerIP === present) return { kind: 'none' };
-    if (!isServed(loadBalancerIP))
-      return { kind: 'unavailable', message: `${loadBalancerIP} is outside ${flag}`, isStale };
-    if (taken.has(loadBalancerIP))
-      return { kind: 'unavailable', message: `${loadBalancerIP} is already allocated`, isStale };
-    return { kind: 'set', address: loadBalancerIP };
-  }
-  if (present !== undefined && (!hasPool || (rangesContain(pool, present) && !taken.has(present))))
-    return { kind: 'none' };
-  const address = firstFree(taken, hasPool || cidr === undefined ? pool : [hostsOf(cidr)]);
-  return address === undefined
-    ? { kind: 'unavailable', message: `all addresses in ${flag} are allocated`, isStale }
-    : { kind: 'set', address };
+  const ranges = [...sources.pool, ...sources.cidrs];
+  const families = ipFamilies.filter((name) => ranges.some(({ family }) => `IPv${family}` === name));
+  if (families.length === 0) return { problem: `${flagOf(sources)} has only IPv${ranges[0]?.family} addresses` };
+  const ip = parseIp(loadBalancerIP);
+  const requested = ip === undefined ? loadBalancerIP : formatIp(ip);
+  // A request that fits none of the families fails in the first.
+  const requestedIn = families.find((name) => name === familyOf(requested)) ?? families[0];
+  const plans = families.map((name) => {
+    const isOwn = ({ family }: Cidr | IpRange): boolean => `IPv${family}` === name;
+    const own = { cidrs: sources.cidrs.filter(isOwn), pool: sources.pool.filter(isOwn) };
+    const current = served.find((each) => familyOf(each) === name);
+    return planFamily({ current, requested: name === requestedIn ? requested : '' }, taken, own);
+  });
+  const addresses = plans.flatMap(({ address }) => address ?? []);
+  const problem = plans.find((each) => each.problem !== undefined)?.problem;
+  // Another writer's addresses stay until this controller's own change, unless they are the only ones.
+  const isCurrent = addresses.join() === (served.length > 0 ? served : present).join();
+  return { ...(isCurrent ? {} : { addresses }), ...(problem === undefined ? {} : { problem }) };
 }
 
-/** A CIDR without its network and broadcast addresses, which some networks reserve. */
-function hostsOf(cidr: Cidr): IpRange {
-  const { family, number } = maskedCidr(cidr);
-  return { family, first: number + 1n, last: number + cidrSize(cidr) - 2n };
+const flagOf = ({ pool }: AddressSources): string =>
+  pool.length > 0 ? '--load-balancer-pool' : '--load-balancer-cidr';
+
+/** The Service keeps its `current` address if there is a problem. */
+function planFamily(
+  { current, requested }: { readonly current: string | undefined; readonly requested: string },
+  taken: ReadonlySet<string>,
+  sources: AddressSources,
+): { readonly address: string | undefined; readonly problem?: string } {
+  const { cidrs, pool } = sources;
+  const failure = (problem: string) => ({ address: current, problem });
+  if (requested !== '') {
+    if (!isServed(sources, requested)) return failure(`${requested} is outside ${flagOf(sources)}`);
+    return requested !== current && taken.has(requested)
+      ? failure(`${requested} is already allocated`)
+      : { address: requested };
+  }
+  if (current !== undefined && (pool.length === 0 || (rangesContain(pool, current) && !taken.has(current))))
+    return { address: current };
+  const address = firstFree(taken, pool.length > 0 ? pool : cidrs.map(usableRange));
+  return address === undefined ? failure(`all addresses in ${flagOf(sources)} are allocated`) : { address };
 }
 
 function firstFree(taken: ReadonlySet<string>, ranges: readonly IpRange[]): string | undefined {

@@ -13,7 +13,7 @@ import {
 import { unlessGone, type EventRecorder, type Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
-import { balancerAddresses, isOurs, planLoadBalancer } from './plan.ts';
+import { balancerAddresses, isOurs, planLoadBalancer, type AddressSources } from './plan.ts';
 import { PoolLease } from './pool-lease.ts';
 
 /** The queue key of the pool's Lease. A Service's key has a slash. */
@@ -22,36 +22,37 @@ const BALANCED = 'balanced';
 
 const addressesOf = ({ status }: Node): readonly string[] => (status?.addresses ?? []).map(({ address }) => address);
 
-/** Allocates a unique IP to each LoadBalancer Service. kube-proxy serves these IPs. */
+const hasAll = (service: Service, addresses: readonly string[]): boolean =>
+  addresses.every((each) => balancerAddresses(service).includes(each));
+
+/** Allocates unique IPs to each LoadBalancer Service. kube-proxy serves these IPs. */
 export class ServiceLbController extends KeyedLoop {
-  readonly #cidr: Cidr | undefined;
-  readonly #pool: readonly IpRange[];
+  readonly #sources: AddressSources;
   readonly #lease: PoolLease | undefined;
   /** Watched only if there is a pool, since a node may have one of its addresses. */
   readonly #nodes: Informer<Node> | undefined;
   readonly #services: Informer<Service>;
   readonly #recorder: EventRecorder;
   /** Allocated IPs that the cache does not show yet, by Service key. */
-  readonly #allocated = new Map<string, string>();
+  readonly #allocated = new Map<string, readonly string[]>();
+  /** The keys of the Services that lack an address. */
+  readonly #waiting = new Set<string>();
 
-  constructor(context: ControllerContext, cidr: Cidr | undefined, pool?: readonly IpRange[]) {
+  constructor(context: ControllerContext, cidrs: readonly Cidr[], pool?: readonly IpRange[]) {
     // A single worker, so that each IP is allocated before the next Service is processed.
     super(context, { name: 'service-lb' });
-    this.#cidr = cidr;
-    this.#pool = pool ?? [];
+    this.#sources = { cidrs, pool: pool ?? [] };
     this.#recorder = context.recorder('service-controller');
     this.#services = context.informers.informer(services, {
       indexers: { [BALANCED]: (service) => (isBalanced(service) ? ['true'] : []) },
     });
     const changed = (service: Service): void => {
-      if (balancerAddresses(service).includes(this.#allocated.get(keyOf(service)) ?? ''))
-        this.#allocated.delete(keyOf(service));
+      if (hasAll(service, this.#allocated.get(keyOf(service)) ?? [])) this.#allocated.delete(keyOf(service));
       this.queue.add(keyOf(service));
     };
     const released = (): void => {
       // An IP may have been released, so retry the Services that wait for one.
-      for (const each of this.#balancedServices())
-        if (isOurs(each) && this.#mayBeWaiting(each)) this.queue.add(keyOf(each));
+      for (const key of this.#waiting) this.queue.add(key);
     };
     this.#services.addHandlers({
       added: changed,
@@ -85,62 +86,41 @@ export class ServiceLbController extends KeyedLoop {
     return this.#services.byIndex(BALANCED, 'true');
   }
 
-  #mayBeWaiting(service: Service): boolean {
-    const [address] = balancerAddresses(service);
-    const { loadBalancerIP = '' } = service.spec ?? {};
-    if (address === undefined) return true;
-    return loadBalancerIP === ''
-      ? this.#pool.length > 0 && !rangesContain(this.#pool, address)
-      : loadBalancerIP !== address;
-  }
-
   protected async reconcile(key: string, signal: AbortSignal): Promise<void> {
     if (key === LEASE_KEY) return await this.#lease?.reconcile(signal);
     const { namespace, name } = splitKey(key);
     const service = this.#services.get(namespace, name);
+    this.#waiting.delete(key);
     if (service === undefined || !isBalanced(service) || this.#allocated.has(key)) return;
     const others = this.#balancedServices().filter((each) => keyOf(each) !== key);
     const taken = new Set([
       ...others.flatMap(balancerAddresses),
-      ...this.#allocated.values(),
+      ...[...this.#allocated.values()].flat(),
       ...(this.#nodes?.list() ?? []).flatMap(addressesOf),
     ]);
-    const plan = planLoadBalancer(service, taken, this.#cidr, this.#pool);
-    switch (plan.kind) {
-      case 'none':
-        return;
-      case 'set':
-        await this.#setIngress(service, [{ ip: plan.address, ipMode: 'VIP' }], signal);
-        // The watch event may have come before the response.
-        if (this.#lacks(service, plan.address)) this.#allocated.set(key, plan.address);
-        this.#recorder.event(service, {
-          type: 'Normal',
-          reason: 'EnsuredLoadBalancer',
-          message: 'Ensured load balancer',
-        });
-        return;
-      case 'clear':
-        await this.#setIngress(service, [], signal);
-        return;
-      case 'unavailable': {
-        const message = `Error syncing load balancer: failed to ensure load balancer: ${plan.message}`;
-        this.#recorder.event(service, { type: 'Warning', reason: 'SyncLoadBalancerFailed', message });
-        if (plan.isStale === true) await this.#setIngress(service, [], signal);
-        return;
-      }
-      default:
-        plan satisfies never;
+    const { addresses, problem } = planLoadBalancer(service, taken, this.#sources);
+    if (problem !== undefined) {
+      this.#waiting.add(key);
+      const message = `Error syncing load balancer: failed to ensure load balancer: ${problem}`;
+      this.#recorder.event(service, { type: 'Warning', reason: 'SyncLoadBalancerFailed', message });
     }
+    if (addresses === undefined) return;
+    await this.#setIngress(service, addresses, signal);
+    const cached = this.#services.get(namespace, name);
+    // The watch event may have come before the response.
+    if (cached?.metadata.uid === service.metadata.uid && !hasAll(cached, addresses))
+      this.#allocated.set(key, addresses);
+    if (addresses.length > 0 && problem === undefined)
+      this.#recorder.event(service, {
+        type: 'Normal',
+        reason: 'EnsuredLoadBalancer',
+        message: 'Ensured load balancer',
+      });
   }
 
-  /** Whether the cache still has the Service, and without this address. */
-  #lacks({ metadata }: Stored<Service>, address: string): boolean {
-    const cached = this.#services.get(metadata.namespace ?? '', metadata.name);
-    return cached !== undefined && cached.metadata.uid === metadata.uid && !balancerAddresses(cached).includes(address);
-  }
-
-  async #setIngress(service: Stored<Service>, ingress: readonly object[], signal: AbortSignal): Promise<void> {
+  async #setIngress(service: Stored<Service>, addresses: readonly string[], signal: AbortSignal): Promise<void> {
     const { namespace, name, uid } = service.metadata;
+    const ingress = addresses.map((ip) => ({ ip, ipMode: 'VIP' }));
     const patch = { metadata: { uid }, status: { loadBalancer: { ingress: ingress.length === 0 ? null : ingress } } };
     await unlessGone(
       this.context.client.patch(services, name, 'merge', patch, { namespace, subresource: 'status', signal }),
