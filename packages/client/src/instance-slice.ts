@@ -1,5 +1,13 @@
 /** EndpointSlices that point a Service at one instance of a component. Each instance has its own, because their ports may differ. */
-import { equalJson, namespaceOf, parseIp, wellKnownLabels, type EndpointSlice, type Service } from '@naru/api';
+import {
+  equalJson,
+  familyOf,
+  namespaceOf,
+  parseIp,
+  wellKnownLabels,
+  type EndpointSlice,
+  type Service,
+} from '@naru/api';
 
 const INSTANCE_ANNOTATION = 'naru.dev/instance';
 
@@ -11,6 +19,8 @@ export interface InstanceSliceOptions {
   readonly managedBy: string;
   readonly labels?: Readonly<Record<string, string>>;
   readonly instance: { readonly id: string; readonly address: string };
+  /** The instance's address in the other IP family, if this slice is for that one. */
+  readonly secondaryAddress?: string | undefined;
   readonly ports: NonNullable<EndpointSlice['ports']>;
 }
 
@@ -22,19 +32,21 @@ export function sliceSuffixOf(address: string): string {
 
 /** The name depends on the address, so that a restarted instance takes over the slice. */
 export function newInstanceSlice(options: InstanceSliceOptions): EndpointSlice {
-  const { service, managedBy, labels, instance, ports } = options;
+  const { service, managedBy, labels, instance, secondaryAddress, ports } = options;
+  const address = secondaryAddress ?? instance.address;
+  const infix = secondaryAddress === undefined ? '' : `-${familyOf(address).toLowerCase()}`;
   const { name = '' } = service.metadata;
   return {
     apiVersion: 'discovery.k8s.io/v1',
     kind: 'EndpointSlice',
     metadata: {
-      name: (options.namePrefix ?? name) + sliceSuffixOf(instance.address),
+      name: (options.namePrefix ?? name) + infix + sliceSuffixOf(instance.address),
       namespace: namespaceOf(service),
       labels: { ...labels, [wellKnownLabels.serviceName]: name, [wellKnownLabels.endpointSliceManagedBy]: managedBy },
       annotations: { [INSTANCE_ANNOTATION]: instance.id },
     },
-    addressType: instance.address.includes(':') ? 'IPv6' : 'IPv4',
-    endpoints: [{ addresses: [instance.address], conditions: { ready: true } }],
+    addressType: familyOf(address),
+    endpoints: [{ addresses: [address], conditions: { ready: true } }],
     ports,
   };
 }

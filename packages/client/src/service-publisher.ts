@@ -33,8 +33,8 @@ export interface ServicePublisherOptions {
   readonly instances: Pick<InstanceRegistry<unknown>, 'id' | 'active' | 'isActive' | 'onChange' | 'readAddresses'>;
   /** Created if it is missing, and never changed. */
   readonly service: Service;
-  /** The slice of this instance, from `newInstanceSlice`. */
-  readonly slice: () => EndpointSlice;
+  /** The slice of this instance, or one for each IP family, from `newInstanceSlice`. */
+  readonly slice: () => EndpointSlice | readonly EndpointSlice[];
   /** The managed-by labels of the component's slices, for any Service. Such a slice is deleted once its instance is gone. */
   readonly managers: readonly string[];
   /** Whether a Service with a selector is left to the pods that it selects. */
@@ -131,16 +131,15 @@ export class ServicePublisher implements AsyncDisposable {
     const { client, informers, service, yieldsToSelector } = this.#options;
     const options = { namespace: namespaceOf(service), signal };
     const stored = informers.informer(services).get(options.namespace, service.metadata.name ?? '');
-    const wanted = this.#options.slice();
-    // Not from the cache, which lags when the instance comes back after a partition.
-    const slice = await client.get(endpointSlices, wanted.metadata.name ?? '', options).catch(ignoreNotFound);
-    if (yieldsToSelector && Object.keys(stored?.spec?.selector ?? {}).length > 0) {
-      if (slice !== undefined) await this.#delete(slice, signal);
-      return;
+    const isYielded = yieldsToSelector && Object.keys(stored?.spec?.selector ?? {}).length > 0;
+    for (const wanted of [this.#options.slice()].flat()) {
+      // Not from the cache, which lags when the instance comes back after a partition.
+      const slice = await client.get(endpointSlices, wanted.metadata.name ?? '', options).catch(ignoreNotFound);
+      const updated = slice && updatedSlice(slice, wanted);
+      if (isYielded) await (slice && this.#delete(slice, signal));
+      else if (slice === undefined) await client.create(endpointSlices, wanted, options);
+      else if (updated !== undefined) await client.update(endpointSlices, updated, options);
     }
-    const updated = slice && updatedSlice(slice, wanted);
-    if (slice === undefined) await client.create(endpointSlices, wanted, options);
-    else if (updated !== undefined) await client.update(endpointSlices, updated, options);
     if (stored === undefined)
       await client.create(services, service, options).catch((error: unknown) => {
         if (!isAlreadyExists(error)) throw error;

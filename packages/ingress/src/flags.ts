@@ -1,4 +1,4 @@
-import { formatIp, parseCidr, parseIp, type Cidr } from '@naru/api';
+import { dualStackProblem, formatIp, parseCidr, parseIp, splitDualStack, type Cidr } from '@naru/api';
 import { apiAccessFromFlags, kubeconfigFlags } from '@naru/client';
 import { invalidArgument, parseBindAddress, type Environment, type FlagTable, type FlagValues } from '@naru/component';
 import { CONNECTIONS_MAX } from './proxy/limits.ts';
@@ -41,7 +41,7 @@ export const flags = {
   'pod-network-address': {
     type: 'string',
     description:
-      'IP address at which pods reach this proxy. It is served like --extra-bind-addresses, added to the status, and published as the Service kube-system/naru-ingress, by which NetworkPolicies select the proxy. With --publish-status-address, each Gateway also gets a LoadBalancer Service that leads here.',
+      'IP address at which pods reach this proxy, at most one per IP family. It is served like --extra-bind-addresses, added to the status, and published as the Service kube-system/naru-ingress, by which NetworkPolicies select the proxy. With --publish-status-address, each Gateway also gets a LoadBalancer Service that leads here.',
   },
   'cluster-cidr': {
     type: 'list',
@@ -108,6 +108,9 @@ export async function toOptions(values: FlagValues<typeof flags>, environment: E
   const allowedCidrs = (values['external-name-allowed-cidrs'] ?? []).map((each) =>
     parseCidrFlag('external-name-allowed-cidrs', each),
   );
+  const podAddresses = splitDualStack(values['pod-network-address']);
+  const problem = dualStackProblem(podAddresses, 'IP address');
+  if (problem !== undefined) throw invalidArgument('pod-network-address', podAddresses.join(), problem);
   return {
     http: parseBindAddress(values, 'http-bind-address'),
     https: parseBindAddress(values, 'https-bind-address'),
@@ -120,7 +123,8 @@ export async function toOptions(values: FlagValues<typeof flags>, environment: E
     publishedHttpPort: values['published-http-port'],
     publishedHttpsPort: values['published-https-port'],
     podCidrs: (values['cluster-cidr'] ?? []).map((each) => parseCidrFlag('cluster-cidr', each)),
-    podNetworkAddress: parseAddress('pod-network-address', values['pod-network-address']),
+    podNetworkAddress: parseAddress('pod-network-address', podAddresses[0]),
+    secondaryPodNetworkAddress: parseAddress('pod-network-address', podAddresses[1]),
     ingressClass: values['ingress-class'] === '' ? undefined : values['ingress-class'],
     timeoutMs: values['proxy-timeout'],
     externalNames: values['enable-external-name-services'] ? { allowedCidrs } : undefined,

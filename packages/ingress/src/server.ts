@@ -61,7 +61,9 @@ export interface IngressOptions {
   readonly publishAddress: string | undefined;
   /** The IP address at which pods reach this proxy. */
   readonly podNetworkAddress?: string | undefined;
-  /** Connections to backends in these ranges come from `podNetworkAddress`. */
+  /** The same in the other IP family. The Services of Gateways have only the family of `podNetworkAddress`. */
+  readonly secondaryPodNetworkAddress?: string | undefined;
+  /** Connections to backends in these ranges come from the pod network address. */
   readonly podCidrs?: readonly Cidr[];
   /** Name of the IngressClass and the GatewayClass to create if missing; undefined creates neither. */
   readonly ingressClass: string | undefined;
@@ -88,6 +90,7 @@ export interface RunningIngress extends Component {
 export async function start(options: IngressOptions, environment: Environment): Promise<RunningIngress> {
   const { clock, random, logger, signal } = environment;
   const { api, timeoutMs, accessLog, publishAddress, podNetworkAddress, ingressClass, reusePort = false } = options;
+  const podAddresses = distinct([podNetworkAddress, options.secondaryPodNetworkAddress]);
   const stop = new AbortController();
   await using cleanup = new AsyncDisposableStack();
   const registry = new Registry();
@@ -105,7 +108,7 @@ export async function start(options: IngressOptions, environment: Environment): 
   );
   const sharedAddresses = [publishAddress, options.http?.host, options.https?.host].flatMap((each) => each ?? []);
   const details = (): ProxyDetails => ({
-    published: distinct(publishAddress === undefined ? [] : [publishAddress, podNetworkAddress]).map((ip) => ({
+    published: distinct(publishAddress === undefined ? [] : [publishAddress, ...podAddresses]).map((ip) => ({
       ip,
       ports: listeners.portsAt(ip),
     })),
@@ -139,7 +142,7 @@ export async function start(options: IngressOptions, environment: Environment): 
   const createdClass = publishAddress === undefined ? undefined : ingressClass;
   cleanup.use(new IngressEvents({ ...ofEvents, ingressClass: createdClass })).start(stop.signal);
   const localAddressFor = (host: string): string | undefined =>
-    sourceAddressFor(host, podNetworkAddress, options.podCidrs ?? []);
+    sourceAddressFor(host, podAddresses, options.podCidrs ?? []);
   const pools = cleanup.use(new EndpointPools({ clock, timeoutMs, localAddressFor }));
   const connectionLimit = new ConnectionLimit(options.maxConnections ?? CONNECTIONS_MAX, logger);
   const metrics = new IngressMetrics(registry);
@@ -150,7 +153,7 @@ export async function start(options: IngressOptions, environment: Environment): 
     new IngressListeners({
       http: options.http,
       https: options.https,
-      extraHosts: distinct([...(options.extraBindAddresses ?? []), podNetworkAddress]),
+      extraHosts: distinct([...(options.extraBindAddresses ?? []), ...podAddresses]),
       publishedPorts: { http: options.publishedHttpPort, https: options.publishedHttpsPort },
       open: async (scheme, address, ports) => {
         const proxy = new IngressProxy({ routing, pools, metrics, random, logger, accessLog, ports });
@@ -183,11 +186,14 @@ export async function start(options: IngressOptions, environment: Environment): 
             instances,
             service,
             slice: () =>
-              newInstanceSlice({
-                ...ofSlice,
-                instance: instances,
-                ports: slicePortsOf(listeners.portsAt(podNetworkAddress)),
-              }),
+              podAddresses.map((address, i) =>
+                newInstanceSlice({
+                  ...ofSlice,
+                  instance: instances,
+                  secondaryAddress: i === 0 ? undefined : address,
+                  ports: slicePortsOf(listeners.portsAt(address)),
+                }),
+              ),
             managers: [INGRESS_MANAGED_BY, GATEWAY_MANAGED_BY],
             yieldsToSelector: false,
           }),

@@ -63,9 +63,10 @@ await t.test('a wildcard bind address covers the extra addresses, and may be beh
 await t.test('only connections to pods come from the pod network address', async (t) => {
   const pods = ['10.244.0.0/16', 'fd00::/64'].flatMap((each) => parseCidr(each) ?? []);
   t.same(
-    ['10.244.1.2', '198.51.100.1', 'fd00::2', 'db.example'].map((host) => sourceAddressFor(host, OWN, pods)),
+    ['10.244.1.2', '198.51.100.1', 'fd00::2', 'db.example'].map((host) => sourceAddressFor(host, [OWN], pods)),
     [OWN, undefined, undefined, undefined],
   );
+  t.equal(sourceAddressFor('fd00::2', [OWN, 'fd01::1'], pods), 'fd01::1');
 });
 
 await t.test('the proxy serves its pod network address, and keeps it in its EndpointSlice', async (t) => {

@@ -2,8 +2,8 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
+import { familyOf } from '@naru/api';
 import { formatHostPort, type Logger } from '@naru/component';
-import { familyOf } from './plan/endpoints.ts';
 import { isStale, parseUdpFlow, type UdpFlow, type UdpFrontends } from './plan/stale-flows.ts';
 import { runWithInput } from './run-with-input.ts';
 

@@ -1,5 +1,14 @@
 import { hostname } from 'node:os';
-import { formatCidr, maskedCidr, parseCidr, parseIp, type Cidr } from '@naru/api';
+import {
+  dualStackProblem,
+  familyOf,
+  formatCidr,
+  maskedCidr,
+  parseCidr,
+  parseIp,
+  splitDualStack,
+  type Cidr,
+} from '@naru/api';
 import { apiAccessFromFlags, kubeconfigFlags } from '@naru/client';
 import {
   featureGateFlags,
@@ -30,7 +39,10 @@ export const flags = {
   },
   ...kubeconfigFlags,
   'hostname-override': { type: 'string', description: 'Name of the Node; defaults to the hostname.' },
-  'node-ip': { type: 'string', description: 'IP address of the node; defaults to the InternalIPs of its Node object.' },
+  'node-ip': {
+    type: 'string',
+    description: 'IP address of the node, at most one per IP family; defaults to the InternalIPs of its Node object.',
+  },
   'bind-address': {
     type: 'string',
     default: '0.0.0.0',
@@ -192,13 +204,11 @@ function parseCIDR(flag: string, text: string): Cidr {
 }
 
 function parseClusterCIDR(values: readonly string[]): { readonly IPv4?: string; readonly IPv6?: string } {
-  const cidrs = values.map((text) => {
-    const cidr = parseCIDR('cluster-cidr', text);
-    return [cidr.family === 4 ? 'IPv4' : 'IPv6', formatCidr(maskedCidr(cidr))] as const;
-  });
-  if (new Set(cidrs.map(([family]) => family)).size < cidrs.length)
-    throw new UsageError('--cluster-cidr: must have at most one CIDR per IP family');
-  return Object.fromEntries(cidrs);
+  const problem = dualStackProblem(values, 'CIDR');
+  if (problem !== undefined) throw invalidArgument('cluster-cidr', values.join(), problem);
+  return Object.fromEntries(
+    values.map((text) => [familyOf(text), formatCidr(maskedCidr(parseCIDR('cluster-cidr', text)))]),
+  );
 }
 
 function parsePorts(text: string): readonly number[] {
@@ -236,13 +246,17 @@ export async function toOptions(given: FlagValues<typeof flags>, environment: En
   const values = { ...given, ...(await configured(given, environment.logger)) };
   const bindAddress = parseIP('bind-address', values['bind-address']);
   const ownAddress = bindAddress === '0.0.0.0' || bindAddress === '::' ? undefined : bindAddress;
+  const nodeIPs = splitDualStack(values['node-ip']);
+  const problem = dualStackProblem(nodeIPs, 'IP address');
+  if (problem !== undefined) throw invalidArgument('node-ip', nodeIPs.join(), problem);
   const nodePortAddresses = values['nodeport-addresses'] ?? [];
   const forNodes = values['announce-for-nodes']?.filter((each) => each !== '');
   if (forNodes !== undefined && !values['announce-load-balancers'])
     throw new UsageError('--announce-for-nodes requires --announce-load-balancers');
   return {
     nodeName: (values['hostname-override'] ?? hostname()).trim().toLowerCase(),
-    nodeIP: parseIP('node-ip', values['node-ip']) ?? ownAddress,
+    nodeIP: nodeIPs[0] ?? ownAddress,
+    secondaryNodeIP: nodeIPs[1],
     nodePortAddresses: nodePortAddresses.length === 0 ? undefined : parseNodePortAddresses(nodePortAddresses),
     reservedPorts: (values['reserved-ports'] ?? []).flatMap(parsePorts),
     replacesPid: values['replaces-pid'],

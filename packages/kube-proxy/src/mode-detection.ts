@@ -51,3 +51,10 @@ export async function policyObstacle(kind: DetectedMode['kind']): Promise<string
   const failure = await failureOf(new Nft().check(networkPolicyProbe()));
   return failure === undefined ? undefined : `nftables is unavailable (${failure}); ${remedy}`;
 }
+
+/** The iptables and ipvs modes need ip6tables for IPv6, which a host may lack although iptables works. */
+export async function warnWithoutIPv6(mode: string, iptables: Iptables, logger: Logger): Promise<void> {
+  const reason = await failureOf(iptables.check('IPv6'));
+  if (reason !== undefined)
+    logger.error({ mode, reason }, 'this proxy mode cannot serve IPv6 on this host; use --proxy-mode=nftables');
+}

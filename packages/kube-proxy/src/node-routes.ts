@@ -1,11 +1,10 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import { nodes, type Node } from '@naru/api';
+import { familyOf, findOfFamily, nodes, podCIDRsOf, type Node } from '@naru/api';
 import type { Informer, InformerFactory } from '@naru/client';
 import { backoffMs, type Clock, type Logger } from '@naru/component';
 import { removeRoutes, setRoute } from '@naru/node';
 import { checkedRange, checkedUnicastAddress } from './plan/checked-values.ts';
-import { familyOf } from './plan/endpoints.ts';
 
 const run = promisify(execFile);
 const RETRY = { baseMs: 500, maxMs: 30_000 } as const;
@@ -23,15 +22,18 @@ interface Route {
   readonly node: string;
 }
 
-/** One route for each other node that has a valid pod CIDR, and an InternalIP of the same family. */
+/** One route for each valid pod CIDR of another node that has an InternalIP of the same family. */
 function routesToPods(all: readonly Node[], nodeName: string): readonly Route[] {
-  return all.flatMap(({ metadata, spec, status }) => {
-    const podCIDR = checkedRange(spec?.podCIDR ?? '');
-    if (metadata.name === nodeName || podCIDR === undefined) return [];
-    const node = (status?.addresses ?? [])
-      .flatMap(({ type, address }) => (type === 'InternalIP' ? (checkedUnicastAddress(address) ?? []) : []))
-      .find((address) => familyOf(address) === familyOf(podCIDR));
-    return node === undefined ? [] : [{ podCIDR, node }];
+  return all.flatMap((each) => {
+    if (each.metadata.name === nodeName) return [];
+    const addresses = (each.status?.addresses ?? []).flatMap(({ type, address }) =>
+      type === 'InternalIP' ? (checkedUnicastAddress(address) ?? []) : [],
+    );
+    return podCIDRsOf(each).flatMap((text) => {
+      const podCIDR = checkedRange(text);
+      const node = podCIDR && findOfFamily(addresses, familyOf(podCIDR));
+      return podCIDR === undefined || node === undefined ? [] : [{ podCIDR, node }];
+    });
   });
 }
 

@@ -67,6 +67,7 @@ interface ProxierOptions {
   readonly nodeName: string;
   /** Overrides the addresses of the Node object. */
   readonly nodeIP: string | undefined;
+  readonly secondaryNodeIP?: string | undefined;
   readonly nodePortAddresses: NodePortAddresses;
   /** Ports of the host that external IPs, load balancer IPs and health check node ports must not take. */
   readonly reservedPorts: ReadonlySet<number>;
@@ -256,8 +257,9 @@ export class Proxier {
   }
 
   #nodePortAddresses(): readonly Address[] {
-    const { nodeName, nodeIP, nodePortAddresses } = this.#options;
-    const nodeIPs = nodeIP === undefined ? internalIPs(this.#nodes.get('', nodeName)) : [nodeIP];
+    const { nodeName, nodeIP, secondaryNodeIP, nodePortAddresses } = this.#options;
+    const nodeIPs =
+      nodeIP === undefined ? internalIPs(this.#nodes.get('', nodeName)) : [nodeIP, secondaryNodeIP ?? nodeIP];
     return selectNodePortAddresses(nodePortAddresses, nodeIPs, () => this.#hostAddresses());
   }
 

@@ -26,7 +26,7 @@ import { IpvsProxier, type IpvsOptions } from './ipvs/ipvs-proxier.ts';
 import { KernelProxier, type KernelRules } from './kernel-proxier.ts';
 import { removeOtherModes } from './kernel-state.ts';
 import { ProxyMetrics } from './metrics.ts';
-import { detectMode, policyObstacle } from './mode-detection.ts';
+import { detectMode, policyObstacle, warnWithoutIPv6 } from './mode-detection.ts';
 import { defaultNodePortAddresses, wildcardFamiliesOf, type NodePortAddresses } from './node-addresses.ts';
 import { PolicyEnforcer } from './network-policy/policy-enforcer.ts';
 import { warnOfUnenforcedPolicies } from './network-policy/policy-warnings.ts';
@@ -71,6 +71,8 @@ export interface ProxyOptions {
   readonly nodeName: string;
   /** Overrides the addresses of the Node object. */
   readonly nodeIP: string | undefined;
+  /** The IP in the other family, on a dual-stack node. */
+  readonly secondaryNodeIP?: string | undefined;
   /** Default: all addresses in the iptables and ipvs modes, otherwise `primary`. */
   readonly nodePortAddresses?: NodePortAddresses | undefined;
   /** Ports that Services may not take on the host's addresses in the userspace mode, besides the API's and the health port. */
@@ -144,6 +146,7 @@ export async function start(options: ProxyOptions, environment: Environment): Pr
     if (wanted.kind === 'userspace' || kind === 'userspace') return newUserspaceProxier();
     const { localhostNodePorts = true, excludeCIDRs = [] } = wanted;
     const common = { iptables, onRejected, clock, logger };
+    if (kind !== 'nftables' && wanted.clusterCIDR.IPv6 !== undefined) await warnWithoutIPv6(kind, iptables, logger);
     let rules: KernelRules;
     if (wanted.kind === 'ipvs') {
       const ipvs = new Ipvs();
@@ -185,7 +188,7 @@ export async function start(options: ProxyOptions, environment: Environment): Pr
     await cleanup.use(announcer).attach(stop.signal);
   }
   const reservedPorts = new Set(kind === 'userspace' ? reservedPortsOf(options) : []);
-  const node = { nodeName, nodeIP, nodePortAddresses, reservedPorts };
+  const node = { nodeName, nodeIP, secondaryNodeIP: options.secondaryNodeIP, nodePortAddresses, reservedPorts };
   const proxier = new Proxier({ ...node, informers, mode, health, announcer, syncPeriodMs, warnings, metrics, clock });
   proxier.attach(stop.signal);
   if (options.routesPods === true)

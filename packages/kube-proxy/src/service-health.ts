@@ -1,6 +1,7 @@
 import type { Server, ServerResponse } from 'node:http';
+import { familyOf } from '@naru/api';
 import { formatHostPort, http, type HostPort, type Logger } from '@naru/component';
-import { familyOf, type IPFamily } from './plan/endpoints.ts';
+import type { IPFamily } from './plan/endpoints.ts';
 import type { ServicePortPlan } from './plan/service-plan.ts';
 import type { ProxyHealth } from './proxy-health.ts';
 

@@ -2,16 +2,17 @@ import { hostname } from 'node:os';
 import { join, resolve } from 'node:path';
 import {
   countNodes,
+  dualStackProblem,
   HOLLOW_NODES_MAX,
   NODE_GROUP_SEPARATOR,
   NODE_GROUP_SYNTAX,
   nodesOfGroups,
   parseCapacity,
-  parseCidr,
   parseIp,
   parseLabel,
   parseNodeGroup,
   parseTaint,
+  splitDualStack,
   taintEffects,
   type GroupedNode,
 } from '@naru/api';
@@ -67,7 +68,7 @@ export const flags = {
     type: 'string',
     default: '127.0.0.1',
     description:
-      "The node's InternalIP. With --config and a CRI runtime, the default is the address of the node's name or of the default route's interface.",
+      "The node's InternalIP; for dual-stack, one per IP family, separated by a comma. With --config and a CRI runtime, the default is the address of the node's name or of the default route's interface.",
   },
   'node-labels': { type: 'list', description: 'Labels to register the Node with, as key=value.' },
   'register-with-taints': { type: 'list', description: 'Taints to register the Node with, as key=value:effect.' },
@@ -100,7 +101,10 @@ export const flags = {
     description:
       'Capacity to report instead of the detected one, as cpu=…,memory=…,pods=…. Hollow nodes default to 4000 CPUs and 16Ti of memory.',
   },
-  'pod-cidr': { type: 'string', description: "CIDR for pod IPs; default: the Node's spec.podCIDR." },
+  'pod-cidr': {
+    type: 'string',
+    description: "CIDR for pod IPs, at most one per IP family; default: the Node's spec.podCIDRs.",
+  },
   'container-runtime': {
     type: 'string',
     default: 'process',
@@ -336,6 +340,13 @@ function parseIP(flag: string, value: string): string {
   return value;
 }
 
+function parseDualStack(flag: string, value: string | undefined, kind: 'IP address' | 'CIDR'): readonly string[] {
+  const texts = splitDualStack(value);
+  const problem = dualStackProblem(texts, kind);
+  if (problem !== undefined) throw invalidArgument(flag, value ?? '', problem);
+  return texts;
+}
+
 function parseEach<T>(
   flag: string,
   texts: readonly string[] | undefined,
@@ -490,14 +501,13 @@ export function nodeNameOf(values: Values): string {
 }
 
 function nodeOptions(values: Values) {
-  const nodeIP = parseIP('node-ip', values['node-ip']);
-  const podCIDR = values['pod-cidr'] === '' ? undefined : values['pod-cidr'];
-  if (podCIDR !== undefined && parseCidr(podCIDR)?.family !== 4)
-    throw invalidArgument('pod-cidr', podCIDR, 'must be an IPv4 CIDR');
+  const [nodeIP = parseIP('node-ip', ''), secondaryNodeIP] = parseDualStack('node-ip', values['node-ip'], 'IP address');
+  const podCIDR = parseDualStack('pod-cidr', values['pod-cidr'], 'CIDR').join() || undefined;
   const runtime = runtimeOptions(values);
   return {
     nodeName: nodeNameOf(values),
     nodeIP,
+    ...(secondaryNodeIP === undefined ? {} : { secondaryNodeIP }),
     labels: Object.fromEntries(parseEach('node-labels', values['node-labels'], parseLabel, 'key=value')),
     taints: parseEach(
       'register-with-taints',

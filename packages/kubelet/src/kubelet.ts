@@ -1,7 +1,17 @@
 import assert from 'node:assert';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { nodes, parseQuantity, pods, services, type Node, type Pod, type Stored, type Taint } from '@naru/api';
+import {
+  nodes,
+  parseQuantity,
+  podCIDRsOf,
+  pods,
+  services,
+  type Node,
+  type Pod,
+  type Stored,
+  type Taint,
+} from '@naru/api';
 import { EventRecorder, SharedInformerFactory, type Client, type Informer, type InformerFactory } from '@naru/client';
 import {
   collectProcessMetrics,
@@ -27,6 +37,7 @@ import { UsageReader } from './node/usage-reader.ts';
 import type { SharedObjects } from './object-cache.ts';
 import type { DirectApiAccess } from './plan/api-endpoint.ts';
 import { admit, admitResize, competesWithOthers, refuseOperatingSystem, type Refusal } from './plan/admit.ts';
+import { nodeIPsOf } from './plan/pod-network.ts';
 import { refuseSysctls } from './plan/sysctl-allowlist.ts';
 import type { Reserved } from './plan/node-allocatable.ts';
 import { createPodWorkers } from './pod/create-pod-workers.ts';
@@ -71,6 +82,8 @@ export interface KubeletOptions extends SharedRuntimeOptions {
   readonly registry?: Registry;
   readonly nodeName: string;
   readonly nodeIP: string;
+  /** The IP in the other family, on a dual-stack node. */
+  readonly secondaryNodeIP?: string | undefined;
   readonly labels: Readonly<Record<string, string>>;
   readonly taints: readonly Taint[];
   /**
@@ -97,9 +110,9 @@ export interface KubeletOptions extends SharedRuntimeOptions {
   readonly capacity?: Readonly<Record<string, string>>;
   /** Resources that are not allocatable to pods. Default: none. */
   readonly reserved?: Reserved;
-  /** Overrides the Node's spec.podCIDR. */
+  /** Overrides the Node's spec.podCIDRs: one CIDR for each IP family, separated by a comma. */
   readonly podCIDR?: string | undefined;
-  /** The spec.podCIDR with which the Node is first registered. Default: the control plane allocates one. */
+  /** The spec.podCIDRs with which the Node is first registered, in the same format. Default: the control plane allocates them. */
   readonly initialPodCIDR?: string | undefined;
   /** A CNI configuration list to keep in line with the pod CIDR. */
   readonly cniConfigFile?: string | undefined;
@@ -322,7 +335,7 @@ export class Kubelet implements AsyncDisposable, Suspendable {
 
   #newPodStack(): PodStack {
     const options = this.#options;
-    const { client, nodeName, nodeIP, logger, networkPolicyStateFile: stateFile } = options;
+    const { client, nodeName, logger, networkPolicyStateFile: stateFile } = options;
     const stop = new AbortController();
     const clock = abortableClock(options.clock ?? systemClock, stop.signal);
     const environment = { clock, random: this.#random, logger, signal: stop.signal };
@@ -356,10 +369,10 @@ export class Kubelet implements AsyncDisposable, Suspendable {
         runtime: opened.runtime,
         features: () => opened.features(),
         networkNotReady: () => opened.notReadyReason() ?? this.#podCIDRPending(),
-        hasOutdatedIP: ({ ip }) => this.#cniConfig?.isOutdated(ip) === true,
+        hasOutdatedIP: (sandbox) => this.#cniConfig?.isOutdated(sandbox) === true,
         policyChannel: stateFile === undefined ? undefined : policyFiles(stateFile),
         statuses,
-        hostIP: nodeIP,
+        hostIPs: nodeIPsOf(options),
         podLogsDir: logDirectories(options).pods,
         admit: (pod) => this.#admit(pod),
         admitResize: (pod) => this.#admitResize(pod),
@@ -469,8 +482,8 @@ export class Kubelet implements AsyncDisposable, Suspendable {
 
   #onNode(node: Stored<Node>): void {
     this.#parts.observeNode?.(node);
-    const podCIDR = this.#options.podCIDR ?? node.spec?.podCIDR;
-    if (podCIDR === undefined || podCIDR === '' || podCIDR === this.#podCIDR) return;
+    const podCIDR = this.#options.podCIDR ?? podCIDRsOf(node).join();
+    if (podCIDR === '' || podCIDR === this.#podCIDR) return;
     this.#setPodCIDR(podCIDR);
     // The node was NotReady without a pod CIDR. Update its status, and wake the pods that need a new IP.
     this.#updateStatus();
@@ -525,7 +538,7 @@ export class Kubelet implements AsyncDisposable, Suspendable {
   }
 
   #makeNodeAgent(port: number): NodeAgent {
-    const { nodeName, nodeIP, labels, taints, maxPods, capacity = {}, logger, statusUpdateMs } = this.#options;
+    const { nodeName, labels, taints, maxPods, capacity = {}, logger, statusUpdateMs } = this.#options;
     const { runtime } = this.#opened;
     return new NodeAgent({
       client: this.#options.heartbeatClient,
@@ -538,7 +551,7 @@ export class Kubelet implements AsyncDisposable, Suspendable {
       logger,
       signal: this.#stop.signal,
       name: nodeName,
-      nodeIP,
+      nodeIPs: nodeIPsOf(this.#options),
       labels,
       taints,
       maxPods,

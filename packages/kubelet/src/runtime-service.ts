@@ -149,15 +149,26 @@ export interface PodSandboxConfig {
 
 type PodSandboxState = 'SANDBOX_READY' | 'SANDBOX_NOTREADY';
 
-export interface PodSandbox {
+export interface SandboxAddresses {
+  /** The primary pod IP: the node's with hostNetwork, and '' once the sandbox is stopped. */
+  readonly ip: string;
+  /** The IP in the other family, if the pod has a network of its own and is dual-stack. */
+  readonly additionalIps?: readonly string[];
+}
+
+export const sandboxAddresses = ([ip = '', ...additionalIps]: readonly string[]): SandboxAddresses =>
+  additionalIps.length === 0 ? { ip } : { ip, additionalIps };
+
+export const sandboxIPs = ({ ip, additionalIps = [] }: SandboxAddresses = { ip: '' }): readonly string[] =>
+  ip === '' ? [] : [ip, ...additionalIps];
+
+export interface PodSandbox extends SandboxAddresses {
   readonly id: string;
   readonly metadata: PodSandboxMetadata;
   readonly state: PodSandboxState;
   readonly createdAt: number;
   readonly labels: StringMap;
   readonly annotations: StringMap;
-  /** The pod IP: the node's IP with hostNetwork, and '' once the sandbox is stopped. */
-  readonly ip: string;
   /** The handler from the sandbox's config; '' is the runtime's default. */
   readonly runtimeHandler?: string;
 }
@@ -486,9 +497,9 @@ export interface ImageStore {
 
 /** The kubelet's interface to pod networking, modeled on CNI's ADD and DEL. */
 export interface PodNetwork {
-  /** Allocates an IP for the sandbox, or returns the one it already has. Rejects with a RuntimeError. */
-  setUpPod(podSandboxId: string): Promise<{ readonly ip: string }>;
-  /** Releases the sandbox's IP. Idempotent. */
+  /** Allocates IPs for the sandbox, or returns those it already has. Rejects with a RuntimeError. */
+  setUpPod(podSandboxId: string): Promise<SandboxAddresses>;
+  /** Releases the sandbox's IPs. Idempotent. */
   tearDownPod(podSandboxId: string): Promise<void>;
   /** Why pods cannot get an address yet, or undefined when they can. */
   notReadyReason(): string | undefined;

@@ -17,6 +17,7 @@ import { CertificateStore } from './certificate/certificate-store.ts';
 import { clientCertificateStore, followCredentials, type KubeconfigAccess } from './certificate/kubeconfig-access.ts';
 import { Kubelet, type KubeletOptions } from './kubelet.ts';
 import { heartbeatTimeoutMs } from './node/node-agent.ts';
+import { nodeIPsOf } from './plan/pod-network.ts';
 
 /** The options that describe the node, without credentials. */
 export interface NodeOptions extends Omit<
@@ -48,7 +49,7 @@ export interface RunningKubelet extends Component, Suspendable {
 /** Starts a kubelet and resolves when it serves its API. Disposal leaves the pods running. */
 export async function start(options: StartOptions, environment: Environment): Promise<RunningKubelet> {
   const { signal: _, ...services } = environment;
-  const { nodeName, nodeIP, certDir, health } = options;
+  const { nodeName, certDir, health } = options;
   await using stack = new AsyncDisposableStack();
   const stop = stack.adopt(new AbortController(), (controller) => controller.abort());
   const background = { ...services, signal: stop.signal };
@@ -80,7 +81,7 @@ export async function start(options: StartOptions, environment: Environment): Pr
   const heartbeatClient = stack.use(new RestClient({ ...api, connections: 2, leavesFailingServer: true, timeoutMs }));
 
   const rotate = (store: CertificateStore, purpose: 'client' | 'server', used: DynamicTls | undefined): void => {
-    const hosts = purpose === 'client' ? [] : [nodeName, nodeIP];
+    const hosts = purpose === 'client' ? [] : [nodeName, ...nodeIPsOf(options)];
     const onRotated = async (): Promise<unknown> => await used?.refresh();
     const manager = new CertificateManager({ ...services, client, store, purpose, hosts, nodeName, onRotated });
     const rotation = manager.run(stop.signal);

@@ -12,7 +12,7 @@ export const sharedRuntimeFlags = {
   'cni-config-template': {
     type: 'string',
     description:
-      "Template from which a missing --cni-config-file is created; {{.PodCIDR}} becomes the node's pod CIDR.",
+      "Template from which a missing --cni-config-file is created; {{.PodCIDR}} becomes the node's pod CIDR, and a dual-stack node gets a second range.",
   },
   'inspect-runtime': {
     type: 'boolean',

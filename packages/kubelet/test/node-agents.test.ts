@@ -117,9 +117,17 @@ await t.test('the CNI configuration follows the pod CIDR', async (t) => {
   t.strictSame(JSON.parse(readFileSync(path, 'utf8')), config('10.244.2.0/24'));
   const addresses = ['10.244.1.2', '10.244.2.2', '192.0.2.1', ''];
   t.strictSame(
-    addresses.filter((each) => file.isOutdated(each)),
+    addresses.filter((ip) => file.isOutdated({ ip, createdAt: 0 })),
     ['10.244.1.2'],
   );
+  file.setPodCIDR('10.244.2.0/24,fd00:2::/64');
+  t.match(JSON.parse(readFileSync(path, 'utf8')), {
+    plugins: [{ ipam: { ranges: [[{ subnet: '10.244.2.0/24' }], [{ subnet: 'fd00:2::/64' }]] } }],
+  });
+  const single = { ip: '10.244.2.2', createdAt: 0 };
+  t.ok(file.isOutdated(single), 'a sandbox from before the second family is replaced');
+  t.notOk(file.isOutdated({ ...single, additionalIps: ['fd00:2::2'] }));
+  t.notOk(file.isOutdated({ ...single, createdAt: Date.now() + 60_000 }), 'but a later one is not replaced forever');
   writeFileSync(path, '{}');
   t.throws(() => file.setPodCIDR('10.244.3.0/24'), /has no ipam\.ranges/u);
 });

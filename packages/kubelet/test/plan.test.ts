@@ -1,4 +1,6 @@
 import {
+  applyStrategicMergePatch,
+  nodes,
   setPodSpecDefaults,
   type ConfigMap,
   type Container,
@@ -267,7 +269,7 @@ function status(pod: Pod, state: RuntimePod, change: Partial<Parameters<typeof p
     isReady: () => true,
     isStarted: () => true,
     terminationMessage: () => undefined,
-    hostIP: '127.0.0.1',
+    hostIPs: ['127.0.0.1'],
     nowMs: NOW,
     ...change,
   });
@@ -610,8 +612,8 @@ await t.test('variables: references, services, sources, order', async (t) => {
   const make = (container: Partial<Container>, spec: Partial<PodSpec> = {}): Record<string, string> => {
     const facts = {
       pod: newPod(spec),
-      podIP: '127.2.0.1',
-      hostIP: '127.0.0.1',
+      podIPs: ['127.2.0.1'],
+      hostIPs: ['127.0.0.1'],
       allocatable: { cpu: '2', memory: '1Gi' },
       services: [
         service('kubernetes', 'default', '10.0.0.1'),
@@ -721,7 +723,7 @@ await t.test('amounts: quality of service, divisors, grace periods', async (t) =
   );
   t.equal(qosClass(pod([{ limits: { cpu: '1', memory: '1Gi' }, requests: { cpu: '1', memory: '1Mi' } }])), 'Burstable');
   const of = pod([{ limits: { cpu: '1500m', memory: '65Mi' } }]);
-  const facts = { pod: of, podIP: '', hostIP: '', allocatable: { memory: '2Gi' } };
+  const facts = { pod: of, podIPs: [], hostIPs: [], allocatable: { memory: '2Gi' } };
   const value = (resource: string, divisor?: string) =>
     resourceValue(facts, { resource, divisor, containerName: 'c0' });
   t.equal(value('limits.cpu'), '2');
@@ -823,7 +825,7 @@ await t.test('a node refuses what it cannot run', async (t) => {
 await t.test('an unchanged node status is not written again; amounts are canonical', async (t) => {
   const facts: NodeFacts = {
     name: 'n',
-    nodeIP: '127.0.0.1',
+    nodeIPs: ['127.0.0.1'],
     labels: {},
     taints: [],
     maxPods: 1000,
@@ -895,6 +897,15 @@ await t.test('an unchanged node status is not written again; amounts are canonic
   t.same(without.allocatable, first.allocatable);
   t.match(nodeStatusPatch(taken, without), { allocatable: { 'example.com/dongle': null, cpu: '2' } });
   t.same(nodeStatusPatch(first, later), later);
+  const dual = { ...later, addresses: ['127.0.0.1', '::1'].map((address) => ({ type: 'InternalIP', address })) };
+  for (const [before, after] of [[later, dual] as const, [dual, later] as const]) {
+    const patched = applyStrategicMergePatch(
+      { status: before },
+      { status: nodeStatusPatch(before, after) },
+      nodes.model,
+    );
+    t.same((patched as unknown as Node).status?.addresses, after.addresses);
+  }
 });
 
 await t.test('what a process of the node’s user is not given is named, once', (t) => {

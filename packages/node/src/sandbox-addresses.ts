@@ -10,22 +10,22 @@ const ENTRIES_MAX = 256;
 
 const pathOf = (stateFile: string): string => `${stateFile}.sandboxes`;
 
-/** Addresses by pod UID, oldest first; none if the file is missing or malformed. */
-export function readSandboxAddresses(stateFile: string): ReadonlyMap<string, string> {
+/** Addresses by pod UID, oldest first; none if the file is missing or malformed. In the file, a comma separates a pod's addresses. */
+export function readSandboxAddresses(stateFile: string): ReadonlyMap<string, readonly string[]> {
   try {
     const entries = Object.entries(JSON.parse(readFileSync(pathOf(stateFile), 'utf8')) as Record<string, unknown>);
-    return new Map(entries.filter((entry): entry is [string, string] => typeof entry[1] === 'string'));
+    return new Map(entries.flatMap(([uid, text]) => (typeof text === 'string' ? [[uid, text.split(',')]] : [])));
   } catch {
     return new Map();
   }
 }
 
-/** Records a pod's address, and removes it from any former pod. Synchronous, so that concurrent pods lose no entry. */
-export function recordSandboxAddress(stateFile: string, podUid: string, address: string): void {
+/** Records a pod's addresses, and drops any former pod that had one. Synchronous, so that concurrent pods lose no entry. */
+export function recordSandboxAddress(stateFile: string, podUid: string, ...addresses: readonly string[]): void {
   const known = readSandboxAddresses(stateFile);
-  if (known.get(podUid) === address) return;
-  const others = [...known].filter(([uid, each]) => uid !== podUid && each !== address);
-  const entries = [...others, [podUid, address] as const].slice(-ENTRIES_MAX);
+  if (known.get(podUid)?.join() === addresses.join()) return;
+  const others = [...known].filter(([uid, own]) => uid !== podUid && !own.some((each) => addresses.includes(each)));
+  const entries = [...others, [podUid, addresses] as const].slice(-ENTRIES_MAX).map(([uid, own]) => [uid, own.join()]);
   const path = pathOf(stateFile);
   writeFileSync(`${path}.new`, JSON.stringify(Object.fromEntries(entries)), { mode: 0o644 });
   renameSync(`${path}.new`, path);

@@ -2,14 +2,14 @@ import { join } from 'node:path';
 import t from 'tap';
 import { readSandboxAddresses, recordSandboxAddress } from '../src/index.ts';
 
-await t.test('a pod has one address, and an address one pod', (t) => {
+await t.test('a pod has only its latest addresses, and an address one pod', (t) => {
   const stateFile = join(t.testdir({ 'state.sandboxes': '{"damaged' }), 'state');
   t.equal(readSandboxAddresses(stateFile).size, 0);
-  recordSandboxAddress(stateFile, 'a', '10.0.0.1');
+  recordSandboxAddress(stateFile, 'a', '10.0.0.9', 'fd00::1');
   recordSandboxAddress(stateFile, 'b', '10.0.0.2');
   recordSandboxAddress(stateFile, 'b', '10.0.0.3');
-  recordSandboxAddress(stateFile, 'c', '10.0.0.1');
-  t.strictSame(Object.fromEntries(readSandboxAddresses(stateFile)), { b: '10.0.0.3', c: '10.0.0.1' });
+  recordSandboxAddress(stateFile, 'c', '10.0.0.1', 'fd00::1');
+  t.strictSame(Object.fromEntries(readSandboxAddresses(stateFile)), { b: ['10.0.0.3'], c: ['10.0.0.1', 'fd00::1'] });
   t.end();
 });
 

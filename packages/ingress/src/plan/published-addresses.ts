@@ -2,6 +2,8 @@
 import {
   addonNames,
   cidrContains,
+  familyOf,
+  findOfFamily,
   parseIp,
   type Cidr,
   type EndpointSlice,
@@ -36,12 +38,12 @@ export function loadBalancerStatus(addresses: readonly PublishedAddress[]): Load
 /** The source address for connections to a backend. Only pods are known to have a route back to the pod network address. */
 export function sourceAddressFor(
   backendHost: string,
-  own: string | undefined,
+  own: readonly string[],
   podCidrs: readonly Cidr[],
 ): string | undefined {
   const ip = parseIp(backendHost);
-  if (ip === undefined || own === undefined || parseIp(own)?.family !== ip.family) return undefined;
-  return podCidrs.some((cidr) => cidrContains(cidr, ip)) ? own : undefined;
+  const isPod = ip !== undefined && podCidrs.some((cidr) => cidrContains(cidr, ip));
+  return isPod ? findOfFamily(own, familyOf(backendHost)) : undefined;
 }
 
 /** The namespace and name of the proxy's Service, and of the Lease that lists its instances. */

@@ -1,9 +1,10 @@
 import { writeFile } from 'node:fs/promises';
+import { familyOf, ipFamilyNames } from '@naru/api';
 import type { Logger } from '@naru/component';
 import { hashName } from '../hash-name.ts';
 import type { KernelRules } from '../kernel-proxier.ts';
 import type { Address } from '../plan/checked-values.ts';
-import { familyOf, ipFamilies, isLoopback, type IPFamily } from '../plan/endpoints.ts';
+import { isLoopback, type IPFamily } from '../plan/endpoints.ts';
 import { planPort, type IptablesOptions } from '../plan/iptables-rules.ts';
 import { IptablesTables } from '../plan/iptables-tables.ts';
 import type { ServicePortPlan } from '../plan/service-plan.ts';
@@ -36,7 +37,7 @@ export class IptablesProxier implements KernelRules {
   }
 
   set(service: string, ports: readonly ServicePortPlan[]): void {
-    for (const family of ipFamilies)
+    for (const family of ipFamilyNames)
       this.#tables[family].set(
         service,
         ports.filter((port) => port.family === family).map((port) => planPort(port, this.#rules)),
@@ -45,7 +46,7 @@ export class IptablesProxier implements KernelRules {
 
   setNodePortAddresses(addresses: readonly Address[]): void {
     const { wildcardFamilies, localhostNodePorts } = this.#options;
-    for (const family of ipFamilies) {
+    for (const family of ipFamilyNames) {
       // IPv6 has no equivalent of route_localnet.
       const allowsLoopback = localhostNodePorts && family === 'IPv4';
       const own = addresses.filter((each) => familyOf(each) === family && (allowsLoopback || !isLoopback(each)));
@@ -74,12 +75,12 @@ export class IptablesProxier implements KernelRules {
   }
 
   reset(): void {
-    for (const family of ipFamilies) this.#tables[family].reset();
+    for (const family of ipFamilyNames) this.#tables[family].reset();
   }
 
   async verify(): Promise<void> {
     const { iptables, logger } = this.#options;
-    for (const family of ipFamilies) {
+    for (const family of ipFamilyNames) {
       const tables = this.#tables[family];
       if (tables.isUnknown || tables.isIntact(await iptables.save(family))) continue;
       logger.warn({ family }, 'iptables rules are missing, restoring them');
@@ -88,7 +89,7 @@ export class IptablesProxier implements KernelRules {
   }
 
   async check(ports: readonly ServicePortPlan[]): Promise<void> {
-    for (const family of ipFamilies) {
+    for (const family of ipFamilyNames) {
       const own = ports.filter((port) => port.family === family).map((port) => planPort(port, this.#rules));
       if (family === 'IPv4' || own.length > 0) await this.#options.iptables.check(family, own);
     }

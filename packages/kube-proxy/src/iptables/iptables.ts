@@ -1,7 +1,8 @@
 import { execFile } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
-import { ipFamilies, type IPFamily } from '../plan/endpoints.ts';
+import { ipFamilyNames } from '@naru/api';
+import type { IPFamily } from '../plan/endpoints.ts';
 import { parseSaved, removal, restoreInput, type SavedChains } from '../plan/iptables-ownership.ts';
 import type { PortRules } from '../plan/iptables-rules.ts';
 import type { IptablesTables } from '../plan/iptables-tables.ts';
@@ -65,7 +66,7 @@ export class Iptables {
   }
 
   /** Removes all of kube-proxy's chains and the jumps to them. A family whose tables cannot be read has none. */
-  async removeAll(families: readonly IPFamily[] = ipFamilies): Promise<void> {
+  async removeAll(families: readonly IPFamily[] = ipFamilyNames): Promise<void> {
     for (const family of families) {
       const saved = await this.save(family).catch(() => undefined);
       if (saved !== undefined) await this.#restore(family, restoreInput(removal(saved)));

@@ -1,10 +1,10 @@
-import type { Cidr } from '@naru/api';
+import { familyOf, ipFamilyNames, type Cidr } from '@naru/api';
 import { hashName } from '../hash-name.ts';
 import type { Iptables } from '../iptables/iptables.ts';
 import type { KernelRules } from '../kernel-proxier.ts';
 import { interfaceAddresses } from '../node-addresses.ts';
 import type { Address } from '../plan/checked-values.ts';
-import { familyOf, ipFamilies, isLoopback, type IPFamily } from '../plan/endpoints.ts';
+import { isLoopback, type IPFamily } from '../plan/endpoints.ts';
 import { Ipsets } from '../plan/ipsets.ts';
 import { planFilters, type IptablesOptions, type PortRules } from '../plan/iptables-rules.ts';
 import { IptablesTables } from '../plan/iptables-tables.ts';
@@ -69,7 +69,7 @@ export class IpvsProxier implements KernelRules {
     // Addresses that the node already has on another interface are not added to the dummy interface.
     const addresses = new Set(ports.flatMap((each) => each.addresses)).difference(new Set(interfaceAddresses()));
     const usesIPv6 = this.#ipv6 === 'used' || ports.some(({ port }) => port.family === 'IPv6');
-    const needed = usesIPv6 ? ipFamilies : (['IPv4'] as const);
+    const needed = usesIPv6 ? ipFamilyNames : (['IPv4'] as const);
     // First, because the old sets and addresses tell which virtual servers are kube-proxy's.
     if (this.#servers.isUnknown) await this.#adopt(servers);
     for (const family of needed)
@@ -93,7 +93,7 @@ export class IpvsProxier implements KernelRules {
 
   reset(): void {
     this.#servers.reset();
-    for (const family of ipFamilies) {
+    for (const family of ipFamilyNames) {
       this.#sets[family].reset();
       this.#tables[family].reset();
     }
@@ -107,7 +107,7 @@ export class IpvsProxier implements KernelRules {
 
   /** Only the iptables rules: IPVS applies each command separately, so a refused one affects no other Service. */
   async check(ports: readonly ServicePortPlan[]): Promise<void> {
-    for (const family of ipFamilies) {
+    for (const family of ipFamilyNames) {
       const own = this.#plan(ports.filter((port) => port.family === family)).map(({ filters }) => filters);
       if (family === 'IPv4' || own.length > 0) await this.#options.iptables.check(family, own);
     }

@@ -2,10 +2,9 @@ import { execFile } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import type { Cidr } from '@naru/api';
+import { hostCidrOf, ipFamilyNames, type Cidr } from '@naru/api';
 import { UsageError } from '@naru/component';
 import { interfaceAddresses, IPVS_INTERFACE as INTERFACE } from '../node-addresses.ts';
-import { ipFamilies } from '../plan/endpoints.ts';
 import { isOwnSet, ownServers } from '../plan/ipvs-ownership.ts';
 import { ipsetOf, ipsets, type IpsetName } from '../plan/ipvs-rules.ts';
 import { IpvsTable } from '../plan/ipvs-table.ts';
@@ -129,7 +128,7 @@ export class Ipvs {
     await this.#addInterface();
     const existing = await this.#addresses();
     const lineOf = (command: string, address: string): string =>
-      `address ${command} ${address}/${address.includes(':') ? '128' : '32'} dev ${INTERFACE}`;
+      `address ${command} ${hostCidrOf(address)} dev ${INTERFACE}`;
     const lines = [
       ...[...wanted.difference(existing)].map((each) => lineOf('add', each)),
       ...[...existing.difference(wanted)].map((each) => lineOf('delete', each)),
@@ -140,7 +139,7 @@ export class Ipvs {
   /** Destroys the ipsets that only upstream's ipvs mode uses. */
   async removeUpstreamSets(): Promise<void> {
     const names = Object.keys(ipsets) as readonly IpsetName[];
-    await this.#destroySets(new Set(ipFamilies.flatMap((family) => names.map((name) => ipsetOf(family, name)))));
+    await this.#destroySets(new Set(ipFamilyNames.flatMap((family) => names.map((name) => ipsetOf(family, name)))));
   }
 
   async #destroySets(except: ReadonlySet<string> = new Set()): Promise<void> {

@@ -2,9 +2,11 @@ import { existsSync } from 'node:fs';
 import {
   endpointSlices,
   equalJson,
+  ipFamilyNames,
   namespaces,
   networkPolicies,
   nodes,
+  podCIDRsOf,
   pods,
   type EndpointSlice,
   type KubeObject,
@@ -41,7 +43,6 @@ import { RuleWriter } from '../rule-writer.ts';
 import { warnOfInvalidPolicies } from './policy-warnings.ts';
 import { ReleasedAddresses } from './released-addresses.ts';
 
-const families = ['IPv4', 'IPv6'] as const satisfies readonly IPFamily[];
 /** The delay that batches changes is `factor` times the last sync's duration, within bounds, because new pods wait for it. */
 const DEBOUNCE = { minMs: 10, maxMs: 1000, factor: 3 } as const;
 
@@ -86,7 +87,7 @@ export class PolicyEnforcer implements AsyncDisposable {
   readonly #checkPolicy = memoize(checkPolicy);
   readonly #podEndpoints = memoize((pod: Pod) => podEndpoints(pod));
   /** The addresses that the kubelet has recorded, by pod UID, as of the last sync. */
-  #sandboxAddresses: ReadonlyMap<string, string> = new Map();
+  #sandboxAddresses: ReadonlyMap<string, readonly string[]> = new Map();
   /** The table last applied for each IP family; a missing entry means that the kernel's state is unknown. */
   readonly #applied = new Map<IPFamily, PolicyTable | undefined>();
   /** Pod UIDs by address, as of the last write; undefined before the first. */
@@ -164,8 +165,8 @@ export class PolicyEnforcer implements AsyncDisposable {
 
   #endpointsOf(pod: Pod): readonly PolicyEndpoint[] {
     const isLocal = pod.spec?.nodeName === this.#options.nodeName;
-    const address = isLocal ? this.#sandboxAddresses.get(pod.metadata.uid ?? '') : undefined;
-    return address === undefined ? this.#podEndpoints(pod) : podEndpoints(pod, address);
+    const addresses = isLocal ? this.#sandboxAddresses.get(pod.metadata.uid ?? '') : undefined;
+    return addresses === undefined ? this.#podEndpoints(pod) : podEndpoints(pod, addresses);
   }
 
   #stop(): void {
@@ -201,7 +202,7 @@ export class PolicyEnforcer implements AsyncDisposable {
     }
     if (stateFile !== undefined) this.#sandboxAddresses = readSandboxAddresses(stateFile);
     const input = this.#input();
-    for (const family of families)
+    for (const family of ipFamilyNames)
       await this.#apply(family, input.policies.length === 0 ? undefined : planNetworkPolicies(input, family));
     await this.#trackOwners(input);
     await this.#publish(input);
@@ -269,6 +270,3 @@ export class PolicyEnforcer implements AsyncDisposable {
     this.#published = text;
   }
 }
-
-const podCIDRsOf = (node: Node | undefined): readonly string[] =>
-  node?.spec?.podCIDRs ?? (node?.spec?.podCIDR === undefined ? [] : [node.spec.podCIDR]);

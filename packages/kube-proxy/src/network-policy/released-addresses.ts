@@ -2,6 +2,7 @@ import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
+import { familyOf } from '@naru/api';
 import type { Logger } from '@naru/component';
 
 const run = promisify(execFile);
@@ -56,7 +57,7 @@ export class ReleasedAddresses implements AsyncDisposable {
 
 /** Deletes the conntrack entries of flows from or to the addresses. It lists first, because each deletion scans the table. */
 export async function deleteFlowsOf(addresses: ReadonlySet<string>): Promise<void> {
-  for (const family of new Set([...addresses].map((each) => (each.includes(':') ? 'ipv6' : 'ipv4'))))
+  for (const family of new Set([...addresses].map((each) => familyOf(each).toLowerCase())))
     for (const filter of await filtersMatching(addresses, family))
       await run('conntrack', ['-D', '-f', family, filter], { maxBuffer: Number.POSITIVE_INFINITY }).catch(
         (error: { readonly stderr?: string }) => {

@@ -3,8 +3,9 @@ import { mkdtemp, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { ipFamilyNames } from '@naru/api';
 import { removeTree } from '@naru/node';
-import { ipFamilies, type IPFamily } from '../plan/endpoints.ts';
+import type { IPFamily } from '../plan/endpoints.ts';
 import { nftFamily } from '../plan/nftables-rules.ts';
 import type { AffinityClients } from '../plan/nftables-table.ts';
 import { removePolicyTable } from '../plan/policy-table.ts';
@@ -89,7 +90,7 @@ export class Nft {
   }
 
   /** Deletes the kube-proxy tables of these IP families, if they exist. */
-  async removeTables(families: readonly IPFamily[] = ipFamilies): Promise<void> {
+  async removeTables(families: readonly IPFamily[] = ipFamilyNames): Promise<void> {
     const tables = families.map((family) => `${nftFamily(family)} kube-proxy`);
     await this.run(tables.flatMap((table) => [`add table ${table}`, `delete table ${table}`]));
   }

@@ -1,8 +1,9 @@
+import { familyOf, ipFamilyNames } from '@naru/api';
 import type { Clock, Logger } from '@naru/component';
 import { hashName } from '../hash-name.ts';
 import type { KernelRules } from '../kernel-proxier.ts';
 import type { Address } from '../plan/checked-values.ts';
-import { familyOf, ipFamilies, isLoopback, type IPFamily } from '../plan/endpoints.ts';
+import { isLoopback, type IPFamily } from '../plan/endpoints.ts';
 import { planRules, type RuleOptions } from '../plan/nftables-rules.ts';
 import { NftablesTable } from '../plan/nftables-table.ts';
 import type { ServicePortPlan } from '../plan/service-plan.ts';
@@ -34,12 +35,12 @@ export class NftablesProxier implements KernelRules {
   }
 
   get nextWriteMs(): number | undefined {
-    const due = ipFamilies.flatMap((family) => this.#tables[family].staleUntilMs ?? []);
+    const due = ipFamilyNames.flatMap((family) => this.#tables[family].staleUntilMs ?? []);
     return due.length === 0 ? undefined : Math.min(...due);
   }
 
   set(service: string, ports: readonly ServicePortPlan[]): void {
-    for (const family of ipFamilies) {
+    for (const family of ipFamilyNames) {
       const own = ports.filter((port) => port.family === family);
       this.#tables[family].set(service, own.length === 0 ? undefined : planRules(own, this.#rules));
     }
@@ -47,7 +48,7 @@ export class NftablesProxier implements KernelRules {
 
   /** As in upstream's nftables mode, NodePorts are not served on loopback addresses, because replies could not be routed back. */
   setNodePortAddresses(addresses: readonly Address[]): void {
-    for (const family of ipFamilies)
+    for (const family of ipFamilyNames)
       this.#tables[family].setNodePortAddresses(
         addresses.filter((each) => familyOf(each) === family && !isLoopback(each)),
       );
@@ -58,7 +59,7 @@ export class NftablesProxier implements KernelRules {
     // IPv6 has a table only while a Service uses it, because the host may not support it.
     const { IPv6 } = this.#tables;
     const isIPv6Unused = IPv6.isEmpty && IPv6.isUnknown;
-    const needed = isIPv6Unused ? (['IPv4'] as const) : ipFamilies;
+    const needed = isIPv6Unused ? (['IPv4'] as const) : ipFamilyNames;
     if (isIPv6Unused && this.#tables.IPv4.isUnknown) await nft.removeTables(['IPv6']).catch(() => undefined);
     const clients = await Promise.all(
       needed.map(async (family) => (this.#tables[family].isUnknown ? await nft.affinityClients(family) : undefined)),
@@ -67,12 +68,12 @@ export class NftablesProxier implements KernelRules {
   }
 
   reset(): void {
-    for (const family of ipFamilies) this.#tables[family].reset();
+    for (const family of ipFamilyNames) this.#tables[family].reset();
   }
 
   async verify(): Promise<void> {
     const { nft, logger } = this.#options;
-    for (const family of ipFamilies) {
+    for (const family of ipFamilyNames) {
       const table = this.#tables[family];
       if (table.isUnknown) continue;
       const written = table.nonEmptyObjects();
@@ -85,7 +86,7 @@ export class NftablesProxier implements KernelRules {
   }
 
   async check(ports: readonly ServicePortPlan[]): Promise<void> {
-    const used = ipFamilies.filter((family) => family === 'IPv4' || ports.some((port) => port.family === family));
+    const used = ipFamilyNames.filter((family) => family === 'IPv4' || ports.some((port) => port.family === family));
     const commands = used.flatMap((family) => {
       const table = this.#newTable(family);
       const own = ports.filter((port) => port.family === family);

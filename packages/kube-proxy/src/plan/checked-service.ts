@@ -1,5 +1,5 @@
 /** Parses the addresses and ports of a Service into checked values. Invalid ones are reported and left out. */
-import { clusterIPsOf, type Service } from '@naru/api';
+import { clusterIPsOf, familyOf, findOfFamily, type Service } from '@naru/api';
 import {
   checkedPort,
   checkedProtocol,
@@ -56,9 +56,7 @@ export function checkService(service: Service, report: Report = () => undefined)
     ),
   ];
   const allClusterIPs = addresses('spec.clusterIPs', spec.type === 'ExternalName' ? [] : clusterIPsOf(spec));
-  const clusterIPs = allClusterIPs.filter(
-    (each) => each === allClusterIPs.find((other) => other.includes(':') === each.includes(':')),
-  );
+  const clusterIPs = allClusterIPs.filter((each) => each === findOfFamily(allClusterIPs, familyOf(each)));
   const isBalanced = spec.type === 'LoadBalancer';
   // A load balancer with ipMode Proxy sends traffic to the node's address, so its own IP needs no rules.
   const balancerIPs = (isBalanced ? (status?.loadBalancer?.ingress ?? []) : []).flatMap(({ ip = '', ipMode }) =>

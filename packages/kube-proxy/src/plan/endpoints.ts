@@ -1,12 +1,9 @@
-import type { EndpointSlice } from '@naru/api';
+import { familyOf, type EndpointSlice, type IpFamilyName } from '@naru/api';
 import { formatHostPort } from '@naru/component';
 import { expected, invalid, type CheckedPort, type Report } from './checked-service.ts';
 import { checkedPort, checkedUnicastAddress, type Address, type Port } from './checked-values.ts';
 
-export const ipFamilies = ['IPv4', 'IPv6'] as const;
-export type IPFamily = (typeof ipFamilies)[number];
-
-export const familyOf = (address: string): IPFamily => (address.includes(':') ? 'IPv6' : 'IPv4');
+export type IPFamily = IpFamilyName;
 
 export const isLoopback = (address: Address): boolean => address.startsWith('127.') || address === '::1';
 

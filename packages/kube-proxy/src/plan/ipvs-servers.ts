@@ -1,8 +1,8 @@
 /** Plans the IPVS virtual servers and the ipset entries of one Service port. */
-import { cidrContains, parseCidr, parseIp } from '@naru/api';
+import { cidrContains, familyOf, hostCidrOf, parseCidr, parseIp } from '@naru/api';
 import { formatHostPort } from '@naru/component';
 import { checkedRange } from './checked-values.ts';
-import { familyOf, type Backend } from './endpoints.ts';
+import type { Backend } from './endpoints.ts';
 import type { IpsetName } from './ipvs-rules.ts';
 import type { ServicePortPlan, TrafficPolicy } from './service-plan.ts';
 
@@ -88,12 +88,12 @@ function optionsOf(scheduler: string, affinitySeconds: number | undefined): stri
  * mode, so its own traffic to one of them has that IP as its source.
  */
 export function withNodeAsSource(plan: ServicePortPlan, nodeAddresses: readonly string[]): ServicePortPlan {
-  const { sourceRanges = [], loadBalancerIPs, family } = plan;
+  const { sourceRanges = [], loadBalancerIPs } = plan;
   const ranges = sourceRanges.map(parseCidr).filter((each) => each !== undefined);
   const isAllowed = nodeAddresses.some((address) => {
     const ip = parseIp(address);
     return ip !== undefined && ranges.some((range) => cidrContains(range, ip));
   });
-  const own = loadBalancerIPs.flatMap((each) => checkedRange(`${each}/${family === 'IPv4' ? 32 : 128}`) ?? []);
+  const own = loadBalancerIPs.flatMap((each) => checkedRange(hostCidrOf(each)) ?? []);
   return isAllowed ? { ...plan, sourceRanges: [...sourceRanges, ...own] } : plan;
 }

@@ -1,6 +1,6 @@
-import { cidrContains, parseCidr, parseIp, type Cidr } from '@naru/api';
+import { cidrContains, familyOf, parseCidr, parseIp, type Cidr } from '@naru/api';
 import { formatHostPort } from '@naru/component';
-import { familyOf, type Backend } from './endpoints.ts';
+import type { Backend } from './endpoints.ts';
 import { servicePortName, type ServicePortPlan } from './service-plan.ts';
 
 /** One listening socket of the userspace mode: a Service address and port, with its backends. */

@@ -3,6 +3,7 @@ import {
   isTerminalPhase,
   longRunningContainers,
   namespaceOf,
+  podIPsOf,
   serviceKeyOf,
   type EndpointSlice,
   type Pod,
@@ -36,9 +37,9 @@ export interface PolicyEndpoint {
 
 /**
  * Omits hostNetwork pods, to which policies do not apply, and finished pods, whose status keeps an address they have released.
- * @param sandboxAddress the address according to the kubelet, which counts until the status has one
+ * @param sandboxAddresses the addresses according to the kubelet, which count until the status has one
  */
-export function podEndpoints(pod: Pod, sandboxAddress?: string): readonly PolicyEndpoint[] {
+export function podEndpoints(pod: Pod, sandboxAddresses: readonly string[] = []): readonly PolicyEndpoint[] {
   const { metadata, spec, status } = pod;
   if (spec?.hostNetwork === true || isTerminalPhase(status?.phase)) return [];
   const ports = longRunningContainers(spec)
@@ -46,7 +47,7 @@ export function podEndpoints(pod: Pod, sandboxAddress?: string): readonly Policy
     .flatMap(({ name, protocol, containerPort: port }) => portOf({ name, protocol, port }));
   const rest = { namespace: namespaceOf(pod), labels: metadata.labels ?? {}, ports };
   const owner = { uid: metadata.uid ?? '', nodeName: spec?.nodeName ?? '' };
-  const addresses = [status?.podIP ?? sandboxAddress, ...(status?.podIPs ?? []).map(({ ip }) => ip)];
+  const addresses = [...(status?.podIP === undefined ? sandboxAddresses : [status.podIP]), ...podIPsOf(pod)];
   return checkedAddresses(addresses).map((address) => ({ address, ...rest, pod: owner }));
 }
 

@@ -1,9 +1,8 @@
-import { namespaceOf, type EndpointSlice, type Service, type Stored } from '@naru/api';
+import { familyOf, namespaceOf, type EndpointSlice, type Service, type Stored } from '@naru/api';
 import { checkService, type CheckedPort, type CheckedService, type Report } from './checked-service.ts';
 import type { Address, AddressRange, Port, Protocol } from './checked-values.ts';
 import {
   endpointsByPort,
-  familyOf,
   usableEndpoints,
   type Backend,
   type Endpoint,

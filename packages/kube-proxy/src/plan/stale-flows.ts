@@ -1,5 +1,5 @@
+import { familyOf } from '@naru/api';
 import { formatHostPort, type HostPort } from '@naru/component';
-import { familyOf } from './endpoints.ts';
 import type { ServicePortPlan } from './service-plan.ts';
 
 /** The serving endpoints behind each UDP address of a Service. Both are given as `address:port`. */

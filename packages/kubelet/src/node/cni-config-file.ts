@@ -1,27 +1,25 @@
 import { spawnSync } from 'node:child_process';
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { cidrContains, parseCidr, parseIp, type Cidr } from '@naru/api';
+import { cidrContains, parseCidr, parseCidrs, parseIp, splitDualStack, type Cidr } from '@naru/api';
 import { writeDurablySync } from '@naru/component';
+import { formatCniConfig, ipamPluginOf, setSubnets, subnetsOf, type CniConfig } from '../plan/cni-config.ts';
+import { sandboxIPs, type SandboxAddresses } from '../runtime-service.ts';
 
 /** The default `dataDir` of the host-local IPAM plugin. */
 const IPAM_DIRECTORY = '/var/lib/cni/networks';
-
-interface ConfigList {
-  readonly name: string;
-  readonly plugins?: readonly {
-    readonly bridge?: string;
-    readonly ipam?: { readonly dataDir?: string; readonly ranges?: readonly (readonly { subnet: string }[])[] };
-  }[];
-}
+/** The time that a runtime gets to reload the file. */
+const RELOAD_MS = 2000;
 
 /**
- * Keeps a CNI configuration list with host-local IPAM in line with the Node's pod CIDR. A Node that is deleted and registered again
+ * Keeps a CNI configuration list with host-local IPAM in line with the Node's pod CIDRs. A Node that is deleted and registered again
  * gets a new CIDR, but containerd generates the file from its template only once. It does reload the file when it changes.
  */
 export class CniConfigFile {
   readonly #path: string;
-  #current: { readonly cidr: Cidr; readonly reservations: string } | undefined;
+  #current: { readonly cidrs: readonly Cidr[]; readonly reservations: string } | undefined;
+  /** When this kubelet last changed the file. */
+  #changedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(path: string) {
     this.#path = path;
@@ -29,26 +27,38 @@ export class CniConfigFile {
 
   /** Does nothing if the runtime has not generated the file yet. @throws Error if the file is invalid or cannot be written */
   setPodCIDR(podCIDR: string): void {
-    const cidr = parseCidr(podCIDR);
-    if (cidr === undefined || !existsSync(this.#path)) return;
-    const config = JSON.parse(readFileSync(this.#path, 'utf8')) as ConfigList;
-    const plugin = config.plugins?.find(({ ipam }) => ipam?.ranges !== undefined);
-    const range = plugin?.ipam?.ranges?.[0]?.[0];
-    if (plugin === undefined || range === undefined) throw new Error(`${this.#path} has no ipam.ranges`);
-    if (range.subnet !== podCIDR) {
-      // The bridge's address routes the former CIDR, which another node may get. There is no bridge before the first pod.
-      if (plugin.bridge !== undefined) spawnSync('ip', [`-${cidr.family}`, 'address', 'flush', 'dev', plugin.bridge]);
-      range.subnet = podCIDR;
-      writeDurablySync(this.#path, `${JSON.stringify(config, undefined, 2)}\n`);
+    const [texts, cidrs] = [splitDualStack(podCIDR), parseCidrs(podCIDR)];
+    if (cidrs.length === 0 || !existsSync(this.#path)) return;
+    const config = JSON.parse(readFileSync(this.#path, 'utf8')) as CniConfig;
+    const { ipam, bridge } = ipamPluginOf(config) ?? {};
+    if (ipam === undefined) throw new Error(`${this.#path} has no ipam.ranges`);
+    const present = subnetsOf(ipam);
+    if (present.join() !== texts.join()) {
+      // The bridge's address routes a former CIDR, which another node may get. There is no bridge before the first pod.
+      for (const former of present.filter((each) => !texts.includes(each)).flatMap((each) => parseCidr(each) ?? []))
+        if (bridge !== undefined)
+          spawnSync('ip', [`-${former.family}`, 'address', 'flush', 'dev', bridge, 'scope', 'global']);
+      setSubnets(ipam, texts);
+      writeDurablySync(this.#path, formatCniConfig(config));
+      this.#changedAtMs = statSync(this.#path).mtimeMs;
     }
-    this.#current = { cidr, reservations: join(plugin.ipam?.dataDir ?? IPAM_DIRECTORY, config.name) };
+    this.#current = { cidrs, reservations: join(ipam.dataDir ?? IPAM_DIRECTORY, config.name) };
   }
 
-  /** Whether this configuration allocated the address from a former pod CIDR. Other nodes have no route to such an address. */
-  isOutdated(podIP: string): boolean {
-    const address = parseIp(podIP);
-    if (this.#current === undefined || address === undefined) return false;
-    const { cidr, reservations } = this.#current;
-    return !cidrContains(cidr, address) && existsSync(join(reservations, podIP));
+  /**
+   * Whether this configuration gave a sandbox an address of a former pod CIDR, to which other nodes have no route, or gave it only one
+   * before the node became dual-stack.
+   */
+  isOutdated(sandbox: SandboxAddresses & { readonly createdAt: number }): boolean {
+    if (this.#current === undefined) return false;
+    const { cidrs, reservations } = this.#current;
+    const ips = sandboxIPs(sandbox);
+    // Only for a while, because some runtimes never report the second address.
+    const lacksFamily = ips.length < cidrs.length && sandbox.createdAt < this.#changedAtMs + RELOAD_MS;
+    return ips.some((text) => {
+      const ip = parseIp(text);
+      const isCurrent = !lacksFamily && cidrs.some((cidr) => ip !== undefined && cidrContains(cidr, ip));
+      return !isCurrent && existsSync(join(reservations, text));
+    });
   }
 }

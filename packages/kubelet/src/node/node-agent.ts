@@ -39,7 +39,7 @@ export const heartbeatTimeoutMs = (options: { readonly statusUpdateMs: number })
 
 interface NodeAgentOptions extends Pick<
   NodeFacts,
-  'name' | 'nodeIP' | 'labels' | 'taints' | 'maxPods' | 'capacity' | 'reservation' | 'kubeletVersion' | 'port'
+  'name' | 'nodeIPs' | 'labels' | 'taints' | 'maxPods' | 'capacity' | 'reservation' | 'kubeletVersion' | 'port'
 > {
   readonly client: Client;
   readonly registrationClient: Client;

@@ -3,8 +3,8 @@ import { specOf } from './pod-spec.ts';
 
 export interface DownwardFacts {
   readonly pod: Stored<Pod>;
-  readonly podIP: string;
-  readonly hostIP: string;
+  readonly podIPs: readonly string[];
+  readonly hostIPs: readonly string[];
   /** The node's allocatable resources, which stand in for unset container limits. */
   readonly allocatable: Readonly<Record<string, string>>;
 }
@@ -41,11 +41,13 @@ export function fieldValue(facts: DownwardFacts, fieldPath: string): string | un
     case 'spec.serviceAccountName':
       return specOf(facts.pod).serviceAccountName ?? '';
     case 'status.hostIP':
+      return facts.hostIPs[0] ?? '';
     case 'status.hostIPs':
-      return facts.hostIP;
+      return facts.hostIPs.join();
     case 'status.podIP':
+      return facts.podIPs[0] ?? '';
     case 'status.podIPs':
-      return facts.podIP;
+      return facts.podIPs.join();
     default:
       return undefined;
   }

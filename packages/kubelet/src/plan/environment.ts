@@ -9,7 +9,7 @@ import {
   type Service,
   type Stored,
 } from '@naru/api';
-import { messageOf } from '@naru/component';
+import { formatHostPort, messageOf } from '@naru/component';
 import { StartError } from '../errors.ts';
 import { fieldValue, resourceValue, type DownwardFacts } from './downward-api.ts';
 import { readEnvFile } from './env-file.ts';
@@ -53,7 +53,7 @@ function serviceVariables(service: Stored<Service>): [string, string][] {
   );
   const links = ports.flatMap(({ port, protocol = 'TCP' }): [string, string][] => {
     const link = `${prefix}_PORT_${port}_${protocol}`;
-    const url = `${protocol.toLowerCase()}://${ip}:${port}`;
+    const url = `${protocol.toLowerCase()}://${formatHostPort({ host: ip, port })}`;
     return [
       [link, url],
       [`${link}_PROTO`, protocol.toLowerCase()],
@@ -61,7 +61,7 @@ function serviceVariables(service: Stored<Service>): [string, string][] {
       [`${link}_ADDR`, ip],
     ];
   });
-  const firstUrl = `${(first.protocol ?? 'TCP').toLowerCase()}://${ip}:${first.port}`;
+  const firstUrl = `${(first.protocol ?? 'TCP').toLowerCase()}://${formatHostPort({ host: ip, port: first.port })}`;
   return [
     [`${prefix}_SERVICE_HOST`, ip],
     [`${prefix}_SERVICE_PORT`, String(first.port)],

@@ -1,4 +1,12 @@
-import { canonicalQuantity, equalJson, wellKnownAnnotations, wellKnownLabels, type Node, type Taint } from '@naru/api';
+import {
+  canonicalQuantity,
+  equalJson,
+  splitDualStack,
+  wellKnownAnnotations,
+  wellKnownLabels,
+  type Node,
+  type Taint,
+} from '@naru/api';
 import type { RuntimeFeatures, StoredImage } from '../runtime-service.ts';
 import type { Pressure } from './eviction.ts';
 import { allocatable, type Reservation } from './node-allocatable.ts';
@@ -23,7 +31,7 @@ export interface Machine {
 
 export interface NodeFacts {
   readonly name: string;
-  readonly nodeIP: string;
+  readonly nodeIPs: readonly string[];
   readonly labels: Readonly<Record<string, string>>;
   readonly taints: readonly Taint[];
   readonly maxPods: number;
@@ -64,9 +72,10 @@ function largestImages(images: readonly StoredImage[]): NonNullable<NodeStatus['
 
 /** The Node as the kubelet registers it. */
 export function newNode(facts: NodeFacts, podCIDR?: string): Node {
+  const podCIDRs = splitDualStack(podCIDR);
   const spec = {
     ...(facts.taints.length === 0 ? {} : { taints: [...facts.taints] }),
-    ...(podCIDR === undefined ? {} : { podCIDR, podCIDRs: [podCIDR] }),
+    ...(podCIDRs[0] === undefined ? {} : { podCIDR: podCIDRs[0], podCIDRs }),
   };
   return {
     apiVersion: 'v1',
@@ -127,7 +136,7 @@ export function nodeStatus(facts: NodeFacts, old: NodeStatus | undefined): NodeS
       return { ...condition, lastHeartbeatTime: facts.now, lastTransitionTime };
     }),
     addresses: [
-      { type: 'InternalIP', address: facts.nodeIP },
+      ...facts.nodeIPs.map((address) => ({ type: 'InternalIP', address })),
       { type: 'Hostname', address: facts.name },
     ],
     daemonEndpoints: { kubeletEndpoint: { Port: facts.port } },
@@ -211,7 +220,15 @@ function conditions({ pressure, notReady }: NodeFacts): NodeCondition[] {
 /** The patch from one node status to another. Allocatable resources that are gone are deleted with an explicit null. */
 export function nodeStatusPatch(before: NodeStatus | undefined, after: NodeStatus): object {
   const gone = Object.keys(before?.allocatable ?? {}).filter((name) => after.allocatable?.[name] === undefined);
-  return { ...after, allocatable: { ...after.allocatable, ...Object.fromEntries(gone.map((name) => [name, null])) } };
+  // Addresses are merged by their type, which a dual-stack node has twice.
+  const isDualStack = [before, after].some(
+    (each) => (each?.addresses ?? []).filter(({ type }) => type === 'InternalIP').length > 1,
+  );
+  return {
+    ...after,
+    ...(isDualStack && { addresses: [...(after.addresses ?? []), { $patch: 'replace' }] }),
+    allocatable: { ...after.allocatable, ...Object.fromEntries(gone.map((name) => [name, null])) },
+  };
 }
 
 /** Whether two statuses differ in anything but their heartbeat times. */

@@ -10,6 +10,15 @@ const NAMESERVERS_MAX = 3;
 const SEARCHES_MAX = 32;
 const SEARCH_LENGTH_MAX = 2048;
 
+export interface NodeIPs {
+  readonly nodeIP: string;
+  /** The IP in the other family, on a dual-stack node. */
+  readonly secondaryNodeIP?: string | undefined;
+}
+
+export const nodeIPsOf = ({ nodeIP, secondaryNodeIP }: NodeIPs): readonly string[] =>
+  secondaryNodeIP === undefined ? [nodeIP] : [nodeIP, secondaryNodeIP];
+
 /** The cluster's DNS settings. */
 export interface ClusterNames {
   /** Addresses of the cluster DNS. If empty, pods use the node's nameservers. */

@@ -4,12 +4,14 @@ import {
   isFinalTermination,
   isSidecar,
   isTerminalPhase,
+  podIPsOf,
   podQosClass,
   type Container,
   type ContainerStatus as ApiContainerStatus,
   type Pod,
   type PodStatus,
 } from '@naru/api';
+import { sandboxIPs } from '../runtime-service.ts';
 import {
   containerStatuses,
   finalStatuses,
@@ -53,7 +55,7 @@ function withDisruption(conditions: readonly PodCondition[], { failure, nowMs }:
 }
 
 interface StatusInput extends ContainerFacts {
-  readonly hostIP: string;
+  readonly hostIPs: readonly string[];
   readonly nowMs: number;
   readonly failure?: PodFailure | undefined;
   /** The pod has been terminated: its containers will not run again. */
@@ -103,7 +105,7 @@ function podPhase(
 
 /** Computes a pod's complete status. Conditions that the kubelet does not own are preserved. */
 export function podStatus(input: StatusInput): PodStatus {
-  const { pod, runtime, nowMs, hostIP, isTerminated = false } = input;
+  const { pod, runtime, nowMs, hostIPs, isTerminated = false } = input;
   const spec = specOf(pod);
   const old = pod.status ?? {};
   const wasRejected = old.phase === 'Failed' && old.containerStatuses === undefined && runtime.sandboxes.length === 0;
@@ -133,8 +135,8 @@ export function podStatus(input: StatusInput): PodStatus {
   });
   // The pod ended before all its containers had started. As upstream, its conditions still name them.
   if (isTerminated && !isTerminalPhase(phase)) phase = 'Failed';
-  const ownIP = sandbox === undefined || sandbox.ip === '' ? retainedIP(pod, phase, runtime) : sandbox.ip;
-  const podIP = ownIP ?? (spec.hostNetwork === true ? hostIP : undefined);
+  const ownIPs = sandbox === undefined || sandbox.ip === '' ? retainedIPs(pod, phase, runtime) : sandboxIPs(sandbox);
+  const podIPs = spec.hostNetwork === true ? hostIPs : ownIPs;
   const now = formatTime(nowMs);
   const observedGeneration = pod.metadata.generation;
   const reason = input.failure?.reason ?? old.reason;
@@ -145,9 +147,9 @@ export function podStatus(input: StatusInput): PodStatus {
     conditions: updateConditions(withDisruption(old.conditions ?? [], input), verdicts, { now, observedGeneration }),
     ...(reason === undefined || reason === '' ? {} : { reason }),
     ...(message === undefined || message === '' ? {} : { message }),
-    hostIP,
-    hostIPs: [{ ip: hostIP }],
-    ...(podIP === undefined ? {} : { podIP, podIPs: [{ ip: podIP }] }),
+    hostIP: hostIPs[0] ?? '',
+    hostIPs: hostIPs.map((ip) => ({ ip })),
+    ...(podIPs[0] === undefined ? {} : { podIP: podIPs[0], podIPs: podIPs.map((ip) => ({ ip })) }),
     startTime: old.startTime ?? now,
     ...(init.length === 0 ? {} : { initContainerStatuses: init }),
     containerStatuses: byName(regular),
@@ -239,10 +241,10 @@ export function withProbeResults(
   };
 }
 
-/** Without a ready sandbox, a pod keeps its last IP while containers still use it, and once it is deleted or has ended. */
-function retainedIP({ metadata, status }: Pod, phase: PodPhase, { containers }: RuntimePod): string | undefined {
-  const isOver = isTerminalPhase(phase) || metadata.deletionTimestamp !== undefined;
-  return isOver || containers.some(isRunning) ? status?.podIP : undefined;
+/** Without a ready sandbox, a pod keeps its last IPs while containers still use them, and once it is deleted or has ended. */
+function retainedIPs(pod: Pod, phase: PodPhase, { containers }: RuntimePod): readonly string[] {
+  const isOver = isTerminalPhase(phase) || pod.metadata.deletionTimestamp !== undefined;
+  return isOver || containers.some(isRunning) ? podIPsOf(pod) : [];
 }
 
 /**

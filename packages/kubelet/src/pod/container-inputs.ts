@@ -7,7 +7,7 @@ import type { ObjectCache } from '../object-cache.ts';
 import { reachableApiService, type DirectApiAccess } from '../plan/api-endpoint.ts';
 import type { DownwardFacts } from '../plan/downward-api.ts';
 import { makeEnvironment, type EnvironmentVariable } from '../plan/environment.ts';
-import type { Device, ImageSpec, Mount } from '../runtime-service.ts';
+import { sandboxIPs, type Device, type ImageSpec, type Mount } from '../runtime-service.ts';
 import { readFileWithin } from '../volume/sub-path.ts';
 import { devicesOf, mountsOf, readOnlyVolumesOf } from './container-mounts.ts';
 import { readEnvironmentObjects } from './environment-objects.ts';
@@ -23,7 +23,7 @@ interface ContainerInputsOptions {
   readonly services: Lister<Service>;
   readonly devices: Pick<DeviceManager, 'prepare'> | undefined;
   readonly dra?: Pick<DraManager, 'cdiDevices'> | undefined;
-  readonly downwardFacts: (pod: Stored<Pod>, podIP: string) => DownwardFacts;
+  readonly downwardFacts: (pod: Stored<Pod>, podIPs: readonly string[]) => DownwardFacts;
   readonly directApiAccess?: DirectApiAccess | undefined;
   /** Undefined if the runtime mounts nothing. */
   readonly nodeMounts?: NodeMounts | undefined;
@@ -114,7 +114,7 @@ export class ContainerInputs {
     const local = services.list(namespaceOf(pod)).filter((each) => each !== apiService);
     return makeEnvironment(
       {
-        ...downwardFacts(pod, sandbox.ip),
+        ...downwardFacts(pod, sandboxIPs(sandbox)),
         services: apiService === undefined ? local : [...local, reachableApiService(apiService, directApiAccess)],
         ...found,
         file: (volumeName, path) => {

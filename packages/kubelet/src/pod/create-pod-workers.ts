@@ -40,7 +40,7 @@ interface NodeOptions {
   /** If set, containers wait until kube-proxy has applied their pod's NetworkPolicies. */
   readonly policyChannel: PolicyChannel | undefined;
   readonly statuses: StatusManager;
-  readonly hostIP: string;
+  readonly hostIPs: readonly string[];
   readonly podLogsDir: string;
   readonly admit: (pod: Stored<Pod>) => Refusal | undefined;
   readonly admitResize: (pod: Stored<Pod>) => Refusal | undefined;
@@ -55,7 +55,7 @@ export function createPodWorkers(
     hasOutdatedIP,
     policyChannel,
     statuses,
-    hostIP,
+    hostIPs,
     podLogsDir,
     admit,
     admitResize,
@@ -69,7 +69,7 @@ export function createPodWorkers(
   const policyGate = policyChannel && new NetworkPolicyGate({ channel: policyChannel, recorder, clock });
   const resizerOptions = { runtime, limits: setup.limits, admitResize, recorder, clock };
   const runtimeName = (): string => runtime.version.runtimeName;
-  const reporterOptions = { statuses, probes, storage, runtimeName, features, hostIP, clock };
+  const reporterOptions = { statuses, probes, storage, runtimeName, features, hostIPs, clock };
   const admitAndAllocate = async (pod: Stored<Pod>): Promise<Refusal | undefined> =>
     admit(pod) ?? (await allocateDevices(pod, devices));
   const newWorker = (pod: Stored<Pod>, onFinished: () => void): PodWorker =>

@@ -80,12 +80,12 @@ export class LinuxPods {
   hostsMount(
     pod: Stored<Pod>,
     container: Container,
-    at: { readonly podDir: string; readonly podIP: string },
+    at: { readonly podDir: string; readonly podIPs: readonly string[] },
   ): Mount | undefined {
     if (container.volumeMounts?.some(({ mountPath }) => mountPath === HOSTS_PATH) === true) return undefined;
     const text = hostsFile(pod, {
       names: podNames(pod, this.#options),
-      podIPs: [at.podIP],
+      podIPs: at.podIPs,
       nodeHosts: readOrEmpty(HOSTS_PATH),
     });
     const hostPath = join(at.podDir, 'etc-hosts');

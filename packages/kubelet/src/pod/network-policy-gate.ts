@@ -18,17 +18,17 @@ const WAIT_WITHOUT_POLICIES_MS = 2000;
 export interface PolicyChannel {
   /** Reads what kube-proxy last published; undefined if it has not synced since the node started. */
   readState(): Promise<NetworkPolicyState | undefined>;
-  /** Tells kube-proxy a pod's address. @returns false on failure */
-  recordAddress(podUid: string, podIP: string): boolean;
+  /** Tells kube-proxy a pod's addresses. @returns false on failure */
+  recordAddress(podUid: string, podIPs: readonly string[]): boolean;
 }
 
 /** The exchange through `--network-policy-state-file`. */
 export function policyFiles(stateFile: string): PolicyChannel {
   return {
     readState: async () => await readNetworkPolicyState(stateFile),
-    recordAddress(podUid, podIP) {
+    recordAddress(podUid, podIPs) {
       try {
-        recordSandboxAddress(stateFile, podUid, podIP);
+        recordSandboxAddress(stateFile, podUid, ...podIPs);
         return true;
       } catch {
         return false;
@@ -50,7 +50,7 @@ interface NetworkPolicyGateOptions {
 }
 
 /**
- * Delays a sandbox's first container until kube-proxy has applied the NetworkPolicies for this pod at this address. A kube-proxy
+ * Delays a sandbox's first container until kube-proxy has applied the NetworkPolicies for this pod at its addresses. A kube-proxy
  * that misses the recorded address, such as one of an earlier release, learns it from the pod's status.
  */
 export class NetworkPolicyGate {
@@ -61,11 +61,11 @@ export class NetworkPolicyGate {
   }
 
   /** Resolves with whether containers may start: false after a long wait, or when `signal` aborts. */
-  async wait(pod: Stored<Pod>, podIP: string, { reportAddress, signal }: WaitOptions): Promise<boolean> {
+  async wait(pod: Stored<Pod>, podIPs: readonly string[], { reportAddress, signal }: WaitOptions): Promise<boolean> {
     const { channel, recorder, clock } = this.#options;
     if (specOf(pod).hostNetwork === true) return true;
     // A static pod's address is recorded too, so that kube-proxy does not attribute it to a former pod.
-    const isRecorded = channel.recordAddress(pod.metadata.uid, podIP);
+    const isRecorded = channel.recordAddress(pod.metadata.uid, podIPs);
     // Static pods must start without an API server, which is how kube-proxy learns of pods.
     if (isStaticPod(pod)) {
       reportAddress();
@@ -77,10 +77,11 @@ export class NetworkPolicyGate {
       // The policies of other nodes admit the pod only once its status has the address.
       if (!isRecorded || state?.enforces !== true || state.hasPolicies) reportAddress();
       const waitedMs = clock.monotonic() - startMs;
-      if (state?.enforces === false || state?.pods[podIP] === pod.metadata.uid) return true;
+      if (state?.enforces === false) return true;
+      if (podIPs.length > 0 && podIPs.every((ip) => state?.pods[ip] === pod.metadata.uid)) return true;
       if (state?.hasPolicies === false && waitedMs >= WAIT_WITHOUT_POLICIES_MS) return true;
       if (waitedMs >= WAIT_MS_MAX) {
-        const message = `Waiting for kube-proxy to apply NetworkPolicies to pod IP ${podIP}; check kube-proxy on this node`;
+        const message = `Waiting for kube-proxy to apply NetworkPolicies to pod IP ${podIPs.join(', ')}; check kube-proxy on this node`;
         recorder.event(pod, { type: 'Warning', reason: 'NetworkNotReady', message });
         break;
       }

@@ -1,3 +1,4 @@
+import { familyOf } from '@naru/api';
 import { readOrEmpty } from '@naru/node';
 import { parseResolvConf } from '../plan/pod-network.ts';
 import type { DNSConfig } from '../runtime-service.ts';
@@ -22,9 +23,10 @@ export function nodeResolver(
   const host = parseResolvConf(read(resolvConf));
   if (hostNetwork || resolvConf !== HOST_RESOLV_CONF) return host;
   const upstream = host.servers.includes(SYSTEMD_STUB) ? parseResolvConf(read(SYSTEMD_RESOLV_CONF)).servers : [];
-  // Pods have IPv4 addresses only.
+  // Pods are only known to have an address in the family of the cluster DNS.
+  const family = familyOf(clusterDNS[0] ?? '');
   const servers = [host.servers, upstream, clusterDNS]
     .map((each) => each.filter((address) => !isLoopback(address)))
-    .find((each) => each.some((address) => !address.includes(':')));
+    .find((each) => each.some((address) => familyOf(address) === family));
   return servers === undefined ? host : { ...host, servers };
 }

@@ -15,7 +15,7 @@ interface PodReporterOptions {
   readonly storage: Pick<PodStorage, 'terminationMessage'>;
   readonly runtimeName: () => string;
   readonly features: () => RuntimeFeatures;
-  readonly hostIP: string;
+  readonly hostIPs: readonly string[];
   readonly clock: Clock;
 }
 
@@ -48,7 +48,7 @@ export class PodReporter {
   }
 
   report(pod: Stored<Pod>, runtime: RuntimePod, state: WorkerState): void {
-    const { statuses, runtimeName, features, hostIP } = this.#options;
+    const { statuses, runtimeName, features, hostIPs } = this.#options;
     const handler = runtime.sandboxes[0]?.runtimeHandler ?? '';
     const status = podStatus({
       ...state,
@@ -58,7 +58,7 @@ export class PodReporter {
       runtimeName: runtimeName(),
       supportsRecursiveReadOnly: handlerSupports(features(), handler, 'recursiveReadOnlyMounts'),
       terminationMessage: (id) => this.#terminationMessage(pod, runtime, id),
-      hostIP,
+      hostIPs,
     });
     statuses.set(pod, status);
   }

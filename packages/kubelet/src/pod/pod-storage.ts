@@ -6,7 +6,7 @@ import { removeTree } from '@naru/node';
 import { podLogDir } from '../log/log-path.ts';
 import type { ObjectCache } from '../object-cache.ts';
 import type { DownwardFacts } from '../plan/downward-api.ts';
-import type { ContainerStatus, PodSandbox } from '../runtime-service.ts';
+import { sandboxIPs, type ContainerStatus, type PodSandbox } from '../runtime-service.ts';
 import type { VolumeManager } from '../volume/volume-manager.ts';
 import { readTerminationMessage } from './termination-message.ts';
 
@@ -31,7 +31,7 @@ export interface PodStorage {
 interface DiskPodStorageOptions {
   readonly volumes: Pick<VolumeManager, 'setUp' | 'nextTokenRenewal' | 'unmount' | 'tearDown'>;
   readonly objects: Pick<ObjectCache, 'release'>;
-  readonly downwardFacts: (pod: Stored<Pod>, podIP: string) => DownwardFacts;
+  readonly downwardFacts: (pod: Stored<Pod>, podIPs: readonly string[]) => DownwardFacts;
   /** Holds a directory per pod, named for its uid. */
   readonly podsDir: string;
   readonly podLogsDir: string;
@@ -53,7 +53,7 @@ export class DiskPodStorage implements PodStorage {
     sandbox: PodSandbox | undefined,
   ): Promise<ReadonlyMap<string, string> | undefined> {
     const { volumes, downwardFacts } = this.#options;
-    return await volumes.setUp(downwardFacts(pod, sandbox?.ip ?? ''), { isRunning: sandbox !== undefined });
+    return await volumes.setUp(downwardFacts(pod, sandboxIPs(sandbox)), { isRunning: sandbox !== undefined });
   }
 
   nextTokenRenewal(podUid: string): number | undefined {

@@ -17,7 +17,7 @@ import { isRoutineUpdate } from '../plan/routine-update.ts';
 import { isRunning, readySandbox, type RuntimePod } from '../plan/runtime-pod.ts';
 import type { Probes } from '../probe/probe-manager.ts';
 import { readRuntimePod } from '../read-runtime-pod.ts';
-import type { ContainerEvent, PodSandbox, RuntimeService } from '../runtime-service.ts';
+import { sandboxIPs, type ContainerEvent, type PodSandbox, type RuntimeService } from '../runtime-service.ts';
 import type { ContainerKiller } from './container-killer.ts';
 import type { ContainerStarter } from './container-starter.ts';
 import type { NetworkPolicyGate } from './network-policy-gate.ts';
@@ -46,7 +46,7 @@ interface FailedStart {
 interface PodWorkerOptions extends Omit<Environment, 'uuid'> {
   readonly runtime: RuntimeService;
   readonly sandboxes: PodSandboxes;
-  /** Whether a sandbox must be replaced because its IP is from a former pod CIDR. */
+  /** Whether a sandbox must be replaced because its IPs do not match the node's pod CIDRs. */
   readonly hasOutdatedIP?: ((sandbox: PodSandbox) => boolean) | undefined;
   readonly starter: ContainerStarter;
   /** Undefined if containers do not wait for NetworkPolicies. */
@@ -461,10 +461,11 @@ export class PodWorker {
   }
 
   /** Whether containers may start in the sandbox. Only its first one waits, so that restarts do not depend on kube-proxy. */
-  async #awaitNetworkPolicies(runtime: RuntimePod, { id, ip }: PodSandbox): Promise<boolean> {
+  async #awaitNetworkPolicies(runtime: RuntimePod, sandbox: PodSandbox): Promise<boolean> {
     const { policyGate, signal } = this.#options;
+    const { id } = sandbox;
     if (policyGate === undefined || runtime.containers.some(({ podSandboxId }) => podSandboxId === id)) return true;
-    return await policyGate.wait(this.#pod, ip, {
+    return await policyGate.wait(this.#pod, sandboxIPs(sandbox), {
       reportAddress: () => this.#reportAddress(runtime),
       signal: AbortSignal.any([signal, this.#terminating.signal]),
     });

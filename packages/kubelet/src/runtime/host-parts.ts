@@ -14,6 +14,7 @@ import { readStorageUsage } from '../node/storage-usage.ts';
 import { measuredUsage } from '../node/usage-reader.ts';
 import { ObjectCache } from '../object-cache.ts';
 import type { DownwardFacts } from '../plan/downward-api.ts';
+import { nodeIPsOf, type NodeIPs } from '../plan/pod-network.ts';
 import { PluginWatcher } from '../plugins/plugin-watcher.ts';
 import { ContainerInputs } from '../pod/container-inputs.ts';
 import { LifecycleHooks } from '../pod/lifecycle-hooks.ts';
@@ -51,20 +52,21 @@ interface HostRuntime {
 /** Creates the parts for a runtime whose containers really run on the machine: the process runtime and CRI runtimes. */
 export function createHostParts(
   { runtime, imageStore, isolates, relistMs, createSetup }: HostRuntime,
-  options: LogLocation & { readonly nodeName: string; readonly nodeIP: string },
+  options: LogLocation & NodeIPs & { readonly nodeName: string },
   dependencies: PartsDependencies,
 ): RuntimeParts {
-  const { rootDir, nodeName, nodeIP } = options;
+  const { rootDir, nodeName } = options;
+  const hostIPs = nodeIPsOf(options);
   const { client, recorder, services, node, updateNodeStatus, workers, directApiAccess } = dependencies;
   const { clock, random, logger, signal } = dependencies;
   const podsDir = join(rootDir, 'pods');
   const directories = logDirectories(options);
   const nodePaths = isolates ? new NodePaths(options) : undefined;
   const wake = (uid: string): void => workers().wake(uid);
-  const downwardFacts = (pod: Stored<Pod>, podIP: string): DownwardFacts => ({
+  const downwardFacts = (pod: Stored<Pod>, podIPs: readonly string[]): DownwardFacts => ({
     pod,
-    podIP,
-    hostIP: nodeIP,
+    podIPs: pod.spec?.hostNetwork === true ? hostIPs : podIPs,
+    hostIPs,
     allocatable: node()?.status?.allocatable ?? {},
   });
   const objects = new ObjectCache({

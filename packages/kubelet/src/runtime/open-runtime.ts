@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import type { Pod, Stored } from '@naru/api';
 import type { Clock, Logger } from '@naru/component';
 import { logDirectories, type LogLocation } from '../log/log-path.ts';
+import type { NodeIPs } from '../plan/pod-network.ts';
 import { wasPulled } from '../pod/image-pull-records.ts';
 import { ImagePuller } from '../pod/image-puller.ts';
 import { LinuxPods } from '../pod/linux-pods.ts';
@@ -30,9 +31,8 @@ import type { ImageStore, PodNetwork, RuntimeFeatures, RuntimeService } from '..
 export const runtimeNames = ['process', 'hollow', 'remote'] as const;
 export type RuntimeName = (typeof runtimeNames)[number];
 
-export interface OpenRuntimeOptions extends SharedRuntimeOptions, LogLocation {
+export interface OpenRuntimeOptions extends SharedRuntimeOptions, LogLocation, NodeIPs {
   readonly nodeName: string;
-  readonly nodeIP: string;
   readonly path: string;
   readonly runtimeVersion: string;
   /** For the `remote` runtime: the CRI socket, as `unix:///PATH`. */

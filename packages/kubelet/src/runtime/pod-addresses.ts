@@ -1,19 +1,29 @@
-import { cidrSize, formatIp, maskedCidr, parseCidr } from '@naru/api';
+import { formatIp, parseCidr, usableRange, type IpRange } from '@naru/api';
 import { RuntimeError } from '../errors.ts';
 
-/** The inclusive range of pod IPs, as numbers: the podCIDR without its network and broadcast addresses. */
-export interface PodAddresses {
-  readonly first: number;
-  readonly last: number;
-}
+/** Hands out the addresses of one pod CIDR round-robin, so that a freed address is not reused immediately. */
+export class PodAddresses {
+  readonly #range: IpRange;
+  #next: bigint;
 
-/** @throws RuntimeError if `podCIDR` is not an IPv4 CIDR, or is too small for any pod */
-export function podAddressesOf(podCIDR: string): PodAddresses {
-  const cidr = parseCidr(podCIDR);
-  if (cidr?.family !== 4 || cidrSize(cidr) < 4n)
-    throw new RuntimeError('invalid-argument', `invalid pod CIDR ${JSON.stringify(podCIDR)}`);
-  const base = Number(maskedCidr(cidr).number);
-  return { first: base + 1, last: base + Number(cidrSize(cidr)) - 2 };
-}
+  /** @throws RuntimeError if `podCIDR` is not a CIDR, or is too small for any pod */
+  constructor(podCIDR: string) {
+    const cidr = parseCidr(podCIDR);
+    const range = cidr && usableRange(cidr);
+    if (range === undefined || range.last <= range.first)
+      throw new RuntimeError('invalid-argument', `invalid pod CIDR ${JSON.stringify(podCIDR)}`);
+    this.#range = range;
+    this.#next = range.first;
+  }
 
-export const ipv4Text = (number: number): string => formatIp({ family: 4, number: BigInt(number) });
+  /** @throws RuntimeError if all addresses are in use */
+  next(inUse: ReadonlySet<string>): string {
+    const { family, first, last } = this.#range;
+    for (let tries = last - first; tries >= 0n; tries--) {
+      const ip = formatIp({ family, number: this.#next });
+      this.#next = this.#next === last ? first : this.#next + 1n;
+      if (!inUse.has(ip)) return ip;
+    }
+    throw new RuntimeError('network', 'no IP addresses available in the podCIDR');
+  }
+}

@@ -399,9 +399,14 @@ export class TestNode implements AsyncDisposable {
     });
     this.volumes = volumes;
     const devices = this.#devices;
-    const hostIP = '127.0.0.1';
+    const hostIPs = ['127.0.0.1'];
     const features = (): RuntimeFeatures => this.features;
-    const downwardFacts = (pod: Stored<Pod>, podIP: string): DownwardFacts => ({ pod, podIP, hostIP, allocatable: {} });
+    const downwardFacts = (pod: Stored<Pod>, podIPs: readonly string[]): DownwardFacts => ({
+      pod,
+      podIPs,
+      hostIPs,
+      allocatable: {},
+    });
     const services = { list: () => [], get: () => undefined, byIndex: () => [] };
     const inputs = new ContainerInputs({ objects, services, devices, dra, downwardFacts, podsDir, signal });
     const linux = noLinuxPods as LinuxPods;
@@ -413,10 +418,10 @@ export class TestNode implements AsyncDisposable {
         networkNotReady: () => undefined,
         policyChannel: {
           readState: async () => this.policyState,
-          recordAddress: (uid, ip) => this.sandboxAddresses?.set(ip, uid) !== undefined,
+          recordAddress: (uid, ips) => ips.every((ip) => this.sandboxAddresses?.set(ip, uid) !== undefined),
         },
         statuses,
-        hostIP,
+        hostIPs,
         podLogsDir,
         admit: () => undefined,
         admitResize: (pod) => this.onResize(pod),

@@ -2,6 +2,7 @@
 import {
   addonNames,
   controllerOf,
+  familyOf,
   isControlledBy,
   isDns1035Label,
   namespaceOf,
@@ -113,8 +114,6 @@ export function withGatewayFields<T extends Service>(service: T, planned: Planne
     },
   };
 }
-
-const familyOf = (address: string): 'IPv4' | 'IPv6' => (address.includes(':') ? 'IPv6' : 'IPv4');
 
 /** The message of a programmed Gateway. Node ports also work where a port below 1024 cannot be bound. */
 export function describeService({ metadata, spec }: Service): string {

@@ -22,13 +22,14 @@ import type {
   RuntimeContainerConfig,
 } from '../../pod/pod-setup.ts';
 import { readRuntimePod } from '../../read-runtime-pod.ts';
-import type {
-  ImageSpec,
-  Mount,
-  PodSandboxConfig,
-  RuntimeFeatures,
-  RuntimeService,
-  UserNamespace,
+import {
+  sandboxIPs,
+  type ImageSpec,
+  type Mount,
+  type PodSandboxConfig,
+  type RuntimeFeatures,
+  type RuntimeService,
+  type UserNamespace,
 } from '../../runtime-service.ts';
 
 interface CriPodSetupOptions {
@@ -116,7 +117,7 @@ export class CriPodSetup implements PodSetup {
     if (violation !== undefined) throw new Error(violation);
     const hosts = linux.hostsMount(pod, container, {
       podDir: join(podsDir, pod.metadata.uid),
-      podIP: sandbox.ip,
+      podIPs: sandboxIPs(sandbox),
     });
     const isolation = linux.container(pod, container, { image, targetId: await this.#targetId(request) });
     const { volumeMounts, otherMounts, devices } = await inputs.prepareMounts({

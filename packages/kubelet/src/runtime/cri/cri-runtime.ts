@@ -1,11 +1,13 @@
 import { mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { Duplex } from 'node:stream';
+import { familyOf, findOfFamily, ipFamilyNames } from '@naru/api';
 import { messageOf, type Clock, type Logger } from '@naru/component';
 import { RuntimeError } from '../../errors.ts';
 import { presentLogPath } from '../../log/log-path.ts';
 import {
   labels,
+  sandboxAddresses,
   type Attachment,
   type ContainerConfig,
   type ContainerEvent,
@@ -22,6 +24,7 @@ import {
   type PodSandboxConfig,
   type RuntimeService,
   type RuntimeVersion,
+  type SandboxAddresses,
   type SandboxStats,
 } from '../../runtime-service.ts';
 import type { CriClient } from './cri-client.ts';
@@ -41,7 +44,7 @@ interface CriRuntimeOptions {
   readonly client: CriClient;
   /** The runtime's status poller, which is disposed together with this adapter. */
   readonly status: Disposable;
-  /** The IP of hostNetwork pods. */
+  /** The IP of hostNetwork pods. Its family is the primary one of all pods. */
   readonly nodeIP: string;
   readonly podLogsDir: string;
   /** Labels that are added to every sandbox and container. Those without them are never listed. */
@@ -50,7 +53,7 @@ interface CriRuntimeOptions {
   readonly logger: Logger;
 }
 
-interface Sandbox extends Omit<PodSandbox, 'ip'> {}
+interface Sandbox extends Omit<PodSandbox, keyof SandboxAddresses> {}
 
 interface ContainerSummary {
   readonly id: string;
@@ -67,7 +70,7 @@ interface EventMessage {
 }
 
 interface SandboxStatusMessage {
-  readonly network?: { readonly ip: string } | null;
+  readonly network?: { readonly ip: string; readonly additionalIps?: readonly { readonly ip: string }[] } | null;
   readonly linux?: { readonly namespaces?: { readonly options?: { readonly network: string } | null } | null } | null;
 }
 
@@ -90,7 +93,7 @@ export class CriRuntime implements RuntimeService {
   readonly #options: CriRuntimeOptions;
   readonly #listeners = new Set<(event: ContainerEvent) => void>();
   readonly #stop = new AbortController();
-  readonly #addresses = new Map<string, string>();
+  readonly #addresses = new Map<string, SandboxAddresses>();
   readonly #ended = new Map<string, ContainerStatus>();
   /** The containers seen at the last relist, by id. */
   #seen = new Map<string, ContainerSummary>();
@@ -132,8 +135,8 @@ export class CriRuntime implements RuntimeService {
     const request = { filter: { ...filter, labelSelector: this.#withOwner(filter.labelSelector) } };
     const { items } = await this.#call<{ readonly items: readonly Sandbox[] }>('ListPodSandbox', request);
     const sandboxes = items.map(async (item) => {
-      const ip = item.state === 'SANDBOX_READY' ? await ignoreNotFound(this.#address(item.id)) : '';
-      return ip === undefined ? undefined : { ...item, createdAt: milliseconds(item.createdAt), ip };
+      const addresses = item.state === 'SANDBOX_READY' ? await ignoreNotFound(this.#addressesOf(item.id)) : { ip: '' };
+      return addresses && { ...item, createdAt: milliseconds(item.createdAt), ...addresses };
     });
     return (await Promise.all(sandboxes)).filter((each) => each !== undefined);
   }
@@ -310,18 +313,22 @@ export class CriRuntime implements RuntimeService {
       .containers;
   }
 
-  /** Fetches a sandbox's IP with PodSandboxStatus, since ListPodSandbox omits it. */
-  async #address(podSandboxId: string): Promise<string> {
+  /** Fetches a sandbox's IPs with PodSandboxStatus, since ListPodSandbox omits them. */
+  async #addressesOf(podSandboxId: string): Promise<SandboxAddresses> {
     const known = this.#addresses.get(podSandboxId);
     if (known !== undefined) return known;
     const { status } = await this.#call<{ readonly status?: SandboxStatusMessage | null }>('PodSandboxStatus', {
       podSandboxId,
     });
     const isHostNetwork = status?.linux?.namespaces?.options?.network === 'NODE';
-    const ip = isHostNetwork ? this.#options.nodeIP : (status?.network?.ip ?? '');
+    const { nodeIP } = this.#options;
+    const reported = [status?.network, ...(status?.network?.additionalIps ?? [])].flatMap((each) => each?.ip || []);
+    const families = [...new Set([familyOf(nodeIP), ...ipFamilyNames])];
+    const ips = isHostNetwork ? [nodeIP] : families.flatMap((family) => findOfFamily(reported, family) ?? []);
+    const addresses = sandboxAddresses(ips);
     // cri-dockerd lists a sandbox as ready before its network is set up.
-    if (ip !== '') this.#addresses.set(podSandboxId, ip);
-    return ip;
+    if (ips.length > 0) this.#addresses.set(podSandboxId, addresses);
+    return addresses;
   }
 
   async #status(containerId: string, podSandboxId: string): Promise<ContainerStatus> {

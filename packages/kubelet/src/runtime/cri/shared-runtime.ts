@@ -1,7 +1,9 @@
 /** A CRI runtime that belongs to the host, and may hold other programs' pods and images. */
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
+import { splitDualStack } from '@naru/api';
 import { writeDurably } from '@naru/component';
+import { renderCniTemplate } from '../../plan/cni-config.ts';
 
 export interface SharedRuntimeOptions {
   /** Identifies this kubelet's pods in the runtime. Default: all pods and images in the runtime are the kubelet's. */
@@ -21,5 +23,5 @@ export async function createCniConfig({ cniTemplate }: SharedRuntimeOptions, pod
   if (cniTemplate === undefined || existsSync(cniTemplate.target)) return;
   const { source, target } = cniTemplate;
   mkdirSync(dirname(target), { recursive: true });
-  await writeDurably(target, readFileSync(source, 'utf8').replaceAll('{{.PodCIDR}}', podCIDR));
+  await writeDurably(target, renderCniTemplate(readFileSync(source, 'utf8'), splitDualStack(podCIDR)));
 }

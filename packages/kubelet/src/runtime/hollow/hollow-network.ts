@@ -1,55 +1,39 @@
-import { parseIp } from '@naru/api';
+import { splitDualStack } from '@naru/api';
 import { RuntimeError } from '../../errors.ts';
-import { ipv4Text, podAddressesOf, type PodAddresses } from '../pod-addresses.ts';
-import type { PodNetwork } from '../../runtime-service.ts';
+import { sandboxAddresses, type PodNetwork, type SandboxAddresses } from '../../runtime-service.ts';
+import { PodAddresses } from '../pod-addresses.ts';
 
-/** In-memory allocator of hollow pods' IPs from the node's podCIDR. */
+/** In-memory allocator of hollow pods' IPs, one from each of the node's pod CIDRs. */
 export class HollowNetwork implements PodNetwork {
-  readonly #bySandbox = new Map<string, number>();
-  readonly #inUse = new Set<number>();
-  #range: PodAddresses | undefined;
-  #next = 0;
+  readonly #bySandbox = new Map<string, readonly string[]>();
+  readonly #inUse = new Set<string>();
+  #ranges: readonly PodAddresses[] = [];
 
   setPodCIDR(podCIDR: string): void {
-    this.#range = podAddressesOf(podCIDR);
-    this.#next = this.#range.first;
+    this.#ranges = splitDualStack(podCIDR).map((each) => new PodAddresses(each));
   }
 
   notReadyReason(): string | undefined {
-    return this.#range === undefined
+    return this.#ranges.length === 0
       ? 'Kubenet does not have netConfig. This is most likely due to lack of PodCIDR'
       : undefined;
   }
 
-  /** Reserves the IP that a sandbox had before the kubelet restarted. */
-  reserve(podSandboxId: string, ip: string): void {
-    const address = parseIp(ip);
-    if (address?.family !== 4) return;
-    const value = Number(address.number);
-    this.#bySandbox.set(podSandboxId, value);
-    this.#inUse.add(value);
+  /** Reserves IPs, such as those that a sandbox had before the kubelet restarted. */
+  reserve(podSandboxId: string, ips: readonly string[]): void {
+    this.#bySandbox.set(podSandboxId, ips);
+    for (const ip of ips) this.#inUse.add(ip);
   }
 
-  async setUpPod(podSandboxId: string): Promise<{ readonly ip: string }> {
-    const given = this.#bySandbox.get(podSandboxId);
-    if (given !== undefined) return { ip: ipv4Text(given) };
-    const range = this.#range;
-    if (range === undefined) throw new RuntimeError('network', 'the node has no podCIDR yet');
-    for (let tries = range.last - range.first + 1; tries > 0; tries--) {
-      const value = this.#next;
-      this.#next = value === range.last ? range.first : value + 1;
-      if (this.#inUse.has(value)) continue;
-      this.#inUse.add(value);
-      this.#bySandbox.set(podSandboxId, value);
-      return { ip: ipv4Text(value) };
-    }
-    throw new RuntimeError('network', 'no IP addresses available in the podCIDR');
+  async setUpPod(podSandboxId: string): Promise<SandboxAddresses> {
+    const ips = this.#bySandbox.get(podSandboxId) ?? this.#ranges.map((range) => range.next(this.#inUse));
+    if (ips.length === 0) throw new RuntimeError('network', 'the node has no podCIDR yet');
+    this.reserve(podSandboxId, ips);
+    return sandboxAddresses(ips);
   }
 
   async tearDownPod(podSandboxId: string): Promise<void> {
-    const value = this.#bySandbox.get(podSandboxId);
-    if (value === undefined) return;
+    for (const ip of this.#bySandbox.get(podSandboxId) ?? []) this.#inUse.delete(ip);
     this.#bySandbox.delete(podSandboxId);
-    this.#inUse.delete(value);
   }
 }

@@ -6,6 +6,7 @@ import {
   isTerminalPhase,
   namespaceOf,
   parseTime,
+  podIPsOf,
   type Pod,
   type Stored,
 } from '@naru/api';
@@ -17,6 +18,7 @@ import { allContainerStatuses, containerHash, specOf } from '../../plan/pod-spec
 import {
   annotations,
   labels,
+  sandboxAddresses,
   type ContainerConfig,
   type ContainerEvent,
   type ContainerStats,
@@ -27,6 +29,7 @@ import {
   type PodSandbox,
   type PodSandboxConfig,
   type RuntimeService,
+  type SandboxAddresses,
 } from '../../runtime-service.ts';
 
 /** The exit code after SIGTERM, for a container that is stopped before its run time is over. */
@@ -87,8 +90,8 @@ export class HollowRuntime implements RuntimeService {
   restore(pod: Stored<Pod>): void {
     const { uid, name } = pod.metadata;
     const namespace = namespaceOf(pod);
-    const podIP = pod.status?.podIP;
-    if (podIP === undefined || isTerminalPhase(pod.status?.phase)) return;
+    const podIPs = podIPsOf(pod);
+    if (podIPs.length === 0 || isTerminalPhase(pod.status?.phase)) return;
     // A pod in the host's network has an IP before it has a sandbox.
     if (findCondition(pod.status?.conditions, 'PodReadyToStartContainers')?.status === 'False') return;
     this.follow(pod);
@@ -101,8 +104,8 @@ export class HollowRuntime implements RuntimeService {
       annotations: {},
       hostNetwork: specOf(pod).hostNetwork === true,
     };
-    this.#putSandbox({ id, config, ip: podIP, createdAt: parseTime(pod.status?.startTime) });
-    if (!config.hostNetwork) this.#options.network.reserve(id, podIP);
+    this.#putSandbox({ id, config, addresses: sandboxAddresses(podIPs), createdAt: parseTime(pod.status?.startTime) });
+    if (!config.hostNetwork) this.#options.network.reserve(id, podIPs);
     for (const { name, restartCount, containerID, state, lastState, image } of allContainerStatuses(pod.status)) {
       const { running, terminated } = (state?.waiting === undefined ? state : lastState) ?? {};
       if (containerID === undefined || (running ?? terminated) === undefined) continue;
@@ -131,8 +134,8 @@ export class HollowRuntime implements RuntimeService {
 
   async runPodSandbox(config: PodSandboxConfig): Promise<string> {
     const id = idOf(config.metadata.uid, '', config.metadata.attempt);
-    const ip = config.hostNetwork ? this.#options.nodeIP : (await this.#options.network.setUpPod(id)).ip;
-    this.#putSandbox({ id, config, ip, createdAt: this.#options.clock.now() });
+    const addresses = config.hostNetwork ? { ip: this.#options.nodeIP } : await this.#options.network.setUpPod(id);
+    this.#putSandbox({ id, config, addresses, createdAt: this.#options.clock.now() });
     return id;
   }
 
@@ -283,10 +286,10 @@ export class HollowRuntime implements RuntimeService {
   #putSandbox(sandbox: {
     readonly id: string;
     readonly config: PodSandboxConfig;
-    readonly ip: string;
+    readonly addresses: SandboxAddresses;
     readonly createdAt: number;
   }): void {
-    const { id, config, ip, createdAt } = sandbox;
+    const { id, config, addresses, createdAt } = sandbox;
     const { uid } = config.metadata;
     const pod = this.#pods.get(uid) ?? { sandboxes: new Map(), containers: new Map() };
     pod.sandboxes.set(id, {
@@ -296,7 +299,7 @@ export class HollowRuntime implements RuntimeService {
       createdAt,
       labels: config.labels,
       annotations: config.annotations,
-      ip,
+      ...addresses,
     });
     this.#pods.set(uid, pod);
     this.#owners.set(id, uid);

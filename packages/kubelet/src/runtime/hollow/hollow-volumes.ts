@@ -101,7 +101,7 @@ export class HollowVolumes implements PodStorage {
   async #problems(pod: Stored<Pod>): Promise<readonly string[]> {
     const { client, signal } = this.#options;
     const problems: string[] = [];
-    const facts = { pod, podIP: '', hostIP: '', allocatable: {} };
+    const facts = { pod, podIPs: [], hostIPs: [], allocatable: {} };
     for (const volume of (specOf(pod).volumes ?? []).flatMap((each) => objectSources(each) ?? []))
       await runStep(
         'MountVolume.SetUp',

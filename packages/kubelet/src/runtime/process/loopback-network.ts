@@ -1,7 +1,8 @@
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { findOfFamily, splitDualStack } from '@naru/api';
 import { RuntimeError } from '../../errors.ts';
-import { ipv4Text, podAddressesOf, type PodAddresses } from '../pod-addresses.ts';
+import { PodAddresses } from '../pod-addresses.ts';
 import type { PodNetwork } from '../../runtime-service.ts';
 
 interface LoopbackNetworkOptions {
@@ -11,15 +12,13 @@ interface LoopbackNetworkOptions {
 
 /**
  * Allocates IPs for process-runtime pods from the node's podCIDR, which lies in 127.0.0.0/8 and so needs no interface.
- * Reservations are stored on disk, like those of CNI's host-local plugin. Allocation is round-robin, so that a freed IP is not
- * reused immediately.
+ * Reservations are stored on disk, like those of CNI's host-local plugin.
  */
 export class LoopbackNetwork implements PodNetwork {
   readonly #dir: string;
   readonly #bySandbox = new Map<string, string>();
   readonly #inUse = new Set<string>();
   #range: PodAddresses | undefined;
-  #next = 0;
 
   constructor(options: LoopbackNetworkOptions) {
     this.#dir = options.dir;
@@ -35,10 +34,9 @@ export class LoopbackNetwork implements PodNetwork {
     }
   }
 
-  /** Sets the range to allocate from, keeping existing allocations. @throws RuntimeError if it is not a usable IPv4 CIDR */
+  /** Sets the range to allocate from, keeping existing allocations. @throws RuntimeError if the node has no usable IPv4 CIDR */
   setPodCIDR(podCIDR: string): void {
-    this.#range = podAddressesOf(podCIDR);
-    if (this.#next < this.#range.first || this.#next > this.#range.last) this.#next = this.#range.first;
+    this.#range = new PodAddresses(findOfFamily(splitDualStack(podCIDR), 'IPv4') ?? '');
   }
 
   notReadyReason(): string | undefined {
@@ -50,16 +48,10 @@ export class LoopbackNetwork implements PodNetwork {
   async setUpPod(podSandboxId: string): Promise<{ readonly ip: string }> {
     const given = this.#bySandbox.get(podSandboxId);
     if (given !== undefined) return { ip: given };
-    const range = this.#range;
-    if (range === undefined) throw new RuntimeError('network', 'the node has no podCIDR yet');
-    for (let tries = range.last - range.first + 1; tries > 0; tries--) {
-      const ip = ipv4Text(this.#next);
-      this.#next = this.#next === range.last ? range.first : this.#next + 1;
-      if (this.#inUse.has(ip)) continue;
-      this.reserve(podSandboxId, ip);
-      return { ip };
-    }
-    throw new RuntimeError('network', 'no IP addresses available in the podCIDR');
+    if (this.#range === undefined) throw new RuntimeError('network', 'the node has no podCIDR yet');
+    const ip = this.#range.next(this.#inUse);
+    this.reserve(podSandboxId, ip);
+    return { ip };
   }
 
   /**
