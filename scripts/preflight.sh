@@ -18,7 +18,30 @@ if [ -e /naru/apiserver.crt ]; then
     exit 1
   fi
 fi
-echo "$nodes" > /naru/compose-nodes.new && sync /naru/compose-nodes.new && mv /naru/compose-nodes.new /naru/compose-nodes || exit 1
+
+# docker-compose.ipv6.yml sets IP_FAMILY. Services keep their addresses, so a cluster can only gain a secondary family.
+family=${IP_FAMILY:-ipv4}
+existing=$family
+if [ -e /naru/apiserver.crt ]; then existing=$(cat /naru/compose-ip-family 2> /dev/null || echo ipv4); fi
+case "$nodes $existing $family" in
+  *' ipv4 ipv4' | 'images ipv4 dual' | 'images dual dual' | 'images ipv6 ipv6') ;;
+  processes*)
+    echo 'Process nodes support only IPv4. Use docker-compose.ipv6.yml without docker-compose.processes.yml.'
+    exit 1
+    ;;
+  *' ipv4' | *' ipv6' | *' dual')
+    echo "The existing cluster has the IP family $existing, which cannot change to $family. The only possible change is from ipv4 to dual."
+    echo 'To delete it: docker compose down --volumes --remove-orphans'
+    exit 1
+    ;;
+  *)
+    echo "NARU_IP_FAMILY must be dual or ipv6, not $family."
+    exit 1
+    ;;
+esac
+
+record() { echo "$2" > "/naru/$1.new" && sync "/naru/$1.new" && mv "/naru/$1.new" "/naru/$1"; }
+record compose-ip-family "$family" && record compose-nodes "$nodes" || exit 1
 
 # The service `naru` holds this lock: then the ports are its own. Docker's error for a port in use does not name the variable.
 if [ -e /naru/running ] && ! flock --nonblock /naru/running true; then exit 0; fi

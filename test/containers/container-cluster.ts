@@ -1,6 +1,6 @@
 /** The fixture of the tests on container nodes: a cluster with a busybox image, and the manifests that use it. */
 import { join } from 'node:path';
-import type { TAP } from 'tap';
+import type { Test } from 'tap';
 import { ProcessCluster, reservePortBase } from '@naru/testkit';
 import { containerNetwork, type ContainerNetwork } from '../../packages/naru/src/spec/container-network.ts';
 import { ensureContainerd } from '../../scripts/programs.ts';
@@ -10,7 +10,7 @@ import { BUSYBOX_IMAGE, loadBusybox } from './busybox-image.ts';
 export const SLOWNESS = Number(process.env['SLOWNESS'] ?? 1);
 
 /** Installs the programs of container nodes, or skips the whole test file. */
-export async function requireContainerd(t: TAP): Promise<{ readonly busybox: string }> {
+export async function requireContainerd(t: Test): Promise<{ readonly busybox: string }> {
   const programs = await ensureContainerd();
   if (programs === undefined) {
     t.plan(0, 'container nodes need root and containerd');
@@ -30,7 +30,7 @@ export async function reserveNodePorts(): Promise<string> {
 
 /** Starts a cluster with one store member, one API server and container nodes that have the busybox image. It ends with the test. */
 export async function startContainerCluster(
-  t: TAP,
+  t: Test,
   { nodes = 2, flags = [], ...options }: StartOptions & { readonly nodes?: number } = {},
 ): Promise<ProcessCluster> {
   await requireContainerd(t);

@@ -8,7 +8,7 @@ import {
 } from '@naru/api';
 import { UsageError } from '@naru/component';
 import { selectedControllerNames } from '@naru/controller-manager';
-import { defaultControllers } from './cluster-defaults.ts';
+import { defaultControllers, ipFamilyModes, type IpFamilyMode } from './cluster-defaults.ts';
 
 /** What a cluster consists of, besides its store, API server and scheduler. */
 export interface ClusterShape {
@@ -17,15 +17,20 @@ export interface ClusterShape {
   readonly hollowNodes: readonly GroupedNode[];
   /** As the controller manager's `--controllers`. */
   readonly controllers: readonly string[];
+  /** Default: `ipv4`. */
+  readonly ipFamily?: IpFamilyMode | undefined;
 }
 
-/** @throws UsageError for an invalid number or group of nodes, or an unknown controller. */
+/** @throws UsageError for an invalid number or group of nodes, or an unknown controller or IP family. */
 export function shapeOf(options: {
   readonly nodes: number;
   readonly nodeGroups?: readonly NodeGroup[] | undefined;
   readonly controllers?: readonly string[] | undefined;
+  readonly ipFamily?: IpFamilyMode | undefined;
 }): ClusterShape {
-  const { nodes, nodeGroups = [], controllers = defaultControllers } = options;
+  const { nodes, nodeGroups = [], controllers = defaultControllers, ipFamily } = options;
+  if (ipFamily !== undefined && !ipFamilyModes.includes(ipFamily))
+    throw new UsageError(`ipFamily must be one of ${ipFamilyModes.join(', ')}, not ${ipFamily}`);
   if (!Number.isInteger(nodes) || nodes < 0 || nodes > HOLLOW_NODES_MAX)
     throw new UsageError(`nodes must be an integer from 0 to ${HOLLOW_NODES_MAX}, not ${nodes}`);
   for (const [i, group] of nodeGroups.entries()) {
@@ -36,7 +41,7 @@ export function shapeOf(options: {
   if (countNodes(groups) > HOLLOW_NODES_MAX)
     throw new UsageError(`a cluster has at most ${HOLLOW_NODES_MAX} nodes, not ${countNodes(groups)}`);
   selectedControllerNames(controllers);
-  return { nodes: countNodes(groups), hollowNodes: nodesOfGroups(groups), controllers };
+  return { nodes: countNodes(groups), hollowNodes: nodesOfGroups(groups), controllers, ipFamily };
 }
 
 /** @param name a controller's canonical name */

@@ -1,5 +1,5 @@
 /** The options of each component: those of `naru up --runtime hollow`, without files, leader election and health ports. */
-import { formatIp, parseCidr, signerNames } from '@naru/api';
+import { formatCidr, parseCidrs, signerNames, splitDualStack, subnetAt } from '@naru/api';
 import { apiserverFlags, toOptions, type ApiserverStartOptions } from '@naru/apiserver';
 import { defaultLeaderElection, type RestClientOptions } from '@naru/client';
 import { parseFlags, type Connect } from '@naru/component';
@@ -12,13 +12,15 @@ import {
   DEFAULT_STORAGE_CLASS,
   hollowMaxPods,
   hollowNodeCidrMaskSize,
+  hollowNodeIps,
   LOOPBACK,
   loopbackRanges,
 } from './cluster-defaults.ts';
 import { runsController, type ClusterShape } from './cluster-shape.ts';
 
-/** No cluster of `naru up` uses block 0. Nothing binds these addresses, and a connection to one cannot leave the machine. */
-const ranges = loopbackRanges(0);
+/** No cluster of `naru up` uses block 0. Nothing binds these addresses, and a connection to an IPv4 one cannot leave the machine. */
+const rangesOf = ({ ipFamily }: ClusterShape) => loopbackRanges(0, ipFamily);
+const IPV6_NODE_CIDR_BITS = 64;
 /** The store has no address; its URL only names it in messages. */
 export const STORE_URL = 'http://in-process';
 /** The default of `--cluster-signing-duration`. */
@@ -36,7 +38,6 @@ export const kubeletClient = { user: 'kube-apiserver-kubelet-client', groups: ['
 const apiserverHosts: readonly string[] = [
   LOOPBACK,
   'localhost',
-  ranges.kubernetesServiceIp,
   'kubernetes',
   'kubernetes.default',
   'kubernetes.default.svc',
@@ -48,10 +49,12 @@ export async function apiserverOptions(
   etcdConnect: Connect,
   shape: ClusterShape,
 ): Promise<ApiserverStartOptions> {
+  const ranges = rangesOf(shape);
   const flags = {
     ...apiserverPolicyFlags,
     'etcd-servers': STORE_URL,
     'bind-address': LOOPBACK,
+    'advertise-address': splitDualStack(hollowNodeIps(shape.ipFamily))[0] ?? LOOPBACK,
     'secure-port': '0',
     'service-cluster-ip-range': ranges.serviceCidr,
     'disable-admission-plugins': Object.entries(controllerOfPlugin)
@@ -60,7 +63,7 @@ export async function apiserverOptions(
   };
   const args = Object.entries(flags).map(([name, value]) => `--${name}=${value}`);
   const base = await toOptions(parseFlags(apiserverFlags, args));
-  const { cert, key, ca } = credentials.issue({ hosts: apiserverHosts });
+  const { cert, key, ca } = credentials.issue({ hosts: [...apiserverHosts, ranges.kubernetesServiceIp] });
   const { serviceAccountKey } = credentials;
   return {
     ...base,
@@ -75,8 +78,9 @@ export async function apiserverOptions(
 export function controllerManagerOptions(
   api: RestClientOptions,
   { ca, serviceAccountKey }: ClusterCredentials,
-  { nodes, controllers }: ClusterShape,
+  shape: ClusterShape,
 ): ControllerManagerOptions {
+  const [{ nodes, controllers }, ranges] = [shape, rangesOf(shape)];
   return {
     api,
     controllers,
@@ -84,7 +88,7 @@ export function controllerManagerOptions(
     allocateNodeCidrs: true,
     clusterCidr: ranges.podCidr,
     nodeCidrMaskSize: hollowNodeCidrMaskSize(nodes),
-    loadBalancerCidr: parseCidr(ranges.loadBalancerCidr),
+    loadBalancerCidr: parseCidrs(ranges.loadBalancerCidr),
     localStorageClass: DEFAULT_STORAGE_CLASS,
     rootCa: { ca: ca.cert },
     serviceAccountKey,
@@ -103,11 +107,15 @@ export function schedulerOptions(api: RestClientOptions): SchedulerOptions {
 export function hollowNodesOptions(
   api: RestClientOptions,
   credentials: ClusterCredentials,
-  { nodes }: ClusterShape,
+  { nodes, ipFamily }: ClusterShape,
 ): HollowNodesOptions {
-  const { cert, key, ca } = credentials.issue({ hosts: [LOOPBACK] });
+  const [nodeIP = LOOPBACK, secondaryNodeIP] = splitDualStack(hollowNodeIps(ipFamily));
+  const { cert, key, ca } = credentials.issue({ hosts: [nodeIP] });
   return {
     ...hollowNodeOptions(''),
+    nodeIP,
+    secondaryNodeIP,
+    address: nodeIP,
     api,
     maxPods: hollowMaxPods(nodes),
     tls: { cert, key },
@@ -117,9 +125,10 @@ export function hollowNodesOptions(
   };
 }
 
-/** The pod CIDR of the node with index `i`. */
-export function podCidrOf(i: number, { nodes }: ClusterShape): string {
-  const bits = hollowNodeCidrMaskSize(nodes);
-  const first = parseCidr(ranges.podCidr)?.number ?? 0n;
-  return `${formatIp({ family: 4, number: first + (BigInt(i) << BigInt(32 - bits)) })}/${bits}`;
+/** The pod CIDRs of the node with index `i`, as a dual-stack list. */
+export function podCidrOf(i: number, shape: ClusterShape): string {
+  const bits = { 4: hollowNodeCidrMaskSize(shape.nodes), 6: IPV6_NODE_CIDR_BITS };
+  return parseCidrs(rangesOf(shape).podCidr)
+    .map((cidr) => formatCidr(subnetAt(cidr, bits[cidr.family], i)))
+    .join();
 }

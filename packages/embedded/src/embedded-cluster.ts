@@ -1,9 +1,10 @@
+import { networkInterfaces } from 'node:os';
 import type { NodeGroup } from '@naru/api';
 import { RestClient, type RestClientOptions } from '@naru/client';
 import { UsageError, type Component, type Environment, type Restartable } from '@naru/component';
 import { admin, startComponents } from './cluster-components.ts';
 import type { CertificateSubject, Identity, IssuedCertificate } from './cluster-credentials.ts';
-import { LOOPBACK } from './cluster-defaults.ts';
+import { LOOPBACK, type IpFamilyMode } from './cluster-defaults.ts';
 import { shapeOf } from './cluster-shape.ts';
 import { kubeconfigOf } from './kubeconfig.ts';
 import { OperationQueue } from './operation-queue.ts';
@@ -18,6 +19,8 @@ export interface EmbeddedOptions extends TimeOptions {
   readonly nodeGroups?: readonly NodeGroup[] | undefined;
   /** As the controller manager's `--controllers`. Default: those of `naru up`. */
   readonly controllers?: readonly string[] | undefined;
+  /** The IP families of pods and Services. Default: `ipv4`. */
+  readonly ipFamily?: IpFamilyMode | undefined;
 }
 
 export interface EmbeddedCluster extends Component {
@@ -57,6 +60,14 @@ export interface EmbeddedCluster extends Component {
  */
 export async function start(options: EmbeddedOptions, environment: Environment): Promise<EmbeddedCluster> {
   const shape = shapeOf(options);
+  // The API server connects to the kubelets at their primary address.
+  if (
+    shape.ipFamily === 'ipv6' &&
+    !Object.values(networkInterfaces()).some((all) => all?.some(({ address }) => address === '::1'))
+  )
+    throw new UsageError(
+      "ipFamily 'ipv6' requires the address ::1, but this host has IPv6 disabled; 'dual' works without it",
+    );
   await using stack = new AsyncDisposableStack();
   const operations = new OperationQueue();
   const time = stack.use(new ClusterTime(options, environment, operations));

@@ -114,7 +114,8 @@ await t.test('each port is published under its own number by default, and prefli
 
 await t.test('the compose files and scripts use the same names and paths as the code', async (t) => {
   const script = async (name: string): Promise<string> => await readFile(join(root, 'scripts', name), 'utf8');
-  t.match(await script('preflight.sh'), ` /naru/${files.composeNodes} `);
+  for (const name of [files.composeNodes, files.composeIpFamily])
+    t.match(await script('preflight.sh'), `record ${name} `);
   t.match(await script('healthy.sh'), `< ${HEALTH_FILE} `);
   const { recordDir, volume, members } = compose('images');
   for (const { name } of members)

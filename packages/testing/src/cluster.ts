@@ -39,6 +39,8 @@ export interface StartClusterOptions {
   readonly nodes?: number | undefined;
   /** More hollow nodes, with settings of their own. A cluster has at most 2,000 nodes. */
   readonly nodeGroups?: readonly NodeGroup[] | undefined;
+  /** The IP families of pods and Services. In `dual`, IPv4 is the primary one. Default: `ipv4`. */
+  readonly ipFamily?: 'ipv4' | 'ipv6' | 'dual' | undefined;
   /** The controllers to run, as in kube-controller-manager's `--controllers`: `['*', '-cronjob-controller']`. Default: all. */
   readonly controllers?: readonly string[] | undefined;
   /** Runs each component as a process, as `naru up` does, with three store members. Linux only. Default: false. */

@@ -38,6 +38,7 @@ function checkStartOptions(options: StartClusterOptions): void {
   checkOptions(options, {
     nodes: integer(0, NODES_MAX),
     nodeGroups: records,
+    ipFamily: oneOf(['ipv4', 'ipv6', 'dual']),
     controllers: texts,
     processes: boolean,
     time: oneOf(['flowing', 'frozen']),

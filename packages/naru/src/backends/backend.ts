@@ -35,7 +35,9 @@ export interface JoinRequest extends StartRequest {
   readonly certificateKey?: string | undefined;
   readonly nodeName?: string | undefined;
   /** The options that can change at each start. */
-  readonly chosen: Partial<Pick<JoinOptions, 'nodeIp' | 'findsIp' | 'labels' | 'extraConfig' | 'registries'>>;
+  readonly chosen: Partial<
+    Pick<JoinOptions, 'nodeIp' | 'nodeIpv6' | 'findsIp' | 'labels' | 'extraConfig' | 'registries'>
+  >;
   readonly hostRuntime: HostRuntimeRequest;
 }
 

@@ -15,6 +15,8 @@ interface BalancerOptions {
   readonly hosts: readonly string[];
   readonly port: number;
   readonly lookup: LookupFunction;
+  /** The IP family of the backends' addresses. Default: 4. */
+  readonly family?: 4 | 6 | undefined;
 }
 
 /** Forwards each TCP connection to the first backend that accepts it, and closes it if none does. */
@@ -85,7 +87,7 @@ export class TcpBalancer implements AsyncDisposable {
 
   async #resolve(name: string): Promise<readonly string[]> {
     return await new Promise((resolve) => {
-      this.#options.lookup(name, { all: true, family: 4 }, (error, found) => {
+      this.#options.lookup(name, { all: true, family: this.#options.family ?? 4 }, (error, found) => {
         resolve(error === null && Array.isArray(found) ? found.map(({ address }) => address).toSorted() : []);
       });
     });

@@ -2,20 +2,22 @@
 import { existsSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
-import { join, resolve } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { splitDualStack } from '@naru/api';
 import { parseFlags, UsageError, writeDurably } from '@naru/component';
-import { LOOPBACK } from '@naru/embedded/cluster-defaults';
+import { familiesOf, LOOPBACK } from '@naru/embedded/cluster-defaults';
 import { runComponent } from '../backends/compose/component-service.ts';
-import { readComposeNodes } from '../backends/compose/compose-backend.ts';
+import { readComposeIpFamily, readComposeNodes } from '../backends/compose/compose-backend.ts';
 import { runFront } from '../backends/compose/front-service.ts';
 import { serveImageSocket, SOCKET_DIR } from '../backends/compose/image-socket.ts';
 import { runBackup, runRestore } from '../backends/compose/restore-service.ts';
 import { declareHealthCheck, JOIN_FILE, waitForFiles } from '../backends/compose/service-files.ts';
 import type { CommandContext } from '../base/terminal.ts';
 import { importImages } from '../host/containerd/container-runtimes.ts';
-import { addressesOf } from '../host/host-addresses.ts';
+import { addressesOf, ipv6Beside } from '../host/host-addresses.ts';
 import { describeCompose, FRONT_SERVICE } from '../spec/compose-cluster.ts';
+import { files } from '../spec/data-dir-layout.ts';
 import { runFolderOf } from '../spec/host-node.ts';
 import { ANY_ADDRESS, KUBELET_HEALTH_PORT } from '../spec/ports.ts';
 import { toArgs } from '../spec/process-spec.ts';
@@ -77,6 +79,7 @@ async function runToken(topology: Topology, { flags: given, context, naru }: Ser
     try {
       const lines: string[] = [];
       await naru(argv, { print: (line) => lines.push(line), remark: () => undefined });
+      await writeDurably(join(dirname(JOIN_FILE), files.composeIpFamily), topology.options.ipFamily ?? 'ipv4');
       await writeDurably(JOIN_FILE, `${lines.join('\n')}\n`);
       return 0;
     } catch (error) {
@@ -88,15 +91,19 @@ async function runToken(topology: Topology, { flags: given, context, naru }: Ser
 }
 
 /** Runs `naru join` in a container prepared by scripts/node.sh. The flags are those of that command, including `--node-name`. */
-async function runNode(dnsServiceIp: string, { flags, context, naru }: Service): Promise<number> {
+async function runNode({ flags, context, naru }: Service): Promise<number> {
   const values = parseFlags(joinCommand.flags, flags);
   const name = (values['node-name'] ?? hostname()).toLowerCase();
   await declareHealthCheck(`http://${LOOPBACK}:${KUBELET_HEALTH_PORT}/healthz`);
+  const saved = await readJoinOptions(resolve(context.cwd, values['data-dir']));
+  // A node that has joined needs no token.
+  if (saved === undefined && !(await waitForFiles([JOIN_FILE], context))) return 0;
+  const ipFamily = readComposeIpFamily(dirname(JOIN_FILE));
+  const { dnsServiceIp } = describeCompose({ dataDir: DATA_DIR, nodes: 'images', address: LOOPBACK, ipFamily });
   // Pods cannot reach Docker's resolver; the cluster's DNS forwards to it.
   await writeFile(RESOLV_CONF, `nameserver ${dnsServiceIp}\n`);
-  // A node that has joined needs no token.
-  const hasJoined = (await readJoinOptions(resolve(context.cwd, values['data-dir']))) !== undefined;
-  if (!hasJoined && !(await waitForFiles([JOIN_FILE], context))) return 0;
+  // A node joins again to learn that its cluster has become dual-stack.
+  const hasJoined = splitDualStack(saved?.network.podCidr).length >= familiesOf(ipFamily).length;
   const credentials = hasJoined ? [] : (await readFile(JOIN_FILE, 'utf8')).trim().split(' ').slice(2);
   const [number] = /\d+$/u.exec(name) ?? [];
   const defaults = toArgs({
@@ -118,14 +125,16 @@ async function runNode(dnsServiceIp: string, { flags, context, naru }: Service):
 export async function runComposeService(name: string, service: Service): Promise<number> {
   const { flags, context } = service;
   // Node containers do not mount the control plane's volume.
-  const nodes = name === 'node' ? 'images' : await readComposeNodes(DATA_DIR);
+  if (name === 'node') return await runNode(service);
+  const nodes = await readComposeNodes(DATA_DIR);
   if (nodes === undefined)
     throw new UsageError(
       `${DATA_DIR} is not the volume of a compose cluster; start it with \`docker compose up\`\nusage: ${serviceCommand.usage}`,
     );
   const [address = LOOPBACK] = addressesOf(ANY_ADDRESS);
-  const topology = describeCompose({ dataDir: DATA_DIR, nodes, address, env: context.env });
-  if (name === 'node') return await runNode(topology.dnsServiceIp, service);
+  const ipFamily = readComposeIpFamily(DATA_DIR);
+  const ipv6Address = ipFamily && ipv6Beside(address);
+  const topology = describeCompose({ dataDir: DATA_DIR, nodes, address, ipv6Address, ipFamily, env: context.env });
   if (name === 'pki') return await runPki(topology, service);
   if (name === 'token') return await runToken(topology, service);
   if (name === 'backup')

@@ -1,8 +1,8 @@
 /** The commands that add nodes and give them images. */
-import { isIPv4 } from 'node:net';
-import { formatIp, maskedCidr, parseCidr } from '@naru/api';
+import { dualStackProblem, findOfFamily, formatIp, parseIp, splitDualStack } from '@naru/api';
 import { invalidArgument, UsageError, type FlagTable, type FlagValues } from '@naru/component';
-import type { Backend } from '../backends/backend.ts';
+import { wellKnownServiceIps } from '@naru/embedded/cluster-defaults';
+import type { Backend, JoinRequest } from '../backends/backend.ts';
 import { createToken, deleteToken, listTokens, type JoinableCluster } from '../backends/operations/tokens.ts';
 import { extraConfigFlag, givenExtraConfig } from '../spec/extra-config.ts';
 import { kindOf } from '../state/saved-options.ts';
@@ -47,27 +47,23 @@ const tokenFlags = {
   'load-balancer-cidr': { type: 'string', description: 'CIDR of LoadBalancer Service IPs. Only with --server.' },
 } as const satisfies FlagTable;
 
-/** By convention, the DNS Service has the tenth address of the Service CIDR. */
-const DNS_ADDRESS = 10n;
-
 /** Describes a cluster that was not started by `naru up`, from the flags. @throws UsageError */
 function otherCluster(dataDir: string, server: string, values: FlagValues<typeof tokenFlags>): JoinableCluster {
-  const range = (flag: 'cluster-cidr' | 'service-cluster-ip-range' | 'load-balancer-cidr') => {
-    const text = values[flag];
-    const cidr = parseCidr(text ?? '');
-    if (text === undefined || cidr === undefined) throw new UsageError(`--server requires --${flag} with a valid CIDR`);
-    return { text, cidr };
+  const range = (flag: 'cluster-cidr' | 'service-cluster-ip-range' | 'load-balancer-cidr'): string => {
+    const cidrs = splitDualStack(values[flag]);
+    if (cidrs.length === 0 || dualStackProblem(cidrs, 'CIDR') !== undefined)
+      throw new UsageError(`--server requires --${flag} with a valid CIDR, at most one per IP family`);
+    return cidrs.join();
   };
-  const services = range('service-cluster-ip-range');
-  const { family, number } = maskedCidr(services.cidr);
+  const serviceCidr = range('service-cluster-ip-range');
   return {
     server,
     pki: dataDir,
     network: {
-      podCidr: range('cluster-cidr').text,
-      serviceCidr: services.text,
-      loadBalancerCidr: range('load-balancer-cidr').text,
-      dnsServiceIp: formatIp({ family, number: number + DNS_ADDRESS }),
+      podCidr: range('cluster-cidr'),
+      serviceCidr,
+      loadBalancerCidr: range('load-balancer-cidr'),
+      dnsServiceIp: wellKnownServiceIps(serviceCidr).dnsServiceIp,
     },
     open: async () => await Promise.resolve(),
   };
@@ -126,7 +122,8 @@ const joinFlags = {
   'node-name': { type: 'string', description: 'Name of the Node. (default the hostname)' },
   'node-ip': {
     type: 'string',
-    description: 'IPv4 address of the node. (default the source address of the route to SERVER)',
+    description:
+      'IPv4 address of the node; a comma and one of the IPv6 addresses of its interface may follow. (default the source address of the route to SERVER)',
   },
   'node-labels': { type: 'list', description: 'Labels of the Node, as KEY=VALUE.' },
   ...hostRuntimeFlags,
@@ -142,6 +139,16 @@ const joinFlags = {
   },
 } as const satisfies FlagTable;
 
+/** @throws UsageError */
+function parseNodeIps(text: string): JoinRequest['chosen'] {
+  if (text === '') return { findsIp: true };
+  const all = splitDualStack(text);
+  const [nodeIp, ipv6] = [findOfFamily(all, 'IPv4'), parseIp(findOfFamily(all, 'IPv6') ?? '')];
+  if (nodeIp === undefined || dualStackProblem(all, 'IP address') !== undefined)
+    throw invalidArgument('node-ip', text, 'must be an IPv4 address, or an IPv4 and an IPv6 address');
+  return { nodeIp, ...(ipv6 && { nodeIpv6: formatIp(ipv6) }), findsIp: false };
+}
+
 export const joinCommand = command({
   summary: 'Join this host to a cluster as a node, or as a control-plane machine',
   details: `SERVER is the URL of the API server. Run \`naru token create\` on the control-plane host to get the full
@@ -154,14 +161,13 @@ Without SERVER, the command starts the machine that has already joined from this
   stopsPods: true,
   words: [0, 1],
   async run({ words: [server], values, context: { cwd, dataDir, line }, backend, usageError }) {
-    const { token, 'ca-hash': caHash, 'node-name': nodeName, 'node-ip': nodeIp, 'node-labels': labels } = values;
+    const { token, 'ca-hash': caHash, 'node-name': nodeName, 'node-ip': nodeIps, 'node-labels': labels } = values;
     const cluster = await backend();
     if (server === undefined && kindOf(dataDir) === undefined) throw usageError();
     if (server !== undefined && !(/^https:\/\/[^/]+$/u.test(server) && URL.canParse(server)))
       throw new UsageError(`invalid server URL ${JSON.stringify(server)}: must be https://ADDRESS:PORT`);
-    if (nodeIp && !isIPv4(nodeIp)) throw invalidArgument('node-ip', nodeIp, 'must be an IPv4 address');
     const chosen = {
-      ...(nodeIp === undefined ? {} : nodeIp === '' ? { findsIp: true } : { nodeIp, findsIp: false }),
+      ...(nodeIps === undefined ? {} : parseNodeIps(nodeIps)),
       ...(labels === undefined ? {} : { labels }),
       extraConfig: givenExtraConfig(line.flags),
       registries: await parseRegistryFlags(values, cwd),

@@ -5,7 +5,9 @@ import { portOffsets } from '../spec/ports.ts';
 import { ContainerRuntimes, requireContainers } from './containerd/container-runtimes.ts';
 import { killStrayContainers } from './containerd/stray-containers.ts';
 import { claimMachine, isFromEarlierRelease, ownsMachine, refuseOtherOwner } from './machine-claim.ts';
-import { createNetwork, removeNetwork, serviceRanges } from './network/machine-network.ts';
+import { serviceRanges } from './network/addresses.ts';
+import { setSysctl } from './network/kernel-settings.ts';
+import { createNetwork, removeNetwork } from './network/machine-network.ts';
 import { markRoutes } from './network/unmarked-routes.ts';
 import { containerdTarget, releasedAtExit, releaseResources, removeRunFolder, type NodeHost } from './node-host.ts';
 import { relayLoopback } from './registries/loopback-relay.ts';
@@ -37,8 +39,11 @@ export function containerNodesHost({ network, options }: ContainerNodes, { env, 
       if (ownsMachine(claimant)) await markRoutesOfEarlierRelease();
       await claimMachine(claimant, removeAll);
       await using resources = releasedAtExit(claimant, removeAll);
+      // Docker disables IPv6 in a container whose network has none.
+      if (options.launcher !== undefined && options.ipFamily !== undefined)
+        await setSysctl('net.ipv6.conf.all.disable_ipv6', network.runFolder, '0');
       await createNetwork(network, {
-        dns: { host: network.hostAddress, port: portBase + portOffsets.clusterDns },
+        dnsPort: portBase + portOffsets.clusterDns,
         hasEgress: options.egress === true,
         machines: options.joinable === true ? listen : undefined,
         poolHost: options.loadBalancerPool === undefined ? undefined : listen,

@@ -1,5 +1,8 @@
 import { networkInterfaces } from 'node:os';
 import { formatIp, parseCidr, type Cidr } from '@naru/api';
+import { UsageError } from '@naru/component';
+import { readOrEmpty } from '@naru/node';
+import type { ClusterOptions } from '../spec/options.ts';
 import { ANY_ADDRESS } from '../spec/ports.ts';
 
 /** The host's external IPv4 addresses, with their prefix lengths. `listen` selects one of them, or all if it is 0.0.0.0. */
@@ -16,4 +19,46 @@ export function networksOf(listen: string): readonly Cidr[] {
 export function addressesOf(listen: string | undefined): readonly string[] {
   if (listen === undefined) return [];
   return listen === ANY_ADDRESS ? networksOf(listen).map((each) => formatIp(each)) : [listen];
+}
+
+/** IFA_F_TEMPORARY, IFA_F_DADFAILED and IFA_F_DEPRECATED: such an address does not last. */
+const UNSTABLE_FLAGS = 0x01 | 0x08 | 0x20;
+
+/** The stable, global IPv6 addresses of the interface that has an IPv4 address, with their prefix lengths. */
+export function ipv6NetworksBeside(address: string | undefined): readonly Cidr[] {
+  const [name] =
+    Object.entries(networkInterfaces()).find(([, all]) => all?.some((each) => each.address === address)) ?? [];
+  return readOrEmpty('/proc/net/if_inet6')
+    .split('\n')
+    .flatMap((line) => {
+      const [digits, , prefix, scope, flags, device] = line.split(/ +/u);
+      const isUsable =
+        device !== undefined && device === name && scope === '00' && (Number(`0x${flags}`) & UNSTABLE_FLAGS) === 0;
+      return isUsable
+        ? [{ family: 6, number: BigInt(`0x${digits}`), prefixLength: Number(`0x${prefix}`) } as const]
+        : [];
+    });
+}
+
+/** The IPv6 address of the interface that has an IPv4 address: `preferred`, if the interface still has it. */
+export function ipv6Beside(address: string | undefined, preferred?: string): string | undefined {
+  const found = ipv6NetworksBeside(address).map(formatIp);
+  return found.find((each) => each === preferred) ?? found[0];
+}
+
+export const missingIpv6 = (address: string): UsageError =>
+  new UsageError(
+    `the cluster has IPv6, but the interface of ${address} has no global or unique local IPv6 address; add one from a network that all machines share`,
+  );
+
+/** Detects `listenIpv6`. @throws UsageError if a machine that is a node itself has none */
+export function withListenIpv6(options: ClusterOptions): ClusterOptions {
+  const { ipFamily = 'ipv4', runtime, listen, machine, machines } = options;
+  if (ipFamily === 'ipv4' || runtime === 'hollow') return options;
+  const listenIpv6 = ipv6Beside(
+    machine?.address ?? machines?.self.address ?? addressesOf(listen)[0],
+    options.listenIpv6,
+  );
+  if (machine !== undefined && listenIpv6 === undefined) throw missingIpv6(machine.address);
+  return { ...options, listenIpv6 };
 }

@@ -5,16 +5,17 @@
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { promisify } from 'node:util';
+import { familyOf, hostCidrOf, splitDualStack } from '@naru/api';
 import { removeRoutes, setRoute } from '@naru/node';
 import type { HostContext } from '../base/terminal.ts';
 import { componentCommand } from '../process/component-command.ts';
-import type { HostNode } from '../spec/host-node.ts';
+import { nodeIpsOf, type HostNode } from '../spec/host-node.ts';
 import { ContainerRuntimes, requireContainers } from './containerd/container-runtimes.ts';
 import { killStrayContainers } from './containerd/stray-containers.ts';
 import { claimMachine, isFromEarlierRelease, ownsMachine, refuseOtherOwner } from './machine-claim.ts';
-import { addRules, removeRules, type Rule } from './network/firewall.ts';
-import { enableSysctl, FORWARDING, restoreSysctls } from './network/kernel-settings.ts';
-import { serviceRanges } from './network/machine-network.ts';
+import { addHostAddresses, serviceRanges, withAddressOfFamily } from './network/addresses.ts';
+import { addRules, iptablesOf, removeRules, rulesIn, type Rule } from './network/firewall.ts';
+import { enableForwarding, restoreSysctls, setSysctl } from './network/kernel-settings.ts';
 import { markRoutes } from './network/unmarked-routes.ts';
 import { containerdTarget, releasedAtExit, releaseResources, removeRunFolder, type NodeHost } from './node-host.ts';
 import { importerOf, prepareHostRuntime } from './remote-runtime/node-resources.ts';
@@ -26,27 +27,30 @@ const BRIDGED = 'net.bridge.bridge-nf-call-iptables';
  * Accepts forwarded pod traffic, and masquerades it when it leaves the pod CIDR, since outside hosts have no route to pod IPs.
  */
 function rulesOf({ bridge, options: { network } }: HostNode): readonly Rule[] {
-  const { podCidr } = network;
-  return [
-    `FORWARD -i ${bridge} -j ACCEPT`,
-    `FORWARD -o ${bridge} -j ACCEPT`,
-    `POSTROUTING -t nat -s ${podCidr} ! -d ${podCidr} ! -o ${bridge} -j MASQUERADE`,
-  ];
+  return splitDualStack(network.podCidr).flatMap((podCidr) =>
+    rulesIn(familyOf(podCidr), [
+      `FORWARD -i ${bridge} -j ACCEPT`,
+      `FORWARD -o ${bridge} -j ACCEPT`,
+      `POSTROUTING -t nat -s ${podCidr} ! -d ${podCidr} ! -o ${bridge} -j MASQUERADE`,
+    ]),
+  );
 }
 
 async function prepareNetwork(node: HostNode): Promise<void> {
   const { runFolder, localInterface, gateway } = node;
-  const { network, nodeIp } = node.options;
-  await enableSysctl(FORWARDING, runFolder);
+  const { network } = node.options;
+  for (const cidr of splitDualStack(network.podCidr)) await enableForwarding(familyOf(cidr), runFolder);
   await run('modprobe', ['br_netfilter']).catch(() => undefined);
   // Service replies between pods on one node cross only the bridge, and must pass through netfilter to have their DNAT reversed.
-  await enableSysctl(BRIDGED, runFolder);
+  await setSysctl(BRIDGED, runFolder);
   // NetworkPolicies must also see IPv6 between pods, which have link-local addresses.
-  await enableSysctl('net.bridge.bridge-nf-call-ip6tables', runFolder);
+  await setSysctl('net.bridge.bridge-nf-call-ip6tables', runFolder);
   if (localInterface !== undefined) await createInterface(localInterface);
-  if (network.nodeCidr !== undefined && gateway !== undefined) await setRoute({ cidr: network.nodeCidr, via: gateway });
+  for (const [cidr, via] of withAddressOfFamily(splitDualStack(network.nodeCidr), splitDualStack(gateway)))
+    await setRoute({ cidr, via });
   // Route the Service ranges locally, so that packets for them never leave the host.
-  for (const cidr of serviceRanges(network)) await setRoute({ cidr, src: nodeIp });
+  for (const [cidr, src] of withAddressOfFamily(serviceRanges(network), splitDualStack(nodeIpsOf(node.options))))
+    await setRoute({ cidr, src });
   await addRules(rulesOf(node), node.bridge);
 }
 
@@ -86,9 +90,9 @@ export function hostNodeHost(node: HostNode, { env, print }: HostContext): NodeH
 }
 
 /** Creates a bridge without ports, because not every kernel has the dummy driver. */
-async function createInterface({ name, addresses }: NonNullable<HostNode['localInterface']>): Promise<void> {
+async function createInterface({ name, links }: NonNullable<HostNode['localInterface']>): Promise<void> {
   await run('ip', ['link', 'show', name]).catch(async () => await run('ip', ['link', 'add', name, 'type', 'bridge']));
-  for (const address of addresses) await run('ip', ['addr', 'replace', `${address}/32`, 'dev', name]);
+  for (const args of links.flatMap((link) => addHostAddresses(link, name, hostCidrOf))) await run('ip', args);
   await run('ip', ['link', 'set', name, 'up']);
 }
 
@@ -103,28 +107,29 @@ async function removeAll(node: HostNode, kubeProxy: readonly string[]): Promise<
   const { network } = options;
   await killStrayContainers(node);
   await markRoutesOfEarlierRelease(node);
-  for (const cidr of [...serviceRanges(network), network.podCidr, network.nodeCidr])
-    if (cidr !== undefined) await removeRoutes(cidr);
+  const podCidrs = splitDualStack(network.podCidr);
+  for (const cidr of [...serviceRanges(network), ...podCidrs, ...splitDualStack(network.nodeCidr)])
+    await removeRoutes(cidr);
   await removeRules(rulesOf(node), bridge);
   const [program = '', ...first] = kubeProxy;
   await run(program, [...first, '--cleanup']).catch(ignore);
   await run('ip', ['link', 'del', bridge]).catch(ignore);
   if (node.localInterface !== undefined) await run('ip', ['link', 'del', node.localInterface.name]).catch(ignore);
-  await removeHostPortChains();
+  for (const cidr of podCidrs) await removeHostPortChains(iptablesOf[familyOf(cidr)]);
   await restoreSysctls(runFolder);
   await removeRunFolder({ runFolder, dataDir: options.dataDir }, cgroup);
 }
 
 /** Removes the iptables chains that the CNI portmap plugin leaves behind after the last hostPort is gone. */
-async function removeHostPortChains(): Promise<void> {
-  const { stdout } = await run('iptables', ['-w', '-t', 'nat', '-S']).catch(() => ({ stdout: '' }));
+async function removeHostPortChains(iptables: string): Promise<void> {
+  const { stdout } = await run(iptables, ['-w', '-t', 'nat', '-S']).catch(() => ({ stdout: '' }));
   const lines = stdout.split('\n');
   const chains = lines.flatMap((line) => /^-N (CNI-HOSTPORT-\S+)/u.exec(line)?.[1] ?? []);
   const isUsed = lines.some((line) => line.startsWith('-A CNI-HOSTPORT-DNAT '));
   if (chains.length === 0 || isUsed) return;
   const jumps = lines.filter((line) => / -j CNI-HOSTPORT-/u.test(line)).map((line) => line.replace(/^-A/u, '-D'));
   const text = ['*nat', ...jumps, ...chains.map((chain) => `-F ${chain}`), ...chains.map((chain) => `-X ${chain}`)];
-  const child = spawn('iptables-restore', ['-w', '5', '--noflush'], { stdio: ['pipe', 'ignore', 'ignore'] });
+  const child = spawn(`${iptables}-restore`, ['-w', '5', '--noflush'], { stdio: ['pipe', 'ignore', 'ignore'] });
   child.stdin.on('error', () => undefined);
   child.stdin.end(`${text.join('\n')}\nCOMMIT\n`);
   await once(child, 'close');

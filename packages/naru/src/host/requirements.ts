@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { UsageError } from '@naru/component';
-import { cgroupControllers, hasCapability } from '@naru/node';
+import { cgroupControllers, hasCapability, readOrEmpty } from '@naru/node';
 import { findProgram, hasProgram, withSystemPath } from '../base/programs.ts';
 import { isInUserNamespace, missingForUser } from './user-requirements.ts';
 
@@ -110,6 +110,20 @@ export function missingForEgress(env: NodeJS.ProcessEnv): readonly string[] {
   return process.getuid?.() !== 0 || hasProgram('nft', env['PATH'] ?? '')
     ? []
     : ['missing nft: sudo apt-get install nftables'];
+}
+
+/**
+ * The unmet requirement of IPv6, if any, with its remedy.
+ * @param canEnable whether the network namespace is the cluster's own, so that naru may enable IPv6 in it
+ */
+export function missingForIpv6({ canEnable }: { readonly canEnable: boolean }): readonly string[] {
+  const settings = ['all', 'default', 'lo'].map((name) => `net.ipv6.conf.${name}.disable_ipv6`);
+  const values = settings.map((name) => readOrEmpty(join('/proc/sys', ...name.split('.'))).trim());
+  if (values.includes('')) return ['the kernel has no IPv6: remove ipv6.disable=1 from its command line, and reboot'];
+  const disabled = canEnable ? [] : settings.filter((_, i) => values[i] !== '0');
+  return disabled.length === 0
+    ? []
+    : [`IPv6 is disabled: sudo sysctl -w ${disabled.map((each) => `${each}=0`).join(' ')}`];
 }
 
 /** Whether this process may lower oom_score_adj. That needs CAP_SYS_RESOURCE in the host's user namespace, even for root. */

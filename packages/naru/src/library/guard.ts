@@ -94,7 +94,9 @@ async function runSupervisor(dataDir: string, flags: readonly string[], ended: P
 async function guard(options: WorkerOptions, ended: Promise<void>): Promise<void> {
   await using stack = new AsyncDisposableStack();
   const nodeGroups = options.nodeGroups?.map(formatNodeGroup).join(NODE_GROUP_SEPARATOR) || undefined;
-  const { portBase } = stack.use(await reservePortBase({ nodes: options.nodes, nodeGroups }));
+  const { portBase } = stack.use(
+    await reservePortBase({ nodes: options.nodes, nodeGroups, ipFamily: options.ipFamily }),
+  );
   const dataDir = await mkdtemp(join(tmpdir(), 'naru-cluster-'));
   stack.defer(async () => {
     await unmountTree(dataDir);
@@ -109,6 +111,7 @@ async function guard(options: WorkerOptions, ended: Promise<void>): Promise<void
       `--port-base=${portBase}`,
       `--nodes=${options.nodes}`,
       ...(nodeGroups === undefined ? [] : [`--node-group=${nodeGroups}`]),
+      ...(options.ipFamily === undefined ? [] : [`--ip-family=${options.ipFamily}`]),
       ...extraConfigOf(options),
     ],
     ended,

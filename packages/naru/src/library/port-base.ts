@@ -23,7 +23,7 @@ async function tryListen(port: number): Promise<Server | undefined> {
  * @throws Error if all are taken
  */
 export async function reservePortBase(
-  nodes: Pick<ClusterOptions, 'nodes' | 'nodeGroups'>,
+  nodes: Pick<ClusterOptions, 'nodes' | 'nodeGroups' | 'ipFamily'>,
 ): Promise<Disposable & { readonly portBase: number }> {
   for (let i = 0; i < LOOPBACK_BLOCKS; i++) {
     const portBase = FIRST_PORT_BASE + i * PORTS_PER_CLUSTER;

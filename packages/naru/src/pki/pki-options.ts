@@ -1,6 +1,8 @@
 import { hostname } from 'node:os';
-import { nodeName } from '@naru/embedded/cluster-defaults';
+import { splitDualStack } from '@naru/api';
+import { hollowNodeIps, nodeName } from '@naru/embedded/cluster-defaults';
 import { addressesOf } from '../host/host-addresses.ts';
+import { primaryOf } from '../spec/container-network.ts';
 import { sharedNodesAddress } from '../spec/placement.ts';
 import { sharesProcess } from '../spec/shared-nodes.ts';
 import type { Topology } from '../spec/topology.ts';
@@ -21,7 +23,9 @@ export function pkiOptions(topology: Topology): ClusterPkiOptions {
         ...localHosts,
         hostname(),
         topology.kubernetesServiceIp,
-        ...(topology.advertiseAddress === undefined ? [] : [topology.advertiseAddress]),
+        ...(topology.advertiseAddress === undefined
+          ? []
+          : [topology.advertiseAddress, new URL(topology.componentServer).hostname]),
         ...addressesOf(options.listen),
         ...(options.tlsSans?.split(',').filter((each) => each !== '') ?? []),
         ...(options.launcher?.hosts ?? []),
@@ -30,8 +34,12 @@ export function pkiOptions(topology: Topology): ClusterPkiOptions {
       nodeAddresses: topology.nodeAddresses,
     }),
     storeMembers: topology.members.map(({ name }) => ({ name, hosts: [...localHosts, name, ...exposed] })),
-    ...(machine === undefined ? {} : { nodes: [{ name: machine.name, number: 1, hosts: [machine.address] }] }),
-    sharedNodesAddress: sharesProcess(options) ? sharedNodesAddress(options.portBase) : undefined,
+    ...(machine === undefined
+      ? {}
+      : { nodes: [{ name: machine.name, number: 1, hosts: splitDualStack(topology.nodeAddresses[0]) }] }),
+    sharedNodesAddress: sharesProcess(options)
+      ? primaryOf(hollowNodeIps(options.ipFamily, sharedNodesAddress(options.portBase)))
+      : undefined,
     machines: machines === undefined ? [] : [machines.self, ...machines.others],
     certificateValidityMs: options.certificateValidityMs,
   };
@@ -53,8 +61,12 @@ export function certificateSubjects(cluster: {
 }): Pick<ClusterPkiOptions, 'apiserverHosts' | 'storeMembers' | 'nodes'> {
   const members = Array.from({ length: cluster.kv }, (_, i) => `kv-${i + 1}`);
   return {
-    apiserverHosts: [...cluster.hosts, ...serviceNames],
+    apiserverHosts: [...new Set([...cluster.hosts, ...serviceNames])],
     storeMembers: members.map((name) => ({ name, hosts: [...localHosts, name] })),
-    nodes: cluster.nodeAddresses.map((address, i) => ({ name: nodeName(i + 1), number: i + 1, hosts: [address] })),
+    nodes: cluster.nodeAddresses.map((address, i) => ({
+      name: nodeName(i + 1),
+      number: i + 1,
+      hosts: splitDualStack(address),
+    })),
   };
 }

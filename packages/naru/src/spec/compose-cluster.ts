@@ -1,6 +1,6 @@
 /** The placement of the cluster in docker-compose.yml. The services' flags come from `topology.ts`. */
-import { LOOPBACK, nodeName } from '@naru/embedded/cluster-defaults';
-import { containerNetwork } from './container-network.ts';
+import { LOOPBACK, nodeName, type IpFamilyMode } from '@naru/embedded/cluster-defaults';
+import { containerNetwork, inClusterFamilies, primaryOf } from './container-network.ts';
 import { defaultOptions } from './options.ts';
 import { loopbackNetwork, routedNetwork, type Placement } from './placement.ts';
 import { ANY_ADDRESS, portOffsets } from './ports.ts';
@@ -26,6 +26,9 @@ interface ComposeSettings {
   readonly nodes: ComposeNodes;
   /** The calling container's address on the Compose network. The resulting flags are valid only for that container's process. */
   readonly address: string;
+  /** The same in IPv6, if the cluster has it. */
+  readonly ipv6Address?: string | undefined;
+  readonly ipFamily?: IpFamilyMode | undefined;
   /** The container's environment, which names the published ports. */
   readonly env?: NodeJS.ProcessEnv;
 }
@@ -35,7 +38,7 @@ interface ComposeSettings {
  * one that shares the namespace of a stopped container fails permanently. Process nodes must share one namespace, because their
  * pods have loopback addresses.
  */
-function composePlacement({ dataDir, nodes, address, env = {} }: ComposeSettings): Placement {
+function composePlacement({ dataDir, nodes, address, ipv6Address, ipFamily, env = {} }: ComposeSettings): Placement {
   const { portBase, kv } = defaultOptions;
   const apiserverPort = portBase + portOffsets.apiserver;
   const options = { dataDir, portBase, kv, apiservers: 1, listen: ANY_ADDRESS, egress: true };
@@ -66,18 +69,22 @@ function composePlacement({ dataDir, nodes, address, env = {} }: ComposeSettings
     volume: '/data',
   };
   const bindAddresses = { apiserver: [ANY_ADDRESS], ingress: ANY_ADDRESS, clusterDns: address, metricsServer: address };
-  if (nodes === 'images')
+  if (nodes === 'images') {
+    const ranges = routedNetwork(containerNetwork({ portBase, nodes: 0, ipFamily }));
+    const own = inClusterFamilies(ranges, [address, ipv6Address]) || address;
+    const apiserver = [ANY_ADDRESS, ipv6Address ?? []].flat();
     return {
       ...common,
-      ...routedNetwork(containerNetwork({ portBase, nodes: 0 })),
-      options: { ...options, nodes: 0, runtime: 'containerd' },
+      ...ranges,
+      options: { ...options, nodes: 0, runtime: 'containerd', ipFamily },
       nodes: { kind: 'joined' },
       expectsJoinedNodes: true,
-      ingressAddress: address,
-      bindAddresses: { ...bindAddresses, health: ANY_ADDRESS },
-      advertiseAddress: address,
-      hostProxy: { address, ownsFirewall: true },
+      ingressAddress: own,
+      bindAddresses: { ...bindAddresses, apiserver, clusterDns: primaryOf(own), health: ANY_ADDRESS },
+      advertiseAddress: primaryOf(own),
+      hostProxy: { address, ipv6Address, ownsFirewall: true },
     };
+  }
   const network = loopbackNetwork(LOOPBACK_BLOCK, nodeNames.length);
   return {
     ...common,

@@ -3,13 +3,25 @@
  * clusters on one host do not collide.
  *
  * Each node is a network namespace. A bridge in a separate namespace connects the nodes and the host, which therefore reaches
- * nodes and pods directly. By default the nodes have no route to any other network.
+ * nodes and pods directly. By default the nodes have no route to any other network. The bridge always carries IPv4, over which
+ * the nodes reach the API server and registries.
  */
+import {
+  addressAt,
+  familyOf,
+  findOfFamily,
+  formatCidr,
+  parseCidrs,
+  splitDualStack,
+  type IpFamilyName,
+} from '@naru/api';
+import { familiesOf, inFamilies, wellKnownServiceIps, type IpFamilyMode } from '@naru/embedded/cluster-defaults';
 import { PORTS_PER_CLUSTER } from './ports.ts';
 
 export interface ContainerNode {
   readonly name: string;
   readonly namespace: string;
+  /** The node's IPv4 address on the bridge. */
   readonly address: string;
   /** The name of the bridge interface for the node's pods. */
   readonly bridge: string;
@@ -19,15 +31,29 @@ export interface ContainerNode {
   readonly runFolder: string;
 }
 
-export interface ContainerNetwork {
-  /** The network namespace that contains the bridge. */
-  readonly switchNamespace: string;
-  /** The host's veth interface to the bridge. Its address is `hostAddress`. */
-  readonly hostInterface: string;
+/** The addresses on the bridge in one IP family. */
+export interface Link {
+  readonly family: IpFamilyName;
+  readonly nodeCidr: string;
+  /** The address of `hostInterface`. */
   readonly hostAddress: string;
   /** A second address of `hostInterface`. Only the ingress uses it, so NetworkPolicies can tell it from the host's other programs. */
   readonly ingressAddress: string;
+  readonly nodeAddresses: readonly string[];
+}
+
+/** The fields that it has in common with a link are those of IPv4. */
+export interface ContainerNetwork {
+  /** The network namespace that contains the bridge. */
+  readonly switchNamespace: string;
+  /** The host's veth interface to the bridge. */
+  readonly hostInterface: string;
+  readonly hostAddress: string;
+  readonly ingressAddress: string;
   readonly nodeCidr: string;
+  /** IPv4 and, if the cluster has it, IPv6. The cluster's primary family comes first. */
+  readonly links: readonly Link[];
+  /** These three are dual-stack lists. */
   readonly podCidr: string;
   readonly serviceCidr: string;
   readonly loadBalancerCidr: string;
@@ -58,31 +84,77 @@ export const CONTAINER_NODES_MAX = 250;
 export const addressBlockOf = (portBase: number): number =>
   (Math.floor(portBase / PORTS_PER_CLUSTER) + BLOCKS - (DEFAULT_BLOCK % BLOCKS)) % BLOCKS;
 
-export function containerNetwork(options: { readonly portBase: number; readonly nodes: number }): ContainerNetwork {
-  const { portBase, nodes } = options;
+const HOST_OFFSET = 254;
+const INGRESS_OFFSET = 253;
+
+function linkOf(family: IpFamilyName, block: number, nodes: number): Link {
+  const cidrs = parseCidrs({ IPv4: `172.30.${block}.0/24`, IPv6: `fd00:172:30:${block}::/64` }[family]);
+  const at = (offset: number): string => cidrs.map((cidr) => addressAt(cidr, offset)).join();
+  return {
+    family,
+    nodeCidr: cidrs.map(formatCidr).join(),
+    hostAddress: at(HOST_OFFSET),
+    ingressAddress: at(INGRESS_OFFSET),
+    nodeAddresses: Array.from({ length: nodes }, (_, i) => at(i + 1)),
+  };
+}
+
+/** The IPv6 ranges are unique local addresses, whose digits mirror those of the IPv4 ranges. */
+export function containerNetwork(options: {
+  readonly portBase: number;
+  readonly nodes: number;
+  readonly ipFamily?: IpFamilyMode | undefined;
+}): ContainerNetwork {
+  const { portBase, nodes, ipFamily } = options;
   const block = addressBlockOf(portBase);
   const prefix = `naru-${portBase}`;
-  const podBlock = 244 - block;
+  const ranges = (IPv4: string, IPv6: string): string =>
+    parseCidrs(inFamilies(ipFamily, { IPv4, IPv6 })).map(formatCidr).join();
+  const serviceCidr = ranges(`10.${96 + block}.0.0/16`, `fd00:10:${96 + block}::/112`);
+  const { hostAddress, ingressAddress, nodeCidr, nodeAddresses } = linkOf('IPv4', block, nodes);
   return {
     switchNamespace: `${prefix}-switch`,
     hostInterface: prefix,
-    hostAddress: `172.30.${block}.254`,
-    ingressAddress: `172.30.${block}.253`,
-    nodeCidr: `172.30.${block}.0/24`,
-    podCidr: `10.${podBlock}.0.0/16`,
-    serviceCidr: `10.${96 + block}.0.0/16`,
-    loadBalancerCidr: `10.160.${4 * block}.0/22`,
-    kubernetesServiceIp: `10.${96 + block}.0.1`,
-    dnsServiceIp: `10.${96 + block}.0.10`,
+    hostAddress,
+    ingressAddress,
+    nodeCidr,
+    links: [...new Set([...familiesOf(ipFamily), 'IPv4' as const])].map((family) => linkOf(family, block, nodes)),
+    podCidr: ranges(`10.${244 - block}.0.0/16`, `fd00:10:${244 - block}::/56`),
+    serviceCidr,
+    loadBalancerCidr: ranges(`10.160.${4 * block}.0/22`, `fd00:10:160:${block}::/112`),
+    ...wellKnownServiceIps(serviceCidr),
     cgroup: `/${prefix}`,
     runFolder: `/run/${prefix}`,
-    nodes: Array.from({ length: nodes }, (_, i) => ({
+    nodes: nodeAddresses.map((address, i) => ({
       name: `node-${i + 1}`,
       namespace: `${prefix}-node-${i + 1}`,
-      address: `172.30.${block}.${i + 1}`,
+      address,
       bridge: 'cni0',
       cgroup: `/${prefix}/node-${i + 1}`,
       runFolder: `/run/${prefix}/node-${i + 1}`,
     })),
   };
 }
+
+/** Those of a machine's addresses that are in the cluster's families, as a dual-stack list. */
+export function inClusterFamilies(
+  { podCidr }: Pick<ContainerNetwork, 'podCidr'>,
+  addresses: readonly (string | undefined)[],
+): string {
+  const known = addresses.filter((each) => each !== undefined);
+  return splitDualStack(podCidr)
+    .flatMap((cidr) => findOfFamily(known, familyOf(cidr)) ?? [])
+    .join();
+}
+
+/** The first element of a dual-stack list. */
+export const primaryOf = (list: string): string => splitDualStack(list)[0] ?? '';
+
+/** The settings that a node on another host needs. */
+export function sharedNetwork({ podCidr, serviceCidr, loadBalancerCidr, dnsServiceIp, links }: ContainerNetwork) {
+  return { podCidr, serviceCidr, loadBalancerCidr, nodeCidr: links.map((each) => each.nodeCidr).join(), dnsServiceIp };
+}
+
+/** The host's address in the cluster's primary family, at which pods reach cluster-dns. */
+export const primaryHostAddress = ({ links, hostAddress }: ContainerNetwork): string =>
+  links[0]?.hostAddress ?? hostAddress;

@@ -91,6 +91,8 @@ export const files = {
   storeServers: 'store-servers',
   /** Marks the volume of a Compose cluster, and records whether its nodes run images or processes. */
   composeNodes: 'compose-nodes',
+  /** The --ip-family of a Compose cluster. The nodes have a copy beside their token. */
+  composeIpFamily: 'compose-ip-family',
 } as const;
 
 export const optionsFiles = { cluster: files.cluster, 'joined-node': files.joinedNode } as const;

@@ -1,7 +1,8 @@
 /** A node that is the host itself, in the host's network namespace. Pure. */
 import { join } from 'node:path';
+import { splitDualStack } from '@naru/api';
 import { nodeName } from '@naru/embedded/cluster-defaults';
-import { containerNetwork } from './container-network.ts';
+import { containerNetwork, inClusterFamilies, sharedNetwork, type Link } from './container-network.ts';
 import type { HostRuntime } from './host-runtime.ts';
 import type { ClusterOptions, RegistryOptions } from './options.ts';
 
@@ -11,6 +12,8 @@ export interface HostNode {
   readonly options: {
     readonly dataDir: string;
     readonly nodeIp: string;
+    /** Set in a cluster with IPv6. */
+    readonly nodeIpv6?: string | undefined;
     readonly network: ClusterNetwork;
     readonly registries?: RegistryOptions | undefined;
     /** Default: naru starts its own containerd. */
@@ -23,13 +26,21 @@ export interface HostNode {
   readonly containerdDir: string;
   readonly runFolder: string;
   readonly cgroup: string;
-  /** The address of the control-plane host, which is the gateway to its container nodes. */
+  /** The addresses of the control-plane host, which is the gateway to its container nodes, as a dual-stack list. */
   readonly gateway?: string | undefined;
   /** On the control plane's host: an interface to create for the addresses of the node and the ingress. */
-  readonly localInterface?: { readonly name: string; readonly addresses: readonly string[] };
+  readonly localInterface?: { readonly name: string; readonly links: readonly Link[] };
 }
 
 export type LocalHostNode = HostNode & { readonly options: { readonly network: { readonly nodeCidr: string } } };
+
+/** The node's IPs, as a dual-stack list. */
+export const nodeIpsOf = ({
+  nodeIp,
+  nodeIpv6,
+  network,
+}: Pick<HostNode['options'], 'nodeIp' | 'nodeIpv6' | 'network'>): string =>
+  inClusterFamilies(network, [nodeIp, nodeIpv6]) || nodeIp;
 
 export const runFolderOf = (nodeName: string): string => `/run/naru-${nodeName}`;
 
@@ -46,33 +57,31 @@ export const resourcesOf = (name: string): Pick<HostNode, 'name' | 'bridge' | 'r
  * it survives a change of the host's network.
  */
 export function describeHostNode(options: ClusterOptions): LocalHostNode {
-  const { dataDir, portBase, hostRuntime, registries, machine } = options;
-  const { hostInterface, hostAddress, ingressAddress, runFolder, cgroup, ...ranges } = containerNetwork({
-    portBase,
-    nodes: 0,
-  });
-  const { podCidr, serviceCidr, loadBalancerCidr, nodeCidr, dnsServiceIp } = ranges;
-  const network = { podCidr, serviceCidr, loadBalancerCidr, nodeCidr, dnsServiceIp };
+  const { dataDir, hostRuntime, registries, machine, listenIpv6 } = options;
+  const own = containerNetwork({ ...options, nodes: 0 });
+  const { hostInterface, hostAddress, links, runFolder, cgroup } = own;
+  const network = sharedNetwork(own);
   if (machine !== undefined)
     return {
-      options: { dataDir, nodeIp: machine.address, network, hostRuntime, registries },
+      options: { dataDir, nodeIp: machine.address, nodeIpv6: listenIpv6, network, hostRuntime, registries },
       containerdDir: join(dataDir, 'containerd-1'),
       // A machine that has replaced the first one may have its address.
-      gateway: machine.nodeGateway === machine.address ? undefined : machine.nodeGateway,
+      gateway: splitDualStack(machine.nodeGateway).includes(machine.address) ? undefined : machine.nodeGateway,
       ...resourcesOf(machine.name),
     };
+  const nodeIpv6 = links.find(({ family }) => family === 'IPv6')?.hostAddress;
   return {
-    options: { dataDir, nodeIp: hostAddress, network, hostRuntime },
+    options: { dataDir, nodeIp: hostAddress, nodeIpv6, network, hostRuntime },
     name: nodeName(1),
     bridge: POD_BRIDGE,
     containerdDir: join(dataDir, 'containerd'),
     runFolder,
     cgroup,
-    localInterface: { name: hostInterface, addresses: [hostAddress, ingressAddress] },
+    localInterface: { name: hostInterface, links },
   };
 }
 
-/** The cluster network settings that a joining node needs. */
+/** The cluster network settings that a joining node needs. All but `dnsServiceIp` are dual-stack lists. */
 export type ClusterNetwork = Readonly<
   Record<'podCidr' | 'serviceCidr' | 'loadBalancerCidr' | 'dnsServiceIp', string>
 > & {

@@ -16,7 +16,8 @@ export const ownerOf = (runFolder: string): string => basename(runFolder);
 export const cniConfigOf = ({ cniConfDir }: Pick<HostRuntime, 'cniConfDir'>, runFolder: string): string =>
   join(cniConfDir, `10-${ownerOf(runFolder)}.conflist`);
 
-export const cniTemplateOf = (runFolder: string): string => join(runFolder, 'cni.template');
+/** @param dir the run directory for a runtime of the host; otherwise containerd's own directory */
+export const cniTemplateOf = (dir: string): string => join(dir, 'cni.template');
 
 /** An archive of the built-in images, for the user to load. */
 export const builtInImagesOf = (runFolder: string): string => join(runFolder, 'built-in-images.tar');
@@ -47,6 +48,6 @@ export const pauseImageName = 'naru.dev/pause:1';
 
 export const containerdSocket = (runFolder: string): string => join(runFolder, 'containerd.sock');
 
-/** The CNI configuration that containerd generates from the template. */
+/** The CNI configuration that the kubelet generates from the template. */
 export const cniConfigFile = (containerdDir: string): string =>
   join(containerdDir, 'cni', '10-containerd-net.conflist');

@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import type { MachineSpec, Nodes } from './cluster-spec.ts';
 import { files } from './data-dir-layout.ts';
-import { resourcesOf, type ClusterNetwork } from './host-node.ts';
+import { nodeIpsOf, resourcesOf, type ClusterNetwork } from './host-node.ts';
 import type { HostRuntime } from './host-runtime.ts';
 import { hostNodeSettings, nodeProcesses } from './node-processes.ts';
 import type { RegistryOptions } from './options.ts';
@@ -16,6 +16,8 @@ export interface JoinOptions {
   readonly nodeName: string;
   /** The address at which other nodes reach this host. */
   readonly nodeIp: string;
+  /** In a cluster with IPv6, the host's IPv6 address on the same interface. It is checked at each start. */
+  readonly nodeIpv6?: string | undefined;
   /** Whether `nodeIp` is detected at each start from the route to the API server. False if the user set it. */
   readonly findsIp?: boolean;
   readonly labels: readonly string[];
@@ -40,7 +42,7 @@ export const identityFiles = {
 } as const;
 
 export function describeJoinedNode(options: JoinOptions): JoinedNode {
-  const { dataDir, nodeName, nodeIp, labels, extraConfig = [] } = options;
+  const { dataDir, nodeName, labels, extraConfig = [] } = options;
   const node = { options, ...resourcesOf(nodeName), containerdDir: join(dataDir, 'containerd') };
   const settings = hostNodeSettings(node);
   const kubelet = {
@@ -57,7 +59,7 @@ export function describeJoinedNode(options: JoinOptions): JoinedNode {
     node: nodeName,
     suffix: '',
     dataDir,
-    address: nodeIp,
+    address: nodeIpsOf(options),
     labels,
   });
   return {

@@ -2,7 +2,13 @@ import { join } from 'node:path';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import type { ContainerNode } from './container-network.ts';
 import type { ClusterNetwork, HostNode } from './host-node.ts';
-import { cniConfigFile, containerdSocket, hostRuntimeKubeletFlags, pauseImageName } from './host-runtime.ts';
+import {
+  cniConfigFile,
+  cniTemplateOf,
+  containerdSocket,
+  hostRuntimeKubeletFlags,
+  pauseImageName,
+} from './host-runtime.ts';
 import { KUBE_PROXY_HEALTH_PORT, KUBELET_HEALTH_PORT, KUBELET_PORT } from './ports.ts';
 import { toArgs, type ProcessSpec, type Role } from './process-spec.ts';
 
@@ -26,6 +32,7 @@ export function containerNodeFlags(
       'container-runtime-endpoint': `unix://${containerdSocket(runFolder)}`,
       'cgroup-root': cgroup,
       'cni-config-file': cniConfigFile(containerdDir),
+      'cni-config-template': cniTemplateOf(containerdDir),
       'cluster-dns': dnsServiceIp,
       ...(pulls ? {} : { 'image-gc-high-threshold': '100' }),
       'keep-imported-images': 'true',
@@ -71,7 +78,7 @@ export interface RuntimeSettings {
   /** Set if the node has a containerd of its own. */
   readonly containerd?: Pick<HostNode, 'containerdDir' | 'runFolder'> | undefined;
   readonly networkNamespace?: string;
-  /** Default: the node's address. */
+  /** An IPv4 address. Default: the node's. */
   readonly healthAddress?: string;
 }
 
@@ -80,6 +87,7 @@ interface NodeSettings extends RuntimeSettings {
   /** Appended to the role to name a process. */
   readonly suffix: string;
   readonly dataDir: string;
+  /** The node's IPs, as a dual-stack list. */
   readonly address: string;
   readonly labels: readonly string[];
 }

@@ -10,6 +10,7 @@ import {
   parseNodeGroup,
 } from '@naru/api';
 import type { FlagDefinition } from '@naru/component';
+import { ipFamilyModes } from '@naru/embedded/cluster-defaults';
 import type { LauncherSettings } from '../base/launcher-settings.ts';
 import type { HostRuntime } from './host-runtime.ts';
 import type { MachineList } from './machines.ts';
@@ -54,7 +55,7 @@ export interface JoinedMachineOptions {
   readonly address: string;
   /** The labels of the Node, as KEY=VALUE. */
   readonly labels: readonly string[];
-  /** The address of the first machine, which is the gateway to its container nodes. */
+  /** The addresses of the first machine, which is the gateway to its container nodes, separated by a comma. */
   readonly nodeGateway?: string | undefined;
 }
 
@@ -74,6 +75,10 @@ export interface ClusterOptions {
   /** More hollow nodes, in the format of the kubelet's --hollow-nodes, separated by semicolons. */
   readonly nodeGroups?: string | undefined;
   readonly runtime: ContainerRuntime;
+  /** The IP families of pods and Services. In `dual`, IPv4 is the primary one. Default: `ipv4`. */
+  readonly ipFamily?: 'ipv4' | 'ipv6' | 'dual' | undefined;
+  /** In a cluster with IPv6, this host's IPv6 address on the network of `listen`. It is detected at each start. */
+  readonly listenIpv6?: string | undefined;
   /** An additional host address on which the API, the ingress and NodePorts are served; 0.0.0.0 for all addresses. */
   readonly listen?: string | undefined;
   /** More names and addresses for the API server's certificate, separated by commas. */
@@ -209,6 +214,14 @@ export const optionFlags = {
     values: [...containerRuntimes, 'docker'],
     description:
       'Pod runtime: process (host processes), hollow (simulated pods), containerd, docker (the cluster in one container), or remote, which --container-runtime-endpoint implies. (default process)',
+  },
+  'ip-family': {
+    option: 'ipFamily',
+    isShared: true,
+    type: 'string',
+    values: ipFamilyModes,
+    description:
+      'IP families of pods and Services: ipv4, ipv6 or dual. Process nodes support only ipv4. An existing cluster can change only from ipv4 to dual. (default ipv4)',
   },
   listen: {
     option: 'listen',

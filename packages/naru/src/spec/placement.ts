@@ -1,8 +1,15 @@
 /** Where the processes of a cluster run: addresses, ports and directories. `topology.ts` turns a placement into flags. Pure. */
 import { join } from 'node:path';
-import { LOOPBACK, loopbackRanges } from '@naru/embedded/cluster-defaults';
+import {
+  hollowNodeIps,
+  LOOPBACK,
+  loopbackRanges,
+  wellKnownServiceIps,
+  type IpFamilyMode,
+} from '@naru/embedded/cluster-defaults';
 import type { ClusterSpec } from './cluster-spec.ts';
-import { containerNetwork, type ContainerNetwork } from './container-network.ts';
+import { containerNetwork, inClusterFamilies, type ContainerNetwork, type Link } from './container-network.ts';
+import { nodeIpsOf } from './host-node.ts';
 import { ANY_ADDRESS, portOffsets, PORTS_PER_CLUSTER } from './ports.ts';
 import { sharesProcess } from './shared-nodes.ts';
 
@@ -18,7 +25,7 @@ export interface Placement extends ClusterSpec {
   readonly componentServer: string;
   /** Directory of the store's record (`store/store-record.ts`). */
   readonly recordDir: string;
-  /** The addresses of the nodes that start with the cluster, excluding joined nodes. */
+  /** The IPs of each node that starts with the cluster, excluding joined nodes. This and the CIDRs are dual-stack lists. */
   readonly nodeAddresses: readonly string[];
   readonly expectsJoinedNodes: boolean;
   readonly serviceCidr: string;
@@ -28,12 +35,13 @@ export interface Placement extends ClusterSpec {
   readonly kubernetesServiceIp: string;
   /** The ClusterIP of the `kube-dns` Service: the tenth address of the Service CIDR. */
   readonly dnsServiceIp: string;
-  /** The address at which pods reach the ingress. */
+  /** The addresses at which pods reach the ingress, as a dual-stack list. */
   readonly ingressAddress: string;
   /** Set if clients on the host reach the ingress through these forwarded ports of 127.0.0.1. */
   readonly publishedIngressPorts?: { readonly http: number; readonly https: number };
   /** The DNS server for pods of the process runtime. Default: cluster-dns's own address and port. */
   readonly podResolver?: string;
+  /** `clusterDns` is a dual-stack list. */
   readonly bindAddresses: Readonly<Record<'clusterDns' | 'ingress' | 'metricsServer' | 'health', string>> & {
     readonly apiserver: readonly string[];
   };
@@ -47,7 +55,9 @@ export interface Placement extends ClusterSpec {
    */
   readonly volume?: string;
   /** Set if pods are on a separate network. An extra kube-proxy then connects the control plane to pods and Services. */
-  readonly hostProxy: { readonly address: string; readonly ownsFirewall: boolean } | undefined;
+  readonly hostProxy:
+    | { readonly address: string; readonly ipv6Address?: string | undefined; readonly ownsFirewall: boolean }
+    | undefined;
 }
 
 export const LOOPBACK_BLOCKS = 62;
@@ -57,13 +67,14 @@ const blockOf = (portBase: number): number => 4 * (1 + (Math.floor(portBase / PO
 /** The address of all hollow nodes that share a process. */
 export const sharedNodesAddress = (portBase: number): string => `127.${blockOf(portBase)}.238.1`;
 
-/** The address ranges of a cluster whose pods are processes. All are within 127.BLOCK.0.0/14. */
-export function loopbackNetwork(block: number, nodes: number) {
+/** The address ranges of a cluster whose pods are processes or hollow. */
+export function loopbackNetwork(block: number, nodes: number, ipFamily?: IpFamilyMode) {
+  const ranges = loopbackRanges(block, ipFamily);
   return {
     nodeAddresses: Array.from({ length: nodes }, (_, i) => nodeAddress(block, i + 1)),
-    ...loopbackRanges(block),
+    ...ranges,
     ingressAddress: `127.${block}.239.1`,
-    dnsServiceIp: `127.${block + 1}.0.10`,
+    ...wellKnownServiceIps(ranges.serviceCidr),
   };
 }
 
@@ -73,26 +84,37 @@ function nodeAddress(block: number, i: number): string {
 
 /** The address ranges of a cluster whose pods are containers. */
 export function routedNetwork(network: ContainerNetwork): ReturnType<typeof loopbackNetwork> {
-  const { nodes, serviceCidr, loadBalancerCidr, podCidr, kubernetesServiceIp, dnsServiceIp, ingressAddress } = network;
-  const nodeAddresses = nodes.map(({ address }) => address);
+  const { nodes, links, serviceCidr, loadBalancerCidr, podCidr, kubernetesServiceIp, dnsServiceIp } = network;
+  const ofLinks = (pick: (link: Link) => string | undefined): string => inClusterFamilies(network, links.map(pick));
+  const nodeAddresses = nodes.map((_, i) => ofLinks((link) => link.nodeAddresses[i]));
+  const ingressAddress = ofLinks((link) => link.ingressAddress);
   return { nodeAddresses, serviceCidr, loadBalancerCidr, podCidr, kubernetesServiceIp, dnsServiceIp, ingressAddress };
 }
 
-/** Container nodes and pods reach the host at `hostAddress`. */
-function networkOf({
-  nodes,
-  options,
-}: ClusterSpec): ReturnType<typeof loopbackNetwork> & { readonly hostAddress?: string } {
-  const { portBase, machine } = options;
-  if (nodes.kind === 'containerd') return { ...routedNetwork(nodes.network), hostAddress: nodes.network.hostAddress };
-  if (nodes.kind !== 'host') return loopbackNetwork(blockOf(portBase), sharesProcess(options) ? 0 : options.nodes);
-  const ranges = routedNetwork(containerNetwork({ portBase, nodes: 0 }));
-  const { nodeIp } = nodes.node.options;
+/** Container nodes reach the host at `hostAddress`, and pods also at `hostIpv6`. */
+function networkOf({ nodes, options }: ClusterSpec): ReturnType<typeof loopbackNetwork> & {
+  readonly hostAddress?: string;
+  readonly hostIpv6?: string | undefined;
+} {
+  const { portBase, machine, ipFamily } = options;
+  if (nodes.kind === 'containerd') {
+    const { hostAddress, links } = nodes.network;
+    const hostIpv6 = links.find(({ family }) => family === 'IPv6')?.hostAddress;
+    return { ...routedNetwork(nodes.network), hostAddress, hostIpv6 };
+  }
+  if (nodes.kind !== 'host')
+    return {
+      ...loopbackNetwork(blockOf(portBase), sharesProcess(options) ? 0 : options.nodes, ipFamily),
+      hostIpv6: ipFamily === 'ipv6' ? hollowNodeIps(ipFamily) : undefined,
+    };
+  const ranges = routedNetwork(containerNetwork({ ...options, nodes: 0 }));
+  const nodeIps = nodeIpsOf(nodes.node.options);
   return {
     ...ranges,
-    nodeAddresses: [nodeIp],
-    hostAddress: nodeIp,
-    ingressAddress: machine?.address ?? ranges.ingressAddress,
+    nodeAddresses: [nodeIps],
+    hostAddress: nodes.node.options.nodeIp,
+    hostIpv6: nodes.node.options.nodeIpv6,
+    ingressAddress: machine === undefined ? ranges.ingressAddress : nodeIps,
   };
 }
 
@@ -101,7 +123,11 @@ export function machinePlacement(spec: ClusterSpec): Placement {
   const { place, nodes, options } = spec;
   const { dataDir, portBase, listen } = options;
   const apiserverPort = portBase + portOffsets.apiserver;
-  const { hostAddress, ...network } = networkOf(spec);
+  const { hostAddress, hostIpv6, ...network } = networkOf(spec);
+  const advertiseAddress = options.ipFamily === 'ipv6' ? hostIpv6 : hostAddress;
+  const distinct = (...all: readonly (string | undefined)[]): string[] => [
+    ...new Set(all.filter((each) => each !== undefined)),
+  ];
   const publishedIngressPorts = {
     http: portBase + portOffsets.ingressHttp,
     https: portBase + portOffsets.ingressHttps,
@@ -117,18 +143,18 @@ export function machinePlacement(spec: ClusterSpec): Placement {
     recordDir: join(dataDir, 'store'),
     expectsJoinedNodes: hostAddress !== undefined && listen !== undefined,
     bindAddresses: {
-      apiserver:
-        listen === ANY_ADDRESS
-          ? [listen]
-          : [...new Set([LOOPBACK, hostAddress, listen])].filter((each) => each !== undefined),
-      clusterDns: hostAddress ?? LOOPBACK,
+      apiserver: distinct(...(listen === ANY_ADDRESS ? [listen] : [LOOPBACK, hostAddress, listen]), hostIpv6),
+      clusterDns: distinct(advertiseAddress, hostAddress ?? LOOPBACK).join(),
       ingress: listen === ANY_ADDRESS ? listen : LOOPBACK,
       metricsServer: LOOPBACK,
       health: LOOPBACK,
     },
     ...(place.kind === 'local' ? {} : { publishedIngressPorts }),
     ...(place.kind === 'docker' ? { publishedNodePorts: place.launcher.nodePorts } : {}),
-    advertiseAddress: hostAddress,
-    hostProxy: nodes.kind === 'containerd' ? { address: nodes.network.hostAddress, ownsFirewall: false } : undefined,
+    advertiseAddress,
+    hostProxy:
+      nodes.kind === 'containerd'
+        ? { address: nodes.network.hostAddress, ipv6Address: hostIpv6, ownsFirewall: false }
+        : undefined,
   };
 }

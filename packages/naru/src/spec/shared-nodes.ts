@@ -11,9 +11,11 @@ export const SEPARATE_NODES_MAX = 500;
 
 type NodeOptions = Pick<ClusterOptions, 'nodes' | 'nodeGroups'>;
 
-/** Whether the nodes share a process. Otherwise each has its own kubelet and kube-proxy. */
-export const sharesProcess = ({ nodes, nodeGroups }: NodeOptions): boolean =>
-  nodeGroups !== undefined || nodes > SEPARATE_NODES_MAX;
+/** Whether the nodes share a process, as they must share the one loopback address of IPv6. Otherwise each has its own kubelet and kube-proxy. */
+export function sharesProcess(options: NodeOptions & Partial<Pick<ClusterOptions, 'runtime' | 'ipFamily'>>): boolean {
+  const { nodes, nodeGroups, runtime, ipFamily = 'ipv4' } = options;
+  return nodeGroups !== undefined || nodes > SEPARATE_NODES_MAX || (runtime === 'hollow' && ipFamily !== 'ipv4');
+}
 
 /** The saved values of `--node-group`: each a group, or what is wrong with it. */
 export function savedGroups({ nodeGroups }: NodeOptions): readonly (NodeGroup | string)[] {

@@ -4,7 +4,14 @@
  */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
-import { formatNodeGroup, NODE_GROUP_SEPARATOR, nodesOfGroups, nodeTopology } from '@naru/api';
+import {
+  formatNodeGroup,
+  hostCidrOf,
+  NODE_GROUP_SEPARATOR,
+  nodesOfGroups,
+  nodeTopology,
+  splitDualStack,
+} from '@naru/api';
 import { formatHostPort } from '@naru/component';
 import {
   apiserverPolicyFlags,
@@ -12,11 +19,12 @@ import {
   defaultControllers,
   hollowMaxPods,
   hollowNodeCidrMaskSize,
+  hollowNodeIps,
   LOOPBACK,
   nodeName,
 } from '@naru/embedded/cluster-defaults';
 import { specOf } from './cluster-spec.ts';
-import { resolvConfOf, type ContainerNetwork } from './container-network.ts';
+import { primaryOf, resolvConfOf, type ContainerNetwork } from './container-network.ts';
 import { files } from './data-dir-layout.ts';
 import type { LocalHostNode } from './host-node.ts';
 import {
@@ -172,12 +180,15 @@ function kvProcess(base: Placement & StoreEndpoints, member: StoreMember): Proce
 /** Ignores alarms: the cluster must be able to start, so that the user can delete objects or replace a member to clear them. */
 export const memberHealthUrl = (clientUrl: string): string => `${clientUrl}/health?exclude=NOSPACE&exclude=CORRUPT`;
 
-/** The --nodeport-addresses of a kube-proxy. `isForMachine` adds localhost and the --listen address to `ownAddress`. */
-function nodePortAddresses({ options: { listen } }: Placement, ownAddress: string, isForMachine: boolean): string {
-  const ranges = [`${ownAddress}/32`];
-  if (isForMachine) ranges.push('127.0.0.1/32');
-  if (isForMachine && listen !== undefined) ranges.push(listen === ANY_ADDRESS ? `${listen}/0` : `${listen}/32`);
-  return [...new Set(ranges)].join(',');
+/**
+ * The --nodeport-addresses of a kube-proxy. `isForMachine` adds localhost and the --listen addresses.
+ * @param own a dual-stack list
+ */
+function nodePortAddresses({ options }: Placement, own: string, isForMachine: boolean): string {
+  const { listen, listenIpv6, ipFamily = 'ipv4' } = options;
+  const ofMachine = [LOOPBACK, listen, ipFamily === 'ipv4' ? undefined : '::1', listenIpv6];
+  const addresses = [...splitDualStack(own), ...(isForMachine ? ofMachine : [])].filter((each) => each !== undefined);
+  return [...new Set(addresses)].map((each) => (each === ANY_ADDRESS ? `${each}/0` : hostCidrOf(each))).join(',');
 }
 
 /** The --reserved-ports of a kube-proxy on the control plane's host. */
@@ -231,13 +242,14 @@ function apiserverProcess(base: Placement & StoreEndpoints, i: number): ProcessS
 }
 
 function controllerManagerProcess(base: Placement, maskSize: number): ProcessSpec {
-  const { dataDir } = base.options;
+  const { dataDir, ipFamily = 'ipv4' } = base.options;
+  const maskFlag = { ipv4: 'node-cidr-mask-size', dual: 'node-cidr-mask-size-ipv4', ipv6: undefined }[ipFamily];
   const health = healthAddress(base, portOffsets.controllerManager);
   const flags = {
     kubeconfig: join(dataDir, 'controller-manager.kubeconfig'),
     'allocate-node-cidrs': 'true',
     'cluster-cidr': base.podCidr,
-    'node-cidr-mask-size': String(maskSize),
+    ...(maskFlag === undefined ? {} : { [maskFlag]: String(maskSize) }),
     'load-balancer-cidr': base.loadBalancerCidr,
     ...(base.options.loadBalancerPool === undefined ? {} : { 'load-balancer-pool': base.options.loadBalancerPool }),
     'local-storage-class': DEFAULT_STORAGE_CLASS,
@@ -308,9 +320,10 @@ function metricsServerProcess(base: Placement): ProcessSpec {
 }
 
 function ingressProcess(base: Placement): ProcessSpec {
-  const { dataDir, portBase, listen } = base.options;
+  const { dataDir, portBase, listen, listenIpv6 } = base.options;
   const { ingressAddress, publishedIngressPorts: published } = base;
   const exposed = listen === ANY_ADDRESS || listen === LOOPBACK ? undefined : listen;
+  const extra = [exposed, listenIpv6].filter((each) => each !== undefined);
   const at = (offset: number): string => `${base.bindAddresses.ingress}:${portBase + offset}`;
   const health = healthAddress(base, portOffsets.ingressHealth);
   const name = 'ingress';
@@ -318,11 +331,11 @@ function ingressProcess(base: Placement): ProcessSpec {
     kubeconfig: join(dataDir, 'ingress.kubeconfig'),
     'http-bind-address': at(portOffsets.ingressHttp),
     'https-bind-address': at(portOffsets.ingressHttps),
-    ...(exposed === undefined ? {} : { 'extra-bind-addresses': exposed }),
+    ...(extra.length === 0 ? {} : { 'extra-bind-addresses': extra.join() }),
     ...(published === undefined
       ? {}
       : { 'published-http-port': String(published.http), 'published-https-port': String(published.https) }),
-    'publish-status-address': published === undefined ? (exposed ?? ingressAddress) : LOOPBACK,
+    'publish-status-address': published === undefined ? (exposed ?? primaryOf(ingressAddress)) : LOOPBACK,
     'pod-network-address': ingressAddress,
     'reuse-port': 'true',
     'cluster-cidr': base.podCidr,
@@ -371,7 +384,7 @@ function runtimeSettings(base: Placement, i: number, address: string): RuntimeSe
         ...(place.kind === 'rootless' && place.cgroups === 'none' ? { 'cgroup-driver': 'none' } : {}),
       };
       const proxy = { 'nodeport-addresses': nodePortAddresses(base, address, false), ...own.kubeProxy };
-      return { kubelet, kubeProxy: proxy, containerd, networkNamespace: node.namespace };
+      return { kubelet, kubeProxy: proxy, containerd, networkNamespace: node.namespace, healthAddress: node.address };
     }
   }
 }
@@ -384,7 +397,7 @@ function localNodeProcesses(base: Placement, i: number, address: string): readon
     'eviction-hard': EVICTION_HARD,
     // Overrides a --config file's directory, in which the nodes would delete each other's logs as orphans.
     ...(base.options.nodes > 1 ? { 'pod-logs-dir': '' } : {}),
-    address,
+    address: primaryOf(address),
     'tls-cert-file': join(base.pki, `kubelet-${i}.crt`),
     'tls-private-key-file': join(base.pki, `kubelet-${i}.key`),
     'client-ca-file': join(base.pki, 'ca.crt'),
@@ -406,7 +419,7 @@ function hollowNodesProcess({ options, pki }: Placement): readonly ProcessSpec[]
     kubeconfig: join(options.dataDir, `${HOLLOW_NODES}.kubeconfig`),
     'container-runtime': 'hollow',
     'hollow-nodes': groups.map(formatNodeGroup).join(NODE_GROUP_SEPARATOR),
-    'node-ip': address,
+    'node-ip': hollowNodeIps(options.ipFamily, address),
     port: '0',
     'max-pods': String(hollowMaxPods(nodeCount(options))),
     ...(options.nodeCapacity === undefined ? {} : { 'node-capacity': options.nodeCapacity }),
@@ -433,13 +446,13 @@ function hollowNodesProcess({ options, pki }: Placement): readonly ProcessSpec[]
 
 /** A kube-proxy for the control plane's host, so that it can reach Services and pods and serve NodePorts like a node. */
 function hostProxyProcess(base: Placement, proxy: NonNullable<Placement['hostProxy']>): ProcessSpec {
-  const { address: hostAddress, ownsFirewall } = proxy;
+  const { address: hostAddress, ipv6Address, ownsFirewall } = proxy;
   const name = 'kube-proxy-host';
   const flags = {
     kubeconfig: join(base.options.dataDir, 'kube-proxy.kubeconfig'),
     'hostname-override': 'host',
     'node-ip': hostAddress,
-    'nodeport-addresses': nodePortAddresses(base, hostAddress, true),
+    'nodeport-addresses': nodePortAddresses(base, [hostAddress, ipv6Address ?? []].flat().join(), true),
     'reserved-ports': reservedPorts(base),
     'healthz-bind-address': `${hostAddress}:${KUBE_PROXY_HEALTH_PORT}`,
     'route-pods': 'true',

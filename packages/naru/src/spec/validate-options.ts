@@ -88,6 +88,25 @@ function sharedNodeProblems(options: ClusterOptions): readonly Problem[] {
   ];
 }
 
+/** Services and pods keep their addresses, so a cluster can only gain a secondary family. */
+export function canChangeFamily(
+  { ipFamily: from = 'ipv4' }: Pick<ClusterOptions, 'ipFamily'>,
+  { ipFamily: to = 'ipv4' }: Pick<ClusterOptions, 'ipFamily'>,
+): boolean {
+  return from === to || (from === 'ipv4' && to === 'dual');
+}
+
+function familyProblems({ ipFamily = 'ipv4', runtime, loadBalancerPool }: ClusterOptions): readonly Problem[] {
+  return [
+    ipFamily !== 'ipv4' &&
+      runtime === 'process' &&
+      `--ip-family ${ipFamily}: process nodes need many loopback addresses, and IPv6 has only one; use --runtime containerd, docker or hollow, or --container-runtime-endpoint`,
+    ipFamily === 'ipv6' &&
+      loadBalancerPool &&
+      '--load-balancer-pool has IPv4 addresses, which --ip-family ipv6 cannot use',
+  ];
+}
+
 function machineProblems({ machine, machines, nodes, listen }: ClusterOptions): readonly Problem[] {
   const address = machines?.self.address ?? machine?.address;
   return [
@@ -117,6 +136,7 @@ export function validateOptions(options: ClusterOptions, given: Given): void {
     ...machineProblems(options),
     ...nodeProblems(options, given),
     ...sharedNodeProblems(options),
+    ...familyProblems(options),
     ...(options.rootless === undefined ? [] : rootlessProblems(options)),
   ].find((each) => typeof each === 'string');
   if (problem !== undefined) throw new UsageError(problem);

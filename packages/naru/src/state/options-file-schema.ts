@@ -3,6 +3,7 @@
  * readable.
  */
 import { jsonSchema } from '@naru/component/configuration';
+import { ipFamilyModes } from '@naru/embedded/cluster-defaults';
 import { containerRuntimes } from '../spec/options.ts';
 
 const { array, boolean, enumOf, integer, named, nonEmptyString, number, object, string, strings } = jsonSchema;
@@ -38,7 +39,9 @@ export const clusterFileSchema = named(
       nodes: integer({ minimum: 0 }),
       nodeGroups: string,
       runtime: enumOf(containerRuntimes),
+      ipFamily: enumOf(ipFamilyModes),
       listen: string,
+      listenIpv6: string,
       tlsSans: string,
       joinable: boolean,
       loadBalancerPool: string,
@@ -79,6 +82,7 @@ export const nodeFileSchema = named(
       server: nonEmptyString,
       nodeName: nonEmptyString,
       nodeIp: nonEmptyString,
+      nodeIpv6: nonEmptyString,
       findsIp: boolean,
       labels: strings,
       extraConfig: strings,

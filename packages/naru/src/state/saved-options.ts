@@ -10,6 +10,7 @@ import type { MachineList } from '../spec/machines.ts';
 import { defaultOptions, optionTable, type ChosenOptions, type ClusterOptions } from '../spec/options.ts';
 import { canGrow, nodeCount } from '../spec/shared-nodes.ts';
 import { describeCluster, type Topology } from '../spec/topology.ts';
+import { canChangeFamily } from '../spec/validate-options.ts';
 import { clusterFileSchema, machinesFileSchema, nodeFileSchema } from './options-file-schema.ts';
 import { lastGoodOf, readLastGood, readOptionsFile, writeOptionsFile } from './options-file.ts';
 
@@ -36,6 +37,8 @@ export async function resolveOptions(dataDir: string, chosen: ChosenOptions): Pr
       throw fixedOptionError(dataDir, flag, made[option] as string);
   }
   const before = made && merge(dataDir, {}, made);
+  if (before !== undefined && !canChangeFamily(before, options))
+    throw fixedOptionError(dataDir, 'ip-family', before.ipFamily ?? 'ipv4');
   if (options.runtime === 'hollow' && before !== undefined && !canGrow(before, options))
     throw new UsageError(
       `the ${nodeCount(before)} existing nodes leave too few pod addresses for ${nodeCount(options)}; choose another --data-dir, or start with --nodes 0 --node-group '' and delete the Nodes first`,
@@ -77,7 +80,9 @@ function merge(dataDir: string, chosen: ChosenOptions, made: ChosenOptions = {})
     extraConfig: mergeExtraConfig(made.extraConfig, chosen.extraConfig),
     launcher: chosen.launcher,
   } as ClusterOptions;
-  return options.listen ? options : { ...options, listen: undefined, joinable: undefined };
+  // The default has one spelling, so that control-plane machines agree.
+  const named = options.ipFamily === 'ipv4' ? { ...options, ipFamily: undefined } : options;
+  return named.listen ? named : { ...named, listen: undefined, joinable: undefined };
 }
 
 /** The topology of the cluster that `naru up` has saved. @throws UsageError if its options cannot be resolved */

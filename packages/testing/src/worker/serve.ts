@@ -22,9 +22,12 @@ const STDERR = 2;
 
 /** Starts the cluster in this thread. */
 export async function startEmbedded(options: WorkerOptions, signal: AbortSignal): Promise<Backend> {
-  const { nodes, nodeGroups, controllers, time, seed, log = 'silent' } = options;
+  const { nodes, nodeGroups, ipFamily, controllers, time, seed, log = 'silent' } = options;
   const logger = createLogger({ name: 'naru', level: log, fd: STDERR });
-  const embedded = await start({ nodes, nodeGroups, controllers, time, seed }, systemEnvironment(logger, signal));
+  const embedded = await start(
+    { nodes, nodeGroups, ipFamily, controllers, time, seed },
+    systemEnvironment(logger, signal),
+  );
   if (time !== 'frozen') return { ...embedded, embedded };
   return { ...embedded, embedded, whileWaiting: async (wait) => await advanceWhileWaiting(embedded, wait) };
 }

@@ -1,6 +1,8 @@
 /** A Compose cluster, as the commands in its front service see it. */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { ipFamilyModes, type IpFamilyMode } from '@naru/embedded/cluster-defaults';
+import { readOrEmpty } from '@naru/node';
 import { formatTable, type CommandContext } from '../../base/terminal.ts';
 import type { ImageTarget } from '../../host/node-host.ts';
 import { openNodeHost } from '../../host/open-node-host.ts';
@@ -22,6 +24,12 @@ import { DASHBOARD_FILE } from './service-files.ts';
 export async function readComposeNodes(dataDir: string): Promise<ComposeNodes | undefined> {
   const text = await readFile(join(dataDir, files.composeNodes), 'utf8').catch(() => '');
   return (['images', 'processes'] as const).find((each) => each === text.trim());
+}
+
+/** Undefined for IPv4. */
+export function readComposeIpFamily(dir: string): IpFamilyMode | undefined {
+  const text = readOrEmpty(join(dir, files.composeIpFamily)).trim();
+  return ipFamilyModes.find((each) => each === text && each !== 'ipv4');
 }
 
 /** Rows for a Compose cluster. Only the container engine has PIDs and restart counts, so the state comes from health checks. */
@@ -51,7 +59,7 @@ async function composeRows(
 export function composeBackend(nodes: ComposeNodes, context: CommandContext): Backend {
   const { dataDir, print, remark } = context;
   // A placeholder address is enough: it only affects component flags, and commands do not start the components.
-  const topology = describeCompose({ dataDir, nodes, address: '192.0.2.1' });
+  const topology = describeCompose({ dataDir, nodes, address: '192.0.2.1', ipFamily: readComposeIpFamily(dataDir) });
   const instead = (advice: string) => unsupported(`this cluster is managed by Docker Compose: ${advice}`);
   const access = {
     topology: async () => await Promise.resolve(topology),

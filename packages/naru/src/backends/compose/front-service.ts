@@ -30,15 +30,15 @@ const HEALTH_ADDRESS = `${LOOPBACK}:10240`;
 export function forwardedPorts({
   options,
   apiserverPort,
-}: Topology): readonly { readonly port: number; readonly hosts: readonly string[] }[] {
+}: Topology): readonly { readonly port: number; readonly hosts: readonly string[]; readonly family?: 6 }[] {
   if (options.runtime === 'process') return [];
   const { first, last } = publishedNodePorts;
-  const proxies = ['kube-proxy', ...nodeNames];
+  const proxies = { hosts: ['kube-proxy', ...nodeNames], ...(options.ipFamily === 'ipv6' && { family: 6 as const }) };
   return [
     { port: apiserverPort, hosts: ['apiserver'] },
     { port: options.portBase + portOffsets.ingressHttp, hosts: ['ingress'] },
     { port: options.portBase + portOffsets.ingressHttps, hosts: ['ingress'] },
-    ...Array.from({ length: last - first + 1 }, (_, i) => ({ port: first + i, hosts: proxies })),
+    ...Array.from({ length: last - first + 1 }, (_, i) => ({ port: first + i, ...proxies })),
   ];
 }
 
@@ -95,8 +95,8 @@ export async function runFront(topology: Topology, context: CommandContext): Pro
   await rm(DASHBOARD_FILE, { force: true });
   await using balancers = new AsyncDisposableStack();
   const lookup = cachedLookup();
-  for (const { port, hosts } of forwardedPorts(topology))
-    await balancers.use(new TcpBalancer({ listen: { host: ANY_ADDRESS, port }, hosts, port, lookup })).start();
+  for (const { port, ...backends } of forwardedPorts(topology))
+    await balancers.use(new TcpBalancer({ listen: { host: ANY_ADDRESS, port }, ...backends, port, lookup })).start();
   // admin.pem is the last file that the `pki` service writes. A volume of an earlier release has it, but no dashboard identity yet.
   const needed = [files.adminPem, files.dashboardKubeconfig].map((each) => join(topology.pki, each));
   if (!(await waitForFiles(needed, context))) return 0;

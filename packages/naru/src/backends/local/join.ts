@@ -2,6 +2,7 @@
 import { existsSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
+import { findOfFamily, splitDualStack } from '@naru/api';
 import { UsageError } from '@naru/component';
 import { formatFlags } from '../../base/command-line.ts';
 import { commandLine, type CommandContext } from '../../base/terminal.ts';
@@ -9,6 +10,7 @@ import { superviseInBackground } from '../../daemon/background.ts';
 import { superviseNode, waitsOutOutage } from '../../daemon/node-daemon.ts';
 import { hostRuntimeNotice } from '../../daemon/start-banner.ts';
 import { requireContainers } from '../../host/containerd/container-runtimes.ts';
+import { ipv6Beside, missingIpv6 } from '../../host/host-addresses.ts';
 import { refuseOtherOwner } from '../../host/machine-claim.ts';
 import { openNodeHost } from '../../host/open-node-host.ts';
 import {
@@ -27,7 +29,7 @@ import { addressOf, sourceAddressFor } from '../../membership/joining/source-add
 import { readPem } from '../../pki/pem-files.ts';
 import { files } from '../../spec/data-dir-layout.ts';
 import { mergeExtraConfig } from '../../spec/extra-config.ts';
-import { runFolderOf } from '../../spec/host-node.ts';
+import { nodeIpsOf, runFolderOf } from '../../spec/host-node.ts';
 import { describeJoinedNode, type JoinOptions } from '../../spec/joined-node.ts';
 import { optionChanges } from '../../spec/option-changes.ts';
 import type { ClusterOptions } from '../../spec/options.ts';
@@ -100,6 +102,12 @@ function chooseRuntime(
   return choice;
 }
 
+/** @throws UsageError if --node-ip has an IPv6 address that the interface lacks */
+function requireChosenIpv6(chosen: string | undefined, found: string | undefined, nodeIp: string): void {
+  if (chosen !== undefined && chosen !== found)
+    throw new UsageError(`--node-ip: the interface of ${nodeIp} does not have the address ${chosen}`);
+}
+
 /** The options of this start. @throws UsageError or RefusedError */
 async function resolveStart(
   request: JoinRequest,
@@ -113,7 +121,15 @@ async function resolveStart(
   if (again !== undefined) await checkIdentityFiles(again);
   const options = { ...withChosen(again ?? (await bootstrap(request, before, context)), request), hostRuntime };
   // The host's address may have changed since the last start.
-  return options.findsIp === true ? { ...options, nodeIp: await detectNodeIp(options) } : options;
+  const nodeIp = options.findsIp === true ? await detectNodeIp(options) : options.nodeIp;
+  if (findOfFamily(splitDualStack(options.network.podCidr), 'IPv6') === undefined) {
+    if (request.chosen.nodeIpv6 !== undefined) throw new UsageError('--node-ip: the cluster has no IPv6');
+    return { ...options, nodeIp };
+  }
+  const nodeIpv6 = ipv6Beside(nodeIp, options.nodeIpv6);
+  if (nodeIpv6 === undefined) throw missingIpv6(nodeIp);
+  requireChosenIpv6(request.chosen.nodeIpv6, nodeIpv6, nodeIp);
+  return { ...options, nodeIp, nodeIpv6 };
 }
 
 async function joinAsNode(
@@ -151,7 +167,7 @@ async function joinAsNode(
     !(await clearForStart(machine, { address: ['node-ip', address], portBase: 0 }, context))
   )
     return 1;
-  print(`joining ${options.server} as ${options.nodeName} (${options.nodeIp})`);
+  print(`joining ${options.server} as ${options.nodeName} (${nodeIpsOf(options)})`);
   for (const line of hostRuntimeNotice(nodes.node) ?? []) print(line);
   if (!request.detach) return await superviseNode(machine, timeoutMs, context);
   // The supervisor is another process, and takes the lock itself.
@@ -167,7 +183,7 @@ async function joinAsNode(
 /** Writes the data directory of a new control-plane machine. */
 async function enterControlPlane(request: JoinRequest, context: CommandContext): Promise<void> {
   const { server = '', token, caHash, certificateKey } = request;
-  const { labels = [], extraConfig, nodeIp, registries } = request.chosen;
+  const { labels = [], extraConfig, nodeIp, nodeIpv6, registries } = request.chosen;
   const { dataDir } = context;
   if (token === undefined || caHash === undefined || certificateKey === undefined)
     throw new UsageError('required flags: --token, --ca-hash and --certificate-key');
@@ -177,6 +193,7 @@ async function enterControlPlane(request: JoinRequest, context: CommandContext):
   refuseOtherOwner({ runFolder: runFolderOf(name), dataDir });
   await awaitServer(server, request.timeoutMs, context);
   const machine = { name, address: nodeIp ?? (await sourceAddressFor(await addressOf(server))), labels };
+  requireChosenIpv6(nodeIpv6, ipv6Beside(machine.address, nodeIpv6), machine.address);
   const hostRuntime = choice && (await checkHostRuntime(choice, runFolderOf(name), context));
   await joinControlPlane({
     dataDir,
@@ -186,6 +203,7 @@ async function enterControlPlane(request: JoinRequest, context: CommandContext):
     certificateKey,
     extraConfig,
     machine,
+    listenIpv6: nodeIpv6,
     registries,
     hostRuntime,
   });

@@ -8,11 +8,11 @@ import { withCommands, type CommandContext } from '../../base/terminal.ts';
 import { superviseInBackground } from '../../daemon/background.ts';
 import { superviseCluster, supervisedCluster } from '../../daemon/cluster-daemon.ts';
 import { backgroundLines, printReady } from '../../daemon/start-banner.ts';
-import { networksOf } from '../../host/host-addresses.ts';
+import { networksOf, withListenIpv6 } from '../../host/host-addresses.ts';
 import { refuseOtherOwner } from '../../host/machine-claim.ts';
 import { openNodeHost } from '../../host/open-node-host.ts';
 import { checkHostRuntime, chooseHostRuntime } from '../../host/remote-runtime/runtime-checks.ts';
-import { missingForEgress, refuseMissing } from '../../host/requirements.ts';
+import { missingForEgress, missingForIpv6, refuseMissing } from '../../host/requirements.ts';
 import { isOutsideNamespaces, withRootless } from '../../host/rootless/rootless-options.ts';
 import { fixedPorts, prepareLauncher, runLaunched, stopNamespaces } from '../../host/rootless/rootlesskit.ts';
 import { checkMachine } from '../../membership/control-plane/check-machine.ts';
@@ -45,7 +45,7 @@ async function resolveStart(
     launcher: launcherSettings(env),
   });
   checkMachine(requested);
-  const options = await withRootless(requested, env);
+  const options = withListenIpv6(await withRootless(requested, env));
   const endpoint = chooseHostRuntime(hostRuntime, options.hostRuntime) !== undefined;
   validateOptions(options, { kv: chosen.kv !== undefined, endpoint, registryFlag: hostRuntime.registryFlag });
   // A saved pool is not checked again, so that the cluster also starts while its network is down.
@@ -109,6 +109,8 @@ export async function up(request: UpRequest, context: CommandContext): Promise<n
   const topology = describeCluster(await withHostRuntime(options, request, context));
   // Before the options are saved: the runtime of a data directory cannot be changed afterwards.
   if (options.egress === true) refuseMissing('--egress', missingForEgress(env));
+  if (options.ipFamily !== undefined)
+    refuseMissing(`--ip-family ${options.ipFamily}`, missingForIpv6({ canEnable: options.launcher !== undefined }));
   openNodeHost(topology.nodes, context).check();
   const recordClaim = await claimDataDir(dataDir, 'cluster');
   const needsNamespaces = isOutsideNamespaces(options, env);

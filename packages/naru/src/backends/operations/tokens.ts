@@ -5,7 +5,7 @@ import { formatTime, parseTime, secrets, secretTypes, type Secret } from '@naru/
 import type { RestClient } from '@naru/client';
 import { newKubeconfig, UsageError } from '@naru/component';
 import { formatTable, type CommandContext } from '../../base/terminal.ts';
-import { addressesOf } from '../../host/host-addresses.ts';
+import { addressesOf, missingIpv6 } from '../../host/host-addresses.ts';
 import { openToJoinedHosts } from '../../host/network/joined-hosts.ts';
 import { adminClient } from '../../membership/admin-client.ts';
 import { newCertificateKey } from '../../membership/control-plane/invitation.ts';
@@ -21,7 +21,7 @@ import {
 } from '../../membership/joining/cluster-objects.ts';
 import { caCertHash } from '../../membership/joining/discovery.ts';
 import { damagedCredentials, parses, readPem } from '../../pki/pem-files.ts';
-import { containerNetwork } from '../../spec/container-network.ts';
+import { containerNetwork, sharedNetwork } from '../../spec/container-network.ts';
 import type { Topology } from '../../spec/topology.ts';
 import { saveOptions } from '../../state/saved-options.ts';
 import type { TokenRequest } from '../backend.ts';
@@ -54,13 +54,14 @@ export function ownCluster(topology: Topology): JoinableCluster {
     throw new UsageError(
       'other hosts can only join a cluster started with `naru up --runtime containerd --listen ADDRESS`, as root',
     );
-  const { podCidr, serviceCidr, loadBalancerCidr, nodeCidr, dnsServiceIp } = containerNetwork(options);
-  const nodeGateway = options.machine?.nodeGateway ?? address;
+  const { ipFamily, listenIpv6, machine } = options;
+  if (ipFamily !== undefined && listenIpv6 === undefined) throw missingIpv6(address);
+  const nodeGateway = machine?.nodeGateway ?? [address, listenIpv6 ?? []].flat().join();
   return {
     server: `https://${address}:${apiserverPort}`,
     pki,
     topology,
-    network: { podCidr, serviceCidr, loadBalancerCidr, nodeCidr, dnsServiceIp, nodeGateway },
+    network: { ...sharedNetwork(containerNetwork(options)), nodeGateway },
     registries: options.registries,
     async open() {
       if (nodes.kind === 'containerd') await openToJoinedHosts(nodes.network, options.listen ?? '');

@@ -2,16 +2,20 @@ import { existsSync, readFileSync } from 'node:fs';
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { writeDurably } from '@naru/component';
-import { cniConfigFile } from '../../spec/host-runtime.ts';
+import { cniConfigFile, cniTemplateOf } from '../../spec/host-runtime.ts';
 import { cniTemplate } from './containerd-config.ts';
 
-interface CniConfig {
-  readonly plugins: readonly { readonly ipam?: { readonly ranges?: readonly (readonly { subnet?: string }[])[] } }[];
+interface Ipam {
+  readonly ranges?: readonly (readonly { subnet?: string }[])[];
+  readonly routes?: unknown;
 }
 
+const ipamOf = (config: string): Ipam | undefined =>
+  (JSON.parse(config) as { plugins: readonly { ipam?: Ipam }[] }).plugins.find(({ ipam }) => ipam !== undefined)?.ipam;
+
 /**
- * Writes the template of a node's CNI configuration. containerd generates the configuration only once, so an existing one is
- * regenerated here with its pod CIDR: the data directory may have moved, or the template changed. A damaged one is deleted.
+ * Writes the template of a node's CNI configuration. The kubelet generates the configuration only once, so an existing one is
+ * regenerated here with its pod CIDRs: the data directory may have moved, or the template changed. A damaged one is deleted.
  */
 export async function writeCniConfig(
   containerdDir: string,
@@ -19,16 +23,13 @@ export async function writeCniConfig(
 ): Promise<void> {
   const range = existsSync(join(plugins, 'tuning')) ? pingGroupRange(readGidMap()) : undefined;
   const template = cniTemplate(containerdDir, bridge, range);
-  await writeDurably(join(containerdDir, 'cni.template'), template);
+  await writeDurably(cniTemplateOf(containerdDir), template);
   const path = cniConfigFile(containerdDir);
-  const subnet = await readSubnet(path).catch(() => undefined);
-  if (subnet === undefined) await rm(path, { force: true });
-  else await writeDurably(path, template.replace('{{.PodCIDR}}', subnet));
-}
-
-async function readSubnet(path: string): Promise<string | undefined> {
-  const { plugins } = JSON.parse(await readFile(path, 'utf8')) as CniConfig;
-  return plugins.find(({ ipam }) => ipam !== undefined)?.ipam?.ranges?.[0]?.[0]?.subnet;
+  const existing = await readFile(path, 'utf8')
+    .then(ipamOf)
+    .catch(() => undefined);
+  if (existing?.ranges?.[0]?.[0]?.subnet === undefined) await rm(path, { force: true });
+  else await writeDurably(path, cniTemplate(containerdDir, bridge, range, existing));
 }
 
 const GID_MAP = '/proc/self/gid_map';

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { canLoadAppArmorProfiles } from '@naru/node';
-import { containerdSocket, pauseImageName } from '../../spec/host-runtime.ts';
+import { cniTemplateOf, containerdSocket, pauseImageName } from '../../spec/host-runtime.ts';
 
 interface ContainerdOptions {
   /** Holds the images and containers of one node. */
@@ -61,20 +61,21 @@ disabled_plugins = [
   [${cri}.cni]
     bin_dir = ${quote(cniPluginDir)}
     conf_dir = ${quote(join(containerdDir, 'cni'))}
-    conf_template = ${quote(join(containerdDir, 'cni.template'))}
+    conf_template = ${quote(cniTemplateOf(containerdDir))}
   [${cri}.registry]
     config_path = ${quote(hostsDir)}
 `;
 }
 
-/** The CNI configuration template. containerd fills in the pod CIDR when the kubelet passes it on. */
-export function cniTemplate(containerdDir: string, bridgeName: string, pingGroupRange?: string): string {
-  const ipam = {
-    type: 'host-local',
-    dataDir: join(containerdDir, 'addresses'),
-    ranges: [[{ subnet: '{{.PodCIDR}}' }]],
-    routes: [{ dst: '0.0.0.0/0' }],
-  };
+/** The CNI configuration template. The kubelet fills in the pod CIDRs, unless `allocated` has them already. */
+export function cniTemplate(
+  containerdDir: string,
+  bridgeName: string,
+  pingGroupRange?: string,
+  allocated: { readonly ranges?: unknown; readonly routes?: unknown } = {},
+): string {
+  const { ranges = [[{ subnet: '{{.PodCIDR}}' }]], routes = [{ dst: '0.0.0.0/0' }] } = allocated;
+  const ipam = { type: 'host-local', dataDir: join(containerdDir, 'addresses'), ranges, routes };
   // `forceAddress` replaces the bridge's address after the pod CIDR has changed.
   const bridge = {
     type: 'bridge',

@@ -10,14 +10,17 @@ import { writeDurably } from '@naru/component';
 
 const run = promisify(execFile);
 
-/** The filter, with shell variables. A pod's only IPv6 address is link-local, and it is no router (CVE-2020-10749). */
+/**
+ * The filter, with shell variables. A pod is no router (CVE-2020-10749), and may advertise only its own IPv6 addresses, which follow the
+ * first 64 bits of a neighbor advertisement. `$ipv4` has the rules for its IPv4 address, if it has one.
+ */
 const rules = `table $table {
   chain source {
     type filter hook ingress device \\"$veth\\" priority 0; policy drop;
-    ether saddr $mac ip saddr $ip accept
-    ether saddr $mac arp saddr ether $mac arp saddr ip $ip accept
-    ether saddr $mac ip6 saddr { ::, $link_local } icmpv6 type nd-router-advert drop
-    ether saddr $mac ip6 saddr { ::, $link_local } accept
+    $ipv4
+    icmpv6 type { nd-router-advert, nd-redirect } drop
+    \${others:+icmpv6 type nd-neighbor-advert $others drop}
+    ether saddr $mac ip6 saddr { ::, $link_local\${ip6:+, $ip6} } accept
   }
 }`;
 
@@ -28,9 +31,22 @@ PATH=$PATH:/usr/sbin:/sbin
 plugin='${bridgePlugin.replaceAll("'", String.raw`'\''`)}'
 table="netdev naru-pod-$(printf %.12s "$CNI_CONTAINERID")"
 remove="add table $table; delete table $table"
-filter() { nft "$@" "$remove; ${rules}" >&2; }
+# Prints an IPv6 address as a number.
+number() (
+  IFS=:
+  left=$(for group in \${1%::*}; do printf %04x 0x$group; done)
+  case $1 in *::*) right=$(for group in \${1#*::}; do printf %04x 0x$group; done) ;; *) right= ;; esac
+  printf "0x%s%.$((32 - \${#left} - \${#right}))d%s" "$left" 0 "$right"
+)
+filter() {
+  ipv4=\${ip:+"ether saddr $mac ip saddr $ip accept; ether saddr $mac arp saddr ether $mac arp saddr ip $ip accept"}
+  others=\${ip6:+"@th,64,128 != $(number $ip6) @th,64,128 != $(number $link_local)"}
+  nft "$@" "$remove; ${rules}" >&2
+}
+ip= ip6=
 if [ "$1" = check ]; then
-  veth=lo mac=00:00:00:00:00:00 ip=127.0.0.1 link_local=::1 filter --check
+  veth=lo mac=00:00:00:00:00:00 ip=127.0.0.1 link_local=::1
+  filter --check
   exit
 fi
 [ "$CNI_COMMAND" = DEL ] && nft "$remove" >&2
@@ -43,6 +59,7 @@ while read -r key value; do
   case $key$value in
     '"name":veth'*) veth=$value ;;
     '"mac":'*) mac=$value ;;
+    '"address":'*:*) ip6=$value ;;
     '"address":'*) ip=$value ;;
   esac
 done <<EOF

@@ -3,38 +3,41 @@ import { execFile } from 'node:child_process';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { allAddresses, familyOf, splitDualStack } from '@naru/api';
 import type { HostPort } from '@naru/component';
 import { namespaceFile, type ContainerNetwork } from '../../spec/container-network.ts';
-import { addRules, removeRules, type Rule } from './firewall.ts';
-import { enableSysctl, FORWARDING } from './kernel-settings.ts';
+import { addRules, removeRules, rulesIn, type Rule } from './firewall.ts';
+import { enableForwarding } from './kernel-settings.ts';
 
 const run = promisify(execFile);
 
 /** The host's iptables rules. Its FORWARD policy may be DROP, so they accept outbound traffic and the replies to it. */
-function rulesOf({ hostInterface, nodeCidr, podCidr }: ContainerNetwork): readonly Rule[] {
-  // Traffic to the pod CIDR is not masqueraded, so that pods on other hosts see the real source address.
-  const hide = (cidr: string): Rule =>
-    `POSTROUTING -t nat -s ${cidr} ! -d ${podCidr} ! -o ${hostInterface} -j MASQUERADE`;
-  return [
-    `FORWARD -i ${hostInterface} -j ACCEPT`,
-    `FORWARD -o ${hostInterface} -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT`,
-    hide(nodeCidr),
-    hide(podCidr),
-  ];
+function rulesOf({ hostInterface, links, podCidr }: ContainerNetwork): readonly Rule[] {
+  return links.flatMap(({ family, nodeCidr }) => {
+    const pods = splitDualStack(podCidr).filter((each) => familyOf(each) === family);
+    // Traffic to the pod CIDR is not masqueraded, so that pods on other hosts see the real source address.
+    const outside = [...pods.map((each) => `! -d ${each}`), `! -o ${hostInterface}`].join(' ');
+    return rulesIn(family, [
+      `FORWARD -i ${hostInterface} -j ACCEPT`,
+      `FORWARD -o ${hostInterface} -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT`,
+      ...[nodeCidr, ...pods].map((cidr) => `POSTROUTING -t nat -s ${cidr} ${outside} -j MASQUERADE`),
+    ]);
+  });
 }
 
-export async function openEgress(network: ContainerNetwork, dns: HostPort): Promise<void> {
-  await enableSysctl(FORWARDING, network.runFolder);
+export async function openEgress(network: ContainerNetwork, dnsPort: number): Promise<void> {
+  for (const { family } of network.links) await enableForwarding(family, network.runFolder);
   await addRules(rulesOf(network), network.hostInterface);
   for (const { namespace } of network.nodes) {
-    await run('ip', ['-n', namespace, 'route', 'replace', 'default', 'via', network.hostAddress]);
+    for (const { family, hostAddress } of network.links)
+      await run('ip', ['-n', namespace, 'route', 'replace', allAddresses[family], 'via', hostAddress]);
     const inNode = [`--net=${namespaceFile(namespace)}`];
     // The host's resolver may be a loopback address, unreachable from the node's namespace. Redirect such queries to the cluster
     // DNS.
     await run('nsenter', [...inNode, 'sysctl', '-qw', 'net.ipv4.conf.all.route_localnet=1']);
     const file = join(network.runFolder, 'resolver.nft');
     await mkdir(network.runFolder, { recursive: true, mode: 0o711 });
-    await writeFile(file, resolverRules(dns));
+    await writeFile(file, resolverRules({ host: network.hostAddress, port: dnsPort }));
     await run('nsenter', [...inNode, 'nft', '-f', file]);
   }
 }

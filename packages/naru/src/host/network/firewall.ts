@@ -3,23 +3,31 @@
  */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
+import type { IpFamilyName } from '@naru/api';
 
 const run = promisify(execFile);
 
-const iptables = async (...args: readonly string[]): Promise<unknown> => await run('iptables', ['-w', ...args]);
+export const iptablesOf = { IPv4: 'iptables', IPv6: 'ip6tables' } as const satisfies Record<IpFamilyName, string>;
 
-/** An iptables rule in the form that follows `iptables -A`: `CHAIN …`. */
-export type Rule = string;
+export interface Rule {
+  readonly family: IpFamilyName;
+  /** The words that follow `iptables -A`: `CHAIN …`. */
+  readonly text: string;
+}
 
-const named = (rule: Rule, name: string): readonly string[] => `${rule} -m comment --comment ${name}`.split(' ');
+export const rulesIn = (family: IpFamilyName, texts: readonly string[]): readonly Rule[] =>
+  texts.map((text) => ({ family, text }));
+
+async function iptables(command: string, { family, text }: Rule, name: string): Promise<void> {
+  await run(iptablesOf[family], ['-w', command, ...`${text} -m comment --comment ${name}`.split(' ')]);
+}
 
 /** Inserts each rule at the top of its chain, unless it already exists. */
 export async function addRules(rules: readonly Rule[], name: string): Promise<void> {
-  for (const rule of rules.map((each) => named(each, name)))
-    await iptables('-C', ...rule).catch(async () => await iptables('-I', ...rule));
+  for (const rule of rules) await iptables('-C', rule, name).catch(async () => await iptables('-I', rule, name));
 }
 
 /** Deletes the rules, ignoring any that do not exist. */
 export async function removeRules(rules: readonly Rule[], name: string): Promise<void> {
-  for (const rule of rules) await iptables('-D', ...named(rule, name)).catch(() => undefined);
+  for (const rule of rules) await iptables('-D', rule, name).catch(() => undefined);
 }

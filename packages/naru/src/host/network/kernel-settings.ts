@@ -1,25 +1,56 @@
-import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { mkdir, readdir, readFile, stat, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import type { IpFamilyName } from '@naru/api';
+import { readOrEmpty } from '@naru/node';
 
-/** The subdirectory of the run directory that stores the original sysctl values. */
+/**
+ * The subdirectory of the run directory that stores the original sysctl values. A file's name is `SETTING@NAMESPACE`, with the inode
+ * of the network namespace; earlier releases left that out.
+ */
 const FORMER = 'former-settings';
 
-export const FORWARDING = 'net.ipv4.ip_forward';
+export const forwardingOf = { IPv4: 'net.ipv4.ip_forward', IPv6: 'net.ipv6.conf.all.forwarding' } as const;
 
-const fileOf = (name: string): string => join('/proc/sys', name.replaceAll('.', '/'));
+/** A dot in an interface's name is written as `%`, which no such name contains. */
+const fileOf = (name: string): string => join('/proc/sys', name.replaceAll('.', '/').replaceAll('%', '.'));
 
-/** Sets a host sysctl to 1, and saves its previous value in the run directory. */
-export async function enableSysctl(name: string, runFolder: string): Promise<void> {
-  const former = (await readFile(fileOf(name), 'utf8')).trim();
-  if (former === '1') return;
-  const dir = join(runFolder, FORMER);
-  await mkdir(dir, { recursive: true, mode: 0o711 });
-  await writeFile(join(dir, name), former);
-  await writeFile(fileOf(name), '1');
+/** The original value of a setting, if another cluster on this host still depends on the setting. */
+async function savedByOthers(record: string, runFolder: string): Promise<string | undefined> {
+  const parent = dirname(runFolder);
+  const others = (await readdir(parent)).filter((each) => each.startsWith('naru-') && join(parent, each) !== runFolder);
+  return others.map((each) => readOrEmpty(join(parent, each, FORMER, record))).find((value) => value !== '');
 }
 
-/** Restores the sysctls that `enableSysctl` changed. */
+/** Sets a host sysctl, and saves its original value in the run directory. */
+export async function setSysctl(name: string, runFolder: string, value = '1'): Promise<void> {
+  const record = `${name}@${(await stat('/proc/self/ns/net')).ino}`;
+  const current = (await readFile(fileOf(name), 'utf8')).trim();
+  const former = current === value ? await savedByOthers(record, runFolder) : current;
+  if (former === undefined) return;
+  const dir = join(runFolder, FORMER);
+  await mkdir(dir, { recursive: true, mode: 0o711 });
+  await writeFile(join(dir, record), former);
+  await writeFile(fileOf(name), value);
+}
+
+/** Makes the host a router. */
+export async function enableForwarding(family: IpFamilyName, runFolder: string): Promise<void> {
+  // A router ignores router advertisements unless accept_ra is 2, so the host would lose its default route.
+  const defaultRoutes = family === 'IPv6' ? readOrEmpty('/proc/net/ipv6_route').matchAll(/^0{32} 00 .* (\S+)$/gmu) : [];
+  for (const [, device = ''] of defaultRoutes) {
+    const name = `net.ipv6.conf.${device.replaceAll('.', '%')}.accept_ra`;
+    if (device !== 'lo' && readOrEmpty(fileOf(name)).trim() !== '0') await setSysctl(name, runFolder, '2');
+  }
+  await setSysctl(forwardingOf[family], runFolder);
+}
+
+/** Restores the sysctls that `setSysctl` changed, except those that another cluster still depends on. */
 export async function restoreSysctls(runFolder: string): Promise<void> {
   const dir = join(runFolder, FORMER);
-  for (const name of await readdir(dir).catch(() => [])) await writeFile(fileOf(name), await readFile(join(dir, name)));
+  for (const record of await readdir(dir).catch(() => [])) {
+    const file = fileOf(record.replace(/@\d+$/u, ''));
+    // The settings of an interface disappear with it.
+    if (readOrEmpty(file) !== '' && (await savedByOthers(record, runFolder)) === undefined)
+      await writeFile(file, await readFile(join(dir, record)));
+  }
 }

@@ -1,12 +1,20 @@
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { promisify } from 'node:util';
-import type { HostPort } from '@naru/component';
+import { splitDualStack } from '@naru/api';
 import { announcementTag, removeAnnouncements, removeRoutes, setRoute } from '@naru/node';
-import { namespaceFile, type ContainerNetwork, type ContainerNode } from '../../spec/container-network.ts';
+import {
+  namespaceFile,
+  primaryHostAddress,
+  type ContainerNetwork,
+  type ContainerNode,
+  type Link,
+} from '../../spec/container-network.ts';
+import { addAddress, addHostAddresses, serviceRanges, withAddressOfFamily } from './addresses.ts';
 import { closeEgress, openEgress } from './egress.ts';
+import { iptablesOf } from './firewall.ts';
 import { closeToJoinedHosts, openToJoinedHosts, routeNodesToLan } from './joined-hosts.ts';
-import { restoreSysctls } from './kernel-settings.ts';
+import { forwardingOf, restoreSysctls, setSysctl } from './kernel-settings.ts';
 import { redirectHostDns, writeResolvConf } from './node-resolver.ts';
 
 const run = promisify(execFile);
@@ -15,19 +23,16 @@ async function ip(...args: readonly string[]): Promise<void> {
   await run('ip', args);
 }
 
-async function sysctl(namespace: string, setting: string): Promise<void> {
+async function sysctl(namespace: string, ...settings: readonly string[]): Promise<void> {
   // Use nsenter, because `ip netns exec` remounts /sys.
-  await run('nsenter', [`--net=${namespaceFile(namespace)}`, 'sysctl', '-qw', setting]);
+  await run('nsenter', [`--net=${namespaceFile(namespace)}`, 'sysctl', '-qw', ...settings]);
 }
 
-/** The CIDRs of ClusterIPs and LoadBalancer IPs. */
-export const serviceRanges = (
-  network: Pick<ContainerNetwork, 'serviceCidr' | 'loadBalancerCidr'>,
-): readonly string[] => [network.serviceCidr, network.loadBalancerCidr];
+const onLink = ({ nodeCidr }: Link, address: string): string => address + nodeCidr.slice(nodeCidr.indexOf('/'));
 
 interface ExternalAccess {
-  /** The address of cluster-dns. */
-  readonly dns: HostPort;
+  /** The port of cluster-dns. */
+  readonly dnsPort: number;
   readonly hasEgress: boolean;
   /** The address on which this host listens for joined nodes; undefined if the cluster is not joinable. */
   readonly machines: string | undefined;
@@ -37,27 +42,36 @@ interface ExternalAccess {
 
 /** Creates the missing parts of the node network. Rejects with the error message of the command that failed. */
 export async function createNetwork(network: ContainerNetwork, access: ExternalAccess): Promise<void> {
-  const { dns, hasEgress, machines, poolHost } = access;
+  const { dnsPort, hasEgress, machines, poolHost } = access;
+  const { links, hostInterface, runFolder } = network;
   await createSwitch(network);
-  await ip('addr', 'replace', `${network.ingressAddress}/24`, 'dev', network.hostInterface);
-  for (const node of network.nodes) await createNode(network, node, dns);
-  await (hasEgress ? openEgress(network, dns) : writeResolvConf(network));
+  for (const link of links) {
+    for (const args of addHostAddresses(link, hostInterface, (address) => onLink(link, address))) await ip(...args);
+    // The host's kube-proxy binds Service addresses, for which a local route is enough only in IPv4.
+    if (link.family === 'IPv6') await setSysctl('net.ipv6.ip_nonlocal_bind', runFolder);
+  }
+  for (const [i, node] of network.nodes.entries()) {
+    await createNode(network, node, i);
+    await redirectHostDns(node, { host: primaryHostAddress(network), port: dnsPort });
+  }
+  await (hasEgress ? openEgress(network, dnsPort) : writeResolvConf(network));
   if (machines !== undefined) await openToJoinedHosts(network, machines);
   // A node's own processes need a route to a load balancer address, before its rules can translate it.
   if (poolHost !== undefined) await routeNodesToLan(network, poolHost);
   // Route the Service ranges locally, so that packets for them never leave the host.
-  for (const cidr of serviceRanges(network)) await setRoute({ cidr, src: network.hostAddress });
+  const own = links.map(({ hostAddress }) => hostAddress);
+  for (const [cidr, src] of withAddressOfFamily(serviceRanges(network), own)) await setRoute({ cidr, src });
 }
 
-async function createSwitch({ switchNamespace, hostInterface, hostAddress }: ContainerNetwork): Promise<void> {
+async function createSwitch({ switchNamespace, hostInterface }: ContainerNetwork): Promise<void> {
   if (existsSync(namespaceFile(switchNamespace))) return;
   await ip('netns', 'add', switchNamespace);
   await ip('-n', switchNamespace, 'link', 'add', 'br0', 'type', 'bridge');
   await ip('-n', switchNamespace, 'link', 'set', 'br0', 'up');
   // Keep traffic between nodes out of netfilter. This fails without br_netfilter, where bridged traffic bypasses it anyway.
-  await sysctl(switchNamespace, 'net.bridge.bridge-nf-call-iptables=0').catch(() => undefined);
+  const unfiltered = Object.values(iptablesOf).map((name) => `net.bridge.bridge-nf-call-${name}=0`);
+  await sysctl(switchNamespace, ...unfiltered).catch(() => undefined);
   await connect(switchNamespace, { port: 'host', link: hostInterface, namespace: undefined });
-  await ip('addr', 'add', `${hostAddress}/24`, 'dev', hostInterface);
   await ip('link', 'set', hostInterface, 'up');
 }
 
@@ -71,35 +85,41 @@ async function connect(
   await ip('-n', switchNamespace, 'link', 'set', port, 'master', 'br0', 'up');
 }
 
-async function createNode(network: ContainerNetwork, node: ContainerNode, dns: HostPort): Promise<void> {
-  const { namespace, name, address } = node;
+/** Without duplicate address detection, the first pod can reach its gateway at once. */
+const nodeSettings = {
+  IPv4: [`${forwardingOf.IPv4}=1`],
+  IPv6: [`${forwardingOf.IPv6}=1`, 'net.ipv6.conf.default.accept_dad=0'],
+} as const;
+
+async function createNode(network: ContainerNetwork, { namespace, name }: ContainerNode, index: number): Promise<void> {
+  const { links } = network;
+  const addressIn = (link: Link): string => link.nodeAddresses[index] ?? '';
   const inNode = async (...args: readonly string[]): Promise<void> => await ip('-n', namespace, ...args);
   if (!existsSync(namespaceFile(namespace))) {
     await ip('netns', 'add', namespace);
     await inNode('link', 'set', 'lo', 'up');
+    await sysctl(namespace, ...links.flatMap(({ family }) => nodeSettings[family]));
     await connect(network.switchNamespace, { port: name, link: 'eth0', namespace });
-    await inNode('addr', 'add', `${address}/24`, 'dev', 'eth0');
+    for (const link of links) await inNode(...addAddress(onLink(link, addressIn(link)), 'eth0'));
     await inNode('link', 'set', 'eth0', 'up');
-    await sysctl(namespace, 'net.ipv4.ip_forward=1');
     // Service replies between pods on one node cross only the bridge, and must pass through netfilter to have their DNAT
     // reversed.
     await run('modprobe', ['br_netfilter']).catch(() => undefined);
     await sysctl(namespace, 'net.bridge.bridge-nf-call-iptables=1');
     // With local routes, traffic to an unassigned address is refused and never leaves the host.
-    for (const cidr of serviceRanges(network))
-      await inNode('route', 'replace', 'local', cidr, 'dev', 'lo', 'src', address);
+    for (const [cidr, src] of withAddressOfFamily(serviceRanges(network), links.map(addressIn)))
+      await inNode('route', 'replace', 'local', cidr, 'dev', 'lo', 'src', src);
   }
   // A namespace that an earlier release created lacks the rest.
   // NetworkPolicies must also see IPv6 between pods, which have link-local addresses.
   await sysctl(namespace, 'net.bridge.bridge-nf-call-ip6tables=1');
-  await redirectHostDns(node, dns);
 }
 
 /** Removes everything that `createNetwork` creates, skipping parts that do not exist. */
 export async function removeNetwork(network: ContainerNetwork): Promise<void> {
   const ignore = (): void => undefined;
   // Include the pod CIDR, because kube-proxy does not remove its pod routes when it stops.
-  for (const cidr of [...serviceRanges(network), network.podCidr]) await removeRoutes(cidr);
+  for (const cidr of [...serviceRanges(network), ...splitDualStack(network.podCidr)]) await removeRoutes(cidr);
   // A killed kube-proxy leaves these behind.
   await removeAnnouncements(announcementTag(network.hostAddress));
   await closeEgress(network);

@@ -2,13 +2,16 @@
 import { execFile } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
+import { familyOf } from '@naru/api';
 import type { HostPort } from '@naru/component';
 import {
   namespaceFile,
+  primaryHostAddress,
   resolvConfOf,
   type ContainerNetwork,
   type ContainerNode,
 } from '../../spec/container-network.ts';
+import { iptablesOf } from './firewall.ts';
 
 const run = promisify(execFile);
 
@@ -17,19 +20,20 @@ const run = promisify(execFile);
  * lead to a CoreDNS pod, which would forward to itself.
  */
 export async function redirectHostDns({ namespace }: ContainerNode, { host, port }: HostPort): Promise<void> {
+  const iptables = iptablesOf[familyOf(host)];
   const rules = ['PREROUTING', 'OUTPUT'].flatMap((chain) =>
     ['udp', 'tcp'].map((name) => `-A ${chain} -d ${host} -p ${name} --dport 53 -j DNAT --to-destination :${port}`),
   );
   const inNode = `--net=${namespaceFile(namespace)}`;
   const check = (rules[0] ?? '').replace('-A', '-C').split(' ');
-  if ((await run('nsenter', [inNode, 'iptables', '-w', '-t', 'nat', ...check]).catch(() => undefined)) !== undefined)
+  if ((await run('nsenter', [inNode, iptables, '-w', '-t', 'nat', ...check]).catch(() => undefined)) !== undefined)
     return;
-  const running = run('nsenter', [inNode, 'iptables-restore', '-w', '5', '--noflush']);
+  const running = run('nsenter', [inNode, `${iptables}-restore`, '-w', '5', '--noflush']);
   // Pipe errors are ignored, because iptables-restore reports the failure.
   running.child.stdin?.on('error', () => undefined).end(['*nat', ...rules, 'COMMIT', ''].join('\n'));
   await running;
 }
 
 export async function writeResolvConf(network: ContainerNetwork): Promise<void> {
-  await writeFile(resolvConfOf(network), `nameserver ${network.hostAddress}\n`);
+  await writeFile(resolvConfOf(network), `nameserver ${primaryHostAddress(network)}\n`);
 }

@@ -4,7 +4,7 @@
 import { execFile } from 'node:child_process';
 import { BlockList } from 'node:net';
 import { promisify } from 'node:util';
-import { formatIp } from '@naru/api';
+import { findOfFamily, formatIp, splitDualStack } from '@naru/api';
 import { setRoute } from '@naru/node';
 import { networksOf } from '../host-addresses.ts';
 
@@ -32,7 +32,7 @@ export async function markRoutes({ localCidrs, podCidr, nodeCidr, address }: Ran
   if (address === undefined) return;
   const machines = new BlockList();
   for (const network of networksOf(address)) machines.addSubnet(formatIp(network), network.prefixLength);
-  const ranges = nodeCidr === undefined ? [podCidr] : [podCidr, nodeCidr];
+  const ranges = [podCidr, nodeCidr].flatMap((list) => findOfFamily(splitDualStack(list), 'IPv4') ?? []);
   const listed = await Promise.all(ranges.map(async (range) => await ipRoute('show', 'root', range)));
   // Match only a per-node /24 through another host, with no metric or other attribute.
   for (const [, cidr = '', via = ''] of listed.join('').matchAll(/^(\S+\/24) via (\S+) dev \S+ (?:linkdown )?$/gmu))

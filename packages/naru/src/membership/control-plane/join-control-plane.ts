@@ -5,7 +5,7 @@ import { RestClient } from '@naru/client';
 import { UsageError } from '@naru/component';
 import { keyFiles } from '../../backups/cluster-keys.ts';
 import { RefusedError } from '../../base/errors.ts';
-import { addressesOf } from '../../host/host-addresses.ts';
+import { addressesOf, withListenIpv6 } from '../../host/host-addresses.ts';
 import { describePortConflict } from '../../host/port-conflict.ts';
 import { CertificateAuthority } from '../../pki/certificate-authority.ts';
 import { writePrivate, writePublic } from '../../pki/pem-files.ts';
@@ -38,7 +38,7 @@ const JOIN_CERTIFICATE_MS = 3_600_000;
 
 export interface ControlPlaneJoin extends Pick<
   ClusterOptions,
-  'dataDir' | 'registries' | 'hostRuntime' | 'extraConfig'
+  'listenIpv6' | 'dataDir' | 'registries' | 'hostRuntime' | 'extraConfig'
 > {
   readonly server: string;
   readonly token: string;
@@ -63,7 +63,7 @@ async function fetchInvitation(request: ControlPlaneJoin): Promise<readonly [Inv
 }
 
 async function optionsOf(
-  { dataDir, machine, registries, hostRuntime, extraConfig }: ControlPlaneJoin,
+  { dataDir, machine, listenIpv6, registries, hostRuntime, extraConfig }: ControlPlaneJoin,
   invitation: Invitation,
   settings: ClusterSettings,
 ): Promise<ClusterOptions> {
@@ -78,6 +78,7 @@ async function optionsOf(
     apiservers: 1,
     nodes: 1,
     listen: machine.address,
+    listenIpv6: invitation.options.ipFamily === undefined ? undefined : listenIpv6,
     etcd: servers && { servers, ca: pathOf(etcdFiles.ca), cert: pathOf(etcdFiles.cert), key: pathOf(etcdFiles.key) },
     registries: { ...settings.registries, ...registries },
     extraConfig: await inheritExtraConfig(invitation, extraConfig),
@@ -97,7 +98,7 @@ async function register(
   await using client = new RestClient({ server, tls: { ...pair, ca: ca.pem.cert } });
   const { items } = await client.list(nodes, { fieldSelector: `metadata.name=${name}` });
   const theirs = items[0]?.status?.addresses?.find(({ type }) => type === 'InternalIP')?.address;
-  if (theirs !== undefined && theirs !== address)
+  if (theirs !== undefined && theirs !== address && theirs !== options.listenIpv6)
     throw new RefusedError(
       `the cluster already has a node ${name}, at ${theirs}; choose another --node-name, or run \`kubectl delete node ${name}\``,
     );
@@ -118,7 +119,7 @@ export async function joinControlPlane(request: ControlPlaneJoin): Promise<void>
     throw new UsageError(`${machine.address} is not a network address of this host; check --node-ip`);
   const recordClaim = await claimDataDir(dataDir, 'cluster');
   const [invitation, settings] = await fetchInvitation(request);
-  const options = await optionsOf(request, invitation, settings);
+  const options = withListenIpv6(await optionsOf(request, invitation, settings));
   const topology = describeCluster(options);
   const taken = await describePortConflict(topology.processes, undefined);
   if (taken !== undefined) throw new RefusedError(taken);

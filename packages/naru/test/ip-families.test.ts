@@ -1,0 +1,81 @@
+import { familyOf, splitDualStack } from '@naru/api';
+import t from 'tap';
+import { describeCompose } from '../src/spec/compose-cluster.ts';
+import { containerNetwork, sharedNetwork } from '../src/spec/container-network.ts';
+import { describeJoinedNode } from '../src/spec/joined-node.ts';
+import { defaultOptions, type ClusterOptions } from '../src/spec/options.ts';
+import { flagValue, type ProcessSpec } from '../src/spec/process-spec.ts';
+import { describeCluster } from '../src/spec/topology.ts';
+import { validateOptions } from '../src/spec/validate-options.ts';
+import { resolveOptions, saveOptions } from '../src/state/saved-options.ts';
+
+const optionsOf = (more: Partial<ClusterOptions>): ClusterOptions => ({ ...defaultOptions, dataDir: '/d', ...more });
+const given = { kv: false, endpoint: false, registryFlag: undefined };
+const modes = { ipv4: ['IPv4'], ipv6: ['IPv6'], dual: ['IPv4', 'IPv6'] } as const;
+
+await t.test(
+  'in every placement, ranges and node IPs have all families, and single addresses the primary one',
+  async (t) => {
+    const lists = ['cluster-cidr', 'service-cluster-ip-range', 'load-balancer-cidr', 'pod-network-address'];
+    const singles = ['advertise-address', 'cluster-ip', 'cluster-dns', 'address'];
+    const lan = { address: '192.0.2.1', ipv6: '2001:db8::1' };
+    for (const ipFamily of ['ipv4', 'ipv6', 'dual'] as const) {
+      const ipv6 = ipFamily === 'ipv4' ? undefined : lan.ipv6;
+      const machine = { name: 'm', address: lan.address, labels: [] };
+      const hostRuntime = { socket: '/s', cniConfDir: '/c', name: 'containerd' };
+      const network = sharedNetwork(containerNetwork({ portBase: 6440, nodes: 0, ipFamily }));
+      const joined = {
+        dataDir: '/d',
+        server: '',
+        nodeName: 'n',
+        nodeIp: lan.address,
+        nodeIpv6: ipv6,
+        labels: [],
+        network,
+      };
+      const placements: Record<string, { readonly processes: readonly ProcessSpec[] }> = {
+        containerd: describeCluster(optionsOf({ ipFamily, runtime: 'containerd' })),
+        hollow: describeCluster(optionsOf({ ipFamily, runtime: 'hollow' })),
+        remote: describeCluster(optionsOf({ ipFamily, runtime: 'remote', hostRuntime })),
+        machine: describeCluster(
+          optionsOf({ ipFamily, runtime: 'containerd', machine, listen: lan.address, listenIpv6: ipv6 }),
+        ),
+        joined: describeJoinedNode(joined),
+        compose: describeCompose({ dataDir: '/d', nodes: 'images', address: lan.address, ipv6Address: ipv6, ipFamily }),
+      };
+      const wrong = Object.entries(placements).flatMap(([placement, { processes }]) =>
+        processes.flatMap(({ name, role, args }) =>
+          [...lists, ...singles, ...(role === 'kubelet' ? ['node-ip'] : [])].flatMap((flag) => {
+            const value = flagValue(args, flag);
+            const expected = modes[ipFamily].slice(0, singles.includes(flag) ? 1 : 2).join();
+            const isRight = value === undefined || splitDualStack(value).map(familyOf).join() === expected;
+            return isRight ? [] : `${placement} ${name} --${flag}=${value}`;
+          }),
+        ),
+      );
+      t.same(wrong, [], ipFamily);
+    }
+  },
+);
+
+await t.test('process nodes refuse IPv6, and name the runtimes that take it', async (t) => {
+  for (const ipFamily of ['ipv6', 'dual'] as const)
+    t.throws(() => validateOptions(optionsOf({ ipFamily }), given), /use --runtime containerd, docker or hollow/u);
+  t.doesNotThrow(() => validateOptions(optionsOf({ ipFamily: 'ipv4' }), given));
+});
+
+await t.test('the only change of family is from ipv4 to dual', async (t) => {
+  const dataDir = t.testdir();
+  const all = ['ipv4', 'ipv6', 'dual'] as const;
+  const allowed: string[] = [];
+  for (const from of all) {
+    await saveOptions(optionsOf({ dataDir, runtime: 'hollow', ipFamily: from }));
+    t.equal((await resolveOptions(dataDir, {})).ipFamily ?? 'ipv4', from, 'the option is saved');
+    for (const ipFamily of all.filter((each) => each !== from))
+      await resolveOptions(dataDir, { ipFamily }).then(
+        () => allowed.push(`${from} to ${ipFamily}`),
+        (error: Error) => t.match(error.message, `created with --ip-family ${from}`),
+      );
+  }
+  t.same(allowed, ['ipv4 to dual']);
+});
