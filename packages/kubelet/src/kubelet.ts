@@ -340,7 +340,12 @@ export class Kubelet implements AsyncDisposable, Suspendable {
     const clock = abortableClock(options.clock ?? systemClock, stop.signal);
     const environment = { clock, random: this.#random, logger, signal: stop.signal };
     const cleanup = new AsyncDisposableStack();
-    const opened = openRuntime(options.runtime, { ...options, clock, runtimeVersion });
+    const opened = openRuntime(options.runtime, {
+      ...options,
+      clock,
+      runtimeVersion,
+      onReady: () => this.#onNetworkChanged(),
+    });
     cleanup.use(opened.runtime);
     const recorder = cleanup.use(new EventRecorder({ client, component: 'kubelet', host: nodeName, logger, clock }));
     const informers = this.#informers.scope();
@@ -485,8 +490,12 @@ export class Kubelet implements AsyncDisposable, Suspendable {
     const podCIDR = this.#options.podCIDR ?? podCIDRsOf(node).join();
     if (podCIDR === '' || podCIDR === this.#podCIDR) return;
     this.#setPodCIDR(podCIDR);
-    // The node was NotReady without a pod CIDR. Update its status, and wake the pods that need a new IP.
-    this.#updateStatus();
+    this.#onNetworkChanged();
+  }
+
+  /** The node may have become Ready. Updates its status, unless it is not registered yet, and wakes the pods that need an IP. */
+  #onNetworkChanged(): void {
+    if (this.#nodeAgent?.node !== undefined) this.#updateStatus();
     for (const worker of this.#workers.workers) worker.wake();
   }
 

@@ -31,3 +31,27 @@ await t.test('an unreachable runtime counts as down 30 s after its last answer',
   await clock.advance(1000);
   t.equal(status.notReadyReason(), undefined);
 });
+
+await t.test('a network that becomes ready is reported once, without waiting for the status period', async (t) => {
+  const clock = new VirtualClock();
+  const network = { type: 'NetworkReady', status: false };
+  const answer = { status: { conditions: [{ type: 'RuntimeReady', status: true }, network] }, runtimeHandlers: [] };
+  const client = { call: async () => await Promise.resolve(structuredClone(answer)), connectionCount: 1 };
+  let calls = 0;
+  using status = new CriStatus({
+    client: client as unknown as CriClient,
+    clock,
+    logger: silentLogger(),
+    onAvailable: async () => await Promise.resolve(),
+    onReady: () => calls++,
+  });
+  status.start();
+  await status.available;
+  await clock.advance(1000);
+  t.equal(calls, 0);
+  network.status = true;
+  await clock.advance(200);
+  t.equal(calls, 1);
+  await clock.advance(60_000);
+  t.equal(calls, 1);
+});

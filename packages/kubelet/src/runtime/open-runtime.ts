@@ -40,6 +40,8 @@ export interface OpenRuntimeOptions extends SharedRuntimeOptions, LogLocation, N
   /** For the `process` runtime: ADDRESS:PORT of the cluster DNS, which containers get as $NARU_DNS. */
   readonly dnsServer?: string | undefined;
   readonly linux?: { readonly cgroups?: CgroupPolicy };
+  /** For the `remote` runtime: called whenever it has become ready. */
+  readonly onReady?: () => void;
   readonly clock: Clock;
   readonly logger: Logger;
 }

@@ -36,6 +36,8 @@ interface CriStatusOptions {
   readonly onAvailable: () => Promise<void>;
   /** Called before the pod CIDR is sent. A failure makes the node NotReady, and is retried. */
   readonly onPodCIDR?: (podCIDR: string) => Promise<void>;
+  /** Called whenever the runtime and its network have become ready. */
+  readonly onReady?: (() => void) | undefined;
 }
 
 /** Polls a CRI runtime's Status, and sends it the node's pod CIDR. */
@@ -98,12 +100,15 @@ export class CriStatus implements Disposable {
   }
 
   async #run(): Promise<void> {
-    const { clock } = this.#options;
+    const { clock, onReady } = this.#options;
     while (!this.#stop.signal.aborted) {
       this.#wake = new AbortController();
+      const wasReady = this.notReadyReason() === undefined;
       await this.#poll();
       this.#checked.resolve();
-      const isSettled = !this.#isFailing && this.notReadyReason() === undefined;
+      const isReady = this.notReadyReason() === undefined;
+      if (isReady && !wasReady) onReady?.();
+      const isSettled = isReady && !this.#isFailing;
       const signal = AbortSignal.any([this.#stop.signal, this.#wake.signal]);
       await clock.sleep(isSettled ? PERIOD_MS : FIRST_PERIOD_MS, { signal }).catch(() => undefined);
     }
