@@ -71,7 +71,7 @@ function validateType(spec: ServiceSpec): FieldError[] {
   else errors.push(...invalidAll('spec.externalName', name, isDns1123Subdomain(name)));
   for (const field of ['clusterIPs', 'ipFamilies', 'ipFamilyPolicy'] as const) {
     const value = spec[field];
-    if (value !== undefined && value.length > 0)
+    if (typeof value === 'string' || (value ?? []).length > 0)
       errors.push(fieldForbidden(`spec.${field}`, 'may not be set for ExternalName services'));
   }
   return errors;
