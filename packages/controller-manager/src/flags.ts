@@ -287,6 +287,7 @@ async function controllerOptionsOf(values: Values): Promise<ControllerManagerOpt
   const serviceCidrs = values['service-cluster-ip-range'] ?? [];
   const malformed = serviceCidrs.find((each) => parseCidr(each) === undefined);
   if (malformed !== undefined) throw invalidArgument('service-cluster-ip-range', malformed, 'must be a CIDR');
+  const loadBalancerCidrs = parseCidrs(checkedCidrs(values, 'load-balancer-cidr'));
   return {
     concurrentSyncs: {
       cronJob: values['concurrent-cron-job-syncs'],
@@ -315,7 +316,7 @@ async function controllerOptionsOf(values: Values): Promise<ControllerManagerOpt
     serviceCidrs,
     nodeCidrMaskSize: maskSizeOf(values, 'IPv4'),
     nodeCidrMaskSizeIpv6: maskSizeOf(values, 'IPv6'),
-    loadBalancerCidr: parseCidrs(checkedCidrs(values, 'load-balancer-cidr')),
+    loadBalancerCidr: loadBalancerCidrs.length > 1 ? loadBalancerCidrs : loadBalancerCidrs[0],
     loadBalancerPool: (values['load-balancer-pool'] ?? []).map(parseLoadBalancerRange),
     localStorageClass: values['local-storage-class'],
     podAutoscaler: {
