@@ -6,16 +6,9 @@
  * nodes and pods directly. By default the nodes have no route to any other network. The bridge always carries IPv4, over which
  * the nodes reach the API server and registries.
  */
-import {
-  addressAt,
-  familyOf,
-  findOfFamily,
-  formatCidr,
-  parseCidrs,
-  splitDualStack,
-  type IpFamilyName,
-} from '@naru/api';
-import { familiesOf, inFamilies, wellKnownServiceIps, type IpFamilyMode } from '@naru/embedded/cluster-defaults';
+import { addressAt, familyOf, findOfFamily, formatCidr, parseCidrs, splitDualStack } from '@naru/api';
+import { familiesOf, inFamilies, wellKnownServiceIps } from '@naru/embedded/cluster-defaults';
+import type { ClusterOptions } from './options.ts';
 import { PORTS_PER_CLUSTER } from './ports.ts';
 
 export interface ContainerNode {
@@ -33,7 +26,7 @@ export interface ContainerNode {
 
 /** The addresses on the bridge in one IP family. */
 export interface Link {
-  readonly family: IpFamilyName;
+  readonly family: 'IPv4' | 'IPv6';
   readonly nodeCidr: string;
   /** The address of `hostInterface`. */
   readonly hostAddress: string;
@@ -87,7 +80,7 @@ export const addressBlockOf = (portBase: number): number =>
 const HOST_OFFSET = 254;
 const INGRESS_OFFSET = 253;
 
-function linkOf(family: IpFamilyName, block: number, nodes: number): Link {
+function linkOf(family: Link['family'], block: number, nodes: number): Link {
   const cidrs = parseCidrs({ IPv4: `172.30.${block}.0/24`, IPv6: `fd00:172:30:${block}::/64` }[family]);
   const at = (offset: number): string => cidrs.map((cidr) => addressAt(cidr, offset)).join();
   return {
@@ -100,11 +93,7 @@ function linkOf(family: IpFamilyName, block: number, nodes: number): Link {
 }
 
 /** The IPv6 ranges are unique local addresses, whose digits mirror those of the IPv4 ranges. */
-export function containerNetwork(options: {
-  readonly portBase: number;
-  readonly nodes: number;
-  readonly ipFamily?: IpFamilyMode | undefined;
-}): ContainerNetwork {
+export function containerNetwork(options: Pick<ClusterOptions, 'portBase' | 'nodes' | 'ipFamily'>): ContainerNetwork {
   const { portBase, nodes, ipFamily } = options;
   const block = addressBlockOf(portBase);
   const prefix = `naru-${portBase}`;

@@ -1,15 +1,10 @@
 /** Where the processes of a cluster run: addresses, ports and directories. `topology.ts` turns a placement into flags. Pure. */
 import { join } from 'node:path';
-import {
-  hollowNodeIps,
-  LOOPBACK,
-  loopbackRanges,
-  wellKnownServiceIps,
-  type IpFamilyMode,
-} from '@naru/embedded/cluster-defaults';
+import { hollowNodeIps, LOOPBACK, loopbackRanges, wellKnownServiceIps } from '@naru/embedded/cluster-defaults';
 import type { ClusterSpec } from './cluster-spec.ts';
 import { containerNetwork, inClusterFamilies, type ContainerNetwork, type Link } from './container-network.ts';
 import { nodeIpsOf } from './host-node.ts';
+import type { ClusterOptions } from './options.ts';
 import { ANY_ADDRESS, portOffsets, PORTS_PER_CLUSTER } from './ports.ts';
 import { sharesProcess } from './shared-nodes.ts';
 
@@ -68,7 +63,7 @@ const blockOf = (portBase: number): number => 4 * (1 + (Math.floor(portBase / PO
 export const sharedNodesAddress = (portBase: number): string => `127.${blockOf(portBase)}.238.1`;
 
 /** The address ranges of a cluster whose pods are processes or hollow. */
-export function loopbackNetwork(block: number, nodes: number, ipFamily?: IpFamilyMode) {
+export function loopbackNetwork(block: number, nodes: number, ipFamily?: ClusterOptions['ipFamily']) {
   const ranges = loopbackRanges(block, ipFamily);
   return {
     nodeAddresses: Array.from({ length: nodes }, (_, i) => nodeAddress(block, i + 1)),
