@@ -62,10 +62,12 @@ export async function testIpFamilies(t: Test, cluster: FamilyCluster): Promise<v
   const { families, nodes, kubectl } = cluster;
   const { outside = async (program, ...args) => (await runProgram(program, args)).stdout } = cluster;
   const file = join(t.testdir(), 'manifest.yaml');
-  const apply = async (...documents: readonly string[]): Promise<void> => {
-    await writeFile(file, documents.join('\n---\n'));
-    await kubectl('apply', '-f', file);
+  const withFile = async (documents: readonly string[], ...args: readonly string[]): Promise<void> => {
+    // kubectl may read a file that starts with a brace as JSON.
+    await writeFile(file, documents.map((each) => `---\n${each}\n`).join(''));
+    await kubectl(...args, '-f', file);
   };
+  const apply = async (...documents: readonly string[]): Promise<void> => await withFile(documents, 'apply');
   const get = async <T>(name: string): Promise<T> => JSON.parse(await kubectl('get', name, '--output=json')) as T;
   const inClient = async (script: string): Promise<string> => await kubectl('exec', 'client', '--', 'sh', '-c', script);
   const urlOf = (host: string, port: number): string => `http://${formatHostPort({ host, port })}/`;
@@ -173,7 +175,5 @@ export async function testIpFamilies(t: Test, cluster: FamilyCluster): Promise<v
     expectOpen([...(cluster.isIngressNode === true ? masqueradedByClientNode : []), ...throughIngress]),
     "a policy admits only the ingress's addresses in each family",
   );
-  await kubectl('delete', '-f', file);
-  await writeFile(file, workload(cluster).join('\n---\n'));
-  await kubectl('delete', '-f', file, '--now');
+  await withFile([policy(''), ...workload(cluster)], 'delete', '--now');
 }
