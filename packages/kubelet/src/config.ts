@@ -4,8 +4,7 @@ import type { Taint } from '@naru/api';
 import { flagValues, parseDuration, UsageError, type FlagValues, type GivenFlags } from '@naru/component';
 import { fieldError, loadConfigurationFile, parseConfiguration } from '@naru/component/configuration';
 import { configFields, configSchema, type FieldKind } from './config-schema.ts';
-import { DEFAULT_ENDPOINT, flags, nodeNameOf } from './flags.ts';
-import { defaultNodeIP } from './node/default-node-ip.ts';
+import { DEFAULT_ENDPOINT, flags } from './flags.ts';
 
 type Flag = keyof typeof flags;
 const fields: ReadonlyMap<string, readonly [Flag, FieldKind]> = new Map(Object.entries(configFields));
@@ -85,12 +84,7 @@ export async function readConfig(path: string, given: GivenFlags): Promise<Confi
   const { values } = configured;
   // kubeadm passes no --node-ip, and the flag's default is of use only to nodes that share a host.
   if (given.has('node-ip') || values['container-runtime-endpoint'] === undefined) return configured;
-  const nodeIP = await defaultNodeIP(nodeNameOf(values));
-  if (nodeIP === undefined)
-    throw new UsageError(
-      "the node's name does not resolve to an IPv4 address of this host, and there is no default route; set --node-ip",
-    );
-  return { ...configured, values: { ...values, 'node-ip': nodeIP } };
+  return { ...configured, values: { ...values, 'node-ip': '0.0.0.0' } };
 }
 
 /** @param dir the directory at which relative paths start. @throws UsageError that names the field */

@@ -3,6 +3,7 @@ import { join, resolve } from 'node:path';
 import {
   countNodes,
   dualStackProblem,
+  familyOf,
   HOLLOW_NODES_MAX,
   NODE_GROUP_SEPARATOR,
   NODE_GROUP_SYNTAX,
@@ -35,6 +36,7 @@ import {
 } from '@naru/component';
 import { cgroupFlags, cgroupOptions, checkHost } from './cgroup-flags.ts';
 import type { CleanupCommandOptions } from './cleanup-command.ts';
+import { defaultNodeIP } from './node/default-node-ip.ts';
 import type { EvictionPolicy } from './node/eviction-manager.ts';
 import type { ShutdownPolicy } from './node/shutdown-manager.ts';
 import { parseThresholds, type Threshold } from './plan/eviction.ts';
@@ -68,7 +70,7 @@ export const flags = {
     type: 'string',
     default: '127.0.0.1',
     description:
-      "The node's InternalIP; for dual-stack, one per IP family, separated by a comma. With --config and a CRI runtime, the default is the address of the node's name or of the default route's interface.",
+      "The node's InternalIP; for dual-stack, one per IP family, separated by a comma. 0.0.0.0 or :: selects the address of the node's name or of the default route's interface, preferring that family. With --config and a CRI runtime, the default is 0.0.0.0.",
   },
   'node-labels': { type: 'list', description: 'Labels to register the Node with, as key=value.' },
   'register-with-taints': { type: 'list', description: 'Taints to register the Node with, as key=value:effect.' },
@@ -496,12 +498,28 @@ function shutdownPolicy(values: Values): ShutdownPolicy | undefined {
   return graceMs === 0 ? undefined : { graceMs, criticalGraceMs };
 }
 
-export function nodeNameOf(values: Values): string {
+function nodeNameOf(values: Values): string {
   return (values['hostname-override'] ?? hostname()).toLowerCase();
+}
+
+const isUnspecified = (address: string): boolean => parseIp(address)?.number === 0n;
+
+/** Replaces an unspecified `--node-ip` with an address of the host. The default of `--address` stays unspecified. @throws UsageError */
+export async function withNodeIP(values: Values): Promise<Values> {
+  const { 'node-ip': given, address = given } = values;
+  if (!isUnspecified(given)) return values;
+  const nodeIP = await defaultNodeIP(nodeNameOf(values), familyOf(given));
+  if (nodeIP === undefined)
+    throw new UsageError(
+      "the node's name does not resolve to an address of this host, and there is no default route; set --node-ip",
+    );
+  return { ...values, 'node-ip': nodeIP, address };
 }
 
 function nodeOptions(values: Values) {
   const [nodeIP = parseIP('node-ip', ''), secondaryNodeIP] = parseDualStack('node-ip', values['node-ip'], 'IP address');
+  if (secondaryNodeIP !== undefined && [nodeIP, secondaryNodeIP].some(isUnspecified))
+    throw invalidArgument('node-ip', values['node-ip'], 'a dual-stack pair cannot include 0.0.0.0 or ::');
   const podCIDR = parseDualStack('pod-cidr', values['pod-cidr'], 'CIDR').join() || undefined;
   const runtime = runtimeOptions(values);
   return {

@@ -6,7 +6,7 @@ import {
   type MainOptions,
 } from '@naru/component';
 import { cleanupCommand } from './cleanup-command.ts';
-import { flags, hollowNodesOf, toCleanupOptions, toOptions } from './flags.ts';
+import { flags, hollowNodesOf, toCleanupOptions, toOptions, withNodeIP } from './flags.ts';
 import { startHollowNodes } from './hollow-nodes-server.ts';
 import { inspectRuntime } from './runtime/cri/inspect-runtime.ts';
 import { start } from './server.ts';
@@ -40,13 +40,13 @@ export const program: MainOptions<typeof flags> = {
   description: 'The node agent: registers the Node and runs the pods that are bound to it.',
   flags,
   async start(values, environment, given) {
-    if (values.config === undefined || values.config === '') return await run(values, environment);
+    if (values.config === undefined || values.config === '') return await run(await withNodeIP(values), environment);
     // Loaded lazily, because most kubelets have no configuration file and need no YAML parser.
     const { readConfig, withOrigins } = await import('./config.ts');
     const { values: configured, ignored, origins } = await readConfig(values.config, given);
     if (ignored.length > 0)
       environment.logger.warn({ fields: ignored }, 'ignoring unknown or unsupported fields in the configuration file');
-    return await run(configured, environment).catch((error: unknown) => {
+    return await run(await withNodeIP(configured), environment).catch((error: unknown) => {
       throw withOrigins(error, origins);
     });
   },

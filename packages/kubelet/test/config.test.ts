@@ -1,7 +1,7 @@
 import t from 'tap';
-import { givenFlags, tlsPolicyOf, UsageError } from '@naru/component';
+import { givenFlags, parseFlags, tlsPolicyOf, UsageError } from '@naru/component';
 import { parseConfig, withOrigins, type Configured } from '../src/config.ts';
-import { flags, toCleanupOptions } from '../src/flags.ts';
+import { flags, toCleanupOptions, toOptions } from '../src/flags.ts';
 import { chooseNodeIP } from '../src/node/default-node-ip.ts';
 
 function parse(fields: object, ...argv: readonly string[]): Configured {
@@ -153,13 +153,33 @@ await t.test('an invalid file is refused with the name of the field', async (t) 
 });
 
 await t.test("the node's IP is that of its name, or else of the default route's interface", async (t) => {
-  const interfaces = { lo: ['127.0.0.1'], eth0: ['169.254.0.2', '192.0.2.1'], eth1: ['198.51.100.1'] };
+  const interfaces = {
+    lo: ['127.0.0.1', '::1'],
+    eth0: ['169.254.0.2', '192.0.2.1', '2001:db8::1'],
+    eth1: ['198.51.100.1', 'fe80::1', '2001:db8:1::1'],
+  };
   const route = (name: string, metric: number, mask = '00000000'): string =>
     `${name}\t00000000\t010200C0\t0003\t0\t0\t${metric}\t${mask}\t0\t0\t0`;
-  const routes = [route('eth1', 0, '00000080'), route('eth1', 600), route('eth0', 100)].join('\n');
-  t.equal(chooseNodeIP({ resolved: ['198.51.100.1'], interfaces, routes }), '198.51.100.1');
-  t.equal(chooseNodeIP({ resolved: ['127.0.0.1', '203.0.113.1'], interfaces, routes }), '192.0.2.1');
-  t.equal(chooseNodeIP({ resolved: [], interfaces, routes: '' }), undefined);
+  const zero = '0'.repeat(32);
+  const route6 = (name: string, metric: string, length = '00'): string =>
+    `${zero} ${length} ${zero} 00 ${zero} ${metric} 00000001 00000000 00000003     ${name}`;
+  const IPv4 = [route('eth1', 0, '00000080'), route('eth1', 600), route('eth0', 100)].join('\n');
+  const IPv6 = [route6('eth0', '00000000', '01'), route6('eth0', '00000400'), route6('eth1', '000000ff')].join('\n');
+  const choose = (family: 'IPv4' | 'IPv6', resolved: string[], routes = { IPv4, IPv6 }): string | undefined =>
+    chooseNodeIP({ resolved, interfaces, routes }, family);
+  t.equal(choose('IPv4', ['2001:db8::1', '198.51.100.1']), '198.51.100.1');
+  t.equal(choose('IPv6', ['198.51.100.1', '2001:db8::1']), '2001:db8::1');
+  t.equal(choose('IPv4', ['127.0.0.1', '203.0.113.1']), '192.0.2.1');
+  t.equal(choose('IPv6', ['::1', 'fe80::1']), '2001:db8:1::1');
+  t.equal(choose('IPv4', [], { IPv4: '', IPv6 }), '2001:db8:1::1', 'the family is only a preference');
+  t.equal(choose('IPv4', [], { IPv4: '', IPv6: route6('lo', 'ffffffff') }), undefined);
+});
+
+await t.test('a dual-stack --node-ip cannot include an unspecified address', async (t) => {
+  for (const pair of ['192.0.2.1,::', '0.0.0.0,2001:db8::1'])
+    await t.rejects(toOptions(parseFlags(flags, [`--node-ip=${pair}`])), {
+      message: /cannot include 0\.0\.0\.0 or ::/u,
+    });
 });
 
 await t.test("cipher suites are given by Go's names", async (t) => {
