@@ -1,8 +1,7 @@
 import { networkInterfaces } from 'node:os';
-import { cidrContains, parseCidr, parseIp, type Cidr } from '@naru/api';
+import { cidrContains, parseCidr, parseIp, type Cidr, type IpFamilyName } from '@naru/api';
 import { invalidArgument } from '@naru/component';
 import { checkedUnicastAddress, type Address } from './plan/checked-values.ts';
-import type { IPFamily } from './plan/endpoints.ts';
 
 /** The dummy interface that holds the Service IPs in the ipvs mode. It is created down, but network managers may set it up. */
 export const IPVS_INTERFACE = 'kube-ipvs0';
@@ -30,7 +29,7 @@ export function defaultNodePortAddresses(mode: string): NodePortAddresses {
 }
 
 /** The IP families of which every address serves NodePorts. */
-export function wildcardFamiliesOf(wanted: NodePortAddresses): readonly IPFamily[] {
+export function wildcardFamiliesOf(wanted: NodePortAddresses): readonly IpFamilyName[] {
   const cidrs = wanted.kind === 'primary' ? [] : wanted.cidrs;
   return cidrs.filter(({ prefixLength }) => prefixLength === 0).map(({ family }) => `IPv${family}` as const);
 }

@@ -1,7 +1,6 @@
 import type { Server, ServerResponse } from 'node:http';
-import { familyOf } from '@naru/api';
+import { familyOf, type IpFamilyName } from '@naru/api';
 import { formatHostPort, http, type HostPort, type Logger } from '@naru/component';
-import type { IPFamily } from './plan/endpoints.ts';
 import type { ServicePortPlan } from './plan/service-plan.ts';
 import type { ProxyHealth } from './proxy-health.ts';
 
@@ -10,7 +9,7 @@ const wildcards = { IPv4: '0.0.0.0', IPv6: '::' } as const;
 interface ServiceHealthOptions {
   readonly proxyHealth: ProxyHealth;
   /** The IP families in which to listen on all addresses. */
-  readonly wildcardFamilies: readonly IPFamily[];
+  readonly wildcardFamilies: readonly IpFamilyName[];
   readonly onListenFailure: (service: string, error: Error) => void;
   readonly logger: Logger;
 }

@@ -1,10 +1,10 @@
 import { writeFile } from 'node:fs/promises';
-import { familyOf, ipFamilyNames } from '@naru/api';
+import { familyOf, ipFamilyNames, type IpFamilyName } from '@naru/api';
 import type { Logger } from '@naru/component';
 import { hashName } from '../hash-name.ts';
 import type { KernelRules } from '../kernel-proxier.ts';
 import type { Address } from '../plan/checked-values.ts';
-import { isLoopback, type IPFamily } from '../plan/endpoints.ts';
+import { isLoopback } from '../plan/endpoints.ts';
 import { planPort, type IptablesOptions } from '../plan/iptables-rules.ts';
 import { IptablesTables } from '../plan/iptables-tables.ts';
 import type { ServicePortPlan } from '../plan/service-plan.ts';
@@ -16,7 +16,7 @@ interface IptablesProxierOptions extends Omit<IptablesOptions, 'hash'> {
   readonly iptables: Iptables;
   readonly masqueradeBit: number;
   /** The IP families in which every local address serves NodePorts. */
-  readonly wildcardFamilies: readonly IPFamily[];
+  readonly wildcardFamilies: readonly IpFamilyName[];
   /** Whether IPv4 loopback addresses may serve NodePorts. */
   readonly localhostNodePorts: boolean;
   readonly logger: Logger;
@@ -26,12 +26,12 @@ interface IptablesProxierOptions extends Omit<IptablesOptions, 'hash'> {
 export class IptablesProxier implements KernelRules {
   readonly #options: IptablesProxierOptions;
   readonly #rules: IptablesOptions;
-  readonly #tables: Readonly<Record<IPFamily, IptablesTables>>;
+  readonly #tables: Readonly<Record<IpFamilyName, IptablesTables>>;
 
   constructor(options: IptablesProxierOptions) {
     this.#options = options;
     this.#rules = { ...options, hash: hashName };
-    const newTables = (family: IPFamily): IptablesTables => new IptablesTables({ ...options, family });
+    const newTables = (family: IpFamilyName): IptablesTables => new IptablesTables({ ...options, family });
     this.#tables = { IPv4: newTables('IPv4'), IPv6: newTables('IPv6') };
     this.setNodePortAddresses([]);
   }

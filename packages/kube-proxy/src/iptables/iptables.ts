@@ -1,8 +1,7 @@
 import { execFile } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
-import { ipFamilyNames } from '@naru/api';
-import type { IPFamily } from '../plan/endpoints.ts';
+import { ipFamilyNames, type IpFamilyName } from '@naru/api';
 import { parseSaved, removal, restoreInput, type SavedChains } from '../plan/iptables-ownership.ts';
 import type { PortRules } from '../plan/iptables-rules.ts';
 import type { IptablesTables } from '../plan/iptables-tables.ts';
@@ -22,17 +21,17 @@ export class Iptables {
     this.#program = program;
   }
 
-  #programOf(family: IPFamily): string {
+  #programOf(family: IpFamilyName): string {
     return family === 'IPv4' ? this.#program : this.#program.replace('ip', 'ip6');
   }
 
   /** Applies the pending chain changes. */
-  async write(family: IPFamily, due: IptablesTables): Promise<void> {
+  async write(family: IpFamilyName, due: IptablesTables): Promise<void> {
     await this.#restore(family, due.restore(due.isUnknown ? await this.save(family) : undefined));
   }
 
   /** Adds the rules, by default those of sample Services, to chains that see no traffic, and removes them again. */
-  async check(family: IPFamily, ports?: readonly PortRules[]): Promise<void> {
+  async check(family: IpFamilyName, ports?: readonly PortRules[]): Promise<void> {
     const { add, remove } = iptablesProbe(family, ports);
     try {
       await this.#restore(family, add);
@@ -43,7 +42,7 @@ export class Iptables {
   }
 
   /** Changes only the chains named in `rules`, atomically per table. Rejects with the program's error message. */
-  async #restore(family: IPFamily, rules: string | undefined): Promise<void> {
+  async #restore(family: IpFamilyName, rules: string | undefined): Promise<void> {
     if (rules !== undefined)
       await runWithInput(`${this.#programOf(family)}-restore`, [...WAIT, '--noflush', '--counters'], rules);
   }
@@ -59,14 +58,14 @@ export class Iptables {
   }
 
   /** Reads the tables nat and filter. */
-  async save(family: IPFamily): Promise<SavedChains> {
+  async save(family: IpFamilyName): Promise<SavedChains> {
     const save = async (table: string): Promise<string> =>
       (await run(`${this.#programOf(family)}-save`, ['-t', table], { maxBuffer: OUTPUT_BYTES_MAX })).stdout;
     return parseSaved((await Promise.all([save('nat'), save('filter')])).join('\n'));
   }
 
   /** Removes all of kube-proxy's chains and the jumps to them. A family whose tables cannot be read has none. */
-  async removeAll(families: readonly IPFamily[] = ipFamilyNames): Promise<void> {
+  async removeAll(families: readonly IpFamilyName[] = ipFamilyNames): Promise<void> {
     for (const family of families) {
       const saved = await this.save(family).catch(() => undefined);
       if (saved !== undefined) await this.#restore(family, restoreInput(removal(saved)));

@@ -1,10 +1,10 @@
-import { familyOf, ipFamilyNames, type Cidr } from '@naru/api';
+import { familyOf, ipFamilyNames, type Cidr, type IpFamilyName } from '@naru/api';
 import { hashName } from '../hash-name.ts';
 import type { Iptables } from '../iptables/iptables.ts';
 import type { KernelRules } from '../kernel-proxier.ts';
 import { interfaceAddresses } from '../node-addresses.ts';
 import type { Address } from '../plan/checked-values.ts';
-import { isLoopback, type IPFamily } from '../plan/endpoints.ts';
+import { isLoopback } from '../plan/endpoints.ts';
 import { Ipsets } from '../plan/ipsets.ts';
 import { planFilters, type IptablesOptions, type PortRules } from '../plan/iptables-rules.ts';
 import { IptablesTables } from '../plan/iptables-tables.ts';
@@ -40,8 +40,8 @@ interface PlannedPort extends PortServers {
 export class IpvsProxier implements KernelRules {
   readonly #options: IpvsProxierOptions;
   readonly #servers = new IpvsTable();
-  readonly #sets: Readonly<Record<IPFamily, Ipsets>> = { IPv4: new Ipsets('IPv4'), IPv6: new Ipsets('IPv6') };
-  readonly #tables: Readonly<Record<IPFamily, IptablesTables>>;
+  readonly #sets: Readonly<Record<IpFamilyName, Ipsets>> = { IPv4: new Ipsets('IPv4'), IPv6: new Ipsets('IPv6') };
+  readonly #tables: Readonly<Record<IpFamilyName, IptablesTables>>;
   readonly #services = new Map<string, readonly PlannedPort[]>();
   #nodeAddresses: readonly Address[] = [];
   /** Whether IPv6 has been written or cleaned up. It is written only once a Service uses it, because the host may not support it. */
@@ -49,7 +49,7 @@ export class IpvsProxier implements KernelRules {
 
   constructor(options: IpvsProxierOptions) {
     this.#options = options;
-    const newTables = (family: IPFamily): IptablesTables => new IptablesTables({ ...options, family });
+    const newTables = (family: IpFamilyName): IptablesTables => new IptablesTables({ ...options, family });
     this.#tables = { IPv4: newTables('IPv4'), IPv6: newTables('IPv6') };
   }
 
@@ -147,7 +147,7 @@ export class IpvsProxier implements KernelRules {
 function entriesOf(
   ports: readonly PlannedPort[],
   addresses: ReadonlySet<string>,
-  family: IPFamily,
+  family: IpFamilyName,
 ): ReadonlyMap<IpsetName, ReadonlySet<string>> {
   const sets = new Map<IpsetName, Set<string>>([
     ['IPVS-IPS', new Set([...addresses].filter((each) => familyOf(each) === family))],

@@ -14,6 +14,7 @@ import {
   type NetworkPolicy,
   type Node,
   type Pod,
+  type IpFamilyName,
 } from '@naru/api';
 import type { EventRecorder, Informer, InformerFactory, InformerHandlers } from '@naru/client';
 import type { Cancel, Clock, Logger } from '@naru/component';
@@ -28,7 +29,6 @@ import type { ProxyMetrics } from '../metrics.ts';
 import type { Nft } from '../nftables/nft.ts';
 import { checkPolicy } from '../plan/checked-policy.ts';
 import { checkedRange } from '../plan/checked-values.ts';
-import type { IPFamily } from '../plan/endpoints.ts';
 import { planNetworkPolicies, type PolicyInput } from '../plan/network-policy.ts';
 import {
   dnsEndpoints,
@@ -89,7 +89,7 @@ export class PolicyEnforcer implements AsyncDisposable {
   /** The addresses that the kubelet has recorded, by pod UID, as of the last sync. */
   #sandboxAddresses: ReadonlyMap<string, readonly string[]> = new Map();
   /** The table last applied for each IP family; a missing entry means that the kernel's state is unknown. */
-  readonly #applied = new Map<IPFamily, PolicyTable | undefined>();
+  readonly #applied = new Map<IpFamilyName, PolicyTable | undefined>();
   /** Pod UIDs by address, as of the last write; undefined before the first. */
   #owners: ReadonlyMap<string, string> | undefined;
   /** The content last written to the state file. */
@@ -226,7 +226,7 @@ export class PolicyEnforcer implements AsyncDisposable {
     };
   }
 
-  async #apply(family: IPFamily, to: PolicyTable | undefined): Promise<void> {
+  async #apply(family: IpFamilyName, to: PolicyTable | undefined): Promise<void> {
     const from = this.#applied.get(family);
     if (to === undefined && from === undefined && this.#applied.has(family)) return;
     let commands = removePolicyTable(family);

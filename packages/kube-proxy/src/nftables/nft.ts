@@ -3,9 +3,8 @@ import { mkdtemp, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { ipFamilyNames } from '@naru/api';
+import { ipFamilyNames, type IpFamilyName } from '@naru/api';
 import { removeTree } from '@naru/node';
-import type { IPFamily } from '../plan/endpoints.ts';
 import { nftFamily } from '../plan/nftables-rules.ts';
 import type { AffinityClients } from '../plan/nftables-table.ts';
 import { removePolicyTable } from '../plan/policy-table.ts';
@@ -57,7 +56,7 @@ export class Nft {
   }
 
   /** Lists the clients in the session affinity sets; empty if the table does not exist. */
-  async affinityClients(family: IPFamily): Promise<AffinityClients> {
+  async affinityClients(family: IpFamilyName): Promise<AffinityClients> {
     const args = ['-j', 'list', 'sets', nftFamily(family)];
     const { stdout } = await run('nft', args, { maxBuffer: OUTPUT_BYTES_MAX }).catch(() => ({ stdout: '{}' }));
     const { nftables = [] } = JSON.parse(stdout) as { readonly nftables?: readonly { readonly set?: ListedSet }[] };
@@ -79,7 +78,7 @@ export class Nft {
    * The names of the chains, maps and sets of the kube-proxy table that are not empty; none if the table does not exist. With
    * `chain`, only that one is read.
    */
-  async nonEmptyObjects(family: IPFamily, chain?: string): Promise<ReadonlySet<string>> {
+  async nonEmptyObjects(family: IpFamilyName, chain?: string): Promise<ReadonlySet<string>> {
     const table = [nftFamily(family), 'kube-proxy'];
     const args = ['list', ...(chain === undefined ? ['table', ...table] : ['chain', ...table, chain])];
     const { stdout } = await run('nft', args, { maxBuffer: OUTPUT_BYTES_MAX }).catch(() => ({ stdout: '' }));
@@ -90,7 +89,7 @@ export class Nft {
   }
 
   /** Deletes the kube-proxy tables of these IP families, if they exist. */
-  async removeTables(families: readonly IPFamily[] = ipFamilyNames): Promise<void> {
+  async removeTables(families: readonly IpFamilyName[] = ipFamilyNames): Promise<void> {
     const tables = families.map((family) => `${nftFamily(family)} kube-proxy`);
     await this.run(tables.flatMap((table) => [`add table ${table}`, `delete table ${table}`]));
   }

@@ -1,9 +1,9 @@
-import { familyOf, ipFamilyNames } from '@naru/api';
+import { familyOf, ipFamilyNames, type IpFamilyName } from '@naru/api';
 import type { Clock, Logger } from '@naru/component';
 import { hashName } from '../hash-name.ts';
 import type { KernelRules } from '../kernel-proxier.ts';
 import type { Address } from '../plan/checked-values.ts';
-import { isLoopback, type IPFamily } from '../plan/endpoints.ts';
+import { isLoopback } from '../plan/endpoints.ts';
 import { planRules, type RuleOptions } from '../plan/nftables-rules.ts';
 import { NftablesTable } from '../plan/nftables-table.ts';
 import type { ServicePortPlan } from '../plan/service-plan.ts';
@@ -26,7 +26,7 @@ export interface NftablesProxierOptions extends Omit<RuleOptions, 'hash'> {
 export class NftablesProxier implements KernelRules {
   readonly #options: NftablesProxierOptions;
   readonly #rules: RuleOptions;
-  readonly #tables: Readonly<Record<IPFamily, NftablesTable>>;
+  readonly #tables: Readonly<Record<IpFamilyName, NftablesTable>>;
 
   constructor(options: NftablesProxierOptions) {
     this.#options = options;
@@ -96,7 +96,7 @@ export class NftablesProxier implements KernelRules {
     await this.#options.nft.check(commands);
   }
 
-  #newTable(family: IPFamily): NftablesTable {
+  #newTable(family: IpFamilyName): NftablesTable {
     return new NftablesTable({ ...this.#options, family });
   }
 }

@@ -3,8 +3,6 @@ import { formatHostPort } from '@naru/component';
 import { expected, invalid, type CheckedPort, type Report } from './checked-service.ts';
 import { checkedPort, checkedUnicastAddress, type Address, type Port } from './checked-values.ts';
 
-export type IPFamily = IpFamilyName;
-
 export const isLoopback = (address: Address): boolean => address.startsWith('127.') || address === '::1';
 
 /** The address and port of an endpoint that can receive a Service's traffic. */
@@ -38,7 +36,7 @@ export interface PlanNode {
 type SliceEndpoint = NonNullable<EndpointSlice['endpoints']>[number];
 
 interface SliceOptions {
-  readonly family: IPFamily;
+  readonly family: IpFamilyName;
   readonly node: PlanNode;
   readonly report: Report;
 }

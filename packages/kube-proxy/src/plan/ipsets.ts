@@ -1,15 +1,15 @@
-import type { IPFamily } from './endpoints.ts';
+import type { IpFamilyName } from '@naru/api';
 import { ipsetOf, ipsets, type IpsetName } from './ipvs-rules.ts';
 
 const names = Object.keys(ipsets) as readonly IpsetName[];
 
 /** Tracks the ipsets of one IP family and computes the `ipset restore` input that updates them. */
 export class Ipsets {
-  readonly #family: IPFamily;
+  readonly #family: IpFamilyName;
   /** The entries last applied; undefined if the kernel's state is unknown. */
   #applied: ReadonlyMap<IpsetName, ReadonlySet<string>> | undefined;
 
-  constructor(family: IPFamily) {
+  constructor(family: IpFamilyName) {
     this.#family = family;
   }
 

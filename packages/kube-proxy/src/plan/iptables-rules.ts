@@ -2,8 +2,9 @@
  * Plans the iptables rules of one Service port: its own chains, and its rules in the shared chains. Names and structure follow
  * upstream's iptables mode.
  */
+import type { IpFamilyName } from '@naru/api';
 import { formatHostPort } from '@naru/component';
-import type { Backend, IPFamily } from './endpoints.ts';
+import type { Backend } from './endpoints.ts';
 import { servicePortName, type ServicePortPlan, type TrafficPolicy } from './service-plan.ts';
 
 export type Table = 'nat' | 'filter';
@@ -17,7 +18,7 @@ export interface PortRules {
 
 export interface IptablesOptions {
   /** The pod CIDR of each IP family, used to recognize traffic from pods. Without one, pods are treated like other clients. */
-  readonly clusterCIDR: Readonly<Partial<Record<IPFamily, string>>>;
+  readonly clusterCIDR: Readonly<Partial<Record<IpFamilyName, string>>>;
   /** Whether to masquerade all traffic to ClusterIPs. */
   readonly masqueradeAll: boolean;
   /** Hashes a long name to 16 characters for use in chain names. */

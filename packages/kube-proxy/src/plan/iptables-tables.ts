@@ -1,4 +1,4 @@
-import type { IPFamily } from './endpoints.ts';
+import type { IpFamilyName } from '@naru/api';
 import {
   declarations,
   deletions,
@@ -24,14 +24,14 @@ interface NodePortScope {
  * I/O and assumes that each restore succeeds; call `reset` after a failure.
  */
 export class IptablesTables {
-  readonly #family: IPFamily;
+  readonly #family: IpFamilyName;
   readonly #mark: string;
   readonly #services = new Map<string, readonly PortRules[]>();
   #nodePorts: NodePortScope = { addresses: [], hasLoopback: false };
   /** The rules last applied, keyed by `TABLE CHAIN`; undefined if the kernel's state is unknown. */
   #applied: ReadonlyMap<string, readonly string[]> | undefined;
 
-  constructor(options: { readonly family: IPFamily; readonly masqueradeBit: number }) {
+  constructor(options: { readonly family: IpFamilyName; readonly masqueradeBit: number }) {
     this.#family = options.family;
     this.#mark = `0x${(2 ** options.masqueradeBit).toString(16)}`;
   }

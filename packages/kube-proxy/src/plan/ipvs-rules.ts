@@ -2,7 +2,7 @@
  * The iptables rules of the ipvs mode, which masquerade, reject and drop traffic. The rules are static and match against ipsets.
  * Set names follow upstream where it has an equivalent.
  */
-import type { IPFamily } from './endpoints.ts';
+import type { IpFamilyName } from '@naru/api';
 import type { IptablesOptions, PortRules } from './iptables-rules.ts';
 
 /** The type of each ipset. `CLUSTER-IP` and the two `EXTERNAL-IP` sets hold all served addresses; NodePorts count as external. */
@@ -21,10 +21,11 @@ export const ipsets = {
 
 export type IpsetName = keyof typeof ipsets;
 
-export const ipsetOf = (family: IPFamily, name: IpsetName): string => `KUBE-${family === 'IPv4' ? '' : '6-'}${name}`;
+export const ipsetOf = (family: IpFamilyName, name: IpsetName): string =>
+  `KUBE-${family === 'IPv4' ? '' : '6-'}${name}`;
 
 export function ipvsRules(
-  family: IPFamily,
+  family: IpFamilyName,
   { clusterCIDR, masqueradeAll }: Pick<IptablesOptions, 'clusterCIDR' | 'masqueradeAll'>,
 ): PortRules {
   const podCIDR = clusterCIDR[family];

@@ -1,5 +1,5 @@
 /** Translates NetworkPolicies into nftables ingress and egress rules for the pods of one node. */
-import { formatCidr } from '@naru/api';
+import { formatCidr, type IpFamilyName } from '@naru/api';
 import {
   directions,
   type CheckedPolicy,
@@ -9,7 +9,6 @@ import {
   type PolicyRule,
 } from './checked-policy.ts';
 import type { AddressRange } from './checked-values.ts';
-import type { IPFamily } from './endpoints.ts';
 import { nftFamily } from './nftables-rules.ts';
 import type { PolicyEndpoint } from './policy-endpoints.ts';
 import type { PolicyChain, PolicySet, PolicyTable } from './policy-table.ts';
@@ -38,7 +37,7 @@ const sides = {
 } as const;
 
 /** The policy table of one IP family. It denies unknown addresses, so it belongs only in a cluster that has policies. */
-export function planNetworkPolicies(input: PolicyInput, family: IPFamily): PolicyTable {
+export function planNetworkPolicies(input: PolicyInput, family: IpFamilyName): PolicyTable {
   return new PolicyPlanner(input, family).plan();
 }
 
@@ -56,7 +55,7 @@ class PolicyPlanner {
   readonly #policies: ReadonlyMap<string, readonly CheckedPolicy[]>;
   readonly #names = new Map<string, string>();
 
-  constructor(input: PolicyInput, family: IPFamily) {
+  constructor(input: PolicyInput, family: IpFamilyName) {
     this.#input = input;
     this.#version = family === 'IPv4' ? 4 : 6;
     this.#ip = nftFamily(family);

@@ -1,7 +1,7 @@
-import { formatCidr, parseCidr } from '@naru/api';
+import { formatCidr, parseCidr, type IpFamilyName } from '@naru/api';
 import { formatHostPort } from '@naru/component';
 import { outermost } from './checked-values.ts';
-import type { Backend, IPFamily } from './endpoints.ts';
+import type { Backend } from './endpoints.ts';
 import type { ServicePortPlan, TrafficPolicy } from './service-plan.ts';
 
 /**
@@ -16,7 +16,7 @@ export interface ServiceRules {
 
 export interface RuleOptions {
   /** The pod CIDR of each IP family, used to recognize traffic from pods. Without one, pods are treated like other clients. */
-  readonly clusterCIDR: Readonly<Partial<Record<IPFamily, string>>>;
+  readonly clusterCIDR: Readonly<Partial<Record<IpFamilyName, string>>>;
   /** Whether to masquerade all traffic to ClusterIPs. */
   readonly masqueradeAll: boolean;
   /** Hashes a name to 8 characters, which keep truncated chain names unique. */
@@ -27,7 +27,7 @@ const NAME_LENGTH_MAX = 240;
 const SPREAD_BY_RULES_MAX = 16;
 const MASQUERADE = 'jump mark-for-masquerade';
 
-export const nftFamily = (family: IPFamily): 'ip' | 'ip6' => (family === 'IPv4' ? 'ip' : 'ip6');
+export const nftFamily = (family: IpFamilyName): 'ip' | 'ip6' => (family === 'IPv4' ? 'ip' : 'ip6');
 
 /** The rules of a Service's ports, all of one address family. */
 export function planRules(ports: readonly ServicePortPlan[], options: RuleOptions): ServiceRules {

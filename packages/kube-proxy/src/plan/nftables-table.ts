@@ -1,8 +1,8 @@
-import type { IPFamily } from './endpoints.ts';
+import type { IpFamilyName } from '@naru/api';
 import { nftFamily, type ServiceRules } from './nftables-rules.ts';
 
 export interface TableOptions {
-  readonly family: IPFamily;
+  readonly family: IpFamilyName;
   /** The fwmark bit that marks a packet for masquerading. */
   readonly masqueradeBit: number;
 }

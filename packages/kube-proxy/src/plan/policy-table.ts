@@ -1,5 +1,5 @@
 /** The nftables table that enforces NetworkPolicies, and the transactions that write it. */
-import type { IPFamily } from './endpoints.ts';
+import type { IpFamilyName } from '@naru/api';
 import { nftFamily } from './nftables-rules.ts';
 
 export interface PolicySet {
@@ -21,16 +21,16 @@ export interface PolicyTable {
   readonly chains: ReadonlyMap<string, PolicyChain>;
 }
 
-const tableOf = (family: IPFamily): string => `${nftFamily(family)} naru-network-policies`;
+const tableOf = (family: IpFamilyName): string => `${nftFamily(family)} naru-network-policies`;
 
 /** Commands that delete the policy table. They add it first, because deleting a missing table is an error. */
-export const removePolicyTable = (family: IPFamily): readonly string[] => [
+export const removePolicyTable = (family: IpFamilyName): readonly string[] => [
   `add table ${tableOf(family)}`,
   `delete table ${tableOf(family)}`,
 ];
 
 /** Commands that replace whatever the kernel has with `table`. */
-export const replacePolicyTable = (family: IPFamily, table: PolicyTable): readonly string[] => [
+export const replacePolicyTable = (family: IpFamilyName, table: PolicyTable): readonly string[] => [
   ...removePolicyTable(family),
   `add table ${tableOf(family)} { comment "NetworkPolicies of this node's pods"; }`,
   ...updatePolicyTable(family, { from: { sets: new Map(), chains: new Map() }, to: table }),
@@ -38,7 +38,7 @@ export const replacePolicyTable = (family: IPFamily, table: PolicyTable): readon
 
 /** Commands that write only the differences. Their order ensures that nothing refers to a missing set or chain. */
 export function updatePolicyTable(
-  family: IPFamily,
+  family: IpFamilyName,
   { from, to }: { readonly from: PolicyTable; readonly to: PolicyTable },
 ): readonly string[] {
   const table = tableOf(family);

@@ -2,8 +2,8 @@
  * Sample rules for probing kernel support. The real planners generate them, so a probe needs the same kernel features as the
  * proxy mode itself. Addresses are from the documentation ranges (RFC 5737).
  */
+import type { IpFamilyName } from '@naru/api';
 import { checkPolicy } from './checked-policy.ts';
-import type { IPFamily } from './endpoints.ts';
 import { planPort, type PortRules } from './iptables-rules.ts';
 import { IptablesTables } from './iptables-tables.ts';
 import { planNetworkPolicies, type PolicyInput } from './network-policy.ts';
@@ -79,7 +79,7 @@ export function networkPolicyProbe(): readonly string[] {
  * have their own names and no built-in chain jumps to them, so they see no traffic.
  */
 export function iptablesProbe(
-  family: IPFamily,
+  family: IpFamilyName,
   rules: readonly PortRules[] = ports.map((port) => planPort(port, ruleOptions)),
 ): { readonly add: string; readonly remove: string } {
   const tables = new IptablesTables({ ...tableOptions, family });

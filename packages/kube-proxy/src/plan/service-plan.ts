@@ -1,14 +1,7 @@
-import { familyOf, namespaceOf, type EndpointSlice, type Service, type Stored } from '@naru/api';
+import { familyOf, namespaceOf, type EndpointSlice, type Service, type Stored, type IpFamilyName } from '@naru/api';
 import { checkService, type CheckedPort, type CheckedService, type Report } from './checked-service.ts';
 import type { Address, AddressRange, Port, Protocol } from './checked-values.ts';
-import {
-  endpointsByPort,
-  usableEndpoints,
-  type Backend,
-  type Endpoint,
-  type IPFamily,
-  type PlanNode,
-} from './endpoints.ts';
+import { endpointsByPort, usableEndpoints, type Backend, type Endpoint, type PlanNode } from './endpoints.ts';
 
 export type TrafficPolicy = 'Cluster' | 'Local';
 
@@ -18,7 +11,7 @@ export interface ServicePortPlan {
   readonly service: string;
   /** Empty if the Service's only port is unnamed. */
   readonly portName: string;
-  readonly family: IPFamily;
+  readonly family: IpFamilyName;
   readonly protocol: Protocol;
   readonly port: Port;
   readonly clusterIP: Address;
@@ -129,7 +122,7 @@ function planEndpoints(
 /** As upstream, an IP family without ranges is unrestricted, unless an invalid range may have been meant for it. */
 function sourceRangesOf(
   { sourceRanges, hasInvalidSourceRange }: CheckedService,
-  family: IPFamily,
+  family: IpFamilyName,
 ): readonly AddressRange[] | undefined {
   const ranges = sourceRanges.filter((each) => familyOf(each) === family);
   return ranges.length === 0 && !hasInvalidSourceRange ? undefined : ranges;

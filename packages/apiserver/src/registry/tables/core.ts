@@ -9,6 +9,7 @@ import type {
   Service,
   ServiceAccount,
 } from '@naru/api';
+import { formatHostPort } from '@naru/component';
 import type { TableConvertor } from '../strategy.ts';
 import { SHOWN_MAX, firstOf, formatLabels, orNone } from './cells.ts';
 import { ageColumn, column, nameColumn, tableOf, wide } from './column.ts';
@@ -136,7 +137,7 @@ function formatEndpoints({ subsets }: Endpoints): string {
   const list = (subsets ?? []).flatMap(({ addresses = [], ports = [] }) =>
     ports.length === 0
       ? addresses.map(({ ip }) => ip)
-      : ports.flatMap(({ port }) => addresses.map(({ ip }) => `${ip.includes(':') ? `[${ip}]` : ip}:${port}`)),
+      : ports.flatMap(({ port }) => addresses.map(({ ip }) => formatHostPort({ host: ip, port }))),
   );
   return firstOf(list, SHOWN_MAX, '<none>');
 }
