@@ -180,10 +180,8 @@ export async function startMachines(
 ): Promise<{ readonly machines: Machines; readonly folder: string; readonly portBase: number }> {
   const { portBase } = await reservePortBase();
   const folder = await mkdtemp(join(tmpdir(), 'naru-machines-'));
+  t.teardown(async () => await rm(folder, { recursive: true, force: true }));
   const machines = await Machines.start(folder, names);
-  t.teardown(async () => {
-    await machines[Symbol.asyncDispose]();
-    await rm(folder, { recursive: true, force: true });
-  });
+  t.teardown(async () => await machines[Symbol.asyncDispose]());
   return { machines, folder, portBase };
 }
