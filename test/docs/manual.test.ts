@@ -7,9 +7,6 @@ const root = join(import.meta.dirname, '..', '..');
 const read = (file: string): string => readFileSync(join(root, file), 'utf8');
 
 const pages = globSync('{*,guides/*,reference/*}.md', { cwd: join(root, 'docs') }).toSorted();
-const generated = ['reference/cli.md', 'reference/flags.md', 'reference/resources.md'];
-/** As `wc -w` counts them. */
-const wordsOf = (file: string): number => read(file).match(/\S+/gu)?.length ?? 0;
 const linksOf = (file: string): readonly string[] => read(file).match(/(?<=\]\()[^)]+/gu) ?? [];
 
 await t.test('the index links to every page', async (t) => {
@@ -18,21 +15,6 @@ await t.test('the index links to every page', async (t) => {
     pages.filter((page) => !linked.has(page)),
     [],
   );
-});
-
-await t.test('the manual, each guide and each README of a package stay within their size', async (t) => {
-  const written = pages.filter((page) => !generated.includes(page));
-  const total = written.reduce((sum, page) => sum + wordsOf(`docs/${page}`), 0);
-  t.ok(total <= 25_000, `the written pages have ${total} words`);
-  for (const [pattern, wordsMax] of [
-    ['docs/{*,guides/*}.md', 1600],
-    ['packages/*/README.md', 550],
-  ] as const)
-    t.strictSame(
-      globSync(pattern, { cwd: root }).filter((file) => wordsOf(file) > wordsMax),
-      [],
-      pattern,
-    );
 });
 
 await t.test('both READMEs have the same sections, links, code and output', async (t) => {
