@@ -1,9 +1,13 @@
-// `npm run check [-- FOLDER…]`: checks format, lint, types, boundaries and links in parallel, and exits 1 if any check fails.
-// With folders, it reports only the problems in them.
+// `npm run check [-- FOLDER…]`: checks format, lint, types, boundaries, links and regular expressions in parallel.
+// It exits 1 if any check fails. With folders, it reports only the problems in them.
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { checkBoundaries } from './boundaries.ts';
 import { checkLinks } from './links.ts';
+import { checkRegularExpressions } from './regular-expressions.ts';
+
+// Node warns that `stripTypeScriptTypes` is experimental.
+process.removeAllListeners('warning');
 
 const root = join(import.meta.dirname, '..');
 const bin = (name: string): string => join(root, 'node_modules', '.bin', name);
@@ -67,6 +71,7 @@ const outcomes = await Promise.all([
   types('page-types', 'packages/dashboard/page/tsconfig.json'),
   rules('boundaries', async () => await checkBoundaries(root)),
   rules('links', () => checkLinks(root)),
+  rules('regular-expressions', () => checkRegularExpressions(root)),
 ]);
 for (const { name, ok, output, seconds } of outcomes) {
   process.stdout.write(`${ok ? 'ok    ' : 'FAILED'} ${name} (${seconds.toFixed(1)} s)\n`);

@@ -8,19 +8,20 @@ interface Element {
 }
 
 const two = /^\d{2}/u;
-const literal = (text: string): Element => ({ layout: text, pattern: new RegExp(`^${text}`, 'u') });
+const dash: Element = { layout: '-', pattern: /^-/u };
+const colon: Element = { layout: ':', pattern: /^:/u };
 
 const date: readonly Element[] = [
   { layout: '2006', pattern: /^\d{4}/u },
-  literal('-'),
+  dash,
   { layout: '01', pattern: two, range: { name: 'month', min: 1, max: 12 } },
-  literal('-'),
+  dash,
   { layout: '02', pattern: two, range: { name: 'day', min: 1, max: 31 } },
   { layout: 'T', pattern: /^T/u },
   { layout: '15', pattern: two, range: { name: 'hour', min: 0, max: 23 } },
-  literal(':'),
+  colon,
   { layout: '04', pattern: two, range: { name: 'minute', min: 0, max: 59 } },
-  literal(':'),
+  colon,
 ];
 const zone: Element = { layout: 'Z07:00', pattern: /^(?:Z|[+-]\d{2}:\d{2})/u };
 const second = { name: 'second', min: 0, max: 59 } as const;

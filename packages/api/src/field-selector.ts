@@ -84,8 +84,8 @@ function unescapeFieldValue(text: string): string {
 /** Parses a field selector; throws BadRequest with upstream's message. Does not check that a kind supports the fields. */
 export function parseFieldSelector(text: string): FieldSelector {
   const requirements: FieldRequirement[] = [];
-  for (const [term] of text.matchAll(/(?:\\.|[^,\\]|\\$)+/gsu)) {
-    const match = /^(.*?)(!=|==|=)(.*)$/su.exec(term);
+  for (const [term] of text.matchAll(/(?:\\.?|[^,\\])+/gsu)) {
+    const match = /^(.*?)(!=|==|=)(.*)/su.exec(term);
     if (match === null) throw newBadRequest(`invalid selector: '${text}'; can't understand '${term}'`);
     const [, field = '', operator, value = ''] = match;
     requirements.push({ field, operator: operator === '!=' ? '!=' : '=', value: unescapeFieldValue(value) });

@@ -15,6 +15,6 @@ const unitsMs: Readonly<Record<string, number>> = {
 export function parseGoDurationMs(text: string): number | undefined {
   if (!durationPattern.test(text)) return undefined;
   let ms = 0;
-  for (const [, amount, unit = ''] of text.matchAll(/([\d.]+)([a-zµ]+)/gu)) ms += Number(amount) * (unitsMs[unit] ?? 0);
+  for (const [, amount, unit = ''] of text.matchAll(/([\d.]+)([a-zµ]*)/gu)) ms += Number(amount) * (unitsMs[unit] ?? 0);
   return text.startsWith('-') ? -ms : ms;
 }

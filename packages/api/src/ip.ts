@@ -65,7 +65,7 @@ export function formatIp({ family, number }: IpAddress): string {
   // Compress the longest run of two or more zero groups, the first one on a tie.
   const [longest = ''] = (text.match(/\b0(?::0)+\b/gu) ?? []).toSorted((a, b) => b.length - a.length);
   if (longest === '') return text;
-  const at = text.search(new RegExp(`(?<![^:])${longest}(?![^:])`, 'u'));
+  const at = `:${text}:`.indexOf(`:${longest}:`);
   return `${text.slice(0, at).replace(/:$/u, '')}::${text.slice(at + longest.length).replace(/^:/u, '')}`;
 }
 

@@ -25,10 +25,11 @@ const quoted = /^\[(?:'((?:\\.|[^'\\])*)'|"((?:\\.|[^"\\])*)")\]/u;
 const index = /^\[(-?\d+)\]/u;
 const slice = /^\[(-?\d*):(-?\d*)(?::(\d*))?\]/u;
 const union = /^\[((?:'(?:\\.|[^'\\])*'|-?\d+)(?:\s*,\s*(?:'(?:\\.|[^'\\])*'|-?\d+))+)\]/u;
-const recursive = /^\.\.(?!\.)/u;
+/** Leaves the second dot of `..name` to the field. */
+const recursive = /^\.(?:\.(?=\[|$)|(?=\.[^.]))/u;
 const wildcard = /^(?:\[\*\]|\.\*)/u;
 const filter =
-  /^\[\?\(\s*@((?:\.[^=!<>\s()]+|\[[^\]]*\])*)\s*(?:(==|!=|<=|>=|<|>)\s*("(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|[^\s)]+)\s*)?\)\]/u;
+  /^\[\?\(\s*@((?:[^=!<>\s()[\\]|\\.|\[[^\]]*\])*)\s*(?:(==|!=|<=|>=|<|>)\s*("(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|[^\s)]+)\s*)?\)\]/u;
 
 /** Parses `.spec.list[0].name`, `['a']`, `[*]`, `[-1:]`, `['a','b']`, `..name`, `[?(@.type=="Ready")]`. @throws JsonPathError. */
 export function parseJsonPath(text: string): JsonPath {
@@ -43,15 +44,13 @@ export function parseJsonPath(text: string): JsonPath {
     let match: RegExpExecArray | null;
     if ((match = recursive.exec(rest)) !== null) {
       take(match, { type: 'recursive' });
-      // `..name` is `..` and `.name`.
-      if (/^[^[.]/u.test(rest)) rest = `.${rest}`;
-      else if (rest === '') throw new JsonPathError(`expected a field after .. in path ${JSON.stringify(text)}`);
+      if (rest === '') throw new JsonPathError(`expected a field after .. in path ${JSON.stringify(text)}`);
     } else if ((match = wildcard.exec(rest)) !== null) take(match, { type: 'all' });
     else if ((match = field.exec(rest)) !== null) take(match, { type: 'field', name: unescape(match[1] ?? '') });
     else if ((match = index.exec(rest)) !== null) take(match, { type: 'index', index: Number(match[1]) });
     else if ((match = slice.exec(rest)) !== null) take(match, sliceOf(match, text));
     else if ((match = union.exec(rest)) !== null) {
-      const parts = match[1]?.match(/'(?:\\.|[^'\\])*'|-?\d+/gu) ?? [];
+      const parts = match[1]?.match(/'(?:\\.|[^'\\])*'?|-?\d+/gu) ?? [];
       take(match, { type: 'union', paths: parts.map((part) => parseJsonPath(`[${part}]`)) });
     } else if ((match = quoted.exec(rest)) !== null)
       take(match, { type: 'field', name: unescape(match[1] ?? match[2] ?? '') });

@@ -74,7 +74,7 @@ const NAME_LENGTH_MAX = 253;
 /** Appends `suffix` to an object's name, shortening the name so that the result is a valid DNS subdomain. */
 export function derivedName(name: string, suffix: string): string {
   const room = NAME_LENGTH_MAX - suffix.length;
-  return `${name.length > room ? name.slice(0, room).replace(/[.-]+$/u, '') : name}${suffix}`;
+  return `${name.length > room ? name.slice(0, room).replace(/(?<![.-])[.-]+$/u, '') : name}${suffix}`;
 }
 
 /** Encodes a hash so that it can be part of a name and spells no word (pod-template-hash). */

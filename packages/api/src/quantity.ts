@@ -12,6 +12,10 @@ const MILLI_IN_NANO = 1_000_000n;
 const INT64_MAX_IN_NANO = (2n ** 63n - 1n) * NANO;
 /** The number of digits that upstream parses into an int64. Longer values are capped at the largest int64. */
 const INT64_DIGITS = 18;
+/** More than the 28 digits of the cap in nano-units, plus the 60 that the suffix Ei can move before the point. */
+const DIGITS_MAX = 100;
+/** Beyond this power of ten, a result is one nano-unit or the cap. */
+const POWER_MAX = 200;
 
 const formatError = "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'";
 const suffixError = "unable to parse quantity's suffix";
@@ -38,8 +42,12 @@ const suffixes: ReadonlyMap<string, Suffix> = new Map([
 function parseSuffix(text: string): Suffix | undefined {
   const known = suffixes.get(text);
   if (known !== undefined) return known;
-  const exponent = /^[eE]([+-]?[0-9]{1,4})$/u.exec(text)?.[1];
-  return exponent === undefined ? undefined : { base: 10, exponent: Number(exponent), format: 'DecimalExponent' };
+  const [, sign = '', digits] = /^[eE]([+-]?)0*(0|[1-9][0-9]{0,18})$/u.exec(text) ?? [];
+  if (digits === undefined) return undefined;
+  // Upstream parses an int64 and truncates it to an int32.
+  const exponent = BigInt(sign + digits);
+  if (BigInt.asIntN(64, exponent) !== exponent) return undefined;
+  return { base: 10, exponent: Number(BigInt.asIntN(32, exponent)), format: 'DecimalExponent' };
 }
 
 /** Quotient rounded away from zero. */
@@ -49,7 +57,19 @@ function divideUp(value: bigint, by: bigint): bigint {
   return value < 0n ? quotient - 1n : quotient + 1n;
 }
 
-const shape = /^([+-]?)0*([0-9]*)(?:\.([0-9]*))?([eEinumkKMGTP]*[-+]?[0-9]*)$/u;
+const shape = /^([+-]?)0*([1-9][0-9]*)?(?:\.([0-9]*))?((?:(?:[eEinumkKMGTP]+[-+]?|[-+])[0-9]*)?)$/u;
+
+/** Computes `digits` × 10^`exponent` × 2^`shift`, rounded up, in time that is linear in the digits and independent of the exponent. */
+function scale(digits: string, exponent: number, shift: number): bigint {
+  const significant = digits.replace(/^0+/u, '');
+  if (significant === '') return 0n;
+  // Further digits decide only whether to round up, so one digit stands for them all.
+  const kept = significant.slice(0, DIGITS_MAX) + (/[1-9]/u.test(significant.slice(DIGITS_MAX)) ? '1' : '');
+  const power = exponent + significant.length - kept.length;
+  const value = BigInt(kept) << BigInt(shift);
+  const factor = 10n ** BigInt(Math.min(Math.abs(power), POWER_MAX));
+  return power >= 0 ? value * factor : divideUp(value, factor);
+}
 
 /** Fast path: a small whole number with a common suffix, which needs neither rounding nor a cap. */
 const wholeAmount = /^([0-9]{1,6})([mkMG]?|[KMG]i)$/u;
@@ -73,18 +93,8 @@ function parseNanos(text: string): { readonly nanos: bigint; readonly format: Qu
   const [, sign, integer = '', fraction = '', suffixText = ''] = match;
   const suffix = parseSuffix(suffixText);
   if (suffix === undefined) return suffixError;
-  const digits = BigInt(`${integer}${fraction}` || '0');
-  let nanos: bigint;
-  if (suffix.base === 2) {
-    nanos = divideUp(digits * NANO * 2n ** BigInt(suffix.exponent), 10n ** BigInt(fraction.length));
-  } else {
-    const exponent = suffix.exponent - fraction.length + 9;
-    // Avoid huge powers of ten. Beyond these exponents, the result is zero, one nano-unit or the cap.
-    if (exponent > 200) nanos = digits === 0n ? 0n : INT64_MAX_IN_NANO;
-    else if (exponent >= 0) nanos = digits * 10n ** BigInt(exponent);
-    else if (exponent > -200) nanos = divideUp(digits, 10n ** BigInt(-exponent));
-    else nanos = digits === 0n ? 0n : 1n;
-  }
+  const [exponent, shift] = suffix.base === 2 ? [0, suffix.exponent] : [suffix.exponent, 0];
+  let nanos = scale(integer + fraction, exponent - fraction.length + 9, shift);
   const exactInInt64 =
     suffix.base === 10 && Math.max(integer.length, 1) + fraction.length <= INT64_DIGITS && nanos < 10n ** 36n;
   if (nanos > INT64_MAX_IN_NANO && !exactInInt64) nanos = INT64_MAX_IN_NANO;

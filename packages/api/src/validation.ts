@@ -20,8 +20,6 @@ function regexError(message: string, pattern: string, ...examples: readonly stri
   return `${message} (e.g. ${examples.map((each) => `'${each}', `).join(' or ')}regex used for validation is '${pattern}')`;
 }
 
-const whole = (pattern: string): RegExp => new RegExp(`^(?:${pattern})$`, 'u');
-
 const qualifiedName = '([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]';
 const labelValue = `(${qualifiedName})?`;
 const dns1123Label = '[a-z0-9]([-a-z0-9]*[a-z0-9])?';
@@ -35,18 +33,18 @@ const httpHeaderName = '[-A-Za-z0-9]+';
 const percent = '[0-9]+%';
 
 const patterns = {
-  qualifiedName: whole(qualifiedName),
-  prefixedName: whole(`(${dns1123Subdomain}/)?${qualifiedName}`),
-  labelValue: whole(labelValue),
-  dns1123Label: whole(dns1123Label),
-  dns1123Subdomain: whole(dns1123Subdomain),
-  dns1035Label: whole(dns1035Label),
-  wildcardDns1123Subdomain: whole(wildcardDns1123Subdomain),
-  cIdentifier: whole(cIdentifier),
-  envVarName: whole(envVarName),
-  configMapKey: whole(configMapKey),
-  httpHeaderName: whole(httpHeaderName),
-  percent: whole(percent),
+  qualifiedName: new RegExp(`^${qualifiedName}$`, 'u'),
+  prefixedName: new RegExp(`^(${dns1123Subdomain}/)?${qualifiedName}$`, 'u'),
+  labelValue: new RegExp(`^${labelValue}$`, 'u'),
+  dns1123Label: new RegExp(`^${dns1123Label}$`, 'u'),
+  dns1123Subdomain: new RegExp(`^${dns1123Subdomain}$`, 'u'),
+  dns1035Label: new RegExp(`^${dns1035Label}$`, 'u'),
+  wildcardDns1123Subdomain: new RegExp(`^${wildcardDns1123Subdomain}$`, 'u'),
+  cIdentifier: new RegExp(`^${cIdentifier}$`, 'u'),
+  envVarName: new RegExp(`^${envVarName}$`, 'u'),
+  configMapKey: new RegExp(`^${configMapKey}$`, 'u'),
+  httpHeaderName: new RegExp(`^${httpHeaderName}$`, 'u'),
+  percent: new RegExp(`^${percent}$`, 'u'),
   portName: /^[-a-z0-9]+$/u,
   letter: /[a-z]/u,
 } as const;

@@ -43,6 +43,13 @@ await t.test('the canonical text is upstream’s', (t) => {
     ['100000000000000000000', '9223372036854775807'],
     ['16Ei', '9223372036854775807'],
     ['1e9999', '9223372036854775807'],
+    ['1e00003', '1e3'],
+    ['1e-10000', '1e-9'],
+    ['1e4294967299', '1e3'],
+    [`1.${'0'.repeat(300)}`, '1'],
+    [`1.${'0'.repeat(300)}1`, '1000000001n'],
+    [`0.${'9'.repeat(300)}Ki`, '1Ki'],
+    [`0.${'0'.repeat(300)}5e301`, '5'],
   ];
   for (const [text, canonical] of table) t.equal(canonicalQuantity(text), canonical, String(text));
   t.end();
@@ -52,7 +59,7 @@ await t.test('what is no quantity is told upstream’s messages', (t) => {
   const format = "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'";
   for (const text of ['', '1 M', 'abc', '1.1.M', '1+1.0M', '-3.01i+a', '0.1am', 'aoeu', '1Gb', ' - '])
     t.throws(() => parseQuantity(text === ' - ' ? 'x' : text), { message: format }, text);
-  for (const text of ['1i', '.5i', '0.1mi', '1MM', '-3.01e-', '1Kii'])
+  for (const text of ['1i', '.5i', '0.1mi', '1MM', '-3.01e-', '1Kii', '1e9223372036854775808'])
     t.throws(() => parseQuantity(text), { message: "unable to parse quantity's suffix" }, text);
   t.end();
 });
@@ -99,4 +106,12 @@ await t.test('the canonical text keeps the value, and read again it has one form
     { seed: 1, numRuns: 2000 },
   );
   t.end();
+});
+
+await t.test('a quantity of a million digits is parsed without backtracking', async (t) => {
+  const zeros = '0'.repeat(1_000_000);
+  // Cubic matching would never return.
+  t.throws(() => parseQuantity(`${zeros}B`), { name: 'QuantityError' });
+  t.equal(canonicalQuantity(`${zeros}2.${zeros}Gi`), '2Gi');
+  t.equal(canonicalQuantity(`3${zeros}e-${zeros}1000000`), '3');
 });

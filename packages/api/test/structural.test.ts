@@ -251,3 +251,8 @@ await t.test('JSON paths', async (t) => {
   t.throws(() => parseJsonPath('.a[b'), /unexpected/u);
   t.throws(() => parseJsonPath('.a[::0]'), /step must be > 0/u);
 });
+
+await t.test('an unclosed JSONPath filter is refused without backtracking', async (t) => {
+  // Exponential matching would never return.
+  t.throws(() => parseJsonPath(`.a[?(@${'.b'.repeat(1000)}`), { message: /^unexpected/u });
+});

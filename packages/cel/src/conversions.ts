@@ -8,14 +8,14 @@ const NANOS_PER_SECOND = 1_000_000_000n;
 const nanosOf = (duration: Duration): bigint => duration.seconds * NANOS_PER_SECOND + BigInt(duration.nanos);
 
 /** Formats a timestamp as RFC 3339, without trailing zeros in the fractional seconds. */
-const timeText = (time: Date): string => time.toISOString().replace(/\.?0*Z$/u, 'Z');
+const timeText = (time: Date): string => time.toISOString().replace(/\.?0{0,3}Z$/u, 'Z');
 
 function secondsText(duration: Duration): string {
   const nanos = nanosOf(duration);
   const [sign, amount] = nanos < 0n ? ['-', -nanos] : ['', nanos];
   const fraction = String(amount % NANOS_PER_SECOND)
     .padStart(9, '0')
-    .replace(/0+$/u, '');
+    .replace(/0{1,9}$/u, '');
   return `${sign}${amount / NANOS_PER_SECOND}${fraction === '' ? '' : `.${fraction}`}s`;
 }
 

@@ -6,7 +6,7 @@
  */
 const messageTypes: ReadonlySet<string> = new Set(['Object', 'JSONPatch']);
 const tokens =
-  /[rRbB]{0,2}(?:"""[\s\S]*?"""|'''[\s\S]*?'''|"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*')|\/\/[^\n]*|[A-Za-z_]\w*(?:\s*\.\s*[A-Za-z_]\w*)*\s*\{|[A-Za-z_]\w*|[\s\S]/gu;
+  /(?:[bB]?[rR]|[rR][bB])("{3}|'{3}|["'])[^]*?(?:\1|$)|[bB]?("{3}|'{3}|["'])(?:\\(?:[^]|$)|[^\\])*?(?:\2|$)|\/\/[^\n]*|[A-Za-z_]\w*(?:\s*\.\s*[A-Za-z_]\w*)*(?:\s*\{)?|[^]/gu;
 
 /** The kind of an open bracket: a message literal or any other. */
 type Bracket = 'message' | 'other';

@@ -46,7 +46,7 @@ function compareIdentifiers(a: string, b: string): number {
 
 /** Strips a leading `v` and leading zeros, and pads missing components with 0: `v1.02` becomes `1.2.0`. */
 function normalized(text: string): string {
-  const [, numbers = '', rest = ''] = /^v?([\d.]*)(.*)$/su.exec(text) ?? [];
+  const [, numbers = '', rest = ''] = /^v?([\d.]*)(.*)/su.exec(text) ?? [];
   const parts = numbers.split('.').map((part) => part.replace(/^0+(?=\d)/u, ''));
   // A version with a pre-release or build suffix is not padded.
   const missing = rest === '' ? Math.max(0, 3 - parts.length) : 0;

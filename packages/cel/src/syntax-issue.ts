@@ -4,7 +4,7 @@ import type { ParseError } from '@marcbachmann/cel-js';
 /** The problems of a well-formed expression, which cel-go does not call syntax errors. */
 const wellFormed = /^(?:limit_exceeded|reserved_identifier|invalid_macro_argument|invalid_integer|invalid_number)$/u;
 /** Comments and string literals. The last may lack its closing quote. */
-const quoted = /\/\/.*|[rR]("""|'''|["'])[^]*?(?:\1|$)|("""|'''|["'])(?:\\[^]|[^])*?(?:\2|$)/gu;
+const quoted = /\/\/.*|[rR]("""|'''|["'])[^]*?(?:\1|$)|("""|'''|["'])(?:\\(?:[^]|$)|[^\\])*?(?:\2|$)/gu;
 
 export function syntaxIssue({ code, summary, range }: ParseError, expression: string): string {
   const { start = 0, end = start } = range ?? {};

@@ -26,7 +26,7 @@ const named = (type: string): string => type.replaceAll('<', '(').replaceAll('>'
 function messageOf({ code, summary }: Problem): string {
   const [, key] = /^No such key: (.+)$/u.exec(summary) ?? [];
   if (code === 'no_such_key' && key !== undefined) return `undefined field '${key}'`;
-  const [, left, operator, right] = /^no such overload: (.+?) (==|!=|<=|>=|[<>+\-*/%]|in) (.+)$/u.exec(summary) ?? [];
+  const [, left, operator, right] = /^no such overload: (.+?) (==|!=|<=|>=|[<>+\-*/%]|in) (.+)/u.exec(summary) ?? [];
   if (left !== undefined && operator !== undefined && right !== undefined) {
     const symbol = operator === 'in' ? '@in' : `_${operator}_`;
     return `found no matching overload for '${symbol}' applied to '(${named(left)}, ${named(right)})'`;
@@ -34,7 +34,8 @@ function messageOf({ code, summary }: Problem): string {
   const [, unary, operand] = /^no such overload: ([!-])(.+)$/u.exec(summary) ?? [];
   if (unary !== undefined && operand !== undefined)
     return `found no matching overload for '${unary}_' applied to '(${named(operand)})'`;
-  const [, receiver, name, args] = /^found no matching overload for '(?:(.+)\.)?(\w+)\((.*)\)'$/u.exec(summary) ?? [];
+  const [, receiver, name, args] =
+    /^found no matching overload for '(?:(.+)\.)?(\w+)\(([^(]*)\)'$/u.exec(summary) ?? [];
   if (name !== undefined && args !== undefined)
     return `found no matching overload for '${name}' applied to '${receiver === undefined ? '' : `${named(receiver)}.`}(${named(args)})'`;
   return summary;

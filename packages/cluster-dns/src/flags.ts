@@ -93,7 +93,7 @@ function readServers(file: string): readonly HostPort[] {
 
 /** An IPv6 address may have a zone: `fe80::1%eth0`, or `[fe80::1%eth0]:53`. */
 function parseServer(flag: string, text: string): HostPort {
-  const [scope = '', zone] = /(?<=:[\da-f.]*)%([\w.-]+)(?=$|\]:\d+$)/iu.exec(text) ?? [];
+  const [scope = '', zone] = /(?<=:[\da-f.]{0,15})%([\w.-]+)(?=$|\]:\d+$)/iu.exec(text) ?? [];
   const { host, port } = parseHostPort(flag, text.replace(scope, ''), { defaultPort: DNS_PORT });
   const address = parseAddress(flag, host);
   if (zone === undefined) return { host: address, port };

@@ -116,7 +116,7 @@ function problemOfFailure(error: NodeJS.ErrnoException, url: string): EndpointPr
       cause: 'tls',
       message: `its certificate is not trusted (${code}). Check --etcd-cafile, and that the certificate is valid for this host`,
     };
-  if (/^ERR_SSL_.*ALERT_.*(?:CERTIFICATE|UNKNOWN_CA|HANDSHAKE_FAILURE)/u.test(code))
+  if (/^ERR_SSL_(?=.*ALERT_).*(?:CERTIFICATE|UNKNOWN_CA|HANDSHAKE_FAILURE)/u.test(code))
     return {
       cause: 'tls',
       message: `it requires a trusted client certificate (${code}). Set --etcd-certfile and --etcd-keyfile to one signed by the store's --trusted-ca-file`,

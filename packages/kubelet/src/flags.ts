@@ -116,7 +116,7 @@ export const flags = {
   },
   'hollow-nodes': {
     type: 'list',
-    separator: new RegExp(NODE_GROUP_SEPARATOR, 'u'),
+    separator: NODE_GROUP_SEPARATOR,
     description: `Run a group of hollow nodes in this process, instead of one node: ${NODE_GROUP_SYNTAX}. Repeatable. Needs --port=0, and an administrator's --kubeconfig.`,
   },
   'container-runtime-endpoint': {

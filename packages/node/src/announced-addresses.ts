@@ -72,6 +72,7 @@ export async function removeAnnouncementFilter(firewall: 'nftables' | 'iptables'
 
 async function removeTables(pattern: string): Promise<void> {
   const tables = await output('nft', 'list', 'tables', 'ip').catch(() => '');
+  // Safe regex: the pattern has a fixed length.
   for (const [table] of tables.matchAll(new RegExp(`(?<=^table ip )${pattern}$`, 'gmu')))
     await output('nft', 'delete', 'table', 'ip', table);
 }
@@ -82,8 +83,10 @@ async function removeChains(program: string, pattern: string): Promise<void> {
   for (const section of saved.split(/^\*/mu)) {
     const iptables = async (...args: readonly string[]): Promise<string> =>
       await output(program, '-w', '-t', section.slice(0, section.indexOf('\n')), ...args);
+    // Safe regex: the pattern has a fixed length.
     for (const [, from = '', chain = ''] of section.matchAll(new RegExp(`^-A (\\w+) -j (${pattern})$`, 'gmu')))
       await iptables('-D', from, '-j', chain);
+    // Safe regex: the pattern has a fixed length.
     for (const [chain] of section.matchAll(new RegExp(`(?<=^:)${pattern}(?= )`, 'gmu')))
       for (const command of ['-F', '-X']) await iptables(command, chain);
   }

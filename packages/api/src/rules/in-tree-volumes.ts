@@ -11,8 +11,16 @@ export type SourceRules = {
 
 const BYTE_MAX = 255;
 const QUOBYTE_TENANT_LENGTH_MAX = 64;
-const iscsiNames: Readonly<Record<string, RegExp>> = {
-  iqn: /iqn\.\d{4}-\d{2}\.[a-zA-Z\d.-]+:[^,;*&$|\s]+$/u,
+
+/** Upstream searches for `iqn.YYYY-MM.DOMAIN:NAME` at the end of the text. As one expression, that would take quadratic time. */
+function endsWithIqn(text: string): boolean {
+  const lastWord = text.split(/[,;*&$|\s]/u).at(-1) ?? '';
+  const prefixes = lastWord.match(/(?<![a-zA-Z\d.-])[a-zA-Z\d.-]+(?=:.)/gu) ?? [];
+  return prefixes.some((prefix) => /iqn\.\d{4}-\d{2}\../u.test(prefix));
+}
+
+const iscsiNames: Readonly<Record<string, Pick<RegExp, 'test'>>> = {
+  iqn: { test: endsWithIqn },
   eui: /^eui.[a-zA-Z\d]{16}$/u,
   naa: /^naa.[a-zA-Z\d]{32}$/u,
 };

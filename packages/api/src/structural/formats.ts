@@ -7,6 +7,7 @@ const matches =
   (text: string): boolean =>
     pattern.test(text);
 const isUuid = (version = '[0-9a-f]', variant = '[0-9a-f]'): ((text: string) => boolean) =>
+  // Safe regex: it has a fixed maximum length.
   matches(new RegExp(`^[0-9a-f]{8}-?[0-9a-f]{4}-?${version}[0-9a-f]{3}-?${variant}[0-9a-f]{3}-?[0-9a-f]{12}$`, 'iu'));
 
 /** Keyed by the format's name without dashes, which are insignificant. */

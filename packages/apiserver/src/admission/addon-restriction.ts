@@ -35,6 +35,7 @@ const addons: ReadonlyMap<string, Addon> = new Map([
   ['system:metrics-server', { service: metrics.service, managers: [] }],
 ]);
 
+// Safe regex: it has a fixed maximum length.
 const gatewayServiceName = new RegExp(`${gateway.serviceSuffix}(?:-[a-z\\d]{1,8})?$`, 'u');
 
 type Check = (addon: Addon, attributes: AdmissionAttributes, store: StoredObjects) => boolean | Promise<boolean>;

@@ -41,7 +41,7 @@ export function loopbackCidrsOf(config: {
   const serviceRange = splitDualStack(serviceClusterIpRange).find((each) => each.startsWith('127.')) ?? '';
   const range = parseCidr(serviceRange);
   if (range === undefined) return [];
-  return [serviceRange.replace(/\d+$/u, String(Math.min(range.prefixLength, CLUSTER_BLOCK_BITS)))];
+  return [serviceRange.replace(/(?<!\d)\d+$/u, String(Math.min(range.prefixLength, CLUSTER_BLOCK_BITS)))];
 }
 
 /** The addresses that an object makes a Service send traffic to or receive it on. */

@@ -34,4 +34,4 @@ export function prefixEnd(prefix: string): string {
 }
 
 /** A value of `--etcd-prefix` with one leading slash and no trailing one. */
-export const normalizePrefix = (text: string): string => `/${text.replaceAll(/^\/+|\/+$/gu, '')}`;
+export const normalizePrefix = (text: string): string => `/${text.replaceAll(/^\/+|(?<!\/)\/+$/gu, '')}`;

@@ -54,7 +54,7 @@ export function lexYaml(text: string): Iterable<string> {
 /** Rewrites the escapes of a double-quoted scalar that the package reads otherwise: `\'`, and `\` before blank lines. */
 export function withStandardEscapes(quoted: string): string {
   return quoted.replaceAll(/\\(?:\n((?:[ \t]*\n)+)|.)/gsu, (escape, blankLines: string | undefined) => {
-    if (blankLines !== undefined) return `${blankLines.replaceAll(/[ \t]*\n/gu, '\\n')}\\\n`;
+    if (blankLines !== undefined) return `${blankLines.replaceAll(/[ \t]*\n/guy, '\\n')}\\\n`;
     return escape === "\\'" ? "'" : escape;
   });
 }

@@ -4,7 +4,7 @@ import type { DynamicTls } from './dynamic-tls.ts';
 /** The maximum number of certificates of a client's chain that are considered. */
 const CHAIN_LENGTH_MAX = 10;
 
-const pemBlock = /-----BEGIN CERTIFICATE-----[\s\S]+?-----END CERTIFICATE-----/gu;
+const pemBlock = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/gu;
 
 /** @throws Error if the bundle has no certificate, or an invalid one. */
 export function certificatesOf(pem: string): X509Certificate[] {

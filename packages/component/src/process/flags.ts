@@ -11,7 +11,7 @@ export type FlagDefinition =
   /** A Go duration (`300ms`, `1m30s`), or plain milliseconds as some etcd flags take. The parsed value is in milliseconds. */
   | (FlagBase & { readonly type: 'duration'; readonly default?: number; readonly min?: number })
   /** Repeatable. Each value is split at `separator`, by default at every comma outside a quoted item. */
-  | (FlagBase & { readonly type: 'list'; readonly default?: readonly string[]; readonly separator?: RegExp });
+  | (FlagBase & { readonly type: 'list'; readonly default?: readonly string[]; readonly separator?: RegExp | string });
 
 interface FlagBase {
   readonly description: string;
@@ -143,6 +143,7 @@ export function flagValues<const T extends FlagTable>(table: T, given: GivenFlag
 
 /** Splits at commas. As in CSV, an item in double quotes may contain commas and doubled quotes. */
 function itemsOf(text: string): string[] {
+  // Safe regex: an item is scanned again only up to the next item that opens a quote.
   const items = text.matchAll(/"((?:[^"]|"")*)"(?=,|$)|[^,]+/gu);
   return Array.from(items, ([item, quoted]) => quoted?.replaceAll('""', '"') ?? item);
 }

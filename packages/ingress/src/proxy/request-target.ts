@@ -10,7 +10,7 @@ export type ClientRequest = IncomingMessage | Http2Request;
 const authority = /^(?:[\w\-.~%!$&'()*+,;=]*|\[[\da-fA-F:.]+\])(?::\d*)?$/u;
 /** A path and query of printable ASCII characters, without a fragment. */
 const originForm = /^\/[!"$-~]*$/u;
-const absoluteForm = /^https?:\/\/([^/?]+)\/?(.*)$/iu;
+const absoluteForm = /^https?:\/\/([^/?]+)\/?(.*)/isu;
 
 export interface RequestTarget {
   /** The authority, possibly with a port. */

@@ -72,7 +72,7 @@ async function filtersMatching(addresses: ReadonlySet<string>, family: string): 
   const filters = new Set<string>();
   createInterface({ input: child.stdout }).on('line', (line) => {
     // The source of the reply is the destination after DNAT.
-    const [, client = '', server = ''] = /\bsrc=(\S+).*?\bsrc=(\S+)/u.exec(line) ?? [];
+    const [client = '', server = ''] = line.match(/(?<=\bsrc=)\S+/gu) ?? [];
     if (addresses.has(client)) filters.add(`--orig-src=${client}`);
     if (addresses.has(server)) filters.add(`--reply-src=${server}`);
   });

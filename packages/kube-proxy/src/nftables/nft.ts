@@ -82,7 +82,7 @@ export class Nft {
     const table = [nftFamily(family), 'kube-proxy'];
     const args = ['list', ...(chain === undefined ? ['table', ...table] : ['chain', ...table, chain])];
     const { stdout } = await run('nft', args, { maxBuffer: OUTPUT_BYTES_MAX }).catch(() => ({ stdout: '' }));
-    const objects = [...stdout.matchAll(/^\t(chain|map|set) (\S+) \{$(.*?)^\t\}/gmsu)];
+    const objects = [...stdout.matchAll(/^\t(chain|map|set) (\S+) \{((?:\n\t\t.*)*)/gmu)];
     const isFilled = (kind = '', body = ''): boolean =>
       kind === 'chain' ? /^\t\t(?!type )/mu.test(body) : body.includes('elements = ');
     return new Set(objects.flatMap(([, kind, name = '', body]) => (isFilled(kind, body) ? [name] : [])));

@@ -19,7 +19,7 @@ export type Protocol = (typeof protocols)[number];
 const MAPPED_PREFIX_LENGTH = 96;
 
 /** As upstream, reads `010` as decimal 10. nft and iptables would read it as octal. */
-const withoutLeadingZeros = (text: string): string => text.replaceAll(/(?<=^|[./]|:(?=\d+\.))0+(?=\d)/gu, '');
+const withoutLeadingZeros = (text: string): string => text.replaceAll(/(?:(?<=^|[./])|(?<=:)(?=\d+\.))0+(?=\d)/gu, '');
 
 const isMapped = ({ family, number }: IpAddress): boolean => family === 6 && number >> 32n === 0xffffn;
 const unmapped = (ip: IpAddress): IpAddress => (isMapped(ip) ? { family: 4, number: ip.number & 0xffff_ffffn } : ip);

@@ -43,7 +43,7 @@ export function parseSaved(text: string): SavedChains {
   let table = '';
   for (const line of text.split('\n')) {
     if (line.startsWith('*')) table = line.slice(1);
-    const [, declared, chain, rule = ''] = /^(?::(\S+)|-A (\S+) ?(.*?)\s*$)/u.exec(line) ?? [];
+    const [, declared, chain, rule = ''] = /^(?::(\S+)|-A (\S+) ?(.*))/u.exec(line.trimEnd()) ?? [];
     if (declared !== undefined) chains.set(`${table} ${declared}`, []);
     if (chain !== undefined) chains.get(`${table} ${chain}`)?.push(rule);
   }

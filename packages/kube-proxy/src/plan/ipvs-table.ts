@@ -36,7 +36,7 @@ export class IpvsTable {
   adopt(saved: readonly string[], isOwn: (key: string) => boolean): void {
     const applied = new Map<string, Known>();
     for (const line of saved) {
-      const [, command, key = '', rest = ''] = /^-(A|a) (\S+ \S+) (.*?)\s*$/u.exec(line) ?? [];
+      const [, command, key = '', rest = ''] = /^-(A|a) (\S+ \S+) (.*)/u.exec(line.trimEnd()) ?? [];
       if (command === undefined || !(this.#former.has(key) || isOwn(key))) continue;
       if (command === 'A') applied.set(key, { options: rest, weights: new Map() });
       const [, realServer, weight] = /^-r (\S+) .*-w (\d+)/u.exec(rest) ?? [];

@@ -26,7 +26,7 @@ export function udpFrontends(ports: readonly ServicePortPlan[], nodePortAddresse
 
 /** Parses a line of `conntrack --dump`. */
 export function parseUdpFlow(line: string): UdpFlow | undefined {
-  const match = /^udp .*? dst=(\S+) sport=\d+ dport=(\d+) .*?src=(\S+) dst=\S+ sport=(\d+) /u.exec(line);
+  const match = /^udp .{0,200}? dst=(\S+) sport=\d+ dport=(\d+) .*?\bsrc=(\S+) dst=\S+ sport=(\d+) /u.exec(line);
   if (match === null) return undefined;
   const [, host = '', port, replyHost = '', replyPort] = match;
   return { destination: { host, port: Number(port) }, endpoint: { host: replyHost, port: Number(replyPort) } };

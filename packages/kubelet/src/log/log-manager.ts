@@ -71,7 +71,7 @@ export class LogManager {
     // cri-dockerd cannot reopen logs. It links to Docker's own file, which Docker rotates.
     if (stats?.isFile() !== true || stats.size <= maxBytes) return;
     const now = new Date(clock.now()).toISOString();
-    const renamed = `${path}.${now.replaceAll(/[-:]|\..*$/gu, '').replace('T', '-')}`;
+    const renamed = `${path}.${now.replaceAll(/[-:]|\..*/gu, '').replace('T', '-')}`;
     renameSync(path, renamed);
     try {
       await runtime.reopenContainerLog(id);

@@ -14,6 +14,7 @@ const ignoredInterface = /^(?:lo|veth|docker|nerdctl)/iu;
 function readAmounts(path: string): (name: string) => number {
   const text = readFileSync(path, 'latin1');
   return (name) => {
+    // Safe regex: the name is a literal word.
     const [, amount = 0, unit] = new RegExp(`^${name}:?\\s+(\\d+)( kB)?`, 'mu').exec(text) ?? [];
     return Number(amount) * (unit === undefined ? 1 : 1024);
   };

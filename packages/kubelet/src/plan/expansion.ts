@@ -5,8 +5,9 @@
  * becomes `$(NAME)`.
  */
 export function expand(text: string, lookup: (name: string) => string | undefined): string {
-  return text.replaceAll(/\$(\$|\(([^)]*)\))/gu, (whole, operator: string, name: string | undefined) => {
-    if (operator === '$') return '$';
-    return lookup(name ?? '') ?? whole;
+  return text.replaceAll(/\$(?:\$|\(([^)]*)(\))?)/gu, (whole, name: string, closing: string | undefined) => {
+    // An unclosed reference takes the rest of the text, in which only escapes remain.
+    if (closing === undefined) return whole.replaceAll('$$', '$');
+    return lookup(name) ?? whole;
   });
 }

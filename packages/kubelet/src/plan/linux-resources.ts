@@ -111,7 +111,7 @@ const cgroupParents: Readonly<Record<QosClass, string>> = {
 
 /** The cgroup of a QoS class below `root`. That of Guaranteed, `kubepods`, contains the other two. */
 export function qosCgroup(qosClass: QosClass, root: string): string {
-  return `${root.replace(/\/+$/u, '')}/kubepods${cgroupParents[qosClass]}`;
+  return `${root.replace(/(?<!\/)\/+$/u, '')}/kubepods${cgroupParents[qosClass]}`;
 }
 
 export function podCgroup(pod: Stored<Pod>, root: string): string {

@@ -38,7 +38,7 @@ export function podNames(pod: Stored<Pod>, { clusterDomain }: ClusterNames): Pod
   const spec = specOf(pod);
   const override = spec.hostnameOverride;
   if (override !== undefined && override !== '') return { hostname: override, fqdn: undefined };
-  const short = (spec.hostname ?? pod.metadata.name).slice(0, HOSTNAME_LENGTH_MAX).replace(/[-.]+$/u, '');
+  const short = (spec.hostname ?? pod.metadata.name).slice(0, HOSTNAME_LENGTH_MAX).replace(/(?<![-.])[-.]+$/u, '');
   const { subdomain = '' } = spec;
   if (subdomain === '') return { hostname: short, fqdn: undefined };
   const fqdn = `${short}.${subdomain}.${pod.metadata.namespace}.svc.${clusterDomain}`;

@@ -43,7 +43,7 @@ export class PodSandboxes {
     return {
       metadata: { name, namespace: namespaceOf(pod), uid, attempt },
       // Truncated to fit the kernel's hostname limit, as upstream.
-      hostname: (spec.hostname ?? name).slice(0, 63).replace(/[-.]+$/u, ''),
+      hostname: (spec.hostname ?? name).slice(0, 63).replace(/(?<![-.])[-.]+$/u, ''),
       logDirectory: podLogDir(this.#options.podLogsDir, pod),
       labels: { ...pod.metadata.labels, ...podLabels(pod) },
       annotations: pod.metadata.annotations ?? {},

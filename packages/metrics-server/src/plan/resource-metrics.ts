@@ -22,7 +22,7 @@ export interface NodeSamples {
 
 const line =
   /^(node|container)_(cpu_usage_seconds_total|memory_working_set_bytes|start_time_seconds)(\{.*\})? (\S+)(?: (\d+))?$/u;
-const label = /(\w+)="((?:[^"\\]|\\.)*)"/gu;
+const label = /\W*(\w+)="((?:[^"\\]|\\.)*)"/guy;
 
 type Partial = { -readonly [K in keyof ContainerSample]?: ContainerSample[K] };
 

@@ -58,7 +58,7 @@ const amountsOf = ({ cores, memoryBytes }: Usage): Amounts => ({
   memory: newQuantity(Math.floor(memoryBytes / 1024) * 1024, 'BinarySI').toString(),
 });
 
-const seconds = (ms: number): string => `${(ms / 1000).toFixed(3).replace(/\.?0+$/u, '')}s`;
+const seconds = (ms: number): string => `${(ms / 1000).toFixed(3).replace(/\.?0{1,3}$/u, '')}s`;
 
 function metadataOf({ metadata }: KubeObject, nowMs: number): KubeObject['metadata'] {
   const { name, namespace, labels } = metadata;

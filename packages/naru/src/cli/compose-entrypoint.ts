@@ -105,7 +105,7 @@ async function runNode({ flags, context, naru }: Service): Promise<number> {
   // A node joins again to learn that its cluster has become dual-stack.
   const hasJoined = splitDualStack(saved?.network.podCidr).length >= familiesOf(ipFamily).length;
   const credentials = hasJoined ? [] : (await readFile(JOIN_FILE, 'utf8')).trim().split(' ').slice(2);
-  const [number] = /\d+$/u.exec(name) ?? [];
+  const [number] = /(?<!\d)\d+$/u.exec(name) ?? [];
   const defaults = toArgs({
     ...(values['node-labels'] === undefined && number !== undefined
       ? { 'node-labels': nodeLabels(Number(number)).join() }

@@ -41,7 +41,7 @@ function parseMirror(value: string): NonNullable<RegistryOptions['mirrors']>[num
     throw invalid('registry-mirror', value, 'must be REGISTRY=URL, as in docker.io=https://mirror.example.com');
   if (url.href !== url.origin + url.pathname)
     throw invalid('registry-mirror', value, 'the URL must have no credentials, query or fragment');
-  return { registry, url: url.href.replace(/\/+$/u, '') };
+  return { registry, url: url.href.replace(/(?<!\/)\/+$/u, '') };
 }
 
 function parseInsecure(value: string): string {

@@ -90,7 +90,8 @@ function missingAppArmorProfile(root: string, rootlessKit: string | undefined): 
   if (!isRestricted || rootlessKit === undefined) return [];
   const program = realpathSync(rootlessKit);
   const profiles = globSync(join(root, 'etc/apparmor.d/*')).map(read);
-  if (profiles.some((each) => each.split(/[\s"]+/u).includes(program) && /^[^#\n]*\buserns\b/mu.test(each))) return [];
+  if (profiles.some((each) => each.split(/[\s"]+/u).includes(program) && /(?:^|\n)[^#\n]*\buserns\b/u.test(each)))
+    return [];
   const file = `/etc/apparmor.d/${program.slice(1).replaceAll(/[^\w-]/gu, '.')}`;
   const profile = `abi <abi/4.0>, "${program}" flags=(unconfined) { userns, }`;
   return [

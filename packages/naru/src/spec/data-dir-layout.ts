@@ -68,6 +68,7 @@ export type DataDirKind = keyof typeof layouts;
 /** Looks up a file name in a layout; undefined if naru creates no such entry. */
 export function entryOf(layout: Layout, name: string): Entry | undefined {
   return Object.entries(layout).find(([pattern, entry]) =>
+    // Safe regex: the patterns are those above, and a file name has at most 255 bytes.
     new RegExp(`^(${pattern})${entry === 'file' ? '((\\.\\d+)?\\.tmp)?' : ''}$`, 'u').test(name),
   )?.[1];
 }

@@ -3,9 +3,11 @@ import { invalidArgument, type Flag, type FlagTable } from '@naru/component';
 import { configurable, parseExtraConfig } from './process-spec.ts';
 
 const NAME = String.raw`(?:${configurable.join('|')})\.[a-z][a-z\d-]*`;
+// Safe regex: NAME has one loop, and it is anchored.
 const REMOVAL = new RegExp(`^${NAME}-$`, 'u');
 /** Other commas belong to the value, as in `kubelet.node-labels=a=b,example.com/c=d`. */
-const separator = new RegExp(String.raw`,+(?=${NAME}(?:=|-(?:,|$))|$)`, 'u');
+// Safe regex: a match starts only at the first of a run of commas, and NAME has none.
+const separator = new RegExp(String.raw`(?<!,),+(?=${NAME}(?:=|-(?:,|$))|$)`, 'u');
 
 export const extraConfigFlag = {
   'extra-config': {

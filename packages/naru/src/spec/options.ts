@@ -169,7 +169,7 @@ export const optionFlags = {
   'node-group': {
     option: 'nodeGroups',
     type: 'list',
-    separator: new RegExp(NODE_GROUP_SEPARATOR, 'u'),
+    separator: NODE_GROUP_SEPARATOR,
     savedSeparator: NODE_GROUP_SEPARATOR,
     check(value) {
       const group = parseNodeGroup(value);

@@ -71,7 +71,7 @@ function entryOf(line: string): Entry | undefined {
 export function lastErrorIn(output: string): string | undefined {
   const entries = output.split('\n').flatMap((line) => entryOf(line) ?? []);
   const found = entries.findLast(({ level }) => level >= ERROR) ?? entries.findLast(({ level }) => level >= WARN);
-  return found?.message.replaceAll(/\s*\n\s*/gu, ' ').slice(0, ERROR_LENGTH_MAX);
+  return found?.message.replaceAll(/(?<!\s)[^\S\n]*\n\s*/gu, ' ').slice(0, ERROR_LENGTH_MAX);
 }
 
 /** The last error in a log after the byte `offset`. */

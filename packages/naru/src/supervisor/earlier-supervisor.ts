@@ -15,7 +15,7 @@ export async function serviceOf(pid: number): Promise<string | undefined> {
   const show = [...(path.includes('/user@') ? ['--user'] : []), 'show', '--property=MainPID', '--value', unit];
   const main = (await promisify(execFile)('systemctl', show).catch(() => undefined))?.stdout.trim() ?? '0';
   const command = await readFile(`/proc/${main}/cmdline`, 'utf8').catch(() => '');
-  return main === String(pid) || /naru\S*[\0 ](?:up|join)\b/u.test(command) ? unit : undefined;
+  return main === String(pid) || /naru\S{0,4096}[\0 ](?:up|join)\b/u.test(command) ? unit : undefined;
 }
 
 /** Uses SIGKILL, because any other way to end that supervisor stops the pods. */

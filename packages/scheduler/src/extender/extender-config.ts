@@ -70,7 +70,7 @@ function configOf(entry: ExtenderEntry): ExtenderConfig {
   const hasCa = (tlsConfig.caFile ?? '') !== '' || (tlsConfig.caData ?? '') !== '';
   const timeoutMs = parseDuration(httpTimeout) ?? 0;
   return {
-    urlPrefix: urlPrefix.replace(/\/+$/u, ''),
+    urlPrefix: urlPrefix.replace(/(?<!\/)\/+$/u, ''),
     filterVerb: entry.filterVerb ?? '',
     preemptVerb: entry.preemptVerb ?? '',
     prioritizeVerb: entry.prioritizeVerb ?? '',

@@ -30,7 +30,7 @@ const blankOut = (text: string): string => text.replaceAll(/[^\n]/gu, '');
 function dedent(text: string): string {
   let width = Infinity;
   for (const [indentation] of text.matchAll(/^[ \t]*(?=\S)/gmu)) width = Math.min(width, indentation.length);
-  return width === Infinity ? text : text.replaceAll(new RegExp(`^[ \\t]{0,${width}}`, 'gmu'), '');
+  return width === Infinity ? text : text.replaceAll(/^[ \t]+/gmu, (indentation) => indentation.slice(width));
 }
 
 /** The JSON values in a row at the start of a text, and the offset at which they end. */

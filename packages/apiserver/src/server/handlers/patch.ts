@@ -150,7 +150,7 @@ function checkFields(given: Record<string, unknown>, kind: BodyKind, context: Re
   if (problems.length > 0) throw newTypedPatchError(configurationOf(given, kind), problems);
 }
 
-const wrongTypeError = / cannot be handled as a \S+: json: (cannot unmarshal .*)$/su;
+const wrongTypeError = / cannot be handled as a \S+: json: (cannot unmarshal .*)/su;
 
 /**
  * Server-side apply for the scale subresource. It applies a configuration with only the name and replicas to the parent object.

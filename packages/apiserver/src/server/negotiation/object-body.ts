@@ -113,7 +113,7 @@ export function duplicatesOf(body: Buffer, parsed: unknown): readonly string[] {
 function goJsonError(error: unknown): string {
   const message = (error as Error).message.replace(/^Unexpected end of JSON input$/u, 'unexpected end of JSON input');
   return message.replace(
-    /^Expected property name or '\}' in JSON at position \d+.*$/u,
+    /^Expected property name or '\}' in JSON at position \d.*$/u,
     'invalid character at the beginning of object key string',
   );
 }

@@ -80,7 +80,7 @@ export function forwardedResponseHeaders(
 
 /** Rewrites a backend's redirect or link to go through the proxy. Relative paths and URLs of other hosts are left unchanged. */
 export function proxiedUrl(url: string, { prefix, origin, host }: ProxyMapping): string {
-  const [, before = '', authority = '', rest = ''] = /^((?:[a-z][a-z\d+.-]*:)?\/\/([^/?#]*))?(.*)$/isu.exec(url) ?? [];
+  const [, before = '', authority = '', rest = ''] = /^((?:[a-z][a-z\d+.-]*:)?\/\/([^/?#]*))?(.*)/isu.exec(url) ?? [];
   const target = new URL(origin);
   const isTarget =
     authority === target.host || authority === `${target.hostname}:${target.port || defaultPort(target)}`;

@@ -95,6 +95,7 @@ export class HtmlLinks {
       ...(rawText === undefined ? {} : { rawText }),
     });
     if (this.#element !== undefined) {
+      // Safe regex: the name is one of `rawTextElements`.
       const close = new RegExp(`</${this.#element}`, 'giu');
       close.lastIndex = at;
       const found = close.exec(text);

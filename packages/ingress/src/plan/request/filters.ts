@@ -41,7 +41,7 @@ export function rewriteUrl(url: string, path: PathModifier | undefined, prefix: 
   const rewritten =
     path.type === 'ReplaceFullPath'
       ? encodePath(path.replaceFullPath ?? '')
-      : encodePath(path.replacePrefixMatch ?? '').replace(/\/+$/u, '') + pathAfterPrefix(before, prefix);
+      : encodePath(path.replacePrefixMatch ?? '').replace(/(?<!\/)\/+$/u, '') + pathAfterPrefix(before, prefix);
   return `${rewritten.startsWith('/') ? '' : '/'}${rewritten}${query}`;
 }
 

@@ -183,6 +183,7 @@ export class LogPump {
 }
 
 function firstSegment(dir: string, stream: LogStream): number {
+  // Safe regex: the stream is stdout or stderr.
   const numbers = readdirSync(dir).flatMap((name) => new RegExp(`^${stream}\\.(\\d+)$`, 'u').exec(name)?.[1] ?? []);
   return numbers.length === 0 ? 0 : Math.min(...numbers.map(Number));
 }

@@ -18,7 +18,7 @@ import { up } from './up.ts';
 function unitPath(env: NodeJS.ProcessEnv): string {
   return (withSystemPath(env)['PATH'] ?? '')
     .split(delimiter)
-    .filter((each) => isAbsolute(each) && !/\/node_modules\/(?:\.bin$|.*\/node-gyp-bin$)/u.test(each))
+    .filter((each) => isAbsolute(each) && !/\/(?:node_modules\/\.bin|node-gyp-bin)$/u.test(each))
     .join(delimiter);
 }
 

@@ -40,7 +40,7 @@ const readGidMap = (): string => (existsSync(GID_MAP) ? readFileSync(GID_MAP, 'u
  * both ends to be mapped, and to be in ascending order on the host too.
  */
 export function pingGroupRange(gidMap: string): string | undefined {
-  const extents = [...gidMap.matchAll(/(\d+) +(\d+) +(\d+)/gu)]
+  const extents = [...gidMap.matchAll(/\b(\d+) +(\d+) +(\d+)/gu)]
     .map(([, inside, outside, count]) => ({ inside: Number(inside), outside: Number(outside), count: Number(count) }))
     .toSorted((a, b) => a.inside - b.inside);
   const last = extents.at(-1);

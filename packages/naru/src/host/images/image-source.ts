@@ -21,7 +21,7 @@ export async function imageSource(
   if (statSync(path, { throwIfNoEntry: false })?.isDirectory() === false) return path;
   if (!IMAGE_NAME.test(word) || ARCHIVE_NAME.test(word)) throw new Error('no such file');
   // Without a tag, `docker save` would write every tag of the repository.
-  const name = /[:@][^/]*$/u.test(word) ? word : `${word}:latest`;
+  const name = /[:@][^/:@]*$/u.test(word) ? word : `${word}:latest`;
   const docker = new DockerCli(context.env);
   const image = await docker.inspect('image', name).catch((cause: Error) => {
     throw new Error(`no such file, and Docker's images are not available: ${cause.message}`, { cause });

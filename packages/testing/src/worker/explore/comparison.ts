@@ -42,7 +42,7 @@ const derivedKinds: ReadonlySet<string> = new Set(['Endpoints', 'IPAddress', 'No
 /** Counters, and what the cluster allocates. Two fault-free runs can agree on them by chance. */
 const arbitraryPaths: readonly RegExp[] = [
   /^metadata\.(?:managedFields|generation|name)$|\.resourceVersion$/u,
-  /^spec\.(?:ports\[\d+\]\.nodePort|healthCheckNodePort)$|^status\..*Statuses\[.*\.containerID$/u,
+  /^spec\.(?:ports\[\d+\]\.nodePort|healthCheckNodePort)$|^status\..*Statuses\[[^[]*\.containerID$/u,
   /^endpoints\[\d+\]\.zone$|^metadata\.labels\.topology\.kubernetes\.io\/zone$/u,
 ];
 const arbitraryText: readonly (readonly [RegExp, string])[] = [

@@ -139,7 +139,7 @@ function policyStrategy(isMutating: boolean): Strategy {
 
 /** Errors for references to variables that are not declared before the expression. */
 function undeclared(path: string, expression: string | undefined, known: readonly NamedExpression[]): FieldError[] {
-  const code = (expression ?? '').replaceAll(/"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'/gu, '""');
+  const code = (expression ?? '').replaceAll(/"(?:[^"\\]|\\.)*"?|'(?:[^'\\]|\\.)*'?/gu, '""');
   const names = new Set(known.map(({ name }) => name));
   return [...code.matchAll(/(?<![.\w])variables\.(\w+)/gu)]
     .filter(([, name]) => !names.has(name))

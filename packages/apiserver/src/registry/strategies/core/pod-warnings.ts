@@ -181,7 +181,7 @@ function overlappingPaths(volume: NonNullable<PodSpec['volumes']>[number]): stri
   const warn = (what: string, files: readonly File[]): string[] =>
     collisions(files).map((text) => `volume "${name}" (${what}): overlapping paths: ${text}`);
   const filesOf = ({ items = [] }: KeyedSource, source = ''): File[] =>
-    items.map(({ path = '' }) => ({ path: path.replace(/\/+$/u, ''), source }));
+    items.map(({ path = '' }) => ({ path: path.replace(/(?<!\/)\/+$/u, ''), source }));
   if (configMap !== undefined) return warn(`ConfigMap "${configMap.name}"`, filesOf(configMap));
   if (secret !== undefined) return warn(`Secret "${secret.secretName}"`, filesOf(secret));
   if (downwardAPI !== undefined) return warn('DownwardAPI', filesOf(downwardAPI));

@@ -79,7 +79,9 @@ const rewriteTarget: Syntax<string> = {
   expected: 'a path whose only variables are $1 to $9',
   parse(value) {
     const target = value.replaceAll(/\$\{(\d)\}/gu, '$$$1');
-    return target.length > 1024 || /^https?:\/\/|\$(?![1-9])|[\s\p{Cc}#]|\?.*[^!-~]/u.test(target) ? undefined : target;
+    return target.length > 1024 || /^https?:\/\/|\$(?![1-9])|[\s\p{Cc}#]|^[^?]*\?[!-~]*[^!-~]/u.test(target)
+      ? undefined
+      : target;
   },
 };
 
