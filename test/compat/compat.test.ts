@@ -96,6 +96,25 @@ for (const commit of commitsWith('-volume.tar.gz'))
     t.equal(await cluster.kubectl('logs', 'reader'), 'written before the upgrade\n');
   });
 
+t.ok(commitsWith('-groups.tar.gz').length > 0);
+for (const commit of commitsWith('-groups.tar.gz'))
+  await t.test(`a cluster of ${commit} keeps its IP families, node groups and allocated devices`, async (t) => {
+    await using cluster = await startFrom(`${commit}-groups.tar.gz`);
+    const columns = `--output=custom-columns-file=${join(import.meta.dirname, 'allocation-columns.txt')}`;
+    t.equal(
+      await cluster.kubectl('get', 'nodes,services,resourceclaims,pods', columns),
+      readFileSync(join(cluster.dataDir, 'allocations'), 'utf8'),
+    );
+    const spec = { nodeSelector: { 'topology.kubernetes.io/zone': 'north' }, tolerations: [{ operator: 'Exists' }] };
+    await cluster.kubectl('run', 'new', '--image=any', `--overrides=${JSON.stringify({ spec })}`);
+    await cluster.kubectl('wait', '--for=condition=Ready', 'pod/new', '--timeout=60s');
+    t.match(
+      await cluster.kubectl('get', 'pod/new', '--output=jsonpath={.spec.nodeName} {.status.podIPs[*].ip}'),
+      /^edge-\d [\d.]+ [\da-f:]+$/u,
+      'a new pod runs in the group, with an address of each family',
+    );
+  });
+
 t.ok(commitsWith('-zeros.tar.gz').length > 0);
 for (const commit of commitsWith('-zeros.tar.gz'))
   await t.test(`workloads that ${commit} stored with zero values keep their pods`, async (t) => {

@@ -4,12 +4,13 @@
 #   data       COMMIT.tar.gz          the data directory of a used cluster: a snapshot of the store and the log after it
 #   backup     COMMIT-backup.tar.gz   a full backup of a cluster that encrypts its Secrets
 #   volume     COMMIT-volume.tar.gz   a data directory with a PersistentVolume that a pod has written to
+#   groups     COMMIT-groups.tar.gz   a dual-stack cluster with a node group and allocated devices, and the list of its allocations
 #   zeros      COMMIT-zeros.tar.gz    for a release that stores zero values: the workloads of zero-values.yaml and their pods' UIDs
 # It needs kubectl, etcdctl, ip and user namespaces.
 set -euo pipefail
 commit=$1
 shift
-[ $# -gt 0 ] || set -- interface data backup volume
+[ $# -gt 0 ] || set -- interface data backup volume groups
 folder=$(cd "$(dirname "$0")" && pwd)
 
 if [ -z "${RELEASE_CHECKOUT:-}" ]; then
@@ -93,6 +94,16 @@ record_volume() {
   kubectl wait --for=jsonpath='{.status.phase}'=Succeeded pod/writer --timeout=60s
   naru down
   pack -volume node-1/local-volumes
+}
+
+record_groups() {
+  up --runtime=hollow --ip-family=dual --node-group=count=2,name=edge,zone=north,taint=edge=true:NoSchedule
+  kubectl apply -f "$folder/../../examples/gpus.yaml"
+  kubectl expose deployment/trainer --port=80 --overrides='{"spec":{"ipFamilyPolicy":"RequireDualStack"}}'
+  kubectl wait --for=jsonpath='{.status.availableReplicas}'=2 deployment/trainer --timeout=60s
+  kubectl get nodes,services,resourceclaims,pods --output=custom-columns-file="$folder/allocation-columns.txt" > "$data/allocations"
+  naru down
+  pack -groups allocations
 }
 
 record_zeros() {
