@@ -1,5 +1,5 @@
-// Three control-plane machines of release 022c0b7a, which publish no reports, are upgraded one at a time.
-import t from 'tap';
+// Three control-plane machines of a release are upgraded one at a time. Those of 022c0b7a publish no reports; those of 65c707a0 do.
+import t, { type Test } from 'tap';
 import { eventually } from '@naru/testkit';
 import { requireContainerd } from '../containers/container-cluster.ts';
 import { ensureRelease } from '../e2e/release.ts';
@@ -10,51 +10,55 @@ import { runScenario } from './scenario.ts';
 
 await requireContainerd(t);
 
-const release = await ensureRelease('022c0b7a');
 const all = ['first', 'second', 'third'];
-const cluster = await MachineCluster.boot(all);
-t.teardown(async () => await cluster[Symbol.asyncDispose]());
-const { machines } = cluster;
 
-/** Waits until the machine reports a healthy cluster without a warning. */
-async function untilHealthy(machine: string): Promise<void> {
-  await eventually(async () => {
-    const { stderr } = await machines.naruOutput(machine, 'status');
-    if (!stderr.includes('survives the failure of 1 of 3') || stderr.includes('warning')) throw new Error(stderr);
+async function upgradeFrom(t: Test, release: string): Promise<void> {
+  await using cluster = await MachineCluster.boot(all);
+  const { machines } = cluster;
+
+  /** Waits until the machine reports a healthy cluster without a warning. */
+  async function untilHealthy(machine: string): Promise<void> {
+    await eventually(async () => {
+      const { stderr } = await machines.naruOutput(machine, 'status');
+      if (!stderr.includes('survives the failure of 1 of 3') || stderr.includes('warning')) throw new Error(stderr);
+    });
+  }
+
+  await runScenario(t, cluster, {
+    'the release builds the cluster': async (t) => {
+      for (const each of all) machines.install(each, release);
+      const listen = `--listen=${machines.addressOf('first')}`;
+      await machines.naru('first', 'up', '--detach', '--runtime=containerd', listen, '--nodes=1', '--apiservers=1');
+      const command = await cluster.invite('first');
+      for (const each of ['second', 'third']) await machines.naru(each, ...command);
+      await cluster.checkOneVoterEach(t, 'first');
+    },
+
+    'each machine is upgraded, in place or with a restart, while the others serve': async (t) => {
+      await using writes = cluster.probes();
+      await writes.add({ machine: 'client' }, await cluster.writesTo(all));
+      const startMs = nowMs();
+      for (const [machine, commands] of Object.entries({
+        second: [['upgrade']],
+        third: [['down'], ['up', '--detach']],
+        first: [['upgrade']],
+      })) {
+        machines.install(machine);
+        for (const command of commands) await machines.naru(machine, ...command);
+        await t.resolves(untilHealthy(machine), `${machine} is healthy`);
+      }
+      await checkWrites(t, writes, 'during the upgrade', startMs);
+      await writes.stop();
+      t.same(await cluster.lostWrites('first'), []);
+    },
+
+    'the upgraded machines compare their settings': async (t) => {
+      await machines.naru('third', 'down');
+      const { stderr } = await machines.naruOutput('third', 'up', '--detach', '--legacy-tokens');
+      t.match(stderr, /first \S+ differs in --legacy-tokens[^]*second \S+ differs in --legacy-tokens/u);
+    },
   });
 }
 
-await runScenario(t, cluster, {
-  'the release builds the cluster': async (t) => {
-    for (const each of all) machines.install(each, release);
-    const listen = `--listen=${machines.addressOf('first')}`;
-    await machines.naru('first', 'up', '--detach', '--runtime=containerd', listen, '--nodes=1', '--apiservers=1');
-    const command = await cluster.invite('first');
-    for (const each of ['second', 'third']) await machines.naru(each, ...command);
-    await cluster.checkOneVoterEach(t, 'first');
-  },
-
-  'each machine is upgraded, in place or with a restart, while the others serve': async (t) => {
-    await using writes = cluster.probes();
-    await writes.add({ machine: 'client' }, await cluster.writesTo(all));
-    const startMs = nowMs();
-    for (const [machine, commands] of Object.entries({
-      second: [['upgrade']],
-      third: [['down'], ['up', '--detach']],
-      first: [['upgrade']],
-    })) {
-      machines.install(machine);
-      for (const command of commands) await machines.naru(machine, ...command);
-      await t.resolves(untilHealthy(machine), `${machine} is healthy`);
-    }
-    await checkWrites(t, writes, 'during the upgrade', startMs);
-    await writes.stop();
-    t.same(await cluster.lostWrites('first'), []);
-  },
-
-  'the upgraded machines compare their settings': async (t) => {
-    await machines.naru('third', 'down');
-    const { stderr } = await machines.naruOutput('third', 'up', '--detach', '--legacy-tokens');
-    t.match(stderr, /first \S+ differs in --legacy-tokens[^]*second \S+ differs in --legacy-tokens/u);
-  },
-});
+for (const release of ['022c0b7a', '65c707a0'] as const)
+  await t.test(`machines of ${release} are upgraded`, async (t) => await upgradeFrom(t, await ensureRelease(release)));
