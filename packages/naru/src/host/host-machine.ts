@@ -11,6 +11,7 @@ import type { HostContext } from '../base/terminal.ts';
 import { componentCommand } from '../process/component-command.ts';
 import { nodeIpsOf, type HostNode } from '../spec/host-node.ts';
 import { ContainerRuntimes, requireContainers } from './containerd/container-runtimes.ts';
+import { removeSourceAddressFilter } from './containerd/source-address-filter.ts';
 import { killStrayContainers } from './containerd/stray-containers.ts';
 import { claimMachine, isFromEarlierRelease, ownsMachine, refuseOtherOwner } from './machine-claim.ts';
 import { addHostAddresses, serviceRanges, withAddressOfFamily } from './network/addresses.ts';
@@ -114,6 +115,7 @@ async function removeAll(node: HostNode, kubeProxy: readonly string[]): Promise<
   const [program = '', ...first] = kubeProxy;
   await run(program, [...first, '--cleanup']).catch(ignore);
   await run('ip', ['link', 'del', bridge]).catch(ignore);
+  await removeSourceAddressFilter();
   if (node.localInterface !== undefined) await run('ip', ['link', 'del', node.localInterface.name]).catch(ignore);
   for (const cidr of podCidrs) await removeHostPortChains(iptablesOf[familyOf(cidr)]);
   await restoreSysctls(runFolder);

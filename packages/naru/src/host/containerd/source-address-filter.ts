@@ -1,26 +1,35 @@
 /**
  * Keeps a pod with NET_RAW from sending with another pod's IP or MAC address, which NetworkPolicies and ARP would trust. A wrapper
  * of the CNI plugin `bridge` puts an nftables filter on the node's end of each pod's veth, before any container starts.
+ *
+ * Before each change, nft reads every table and set, one request each, and starts over if another change happens meanwhile. So a node's
+ * pods share one table, their rules have no sets, not even anonymous ones, and a lock admits one nft at a time.
  */
 import { execFile } from 'node:child_process';
-import { mkdir, readdir, rm, symlink } from 'node:fs/promises';
+import { appendFile, mkdir, readdir, rm, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { writeDurably } from '@naru/component';
 
 const run = promisify(execFile);
+/** Ends an nft that hangs while it holds the lock. */
+const NFT_TIMEOUT_SECONDS = 30;
+const TABLE = 'netdev naru-pods';
 
 /**
  * The filter, with shell variables. A pod is no router (CVE-2020-10749), and may advertise only its own IPv6 addresses, which follow the
  * first 64 bits of a neighbor advertisement. `$ipv4` has the rules for its IPv4 address, if it has one.
  */
 const rules = `table $table {
-  chain source {
+  chain $chain {
     type filter hook ingress device \\"$veth\\" priority 0; policy drop;
     $ipv4
-    icmpv6 type { nd-router-advert, nd-redirect } drop
+    icmpv6 type nd-router-advert drop
+    icmpv6 type nd-redirect drop
     \${others:+icmpv6 type nd-neighbor-advert $others drop}
-    ether saddr $mac ip6 saddr { ::, $link_local\${ip6:+, $ip6} } accept
+    ether saddr $mac ip6 saddr :: accept
+    ether saddr $mac ip6 saddr $link_local accept
+    \${ip6:+ether saddr $mac ip6 saddr $ip6 accept}
   }
 }`;
 
@@ -29,8 +38,10 @@ function wrapperScript(bridgePlugin: string): string {
   return `#!/bin/sh
 PATH=$PATH:/usr/sbin:/sbin
 plugin='${bridgePlugin.replaceAll("'", String.raw`'\''`)}'
-table="netdev naru-pod-$(printf %.12s "$CNI_CONTAINERID")"
-remove="add table $table; delete table $table"
+table='${TABLE}'
+chain=pod-$(printf %.12s "$CNI_CONTAINERID")
+# This shell starts nft itself, so a call that the runtime kills while it waits changes nothing.
+write() { flock 9 && timeout ${NFT_TIMEOUT_SECONDS} nft "$@" >&2; } 9>>"$0.lock"
 # Prints an IPv6 address as a number.
 number() (
   IFS=:
@@ -41,7 +52,7 @@ number() (
 filter() {
   ipv4=\${ip:+"ether saddr $mac ip saddr $ip accept; ether saddr $mac arp saddr ether $mac arp saddr ip $ip accept"}
   others=\${ip6:+"@th,64,128 != $(number $ip6) @th,64,128 != $(number $link_local)"}
-  nft "$@" "$remove; ${rules}" >&2
+  write "$@" "${rules}"
 }
 ip= ip6=
 if [ "$1" = check ]; then
@@ -49,7 +60,9 @@ if [ "$1" = check ]; then
   filter --check
   exit
 fi
-[ "$CNI_COMMAND" = DEL ] && nft "$remove" >&2
+# A pod that release 65c707a0 started has a table of its own.
+[ "$CNI_COMMAND" = DEL ] && write "add table $table; add chain $table $chain; delete chain $table $chain
+  add table netdev naru-$chain; delete table netdev naru-$chain"
 [ "$CNI_COMMAND" = ADD ] || exec "$plugin"
 result=$("$plugin") || { printf '%s\\n' "$result"; exit 1; }
 # The result is indented JSON. Its interfaces are the bridge, the node's end of the veth, and the pod's end.
@@ -89,14 +102,21 @@ export async function withSourceAddressFilter(
   }
   const wrapper = join(dir, 'bridge');
   await writeDurably(wrapper, wrapperScript(join(plugins, 'bridge')), { mode: 0o755 });
+  // Any user who can open the file can take the lock.
+  await appendFile(`${wrapper}.lock`, '', { mode: 0o600 });
   try {
     await run(wrapper, ['check']);
     return dir;
   } catch (error) {
     const { stderr = '', message } = error as Error & { readonly stderr?: string };
     warn(
-      `warning: pods can forge source addresses, because nftables' netdev family is unavailable: ${(stderr || message).split('\n')[0]}`,
+      `warning: pods can forge source addresses, because the filter needs flock, nft and the kernel's netdev family: ${(stderr || message).split('\n')[0]}`,
     );
     return plugins;
   }
+}
+
+/** Deletes the table of the node in this network namespace, if it has one. */
+export async function removeSourceAddressFilter(): Promise<void> {
+  await run('nft', [`delete table ${TABLE}`]).catch(() => undefined);
 }
