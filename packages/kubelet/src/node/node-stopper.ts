@@ -6,6 +6,7 @@ import { restoredPod } from '../plan/restored-pod.ts';
 import { isRunning, sortRuntimePod, type RuntimePod } from '../plan/runtime-pod.ts';
 import type { ContainerKiller } from '../pod/container-killer.ts';
 import { GracePeriod } from '../pod/grace-period.ts';
+import { SandboxQueue } from '../pod/sandbox-queue.ts';
 import { labels, type RuntimeService } from '../runtime-service.ts';
 
 const PROGRESS_MS = 5000;
@@ -64,6 +65,7 @@ export class NodeStopper {
   /** The pods whose containers are being stopped, with their grace periods. */
   readonly #stopping = new Map<StoppingPod, GracePeriod>();
   readonly #csiPeriods: GracePeriod[] = [];
+  readonly #teardowns: SandboxQueue;
   readonly #errors: string[] = [];
   /** When all grace periods expire at the latest, on the monotonic clock. */
   #deadline = Number.POSITIVE_INFINITY;
@@ -71,6 +73,7 @@ export class NodeStopper {
 
   constructor(options: NodeStopperOptions) {
     this.#options = options;
+    this.#teardowns = new SandboxQueue(options);
   }
 
   /**
@@ -155,7 +158,8 @@ export class NodeStopper {
     this.#stopping.set(stopping, new GracePeriod(clock, seconds));
     try {
       await killer.killPod(pod, stopping.runtime, seconds);
-      for (const { id } of stopping.runtime.sandboxes) await runtime.stopPodSandbox(id);
+      for (const { id } of stopping.runtime.sandboxes)
+        await this.#teardowns.run(async () => await runtime.stopPodSandbox(id));
       return true;
     } catch (error) {
       this.#errors.push(`failed to stop pod ${keyOf(pod)}: ${messageOf(error)}`);

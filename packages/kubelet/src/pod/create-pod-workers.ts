@@ -63,7 +63,7 @@ export function createPodWorkers(
   { setup, storage, probes, hooks, recorder, devices, dra, syncPolicy }: PodParts,
   { clock, random, logger, signal }: Omit<Environment, 'uuid'>,
 ): PodWorkers {
-  const sandboxes = new PodSandboxes({ runtime, setup, dra, networkNotReady, podLogsDir, recorder });
+  const sandboxes = new PodSandboxes({ runtime, setup, dra, networkNotReady, podLogsDir, recorder, clock, signal });
   const killer = new ContainerKiller({ runtime, hooks, recorder, clock, logger, signal });
   const starter = new ContainerStarter({ runtime, setup, sandboxes, killer, hooks, logger, signal });
   const policyGate = policyChannel && new NetworkPolicyGate({ channel: policyChannel, recorder, clock });

@@ -80,7 +80,7 @@ export class PodWorker {
   readonly #failedStarts = new Map<string, FailedStart>();
   /** By container name, the id of the last container that the kubelet killed in order to restart it. */
   readonly #killed = new Map<string, string>();
-  /** Aborts when the pod starts to terminate, which cancels the wait for a postStart hook. */
+  /** Aborts when the pod starts to terminate, which cancels the wait for a sandbox or a postStart hook. */
   readonly #terminating = new AbortController();
   readonly #startBackoff = new CrashLoopBackoff();
   /** The latest pod from the API. */
@@ -342,10 +342,6 @@ export class PodWorker {
     return { sandboxes: sandboxes.map(judge), containers };
   }
 
-  async #stopSandboxes({ sandboxes }: RuntimePod): Promise<void> {
-    for (const { id } of sandboxes) await this.#options.runtime.stopPodSandbox(id);
-  }
-
   #syncProbes(runtime: RuntimePod): void {
     this.#options.probes.sync(this.#options.reporter.withStatus(this.#pod), runtime);
   }
@@ -400,12 +396,12 @@ export class PodWorker {
 
   /** Stops a failed or completed pod that still exists in the API. Its exited containers are kept for their logs. */
   async #stopPod(runtime: RuntimePod): Promise<void> {
-    const { probes, storage, killer } = this.#options;
+    const { probes, storage, killer, sandboxes } = this.#options;
     const own = specOf(this.#pod).terminationGracePeriodSeconds ?? 30;
     const grace = Math.min(own, this.#graceSecondsMax);
     probes.remove(this.uid);
     await killer.killPod(this.#pod, runtime, Math.max(1, grace));
-    await this.#stopSandboxes(runtime);
+    await sandboxes.stop(runtime);
     this.#report(await this.#readRuntime(), { isTerminated: true });
     await this.#unprepareClaims();
     await storage.unmount(this.uid);
@@ -437,7 +433,7 @@ export class PodWorker {
         this.#event('Normal', 'SandboxChanged', 'Pod sandbox changed, it will be killed and re-created.');
       for (const { id, metadata } of actions.createSandbox?.survivors ?? []) this.#killed.set(metadata.name, id);
       await killer.killPod(this.#pod, runtime, gracePeriodSeconds(this.#pod));
-      await this.#stopSandboxes(runtime);
+      await sandboxes.stop(runtime);
       if (actions.createSandbox === undefined) {
         this.#report(await this.#readRuntime(), { isTerminated: isTerminalPhase(this.status.phase) });
         return undefined;
@@ -449,8 +445,8 @@ export class PodWorker {
     // The volume manager wakes the worker when the volumes are mounted.
     if (volumes === undefined) return undefined;
     if (actions.createSandbox !== undefined) {
-      await sandboxes.create(this.#pod, actions.createSandbox.attempt);
-      return await this.#again(runtime);
+      const isCreated = await sandboxes.create(this.#pod, actions.createSandbox.attempt, this.#terminating.signal);
+      return isCreated ? await this.#again(runtime) : undefined;
     }
     if (sandbox === undefined) return undefined;
     if (!(await this.#awaitNetworkPolicies(runtime, sandbox))) return this.#options.clock.now();
@@ -621,12 +617,12 @@ export class PodWorker {
 
   /** Terminates a pod that is being deleted: stops its containers and sandboxes, and reports the final status. */
   async #terminate(): Promise<void> {
-    const { probes, killer } = this.#options;
+    const { probes, killer, sandboxes } = this.#options;
     const runtime = await this.#readRuntime();
     probes.stopLiveness(this.uid);
     await killer.killPod(this.#pod, runtime, this.#terminationGraceSeconds());
     probes.remove(this.uid);
-    await this.#stopSandboxes(runtime);
+    await sandboxes.stop(runtime);
     if (!this.#isGone) this.#report(await this.#readRuntime(), { isTerminated: true });
     this.#isTerminated = true;
     this.#dirty = true;
