@@ -11,6 +11,7 @@ import {
   pingChecks,
   realTime,
   ServerList,
+  startTimeout,
   type Component,
   type Environment,
   type HealthCheck,
@@ -497,7 +498,7 @@ export class KubeApiserver implements Component {
   /** Waits until the server is ready. @throws StatusError ServiceUnavailable after READY_WAIT_MS. */
   async #untilReady(): Promise<void> {
     const late = Promise.withResolvers<never>();
-    const cancel = this.#options.clock.after(READY_WAIT_MS, () => late.reject(notReady()));
+    const cancel = startTimeout(READY_WAIT_MS, () => late.reject(notReady()), this.#options.clock);
     await Promise.race([this.#ready.promise, late.promise]).finally(cancel);
   }
 
@@ -551,8 +552,10 @@ export class KubeApiserver implements Component {
 
   async #checkStore(): Promise<void> {
     const late = Promise.withResolvers<never>();
-    const cancel = this.#options.clock.after(STORE_CHECK_MS, () =>
-      late.reject(new Error('the store is not responding')),
+    const cancel = startTimeout(
+      STORE_CHECK_MS,
+      () => late.reject(new Error('the store is not responding')),
+      this.#options.clock,
     );
     await Promise.race([this.#stack.feed.storeRevision(), late.promise]).finally(cancel);
   }

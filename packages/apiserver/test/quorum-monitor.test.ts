@@ -21,7 +21,7 @@ function monitored(count: MemberCount) {
       await nextTurn();
     }
   };
-  return { monitor, store, pass };
+  return { monitor, store, pass, clock };
 }
 
 const never = (): Promise<never> => new Promise(() => undefined);
@@ -72,4 +72,16 @@ await t.test('clients are told to retry only while members may be restarting', a
   const later = await statusOf(monitor.guard('read', refused));
   t.equal(later.reason, 'ServiceUnavailable');
   t.equal(later.details?.retryAfterSeconds, undefined);
+});
+
+await t.test('a stall of the API server does not turn an election into an outage', async (t) => {
+  const { monitor, store, pass, clock } = monitored(electing);
+  const answer = Promise.withResolvers<string>();
+  const call = monitor.guard('write', () => answer.promise).catch((error: unknown) => error);
+  await pass(1);
+  clock.stall(60_000);
+  await pass(1);
+  store.count = healthy;
+  answer.resolve('written');
+  t.equal(await call, 'written');
 });

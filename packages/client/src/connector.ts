@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import { PassThrough } from 'node:stream';
 import { createSecureContext, type SecureContextOptions } from 'node:tls';
-import { systemClock, type Cancel, type Clock } from '@naru/component';
+import { startTimeout, systemClock, type Cancel, type Clock } from '@naru/component';
 import { buildConnector, errors } from 'undici';
 
 /** Delay before a slow connection attempt is hedged with a parallel one. */
@@ -54,8 +54,10 @@ export class Dialer {
     };
     const dial: Dial = { target, attempts: [], settle };
     const late = `failed to connect to ${target.hostname}:${target.port} within ${CONNECT_TIMEOUT_MS} ms`;
-    const cancelDeadline = this.#clock.after(CONNECT_TIMEOUT_MS, () =>
-      settle(new errors.ConnectTimeoutError(late), null),
+    const cancelDeadline = startTimeout(
+      CONNECT_TIMEOUT_MS,
+      () => settle(new errors.ConnectTimeoutError(late), null),
+      this.#clock,
     );
     this.#waiting.add(dial);
     this.#beginNext();

@@ -7,6 +7,7 @@ import {
   ClientCertificates,
   credentialIdOf,
   ExpiringCache,
+  timeoutSignal,
   type CertificateAuthority,
   type Clock,
 } from '@naru/component';
@@ -125,7 +126,7 @@ async function review(client: Pick<Client, 'create'>, token: string): Promise<Ca
     metadata: {},
     spec: { token },
   };
-  const { status } = await client.create(tokenReviews, request, { signal: AbortSignal.timeout(REVIEW_TIMEOUT_MS) });
+  const { status } = await client.create(tokenReviews, request, { signal: timeoutSignal(REVIEW_TIMEOUT_MS) });
   if (status?.authenticated !== true) return undefined;
   const { username = '', groups = [], uid, extra } = status.user ?? {};
   return { name: username, groups, ...(uid === undefined ? {} : { uid }), ...(extra === undefined ? {} : { extra }) };

@@ -1,5 +1,5 @@
 import { apiVersionOf, subjectAccessReviews, type SubjectAccessReview } from '@naru/api';
-import { ExpiringCache, type Clock } from '@naru/component';
+import { ExpiringCache, timeoutSignal, type Clock } from '@naru/component';
 import type { Client } from './client.ts';
 import type { Caller } from './delegating-authenticator.ts';
 
@@ -51,7 +51,7 @@ export class DelegatingAuthorizer {
         ...attributes,
       },
     };
-    const signal = AbortSignal.timeout(REVIEW_TIMEOUT_MS);
+    const signal = timeoutSignal(REVIEW_TIMEOUT_MS);
     const { status } = await this.#options.client.create(subjectAccessReviews, review, { signal });
     return status?.allowed === true;
   }

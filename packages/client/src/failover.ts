@@ -1,4 +1,4 @@
-import { realTime, ServerList, type Clock, type Environment } from '@naru/component';
+import { realTime, ServerList, startTimeout, type Clock, type Environment } from '@naru/component';
 import { RestClient, type RestClientOptions, type Route, type ServerChoice } from './rest-client.ts';
 
 /** The pause between probes of the current server. */
@@ -130,7 +130,7 @@ class Failover implements ServerChoice {
   /** The probe's result, or false if it takes longer than `ms`. */
   async #within(ms: number, probe: Promise<boolean>): Promise<boolean> {
     const late = Promise.withResolvers<boolean>();
-    const cancel = this.#clock.after(ms, () => late.resolve(false));
+    const cancel = startTimeout(ms, () => late.resolve(false), this.#clock);
     return await Promise.race([probe, late.promise]).finally(cancel);
   }
 

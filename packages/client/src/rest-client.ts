@@ -17,6 +17,7 @@ import {
   DynamicTls,
   RenewedConnections,
   systemClock,
+  timeoutSignal,
   type Clock,
   type Connect,
   type RestClientMetrics,
@@ -351,9 +352,9 @@ export class RestClient implements Client, AsyncDisposable {
   }
 
   async #call(method: string, path: string, options: RequestOptions): Promise<unknown> {
-    const { requestTimeoutMs, timeoutMs, timeoutClock = systemClock } = this.#options;
+    const { requestTimeoutMs, timeoutMs, timeoutClock } = this.#options;
     const silentMs = requestTimeoutMs ?? (method === 'GET' ? READ_TIMEOUT_MS : REQUEST_TIMEOUT_MS);
-    using deadline = timeoutMs === undefined ? undefined : newDeadline(timeoutMs, timeoutClock);
+    using deadline = timeoutMs === undefined ? undefined : timeoutSignal(timeoutMs, timeoutClock);
     const headers = {
       ...(await this.#headersNow()),
       ...(options.accept === undefined ? {} : { accept: options.accept }),
@@ -371,7 +372,7 @@ export class RestClient implements Client, AsyncDisposable {
         reset: false,
         headersTimeout: silentMs,
         bodyTimeout: silentMs,
-        ...anySignal(deadline?.signal, route?.signal, options.signal),
+        ...anySignal(deadline, route?.signal, options.signal),
       });
       const { statusCode } = answer;
       const succeeded = statusCode >= 200 && statusCode <= 299;
@@ -382,7 +383,7 @@ export class RestClient implements Client, AsyncDisposable {
       return String(answer.headers['content-type'] ?? '').startsWith('application/json') ? parseJson(text) : text;
     } catch (error) {
       // After a timeout or a failover, replace all pooled connections, because they may lead to the same hung server.
-      const wasAbandoned = deadline?.signal.aborted === true || route?.signal.aborted === true;
+      const wasAbandoned = deadline?.aborted === true || route?.signal.aborted === true;
       if (wasAbandoned || error instanceof errors.HeadersTimeoutError) this.#calls.renew(agent);
       throw error;
     }
@@ -394,15 +395,6 @@ function anySignal(...candidates: readonly (AbortSignal | undefined)[]): { reado
   const signals = candidates.filter((each) => each !== undefined);
   const [first] = signals;
   return first === undefined ? {} : { signal: signals.length === 1 ? first : AbortSignal.any(signals) };
-}
-
-/** Like `AbortSignal.timeout`, but disposal cancels the timer. */
-function newDeadline(ms: number, clock: Clock): Disposable & { readonly signal: AbortSignal } {
-  const late = new AbortController();
-  const cancel = clock.after(ms, () =>
-    late.abort(new DOMException('The operation was aborted due to timeout', 'TimeoutError')),
-  );
-  return { signal: late.signal, [Symbol.dispose]: cancel };
 }
 
 /** Sets the resource's apiVersion and kind on list items, which lack them, and on PartialObjectMetadata objects. */

@@ -10,7 +10,7 @@ import {
   type Service,
   type Stored,
 } from '@naru/api';
-import type { Clock, Logger, Registry } from '@naru/component';
+import { timeoutSignal, type Clock, type Logger, type Registry } from '@naru/component';
 import type { Client } from './client.ts';
 import { Controller } from './controller.ts';
 import type { InformerFactory } from './informer.ts';
@@ -61,12 +61,10 @@ export class ServicePublisher implements AsyncDisposable {
       registry: options.registry,
       // The queue's backoff would grow during an outage, and then delay the removal of a dead instance.
       reconcile: async (_key, { signal }) =>
-        await this.#reconcile(AbortSignal.any([signal, AbortSignal.timeout(RECONCILE_TIMEOUT_MS)])).catch(
-          (err: unknown) => {
-            if (!signal.aborted) logger.warn({ err, service: keyOf(service) }, 'failed to publish the service');
-            return { requeueAfterMs: RETRY_MS, requeueKind: 'retry' } as const;
-          },
-        ),
+        await this.#reconcile(AbortSignal.any([signal, timeoutSignal(RECONCILE_TIMEOUT_MS)])).catch((err: unknown) => {
+          if (!signal.aborted) logger.warn({ err, service: keyOf(service) }, 'failed to publish the service');
+          return { requeueAfterMs: RETRY_MS, requeueKind: 'retry' } as const;
+        }),
     });
     const repair = (): void => this.#controller.queue.addAfter('all', REPAIR_DELAY_MS, 'retry');
     const ofService = (changed: Service): void => {

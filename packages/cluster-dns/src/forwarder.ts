@@ -1,7 +1,7 @@
 import { randomInt } from 'node:crypto';
 import { createSocket } from 'node:dgram';
 import { connect } from 'node:net';
-import type { HostPort } from '@naru/component';
+import { startTimeout, type HostPort } from '@naru/component';
 import { readFrames, writeFrame } from './frames.ts';
 import type { Query } from './message/query.ts';
 import { rcodes } from './message/resource-record.ts';
@@ -89,11 +89,11 @@ async function exchange(query: Query, server: HostPort, protocol: Protocol): Pro
     }
   };
   const close = (protocol === 'udp' ? sendOverUdp : sendOverTcp)(sent.message, server, { receive, fail: reject });
-  const timer = setTimeout(() => reject(new Error(`query to ${server.host} timed out`)), TRY_TIMEOUT_MS);
+  const cancelTimeout = startTimeout(TRY_TIMEOUT_MS, () => reject(new Error(`query to ${server.host} timed out`)));
   try {
     return await promise;
   } finally {
-    clearTimeout(timer);
+    cancelTimeout();
     close();
   }
 }

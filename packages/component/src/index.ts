@@ -87,6 +87,7 @@ export { backoffMs, type BackoffOptions } from './time/backoff.ts';
 export { clusterTime, realTime, systemClock } from './time/clock.ts';
 export type { Cancel, Clock, TimerKind, TimerOptions, VirtualTime, Work } from './time/clock.ts';
 export { ExpiringCache } from './time/expiring-cache.ts';
+export { startTimeout, timeoutSignal } from './time/timeout.ts';
 export { TurnBarrier } from './time/turn-barrier.ts';
 export { gitVersion, kubernetesRelease, kubernetesVersion, naruVersion } from './version.ts';
 export { WorkQueue, type QueueWorkers, type WorkQueueOptions } from './time/work-queue.ts';

@@ -1,5 +1,5 @@
 import { Client } from 'undici';
-import { DynamicTls, type TlsMaterial } from '@naru/component';
+import { DynamicTls, timeoutSignal, type TlsMaterial } from '@naru/component';
 import { encodeRangeRequest, type EtcdErrorCode } from '@naru/etcd';
 import { errorOfText, isHttp2Response, untrustedServerCodes } from './wire-error.ts';
 
@@ -50,7 +50,7 @@ const grpcOnly: EndpointProblem = {
  */
 export async function checkEndpoint(url: string, options: CheckOptions = {}): Promise<EndpointProblem | undefined> {
   const { tls = {}, prefix = '/registry', timeoutMs = CHECK_TIMEOUT_MS, signal } = options;
-  const timeout = AbortSignal.timeout(timeoutMs);
+  const timeout = timeoutSignal(timeoutMs);
   const stop = signal === undefined ? timeout : AbortSignal.any([timeout, signal]);
   let client: Client | undefined;
   let problem: EndpointProblem | undefined;

@@ -1,6 +1,13 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { Client, Pool, type Dispatcher } from 'undici';
-import { DynamicTls, RenewedConnections, cachedLookup, type Connect } from '@naru/component';
+import {
+  DynamicTls,
+  RenewedConnections,
+  cachedLookup,
+  startTimeout,
+  timeoutSignal,
+  type Connect,
+} from '@naru/component';
 import { StreamDispatcher } from '@naru/component/stream-dispatcher';
 import { EtcdError } from '@naru/etcd';
 import { checkEndpoint, type EtcdTls } from './check-endpoint.ts';
@@ -159,9 +166,11 @@ export class Endpoints implements AsyncDisposable {
     const early = await Promise.race([own, delay(PROBE_HEAD_START_MS, undefined, { ref: false })]);
     if (early === 'serving' || early === 'learner') return true;
     const other = this.#firstServing(this.#all.filter((each) => each !== endpoint));
-    const overtaken = other.then(async (found) =>
-      found === undefined ? await own : await delay(PROBE_GRACE_MS, 'unreachable' as const, { ref: false }),
-    );
+    const overtaken = other.then(async (found) => {
+      if (found === undefined) return await own;
+      await new Promise<void>((resolve) => void startTimeout(PROBE_GRACE_MS, resolve));
+      return 'unreachable' as const;
+    });
     const state = await Promise.race([own, overtaken]);
     if (state === 'serving' || state === 'learner') return true;
     const successor = await other;
@@ -195,7 +204,9 @@ export class Endpoints implements AsyncDisposable {
   async #probe(url: string): Promise<{ readonly state: MemberState; readonly clusterId?: bigint | undefined }> {
     const client = this.newClient(url);
     try {
-      const signal = AbortSignal.any([AbortSignal.timeout(PROBE_TIMEOUT_MS), this.#disposed.signal]);
+      // A store in this thread answers or refuses the connection, however long that takes.
+      using timeout = this.#connect === undefined ? timeoutSignal(PROBE_TIMEOUT_MS) : undefined;
+      const signal = AbortSignal.any([timeout ?? [], this.#disposed.signal].flat());
       const { statusCode, body } = await client.request({ method: 'POST', path: STATUS_PATH, body: '{}', signal });
       if (statusCode !== 200) return { state: 'serving' };
       const status = (await body.json()) as { readonly leader?: string; readonly isLearner?: boolean };

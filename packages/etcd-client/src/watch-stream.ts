@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer';
 import { PassThrough } from 'node:stream';
-import { messageOf } from '@naru/component';
+import { messageOf, startTimeout } from '@naru/component';
 import type { Dispatcher } from 'undici';
 import type { Endpoint, Endpoints } from './endpoints.ts';
 import { EtcdError } from '@naru/etcd';
@@ -37,7 +37,8 @@ export class WatchStream implements AsyncIterable<WatchResponse>, Disposable {
   #unsent: string[] | undefined = [];
   readonly #abort = new AbortController();
   readonly #onAbort = (): void => this.close();
-  #lastReceived = 0;
+  /** Counted in ticks, so that a stall of this process is not taken for silence. */
+  #quietTicks = 0;
   /** False while the consumer is processing a response. That time does not count toward the keepalive timeout. */
   #reading = true;
   /** The member of the current connection, or connection attempt. */
@@ -132,7 +133,7 @@ export class WatchStream implements AsyncIterable<WatchResponse>, Disposable {
   #onReading(reading: boolean): void {
     if (!reading) this.#stopAwaiting();
     this.#reading = reading;
-    this.#lastReceived = performance.now();
+    this.#quietTicks = 0;
   }
 
   #send(request: WatchRequest): void {
@@ -148,9 +149,9 @@ export class WatchStream implements AsyncIterable<WatchResponse>, Disposable {
       this.#connection = { endpoint, client };
       endpoint.watches.add(this.#fail);
       this.#awaitMessage();
-      const timer = setTimeout(
-        () => void client.destroy(new Error('timed out waiting for the server')),
+      const cancelTimeout = startTimeout(
         2 * this.#keepAliveMs,
+        () => void client.destroy(new Error('timed out waiting for the server')),
       );
       try {
         const response = await client.request({
@@ -179,7 +180,7 @@ export class WatchStream implements AsyncIterable<WatchResponse>, Disposable {
         this.#upload = new PassThrough();
         for (const line of this.#unsent ?? []) this.#upload.write(line);
       } finally {
-        clearTimeout(timer);
+        cancelTimeout();
       }
     }
     throw last;
@@ -190,21 +191,19 @@ export class WatchStream implements AsyncIterable<WatchResponse>, Disposable {
   }
 
   #startKeepAlive(): NodeJS.Timeout {
-    this.#lastReceived = performance.now();
+    this.#quietTicks = 0;
     const pings = this.#endpoints.spansHosts;
-    const timer = setInterval(
-      () => {
-        if (!this.#reading) return;
-        const quietMs = performance.now() - this.#lastReceived;
-        if (quietMs >= 2 * this.#keepAliveMs) this.#fail(new Error(`nothing received for ${Math.round(quietMs)} ms`));
-        else if (quietMs >= this.#keepAliveMs) this.requestProgress();
-        else if (pings && quietMs >= PING_AFTER_MS && !this.#isAwaited) {
-          this.#awaitMessage();
-          this.requestProgress();
-        }
-      },
-      Math.min(this.#keepAliveMs / 2, pings ? PING_AFTER_MS : Infinity),
-    );
+    const tickMs = Math.min(this.#keepAliveMs / 2, pings ? PING_AFTER_MS : Infinity);
+    const timer = setInterval(() => {
+      if (!this.#reading) return;
+      const quietMs = this.#quietTicks++ * tickMs;
+      if (quietMs >= 2 * this.#keepAliveMs) this.#fail(new Error(`nothing received for ${Math.round(quietMs)} ms`));
+      else if (quietMs >= this.#keepAliveMs) this.requestProgress();
+      else if (pings && quietMs >= PING_AFTER_MS && !this.#isAwaited) {
+        this.#awaitMessage();
+        this.requestProgress();
+      }
+    }, tickMs);
     return timer.unref();
   }
 }

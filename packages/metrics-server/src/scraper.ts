@@ -3,6 +3,7 @@ import type { Informer, InformerFactory } from '@naru/client';
 import {
   formatHostPort,
   RenewedConnections,
+  timeoutSignal,
   trustedAuthorities,
   type Clock,
   type DynamicTls,
@@ -104,7 +105,8 @@ export class Scraper implements AsyncDisposable {
     const { logger, clock, resolutionMs } = this.#options;
     const { name } = node.metadata;
     try {
-      const text = await this.#fetchMetrics(node, AbortSignal.any([signal, AbortSignal.timeout(resolutionMs)]));
+      using timeout = timeoutSignal(resolutionMs);
+      const text = await this.#fetchMetrics(node, AbortSignal.any([signal, timeout]));
       this.#record(name, parseResourceMetrics(text, clock.now()));
     } catch (error) {
       if (signal.aborted) return;

@@ -17,7 +17,7 @@ interface VirtualClockOptions {
 /** A Clock that moves only when `advance` is called. Timers fire in deadline order, then in creation order. */
 export class VirtualClock implements Clock {
   readonly virtual: VirtualTime | undefined;
-  readonly #originMs: number;
+  #originMs: number;
   readonly #settleTurns: number | undefined;
   #elapsedMs = 0;
   #timers = new Set<Timer>();
@@ -78,11 +78,21 @@ export class VirtualClock implements Clock {
       for (const timer of this.#timers) if (next === undefined || timer.atMs < next.atMs) next = timer;
       if (next === undefined || next.atMs > endMs) break;
       this.#timers.delete(next);
-      this.#elapsedMs = next.atMs;
+      this.#elapsedMs = Math.max(this.#elapsedMs, next.atMs);
       next.fn();
       await this.settle();
     }
     this.#elapsedMs = endMs;
+  }
+
+  /** Lets time pass without firing a timer, as in a stalled event loop. The next `advance` fires the overdue ones. */
+  stall(ms: number): void {
+    this.#elapsedMs += ms;
+  }
+
+  /** Moves only the date, as a suspended machine or a step of the system clock does. */
+  stepDate(ms: number): void {
+    this.#originMs += ms;
   }
 
   /** Waits like `settle()`, without advancing the clock. */

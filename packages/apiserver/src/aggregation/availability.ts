@@ -1,6 +1,6 @@
 /** Availability checks for APIServices (kube-aggregator/pkg/controllers/status). */
 import { services, type APIService } from '@naru/api';
-import type { DynamicTls } from '@naru/component';
+import { timeoutSignal, type DynamicTls } from '@naru/component';
 import { request, type Agent } from 'undici';
 import type { StoredObjects } from '../cache/stored-objects.ts';
 import { apiServiceName, remoteServiceOf } from './api-services.ts';
@@ -93,7 +93,7 @@ async function check(url: string, agent: Agent): Promise<void> {
     const answer = await request(url, {
       headers: userHeaders(aggregatorUser),
       dispatcher: agent,
-      signal: AbortSignal.timeout(CHECK_TIMEOUT_MS),
+      signal: timeoutSignal(CHECK_TIMEOUT_MS),
     });
     ({ statusCode } = answer);
     await answer.body.dump();

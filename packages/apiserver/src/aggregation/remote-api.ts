@@ -1,6 +1,6 @@
 /** The client for one group version of an extension API server. It fetches the discovery and OpenAPI documents. */
 import { isConditionTrue, type APIService, type Unvalidated } from '@naru/api';
-import { RenewedConnections, type DynamicTls } from '@naru/component';
+import { RenewedConnections, timeoutSignal, type DynamicTls } from '@naru/component';
 import type { Agent, buildConnector } from 'undici';
 import type { UserInfo } from '../authentication/authenticator.ts';
 import { responseText } from '../webhook/response-text.ts';
@@ -82,7 +82,7 @@ export class RemoteApi {
       path,
       method: 'GET',
       headers: { accept, ...userHeaders(user) },
-      signal: AbortSignal.timeout(DOCUMENT_TIMEOUT_MS),
+      signal: timeoutSignal(DOCUMENT_TIMEOUT_MS),
     });
     const text = await responseText(
       answer.body,

@@ -1,6 +1,6 @@
 /** Verifies the tokens of one OIDC issuer. Its signing keys come from its discovery document (OpenID Connect Discovery 1.0). */
 import { createPublicKey, type JsonWebKey, type KeyObject } from 'node:crypto';
-import { isJwtSignedBy } from '@naru/component';
+import { isJwtSignedBy, timeoutSignal } from '@naru/component';
 import { interceptors, request, type Dispatcher } from 'undici';
 import { responseText } from '../webhook/response-text.ts';
 
@@ -20,7 +20,7 @@ export async function fetchText(url: string, agent: Dispatcher, bearerToken = ''
   const { statusCode, body } = await request(url, {
     dispatcher: agent.compose(interceptors.redirect({ maxRedirections: REDIRECTS_MAX })),
     headers: bearerToken === '' ? {} : { authorization: `Bearer ${bearerToken}` },
-    signal: AbortSignal.timeout(TIMEOUT_MS),
+    signal: timeoutSignal(TIMEOUT_MS),
   });
   const text = await responseText(body, RESPONSE_BYTES_MAX, `the response from ${url} is too large`);
   if (statusCode !== 200) throw new Error(`${url} returned status ${statusCode}`);

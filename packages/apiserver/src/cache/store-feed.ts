@@ -6,7 +6,7 @@
  * After a restore, the store's history differs from the caches'. Three signs of that each cause a relist: a different cluster ID,
  * a revision below the caches', or a different event at the caches' revision, which every new watch replays for this purpose.
  */
-import { backoffMs, type Cancel, type Clock, type Logger } from '@naru/component';
+import { backoffMs, startTimeout, type Cancel, type Clock, type Logger } from '@naru/component';
 import { isEtcdError, type ResponseHeader, type WatchEvent } from '@naru/etcd';
 import type { EtcdClient } from '@naru/etcd-client';
 import { newExpired, newStatusError } from '@naru/api';
@@ -196,7 +196,7 @@ export class StoreFeed {
           reject(tooLargeResourceVersion(revision, this.#revision));
         },
       };
-      const cancel = this.#options.clock.after(WAIT_MS, waiter.timeOut);
+      const cancel = startTimeout(WAIT_MS, waiter.timeOut, this.#options.clock);
       this.#waiters.push(waiter);
     });
   }

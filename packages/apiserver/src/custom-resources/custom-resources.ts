@@ -17,7 +17,7 @@ import {
   type Stored,
   type UnstructuredObject,
 } from '@naru/api';
-import { backoffMs, type Clock, type Logger } from '@naru/component';
+import { backoffMs, startTimeout, type Clock, type Logger } from '@naru/component';
 import type { EquivalentResources } from '../registry/admission.ts';
 import { loopbackContext } from '../request/request-context.ts';
 import type { WebhookClient } from '../webhook/webhook-client.ts';
@@ -94,7 +94,7 @@ export class CustomResources {
   async settled(): Promise<void> {
     if (this.#isSettled) return;
     const late = Promise.withResolvers<void>();
-    const cancel = this.#options.clock.after(SETTLE_MS, () => late.resolve());
+    const cancel = startTimeout(SETTLE_MS, () => late.resolve(), this.#options.clock);
     await Promise.race([this.#settled.promise, late.promise]).finally(cancel);
   }
 

@@ -3,7 +3,7 @@
  * on any host, so the controller manager and scheduler count as healthy while their leader election Lease is held.
  */
 import { componentStatuses, leases, type UnstructuredObject } from '@naru/api';
-import type { Clock } from '@naru/component';
+import { startTimeout, type Clock } from '@naru/component';
 import type { EtcdClientOptions } from '@naru/etcd-client';
 import { EtcdClient } from '@naru/etcd-client';
 import type { StoredObjects } from '../cache/stored-objects.ts';
@@ -59,7 +59,7 @@ async function problemOfMember(
 ): Promise<string | undefined> {
   await using client = new EtcdClient({ endpoints: [url], tls: etcdTls, connect: etcdConnect, random });
   const late = new AbortController();
-  const cancel = clock.after(CHECK_MS, () => late.abort(new Error(`no response within ${CHECK_MS} ms`)));
+  const cancel = startTimeout(CHECK_MS, () => late.abort(new Error(`no response within ${CHECK_MS} ms`)), clock);
   try {
     const { errors } = await client.status({ signal: late.signal });
     return errors.length === 0 ? undefined : errors.join(', ');

@@ -1,4 +1,5 @@
 import { hash } from 'node:crypto';
+import { timeoutSignal } from '@naru/component';
 import { EtcdError } from '@naru/etcd';
 import type { EtcdClient } from '@naru/etcd-client';
 
@@ -47,7 +48,7 @@ export class CreationHistory {
    */
   async #read({ after, until }: Span): Promise<readonly Creation[]> {
     const created: Creation[] = [];
-    const signal = AbortSignal.timeout(READ_WITHIN_MS);
+    const signal = timeoutSignal(READ_WITHIN_MS);
     using stream = this.#client.watch({ ...everyKey, startRevision: after + 1, fragment: true }, { signal });
     for await (const { canceled, events } of stream) {
       if (canceled) break;

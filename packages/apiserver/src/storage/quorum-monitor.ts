@@ -1,4 +1,4 @@
-import type { Cancel, Clock } from '@naru/component';
+import { startTimeout, type Cancel, type Clock } from '@naru/component';
 import { EtcdError, isEtcdError, type EtcdErrorCode } from '@naru/etcd';
 import type { MemberCount } from '@naru/etcd-client';
 
@@ -45,6 +45,14 @@ interface PendingCall {
   readonly reject: (error: unknown) => void;
 }
 
+interface Suspicion {
+  /** Whether a probe has found no quorum. */
+  isConfirmed: boolean;
+  /** Whether `OUTAGE_MS` have passed. */
+  isOverdue: boolean;
+  readonly cancel: Cancel;
+}
+
 /**
  * Distinguishes a store outage from a leader election. Calls wait during an election. Once probes have found no quorum for
  * `OUTAGE_MS`, pending calls are rejected, and new calls fail without being sent until a probe finds quorum again.
@@ -54,8 +62,8 @@ export class QuorumMonitor implements Disposable {
   readonly #clock: Clock;
   /** In-flight calls, oldest first. */
   readonly #pending = new Set<PendingCall>();
-  /** Start time of the first probe that found no quorum. A successful call or probe resets it. */
-  #lostSinceMs: number | undefined;
+  /** Lasts from the start of a probe until a call succeeds or a probe finds quorum. */
+  #suspicion: Suspicion | undefined;
   #probing: Promise<MemberCount> | undefined;
   #cancelTimer: Cancel | undefined;
   #isDisposed = false;
@@ -78,7 +86,7 @@ export class QuorumMonitor implements Disposable {
     call().then(
       (result) => {
         this.#pending.delete(pending);
-        this.#lostSinceMs = undefined;
+        this.#clearSuspicion();
         resolve(result);
       },
       async (error: unknown) => {
@@ -90,11 +98,30 @@ export class QuorumMonitor implements Disposable {
 
   [Symbol.dispose](): void {
     this.#isDisposed = true;
+    this.#clearSuspicion();
     this.#cancelTimer?.();
   }
 
   #isOutage(): boolean {
-    return this.#lostSinceMs !== undefined && this.#clock.monotonic() - this.#lostSinceMs >= OUTAGE_MS;
+    return this.#suspicion?.isConfirmed === true && this.#suspicion.isOverdue;
+  }
+
+  #suspect(): Suspicion {
+    const onTimeout = (): void => {
+      this.#suspect().isOverdue = true;
+      void this.#rejectInOutage();
+    };
+    this.#suspicion ??= {
+      isConfirmed: false,
+      isOverdue: false,
+      cancel: startTimeout(OUTAGE_MS, onTimeout, this.#clock),
+    };
+    return this.#suspicion;
+  }
+
+  #clearSuspicion(): void {
+    this.#suspicion?.cancel();
+    this.#suspicion = undefined;
   }
 
   async #explain(error: unknown): Promise<unknown> {
@@ -107,11 +134,11 @@ export class QuorumMonitor implements Disposable {
 
   /** Concurrent callers share one probe. */
   async #probe(): Promise<MemberCount> {
-    const startedMs = this.#clock.monotonic();
+    this.#suspect();
     this.#probing ??= this.#countMembers().then((count) => {
       this.#probing = undefined;
-      if (count.hasLeader && !isMajorityDown(count)) this.#lostSinceMs = undefined;
-      else this.#lostSinceMs ??= startedMs;
+      if (this.#isDisposed || (count.hasLeader && !isMajorityDown(count))) this.#clearSuspicion();
+      else this.#suspect().isConfirmed = true;
       return count;
     });
     return await this.#probing;

@@ -7,6 +7,7 @@ import {
   kubeconfigTls,
   readKubeconfig,
   RenewedConnections,
+  timeoutSignal,
   TokenFile,
   trustedAuthorities,
   UsageError,
@@ -132,7 +133,7 @@ export class ReviewWebhook {
         ...(token === undefined ? {} : { authorization: `Bearer ${token}` }),
       },
       body: JSON.stringify(review),
-      signal: AbortSignal.timeout(this.#timeoutMs),
+      signal: timeoutSignal(this.#timeoutMs),
       dispatcher: this.#connections.current,
     });
     const text = await responseText(body, RESPONSE_BYTES_MAX, 'the webhook response is too large');

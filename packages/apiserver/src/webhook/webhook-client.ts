@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { posix } from 'node:path';
 import { parseJson, type Model } from '@naru/api';
 import { Agent, request, type Dispatcher } from 'undici';
-import { type VirtualTime } from '@naru/component';
+import { timeoutSignal, type VirtualTime } from '@naru/component';
 import type { StoredObjects } from '../cache/stored-objects.ts';
 import { responseText } from './response-text.ts';
 import { originOf, ServiceResolver, type ServiceResolverOptions } from './service-resolver.ts';
@@ -79,7 +79,7 @@ export class WebhookClient {
     let text: string;
     const call = new AbortController();
     this.#calls.add(call);
-    const deadline = AbortSignal.timeout(timeoutMs);
+    using deadline = timeoutSignal(timeoutMs);
     const expire = (): void => call.abort(deadline.reason);
     deadline.addEventListener('abort', expire);
     try {

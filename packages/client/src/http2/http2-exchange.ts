@@ -1,4 +1,5 @@
 import { constants, type ClientHttp2Session, type ClientHttp2Stream, type OutgoingHttpHeaders } from 'node:http2';
+import { startTimeout, type Cancel } from '@naru/component';
 import { errors, type Dispatcher } from 'undici';
 
 /** One request and its response. The handler gets exactly one of `onResponseEnd` and `onResponseError`. */
@@ -13,7 +14,8 @@ export class Http2Exchange implements Dispatcher.DispatchController {
   readonly #handler: Dispatcher.DispatchHandler;
   readonly #onSettled: () => void;
   #stream: ClientHttp2Stream | undefined;
-  #timer: NodeJS.Timeout | undefined;
+  #cancelHeadersTimeout: Cancel | undefined;
+  #bodyTimer: NodeJS.Timeout | undefined;
   #isSettled = false;
 
   /** The request's headers must be an object, and its body a string or null. */
@@ -33,17 +35,18 @@ export class Http2Exchange implements Dispatcher.DispatchController {
     const stream = session.request(fields, { endStream: !hasBody });
     this.#stream = stream;
     this.sends++;
-    this.#expireAfter(headersTimeout, errors.HeadersTimeoutError);
+    if (typeof headersTimeout === 'number' && headersTimeout > 0)
+      this.#cancelHeadersTimeout = startTimeout(headersTimeout, () => this.abort(new errors.HeadersTimeoutError()));
     let hasResponse = false;
     let failure: Error | undefined;
     stream.on('response', (response) => {
       if (this.#isSettled) return;
       hasResponse = true;
-      this.#expireAfter(bodyTimeout, errors.BodyTimeoutError);
+      this.#startBodyTimeout(bodyTimeout);
       this.#handler.onResponseStart?.(this, response[':status'] ?? 0, response, '');
       stream.on('data', (chunk: Buffer) => {
         if (this.#isSettled) return;
-        this.#timer?.refresh();
+        this.#bodyTimer?.refresh();
         this.#handler.onResponseData?.(this, chunk);
       });
     });
@@ -55,7 +58,7 @@ export class Http2Exchange implements Dispatcher.DispatchController {
     stream.on('error', (error: Error) => (failure = error));
     stream.on('close', () => {
       if (this.#isSettled) return;
-      clearTimeout(this.#timer);
+      this.#cancelTimeouts();
       if (!hasResponse && stream.rstCode === constants.NGHTTP2_REFUSED_STREAM) onRefused();
       else this.abort(failure ?? new errors.SocketError('other side closed'));
     });
@@ -85,26 +88,31 @@ export class Http2Exchange implements Dispatcher.DispatchController {
   resume(): void {
     if (!this.paused) return;
     this.paused = false;
-    this.#timer?.refresh();
+    this.#bodyTimer?.refresh();
     this.#stream?.resume();
   }
 
-  #expireAfter(timeoutMs: number | null | undefined, Timeout: new () => Error): void {
-    clearTimeout(this.#timer);
-    this.#timer = undefined;
+  #cancelTimeouts(): void {
+    this.#cancelHeadersTimeout?.();
+    clearTimeout(this.#bodyTimer);
+    this.#bodyTimer = undefined;
+  }
+
+  /** A plain timer, because every idle watch has one, and a watch that times out only reconnects. */
+  #startBodyTimeout(timeoutMs: number | null | undefined): void {
+    this.#cancelTimeouts();
     if (typeof timeoutMs !== 'number' || timeoutMs === 0) return;
     const expire = (): void => {
-      if (!this.paused) this.abort(new Timeout());
+      if (!this.paused) this.abort(new errors.BodyTimeoutError());
     };
-    this.#timer = setTimeout(expire, Math.min(timeoutMs, 2 ** 31 - 1)).unref();
+    this.#bodyTimer = setTimeout(expire, Math.min(timeoutMs, 2 ** 31 - 1)).unref();
   }
 
   /** @returns false if the exchange had ended before */
   #settle(): boolean {
     if (this.#isSettled) return false;
     this.#isSettled = true;
-    clearTimeout(this.#timer);
-    this.#timer = undefined;
+    this.#cancelTimeouts();
     this.#onSettled();
     return true;
   }

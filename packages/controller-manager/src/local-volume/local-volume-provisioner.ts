@@ -18,7 +18,7 @@ import {
   type Stored,
 } from '@naru/api';
 import { unlessGone, type EventRecorder, type Informer } from '@naru/client';
-import { messageOf } from '@naru/component';
+import { messageOf, timeoutSignal } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { withoutFinalizer } from '../storage-protection/plan.ts';
@@ -150,7 +150,7 @@ export class LocalVolumeProvisioner extends KeyedLoop {
     // The API server counts a proxied request as long-running, which does not hold up virtual time.
     using _ = this.context.clock.virtual?.begin({ description: `${method} of volume ${volume} on ${node}` });
     return await this.context.client.raw(method, `/api/v1/nodes/${node}/proxy/localVolumes/${volume}`, {
-      signal: AbortSignal.any([signal, AbortSignal.timeout(NODE_TIMEOUT_MS)]),
+      signal: AbortSignal.any([signal, timeoutSignal(NODE_TIMEOUT_MS)]),
     });
   }
 

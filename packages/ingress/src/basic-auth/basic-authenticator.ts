@@ -1,6 +1,7 @@
 import { hash } from 'node:crypto';
 import { secrets, type Secret } from '@naru/api';
 import { SharedInformer, type SharedInformerDependencies } from '@naru/client';
+import { timeoutSignal } from '@naru/component';
 import type { BasicAuth } from '../plan/model/protection.ts';
 import { parseHtpasswd, type Htpasswd } from '../plan/request/htpasswd.ts';
 import { PasswordVerifier } from './password-verifier.ts';
@@ -77,7 +78,7 @@ export class BasicAuthenticator implements AsyncDisposable {
   async authenticate(rule: BasicAuth, authorization: string): Promise<Authentication> {
     const informer = this.#informers.get(keyOf(rule));
     if (informer?.hasSynced === false)
-      await informer.synced({ signal: AbortSignal.timeout(SYNC_MS_MAX) }).catch(() => undefined);
+      await informer.synced({ signal: timeoutSignal(SYNC_MS_MAX) }).catch(() => undefined);
     const known = this.#usersOf(rule);
     const [decoy] = known?.users.values() ?? [];
     if (known === undefined || decoy === undefined) return 'unavailable';

@@ -1,6 +1,6 @@
 import { connect, type Socket } from 'node:net';
 import { connect as connectTls, createSecureContext, type SecureContext } from 'node:tls';
-import type { Clock } from '@naru/component';
+import { startTimeout, type Clock } from '@naru/component';
 import type { ConnectOptions } from './backend.ts';
 
 export interface DialerOptions {
@@ -45,7 +45,7 @@ export class Dialer {
     const shake = async (): Promise<T> => await handshake(socket.setNoDelay(true));
     socket.once(this.isTls ? 'secureConnect' : 'connect', () => void shake().then(resolve, reject));
     const timedOut = (): void => reject(new Error('connect timeout'));
-    const cancel = timeoutMs === 0 ? undefined : this.#options.clock.after(timeoutMs, timedOut);
+    const cancel = timeoutMs === 0 ? undefined : startTimeout(timeoutMs, timedOut, this.#options.clock);
     try {
       return await promise;
     } catch (error) {

@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { createServer, connect, type Server, type Socket } from 'node:net';
-import type { Clock, Logger } from '@naru/component';
+import { startTimeout, type Clock, type Logger } from '@naru/component';
 import { admits, type ListenerPlan } from '../plan/listener-plan.ts';
 import { Balancer } from './balancer.ts';
 import type { ServiceSocket, SocketAddress, SocketOptions } from './service-socket.ts';
@@ -111,10 +111,13 @@ export class TcpService implements ServiceSocket {
     });
     const timeoutMs = DIAL_TIMEOUTS_MS[Math.min(tried.size, DIAL_TIMEOUTS_MS.length) - 1] ?? 4000;
     // If the event loop was blocked, the connection may already be established, so process pending I/O before timing out.
-    const cancelTimeout = this.#clock.after(timeoutMs, () =>
-      setImmediate(() => {
-        if (upstream.connecting) upstream.destroy(new Error('dial timed out'));
-      }),
+    const cancelTimeout = startTimeout(
+      timeoutMs,
+      () =>
+        setImmediate(() => {
+          if (upstream.connecting) upstream.destroy(new Error('dial timed out'));
+        }),
+      this.#clock,
     );
     const onFailure = (error: Error): void => {
       cancelTimeout();

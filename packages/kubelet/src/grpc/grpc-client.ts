@@ -2,7 +2,7 @@ import { closeSync, openSync } from 'node:fs';
 import { isIPv6, type Socket } from 'node:net';
 import { basename, dirname, resolve } from 'node:path';
 import type * as Grpc from '@grpc/grpc-js';
-import { formatHostPort, messageOf, type HostPort } from '@naru/component';
+import { formatHostPort, messageOf, startTimeout, timeoutSignal, type HostPort } from '@naru/component';
 import { unlessAborted } from '../abort.ts';
 import { GrpcStatusError, RuntimeError, type RuntimeErrorCode } from '../errors.ts';
 import { commonOptions, grpcLibrary } from './grpc-library.ts';
@@ -97,7 +97,7 @@ export class GrpcClient<Service extends string = string> implements Disposable {
       call.cancel();
     };
     // Not a gRPC deadline: the server would race this timer with an error of its own.
-    const timer = timeoutMs === 0 ? undefined : setTimeout(abort, timeoutMs);
+    const cancelTimeout = timeoutMs === 0 ? undefined : startTimeout(timeoutMs, abort);
     signal?.addEventListener('abort', abort);
     if (signal?.aborted === true) abort();
     call.on('metadata', () => (hasHeaders = true)).on('data', onMessage);
@@ -107,7 +107,7 @@ export class GrpcClient<Service extends string = string> implements Disposable {
       new Promise<Grpc.StatusObject>((done) => call.on('status', done)),
       new Promise((done) => call.on('end', done)),
     ]);
-    clearTimeout(timer);
+    cancelTimeout?.();
     signal?.removeEventListener('abort', abort);
     const status: number = code;
     if (status === 0) return;
@@ -130,7 +130,7 @@ export class GrpcClient<Service extends string = string> implements Disposable {
     const { READY, IDLE, CONNECTING } = grpcLibrary().connectivityState;
     try {
       const channel = this.#connect().getChannel();
-      const deadline = AbortSignal.timeout(CONNECT_MS);
+      using deadline = timeoutSignal(CONNECT_MS);
       for (;;) {
         const state = channel.getConnectivityState(true);
         if (state !== IDLE && state !== CONNECTING) return state === READY;

@@ -1,4 +1,4 @@
-import { formatHostPort, messageOf } from '@naru/component';
+import { formatHostPort, messageOf, timeoutSignal } from '@naru/component';
 import { Agent, request } from 'undici';
 
 /** How much of a response body or a command's output a probe keeps, as upstream. */
@@ -54,7 +54,7 @@ export class HttpProber implements AsyncDisposable {
     const { pathname, search } = new URL(target.path.startsWith('/') ? target.path : `/${target.path}`, origin);
     let shown = `${origin}${pathname}${search}`;
     let url = new URL(shown);
-    const signal = AbortSignal.timeout(timeoutMs);
+    using signal = timeoutSignal(timeoutMs);
     const options = { dispatcher: this.#agent, headers: this.#headers(target), signal, reset: true };
     try {
       for (let requests = 0; requests < REDIRECTS_MAX; requests++) {

@@ -85,6 +85,8 @@ export class Member<R> implements Consensus<R> {
   #fail!: (error: Error) => void;
   #failure: Error | undefined;
   #cancelTick: Cancel | undefined;
+  /** The age of the current WAL write, in ticks, so that a stall of this process is not blamed on the disk. */
+  #walWrite: { readonly since: number | undefined; ticks: number } = { since: undefined, ticks: 0 };
   #turnScheduled = false;
   #leader = { leaderId: NONE, term: 0, leading: false };
   #leaderChanges = 0;
@@ -290,10 +292,12 @@ export class Member<R> implements Consensus<R> {
    * it has not persisted, even if the followers have committed them.
    */
   #transferIfDiskStalled(): void {
-    const { wal, ports, tickMs, electionTicks, logger } = this.#options;
+    const { wal, tickMs, electionTicks, logger } = this.#options;
     const since = wal.writingSince;
+    if (since === this.#walWrite.since) this.#walWrite.ticks++;
+    else this.#walWrite = { since, ticks: 0 };
     if (since === undefined || !this.#raft.isLeader) return;
-    const writingMs = ports.clock.monotonic() - since;
+    const writingMs = this.#walWrite.ticks * tickMs;
     if (writingMs < DISK_STALL_ELECTIONS * electionTicks * tickMs) return;
     const transferee = this.#raft.transfereeAhead;
     if (transferee === undefined || this.#raft.status.leadTransferee !== NONE) return;

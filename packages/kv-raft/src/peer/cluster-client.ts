@@ -1,5 +1,5 @@
 import type { IncomingMessage } from 'node:http';
-import { http, https, type DynamicTls } from '@naru/component';
+import { http, https, startTimeout, type DynamicTls } from '@naru/component';
 import { EtcdError, grpcCodes } from '@naru/etcd';
 import type { PeerReport } from './discovery.ts';
 import { CLUSTER_HEADER, HASH_PATH, MEMBERS_PATH, REPORT_PATH } from './peer-protocol.ts';
@@ -94,8 +94,8 @@ function get(
       url.protocol === 'https:'
         ? https.get(url, { ...options, ...tls.current }, onResponse)
         : http.get(url, options, onResponse);
-    const timer = setTimeout(() => request.destroy(new Error('peer request timed out')), timeoutMs).unref();
-    request.on('close', () => clearTimeout(timer));
+    const cancelTimeout = startTimeout(timeoutMs, () => request.destroy(new Error('peer request timed out')));
+    request.on('close', cancelTimeout);
     request.on('error', reject);
   });
 }

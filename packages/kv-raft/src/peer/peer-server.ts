@@ -1,5 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { messageOf, type Logger } from '@naru/component';
+import { messageOf, startTimeout, type Logger } from '@naru/component';
 import type { MsgSnap } from '../raft/message.ts';
 import type { WalMetadata } from '../wal/record.ts';
 import type { HashResponse } from './cluster-client.ts';
@@ -19,6 +19,9 @@ import {
 } from './peer-protocol.ts';
 import { encodeMembers, encodeReport } from './report-codec.ts';
 import type { TransportHandlers } from './transport.ts';
+
+/** The idle timeout of a peer's socket, which is the first part of the keepalive timeout. */
+const IDLE_MS = KEEPALIVE_TIMEOUT_MS / 2;
 
 interface PeerServerOptions extends PeerListenerOptions {
   readonly ids: WalMetadata;
@@ -108,7 +111,8 @@ export class PeerServer implements AsyncDisposable {
     const from = String(request.headers[FROM_HEADER]);
     this.#streams.get(from)?.destroy();
     this.#streams.set(from, request);
-    request.socket.setTimeout(KEEPALIVE_TIMEOUT_MS, () => request.destroy());
+    request.socket.setTimeout(IDLE_MS);
+    onSilence(request, () => request.destroy());
     response.writeHead(200, { 'content-type': 'application/octet-stream' }).flushHeaders();
     const urls = request.headers[PEER_URLS_HEADER];
     if (typeof urls === 'string') this.#options.onConnected(BigInt(`0x${from}`), urls.split(','));
@@ -133,7 +137,7 @@ export class PeerServer implements AsyncDisposable {
   }
 
   async #receiveSnapshot(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    request.on('timeout', () => request.destroy(new Error('timed out receiving the snapshot')));
+    onSilence(request, () => request.destroy(new Error('timed out receiving the snapshot')));
     try {
       const { message, content } = await readSnapshotRequest(request);
       await this.#handlers.snapshot(message, content);
@@ -146,17 +150,28 @@ export class PeerServer implements AsyncDisposable {
   }
 }
 
+/** A socket also times out after a stall of this process, so the peer gets the rest of the keepalive timeout to send something. */
+function onSilence(request: IncomingMessage, listener: () => void): void {
+  const { socket } = request;
+  request.on('timeout', () => {
+    const { bytesRead } = socket;
+    startTimeout(KEEPALIVE_TIMEOUT_MS - IDLE_MS, () => {
+      if (socket.bytesRead === bytesRead) listener();
+    });
+  });
+}
+
 /**
  * Yields the request body with an idle timeout. The timeout is suspended while the consumer processes a chunk, so that a slow
  * local disk does not trigger it.
  */
 async function* readWithIdleTimeout(request: IncomingMessage): AsyncGenerator<Buffer, void, undefined> {
   const { socket } = request;
-  socket.setTimeout(KEEPALIVE_TIMEOUT_MS);
+  socket.setTimeout(IDLE_MS);
   for await (const chunk of request as AsyncIterable<Buffer>) {
     socket.setTimeout(0);
     yield chunk;
-    socket.setTimeout(KEEPALIVE_TIMEOUT_MS);
+    socket.setTimeout(IDLE_MS);
   }
   socket.setTimeout(0);
 }

@@ -1,6 +1,15 @@
 import type { LookupFunction } from 'node:net';
 import type { ClientRequest } from 'node:http';
-import { backoffMs, http, https, type Cancel, type Clock, type DynamicTls, type Logger } from '@naru/component';
+import {
+  backoffMs,
+  http,
+  https,
+  startTimeout,
+  type Cancel,
+  type Clock,
+  type DynamicTls,
+  type Logger,
+} from '@naru/component';
 import { ByteWriter } from '../codec/bytes.ts';
 import type { Message } from '../raft/message.ts';
 import type { WalMetadata } from '../wal/record.ts';
@@ -69,7 +78,8 @@ export class PeerStream {
   #isOpen = false;
   #failures = 0;
   #urlIndex = 0;
-  #lastReceivedMs = 0;
+  /** Counted in ticks, so that a stall of this process is not taken for silence. */
+  #silentTicks = 0;
   #openedAt: number | undefined;
   #cancelTimer: Cancel | undefined;
   #closed = false;
@@ -128,7 +138,11 @@ export class PeerStream {
     if (this.#closed || url === undefined) return;
     const request = openRequest(this.#options, url, STREAM_PATH);
     this.#request = request;
-    const cancelTimeout = clock.after(CONNECT_TIMEOUT_MS, () => request.destroy(new Error('connect timed out')));
+    const cancelTimeout = startTimeout(
+      CONNECT_TIMEOUT_MS,
+      () => request.destroy(new Error('connect timed out')),
+      clock,
+    );
     let ended = false;
     const end = (reason: unknown): void => {
       if (ended) return;
@@ -149,11 +163,11 @@ export class PeerStream {
       }
       this.#isOpen = true;
       this.#failures = 0;
-      this.#lastReceivedMs = clock.monotonic();
-      this.#openedAt = this.#lastReceivedMs;
+      this.#silentTicks = 0;
+      this.#openedAt = clock.monotonic();
       logger.info({ peer: idText(peerId), url }, 'peer stream open');
       response.on('data', () => {
-        this.#lastReceivedMs = clock.monotonic();
+        this.#silentTicks = 0;
       });
       response.on('end', () => end(new Error('stream closed by peer')));
       this.#keepAlive(request);
@@ -168,7 +182,7 @@ export class PeerStream {
     const { clock } = this.#options;
     this.#cancelTimer = clock.after(KEEPALIVE_INTERVAL_MS, () => {
       if (this.#request !== request || !this.#isOpen) return;
-      if (clock.monotonic() - this.#lastReceivedMs > KEEPALIVE_TIMEOUT_MS) {
+      if (++this.#silentTicks * KEEPALIVE_INTERVAL_MS > KEEPALIVE_TIMEOUT_MS) {
         request.destroy(new Error('peer keepalive timed out'));
         return;
       }

@@ -1,4 +1,4 @@
-import type { Clock } from '@naru/component';
+import { timeoutSignal, type Clock } from '@naru/component';
 import {
   EtcdError,
   type AlarmMember,
@@ -111,7 +111,7 @@ export class MaintenanceServer {
     const target = members.find((each) => each.id === targetId);
     if (target === undefined || target.isLearner) throw new EtcdError('badLeaderTransferee');
     try {
-      await this.#consensus.transferLeader(targetId, { signal: AbortSignal.timeout(MOVE_LEADER_TIMEOUT_MS) });
+      await this.#consensus.transferLeader(targetId, { signal: timeoutSignal(MOVE_LEADER_TIMEOUT_MS) });
     } catch (error) {
       if (error instanceof ConsensusError) throw new EtcdError('timeout', { cause: error });
       throw error;

@@ -3,7 +3,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import t from 'tap';
 import { silentLogger, systemClock } from '@naru/component';
-import { eventually, SeededRandom, VirtualClock } from '@naru/testkit';
+import { eventually, freePort, SeededRandom, VirtualClock } from '@naru/testkit';
 import { emptyReport } from '../../src/peer/discovery.ts';
 import { HttpTransport } from '../../src/peer/http-transport.ts';
 import { emptyConfState } from '../../src/raft/conf-change.ts';
@@ -57,8 +57,14 @@ await t.test('a stream stays open when each of its pings meets a message on its 
     clock,
     random: new SeededRandom(1).next,
   };
-  await using sender = new HttpTransport({ ...common, ids: { memberId: 1n, clusterId: 9n } });
-  await using receiver = new HttpTransport({ ...common, ids: { memberId: 2n, clusterId: 9n } });
+  // The receiver connects back to this URL.
+  const listenUrls = [`http://127.0.0.1:${await freePort()}`];
+  await using sender = new HttpTransport({ ...common, listenUrls, ids: { memberId: 1n, clusterId: 9n } });
+  await using receiver = new HttpTransport({
+    ...common,
+    clock: new VirtualClock(),
+    ids: { memberId: 2n, clusterId: 9n },
+  });
   const after = clock.after.bind(clock);
   // As a leader's heartbeat that is due in the same turn.
   clock.after = (ms, fn) =>
@@ -76,4 +82,8 @@ await t.test('a stream stays open when each of its pings meets a message on its 
     await eventually(() => losses > 0 || received >= second);
   }
   t.equal(losses, 0);
+  clock.stall(60_000);
+  await clock.advance(0);
+  await eventually(() => losses > 0 || received > 8);
+  t.equal(losses, 0, 'a stall of the sender is not silence of the peer');
 });

@@ -1,5 +1,6 @@
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type LookupFunction, type Server, type Socket } from 'node:net';
+import { timeoutSignal } from '@naru/component';
 
 /** Short, because a stopped container drops packets instead of refusing connections, which delays failover. */
 const CONNECT_TIMEOUT_MS = 1000;
@@ -73,9 +74,8 @@ export class TcpBalancer implements AsyncDisposable {
         const isLast = name === hosts.at(-1) && host === ordered.at(-1);
         const socket = connect({ ...socketOptions, host, port: this.#options.port }).on('error', () => undefined);
         try {
-          await once(socket, 'connect', {
-            signal: AbortSignal.timeout(isLast ? LAST_CONNECT_TIMEOUT_MS : CONNECT_TIMEOUT_MS),
-          });
+          using signal = timeoutSignal(isLast ? LAST_CONNECT_TIMEOUT_MS : CONNECT_TIMEOUT_MS);
+          await once(socket, 'connect', { signal });
           return socket;
         } catch {
           socket.destroy();

@@ -1,6 +1,6 @@
 /** Streams a snapshot from a running store, either kv-raft or etcd. */
 import { createHash } from 'node:crypto';
-import { messageOf } from '@naru/component';
+import { messageOf, timeoutSignal } from '@naru/component';
 import { request, type Dispatcher } from 'undici';
 import { RefusedError } from '../base/errors.ts';
 
@@ -45,7 +45,7 @@ async function post(
 
 async function probe(member: Member, dispatcher: Dispatcher): Promise<LiveMember> {
   const ask = async (path: string, body: object): Promise<unknown> => {
-    const signal = AbortSignal.timeout(PROBE_TIMEOUT_MS);
+    const signal = timeoutSignal(PROBE_TIMEOUT_MS);
     return await (await post(`${member.url}/v3/${path}`, body, { dispatcher, signal })).json();
   };
   const [status, isUpToDate] = await Promise.all([

@@ -1,4 +1,5 @@
 /** Status and membership requests to the members of a store, over the JSON gateway. */
+import { timeoutSignal } from '@naru/component';
 import { decodeMemberListResponse, decodeStatusResponse, type Member } from '@naru/etcd';
 import { request, type Dispatcher } from 'undici';
 import { leaderOf, storeStatusOf, type StoreStatus } from './store-status.ts';
@@ -100,7 +101,7 @@ export class StoreAdmin {
       body: JSON.stringify(body),
       dispatcher: this.#dispatcher(),
       headersTimeout: timeoutMs,
-      signal: AbortSignal.timeout(timeoutMs),
+      signal: timeoutSignal(timeoutMs),
     });
     const json = (await answer.body.json()) as { readonly message?: string };
     if (answer.statusCode !== 200) throw new Error(json.message ?? `status ${answer.statusCode}`);

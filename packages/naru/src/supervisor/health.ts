@@ -1,6 +1,7 @@
+import { once } from 'node:events';
 import { connect, type NetConnectOpts } from 'node:net';
 import { wellKnownTaints, type Node as NodeObject, type Stored } from '@naru/api';
-import { messageOf, RenewedConnections } from '@naru/component';
+import { messageOf, RenewedConnections, timeoutSignal } from '@naru/component';
 import { Agent, request } from 'undici';
 import type { ProcessSpec } from '../spec/process-spec.ts';
 import { storeMembersOf, watchCredentials, type ClusterEndpoints } from '../store/cluster-access.ts';
@@ -66,7 +67,8 @@ export class HealthProbe implements AsyncDisposable {
 
   /** Gets a URL as the admin, by default over a connection that stays open. @throws Error if there is no response */
   async fetch(url: string, dispatcher = this.#peers.current): Promise<{ statusCode: number; text: string }> {
-    const { statusCode, body } = await request(url, { dispatcher, signal: AbortSignal.timeout(HEALTH_TIMEOUT_MS) });
+    using signal = timeoutSignal(HEALTH_TIMEOUT_MS);
+    const { statusCode, body } = await request(url, { dispatcher, signal });
     return { statusCode, text: await body.text() };
   }
 
@@ -129,7 +131,7 @@ export async function passesHealthCheck(healthUrl: string, dispatcher?: Agent): 
 export async function healthCheckFailure(healthUrl: string, dispatcher?: Agent): Promise<string | undefined> {
   if (healthUrl.startsWith('unix:')) return (await passesHealthCheck(healthUrl)) ? undefined : 'not listening';
   try {
-    const signal = AbortSignal.timeout(HEALTH_TIMEOUT_MS);
+    using signal = timeoutSignal(HEALTH_TIMEOUT_MS);
     const { statusCode, body } = await request(healthUrl, { signal, ...(dispatcher && { dispatcher }) });
     const text = await body.text();
     const failed = Array.from(
@@ -150,7 +152,7 @@ export async function isListening(url: string): Promise<boolean> {
 
 async function statusOf(url: string, dispatcher: Agent | undefined): Promise<number | undefined> {
   try {
-    const signal = AbortSignal.timeout(HEALTH_TIMEOUT_MS);
+    using signal = timeoutSignal(HEALTH_TIMEOUT_MS);
     const { statusCode, body } = await request(url, { signal, ...(dispatcher === undefined ? {} : { dispatcher }) });
     await body.dump();
     return statusCode;
@@ -160,11 +162,12 @@ async function statusOf(url: string, dispatcher: Agent | undefined): Promise<num
 }
 
 export async function acceptsConnections(address: NetConnectOpts): Promise<boolean> {
-  const socket = connect({ ...address, timeout: HEALTH_TIMEOUT_MS });
-  const answered = await new Promise<boolean>((resolve) => {
-    socket.once('connect', () => resolve(true));
-    for (const event of ['error', 'timeout']) socket.once(event, () => resolve(false));
-  });
+  using signal = timeoutSignal(HEALTH_TIMEOUT_MS);
+  const socket = connect(address);
+  const answered = await once(socket, 'connect', { signal }).then(
+    () => true,
+    () => false,
+  );
   socket.destroy();
   return answered;
 }

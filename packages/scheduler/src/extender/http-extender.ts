@@ -1,6 +1,6 @@
 /** The HTTP client for one extender, using upstream's extender/v1 protocol. */
 import { readFile } from 'node:fs/promises';
-import { trustedAuthorities } from '@naru/component';
+import { timeoutSignal, trustedAuthorities } from '@naru/component';
 import { initAndRegularContainers, type Binding, type Node, type Pod, type Stored } from '@naru/api';
 import { Agent, request } from 'undici';
 import type { ExtenderConfig } from './extender-config.ts';
@@ -136,11 +136,12 @@ export class HttpExtender implements AsyncDisposable {
   async #send(verb: string, question: object): Promise<object> {
     const url = `${this.config.urlPrefix}/${verb}`;
     this.#agent ??= newAgent(this.config);
+    using signal = timeoutSignal(this.config.timeoutMs);
     const { statusCode, body } = await request(url, {
       method: 'POST',
       headers: { 'content-type': 'application/json' },
       body: JSON.stringify(question),
-      signal: AbortSignal.timeout(this.config.timeoutMs),
+      signal,
       dispatcher: await this.#agent,
     });
     if (statusCode !== 200) {

@@ -10,6 +10,7 @@ import {
   type Resource,
   type Stored,
 } from '@naru/api';
+import { timeoutSignal } from '@naru/component';
 import { messageOf } from '@naru/component/message-of';
 import { ClusterError } from '../cluster-error.ts';
 import type { NamespaceOptions } from '../cluster.ts';
@@ -60,7 +61,7 @@ async function write(
 /** Waits until a CRD is established, and discovery lists its served versions. No watch reports the latter. */
 async function waitUntilServed(context: CallContext, name: string): Promise<Stored<CustomResourceDefinition>> {
   const { client, discovery, signal } = context;
-  const deadline = performance.now() + DEFINITION_TIMEOUT_MS;
+  using timeout = timeoutSignal(DEFINITION_TIMEOUT_MS);
   for (let waitMs = DEFINITION_POLL_MS; ; waitMs *= 1.5) {
     const definition = await client.get(customResourceDefinitions, name);
     const { spec, status } = definition;
@@ -72,7 +73,7 @@ async function waitUntilServed(context: CallContext, name: string): Promise<Stor
         .map(async (version) => await discovery.findKind(`${spec.group}/${version.name}`, spec.names.kind));
       if (!(await Promise.all(found)).includes(undefined)) return definition;
     }
-    if (performance.now() > deadline)
+    if (timeout.aborted)
       throw new Error(`it is not served after ${DEFINITION_TIMEOUT_MS} ms: ${JSON.stringify(status?.conditions)}`);
     await delay(waitMs, undefined, { signal });
   }

@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { parentPort, workerData } from 'node:worker_threads';
 import { isStatusError } from '@naru/api';
 import { RestClient } from '@naru/client';
-import { createLogger, systemEnvironment } from '@naru/component';
+import { createLogger, startTimeout, systemEnvironment } from '@naru/component';
 import { start } from '@naru/embedded';
 import { ClusterError } from '../cluster-error.ts';
 import { plainError, type Failure, type FromWorker, type Reply, type ToWorker } from '../messages.ts';
@@ -60,8 +60,10 @@ export function serve(startBackend: (options: WorkerOptions, signal: AbortSignal
   };
 
   const started = (async (): Promise<CallContext> => {
-    const timer = setTimeout(() => crash(new Error(`it is not ready after ${START_TIMEOUT_MS} ms`)), START_TIMEOUT_MS);
-    const backend = await startBackend(workerData as WorkerOptions, signal).finally(() => clearTimeout(timer));
+    const cancelTimeout = startTimeout(START_TIMEOUT_MS, () =>
+      crash(new Error(`it is not ready after ${START_TIMEOUT_MS} ms`)),
+    );
+    const backend = await startBackend(workerData as WorkerOptions, signal).finally(cancelTimeout);
     backend.failed.then(crash, crash);
     const client = new RestClient({ ...backend.api, userAgent: 'naru-test' });
     const discovery = new Discovery(client);

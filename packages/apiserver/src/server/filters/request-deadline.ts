@@ -1,6 +1,6 @@
 /** The timeout for requests that are not long-running (`--request-timeout`, `?timeout=`). */
 import { newBadRequest, newStatusError } from '@naru/api';
-import { parseDuration, type Clock, type Logger } from '@naru/component';
+import { parseDuration, startTimeout, type Clock, type Logger } from '@naru/component';
 import type { HttpResponse } from '@naru/component/http2';
 import { writeError } from '../api-responder.ts';
 
@@ -21,7 +21,7 @@ export function beginDeadline(
   { requestTimeoutMs, clock, logger }: RequestDeadlineOptions,
 ): void {
   const { path, query } = request;
-  const cancel = clock.after(Math.min(timeoutOf(query) ?? requestTimeoutMs, requestTimeoutMs), () => {
+  const expire = (): void => {
     if (response.headersSent) {
       if (!response.writableFinished) response.destroy();
       return;
@@ -29,7 +29,11 @@ export function beginDeadline(
     if (response.req.httpVersionMajor === 1) response.setHeader('connection', 'close');
     const message = 'Timeout: request did not complete within the allotted timeout';
     writeError(response, newStatusError('Timeout', message, {}), { logger, path });
-  });
+  };
+  const wantedMs = timeoutOf(query) ?? Infinity;
+  // A client's own timeout is in real time, since the client gives up then.
+  const cancel =
+    wantedMs <= requestTimeoutMs ? clock.after(wantedMs, expire) : startTimeout(requestTimeoutMs, expire, clock);
   response.once('close', cancel);
 }
 

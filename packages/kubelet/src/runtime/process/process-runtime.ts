@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { join, normalize } from 'node:path';
-import { messageOf, type Clock, type Logger } from '@naru/component';
+import { messageOf, startTimeout, type Clock, type Logger } from '@naru/component';
 import { removeTree } from '@naru/node';
 import { RuntimeError } from '../../errors.ts';
 import {
@@ -377,21 +377,21 @@ async function run(
         // The process group has already exited.
       }
     };
-    const timer =
+    const cancelTimeout =
       options.timeoutMs > 0
-        ? setTimeout(() => {
+        ? startTimeout(options.timeoutMs, () => {
             killGroup();
             child.stdout.destroy();
             child.stderr.destroy();
             reject(new RuntimeError('deadline-exceeded', `command timed out after ${options.timeoutMs / 1000}s`));
-          }, options.timeoutMs)
+          })
         : undefined;
     child.on('error', (error) => {
-      clearTimeout(timer);
+      cancelTimeout?.();
       reject(new RuntimeError('start-failed', messageOf(error), { cause: error }));
     });
     child.on('close', (code, signal) => {
-      clearTimeout(timer);
+      cancelTimeout?.();
       resolve({ stdout: Buffer.concat(stdout), stderr: Buffer.concat(stderr), exitCode: exitCodeOf(code, signal) });
     });
   });

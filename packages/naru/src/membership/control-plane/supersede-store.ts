@@ -1,6 +1,7 @@
 /** What a restore owes to the other machines of the control plane whose store it replaces. */
 import { once } from 'node:events';
 import { connect } from 'node:tls';
+import { timeoutSignal } from '@naru/component';
 import { RefusedError } from '../../base/errors.ts';
 import { addressesOf } from '../../host/host-addresses.ts';
 import type { StoreMark } from '../../spec/agreement.ts';
@@ -18,7 +19,7 @@ const FORMER_MS = 30 * 86_400_000;
 async function isServed(url: string, ca: readonly string[]): Promise<boolean> {
   const { hostname: host, port } = new URL(url);
   const socket = connect({ host, port: Number(port), ca: [...ca] }).on('error', () => undefined);
-  return await once(socket, 'secureConnect', { signal: AbortSignal.timeout(CONNECT_TIMEOUT_MS) })
+  return await once(socket, 'secureConnect', { signal: timeoutSignal(CONNECT_TIMEOUT_MS) })
     .then(
       () => true,
       () => false,
