@@ -3,16 +3,18 @@ import { createServer } from 'node:http';
 import { connect, type AddressInfo, type Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { connect as connectTls } from 'node:tls';
+import { handleClientError, systemClock } from '@naru/component';
 import { selfSignedCertificate } from '@naru/testkit';
 import t from 'tap';
-import { handleClientError } from '../src/server/client-errors.ts';
-import { ApiFixture, startStore } from './api-fixture.ts';
+import { ApiFixture, startStore, startVirtualStore } from './api-fixture.ts';
 
 await t.test('a malformed request gets 400, and a connection that times out is closed silently', async (t) => {
   const server = createServer({ connectionsCheckingInterval: 50 });
   const logged: unknown[] = [];
   const logger = { warn: (fields: unknown) => void logged.push(fields) };
-  server.on('clientError', (error, socket) => handleClientError(error, socket as Socket, logger));
+  server.on('clientError', (error, socket) =>
+    handleClientError(error, socket as Socket, { logger, clock: systemClock }),
+  );
   await once(server.listen(0, '127.0.0.1'), 'listening');
   t.teardown(() => server.close());
   const exchange = async (sent: string): Promise<string> => {
@@ -54,4 +56,22 @@ await t.test('a large request that arrives while a large response drains is answ
   const body = JSON.stringify(configMap('next'));
   socket.write(`POST ${path} HTTP/1.1\r\n${headers}connection: close\r\ncontent-length: ${body.length}\r\n\r\n${body}`);
   t.same((await text(socket)).match(/HTTP\/1\.1 \d+/gu), ['HTTP/1.1 200', 'HTTP/1.1 201']);
+});
+
+await t.test('oversized headers get 431, also on a reused connection and while the client still sends', async (t) => {
+  const certificate = await selfSignedCertificate('api', ['localhost']);
+  await using store = await startVirtualStore();
+  await using api = await ApiFixture.start(store, { tls: { certificate } });
+  const socket = connectTls({
+    host: '127.0.0.1',
+    port: api.server.port,
+    servername: 'localhost',
+    ca: certificate.cert,
+  });
+  const head = 'GET /version HTTP/1.1\r\nhost: api\r\nauthorization: Bearer admin\r\n';
+  socket.write(`${head}\r\n`);
+  await once(socket, 'readable');
+  socket.write(`${head}x-long: ${'x'.repeat(8_000_000)}\r\n\r\n`);
+  await once(socket, 'drain');
+  t.strictSame((await text(socket)).match(/HTTP\/1\.1 \d+/gu), ['HTTP/1.1 200', 'HTTP/1.1 431']);
 });

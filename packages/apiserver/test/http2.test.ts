@@ -16,6 +16,7 @@ import { eventually, TestAuthority } from '@naru/testkit';
 import t, { type Test } from 'tap';
 import { ApiFixture, startStore } from './api-fixture.ts';
 import { answerOf, closeOf, type Http2Answer } from './http2-client.ts';
+import { reactionTo, violations } from './http2-violations.ts';
 
 const MAPS = '/api/v1/namespaces/default/configmaps';
 const authority = await TestAuthority.create('ca');
@@ -65,6 +66,23 @@ async function negotiated({ server }: ApiFixture, ALPNProtocols: string[]): Prom
   socket.destroy();
   return socket.alpnProtocol;
 }
+
+const endpoint = { host: '127.0.0.1', port: api.server.port, ca, ALPNProtocols: ['h2'] };
+
+await t.test('a violation of RFC 9113 gets the same reaction as from kube-apiserver', async (t) => {
+  for (const each of violations('admin')) t.equal(await reactionTo(each, connectTls(endpoint)), each[1], each[0]);
+});
+
+await t.test('a TLS renegotiation closes the connection', async (t) => {
+  const socket = connectTls({ ...endpoint, maxVersion: 'TLSv1.2' });
+  t.teardown(() => socket.destroy());
+  await once(socket, 'data');
+  const outcome = await new Promise((resolve) => {
+    socket.on('error', () => socket.destroy()).on('close', () => resolve('closed'));
+    socket.renegotiate({}, () => resolve('renegotiated'));
+  });
+  t.equal(outcome, 'closed');
+});
 
 await t.test("ALPN prefers HTTP/2, with upstream's settings", async (t) => {
   t.equal(await negotiated(api, ['http/1.1', 'h2']), 'h2');

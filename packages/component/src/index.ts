@@ -3,6 +3,7 @@ export type { Kubeconfig, KubeconfigContext } from './configuration/kubeconfig.t
 export { readServerList, ServerList } from './configuration/server-list.ts';
 export { DirectoryInUseError, lockDirectory, type DirectoryLock } from './directory-lock.ts';
 export { syncDirectory, writeAllDurably, writeDurably, writeDurablySync } from './durable-file.ts';
+export { handleClientError } from './http/client-errors.ts';
 export { acceptStream, type Connect } from './http/connect.ts';
 export { formatHead, isFieldValue, isToken, listMembers, trimSpace, type FieldList } from './http/fields.ts';
 export { hopByHopHeaders } from './http/hop-by-hop-headers.ts';

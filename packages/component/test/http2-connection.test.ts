@@ -292,3 +292,20 @@ await t.test('node:http2 may reset a stream', async (t) => {
   t.ok(echoes.at(-1)?.stream.isClosed);
   client.destroy();
 });
+
+await t.test('frames in flight on a refused stream are ignored, and a later GOAWAY does not count it', async (t) => {
+  const { DATA, GOAWAY, HEADERS, PING, RST_STREAM } = frameTypes;
+  const client = new RawClient();
+  const firstNumbers = (wanted: number): number[] =>
+    client.frames.filter(({ type }) => type === wanted).map(({ payload }) => payload.readUInt32BE(0));
+  client.send(HEADERS, 4, 1, requestBlock);
+  await eventually(() => firstNumbers(HEADERS).length > 0);
+  for (const connection of connections) connection.close();
+  client.send(HEADERS, 4, 3, requestBlock);
+  client.send(DATA, 0, 3, Buffer.from('a'));
+  client.send(HEADERS, 5, 3, trailersBlock);
+  client.send(PING, 0, 0, Buffer.alloc(8));
+  client.send(HEADERS, 5, 3, requestBlock);
+  await client.goaway();
+  t.strictSame([RST_STREAM, PING, GOAWAY].map(firstNumbers), [[errorCodes.REFUSED_STREAM], [0], [1, 1]]);
+});

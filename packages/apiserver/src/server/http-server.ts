@@ -14,6 +14,7 @@ import {
 import { isForbidden, newBadRequest, newInternalError, newStatusError, newUnauthorized } from '@naru/api';
 import {
   defaultTlsPolicy,
+  handleClientError,
   keepParsingWhilePaused,
   refusePlainHttp,
   renewServer,
@@ -34,7 +35,6 @@ import { newForbiddenRequest } from '../authorization/forbidden.ts';
 import type { ApiRequest, ApiResponse } from './api-request.ts';
 import { writeApiResponse, writeError } from './api-responder.ts';
 import { impersonatedUser } from './filters/impersonation.ts';
-import { handleClientError } from './client-errors.ts';
 import { HEADER_BYTES_MAX, HEADERS_TIMEOUT_MS, KEEP_ALIVE_TIMEOUT_MS } from './connection-limits.ts';
 import { streamSubresources } from './proxy/kubelet-proxy.ts';
 import type { ServerMetrics } from './metrics.ts';
@@ -160,7 +160,7 @@ export function createHttpServer(options: HttpServerOptions): HttpServer {
   const app = fastify({
     logger: false,
     bodyLimit: BODY_BYTES_MAX,
-    clientErrorHandler: (error: Error, socket: Socket) => handleClientError(error, socket, logger),
+    clientErrorHandler: (error: Error, socket: Socket) => handleClientError(error, socket, options),
     keepAliveTimeout: KEEP_ALIVE_TIMEOUT_MS,
     forceCloseConnections: 'idle',
     exposeHeadRoutes: false,

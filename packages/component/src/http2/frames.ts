@@ -25,10 +25,12 @@ export const flags = { ACK: 0x1, END_STREAM: 0x1, END_HEADERS: 0x4, PADDED: 0x8,
 
 export const settings = {
   HEADER_TABLE_SIZE: 1,
+  ENABLE_PUSH: 2,
   MAX_CONCURRENT_STREAMS: 3,
   INITIAL_WINDOW_SIZE: 4,
   MAX_FRAME_SIZE: 5,
   MAX_HEADER_LIST_SIZE: 6,
+  ENABLE_CONNECT_PROTOCOL: 8,
 } as const;
 
 /** HTTP/2 error codes (RFC 9113, section 7). */
@@ -43,6 +45,7 @@ export const errorCodes = {
   CANCEL: 8,
   COMPRESSION_ERROR: 9,
   ENHANCE_YOUR_CALM: 11,
+  INADEQUATE_SECURITY: 12,
 } as const;
 export type ErrorCode = keyof typeof errorCodes;
 

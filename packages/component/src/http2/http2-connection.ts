@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net';
+import type { TLSSocket } from 'node:tls';
 import {
   errorCodes,
   flags,
@@ -15,13 +16,16 @@ import {
   writeFrameHead,
   type ErrorCode,
 } from './frames.ts';
-import { HpackDecoder, HpackError } from './hpack-decoder.ts';
+import { HpackDecoder, HpackError, type Header } from './hpack-decoder.ts';
 import { encodeHeaders } from './hpack-encoder.ts';
 import { Http2Stream, type StreamConnection } from './http2-stream.ts';
+import { isRegularField } from './request-head.ts';
 
 const WINDOW_DEFAULT_BYTES = 65_535;
 const WINDOW_MAX_BYTES = 0x7fff_ffff;
 const STREAM_ID_MAX = 0x7fff_ffff;
+/** A stream dependency and a weight. */
+const PRIORITY_BYTES = 5;
 const SOCKET_BACKLOG_BYTES_DEFAULT = 1 << 20;
 /** The connection is closed above this write buffer size, as when a client sends PING or SETTINGS but never reads the acks. */
 const SOCKET_BACKLOG_BYTES_LIMIT = 8 << 20;
@@ -63,6 +67,7 @@ interface Http2ConnectionOptions extends Http2Limits {
 interface HeaderBlock {
   readonly stream: number;
   readonly endStream: boolean;
+  readonly dependsOnItself: boolean;
   readonly parts: Buffer[];
   bytes: number;
 }
@@ -72,7 +77,7 @@ interface HeaderBlock {
  * node:http2.
  */
 export class Http2Connection implements StreamConnection {
-  readonly #socket: Socket;
+  readonly #socket: Socket & Partial<Pick<TLSSocket, 'disableRenegotiation' | 'getProtocol'>>;
   readonly #options: Http2ConnectionOptions;
   readonly #splitter: FrameSplitter;
   readonly #hpack: HpackDecoder;
@@ -87,6 +92,10 @@ export class Http2Connection implements StreamConnection {
   #pings = 0;
   readonly #pingCallbacks = new Map<number, () => void>();
   #lastStream = 0;
+  /** The stream ID that GOAWAY reports. It must not grow after the first one (RFC 9113, 6.8). */
+  #lastAcceptedStream = 0;
+  /** The highest stream that the server has reset. Up to it, frames of closed streams may have been in flight (RFC 9113, 5.1). */
+  #lastResetStream = 0;
   #block: HeaderBlock | undefined;
   #sendWindow = WINDOW_DEFAULT_BYTES;
   #peerStreamWindow = WINDOW_DEFAULT_BYTES;
@@ -122,8 +131,9 @@ export class Http2Connection implements StreamConnection {
     this.#write(numbersFrame(frameTypes.WINDOW_UPDATE, 0, this.#receiveWindowBytes - WINDOW_DEFAULT_BYTES));
     socket.on('data', (chunk: Buffer) => this.#receive(chunk));
     socket.on('drain', () => this.#pumpBlocked());
-    // Socket errors need no handling, because a `close` event follows.
-    socket.on('error', () => undefined);
+    // This makes a TLS renegotiation an error (RFC 9113, 9.2.1), though one that does not close the socket.
+    this.#socket.disableRenegotiation?.();
+    socket.on('error', () => socket.destroy());
     socket.on('end', () => socket.destroy());
     socket.once('close', () => this.#end(undefined));
   }
@@ -148,7 +158,7 @@ export class Http2Connection implements StreamConnection {
   close(): void {
     if (this.#closing || this.#closed) return;
     this.#closing = true;
-    this.#write(numbersFrame(frameTypes.GOAWAY, 0, this.#lastStream, errorCodes.NO_ERROR));
+    this.#write(numbersFrame(frameTypes.GOAWAY, 0, this.#lastAcceptedStream, errorCodes.NO_ERROR));
     this.#endIfIdle();
   }
 
@@ -191,6 +201,7 @@ export class Http2Connection implements StreamConnection {
   }
 
   sendReset(stream: number, code: ErrorCode): void {
+    this.#lastResetStream = Math.max(this.#lastResetStream, stream);
     this.#write(numbersFrame(frameTypes.RST_STREAM, stream, errorCodes[code]));
   }
 
@@ -285,6 +296,8 @@ export class Http2Connection implements StreamConnection {
     if (!seen.subarray(0, length).equals(PREFACE.subarray(0, length)))
       throw new Http2Error('PROTOCOL_ERROR', 'invalid connection preface');
     if (seen.length < PREFACE.length) return undefined;
+    if (['TLSv1', 'TLSv1.1'].includes(this.#socket.getProtocol?.() ?? ''))
+      throw new Http2Error('INADEQUATE_SECURITY', 'TLS 1.2 or later is required');
     this.#preface = undefined;
     return seen.subarray(PREFACE.length);
   }
@@ -294,7 +307,7 @@ export class Http2Connection implements StreamConnection {
     if (this.#closed) return;
     this.#closed = true;
     if (error !== undefined && this.#socket.writable) {
-      this.#out.push(numbersFrame(frameTypes.GOAWAY, 0, this.#lastStream, errorCodes[error.code]));
+      this.#out.push(numbersFrame(frameTypes.GOAWAY, 0, this.#lastAcceptedStream, errorCodes[error.code]));
       this.#socket.end(Buffer.concat(this.#out));
       this.#socket.destroySoon();
     }
@@ -337,11 +350,29 @@ export class Http2Connection implements StreamConnection {
       case frameTypes.WINDOW_UPDATE:
         this.#windowFrame(stream, payload);
         return;
+      case frameTypes.PRIORITY:
+        this.#priorityFrame(stream, payload);
+        return;
+      case frameTypes.GOAWAY:
+        // A valid one needs no action, because the client then closes the connection.
+        if (stream !== 0) throw new Http2Error('PROTOCOL_ERROR', 'GOAWAY must use stream 0');
+        checkSize(payload.length >= 8);
+        return;
       case frameTypes.PUSH_PROMISE:
         throw new Http2Error('PROTOCOL_ERROR', 'PUSH_PROMISE from a client');
       default:
-      // PRIORITY and unknown frames are ignored (RFC 9113, 4.1). So is GOAWAY, because the client then closes the connection.
+      // Unknown frames are ignored (RFC 9113, 4.1).
     }
+  }
+
+  /** Priorities are validated, but not used. */
+  #priorityFrame(id: number, payload: Buffer): void {
+    if (id === 0) throw new Http2Error('PROTOCOL_ERROR', 'PRIORITY must not use stream 0');
+    checkSize(payload.length === PRIORITY_BYTES);
+    if (dependencyOf(payload) !== id) return;
+    // An idle stream must not be reset, so its error closes the connection.
+    this.#checkStream(id, true);
+    this.#streams.get(id)?.reset('PROTOCOL_ERROR');
   }
 
   #pingAck(id: number): void {
@@ -353,7 +384,8 @@ export class Http2Connection implements StreamConnection {
   /** Checks that a frame has a valid size and refers to an open or closed stream, not an idle one. */
   #checkStream(stream: number, isSizeRight: boolean): void {
     checkSize(isSizeRight);
-    if (stream === 0 || stream > this.#lastStream) throw new Http2Error('PROTOCOL_ERROR', 'frame on an idle stream');
+    if (stream % 2 === 0 || stream > this.#lastStream)
+      throw new Http2Error('PROTOCOL_ERROR', 'frame on an idle stream');
   }
 
   #dataFrame(flag: number, id: number, payload: Buffer): void {
@@ -366,7 +398,8 @@ export class Http2Connection implements StreamConnection {
     if (stream === undefined || stream.remoteEnded) {
       // The stream may have been reset while this frame was in flight. Its data still counts toward connection flow control.
       this.consumed(payload.length);
-      stream?.reset('STREAM_CLOSED');
+      if (stream !== undefined) stream.reset('STREAM_CLOSED');
+      else if (id > this.#lastResetStream) this.sendReset(id, 'STREAM_CLOSED');
       return;
     }
     if (payload.length > data.length) stream.receivePadding(payload.length - data.length);
@@ -380,11 +413,19 @@ export class Http2Connection implements StreamConnection {
   #headersFrame(flag: number, stream: number, payload: Buffer): void {
     if (stream % 2 === 0) throw new Http2Error('PROTOCOL_ERROR', 'client stream ID must be odd');
     let fragment = (flag & flags.PADDED) === 0 ? payload : unpad(payload);
+    let dependsOnItself = false;
     if ((flag & flags.PRIORITY) !== 0) {
-      checkSize(fragment.length >= 5);
-      fragment = fragment.subarray(5);
+      checkSize(fragment.length >= PRIORITY_BYTES);
+      dependsOnItself = dependencyOf(fragment) === stream;
+      fragment = fragment.subarray(PRIORITY_BYTES);
     }
-    const block = { stream, endStream: (flag & flags.END_STREAM) !== 0, parts: [fragment], bytes: fragment.length };
+    const block = {
+      stream,
+      endStream: (flag & flags.END_STREAM) !== 0,
+      dependsOnItself,
+      parts: [fragment],
+      bytes: fragment.length,
+    };
     if ((flag & flags.END_HEADERS) === 0) this.#block = block;
     else this.#headers(block);
   }
@@ -407,13 +448,15 @@ export class Http2Connection implements StreamConnection {
     // Decode the block even if the stream is refused, to keep the dynamic table in sync with the client's.
     const fields = this.#hpack.decode(parts.length === 1 ? (parts[0] as Buffer) : Buffer.concat(parts));
     if (id <= this.#lastStream) {
-      // These are request trailers, which no server uses.
-      const stream = this.#streams.get(id);
-      if (endStream && stream?.remoteEnded === false) stream.receiveEnd();
-      else stream?.reset('PROTOCOL_ERROR');
+      this.#trailers(block, fields ?? []);
       return;
     }
     this.#lastStream = id;
+    if (!this.#closing) this.#lastAcceptedStream = id;
+    if (block.dependsOnItself) {
+      this.sendReset(id, 'PROTOCOL_ERROR');
+      return;
+    }
     if (this.#closing || this.#streams.size >= this.#options.streamsMax) {
       this.sendReset(id, 'REFUSED_STREAM');
       return;
@@ -424,6 +467,17 @@ export class Http2Connection implements StreamConnection {
     if (fields === undefined) stream.sendHeaders(headersTooLarge, { endStream: true });
     else this.#options.onStream(stream);
     if (endStream) stream.receiveEnd();
+  }
+
+  /** Handles a header block that cannot open a stream. Trailers are validated, but no server uses them. */
+  #trailers({ stream: id, endStream }: HeaderBlock, fields: readonly Header[]): void {
+    const stream = this.#streams.get(id);
+    if (stream === undefined) {
+      if (id > this.#lastResetStream || fields.some(([name]) => name === ':method'))
+        throw new Http2Error('PROTOCOL_ERROR', 'stream ID must be above the previous one');
+    } else if (stream.remoteEnded) stream.reset('STREAM_CLOSED');
+    else if (endStream && fields.every(isRegularField)) stream.receiveEnd();
+    else stream.reset('PROTOCOL_ERROR');
   }
 
   #settingsFrame(flag: number, stream: number, payload: Buffer): void {
@@ -440,6 +494,10 @@ export class Http2Connection implements StreamConnection {
       switch (payload.readUInt16BE(at)) {
         case settings.HEADER_TABLE_SIZE:
           changesTableSize = true;
+          break;
+        case settings.ENABLE_PUSH:
+        case settings.ENABLE_CONNECT_PROTOCOL:
+          if (value > 1) throw new Http2Error('PROTOCOL_ERROR', 'a boolean setting must be 0 or 1');
           break;
         case settings.INITIAL_WINDOW_SIZE:
           if (value > WINDOW_MAX_BYTES) throw new Http2Error('FLOW_CONTROL_ERROR', 'window is too large');
@@ -481,14 +539,16 @@ export class Http2Connection implements StreamConnection {
   }
 }
 
+const dependencyOf = (priority: Buffer): number => priority.readUInt32BE(0) & STREAM_ID_MAX;
+
 function checkSize(isRight: boolean): void {
   if (!isRight) throw new Http2Error('FRAME_SIZE_ERROR', 'invalid frame size');
 }
 
 /** Strips the padding from a frame's payload (RFC 9113, 6.1). */
 function unpad(payload: Buffer): Buffer {
-  const padding = payload[0];
-  if (padding === undefined || padding >= payload.length)
-    throw new Http2Error('PROTOCOL_ERROR', 'padding is longer than the frame');
+  checkSize(payload.length > 0);
+  const padding = payload.readUInt8(0);
+  if (padding >= payload.length) throw new Http2Error('PROTOCOL_ERROR', 'padding is longer than the frame');
   return payload.subarray(1, payload.length - padding);
 }

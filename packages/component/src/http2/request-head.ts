@@ -24,19 +24,24 @@ export const connectionHeaders: ReadonlySet<string> = new Set([
   'upgrade',
 ]);
 
-/** Returns undefined for a malformed request, and for CONNECT, which has no path. */
+/** Whether a field is well-formed, and not a pseudo-header field. */
+export function isRegularField([name, value]: Header): boolean {
+  return isToken(name) && name === name.toLowerCase() && isFieldValue(value);
+}
+
+/** Returns undefined for a malformed request, and for CONNECT. */
 export function parseRequestHead(fields: readonly Header[], hasBody: boolean): RequestHead | undefined {
   const pseudo = new Map<string, string>();
   const rawHeaders: string[] = [];
   let contentLength: number | undefined;
-  for (const [name, value] of fields) {
-    if (!isFieldValue(value)) return undefined;
+  for (const field of fields) {
+    const [name, value] = field;
     if (pseudoHeaders.has(name)) {
-      if (pseudo.has(name) || rawHeaders.length > 0) return undefined;
+      if (pseudo.has(name) || rawHeaders.length > 0 || !isFieldValue(value)) return undefined;
       pseudo.set(name, value);
       continue;
     }
-    if (!isToken(name) || name !== name.toLowerCase()) return undefined;
+    if (!isRegularField(field)) return undefined;
     if (name === 'content-length') {
       if (contentLength !== undefined || !/^\d{1,15}$/u.test(value)) return undefined;
       contentLength = Number(value);
@@ -46,12 +51,13 @@ export function parseRequestHead(fields: readonly Header[], hasBody: boolean): R
   const [method = '', url = '', scheme] = [pseudo.get(':method'), pseudo.get(':path'), pseudo.get(':scheme')];
   if (!isToken(method) || !requestTarget.test(url) || (scheme !== 'http' && scheme !== 'https')) return undefined;
   if (!hasBody && (contentLength ?? 0) > 0) return undefined;
-  return { method, url, authority: pseudo.get(':authority'), contentLength, rawHeaders };
+  const authority = pseudo.get(':authority');
+  if (method === 'CONNECT' || authority?.includes('@') === true) return undefined;
+  return { method, url, authority, contentLength, rawHeaders };
 }
 
 /** The response to a well-formed request that must not reach its handler. */
-export function refusalOf({ method, rawHeaders }: RequestHead): readonly [status: number, message: string] | undefined {
-  if (method === 'CONNECT') return [400, 'CONNECT is not supported'];
+export function refusalOf({ rawHeaders }: RequestHead): readonly [status: number, message: string] | undefined {
   const expectations: string[] = [];
   for (let i = 0; i < rawHeaders.length; i += 2) {
     const [name = '', value = ''] = [rawHeaders[i], rawHeaders[i + 1]];

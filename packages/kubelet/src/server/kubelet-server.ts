@@ -6,6 +6,7 @@ import { isDns1123Subdomain } from '@naru/api';
 import type { DelegatingAuthenticator } from '@naru/client';
 import {
   defaultTlsPolicy,
+  handleClientError,
   healthMetricsOf,
   keepParsingWhilePaused,
   pingChecks,
@@ -72,6 +73,7 @@ export class KubeletServer implements AsyncDisposable {
     this.#app = fastify({
       logger: false,
       forceCloseConnections: true,
+      clientErrorHandler: (error, socket) => handleClientError(error, socket, options),
       schemaController: withoutSchemas,
       routerOptions: { maxParamLength: HEADER_BYTES_MAX },
       https: {

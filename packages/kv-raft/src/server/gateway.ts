@@ -79,9 +79,10 @@ function newServer(options: MonitoringOptions, streams: WeakSet<Socket>): Fastif
     clientErrorHandler(error: NodeJS.ErrnoException, socket: Socket) {
       const isLate = error.code === 'ERR_HTTP_REQUEST_TIMEOUT';
       if (isLate && streams.has(socket)) return;
+      const refusal = error.code === 'HPE_HEADER_OVERFLOW' ? '431 Request Header Fields Too Large' : '400 Bad Request';
       // Send nothing on an unused connection: a client that is about to send a request would mistake this for the response.
       if (socket.writable && socket.bytesWritten === 0 && socket.bytesRead > 0)
-        socket.write(`HTTP/1.1 ${isLate ? '408 Request Timeout' : '400 Bad Request'}\r\nconnection: close\r\n\r\n`);
+        socket.write(`HTTP/1.1 ${isLate ? '408 Request Timeout' : refusal}\r\nconnection: close\r\n\r\n`);
       socket.destroySoon();
     },
   } as const;
