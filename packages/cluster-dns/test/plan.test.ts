@@ -142,3 +142,18 @@ await t.test('an answer about ports brings the addresses of who has them', async
     ['db-0 10.244.1.3', 'db-0 fd00::1:3', '10-244-2-4 10.244.2.4'],
   );
 });
+
+await t.test('an SRV lookup stops once its records overflow a message', async (t) => {
+  const endpoints = Array.from({ length: 100 }, (_, i) => ({ addresses: [`10.244.0.${i}`] }));
+  const ports = Array.from({ length: 100 }, (_, i) => ({ name: `p${i}`, port: i + 1 }));
+  const large = newView([newService('db', { clusterIP: 'None' })], [newSlice('db', endpoints, { ports })]);
+  const count = (prefix: string): number => {
+    const result = lookUp(
+      { name: parseName(`${prefix}db.default.svc.cluster.local`), type: recordTypes.SRV },
+      large,
+      zone,
+    );
+    return result.kind === 'found' ? result.answers.length : 0;
+  };
+  t.strictSame(['', '_p99._tcp.'].map(count), [4096, 100]);
+});

@@ -212,3 +212,10 @@ await t.test('external names are cached, refreshed, and checked after each looku
   await clock.advance(5000);
   t.match(await hanging, { problem: 'timed out resolving db.test' });
 });
+
+await t.test('of the TLS entries without hosts, only the first with a Secret is expanded', async (t) => {
+  const tls = [{}, { hosts: ['a'], secretName: 'own' }, { secretName: 'first' }, { secretName: 'second' }];
+  const table = new RouteTable([newIngress('web', { rules: [{ host: 'a' }, { host: 'b' }], tls })]);
+  t.strictSame([table.secretFor('a'), table.secretFor('b')], ['default/own', 'default/first']);
+  t.equal(table.ingresses[0]?.tls.length, 3);
+});

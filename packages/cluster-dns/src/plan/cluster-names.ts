@@ -63,6 +63,8 @@ type LookupResult =
 
 const SCHEMA_VERSION = '1.1.0';
 const SRV_WEIGHT = 100;
+/** More than fit in a message, so an answer with this many is marked as truncated. */
+const SRV_RECORDS_MAX = 4096;
 /** The Service through which pods reach this DNS server. */
 export const dnsService = { namespace: 'kube-system', name: addonNames.dns.service } as const;
 
@@ -142,10 +144,10 @@ function ofService(own: Name, question: Question, view: ClusterView, zone: ZoneO
   const hasNoClusterIP = clusterIPsOf(service.spec).length === 0;
   const hosts =
     hasNoClusterIP || hostname !== undefined
-      ? endpointHosts(view.endpointSlices(namespace, name), base).filter(
+      ? endpointHosts(view.endpointSlices(namespace, name), base, filter).filter(
           (each) => hostname === undefined || each.hostname === hostname,
         )
-      : [serviceHost(service, base)];
+      : [serviceHost(service, base, filter)];
   return ofHosts(hosts, filter, question, zone);
 }
 
@@ -165,38 +167,41 @@ interface Host {
   readonly hostname: string;
   readonly name: Name;
   readonly addresses: readonly string[];
-  readonly ports: readonly Port[];
+  /** The ports that the question asks for, by slice. A slice's endpoints share one list, which can have 20,000 entries. */
+  readonly portLists: readonly (readonly Port[])[];
 }
 
-const newPort = (port: { readonly name?: string; readonly protocol?: string }, number: number): Port => ({
-  name: port.name ?? '',
-  protocol: (port.protocol ?? 'TCP').toLowerCase(),
-  port: number,
-});
+function askedPorts(ports: readonly Partial<Port>[] | undefined, filter: PortFilter): readonly Port[] {
+  return (ports ?? [])
+    .flatMap(({ name, protocol, port }) =>
+      port === undefined ? [] : { name: name ?? '', protocol: (protocol ?? 'TCP').toLowerCase(), port },
+    )
+    .filter(({ name, protocol }) => name === (filter.port ?? name) && protocol === (filter.protocol ?? protocol));
+}
 
-function serviceHost(service: Service, name: Name): Host {
-  const ports = (service.spec?.ports ?? []).map((port) => newPort(port, port.port));
-  return { hostname: '', name, addresses: clusterIPsOf(service.spec), ports };
+function serviceHost({ spec }: Service, name: Name, filter: PortFilter): Host {
+  return { hostname: '', name, addresses: clusterIPsOf(spec), portLists: [askedPorts(spec?.ports, filter)] };
 }
 
 /** The ready endpoints, merged by name across slices of different IP families or ports. */
-function endpointHosts(slices: readonly EndpointSlice[], base: Name): readonly Host[] {
-  const hosts = new Map<string, Host>();
-  for (const { endpoints = [], ports } of slices)
-    for (const { addresses, hostname, conditions } of endpoints ?? []) {
-      const [address] = addresses;
-      if (address === undefined || conditions?.ready === false) continue;
-      const label = endpointName(address, hostname);
-      const known = hosts.get(label);
-      const numbered = (ports ?? []).flatMap((port) => (port.port === undefined ? [] : [newPort(port, port.port)]));
-      hosts.set(label, {
-        hostname: label,
-        name: [label, ...base],
-        addresses: [...new Set([...(known?.addresses ?? []), address])],
-        ports: uniquePorts([...(known?.ports ?? []), ...numbered]),
-      });
-    }
-  return [...hosts.values()];
+function endpointHosts(slices: readonly EndpointSlice[], base: Name, filter: PortFilter): readonly Host[] {
+  const ready = slices.flatMap((slice) => {
+    const ports = askedPorts(slice.ports, filter);
+    return (slice.endpoints ?? []).flatMap(({ addresses: [address], hostname, conditions }) =>
+      address === undefined || conditions?.ready === false
+        ? []
+        : { label: endpointName(address, hostname), address, ports },
+    );
+  });
+  return Array.from(
+    Map.groupBy(ready, ({ label }) => label),
+    ([label, endpoints]) => ({
+      hostname: label,
+      name: [label, ...base],
+      addresses: [...new Set(endpoints.map(({ address }) => address))],
+      portLists: [...new Set(endpoints.map(({ ports }) => ports))],
+    }),
+  );
 }
 
 const uniquePorts = (ports: readonly Port[]): readonly Port[] => [
@@ -213,17 +218,21 @@ function ofHosts(
   question: Question,
   zone: ZoneOptions,
 ): LookupResult {
-  const asked = ({ name, protocol: own }: Port): boolean =>
-    (port === undefined || name === port) && (protocol === undefined || own === protocol);
   const matching =
-    port === undefined && protocol === undefined ? hosts : hosts.filter(({ ports }) => ports.some(asked));
+    port === undefined && protocol === undefined
+      ? hosts
+      : hosts.filter(({ portLists }) => portLists.some(({ length }) => length > 0));
   if (matching.length === 0) return nxDomain;
   if (question.type !== recordTypes.SRV)
     // A `_port._protocol` name has only SRV records.
     return protocol === undefined
       ? found(question, zone, [...new Set(matching.flatMap(({ addresses }) => addresses))].map(addressData))
       : empty;
-  const targets = matching.flatMap((host) => host.ports.filter(asked).map((each) => ({ host, port: each.port })));
+  const targets = matching
+    .values()
+    .flatMap((host) => uniquePorts(host.portLists.flat()).map((each) => ({ host, port: each.port })))
+    .take(SRV_RECORDS_MAX)
+    .toArray();
   const weight = Math.max(1, Math.floor(SRV_WEIGHT / Math.max(1, targets.length)));
   const additionals = matching.flatMap(({ name, addresses }) =>
     addresses.map((address) => ({ name, ttl: zone.ttl, data: addressData(address) })),

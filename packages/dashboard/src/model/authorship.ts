@@ -17,10 +17,12 @@ export const authorNamed = (name: string): NonNullable<Step['author']> => ({ nam
 /** Whether a `fieldsV1` set contains the path, or an atomic value that holds it. */
 function owns(fields: unknown, [step, ...rest]: readonly PathStep[]): boolean {
   if (!isJsonObject(fields)) return false;
-  if (step === undefined || Object.keys(fields).length === 0) return true;
-  if (typeof step === 'string') return Object.hasOwn(fields, `f:${step}`) && owns(fields[`f:${step}`], rest);
+  if (step === undefined) return true;
+  if (typeof step === 'string' && Object.hasOwn(fields, `f:${step}`)) return owns(fields[`f:${step}`], rest);
+  const keys = Object.keys(fields);
+  if (keys.length === 0 || typeof step === 'string') return keys.length === 0;
   const wanted = 'index' in step ? '' : JSON.stringify(step.value);
-  return Object.entries(fields).some(([key, below]) => key.includes(wanted) && key !== '.' && owns(below, rest));
+  return keys.some((key) => key.includes(wanted) && key !== '.' && owns(fields[key], rest));
 }
 
 /** The manager of most of the changed fields; undefined if none has a manager, as after a binding or a deletion. */

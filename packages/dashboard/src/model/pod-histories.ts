@@ -48,9 +48,13 @@ export function eventTimeMs({ series, lastTimestamp, eventTime, metadata }: Core
   return Date.parse(String(series?.lastObservedTime ?? lastTimestamp ?? eventTime ?? metadata.creationTimestamp)) || 0;
 }
 
-function stepOf(kind: StepKind, { before, after, atMs }: ObservedWrite, changed: readonly Difference[]): Step {
+function stepOf(
+  kind: StepKind,
+  { before, after, atMs }: ObservedWrite,
+  changed: readonly Difference[],
+  { author } = { author: after && authorOf(after, changed) },
+): Step {
   const object = (after ?? before) as Stored;
-  const author = after === undefined ? undefined : authorOf(after, changed);
   return {
     kind,
     atMs,
@@ -174,16 +178,21 @@ export class PodHistories {
 
   #observeSlice(write: ObservedWrite<EndpointSlice>): void {
     const [was, is] = [readyEndpoints(write.before), readyEndpoints(write.after)];
-    const changedUids = was.symmetricDifference(is);
-    for (const uid of changedUids) {
-      const [before, after] = [write.before, write.after].map((slice) => ({
-        endpoints: slice?.endpoints?.filter(({ targetRef }) => targetRef?.uid === uid) ?? [],
-      }));
-      this.#add(
-        uid,
-        stepOf(is.has(uid) ? 'addedToEndpoints' : 'removedFromEndpoints', write, differences(before, after)),
+    const byPod = [write.before, write.after].map((slice) =>
+      Map.groupBy(slice?.endpoints ?? [], ({ targetRef }) => targetRef?.uid),
+    );
+    const changes = Array.from(was.symmetricDifference(is), (uid) => {
+      const [before, after] = byPod.map((endpoints) => ({ endpoints: endpoints.get(uid) ?? [] }));
+      return { uid, changed: differences(before, after) };
+    });
+    const author =
+      write.after &&
+      authorOf(
+        write.after,
+        changes.flatMap(({ changed }) => changed),
       );
-    }
+    for (const { uid, changed } of changes)
+      this.#add(uid, stepOf(is.has(uid) ? 'addedToEndpoints' : 'removedFromEndpoints', write, changed, { author }));
   }
 
   #add(uid: string, step: Step): History {

@@ -36,6 +36,8 @@ export interface PlanNode {
 type SliceEndpoint = NonNullable<EndpointSlice['endpoints']>[number];
 
 interface SliceOptions {
+  /** The Service's ports. A slice's other ports are not expanded. */
+  readonly ports: readonly CheckedPort[];
   readonly family: IpFamilyName;
   readonly node: PlanNode;
   readonly report: Report;
@@ -49,7 +51,9 @@ export function endpointsByPort(
   slices: readonly EndpointSlice[],
   options: SliceOptions,
 ): (port: CheckedPort) => readonly Endpoint[] {
-  const byPort = new Map<string, Map<string, Endpoint>>();
+  const byPort = new Map(
+    options.ports.map(({ protocol, name }) => [`${protocol} ${name}`, new Map<string, Endpoint>()]),
+  );
   for (const slice of slices) {
     if (slice.addressType !== options.family) continue;
     const field = `EndpointSlice ${slice.metadata.name}:`;
@@ -63,10 +67,8 @@ export function endpointsByPort(
     for (const { name, protocol, port: number } of slice.ports ?? []) {
       if (number === undefined) continue;
       const port = checkedPort(number) ?? invalid(options.report, `${field} port`, number, expected.port);
-      if (port === undefined) continue;
-      const portKey = `${protocol ?? 'TCP'} ${name ?? ''}`;
-      const endpoints = byPort.get(portKey) ?? new Map<string, Endpoint>();
-      byPort.set(portKey, endpoints);
+      const endpoints = byPort.get(`${protocol ?? 'TCP'} ${name ?? ''}`);
+      if (port === undefined || endpoints === undefined) continue;
       for (const { endpoint, address } of addressed) {
         const found = newEndpoint(endpoint, { address, port }, options.node);
         const known = endpoints.get(found.key);

@@ -35,8 +35,11 @@ export function planPort(plan: ServicePortPlan, options: IptablesOptions): PortR
   const podCIDR = options.clusterCIDR[family];
   const filters = planFilters(plan, options);
   const chains = new Map(filters.chains);
-  const shared = new Map(filters.shared);
-  const share = (chain: string, rule: string): void => void shared.set(chain, [...(shared.get(chain) ?? []), rule]);
+  const shared = new Map(filters.shared.entries().map(([chain, rules]) => [chain, [...rules]]));
+  const share = (chain: string, rule: string): void => {
+    if (!shared.has(chain)) shared.set(chain, []);
+    shared.get(chain)?.push(rule);
+  };
   const only = family === 'IPv4' ? '/32' : '/128';
   const ofPort = `-p ${protocol} --dport ${port}`;
   const at = (address: string): string => `-d ${address}${only} ${ofPort}`;

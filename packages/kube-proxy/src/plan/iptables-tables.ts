@@ -120,7 +120,7 @@ export class IptablesTables {
     for (const ports of this.#services.values())
       for (const port of ports) {
         for (const [chain, rules] of port.chains) chains.set(chain, [...rules]);
-        for (const [chain, rules] of port.shared) chains.get(chain)?.push(...rules);
+        for (const [chain, rules] of port.shared) for (const rule of rules) chains.get(chain)?.push(rule);
       }
     chains.get('nat KUBE-POSTROUTING')?.push(
       `-m mark ! --mark ${mark}/${mark} -j RETURN`,

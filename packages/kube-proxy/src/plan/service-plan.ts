@@ -74,7 +74,7 @@ export function planService(input: PlanInput): readonly ServicePortPlan[] {
   } as const;
   return checked.clusterIPs.flatMap((clusterIP) => {
     const family = familyOf(clusterIP);
-    const endpointsOf = endpointsByPort(slices, { family, node, report });
+    const endpointsOf = endpointsByPort(slices, { ports: checked.ports, family, node, report });
     const sourceRanges = sourceRangesOf(checked, family);
     return checked.ports.map((servicePort) => {
       const { name, protocol, port, nodePort } = servicePort;

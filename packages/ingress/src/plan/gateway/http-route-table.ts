@@ -49,8 +49,10 @@ export class HttpRouteTable {
     const patterns = hostPatterns(normalizeHost(request.host));
     const listener = this.#listenerFor(patterns);
     const path = normalizePath(request.path);
+    let parameters: URLSearchParams | undefined;
+    const parameter = (name: string): string | null => (parameters ??= new URLSearchParams(request.query)).get(name);
     for (const pattern of patterns) {
-      const rule = listener?.rules.get(pattern)?.find(({ match }) => matches(match, request, path));
+      const rule = listener?.rules.get(pattern)?.find(({ match }) => matches(match, request, path, parameter));
       if (rule !== undefined) return this.#pick(rule);
     }
     return undefined;
@@ -81,7 +83,12 @@ function byPrecedence(a: RankedRule, b: RankedRule): number {
   return b.hostRank - a.hostRank;
 }
 
-function matches(match: Match, request: RequestAttributes, path: string): boolean {
+function matches(
+  match: Match,
+  request: RequestAttributes,
+  path: string,
+  parameter: (name: string) => string | null,
+): boolean {
   if (match.kind === 'GRPCRoute') {
     if (headerOf(request, 'content-type')?.startsWith('application/grpc') !== true) return false;
     const [, service, method] = path.split('/');
@@ -90,10 +97,7 @@ function matches(match: Match, request: RequestAttributes, path: string): boolea
   } else {
     if (path !== match.path && (match.isExact || !path.startsWith(`${match.path}/`))) return false;
     if (match.method !== undefined && match.method !== request.method) return false;
-    if (match.queryParams.length > 0) {
-      const parameters = new URLSearchParams(request.query);
-      if (match.queryParams.some(([name, value]) => parameters.get(name) !== value)) return false;
-    }
+    if (match.queryParams.some(([name, value]) => parameter(name) !== value)) return false;
   }
   return match.headers.every(([name, value]) => headerOf(request, name) === value);
 }

@@ -109,9 +109,12 @@ function parseSpec(
     for (const host of hosts.length > 0 ? hosts : [undefined])
       rules.push({ host, path: undefined, match: { type: 'Default' }, ...target });
   }
-  const tls = (spec?.tls ?? []).flatMap(({ hosts: given, secretName = '' }) => {
-    // A TLS entry without hosts applies to all hosts in the Ingress's rules.
-    const named = [given ?? [], hosts].find((each) => each.length > 0) ?? [''];
+  // A TLS entry without hosts applies to all hosts in the Ingress's rules. Of several, the first with a Secret wins.
+  const hostless = (spec?.tls ?? []).filter((entry) => (entry.hosts ?? []).length === 0);
+  const general = hostless.find(({ secretName = '' }) => secretName !== '') ?? hostless[0];
+  const tls = (spec?.tls ?? []).flatMap((entry) => {
+    const { secretName = '' } = entry;
+    const named = entry === general ? (hosts.length > 0 ? hosts : ['']) : (entry.hosts ?? []);
     return named.map((host) => ({ host, secret: secretName === '' ? undefined : `${namespace}/${secretName}` }));
   });
   return { hosts, rules, tls, warnings };

@@ -8,7 +8,8 @@ const MATCH_STEPS_MAX = 1_000_000;
 export class PathTable<T> {
   readonly #exact = new Map<string, T>();
   readonly #prefixes = new Map<string, T>();
-  #prefixLengthMax = 0;
+  /** Only prefixes of these lengths are looked up, because each lookup hashes the whole prefix. */
+  readonly #prefixLengths = new Set<number>();
   /** All rules but the default, keyed so that equivalent ones collide, whether or not they are regular expressions. */
   readonly #added = new Map<string, T>();
   /** The regular expressions; longest first once sorted, and an exact one before another of its length. */
@@ -31,7 +32,7 @@ export class PathTable<T> {
     } else if (isExact) this.#exact.set(path, value);
     else {
       this.#prefixes.set(path, value);
-      this.#prefixLengthMax = Math.max(this.#prefixLengthMax, path.length);
+      this.#prefixLengths.add(path.length);
     }
     return value;
   }
@@ -56,8 +57,8 @@ export class PathTable<T> {
 
   /** The longest prefix rule that matches; empty if there is none. */
   #longestPrefix(path: string): string {
-    let prefix = path.slice(0, this.#prefixLengthMax + 1);
-    while (prefix !== '' && !this.#prefixes.has(prefix)) prefix = prefix.slice(0, Math.max(prefix.lastIndexOf('/'), 0));
-    return prefix;
+    for (let end = path.length; end > 0; end = path.lastIndexOf('/', end - 1))
+      if (this.#prefixLengths.has(end) && this.#prefixes.has(path.slice(0, end))) return path.slice(0, end);
+    return '';
   }
 }

@@ -130,6 +130,7 @@ export class RouteTable {
 
   #addCanary(source: IngressRules, canaryRule: CanaryRule): void {
     const warn = (message: string): void => append(this.#conflicts, source, { reason: 'CanaryIgnored', message });
+    const compared = new Set<IngressRules>();
     for (const rule of source.rules) {
       const entries = this.#entries.get(placeOf(source, rule)) ?? [];
       if (entries.length === 0)
@@ -147,8 +148,9 @@ export class RouteTable {
         const requestHeaders = [...filters.requestHeaders, ...withoutPassword(rule.protection)];
         const route = { ...own, filters: { ...filters, requestHeaders }, transport: main.transport, affinity };
         entry.route = { ...main, canary: { rule: canaryRule, route } };
-        if (overrides(source, entry.source))
+        if (!compared.has(entry.source) && overrides(source, entry.source))
           warn(`A canary uses the rewrite, redirect, CORS and proxy annotations of ${entry.source.key}, not its own`);
+        compared.add(entry.source);
       }
     }
   }
