@@ -57,7 +57,7 @@ await t.test('writes and a watch continue for two validity periods without a res
   }
   await eventually(() => seen === written);
   t.same(await pids(), before);
-  for (const file of ['apiserver.crt', 'kubelet-1.crt', 'etcd/kv-1.crt', 'apiserver-kubelet-client.crt'])
+  for (const file of ['apiserver.crt', 'kubelet-1.crt', 'etcd/kv-1.crt', 'apiserver-kubelet-client.crt', 'ingress.crt'])
     t.ok((await endOf(file)) > Date.now(), file);
 });
 
@@ -77,3 +77,9 @@ await t.test(
     t.equal(await cluster.kubectl('logs', 'said'), 'still here\n');
   },
 );
+
+await t.test('the Metrics API answers with its renewed certificate, so a namespace can be deleted', async (t) => {
+  await cluster.kubectl('create', 'namespace', 'late');
+  await cluster.kubectl('delete', 'namespace', 'late', '--timeout=60s');
+  t.equal(await cluster.kubectl('get', 'namespace', 'late', '--ignore-not-found'), '');
+});

@@ -16,5 +16,6 @@ export async function certificateIn(
       ipAddresses: [...new Set([address, '127.0.0.1', ...serviceIps])],
       nowMs: Date.now(),
     },
+    Date.now,
   );
 }

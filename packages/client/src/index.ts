@@ -30,7 +30,12 @@ export { LeaderElector, newLeaderElectionClient, type LeaderElectorOptions } fro
 export { listAll, listPages, PAGE_SIZE } from './list-pages.ts';
 export { RestClient, type RestClientOptions } from './rest-client.ts';
 export { serveSecurely, type SecureServingOptions } from './secure-serving.ts';
-export { healthServingOf, secureServingFlags } from './secure-serving-flags.ts';
+export {
+  healthServingOf,
+  secureServingFlags,
+  servingCertificateFlags,
+  servingCertificateOf,
+} from './secure-serving-flags.ts';
 export { SelectorCache } from './selector-cache.ts';
 export { ServicePublisher } from './service-publisher.ts';
 export {

@@ -16,6 +16,11 @@ import type { SecureServingOptions } from './secure-serving.ts';
 
 const healthPaths = ['/healthz', '/readyz', '/livez'];
 
+export const servingCertificateFlags = {
+  'tls-cert-file': { type: 'string', description: 'Serving certificate; default: a self-signed one.' },
+  'tls-private-key-file': { type: 'string', description: 'Private key for --tls-cert-file.' },
+} as const satisfies FlagTable;
+
 /** None has a default in the table, because setting any of them is what switches the port to HTTPS. */
 export const secureServingFlags = {
   'secure-port': {
@@ -26,8 +31,7 @@ export const secureServingFlags = {
       'Port for health checks and /metrics over HTTPS; 0 disables it. This flag, --bind-address and the TLS, authentication and authorization flags each replace the default --healthz-bind-address with HTTPS on its port.',
   },
   'bind-address': { type: 'string', description: 'IP address that --secure-port listens on; default: 0.0.0.0.' },
-  'tls-cert-file': { type: 'string', description: 'Serving certificate; default: a self-signed one.' },
-  'tls-private-key-file': { type: 'string', description: 'Private key for --tls-cert-file.' },
+  ...servingCertificateFlags,
   'cert-dir': {
     type: 'string',
     description: 'Directory in which the self-signed certificate is kept; default: it is kept in memory.',
@@ -91,7 +95,7 @@ export async function healthServingOf(
     secureServing: {
       host,
       port,
-      tls: await servingCertificate(values, { name, nowMs: realTime(environment.clock).now() }),
+      tls: await servingCertificate(values, { name, now: () => realTime(environment.clock).now() }),
       clientCA: await readFlag(values, 'client-ca-file', readAuthority),
       frontProxyCA: await readFlag(values, 'requestheader-client-ca-file', readAuthority),
       frontProxyNames: values['requestheader-allowed-names'] ?? [],
@@ -105,7 +109,11 @@ export async function healthServingOf(
 type PathFlag = Extract<keyof Values, `${string}-${'file' | 'kubeconfig' | 'dir'}`>;
 
 /** Undefined if the flag is unset or empty. @throws UsageError that names the flag */
-async function readFlag<T>(values: Values, flag: PathFlag, read: (path: string) => Promise<T>): Promise<T | undefined> {
+async function readFlag<T>(
+  values: Partial<Values>,
+  flag: PathFlag,
+  read: (path: string) => Promise<T>,
+): Promise<T | undefined> {
   const path = values[flag] ?? '';
   try {
     return path === '' ? undefined : await read(path);
@@ -121,20 +129,26 @@ async function readAuthority(ca: string): Promise<DynamicTls> {
   return tls;
 }
 
-async function servingCertificate(
-  values: Values,
-  { name, nowMs }: { readonly name: string; readonly nowMs: number },
-): Promise<DynamicTls> {
+/** Reads the files of `servingCertificateFlags`; undefined if they are unset. @throws UsageError */
+export async function servingCertificateOf(
+  values: FlagValues<typeof servingCertificateFlags>,
+): Promise<DynamicTls | undefined> {
   const { 'tls-cert-file': certFile = '', 'tls-private-key-file': key = '' } = values;
   if ((certFile === '') !== (key === ''))
     throw new UsageError('--tls-cert-file and --tls-private-key-file must be set together');
-  const given = await readFlag(values, 'tls-cert-file', async (cert) => await DynamicTls.ofFiles({ cert, key }));
+  return await readFlag(values, 'tls-cert-file', async (cert) => await DynamicTls.ofFiles({ cert, key }));
+}
+
+async function servingCertificate(
+  values: Values,
+  { name, now }: { readonly name: string; readonly now: () => number },
+): Promise<DynamicTls> {
+  const given = await servingCertificateOf(values);
   if (given !== undefined) return given;
-  const { newSelfSignedCertificate, storedServingCertificate } =
-    await import('@naru/component/self-signed-certificate');
-  const subject = { commonName: 'localhost', dnsNames: ['localhost'], ipAddresses: ['127.0.0.1'], nowMs };
+  const { renewingCertificate, storedServingCertificate } = await import('@naru/component/self-signed-certificate');
+  const subject = { commonName: 'localhost', dnsNames: ['localhost'], ipAddresses: ['127.0.0.1'], nowMs: now() };
   return (
-    (await readFlag(values, 'cert-dir', async (dir) => await storedServingCertificate({ dir, name }, subject))) ??
-    new DynamicTls(await newSelfSignedCertificate(subject))
+    (await readFlag(values, 'cert-dir', async (dir) => await storedServingCertificate({ dir, name }, subject, now))) ??
+    (await renewingCertificate(() => subject, now))
   );
 }

@@ -44,6 +44,7 @@ export {
   verifyJwt,
   type Claims,
 } from './pki/jwt.ts';
+export { needsRenewal } from './pki/renewal.ts';
 export { readTlsFiles, trustedAuthorities, type TlsFiles, type TlsMaterial } from './pki/tls.ts';
 export { defaultTlsPolicy, tlsPolicyFlags, tlsPolicyOf, type TlsPolicy } from './pki/tls-policy.ts';
 export { TokenFile } from './pki/token-file.ts';

@@ -1,5 +1,5 @@
 import { dualStackProblem, formatIp, parseCidr, parseIp, splitDualStack, type Cidr } from '@naru/api';
-import { apiAccessFromFlags, kubeconfigFlags } from '@naru/client';
+import { apiAccessFromFlags, kubeconfigFlags, servingCertificateFlags, servingCertificateOf } from '@naru/client';
 import { invalidArgument, parseBindAddress, type Environment, type FlagTable, type FlagValues } from '@naru/component';
 import { CONNECTIONS_MAX } from './proxy/limits.ts';
 import type { IngressOptions } from './server.ts';
@@ -15,6 +15,11 @@ export const flags = {
     type: 'string',
     default: '0.0.0.0:443',
     description: 'HOST:PORT on which to serve HTTPS, including HTTP/2; empty disables it.',
+  },
+  ...servingCertificateFlags,
+  'tls-cert-file': {
+    type: 'string',
+    description: 'Certificate for hosts without a TLS Secret; default: a self-signed one.',
   },
   'extra-bind-addresses': {
     type: 'list',
@@ -114,6 +119,7 @@ export async function toOptions(values: FlagValues<typeof flags>, environment: E
   return {
     http: parseBindAddress(values, 'http-bind-address'),
     https: parseBindAddress(values, 'https-bind-address'),
+    defaultCertificate: await servingCertificateOf(values),
     reusePort: values['reuse-port'],
     healthz: parseBindAddress(values, 'healthz-bind-address'),
     publishAddress: parseAddress('publish-status-address', values['publish-status-address']),

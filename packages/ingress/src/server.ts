@@ -13,11 +13,14 @@ import {
   formatHostPort,
   HealthServer,
   isPortInUse,
+  realTime,
   RestClientMetrics,
   type Component,
+  type DynamicTls,
   type Environment,
   type HostPort,
 } from '@naru/component';
+import { renewingCertificate } from '@naru/component/self-signed-certificate';
 import { Registry } from 'prom-client';
 import { BasicAuthenticator } from './basic-auth/basic-authenticator.ts';
 import { SecretCertificates } from './certificates.ts';
@@ -52,6 +55,8 @@ export interface IngressOptions {
   /** Port 0 picks a free port; undefined disables the protocol. */
   readonly http: HostPort | undefined;
   readonly https: HostPort | undefined;
+  /** The certificate for hosts without a TLS Secret. Default: a self-signed one. */
+  readonly defaultCertificate?: DynamicTls | undefined;
   /** More IP addresses to serve, on the same ports and, where possible, on 80 and 443. */
   readonly extraBindAddresses?: readonly string[];
   /** The ports at which clients reach `http` and `https`, if they are behind a port forward. */
@@ -91,6 +96,13 @@ export async function start(options: IngressOptions, environment: Environment): 
   const { clock, random, logger, signal } = environment;
   const { api, timeoutMs, accessLog, publishAddress, podNetworkAddress, ingressClass, reusePort = false } = options;
   const podAddresses = distinct([podNetworkAddress, options.secondaryPodNetworkAddress]);
+  const subject = { commonName: 'naru ingress', dnsNames: ['ingress.local'] };
+  const defaultCertificate =
+    options.defaultCertificate ??
+    (await renewingCertificate(
+      () => subject,
+      () => realTime(clock).now(),
+    ));
   const stop = new AbortController();
   await using cleanup = new AsyncDisposableStack();
   const registry = new Registry();
@@ -161,6 +173,7 @@ export async function start(options: IngressOptions, environment: Environment): 
           address,
           proxy,
           certificateFor: scheme === 'https' ? certificateFor : undefined,
+          defaultCertificate,
           reusePort,
           connectionLimit,
           clock,
@@ -211,6 +224,7 @@ export async function start(options: IngressOptions, environment: Environment): 
         address: { host, port: 0 },
         proxy: new IngressProxy({ routing: own, pools, metrics, random, logger, accessLog, publicPort: port.port }),
         certificateFor: port.isEncrypted ? (name) => gateways.certificateFor(gateway, port, name) : undefined,
+        defaultCertificate,
         purpose: `gateway ${gateway} ${port.name}`,
         connectionLimit,
         clock,
@@ -238,6 +252,7 @@ export async function start(options: IngressOptions, environment: Environment): 
     controllers.push(cleanup.use(writer), cleanup.use(controller));
   }
   cleanup.defer(() => stop.abort(new Error('ingress is shutting down')));
+  void defaultCertificate.follow(environment, stop.signal);
   informers.start(stop.signal);
   gateways.start(stop.signal);
   const synced = async (until: AbortSignal): Promise<void> => {

@@ -2,7 +2,8 @@
 import { once } from 'node:events';
 import { connect as connectHttp2, type ClientHttp2Session, type OutgoingHttpHeaders } from 'node:http2';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
-import { systemClock, type Clock } from '@naru/component';
+import { DynamicTls, systemClock, type Clock } from '@naru/component';
+import { selfSignedCertificate } from '@naru/testkit';
 import { pino } from 'pino';
 import { Registry } from 'prom-client';
 import { IngressMetrics } from '../src/metrics.ts';
@@ -69,6 +70,7 @@ export class TestProxy implements AsyncDisposable {
       clock,
       logger,
       connectionLimit,
+      defaultCertificate: new DynamicTls(await selfSignedCertificate('default')),
       ...(idleTimeoutMs === undefined ? {} : { idleTimeoutMs }),
     };
     self.port = self.#listeners.use(await openListener(listener)).port;

@@ -1,3 +1,5 @@
+import { once } from 'node:events';
+import { connect } from 'node:tls';
 import { ingressClasses } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { parseFlags, silentLogger } from '@naru/component';
@@ -40,4 +42,18 @@ await t.test('the deprecated startIngress takes the logger in its options', asyn
   await using running = await startIngress({ ...options, logger: silentLogger() }, new AbortController().signal);
   await settle();
   t.equal((await fetch(`http://127.0.0.1:${running.httpPort}/`)).status, 404);
+});
+
+await t.test('the default certificate is valid after two years', async (t) => {
+  const YEAR_MS = 365 * 86_400_000;
+  const clock = new VirtualClock();
+  await using running = await start(options, testEnvironment({ clock }));
+  for (const servername of ['', 'unknown.test']) {
+    clock.stepDate(1.01 * YEAR_MS);
+    await clock.advance(5000);
+    const socket = connect({ host: '127.0.0.1', port: running.httpsPort, servername, rejectUnauthorized: false });
+    await once(socket, 'secureConnect');
+    t.ok(Date.parse(socket.getPeerCertificate().valid_to) > clock.now());
+    socket.destroy();
+  }
 });

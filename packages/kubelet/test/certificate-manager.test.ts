@@ -136,13 +136,16 @@ await t.test('a client certificate is requested at once, and rotated before it e
     t.match(await readlink(current), /^kubelet-client-2026-01-01-00-0\d-\d\d\.pem$/u);
     t.equal((await stat(current)).mode & 0o777, 0o600);
 
-    await rotation.clock.advance(79 * DAY_MS);
+    // As on a suspended machine, the date moves while the timers stand still.
+    rotation.clock.stepDate(79 * DAY_MS);
+    await rotation.clock.advance(60_000);
     t.same(
       [(await rotation.api.requests()).length, rotation.clock.pending],
       [1, 1],
       'it waits for 80% of the lifetime',
     );
-    await rotation.clock.advance(1 * DAY_MS);
+    rotation.clock.stepDate(DAY_MS);
+    await rotation.clock.advance(60_000);
     await rotation.issue();
     t.not((await store.read())?.cert, first?.cert);
     t.equal((await readdir(dir)).length, 3);

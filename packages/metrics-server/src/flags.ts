@@ -1,4 +1,4 @@
-import { apiAccessFromFlags, apiServersFlag } from '@naru/client';
+import { apiAccessFromFlags, apiServersFlag, servingCertificateFlags, servingCertificateOf } from '@naru/client';
 import { parseBindAddress, UsageError, type Environment, type FlagTable, type FlagValues } from '@naru/component';
 import type { MetricsServerOptions } from './server.ts';
 
@@ -17,6 +17,7 @@ export const flags = {
     max: 65_535,
     description: 'HTTPS port of the Metrics API; 0 picks a free port.',
   },
+  ...servingCertificateFlags,
   'advertise-address': {
     type: 'string',
     description: 'Address at which API servers reach this server; default: --bind-address.',
@@ -52,6 +53,7 @@ export async function toOptions(
     api: await apiAccessFromFlags(values, environment),
     address: { host, port: values['secure-port'] },
     advertiseAddress,
+    tls: await servingCertificateOf(values),
     resolutionMs: values['metric-resolution'],
     insecureKubelets: values['kubelet-insecure-tls'],
     healthz: parseBindAddress(values, 'healthz-bind-address'),

@@ -8,7 +8,7 @@ import {
   type Service,
 } from '@naru/api';
 import { Controller, type Client, type Informer, type InformerFactory } from '@naru/client';
-import type { Clock, HostPort, Logger, Registry } from '@naru/component';
+import type { Cancel, Clock, DynamicTls, HostPort, Logger, Registry } from '@naru/component';
 import { apiVersion } from './plan/usage.ts';
 
 export const serviceName = { namespace: 'kube-system', name: addonNames.metrics.service } as const;
@@ -20,9 +20,9 @@ const CERTIFICATES_MAX = 16;
 interface RegistrationOptions {
   readonly client: Client;
   readonly informers: InformerFactory;
-  /** The address at which API servers reach this server; they verify it by its self-signed `certificate`. */
+  /** The address at which API servers reach this server; they verify it by the certificate of `tls`. */
   readonly address: HostPort;
-  readonly certificate: string;
+  readonly tls: DynamicTls;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly registry?: Registry;
@@ -32,13 +32,17 @@ interface RegistrationOptions {
  * Registers this server with the aggregation layer through a Service and an APIService. If the Service has a selector, as in
  * upstream's metrics-server manifest, another server provides the API and both objects are left alone.
  *
- * Each instance adds its certificate to the APIService's CA bundle. The address is that of the instance that did so last.
+ * Each instance adds its certificate to the APIService's CA bundle, when it starts and after each renewal. The address is that of
+ * the instance that did so last.
  */
 export class Registration implements AsyncDisposable {
   readonly #options: RegistrationOptions;
   readonly #services: Informer<Service>;
   readonly #apiServices: Informer<APIService>;
   readonly #controller: Controller;
+  readonly #unsubscribe: Cancel;
+  /** The certificate that this instance has last added. */
+  #published: string | undefined;
 
   constructor(options: RegistrationOptions) {
     this.#options = options;
@@ -58,6 +62,7 @@ export class Registration implements AsyncDisposable {
     this.#apiServices = informers.informer(apiServices, { fieldSelector: only(apiServiceName) });
     this.#services.addHandlers(handlers);
     this.#apiServices.addHandlers(handlers);
+    this.#unsubscribe = options.tls.onChange(changed);
   }
 
   start(signal: AbortSignal): void {
@@ -71,6 +76,7 @@ export class Registration implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
+    this.#unsubscribe();
     await this.#controller[Symbol.asyncDispose]();
   }
 
@@ -84,13 +90,14 @@ export class Registration implements AsyncDisposable {
   }
 
   async #register(signal: AbortSignal): Promise<void> {
-    const { client, address, certificate } = this.#options;
+    const { client, address, tls } = this.#options;
+    const [certificate = ''] = pemBlocks(tls.current.cert ?? '');
     const { namespace, name } = serviceName;
     const service = this.#services.get(namespace, name);
     if (Object.keys(service?.spec?.selector ?? {}).length > 0) return;
     const apiService = this.#apiServices.get('', apiServiceName);
-    const bundle = withCertificate(Buffer.from(apiService?.spec?.caBundle ?? '', 'base64').toString(), certificate);
-    const isNewest = bundle.at(-1) === certificate.trim();
+    const known = pemBlocks(Buffer.from(apiService?.spec?.caBundle ?? '', 'base64').toString());
+    const isNewest = certificate !== this.#published || !known.slice(0, -1).includes(certificate);
     if (!isNewest && service !== undefined) return;
     const spec = { type: 'ExternalName', externalName: address.host };
     const options = { namespace, signal };
@@ -99,6 +106,7 @@ export class Registration implements AsyncDisposable {
     else if (service.spec?.externalName !== address.host)
       await client.update(services, { ...service, spec: { ...service.spec, ...spec } }, options);
     if (!isNewest) return;
+    const bundle = [...known.filter((each) => each !== certificate), certificate].slice(-CERTIFICATES_MAX);
     const wanted = {
       group,
       version,
@@ -118,11 +126,10 @@ export class Registration implements AsyncDisposable {
       await client.create(apiServices, object, { signal });
     } else if (!equalJson(apiService.spec, wanted))
       await client.update(apiServices, { ...apiService, spec: wanted }, { signal });
+    this.#published = certificate;
   }
 }
 
-/** The certificates of a PEM bundle, oldest first, with `certificate` appended unless it is one of them. */
-function withCertificate(bundle: string, certificate: string): readonly string[] {
-  const known: readonly string[] = bundle.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/gu) ?? [];
-  return known.includes(certificate.trim()) ? known : [...known, certificate.trim()].slice(-CERTIFICATES_MAX);
+function pemBlocks(bundle: string): readonly string[] {
+  return bundle.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/gu) ?? [];
 }

@@ -7,12 +7,14 @@ import {
   HealthServer,
   https,
   listen,
+  realTime,
+  renewServer,
   RestClientMetrics,
   type Component,
   type Environment,
   type HostPort,
 } from '@naru/component';
-import { newSelfSignedCertificate } from '@naru/component/self-signed-certificate';
+import { renewingCertificate } from '@naru/component/self-signed-certificate';
 import { Registry } from 'prom-client';
 import { MetricsApi } from './metrics-api.ts';
 import { Registration, serviceName } from './registration.ts';
@@ -29,6 +31,8 @@ export interface MetricsServerOptions {
   readonly address: HostPort;
   /** Host at which API servers reach this server. */
   readonly advertiseAddress: string;
+  /** The serving certificate, for `metrics-server.kube-system.svc`. Default: a self-signed one. */
+  readonly tls?: DynamicTls | undefined;
   readonly resolutionMs: number;
   readonly insecureKubelets: boolean;
   /** Address of the health and metrics endpoints; undefined disables them. */
@@ -61,17 +65,20 @@ export async function start(options: MetricsServerOptions, environment: Environm
 
   const host = `${serviceName.name}.${serviceName.namespace}.svc`;
   // TLS libraries look up a CA by its subject, so the certificates in the APIService's bundle need different ones.
-  const commonName = `metrics-server@${environment.uuid()}`;
-  const own = await newSelfSignedCertificate({ commonName, dnsNames: [host], nowMs: clock.now() });
+  const subject = () => ({ commonName: `metrics-server@${environment.uuid()}`, dnsNames: [host] });
+  const own = options.tls ?? (await renewingCertificate(subject, () => realTime(clock).now()));
+  let clientCa: string | undefined;
   // Accept only API servers, which have already authorized the request. Until their CA is known, every client is rejected.
-  const context = (ca: string | undefined): SecureContextOptions => ({ ...own, ca: ca ?? own.cert });
+  const context = (ca: string | undefined): SecureContextOptions => ({ ...own.current, ca: ca ?? own.current.cert });
   const server = https.createServer({ ...context(undefined), requestCert: true, rejectUnauthorized: true }, handle);
+  renewServer(server, [own], () => context(clientCa));
   // Node would silently drop the groups beyond its limit on the number of headers.
   server.maxHeadersCount = 0;
   const follow = ({ data }: { readonly data?: Readonly<Record<string, string>> }): void => {
     try {
       createSecureContext(context(data?.[CA_KEY]));
-      server.setSecureContext(context(data?.[CA_KEY]));
+      clientCa = data?.[CA_KEY];
+      server.setSecureContext(context(clientCa));
     } catch (error) {
       logger.warn(
         { err: error },
@@ -92,9 +99,10 @@ export async function start(options: MetricsServerOptions, environment: Environm
   });
   const place = { host: advertiseAddress, port };
   const registration = cleanup.use(
-    new Registration({ client, informers, address: place, certificate: own.cert, clock, logger, registry }),
+    new Registration({ client, informers, address: place, tls: own, clock, logger, registry }),
   );
   cleanup.defer(() => stop.abort(new Error('metrics-server is shutting down')));
+  void own.follow(environment, stop.signal);
   registration.start(stop.signal);
   scraper.start(stop.signal);
   informers.start(stop.signal);

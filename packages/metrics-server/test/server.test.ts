@@ -4,9 +4,23 @@ import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { apiServices, configMaps, nodes, pods, services } from '@naru/api';
 import { RestClient } from '@naru/client';
-import { selfSign } from '@naru/component';
+import {
+  alternativeNames,
+  DynamicTls,
+  newCertificate,
+  selfSign,
+  trustedAuthorities,
+  type KeyPairPem,
+} from '@naru/component';
 import { newSelfSignedCertificate } from '@naru/component/self-signed-certificate';
-import { FakeApiServer, FastForwardClock, settle, testEnvironment } from '@naru/testkit';
+import {
+  FakeApiServer,
+  FastForwardClock,
+  selfSignedCertificate,
+  settle,
+  testEnvironment,
+  VirtualClock,
+} from '@naru/testkit';
 import t from 'tap';
 import { Agent, request } from 'undici';
 import { start } from '../src/server.ts';
@@ -95,7 +109,9 @@ async function ask(
 ): Promise<{ readonly status: number; readonly body: unknown }> {
   const { spec } = await client.get(apiServices, 'v1beta1.metrics.k8s.io');
   const ca = Buffer.from(spec?.caBundle ?? '', 'base64').toString();
-  const agent = new Agent({ connect: { ca, servername: 'metrics-server.kube-system.svc', ...identity } });
+  const agent = new Agent({
+    connect: { ...trustedAuthorities(ca), servername: 'metrics-server.kube-system.svc', ...identity },
+  });
   try {
     const url = `https://${host}:${spec?.service?.port}/apis/metrics.k8s.io/v1beta1${path}`;
     const { statusCode, body } = await request(url, { dispatcher: agent });
@@ -151,6 +167,56 @@ await t.test('instances on several machines share the APIService', async (t) => 
   for (let i = 0; i < 2; i++) await once(kubelet, 'request');
   t.equal(await serviceHost(), address.host);
   t.same(await client.get(apiServices, 'v1beta1.metrics.k8s.io'), registered);
+});
+
+const another = {
+  api: api.access,
+  address: { host: '127.0.0.1', port: 0 },
+  advertiseAddress: '127.0.0.1',
+  resolutionMs: 60_000,
+  insecureKubelets: false,
+  healthz: undefined,
+};
+
+await t.test('API servers can verify an instance that started two years ago', async (t) => {
+  const yearMs = 365 * 86_400_000;
+  const clock = new VirtualClock(Date.now() - 2 * yearMs);
+  await using _ = await start(another, testEnvironment({ clock }));
+  await settle();
+  await t.rejects(ask(''), { code: 'CERT_HAS_EXPIRED' });
+  for (let year = 0; year < 2; year++) {
+    clock.stepDate(yearMs);
+    await clock.advance(5000);
+  }
+  t.equal((await ask('')).status, 200);
+});
+
+await t.test('a given certificate is published after its renewal, and after a restart', async (t) => {
+  const ca = await selfSignedCertificate('ca');
+  const issue = (notAfterMs: number): KeyPairPem =>
+    newCertificate(
+      {
+        subject: [{ CN: ['metrics'] }],
+        names: alternativeNames(['metrics-server.kube-system.svc']),
+        notBeforeMs: 0,
+        notAfterMs,
+      },
+      ca,
+    );
+  const tls = new DynamicTls(issue(Date.now() - 1000));
+  {
+    await using _ = await start({ ...another, tls }, testEnvironment());
+    await settle();
+    await t.rejects(ask(''), { code: 'CERT_HAS_EXPIRED' });
+    tls.use(issue(Date.now() + 3_600_000));
+    await settle();
+    t.equal((await ask('')).status, 200);
+    await using _newer = await start(another, testEnvironment());
+    await settle();
+  }
+  await using _restarted = await start({ ...another, tls }, testEnvironment());
+  await settle();
+  t.equal((await ask('')).status, 200);
 });
 
 await t.test('it lists and watches only Running pods', async (t) => {

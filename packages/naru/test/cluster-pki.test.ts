@@ -1,7 +1,7 @@
 import { createHash, createPublicKey, X509Certificate } from 'node:crypto';
 import { readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { createServer, request } from 'node:https';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import t, { type Test } from 'tap';
 import { silentLogger, systemClock } from '@naru/component';
 import { decodeYaml } from '@naru/component/configuration';
@@ -11,6 +11,7 @@ import { certificateExpiries, earliestExpiry } from '../src/pki/certificate-expi
 import { ensureClusterPki, keepRenewed, type ClusterPkiOptions } from '../src/pki/cluster-pki.ts';
 import { pkiOptions } from '../src/pki/pki-options.ts';
 import { defaultOptions } from '../src/spec/options.ts';
+import { flagValue } from '../src/spec/process-spec.ts';
 import { describeCluster } from '../src/spec/topology.ts';
 
 const HOUR_MS = 3_600_000;
@@ -188,6 +189,38 @@ await t.test('a running cluster renews every certificate before it expires, also
     errors.args().map(([, message]) => message),
     ['failed to renew certificates'],
   );
+});
+
+await t.test(
+  'the serving certificates of all components stay valid for two years, and their expiry is reported',
+  async (t) => {
+    const dataDir = t.testdir();
+    const topology = describeCluster({ ...defaultOptions, dataDir, runtime: 'process', kv: 1, nodes: 1 });
+    const served = ['apiserver', 'kubelet', 'metrics-server', 'ingress'].map((role) =>
+      basename(flagValue(topology.processes.find((each) => each.role === role)?.args ?? [], 'tls-cert-file') ?? role),
+    );
+    const stepMs = 125 * 24 * HOUR_MS;
+    for (let step = 0; step < 6; step++) {
+      const nowMs = Date.UTC(2026, 0, 1) + step * stepMs;
+      await ensureClusterPki({ ...pkiOptions(topology), nowMs });
+      const valid = (await certificateExpiries(topology.pki, dataDir)).filter(
+        (each) => each.notAfterMs > nowMs + stepMs,
+      );
+      t.strictSame(
+        served.filter((file) => !valid.some(({ name }) => name === file)),
+        [],
+      );
+    }
+  },
+);
+
+await t.test("a worker's earliest expiry includes the certificates that its kubelet has been issued", async (t) => {
+  const nowMs = Date.UTC(2026, 0, 1);
+  const ca = await CertificateAuthority.create('ca', nowMs);
+  const { cert, key } = await ca.issue({ commonName: 'node', usages: ['client'] }, nowMs);
+  const dir = t.testdir({ pki: { 'ca.crt': ca.pem.cert }, 'client.pem': cert + key });
+  const rotated = [join(dir, 'server.pem'), join(dir, 'client.pem')];
+  t.equal(await earliestExpiry(join(dir, 'pki'), dir, rotated), '2027-01-01 (client.pem)');
 });
 
 const certificatesIn = async ({ dir }: ClusterPkiOptions): Promise<X509Certificate[]> =>

@@ -86,9 +86,10 @@ export class DynamicTls {
   }
 }
 
-/** Updates a TLS server's certificate and client CAs for new connections whenever any of `tls` changes. */
+/** Updates a TLS server's certificate and client CAs for new connections whenever any of `tls` changes, until it closes. */
 export function renewServer(server: Server, tls: readonly DynamicTls[], options: () => SecureContextOptions): void {
-  for (const each of tls) each.onChange(() => (server as TlsServer).setSecureContext(options()));
+  const update = (): void => (server as TlsServer).setSecureContext(options());
+  for (const each of tls) server.once('close', each.onChange(update));
 }
 
 interface Closable {

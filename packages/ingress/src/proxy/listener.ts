@@ -2,7 +2,7 @@
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import { Server as NetServer, type Socket } from 'node:net';
 import { setImmediate } from 'node:timers/promises';
-import { createSecureContext, type SecureContext, type TlsOptions } from 'node:tls';
+import { type SecureContext, type TlsOptions } from 'node:tls';
 import {
   http,
   https,
@@ -10,13 +10,14 @@ import {
   listen,
   onUpgrade,
   refusePlainHttp,
+  renewServer,
   sharePort,
   type Clock,
+  type DynamicTls,
   type HostPort,
   type Logger,
 } from '@naru/component';
 import { Http2Server } from '@naru/component/http2';
-import { newSelfSignedCertificate } from '@naru/component/self-signed-certificate';
 import type { ConnectionLimit } from './connection-limit.ts';
 import type { IngressProxy } from './ingress-proxy.ts';
 import {
@@ -36,8 +37,10 @@ type CertificateLookup = (serverName: string) => SecureContext | undefined;
 export interface ListenerOptions {
   readonly address: HostPort;
   readonly proxy: IngressProxy;
-  /** Makes this an HTTPS listener. A name without a certificate gets a self-signed one. */
+  /** Makes this an HTTPS listener. */
   readonly certificateFor?: CertificateLookup | undefined;
+  /** For names without a certificate, so that clients that skip verification still connect. */
+  readonly defaultCertificate: DynamicTls;
   /** The `purpose` of the `listening` log line. Defaults to `http` or `https`. */
   readonly purpose?: string;
   /** Replaces the timeouts for request headers and for idle connections. */
@@ -63,9 +66,9 @@ export interface Listener extends AsyncDisposable {
  * @throws Error with the code of the failed bind, such as EADDRINUSE or EACCES.
  */
 export async function openListener(options: ListenerOptions): Promise<Listener> {
-  const { address, certificateFor, reusePort = false, clock, logger } = options;
+  const { address, certificateFor, defaultCertificate, reusePort = false, clock, logger } = options;
   const { purpose = certificateFor === undefined ? 'http' : 'https' } = options;
-  const tls = certificateFor === undefined ? undefined : await tlsOptions(certificateFor, options);
+  const tls = certificateFor === undefined ? undefined : tlsOptions(certificateFor, options);
   const http1 = new Http1Connections(tls, options);
   const http2 = new Http2Server({
     ...http2ClientLimits,
@@ -77,6 +80,7 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
     handle: options.proxy.request,
   });
   const { server } = http1;
+  if (tls !== undefined) renewServer(server, [defaultCertificate], () => defaultCertificate.current);
   const shared = sharePort(server, (socket) => http2.accept(socket));
   const sockets = new Set<Socket>();
   server.on('connection', (socket: Socket) => track(sockets, socket));
@@ -115,21 +119,17 @@ function track(sockets: Set<Socket>, socket: Socket): void {
   socket.once('close', () => sockets.delete(socket));
 }
 
-async function tlsOptions(certificateFor: CertificateLookup, { clock, logger }: ListenerOptions): Promise<TlsOptions> {
-  const names = { commonName: 'naru ingress', dnsNames: ['ingress.local'] };
-  const own = await newSelfSignedCertificate({ ...names, nowMs: clock.now() });
-  // Serve a self-signed certificate for names without a TLS Secret, so that clients that skip verification still connect.
-  const fallback = createSecureContext(own);
-  const contextFor = (name: string): SecureContext => {
+function tlsOptions(certificateFor: CertificateLookup, { defaultCertificate, logger }: ListenerOptions): TlsOptions {
+  const contextFor: CertificateLookup = (name) => {
     try {
-      return certificateFor(name) ?? fallback;
+      return certificateFor(name);
     } catch (error) {
       logger.error({ err: error, name }, 'failed to look up a certificate');
-      return fallback;
+      return undefined;
     }
   };
   return {
-    ...own,
+    ...defaultCertificate.current,
     ALPNProtocols: ['h2', 'http/1.1'],
     handshakeTimeout: HEAD_TIMEOUT_MS,
     SNICallback: (name, done) => done(null, contextFor(name)),

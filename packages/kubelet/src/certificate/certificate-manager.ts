@@ -6,6 +6,8 @@ import { validityOf, type CertificateStore, type StoredPair } from './certificat
 import { obtainCertificate, type CertificateSpec } from './obtain-certificate.ts';
 
 const retry = { baseMs: 2000, maxMs: 60_000, jitter: 0.1 } as const;
+/** How often the date is checked. One long timer would stand still while the machine is suspended. */
+const CLOCK_CHECK_MS = 60_000;
 
 interface CertificateManagerOptions extends CertificateSpec {
   readonly client: Client;
@@ -30,8 +32,9 @@ export class CertificateManager {
     const { clock, logger, store, purpose } = this.#options;
     for (let failures = 0; !signal.aborted;) {
       try {
-        const waitMs = this.#deadlineOf(await store.read()) - clock.now();
-        if (waitMs > 0) await clock.sleep(waitMs, { signal });
+        const deadlineMs = this.#deadlineOf(await store.read());
+        while (clock.now() < deadlineMs)
+          await clock.sleep(Math.min(deadlineMs - clock.now(), CLOCK_CHECK_MS), { signal });
         await this.#rotate(signal);
         logger.info({ purpose }, 'certificate rotated');
         failures = 0;

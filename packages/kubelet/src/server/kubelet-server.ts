@@ -38,6 +38,8 @@ export interface KubeletServerOptions {
   readonly port: number;
   /** The serving certificate. */
   readonly tls: DynamicTls;
+  /** Keeps a self-signed `tls` valid until the signal aborts. */
+  readonly renewTls?: (signal: AbortSignal) => Promise<void>;
   readonly tlsPolicy?: TlsPolicy | undefined;
   /** Whether to serve logs, exec, attach and port-forward. Default: true. */
   readonly enablesDebugging?: boolean | undefined;
@@ -218,6 +220,7 @@ export class KubeletServer implements AsyncDisposable {
   async start(): Promise<number> {
     const { host, port, logger } = this.#options;
     await this.#app.listen({ host, port });
+    void this.#options.renewTls?.(this.#stop.signal);
     const address = this.#app.server.address();
     const bound = typeof address === 'object' && address !== null ? address.port : port;
     logger.info({ host, port: bound }, 'listening');

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { DynamicTls } from '@naru/component';
+import type { DynamicTls } from '@naru/component';
 import { newKubeletAuthenticator, type KubeletAuthenticatorOptions } from './kubelet-authenticator.ts';
 import type { KubeletServerOptions } from './kubelet-server.ts';
 
@@ -16,15 +16,15 @@ interface ServingOptions
 /** Derives the server's options from a kubelet's. Without `tls`, it reads or creates a self-signed certificate. */
 export async function serverOptions(options: ServingOptions): Promise<KubeletServerOptions> {
   const { address, tls, nodeName, nodeIP, rootDir, certDir = join(rootDir, 'pki') } = options;
-  const selfSigned = async (): Promise<DynamicTls> => {
+  const selfSigned = async (): Promise<Pick<KubeletServerOptions, 'tls' | 'renewTls'>> => {
     // Imported lazily because the module is large.
-    const { selfSignedCertificate } = await import('./serving-certificate.ts');
-    return new DynamicTls(await selfSignedCertificate(certDir, { nodeName, nodeIP }));
+    const { selfSignedServing } = await import('./serving-certificate.ts');
+    return await selfSignedServing(certDir, { nodeName, nodeIP }, options.logger);
   };
   return {
     ...options,
     host: address,
-    tls: tls ?? (await selfSigned()),
+    ...(tls === undefined ? await selfSigned() : { tls }),
     authenticator: newKubeletAuthenticator(options),
   };
 }

@@ -1,22 +1,13 @@
 /** Expiry checks for a cluster's certificates. */
 import { X509Certificate } from 'node:crypto';
 import { readdir, readFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { readKubeconfig } from '@naru/component';
 import { damagedCredentials, parses } from './pem-files.ts';
-
-/** A certificate is renewed when less than this share of its validity period remains. */
-const RENEWAL_SHARE = 0.4;
 
 /** Whether the certificate was issued by a clock that was ahead of this one. */
 export const isFromFuture = (cert: string, nowMs: number): boolean =>
   Date.parse(new X509Certificate(cert).validFrom) > nowMs;
-
-export function needsRenewal(cert: string, nowMs: number): boolean {
-  const { validFrom, validTo } = new X509Certificate(cert);
-  const [from, to] = [Date.parse(validFrom), Date.parse(validTo)];
-  return from > nowMs || to - nowMs < RENEWAL_SHARE * (to - from);
-}
 
 export interface CertificateExpiry {
   /** The file, relative to its directory. */
@@ -58,8 +49,23 @@ export async function certificateExpiries(
     .toSorted((a, b) => a.notAfterMs - b.notAfterMs || a.name.localeCompare(b.name));
 }
 
+/** The expiry of a certificate that a kubelet rotates; 0 if the file cannot be read. */
+export async function rotatedExpiry(path: string): Promise<CertificateExpiry> {
+  const notAfterMs = await readFile(path)
+    .then((pem) => Date.parse(new X509Certificate(pem).validTo))
+    .catch(() => 0);
+  return { name: basename(path), notAfterMs };
+}
+
 /** The earliest certificate expiry and its file, as in `2027-12-17 (apiserver.crt)`. @throws RefusedError for a damaged file */
-export async function earliestExpiry(pkiDir: string, kubeconfigDir: string): Promise<string> {
-  const [first] = await certificateExpiries(pkiDir, kubeconfigDir);
+export async function earliestExpiry(
+  pkiDir: string,
+  kubeconfigDir: string,
+  rotatedFiles: readonly string[] = [],
+): Promise<string> {
+  // The kubelet may still wait for a certificate.
+  const rotated = (await Promise.all(rotatedFiles.map(rotatedExpiry))).filter(({ notAfterMs }) => notAfterMs > 0);
+  const all = [...(await certificateExpiries(pkiDir, kubeconfigDir)), ...rotated];
+  const [first] = all.toSorted((a, b) => a.notAfterMs - b.notAfterMs);
   return first === undefined ? 'never' : `${new Date(first.notAfterMs).toISOString().slice(0, 10)} (${first.name})`;
 }

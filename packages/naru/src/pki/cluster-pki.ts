@@ -3,8 +3,10 @@ import { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
+import { addonNames } from '@naru/api';
 import {
   kubeconfigTls,
+  needsRenewal,
   readKubeconfig,
   readSubject,
   systemClock,
@@ -22,7 +24,7 @@ import {
   type CertificateAuthority,
   type CertificateRequest,
 } from './certificate-authority.ts';
-import { isFromFuture, needsRenewal } from './certificate-expiry.ts';
+import { isFromFuture } from './certificate-expiry.ts';
 import { isPair, readPem, writePair, writePrivate } from './pem-files.ts';
 import { ensureAuthority, ensureServiceAccountKey } from './root-keys.ts';
 
@@ -179,6 +181,12 @@ export async function ensureClusterPki(options: ClusterPkiOptions): Promise<void
       commonName: 'kube-apiserver-etcd-client',
       usages: ['client'],
     }),
+    issue(join(dir, 'metrics-server'), ca, {
+      commonName: 'metrics-server',
+      hosts: [`${addonNames.metrics.service}.kube-system.svc`],
+      usages: ['server'],
+    }),
+    issue(join(dir, 'ingress'), ca, { commonName: 'naru ingress', hosts: ['ingress.local'], usages: ['server'] }),
     ...options.storeMembers.map(({ name, hosts }) =>
       issue(join(dir, 'etcd', name), etcdCa, { commonName: name, hosts, usages: ['server', 'client'] }),
     ),

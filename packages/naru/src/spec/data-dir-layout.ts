@@ -39,7 +39,9 @@ export const layouts = {
     [`(admin|dashboard|monitoring|kube-proxy|${CLIENTS})\\.kubeconfig`]: 'file',
     logs: logsOf(`${CLIENTS}|(kv|apiserver|containerd|kube-proxy)-\\d+|kube-proxy-host|compact`),
     pki: {
-      ...keyPairs('ca|front-proxy-(ca|client)|apiserver(-etcd-client|-kubelet-client)?|hollow-nodes|kubelet-\\d+'),
+      ...keyPairs(
+        'ca|front-proxy-(ca|client)|apiserver(-etcd-client|-kubelet-client)?|metrics-server|ingress|hollow-nodes|kubelet-\\d+',
+      ),
       'sa\\.(key|pub)': 'file',
       ...replacedKeys,
       etcd: { ...keyPairs('ca|kv-\\d+|external-(ca|client)'), ...replacedKeys },

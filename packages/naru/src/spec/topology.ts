@@ -151,6 +151,11 @@ const stateDir = ({ volume, options }: Placement, name: string): string => volum
 const healthAddress = ({ bindAddresses, options }: Placement, offset: number): string =>
   `${bindAddresses.health}:${options.portBase + offset}`;
 
+const servingFlags = (pki: string, name: string): Readonly<Record<string, string>> => ({
+  'tls-cert-file': join(pki, `${name}.crt`),
+  'tls-private-key-file': join(pki, `${name}.key`),
+});
+
 function kvProcess(base: Placement & StoreEndpoints, member: StoreMember): ProcessSpec {
   const { name, clientUrl: client, metricsUrl } = member;
   const pki = join(base.pki, 'etcd');
@@ -211,8 +216,7 @@ function apiserverProcess(base: Placement & StoreEndpoints, i: number): ProcessS
     ...(advertiseAddress === undefined ? {} : { 'advertise-address': advertiseAddress }),
     'secure-port': String(base.apiserverPort),
     ...(metricsPort === undefined ? {} : { 'metrics-bind-address': `${LOOPBACK}:${metricsPort + i - 1}` }),
-    'tls-cert-file': join(pki, 'apiserver.crt'),
-    'tls-private-key-file': join(pki, 'apiserver.key'),
+    ...servingFlags(pki, 'apiserver'),
     'client-ca-file': join(pki, 'ca.crt'),
     'kubelet-certificate-authority': join(pki, 'ca.crt'),
     'kubelet-client-certificate': join(pki, 'apiserver-kubelet-client.crt'),
@@ -314,6 +318,7 @@ function metricsServerProcess(base: Placement): ProcessSpec {
     kubeconfig: join(dataDir, 'metrics-server.kubeconfig'),
     'bind-address': base.bindAddresses.metricsServer,
     'secure-port': String(portBase + portOffsets.metricsServer),
+    ...servingFlags(base.pki, name),
     'healthz-bind-address': health,
   };
   return { name, role: name, package: name, args: toArgs(flags), healthUrl: `http://${health}/healthz` };
@@ -331,6 +336,7 @@ function ingressProcess(base: Placement): ProcessSpec {
     kubeconfig: join(dataDir, 'ingress.kubeconfig'),
     'http-bind-address': at(portOffsets.ingressHttp),
     'https-bind-address': at(portOffsets.ingressHttps),
+    ...servingFlags(base.pki, name),
     ...(extra.length === 0 ? {} : { 'extra-bind-addresses': extra.join() }),
     ...(published === undefined
       ? {}
@@ -398,8 +404,7 @@ function localNodeProcesses(base: Placement, i: number, address: string): readon
     // Overrides a --config file's directory, in which the nodes would delete each other's logs as orphans.
     ...(base.options.nodes > 1 ? { 'pod-logs-dir': '' } : {}),
     address: primaryOf(address),
-    'tls-cert-file': join(base.pki, `kubelet-${i}.crt`),
-    'tls-private-key-file': join(base.pki, `kubelet-${i}.key`),
+    ...servingFlags(base.pki, `kubelet-${i}`),
     'client-ca-file': join(base.pki, 'ca.crt'),
     ...(nodeCapacity === undefined ? {} : { 'node-capacity': nodeCapacity }),
     ...settings.kubelet,
@@ -424,8 +429,7 @@ function hollowNodesProcess({ options, pki }: Placement): readonly ProcessSpec[]
     'max-pods': String(hollowMaxPods(nodeCount(options))),
     ...(options.nodeCapacity === undefined ? {} : { 'node-capacity': options.nodeCapacity }),
     'eviction-hard': EVICTION_HARD,
-    'tls-cert-file': join(pki, `${HOLLOW_NODES}.crt`),
-    'tls-private-key-file': join(pki, `${HOLLOW_NODES}.key`),
+    ...servingFlags(pki, HOLLOW_NODES),
     'client-ca-file': join(pki, 'ca.crt'),
     'authentication-token-webhook': 'true',
     'authorization-mode': 'Webhook',

@@ -1,16 +1,19 @@
 /** `naru status` for the processes of a supervisor. */
 import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { describeBackups } from '../../backups/backup-plan.ts';
 import { readBackupRecord } from '../../backups/backup-record.ts';
 import { NotRunningError } from '../../base/errors.ts';
 import { commandLine, formatTable, withCommands, type CommandContext } from '../../base/terminal.ts';
+import { monitoredWorker } from '../../daemon/monitoring/monitored-machine.ts';
 import { describeCauses } from '../../daemon/progress.ts';
 import { savedRefusal } from '../../membership/control-plane/machine-agreement.ts';
 import { describeSurvival } from '../../membership/control-plane/survival.ts';
 import { earliestExpiry } from '../../pki/certificate-expiry.ts';
 import type { ProcessStatus } from '../../process/managed-process.ts';
 import { findLeftovers } from '../../process/process-table.ts';
-import { startCommands } from '../../spec/data-dir-layout.ts';
+import { files, startCommands } from '../../spec/data-dir-layout.ts';
+import { describeJoinedNode } from '../../spec/joined-node.ts';
 import { backupSettings } from '../../spec/options.ts';
 import type { Topology } from '../../spec/topology.ts';
 import { describeFullDisk } from '../../state/disk-space.ts';
@@ -88,7 +91,7 @@ export async function status(context: CommandContext): Promise<void> {
   const { dataDir, print, remark } = context;
   const joined = await readJoinOptions(dataDir);
   const { processes, agreement } = await askSupervisor(context);
-  // A joined node has no store, and its kubelet renews its certificates itself.
+  // A joined node has no store.
   const topology = joined ? undefined : await savedCluster(dataDir);
   await using probe = topology && (await HealthProbe.open(topology));
   // The membership needs a quorum, which only a control plane of several machines reports on.
@@ -97,6 +100,12 @@ export async function status(context: CommandContext): Promise<void> {
   const statuses = state?.statuses ?? (await probe?.storeStatus()) ?? [];
   for (const line of formatTable(await supervisedRows(processes, topology, statuses))) print(line);
   for (const line of await describeCauses(context)) remark(line);
+  if (joined) {
+    const { otherCertificates } = monitoredWorker(describeJoinedNode(joined));
+    remark(
+      `earliest certificate expiry: ${await earliestExpiry(join(dataDir, files.pki), dataDir, otherCertificates)}`,
+    );
+  }
   if (topology === undefined || probe === undefined) return;
   for (const text of storeAdvice(topology, { statuses, members: state?.members }, context)) remark(text);
   const { findings = [], silent } = agreement ?? {};

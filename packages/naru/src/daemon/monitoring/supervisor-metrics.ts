@@ -1,11 +1,10 @@
 /** The metrics of the supervisor itself: its processes, the machine's certificates, and its backups. */
-import { X509Certificate } from 'node:crypto';
-import { readFile } from 'node:fs/promises';
-import { basename, join } from 'node:path';
+import type { X509Certificate } from 'node:crypto';
+import { join } from 'node:path';
 import { collectProcessMetrics, ExpiringCache, naruVersion, type Clock } from '@naru/component';
 import { Counter, Gauge, Registry } from 'prom-client';
 import { readBackupRecord } from '../../backups/backup-record.ts';
-import { certificateExpiries, type CertificateExpiry } from '../../pki/certificate-expiry.ts';
+import { certificateExpiries, rotatedExpiry, type CertificateExpiry } from '../../pki/certificate-expiry.ts';
 import type { ProcessStatus } from '../../process/managed-process.ts';
 import { files } from '../../spec/data-dir-layout.ts';
 import type { MonitoredMachine } from './monitored-machine.ts';
@@ -77,14 +76,8 @@ export class SupervisorMetrics {
 
 /** A damaged file must not fail the scrape. It counts as expired, so that the same alert reports it. */
 async function readExpiries({ dataDir, otherCertificates }: MonitoredMachine): Promise<readonly CertificateExpiry[]> {
-  const expiryOf = async (path: string): Promise<number> =>
-    Date.parse(new X509Certificate(await readFile(path)).validTo);
-  const others = otherCertificates.map(async (path) => ({
-    name: basename(path),
-    notAfterMs: await expiryOf(path).catch(() => 0),
-  }));
   const own = await certificateExpiries(join(dataDir, files.pki), dataDir).catch(() => [
     { name: files.pki, notAfterMs: 0 },
   ]);
-  return [...own, ...(await Promise.all(others))];
+  return [...own, ...(await Promise.all(otherCertificates.map(rotatedExpiry)))];
 }
