@@ -26,6 +26,8 @@ export interface ApiserverConfig<Tls = DynamicTls> {
   /** Encryption at rest (`--encryption-provider-config`). */
   readonly encryption: Encryption | undefined;
   readonly compactionIntervalMs: number;
+  /** Limits the total size of the stored objects. Default: no quota. */
+  readonly objectQuotaBytes?: number | undefined;
   readonly eventTtlMs: number;
   /** Feature gates whose fields are kept. Default: `defaultEnabledGates`. */
   readonly enabledGates?: readonly string[];

@@ -78,6 +78,13 @@ export const apiserverFlags = {
     description:
       "Interval between compactions of the store's history; 0 disables compaction. A full store is compacted immediately.",
   },
+  'object-quota-bytes': {
+    type: 'integer',
+    default: 0,
+    min: 0,
+    description:
+      'Refuse new and growing objects when all objects together count this many bytes, and limit their history in proportion; 0 disables both. `naru up` derives it from the memory limit.',
+  },
   'encryption-provider-config': {
     type: 'string',
     description: 'EncryptionConfiguration file for encryption at rest. Providers: aescbc, aesgcm, secretbox, identity.',
@@ -406,6 +413,7 @@ export async function toOptions(flags: ApiserverFlags): Promise<ApiserverConfig>
     etcdPrefix,
     encryption,
     compactionIntervalMs: flags['etcd-compaction-interval'],
+    objectQuotaBytes: flags['object-quota-bytes'] || undefined,
     eventTtlMs: flags['event-ttl'],
     bindAddresses: flags['bind-address'],
     port: flags['secure-port'],

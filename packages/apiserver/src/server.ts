@@ -192,6 +192,8 @@ export class KubeApiserver implements Component {
       random,
       uuid,
       eventTtlMs: config.eventTtlMs,
+      objectQuotaBytes: config.objectQuotaBytes,
+      mayCompact: config.compactionIntervalMs > 0,
       enabledGates: config.enabledGates ?? defaultEnabledGates,
       etcdPrefix: config.etcdPrefix,
       registrations: builtInResources.filter((each) => each.stored && viewOf(each) === undefined).map(registrationFor),

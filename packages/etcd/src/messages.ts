@@ -31,6 +31,8 @@ export interface RangeRequest {
   readonly rangeEnd?: Buffer | undefined;
   /** Maximum number of keys to return; 0 for no limit. */
   readonly limit?: number | undefined;
+  /** kv-raft ends the page once its values have this size. etcd ignores the field, and so does a txn. */
+  readonly limitBytes?: number | undefined;
   /** The revision to read at; 0 for the latest. */
   readonly revision?: number | undefined;
   readonly sortOrder?: SortOrder | undefined;

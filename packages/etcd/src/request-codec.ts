@@ -54,6 +54,7 @@ export function encodeRangeRequest(request: RangeRequest): string {
       bytes('range_end', request.rangeEnd) +
       integer('limit', request.limit) +
       integer('revision', request.revision) +
+      integer('limit_bytes', request.limitBytes) +
       enumeration('sort_order', request.sortOrder, 'NONE') +
       enumeration('sort_target', request.sortTarget, 'KEY') +
       boolean('serializable', request.serializable) +
@@ -82,6 +83,7 @@ export function decodeRangeRequest(value: unknown): RangeRequest {
     maxModRevision: integerOf(field(source, 'max_mod_revision', 'maxModRevision')),
     minCreateRevision: integerOf(field(source, 'min_create_revision', 'minCreateRevision')),
     maxCreateRevision: integerOf(field(source, 'max_create_revision', 'maxCreateRevision')),
+    ...(source['limit_bytes'] === undefined ? {} : { limitBytes: integerOf(source['limit_bytes']) }),
   };
 }
 

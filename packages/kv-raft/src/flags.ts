@@ -12,6 +12,8 @@ import { parseAuthToken, readJwtOptions } from './auth-token-flag.ts';
 import { nodeDisk } from './disk/node-disk.ts';
 import { unsyncedDisk } from './disk/unsynced-disk.ts';
 import type { InitialMember } from './driver/membership.ts';
+import { QUOTA_BACKEND_BYTES_DEFAULT } from './heap-quota.ts';
+import { KEPT_BYTES_MAX } from './raft/entry-archive.ts';
 import type { KvRaftOptions } from './server.ts';
 import type { AutoCompaction } from './server/auto-compactor.ts';
 import { BCRYPT_COST_DEFAULT, BCRYPT_COST_MAX, BCRYPT_COST_MIN } from './server/passwords.ts';
@@ -89,6 +91,13 @@ export const flags = {
     default: 0,
     min: 0,
     description: 'Raise the NOSPACE alarm when the store is larger than this many bytes (0: 2 GiB).',
+  },
+  'log-cache-bytes': {
+    type: 'integer',
+    default: KEPT_BYTES_MAX,
+    min: 0,
+    description:
+      'Size of the latest Raft log entries that stay in memory. `naru up` lowers it under a small memory limit.',
   },
   'auto-compaction-mode': {
     type: 'string',
@@ -334,8 +343,6 @@ export function parseAutoCompaction(values: Flags): AutoCompaction | undefined {
   return retentionMs === 0 ? undefined : { mode: 'periodic', retentionMs };
 }
 
-export const QUOTA_BACKEND_BYTES_DEFAULT = 2048 * MEBIBYTE;
-
 /**
  * Validates constraints that the flag table cannot express, such as those between flags. @throws UsageError that names the flag
  */
@@ -396,6 +403,7 @@ export async function toOptions(values: Flags): Promise<KvRaftOptions> {
     peerTls: await readTls('peer-'),
     clientCertAuth: values['client-cert-auth'],
     quotaBackendBytes: values['quota-backend-bytes'] || QUOTA_BACKEND_BYTES_DEFAULT,
+    logCacheBytes: values['log-cache-bytes'],
     requestBytesMax: values['max-request-bytes'],
     txnOpsMax: values['max-txn-ops'],
     watchProgressMs: values['watch-progress-notify-interval'] ?? values['experimental-watch-progress-notify-interval'],

@@ -1,5 +1,6 @@
 import { getHeapStatistics } from 'node:v8';
 
+export const QUOTA_BACKEND_BYTES_DEFAULT = 2 ** 31;
 /** Share of V8's heap that the store may use. The rest is for the log, requests and garbage. */
 const HEAP_SHARE = 0.6;
 

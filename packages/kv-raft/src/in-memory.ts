@@ -1,6 +1,6 @@
 import type { Environment } from '@naru/component';
-import { flags, QUOTA_BACKEND_BYTES_DEFAULT } from './flags.ts';
-import { quotaWithinHeap } from './heap-quota.ts';
+import { flags } from './flags.ts';
+import { QUOTA_BACKEND_BYTES_DEFAULT, quotaWithinHeap } from './heap-quota.ts';
 import { SingleMemberConsensus } from './single-member-consensus.ts';
 import { Server, type ServerOptions } from './store-server.ts';
 

@@ -11,7 +11,7 @@ import type { JwtOptions } from './auth-token-flag.ts';
 import { ScratchFile } from './disk/scratch-file.ts';
 import type { Member } from './driver/member.ts';
 import { openMember, type OpenMemberOptions } from './driver/open-member.ts';
-import { quotaWithinHeap } from './heap-quota.ts';
+import { QUOTA_BACKEND_BYTES_DEFAULT, quotaWithinHeap } from './heap-quota.ts';
 import { fetchHash } from './peer/cluster-client.ts';
 import { HttpDiscovery } from './peer/http-discovery.ts';
 import { HttpTransport } from './peer/http-transport.ts';
@@ -51,6 +51,8 @@ export interface KvRaftOptions extends Omit<
     | 'snapshotCount'
     | 'strictReconfigCheck'
   >;
+  /** Size of the latest log entries that stay in memory. Default: 32 MiB. */
+  readonly logCacheBytes?: number;
   readonly listenPeerUrls: readonly string[];
   readonly advertisePeerUrls: readonly string[];
   /** For peer URLs with TLS. As in etcd, a `ca` makes client certificates required. */
@@ -97,7 +99,7 @@ export async function start(options: KvRaftOptions, environment: Environment): P
         ...options.member,
         electionTimeoutMs,
         stateMachine,
-        entryArchive: new EntryArchive(logScratch),
+        entryArchive: new EntryArchive(logScratch, { keptBytesMax: options.logCacheBytes }),
         discovery: new HttpDiscovery(peerPort),
         transport: (ids) =>
           new HttpTransport({
@@ -135,7 +137,8 @@ export async function start(options: KvRaftOptions, environment: Environment): P
 function effectiveQuota(quotaBackendBytes: number, logger: Logger): number {
   const bytes = quotaWithinHeap(quotaBackendBytes);
   if (bytes < quotaBackendBytes)
-    logger.warn(
+    // The default is lowered on every small machine, where a larger heap would not help.
+    logger[quotaBackendBytes === QUOTA_BACKEND_BYTES_DEFAULT ? 'debug' : 'warn'](
       { quotaBackendBytes, bytes },
       "quota lowered to fit the heap limit; raise Node's --max-old-space-size for a larger one",
     );

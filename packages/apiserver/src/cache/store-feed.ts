@@ -13,6 +13,7 @@ import { newExpired, newStatusError } from '@naru/api';
 import type { CorruptObjectError } from '../storage/corrupt-object.ts';
 import type { ObjectStore } from '../storage/object-store.ts';
 import { scanPrefixes } from '../storage/range-scan.ts';
+import type { HistoryLimit } from './history-limit.ts';
 import type { WatchCache } from './watch-cache.ts';
 
 /** How long a read waits for the caches to reach its revision. */
@@ -34,6 +35,7 @@ export interface StoreFeedOptions {
   readonly random: () => number;
   /** `--etcd-prefix`; default /registry. */
   readonly etcdPrefix?: string;
+  readonly historyLimit?: HistoryLimit | undefined;
 }
 
 interface Waiter {
@@ -320,6 +322,7 @@ export class StoreFeed {
     }
     this.#advance(revision);
     this.#flush();
+    this.#options.historyLimit?.enforce(events, this.#caches);
   }
 
   #applyTo(cache: WatchCache, { type, kv }: WatchEvent, key = kv.key.toString()): void {

@@ -28,6 +28,8 @@ const compareKeys = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 
 const HISTORY_EVENTS_MAX = 16_384;
 /** Bytes of changes kept for watches to resume from. */
 const HISTORY_BYTES_MAX = 64 * 1024 * 1024;
+/** The memory of an event in addition to its object's bytes. */
+const EVENT_OVERHEAD_BYTES = 1024;
 /** Older events are evicted until HISTORY_EVENTS_MIN remain (upstream's eventFreshDuration and minimum capacity). */
 const HISTORY_FRESH_MS = 75_000;
 const HISTORY_EVENTS_MIN = 100;
@@ -106,6 +108,7 @@ export class WatchCache {
   #history: (CacheEvent | undefined)[] = [];
   #historyStart = 0;
   #historyBytes = 0;
+  #sizeBytes = 0;
   #windowStart = 0;
   #changedRevision = 0;
   /** The value of #changedRevision at each recent `evictStale` call, used to date events. */
@@ -125,6 +128,16 @@ export class WatchCache {
 
   get size(): number {
     return this.#objects.size;
+  }
+
+  /** The size of the current objects' JSON. */
+  get sizeBytes(): number {
+    return this.#sizeBytes;
+  }
+
+  /** The estimated memory of the events that watches can resume from. */
+  get historyBytes(): number {
+    return this.#historyBytes + (this.#history.length - this.#historyStart) * EVENT_OVERHEAD_BYTES;
   }
 
   /** Revision of the last change, or of the last relist. */
@@ -222,6 +235,7 @@ export class WatchCache {
       this.#onChange?.(previous === undefined ? 'ADDED' : 'MODIFIED', parsed);
       this.#tree.set(key, object);
       for (const index of this.#indexes.values()) index.update(previous, object);
+      this.#sizeBytes += object.bytes.length - (previous?.bytes.length ?? 0);
       return object;
     } catch (error) {
       // Indexes and observers throw on an object whose fields have the wrong types.
@@ -239,6 +253,7 @@ export class WatchCache {
     if (previous === undefined) return undefined;
     this.#objects.delete(key);
     this.#tree.delete(key);
+    this.#sizeBytes -= previous.bytes.length;
     for (const index of this.#indexes.values()) index.update(previous, undefined);
     const own = this.ownWrites.takeDelete(key, previous.revision);
     this.#onChange?.('DELETED', own ?? parseBytes(previous));
@@ -298,6 +313,11 @@ export class WatchCache {
       if (nowMs - snapshot.unusedSinceMs >= HISTORY_FRESH_MS || nowMs - snapshot.keptSinceMs >= SNAPSHOT_AGE_MS_MAX)
         this.#snapshots.delete(revision);
     }
+  }
+
+  /** Evicts the oldest events until `historyBytes` is at most `bytesMax`. */
+  trimHistory(bytesMax: number): void {
+    while (this.historyBytes > Math.max(0, bytesMax)) this.#evictOldest();
   }
 
   #evictOldest(): void {

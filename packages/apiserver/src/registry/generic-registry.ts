@@ -42,6 +42,7 @@ import {
 } from './object-meta.ts';
 import { tracksGeneration } from './generations.ts';
 import { builtInVersions, type KindVersions } from './kind-versions.ts';
+import type { ObjectQuota } from './object-quota.ts';
 import { withoutOldErrors } from './old-errors.ts';
 import type { RequestContext } from '../request/request-context.ts';
 import { keepAllButStatus, resetFieldsOf } from './reset-fields.ts';
@@ -85,12 +86,14 @@ export type UpdateStep = (
   readonly keepsVersion?: boolean;
 }>;
 
-type WriteContext = Pick<RequestContext, 'dryRun' | 'fieldManager'>;
+type WriteContext = Pick<RequestContext, 'dryRun' | 'fieldManager' | 'user'>;
 
 interface PendingWrite {
   readonly key: string;
   /** The stored object, if the write deletes it. */
   readonly removed?: UnstructuredObject | undefined;
+  /** The size of the stored object, unless the write creates it. */
+  readonly oldBytes?: number;
   readonly object: UnstructuredObject;
   /** The object in the storage version. */
   readonly toStore: UnstructuredObject;
@@ -119,6 +122,7 @@ export interface GenericRegistryOptions {
   readonly cache: WatchCache;
   readonly store: ObjectStore;
   readonly admission: AdmissionChain;
+  readonly quota?: ObjectQuota | undefined;
   /** Feature gates that are off by default, and were turned on. */
   readonly enabledGates?: readonly string[] | undefined;
   readonly random: () => number;
@@ -299,9 +303,24 @@ export class GenericRegistry {
     context: WriteContext,
     write: (bytes: Buffer) => Promise<WriteResult>,
   ): Promise<{ readonly result: WriteResult; readonly value: Buffer }> {
-    const { key, object, toStore, transition, removed } = pending;
+    const { key, object, toStore, transition, removed, oldBytes } = pending;
+    const { quota } = this.#options;
     const { ownWrites } = this.cache;
     const value = encodeObject(toStore);
+    let cost = 0;
+    try {
+      if (quota !== undefined && removed === undefined)
+        cost = quota.admit({
+          resource: this.resource,
+          metadata: toStore.metadata,
+          user: context.user.name,
+          bytes: value.length,
+          oldBytes,
+        });
+    } catch (error) {
+      await transition?.rollback();
+      throw error;
+    }
     if (removed === undefined) ownWrites.expectPut(key, toStore, value);
     else if (this.#options.storageVersion === undefined) ownWrites.expectDelete(key, removed);
     let result: WriteResult;
@@ -320,6 +339,8 @@ export class GenericRegistry {
       }
       await transition?.rollback();
       throw error;
+    } finally {
+      quota?.release(cost);
     }
     if (!result.succeeded) ownWrites.cancel(key);
     await (result.succeeded ? transition?.commit() : transition?.rollback());
@@ -396,7 +417,14 @@ export class GenericRegistry {
       if (remove) return { object, bytes: responseBytes(value, stored.modRevision), effect: 'removed' };
       return { ...(await this.#dryWritten(object, value, stored.modRevision)), effect: 'updated' };
     }
-    const pending = { key, object, toStore, transition, removed: remove ? old : undefined };
+    const pending = {
+      key,
+      object,
+      toStore,
+      transition,
+      removed: remove ? old : undefined,
+      oldBytes: stored.value.length,
+    };
     const { result, value } = await this.#write(pending, context, async (bytes) =>
       remove
         ? this.store.delete(key, stored.modRevision)

@@ -4,15 +4,18 @@ import { clusterTime, type Clock, type Logger } from '@naru/component';
 import type { EtcdClient } from '@naru/etcd-client';
 import { AdmissionChain } from './admission-chain.ts';
 import type { AdmissionPlugin } from './admission.ts';
+import { HistoryLimit } from '../cache/history-limit.ts';
 import { StoreFeed } from '../cache/store-feed.ts';
 import { WatchCache } from '../cache/watch-cache.ts';
 import { ParsedCaches } from './parsed-caches.ts';
 import { GenericRegistry, type GenericRegistryOptions } from './generic-registry.ts';
 import { builtInEquivalents } from './kind-versions.ts';
 import type { ObjectObserver } from '../cache/object-observer.ts';
+import { ObjectQuota } from './object-quota.ts';
 import type { StorageHooks } from './storage-hooks.ts';
 import { strategyFor } from './strategies/strategies.ts';
 import type { ResourceRegistration } from './strategy.ts';
+import { compact } from '../storage/compactor.ts';
 import { EventLeases } from '../storage/event-leases.ts';
 import { resourcePrefix } from '../storage/keys.ts';
 import type { ObjectStore } from '../storage/object-store.ts';
@@ -27,6 +30,10 @@ interface ResourceStackOptions {
   readonly random: () => number;
   readonly uuid: () => string;
   readonly eventTtlMs: number;
+  /** Default: no quota. */
+  readonly objectQuotaBytes?: number | undefined;
+  /** Whether the store may be compacted to keep its history in proportion to that quota. */
+  readonly mayCompact?: boolean;
   readonly enabledGates?: GenericRegistryOptions['enabledGates'];
   readonly etcdPrefix: string;
   readonly registrations: readonly ResourceRegistration[];
@@ -51,12 +58,19 @@ export class ResourceStack {
   readonly #registries = new Map<Resource, GenericRegistry>();
   readonly #custom = new Set<GenericRegistry>();
   readonly #options: ResourceStackOptions;
+  readonly #quota: ObjectQuota | undefined;
 
   constructor(options: ResourceStackOptions) {
     this.#options = options;
-    const { client, clock, logger, random, etcdPrefix } = options;
+    const { client, clock, logger, random, etcdPrefix, objectQuotaBytes, mayCompact = false } = options;
     this.store = options.store;
-    this.feed = new StoreFeed({ client, store: this.store, clock, logger, random, etcdPrefix });
+    let historyLimit: HistoryLimit | undefined;
+    if (objectQuotaBytes !== undefined) {
+      this.#quota = new ObjectQuota(objectQuotaBytes);
+      const compactStore = async (revision: number): Promise<void> => await compact(client, revision);
+      historyLimit = new HistoryLimit({ objectQuotaBytes, compact: mayCompact ? compactStore : undefined, logger });
+    }
+    this.feed = new StoreFeed({ client, store: this.store, clock, logger, random, etcdPrefix, historyLimit });
     const leases = new EventLeases(client, () => clusterTime(clock).monotonic());
     const eventTtlSeconds = Math.ceil(options.eventTtlMs / 1000);
     const byPrefix = new Map<string, WatchCache>();
@@ -85,6 +99,7 @@ export class ResourceStack {
         this.newRegistry(registration, cache, { withLease, equivalents: builtInEquivalents(resource) }),
       );
     }
+    this.#quota?.count(this.registries());
   }
 
   registryOf(resource: Resource): GenericRegistry | undefined {
@@ -109,6 +124,7 @@ export class ResourceStack {
       cache,
       store: this.store,
       admission: this.admission,
+      quota: this.#quota,
       enabledGates,
       random,
       uuid,
@@ -120,6 +136,7 @@ export class ResourceStack {
   replaceCustom(before: readonly GenericRegistry[], now: readonly GenericRegistry[]): void {
     for (const registry of before) this.#custom.delete(registry);
     for (const registry of now) this.#custom.add(registry);
+    this.#quota?.count(this.registries());
   }
 
   /** Keeps the watch caches up to date until the signal aborts. */

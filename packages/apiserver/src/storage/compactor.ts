@@ -92,7 +92,11 @@ async function compactWhileFull({ client, clock, logger }: CompactorOptions, sig
 }
 
 /** Ignores an already compacted revision, because other API servers compact too. */
-async function compact(client: CompactorOptions['client'], revision: number, signal?: AbortSignal): Promise<void> {
+export async function compact(
+  client: CompactorOptions['client'],
+  revision: number,
+  signal?: AbortSignal,
+): Promise<void> {
   try {
     await client.compact({ revision }, { signal });
   } catch (error) {

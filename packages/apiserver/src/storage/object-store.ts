@@ -227,8 +227,8 @@ export class ObjectStore implements Disposable {
   }
 
   /** One request for [start, end); `scanRange` chooses limits that bound its size. @throws EtcdError, such as `compacted`. */
-  async range(start: string, end: string, { limit, revision, ...call }: RangeOptions): Promise<RangePage> {
-    const request = { key: Buffer.from(start), rangeEnd: Buffer.from(end), limit, revision };
+  async range(start: string, end: string, { limit, limitBytes, revision, ...call }: RangeOptions): Promise<RangePage> {
+    const request = { key: Buffer.from(start), rangeEnd: Buffer.from(end), limit, limitBytes, revision };
     const { kvs, more, count, header } = await this.#read(request, call);
     const items = kvs.map((kv) => {
       const key = kv.key.toString();

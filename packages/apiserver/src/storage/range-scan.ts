@@ -13,6 +13,8 @@ export const PAGE_KEYS_FIRST = 16;
 export const PAGE_KEYS_MAX = 256;
 /** Target total size of a page's values. */
 const PAGE_BYTES = 4 * 1024 * 1024;
+/** kv-raft ends a page at this size. While it is encoded, sent and decoded, a page takes about ten times as much memory. */
+const LIMIT_BYTES = 1024 * 1024;
 /** A larger response is aborted, unless it is for a single key. */
 const RESPONSE_BYTES_MAX = 48 * 1024 * 1024;
 
@@ -36,6 +38,7 @@ export interface RangePage {
 
 export interface RangeOptions {
   readonly limit: number;
+  readonly limitBytes?: number;
   /** The revision to read at; 0 means the latest. */
   readonly revision: number;
   readonly responseBytesMax?: number | undefined;
@@ -82,7 +85,13 @@ export async function* scanPrefixes(
     let page: RangePage;
     try {
       const responseBytesMax = limit === 1 ? undefined : RESPONSE_BYTES_MAX;
-      page = await store.range(start, end, { limit, revision, responseBytesMax, signal: options.signal });
+      page = await store.range(start, end, {
+        limit,
+        limitBytes: LIMIT_BYTES,
+        revision,
+        responseBytesMax,
+        signal: options.signal,
+      });
     } catch (error) {
       // etcd may need longer than the request timeout to assemble a huge page.
       const mayBeTooSlow = limit > PAGE_KEYS_FIRST && isEtcdError(error, 'unavailable');

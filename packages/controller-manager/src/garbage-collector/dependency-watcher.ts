@@ -49,7 +49,7 @@ export class DependencyWatcher implements AsyncDisposable {
   constructor(context: ControllerContext, handlers: DependencyHandlers) {
     this.#context = context;
     this.#handlers = handlers;
-    this.#definitions = context.informers.informer(customResourceDefinitions);
+    this.#definitions = context.informers.informer(customResourceDefinitions, { metadataOnly: true });
     const changed = (): void => {
       this.#definitionChanges++;
       this.#scheduleDiscovery(REDISCOVER_DELAY_MS);

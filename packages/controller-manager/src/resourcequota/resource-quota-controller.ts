@@ -52,7 +52,9 @@ export class ResourceQuotaController extends KeyedLoop {
       const [resource = '', ...group] = name.split('.');
       for (const key of this.#counting({ group: group.join('.'), resource })) queue.addAfter(key, DISCOVERY_DELAY_MS);
     };
-    context.informers.informer(customResourceDefinitions).addHandlers({ added: defined, updated: defined });
+    context.informers
+      .informer(customResourceDefinitions, { metadataOnly: true })
+      .addHandlers({ added: defined, updated: defined });
   }
 
   override start(signal: AbortSignal): void {

@@ -25,6 +25,16 @@ export function executeRange(store: MvccStore, operation: RangeOperation): Range
   return { type: 'range', revision: current, versions, keysOnly: operation.keysOnly, more, count };
 }
 
+/** Ends a result with the key at which its values reach `limitBytes`; 0 means no limit. */
+export function limitRange(result: RangeResult, limitBytes = 0): RangeResult {
+  if (limitBytes <= 0) return result;
+  const { versions } = result;
+  let bytes = 0;
+  const length = versions.findIndex(({ value }) => (bytes += value.length) >= limitBytes) + 1;
+  if (length === 0 || length === versions.length) return result;
+  return { ...result, versions: versions.slice(0, length), more: true };
+}
+
 function hasFilter(operation: RangeOperation): boolean {
   return (
     operation.minModRevision !== 0 ||

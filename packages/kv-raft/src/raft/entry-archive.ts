@@ -2,7 +2,7 @@ import { Buffer } from 'node:buffer';
 import type { Entry } from './message.ts';
 
 /** Bytes of the latest applied entries that stay in memory. A small store takes a snapshot at about this size, and archives little. */
-const KEPT_BYTES_MAX = 32 << 20;
+export const KEPT_BYTES_MAX = 32 << 20;
 
 /** Off-heap byte storage. It need not be durable, because the WAL holds the same entries. */
 export interface EntryScratch {
@@ -27,7 +27,10 @@ export class EntryArchive {
   readonly keptBytesMax: number;
   readonly #scratch: EntryScratch;
 
-  constructor(scratch: EntryScratch, { keptBytesMax = KEPT_BYTES_MAX }: { readonly keptBytesMax?: number } = {}) {
+  constructor(
+    scratch: EntryScratch,
+    { keptBytesMax = KEPT_BYTES_MAX }: { readonly keptBytesMax?: number | undefined } = {},
+  ) {
     this.#scratch = scratch;
     this.keptBytesMax = keptBytesMax;
   }

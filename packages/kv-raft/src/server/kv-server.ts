@@ -13,7 +13,7 @@ import {
 } from '@naru/etcd';
 import { refuseOperation } from '../state-machine/access.ts';
 import type { Operation, OperationResult, TxnOperation, TxnResult } from '../mvcc/operation.ts';
-import { executeRange } from '../mvcc/range.ts';
+import { executeRange, limitRange } from '../mvcc/range.ts';
 import {
   checkRequest,
   deleteRangeOperation,
@@ -75,8 +75,9 @@ export class KvServer {
     if (this.#guard.enabled) await this.#checkAccess(operation, credentials);
     const result = executeRange(this.#machine.store, operation);
     if (result.type === 'error') throw new EtcdError(result.code);
-    checkSize(result, format);
-    return rangeResponse(result, this.#proposer.header(result.revision));
+    const page = limitRange(result, request.limitBytes);
+    checkSize(page, format);
+    return rangeResponse(page, this.#proposer.header(result.revision));
   }
 
   async put(request: PutRequest, credentials?: Credentials): Promise<PutResponse> {

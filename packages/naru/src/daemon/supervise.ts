@@ -6,6 +6,7 @@ import { collectStartupGarbage, createLogger, type Logger } from '@naru/componen
 import { formatFlags } from '../base/command-line.ts';
 import { MustNotServeError } from '../base/errors.ts';
 import { commandFile } from '../base/installation.ts';
+import { memoryLimitBytes } from '../base/machine-memory.ts';
 import { followStopLimits, SECOND_CTRL_C } from '../base/stop-signals.ts';
 import { withCommands, type CommandContext } from '../base/terminal.ts';
 import { notifyReady } from '../host/systemd/notify.ts';
@@ -15,6 +16,7 @@ import type { Prepare } from '../process/managed-process.ts';
 import { findLeftovers, killLeftovers } from '../process/process-table.ts';
 import type { MachineSpec } from '../spec/cluster-spec.ts';
 import { files, optionsFiles } from '../spec/data-dir-layout.ts';
+import { budgetArgs, objectQuotaBytes } from '../spec/memory-budget.ts';
 import type { ProcessSpec } from '../spec/process-spec.ts';
 import { kindOf } from '../state/saved-options.ts';
 import type { StoreKeeper, StoreKeeperOptions } from '../store/store-keeper.ts';
@@ -73,6 +75,7 @@ async function newSupervisor(
     dataDir,
     processes,
     extraConfig: options.extraConfig,
+    startArgs: (spec) => budgetArgs(spec, objectQuotaBytes(processes, memoryLimitBytes())),
     print,
   });
   followStopLimits(context, (graceMs) => supervisor.shortenStop(graceMs));

@@ -1,6 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { backoffMs, type Logger } from '@naru/component';
 import { RefusedError } from '../base/errors.ts';
+import type { OomKills } from '../base/machine-memory.ts';
 import type { ProcessSpec } from '../spec/process-spec.ts';
 import { logSize, readLastError } from '../state/log-files.ts';
 import type { CompactProcess } from './compact-process.ts';
@@ -22,6 +23,8 @@ export interface ProcessStatus {
   readonly state: ProcessState;
   readonly restarts: number;
   readonly exit?: string;
+  /** When the kernel last killed the process for lack of memory. */
+  readonly oomKilledAt?: string;
   /** In the state `waiting`: why, as words that follow the process's name. */
   readonly reason?: string;
   readonly startedAt?: string;
@@ -42,6 +45,7 @@ interface ManagedProcessOptions {
   readonly prepare?: Prepare | undefined;
   /** Returns arguments to append, at each start. */
   readonly startArgs?: () => readonly string[];
+  readonly oomKills?: OomKills;
   readonly env: NodeJS.ProcessEnv;
   readonly cwd: string;
   readonly logFile: string;
@@ -58,6 +62,8 @@ export interface Replacement {
   readonly graceMs: number;
 }
 
+/** The exit of a process that the kernel has killed for lack of memory. */
+export const OOM_EXIT = 'out of memory';
 const READY_POLL_MS = 100;
 const restartBackoff = { baseMs: 200, maxMs: 10_000 } as const;
 /** The restart backoff is reset after a process has run this long. */
@@ -77,6 +83,7 @@ export class ManagedProcess {
   #failures = 0;
   #startedAt = 0;
   #exit: string | undefined;
+  #oomKilledAt: string | undefined;
   #reason = '';
   #retry = new AbortController();
   /** The size of the log when the process was last started on request, or became healthy. */
@@ -114,6 +121,7 @@ export class ManagedProcess {
       state: this.#state,
       restarts: this.#restarts,
       ...(this.#exit === undefined ? {} : { exit: this.#exit }),
+      ...(this.#oomKilledAt === undefined ? {} : { oomKilledAt: this.#oomKilledAt }),
       ...(this.#state === 'waiting' ? { reason: this.#reason } : {}),
       ...(this.#startedAt === 0 ? {} : { startedAt: new Date(this.#startedAt).toISOString() }),
     };
@@ -181,7 +189,10 @@ export class ManagedProcess {
     this.#exited = child.exited.then((exit) => {
       if (this.#child !== child) return;
       this.#child = undefined;
-      this.#exit = exit;
+      const isUnexpectedKill = exit === 'SIGKILL' && this.#state !== 'killed' && this.#state !== 'stopped';
+      const isOom = isUnexpectedKill && this.#options.oomKills?.explains(child.pid ?? 0) === true;
+      if (isOom) this.#oomKilledAt = new Date().toISOString();
+      this.#exit = isOom ? OOM_EXIT : exit;
       this.#afterExit();
     });
   }

@@ -1,6 +1,9 @@
 /** Explains why processes are not ready, beginning with those that wait for no other. Pure. */
 import { shellWord } from '../base/shell.ts';
-import type { ProcessStatus } from '../process/managed-process.ts';
+import { COMPACT } from '../process/compact-process.ts';
+import { OOM_EXIT, type ProcessStatus } from '../process/managed-process.ts';
+import { memoryAdvice } from '../spec/memory-budget.ts';
+import { listNames } from '../store/store-advice.ts';
 import { quorumOf } from '../store/store-status.ts';
 
 /** What the supervisor knows about a process that is not ready. */
@@ -47,6 +50,20 @@ function rankOf(own: ProcessStatus, root: ProcessStatus): number {
   return own === root ? 1 : 2;
 }
 
+/** A line about the processes that the kernel has killed for lack of memory, if there are any. */
+export function describeOomKills(all: readonly ProcessStatus[], limitBytes: number): readonly string[] {
+  const last = all
+    .flatMap(({ oomKilledAt }) => oomKilledAt ?? [])
+    .toSorted()
+    .at(-1);
+  if (last === undefined) return [];
+  const victims = all.filter(({ oomKilledAt }) => oomKilledAt !== undefined);
+  const names = new Set(victims.map(({ name, compact }) => (compact === true ? `the ${COMPACT} process` : name)));
+  return [
+    `memory ran out: the kernel killed ${listNames([...names])}, most recently at ${last}. The limit is ${Math.floor(limitBytes / 2 ** 20)} MiB. ${memoryAdvice(all)}`,
+  ];
+}
+
 /** One line for each failing process, the first causes first, and what to do about the first one. */
 export function explain(all: readonly ProcessStatus[], findings: readonly Finding[], now: Date): readonly string[] {
   const failing = new Set(findings.map(({ name }) => name));
@@ -61,9 +78,12 @@ export function explain(all: readonly ProcessStatus[], findings: readonly Findin
     .toSorted((a, b) => rankOf(a.own, a.root) - rankOf(b.own, b.root));
   const [first] = problems;
   if (first === undefined) return [];
+  const isOutOfMemory = problems.some(({ own }) => own.exit === OOM_EXIT);
   const lines = problems.slice(0, LINES_MAX).map(({ own, found, root }) => {
     const state = root === own ? stateOf(own, found) : `waits for ${root.name}`;
-    return `${own.name} ${state}${found.error === undefined ? '' : `; its last error: ${found.error}`}`;
+    // An OOM kill leaves no trace in the logs, whose errors would point elsewhere.
+    const error = isOutOfMemory ? undefined : found.error;
+    return `${own.name} ${state}${error === undefined ? '' : `; its last error: ${error}`}`;
   });
   if (problems.length > LINES_MAX) lines.push(`and ${problems.length - LINES_MAX} more`);
   if (lines.some((line) => /certificate (?:is not yet valid|has expired)/u.test(line)))

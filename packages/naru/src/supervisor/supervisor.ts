@@ -4,6 +4,7 @@ import { NODE_DOWN_ANNOTATION } from '@naru/api';
 import { messageOf, type Logger } from '@naru/component';
 import { RefusedError } from '../base/errors.ts';
 import { installedVersion } from '../base/installation.ts';
+import { memoryLimitBytes, OomKills } from '../base/machine-memory.ts';
 import { COMPACT, CompactProcess } from '../process/compact-process.ts';
 import { processCommand, type ComponentCommand } from '../process/component-command.ts';
 import { ManagedProcess, type Prepare, type ProcessStatus } from '../process/managed-process.ts';
@@ -19,7 +20,7 @@ import { registeredNodes, type ProcessSpec } from '../spec/process-spec.ts';
 import { releaseReserve, reserveSpace } from '../state/disk-space.ts';
 import { boundLog, logFileOf, prepareLogs, SUPERVISOR_LOG } from '../state/log-files.ts';
 import { leaderOf, quorumOf, type StoreStatus } from '../store/store-status.ts';
-import { explain, USAGE_EXIT, type Finding } from './diagnosis.ts';
+import { describeOomKills, explain, USAGE_EXIT, type Finding } from './diagnosis.ts';
 import { isListening } from './health.ts';
 
 /** The health checks that the supervisor runs. */
@@ -44,6 +45,8 @@ interface SupervisorOptions {
   readonly print?: (line: string) => void;
   /** Returns the hook, if any, to run before each start of a process. */
   readonly prepare?: ((spec: ProcessSpec) => Prepare | undefined) | undefined;
+  /** Returns arguments to append, at each start of a process. */
+  readonly startArgs?: (spec: ProcessSpec) => readonly string[];
   /** How long the API's clients wait for an API server to listen. Default: 3 s. */
   readonly listenWaitMs?: number;
 }
@@ -152,6 +155,7 @@ export class Supervisor implements AsyncDisposable {
       cwd: dataDir,
       logFile: this.logFile(COMPACT),
     });
+    const oomKills = new OomKills();
     this.#processes = new Map(
       processes.map((spec) => [
         spec.name,
@@ -160,7 +164,8 @@ export class Supervisor implements AsyncDisposable {
           command: processCommand(spec, command),
           compact: spec.compact === true ? this.#compact : undefined,
           prepare: options.prepare?.(spec),
-          startArgs: () => sharedPortArgs(spec, this.#processes.values()),
+          startArgs: () => [...(options.startArgs?.(spec) ?? []), ...sharedPortArgs(spec, this.#processes.values())],
+          oomKills,
           env,
           cwd: dataDir,
           logFile: this.logFile(spec.name),
@@ -246,8 +251,14 @@ export class Supervisor implements AsyncDisposable {
     return [...this.#processes.keys(), COMPACT, SUPERVISOR_LOG];
   }
 
-  /** Why processes or nodes are not ready; empty if all are, or were taken down on purpose. */
+  /** Reports OOM kills, also once the processes have recovered, and why processes or nodes are not ready. */
   async diagnose(): Promise<readonly string[]> {
+    const unready = await this.#explainUnready();
+    return [...describeOomKills(this.status().processes, memoryLimitBytes()), ...unready];
+  }
+
+  /** Empty if all processes and nodes are ready, or were taken down on purpose. */
+  async #explainUnready(): Promise<readonly string[]> {
     const all = [...this.#processes.values()];
     const isFailing = all.some(({ state }) => ['starting', 'exited', 'waiting'].includes(state));
     // A start that has failed stops the processes, possibly before the command that waits for it asks.

@@ -2,12 +2,15 @@
 import { spawn } from 'node:child_process';
 import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
+import { totalmem } from 'node:os';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
+import { memoryLimitBytes } from '../../base/machine-memory.ts';
 import { followStopLimits } from '../../base/stop-signals.ts';
 import type { CommandContext } from '../../base/terminal.ts';
 import { componentCommand, componentEnvironment, type ComponentCommand } from '../../process/component-command.ts';
 import { NodeCleanup } from '../../process/node-cleanup.ts';
 import { KV_METRICS_PORT } from '../../spec/compose-cluster.ts';
+import { budgetArgs, objectQuotaBytes } from '../../spec/memory-budget.ts';
 import { overrideFlags, type ProcessSpec } from '../../spec/process-spec.ts';
 import type { Topology } from '../../spec/topology.ts';
 import { prepareMember } from '../../store/member-launch.ts';
@@ -37,6 +40,17 @@ async function prepareHealthCheck({ apiserverPort }: Topology, spec: ProcessSpec
   const own = `127.30.${randomInt(256)}.${randomInt(1, 255)}`;
   await declareHealthCheck(`http://${own}:${apiserverPort}/`, 400);
   return [`--bind-address=${own}`];
+}
+
+/** The whole cluster must fit on the host, and this process in its container. */
+export function memoryFlags(
+  { processes }: Topology,
+  spec: ProcessSpec,
+  { hostBytes, containerBytes }: { readonly hostBytes: number; readonly containerBytes: number },
+): readonly string[] {
+  // The Compose files run two replicas of the API server.
+  const all = [...processes, ...processes.filter(({ role }) => role === 'apiserver')];
+  return budgetArgs(spec, Math.min(objectQuotaBytes(all, hostBytes), objectQuotaBytes([spec], containerBytes)));
 }
 
 /** Waits until a store member may start. @returns its arguments, or undefined if the signal aborted first */
@@ -74,7 +88,12 @@ export async function runComponent(
   const needed = values.filter((each) => each.startsWith(`${topology.pki}/`));
   const healthFlags = await prepareHealthCheck(topology, spec);
   if (!(await waitForFiles(needed, context))) return 0;
-  const given = [...spec.args, ...healthFlags, ...flags];
+  const given = [
+    ...spec.args,
+    ...healthFlags,
+    ...memoryFlags(topology, spec, { hostBytes: totalmem(), containerBytes: memoryLimitBytes() }),
+    ...flags,
+  ];
   const args = spec.role === 'kv' ? await memberArgs(topology, { ...spec, args: given }, context) : given;
   if (args === undefined) return 0;
   const command = await componentCommand(context.print);

@@ -5,6 +5,7 @@ import { UsageError } from '@naru/component';
 import { unsupportedSystem } from '../../base/installation.ts';
 import { launcherSettings } from '../../base/launcher-settings.ts';
 import { withCommands, type CommandContext } from '../../base/terminal.ts';
+import { memoryLimitBytes } from '../../base/machine-memory.ts';
 import { superviseInBackground } from '../../daemon/background.ts';
 import { superviseCluster, supervisedCluster } from '../../daemon/cluster-daemon.ts';
 import { backgroundLines, printReady } from '../../daemon/start-banner.ts';
@@ -24,6 +25,7 @@ import { describeHostNode } from '../../spec/host-node.ts';
 import { withCheckedPool } from '../../spec/load-balancer-pool.ts';
 import { optionChanges } from '../../spec/option-changes.ts';
 import type { ClusterOptions } from '../../spec/options.ts';
+import { describeMemoryShortage } from '../../spec/memory-budget.ts';
 import { describeCluster, type Topology } from '../../spec/topology.ts';
 import { validateOptions } from '../../spec/validate-options.ts';
 import { claimDataDir } from '../../state/data-dir.ts';
@@ -122,6 +124,8 @@ export async function up(request: UpRequest, context: CommandContext): Promise<n
   const needs: Needs = { address: ['listen', options.listen], portBase: options.portBase, otherPorts };
   if (!takesOver && !(await clearForStart(topology, needs, context))) return 1;
   await checkStore(topology, context);
+  const shortage = describeMemoryShortage(topology.processes, memoryLimitBytes());
+  if (shortage !== undefined) context.remark(shortage);
 
   await recordClaim();
   if (!existsSync(join(dataDir, files.adminPem))) print('generating certificates');

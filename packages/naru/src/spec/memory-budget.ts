@@ -1,0 +1,58 @@
+/** Divides a memory limit between a machine's processes and the cluster's objects. Pure. */
+import { flagValue, toArgs, type ProcessSpec, type Role } from './process-spec.ts';
+
+type Process = Pick<ProcessSpec, 'role' | 'args' | 'compact'>;
+
+const MIB = 2 ** 20;
+/** What processes need under load in an empty cluster. `test/robustness/memory-limit.test.ts` checks these estimates. */
+const SUPERVISOR_MIB = 60;
+const COMPACT_MIB = 250;
+const OTHER_MIB = 30;
+const roleMib: Partial<Record<Role, number>> = { kv: 80, apiserver: 120, 'controller-manager': 60 };
+/** Memory for each byte of a copy of the objects. The rest is history and uncollected garbage. */
+const BYTES_PER_BYTE = 2;
+/** The quota of a cluster that does not fit. It may still run, for example with swap. */
+const QUOTA_BYTES_MIN = 8 * MIB;
+/** The share of the quota that a store member caches of its log, and the member's default. */
+const LOG_CACHE_SHARE = 1 / 8;
+const LOG_CACHE_BYTES_MAX = 32 * MIB;
+
+function baseBytes(processes: readonly Process[]): number {
+  const separate = processes.filter(({ compact }) => compact !== true);
+  const shared = SUPERVISOR_MIB + (separate.length < processes.length ? COMPACT_MIB : 0);
+  return MIB * separate.reduce((sum, { role }) => sum + (roleMib[role] ?? OTHER_MIB), shared);
+}
+
+/** Each store member and API server has a copy of the objects, and their clients together have another. */
+function bytesPerObjectByte(processes: readonly Process[]): number {
+  return BYTES_PER_BYTE * (1 + processes.filter(({ role }) => role === 'kv' || role === 'apiserver').length);
+}
+
+/** The size of the objects that these processes can hold within a limit. Infinity if the user has set the store's quota. */
+export function objectQuotaBytes(processes: readonly Process[], limitBytes: number): number {
+  if (processes.some(({ args }) => Number(flagValue(args, 'quota-backend-bytes')) > 0)) return Infinity;
+  return Math.max(QUOTA_BYTES_MIN, Math.floor((limitBytes - baseBytes(processes)) / bytesPerObjectByte(processes)));
+}
+
+/** The flags that keep a process within the budget, unless it has them already. */
+export function budgetArgs({ role, args }: Process, quotaBytes: number): readonly string[] {
+  const unlessSet = (name: string, bytes: number): readonly string[] =>
+    flagValue(args, name) === undefined ? toArgs({ [name]: String(Math.floor(bytes)) }) : [];
+  if (role === 'apiserver' && quotaBytes < Infinity) return unlessSet('object-quota-bytes', quotaBytes);
+  const logBytes = quotaBytes * LOG_CACHE_SHARE;
+  return role === 'kv' && logBytes < LOG_CACHE_BYTES_MAX ? unlessSet('log-cache-bytes', logBytes) : [];
+}
+
+/** What a user can do about too little memory. */
+export function memoryAdvice(processes: readonly { readonly role: string; readonly compact?: true }[]): string {
+  return processes.some(({ role, compact }) => role === 'apiserver' && compact !== true)
+    ? 'Add memory, or create the cluster with --compact, which runs its components in one process.'
+    : 'Add memory, or run fewer pods.';
+}
+
+/** A warning if the processes do not fit in the limit. */
+export function describeMemoryShortage(processes: readonly Process[], limitBytes: number): string | undefined {
+  const needed = baseBytes(processes) + QUOTA_BYTES_MIN * bytesPerObjectByte(processes);
+  if (needed <= limitBytes) return undefined;
+  return `warning: this cluster needs about ${needed / MIB} MiB of memory under load, but its machine or cgroup has ${Math.floor(limitBytes / MIB)} MiB. ${memoryAdvice(processes)}`;
+}
