@@ -163,6 +163,7 @@ function resourceDiscovery(resource: Resource): object {
 /** The aggregated discovery document: the core group at `/api`, all other groups at `/apis`. */
 export function aggregatedDiscoveryDocument(resources: Iterable<Resource>, at: '/api' | '/apis'): object {
   const all = [...resources];
+  const byVersion = Map.groupBy(all, ({ group, version }) => `${group}/${version}`);
   const groups = apiGroupsOf(all).filter(({ name }) => (name === '') === (at === '/api'));
   return {
     kind: 'APIGroupDiscoveryList',
@@ -172,7 +173,7 @@ export function aggregatedDiscoveryDocument(resources: Iterable<Resource>, at: '
       metadata: name === '' ? {} : { name },
       versions: versions.map((version) => ({
         version,
-        resources: all.filter((each) => each.group === name && each.version === version).map(resourceDiscovery),
+        resources: (byVersion.get(`${name}/${version}`) ?? []).map(resourceDiscovery),
         freshness: 'Current',
       })),
     })),

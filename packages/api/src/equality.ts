@@ -30,6 +30,15 @@ function equalObjects(a: JsonObject, b: JsonObject): boolean {
   return fields === 0;
 }
 
+/** A key for a Map or Set that is the same for values that are `equalJson`. */
+export function jsonKey(value: unknown): string {
+  if (Array.isArray(value)) return `[${value.map(jsonKey).join()}]`;
+  if (!isJsonObject(value)) return JSON.stringify(value);
+  const names = Object.keys(value).filter((name) => value[name] !== undefined);
+  const fields = names.sort().map((name) => `${JSON.stringify(name)}:${jsonKey(value[name])}`);
+  return `{${fields.join()}}`;
+}
+
 /**
  * Deep equality like upstream's `apiequality.Semantic.DeepEqual`. Absent fields, nulls, empty lists and empty maps are all equal
  * to each other.

@@ -84,9 +84,20 @@ export function formatFieldError(error: FieldError): string {
   return `${error.field}: ${fieldErrorBody(error)}`;
 }
 
+/** Errors beyond this much text are only counted. Each item of a list can have an error that quotes the whole list. */
+const REPORTED_CHARACTERS_MAX = 1024 * 1024;
+
+function reportedErrors(errors: readonly FieldError[]): readonly FieldError[] {
+  let characters = 0;
+  const last = errors.findIndex((each) => (characters += formatFieldError(each).length) > REPORTED_CHARACTERS_MAX);
+  return last === -1 ? errors : errors.slice(0, last + 1);
+}
+
 /** Formats errors as one message, without duplicates. Several are enclosed in brackets. */
 export function formatFieldErrors(errors: readonly FieldError[]): string {
-  const texts = [...new Set(errors.map(formatFieldError))];
+  const reported = reportedErrors(errors);
+  const texts = [...new Set(reported.map(formatFieldError))];
+  if (reported.length < errors.length) texts.push(`and ${errors.length - reported.length} more`);
   return texts.length === 1 ? texts.join() : `[${texts.join(', ')}]`;
 }
 
@@ -101,6 +112,10 @@ export function newInvalid(
     ...(name === '' ? {} : { name }),
     ...(kind.group === '' ? {} : { group: kind.group }),
     ...(kind.kind === '' ? {} : { kind: kind.kind }),
-    causes: errors.map((error) => ({ reason: error.type, message: fieldErrorBody(error), field: error.field })),
+    causes: reportedErrors(errors).map((error) => ({
+      reason: error.type,
+      message: fieldErrorBody(error),
+      field: error.field,
+    })),
   });
 }

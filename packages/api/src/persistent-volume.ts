@@ -76,7 +76,7 @@ export function hasVolumeMode({ spec }: PersistentVolume, claim: PersistentVolum
 }
 
 export function hasAccessModes({ spec }: PersistentVolume, claim: PersistentVolumeClaim): boolean {
-  return (claim.spec?.accessModes ?? []).every((mode) => spec?.accessModes?.includes(mode) === true);
+  return new Set(claim.spec?.accessModes).isSubsetOf(new Set(spec?.accessModes));
 }
 
 /**

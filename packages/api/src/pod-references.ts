@@ -1,6 +1,6 @@
 /** Finds the API objects that a pod references and its node must read (k8s.io/kubernetes/pkg/api/v1/pod). */
 import { namespaceOf } from './object-meta.ts';
-import type { PersistentVolume, Pod, PodSpec, Volume } from './object.ts';
+import type { Model, PersistentVolume, Pod, PodSpec, Volume } from './object.ts';
 import { allContainers } from './pod-containers.ts';
 
 /** Marks mirror pods, which represent a kubelet's static pods in the API. */
@@ -52,6 +52,11 @@ export function claimNameOf(pod: Pod, { name, ephemeral, persistentVolumeClaim }
   return ephemeral === undefined ? persistentVolumeClaim?.claimName : `${pod.metadata.name ?? ''}-${name}`;
 }
 
+type ClaimStatus = Model<'V1PodResourceClaimStatus'>;
+
+/** The claim statuses of each pod by name, because callers resolve all of its entries. */
+const claimStatuses = new WeakMap<readonly ClaimStatus[], ReadonlyMap<string, ClaimStatus>>();
+
 /**
  * What names the ResourceClaim of an entry of `spec.resourceClaims`: the entry itself, or its status. Undefined until the claim of
  * a template has been created. A status without a name means that the entry needs no claim.
@@ -61,7 +66,10 @@ export function resolveResourceClaim(
   entry: { readonly name: string; readonly resourceClaimName?: string },
 ): { readonly resourceClaimName?: string } | undefined {
   if (entry.resourceClaimName !== undefined) return entry;
-  return status?.resourceClaimStatuses?.find(({ name }) => name === entry.name);
+  const list = status?.resourceClaimStatuses;
+  if (list === undefined) return undefined;
+  if (!claimStatuses.has(list)) claimStatuses.set(list, new Map(list.map((each) => [each.name, each])));
+  return claimStatuses.get(list)?.get(entry.name);
 }
 
 function resourceClaimsOf(pod: Pod): readonly Name[] {

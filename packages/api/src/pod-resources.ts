@@ -81,7 +81,10 @@ export function reservedSpec({ spec, status }: Pod, part: 'requests' | 'limits' 
   const isInfeasible = status.conditions?.some(
     ({ type, reason }) => type === 'PodResizePending' && reason === 'Infeasible',
   );
-  const statuses = [...status.containerStatuses, ...(status.initContainerStatuses ?? [])];
+  const statuses = Map.groupBy(
+    [...status.containerStatuses, ...(status.initContainerStatuses ?? [])],
+    ({ name }) => name,
+  );
   const reserve = <T extends Pick<Container, 'resources'>>(owner: T, held: Held | undefined): T => {
     const desired = owner.resources?.[part] ?? {};
     const allocated = part === 'requests' ? held?.allocatedResources : undefined;
@@ -93,11 +96,7 @@ export function reservedSpec({ spec, status }: Pod, part: 'requests' | 'limits' 
     const texts = Object.fromEntries([...most].map(([name, amount]) => [name, String(amount)]));
     return { ...owner, resources: { ...owner.resources, [part]: texts } };
   };
-  const reserved = (container: Container): Container =>
-    reserve(
-      container,
-      statuses.find(({ name }) => name === container.name),
-    );
+  const reserved = (container: Container): Container => reserve(container, statuses.get(container.name)?.[0]);
   const whole = hasPodLevelRequests(spec) ? reserve(spec, status) : spec;
   const containers = spec.containers.map(reserved);
   const initContainers = spec.initContainers?.map(reserved);
@@ -117,10 +116,13 @@ function aggregate(spec: PodSpec | undefined, of: (container: Container) => Amou
     if (isSidecar(container)) {
       addAmounts(total, needs);
       addAmounts(sidecars, needs);
-      raiseAmounts(initPeak, sidecars);
     } else {
+      // Resources that only the sidecars need cannot exceed the total.
       const running = new Map(needs);
-      addAmounts(running, sidecars);
+      for (const [name, amount] of needs) {
+        const held = sidecars.get(name);
+        if (held !== undefined) running.set(name, amount.add(held));
+      }
       raiseAmounts(initPeak, running);
     }
   }

@@ -33,8 +33,17 @@ export function mayRestartAllContainers(spec: PodSpec | undefined): boolean {
 
 /** Whether a status update may not take the named container out of the terminated state that has this exit code. */
 export function isFinalTermination(spec: PodSpec | undefined, name: string, exitCode: number): boolean {
-  const container = initAndRegularContainers(spec).find((each) => each.name === name);
-  if (container === undefined) return spec?.ephemeralContainers?.some((each) => each.name === name) === true;
-  if (spec?.restartPolicy === 'Always' || isSidecar(container) || mayRestartAllContainers(spec)) return false;
-  return !restartsAfterExit(spec, container, exitCode);
+  return finalTerminationsOf(spec)(name, exitCode);
+}
+
+/** Returns `isFinalTermination` for any number of a pod's containers, after one pass over the spec. */
+export function finalTerminationsOf(spec: PodSpec | undefined): (name: string, exitCode: number) => boolean {
+  const containers = new Map(initAndRegularContainers(spec).map((each) => [each.name, each]));
+  const ephemeral = new Set(spec?.ephemeralContainers?.map(({ name }) => name));
+  const mayRestartAny = spec?.restartPolicy === 'Always' || mayRestartAllContainers(spec);
+  return (name, exitCode) => {
+    const container = containers.get(name);
+    if (container === undefined) return ephemeral.has(name);
+    return !mayRestartAny && !isSidecar(container) && !restartsAfterExit(spec, container, exitCode);
+  };
 }

@@ -20,12 +20,34 @@ export function isTolerated(tolerations: readonly Toleration[] | undefined, tain
   return tolerations?.some((each) => tolerates(each, taint)) ?? false;
 }
 
+/** Up to this many taints, scanning the tolerations for each is faster than indexing them. */
+const SCANNED_TAINTS_MAX = 32;
+
+/** Returns a function that finds the first toleration that matches one of `taints`. Calling it for all takes linear time. */
+export function tolerationFinder(
+  taints: readonly Taint[] = [],
+  tolerations: readonly Toleration[] = [],
+): (taint: Taint) => Toleration | undefined {
+  if (taints.length <= SCANNED_TAINTS_MAX) return (taint) => tolerations.find((each) => tolerates(each, taint));
+  const positions = new Map<string, number>();
+  for (const [i, toleration] of tolerations.entries()) {
+    const { effect = '', key = '', operator, value = '' } = toleration;
+    const pattern = operator === 'Exists' ? `${effect} ${key}` : `${effect} ${key}=${value}`;
+    if (!positions.has(pattern) && tolerates(toleration, { effect, key, value })) positions.set(pattern, i);
+  }
+  return ({ effect, key, value = '' }) => {
+    const patterns = ['', key, `${key}=${value}`].flatMap((each) => [` ${each}`, `${effect} ${each}`]);
+    return tolerations[Math.min(...patterns.map((each) => positions.get(each) ?? tolerations.length))];
+  };
+}
+
 /** The first NoSchedule or NoExecute taint that pods with these tolerations do not tolerate. */
 export function findUntoleratedTaint(
   taints: readonly Taint[] | undefined,
   tolerations: readonly Toleration[] | undefined,
 ): Taint | undefined {
+  const tolerationOf = tolerationFinder(taints, tolerations);
   return taints?.find(
-    (taint) => (taint.effect === 'NoSchedule' || taint.effect === 'NoExecute') && !isTolerated(tolerations, taint),
+    (taint) => (taint.effect === 'NoSchedule' || taint.effect === 'NoExecute') && tolerationOf(taint) === undefined,
   );
 }

@@ -9,6 +9,7 @@ import {
   fieldRequired,
   fieldTooLong,
   formatFieldError,
+  formatFieldErrors,
   isAlreadyExists,
   isConflict,
   isGone,
@@ -125,4 +126,9 @@ await t.test('paths and API versions', (t) => {
   t.strictSame(parseApiVersion('apps/v1'), { group: 'apps', version: 'v1' });
   t.strictSame(parseApiVersion('v1'), { group: '', version: 'v1' });
   t.end();
+});
+
+await t.test('errors beyond a mebibyte of text are only counted', async (t) => {
+  const errors = ['a', 'b', 'c', 'd', 'e'].map((field) => fieldInvalid(field, 'x'.repeat(600_000), ''));
+  t.equal(formatFieldErrors(errors).replaceAll('x', ''), '[a: Invalid value: "", b: Invalid value: "", and 3 more]');
 });

@@ -8,6 +8,7 @@ import {
   type Taint,
   type Toleration,
   tolerates,
+  tolerationFinder,
 } from '@naru/api';
 import t from 'tap';
 
@@ -87,4 +88,19 @@ await t.test('tolerations', (t) => {
   t.equal(findUntoleratedTaint([prefer], []), undefined);
   t.equal(findUntoleratedTaint(undefined, []), undefined);
   t.end();
+});
+
+await t.test('among many taints, each finds the first toleration that tolerates it', async (t) => {
+  const combine = (effects: readonly string[], keys: readonly string[]): Taint[] =>
+    effects.flatMap((effect) => keys.flatMap((key) => ['', 'x', 'y'].map((value) => ({ effect, key, value }))));
+  const taints = combine(['NoSchedule', 'NoExecute', 'PreferNoSchedule'], ['a', 'b', 'c', 'd']);
+  const all = ['Lt', '', 'Equal', 'Exists'].flatMap((operator) =>
+    combine(['NoExecute', ''], ['a', 'b', '']).map((each) => ({ ...each, operator })),
+  );
+  const lists = all.flatMap((each, i) => [[each], all.slice(i)]);
+  const wrong = lists.filter((list) => {
+    const tolerationOf = tolerationFinder(taints, list);
+    return taints.some((taint) => tolerationOf(taint) !== list.find((each) => tolerates(each, taint)));
+  });
+  t.strictSame(wrong, []);
 });

@@ -260,6 +260,12 @@ await t.test('uncovered rules are what one would gain', async (t) => {
   ];
   t.same(uncoveredRules(owner, [{ verbs: ['get'], apiGroups: [''], resources: ['pods'], resourceNames: ['x'] }]), []);
   t.same(uncoveredRules(owner, [{ verbs: ['get'], nonResourceURLs: ['/healthz/ping'] }]), []);
+  const many = Array.from({ length: 100 }, (_, i) => `n${i}`);
+  t.equal(
+    uncoveredRules(owner, [{ verbs: many, apiGroups: many, resources: many }]).length,
+    10_000,
+    'the report is bounded',
+  );
   const missing = uncoveredRules(owner, [
     { verbs: ['get', 'delete'], apiGroups: [''], resources: ['pods', 'secrets'] },
   ]);

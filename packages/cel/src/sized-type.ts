@@ -95,6 +95,7 @@ function objectType(schema: JsonSchema, maxProperties: number | undefined): Sche
     return { ...declared('map', max, 2), items, keys: keyType };
   }
   const fields = new Map<string, SchemaType>();
+  const required = new Set(schema.required);
   let minSerializedSize = 2;
   for (const [name, each] of Object.entries(schema.properties ?? {})) {
     const type = schemaType(each);
@@ -102,8 +103,7 @@ function objectType(schema: JsonSchema, maxProperties: number | undefined): Sche
     // As upstream, a reserved word such as `namespace` has its size bounds only in its escaped form.
     const celName = escapedName(name);
     if (celName !== undefined) fields.set(celName, type);
-    if (schema.required?.includes(name) === true && each.default === undefined)
-      minSerializedSize += name.length + type.minSerializedSize + 4;
+    if (required.has(name) && each.default === undefined) minSerializedSize += name.length + type.minSerializedSize + 4;
   }
   return { ...declared('object', 0, minSerializedSize), fields };
 }

@@ -65,16 +65,8 @@ function format(template: string, values: readonly unknown[]): string {
 }
 
 function replace(text: string, [from, to]: readonly [string, string], count: number): string {
-  if (count < 0) return text.replaceAll(from, () => to);
-  let result = text;
-  let offset = 0;
-  for (let i = 0; i < count; i++) {
-    const at = result.indexOf(from, offset);
-    if (at === -1) break;
-    result = result.slice(0, at) + to + result.slice(at + from.length);
-    offset = at + to.length + (from === '' ? 1 : 0);
-  }
-  return result;
+  let left = count < 0 ? Infinity : count;
+  return text.replaceAll(from, () => (left-- > 0 ? to : from));
 }
 
 function charAt(text: string, at: bigint): string {

@@ -13,6 +13,8 @@ export { freePort, freePorts, reservePortBase } from './ports.ts';
 export { componentMain } from './component-main.ts';
 export { startControlPlaneProcesses } from './control-plane-processes.ts';
 export * from './process-cluster.ts';
+export * from './growth.ts';
+export * from './grown-fields.ts';
 export { Mutator } from './mutator.ts';
 export { oddObjects, type OddCluster, type OddObjectOptions, type OddObjects } from './odd-objects.ts';
 export {

@@ -2,7 +2,7 @@
 import type { UnstructuredObject } from '../object.ts';
 import { equalJson } from '../equality.ts';
 import { ownedPart, typeIn, type Entry, type FieldOwnership } from './entries.ts';
-import { difference, union, type FieldSet } from './field-set.ts';
+import { difference, type FieldSet } from './field-set.ts';
 import { changedFields, removedFields } from './typed-value.ts';
 
 /** A request to convert an object to `apiVersion`. The converter must not modify the object. */
@@ -60,7 +60,7 @@ export function* changesByVersion(
 export function withoutOverwrittenFields(entry: Entry, changesBy: ChangesByVersion): Entry[] {
   const changes = changesBy.get(entry.meta.apiVersion ?? '');
   if (changes === undefined) return [];
-  return [{ ...entry, set: difference(entry.set, union(changes.changed, changes.removed)) }];
+  return [{ ...entry, set: difference(difference(entry.set, changes.changed), changes.removed) }];
 }
 
 /** Makes equal top-level fields identical. Most writes change little, so this avoids comparing them twice. */

@@ -2,10 +2,10 @@
  * Encodes and decodes metadata.managedFields, and defines which fields are tracked (k8s.io/apimachinery/pkg/util/managedfields).
  */
 import type { ObjectMeta, UnstructuredObject } from '../object.ts';
-import { equalJson } from '../equality.ts';
+import { jsonKey } from '../equality.ts';
 import { isJsonObject, setOwn, type JsonObject } from '../json.ts';
 import type { JsonSchema } from '../structural/structural-schema.ts';
-import { LEAF, parseFieldsV1, sorted, union, type FieldSet } from './field-set.ts';
+import { LEAF, parseFieldsV1, sorted, unionAll, type FieldSet } from './field-set.ts';
 import { structuralType, type Typed } from './shape.ts';
 
 export type ManagedFieldsEntry = NonNullable<ObjectMeta['managedFields']>[number];
@@ -106,16 +106,18 @@ export interface Entry {
   readonly set: FieldSet | undefined;
 }
 
+const hasTime = ({ meta }: Entry): boolean => meta.time !== undefined;
+
 /** Reads a stored object's entries. They were validated on write, so they are not checked again. */
 export function storedEntries(object: UnstructuredObject | undefined): Entry[] {
   const entries = (object?.metadata.managedFields ?? []).map(({ fieldsV1, ...meta }) => ({
     meta,
     set: fieldsV1 as FieldSet | undefined,
   }));
+  if (entries.every(hasTime)) return entries;
   // A write to the scale subresource can leave a manager two entries, of which the one with a time counts.
-  const isSuperseded = ({ meta: a }: Entry): boolean =>
-    a.time === undefined && entries.some(({ meta: b }) => b.time !== undefined && equalJson({ ...a, time: b.time }, b));
-  return entries.filter((each) => !isSuperseded(each));
+  const timed = new Set(entries.filter(hasTime).map(({ meta }) => jsonKey({ ...meta, time: undefined })));
+  return entries.filter((each) => hasTime(each) || !timed.has(jsonKey(each.meta)));
 }
 
 /** Decodes client-supplied entries. Returns undefined if any of them is invalid. */
@@ -160,21 +162,23 @@ function mergeOldest(entries: Entry[]): Entry[] {
   let surplus = updates.length - UPDATE_ENTRIES_MAX;
   if (surplus <= 0) return entries;
   const kept = new Set(entries);
-  const oldest = new Map<string, Entry>();
+  const oldest = new Map<string, Entry[]>();
   for (const entry of updates) {
     if (surplus === 0) break;
-    const { apiVersion = '', time } = entry.meta;
+    const { apiVersion = '' } = entry.meta;
     const older = oldest.get(apiVersion);
-    let merged = entry;
-    if (older !== undefined) {
-      const meta = { manager: ANCIENT, operation: 'Update', apiVersion, ...(time === undefined ? {} : { time }) };
-      merged = { meta, set: union(older.set, entry.set) };
-      kept.delete(older);
-      kept.delete(entry);
-      kept.add(merged);
+    if (older === undefined) oldest.set(apiVersion, [entry]);
+    else {
+      older.push(entry);
       surplus--;
     }
-    oldest.set(apiVersion, merged);
+  }
+  for (const [apiVersion, merged] of oldest) {
+    if (merged.length === 1) continue;
+    for (const entry of merged) kept.delete(entry);
+    const time = merged.at(-1)?.meta.time;
+    const meta = { manager: ANCIENT, operation: 'Update', apiVersion, ...(time === undefined ? {} : { time }) };
+    kept.add({ meta, set: unionAll(merged.map(({ set }) => set)) });
   }
   return [...kept].toSorted(compareEntries);
 }

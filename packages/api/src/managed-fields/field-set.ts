@@ -27,6 +27,16 @@ export function hasSelf(set: FieldSet): boolean {
   return Object.hasOwn(set, SELF) || isEmptyObject(set);
 }
 
+const withChildren = new WeakSet<FieldSet>();
+
+/** `hasSelf` for a set that is compared with each manager's. V8 collects all keys of a large object to yield the first. */
+function cachedHasSelf(set: FieldSet): boolean {
+  if (withChildren.has(set)) return false;
+  if (hasSelf(set)) return true;
+  withChildren.add(set);
+  return false;
+}
+
 export function childOf(set: FieldSet | undefined, element: string): FieldSet | undefined {
   return set !== undefined && Object.hasOwn(set, element) ? set[element] : undefined;
 }
@@ -53,6 +63,14 @@ export function union(a: FieldSet | undefined, b: FieldSet | undefined): FieldSe
   return self || addsSelf ? { [SELF]: LEAF, ...a, ...changed } : { ...a, ...changed };
 }
 
+/** The union of many sets. It merges halves, because adding one set at a time would copy the growing result each time. */
+export function unionAll(sets: readonly (FieldSet | undefined)[]): FieldSet | undefined {
+  if (sets.length <= 1) return sets[0];
+  const half = sets.length >> 1;
+  return union(unionAll(sets.slice(0, half)), unionAll(sets.slice(half)));
+}
+
+/** Set intersection, in time proportional to `a`. */
 export function intersection(a: FieldSet | undefined, b: FieldSet | undefined): FieldSet | undefined {
   if (a === undefined || b === undefined) return undefined;
   const children: Record<string, FieldSet> = {};
@@ -61,21 +79,21 @@ export function intersection(a: FieldSet | undefined, b: FieldSet | undefined): 
     const both = intersection(a[element], childOf(b, element));
     if (both !== undefined) children[element] = both;
   }
-  return build(hasSelf(a) && hasSelf(b), children);
+  return build(hasSelf(a) && cachedHasSelf(b), children);
 }
 
-/** Set difference. Returns `a` itself if the sets are disjoint. */
+/** Set difference, in time proportional to `a`. Returns `a` itself if the sets are disjoint. */
 export function difference(a: FieldSet | undefined, b: FieldSet | undefined): FieldSet | undefined {
   if (a === undefined || b === undefined) return a;
   let rest: Record<string, FieldSet | undefined> | undefined;
-  for (const element of Object.keys(b)) {
-    if (element === SELF || !Object.hasOwn(a, element)) continue;
+  for (const element of Object.keys(a)) {
+    if (element === SELF || !Object.hasOwn(b, element)) continue;
     const before = a[element];
     const left = difference(before, b[element]);
     if (left !== before) (rest ??= {})[element] = left;
   }
   const self = hasSelf(a);
-  const losesSelf = self && hasSelf(b);
+  const losesSelf = self && cachedHasSelf(b);
   if (rest === undefined && !losesSelf) return a;
   const children: Record<string, FieldSet> = {};
   for (const element of Object.keys(a)) {
@@ -101,7 +119,8 @@ export function sorted(set: FieldSet): FieldSet {
   }
   if (isSorted) return changed === undefined ? set : { ...set, ...changed };
   const result: Record<string, FieldSet> = {};
-  for (const element of Object.keys(set).sort((a, b) => (sortKeyOf(a) < sortKeyOf(b) ? -1 : 1)))
+  const elements = Object.keys(set).map((element) => ({ element, key: sortKeyOf(element) }));
+  for (const { element } of elements.sort((a, b) => (a.key < b.key ? -1 : 1)))
     result[element] = changed?.[element] ?? set[element] ?? LEAF;
   return result;
 }
@@ -126,7 +145,7 @@ export function pathsOf(set: FieldSet | undefined, prefix = ''): string[] {
   if (set === undefined) return [];
   const paths = hasSelf(set) && prefix !== '' ? [prefix] : [];
   for (const element of Object.keys(set).toSorted())
-    if (element !== SELF) paths.push(...pathsOf(set[element], prefix + formatElement(element)));
+    if (element !== SELF) for (const path of pathsOf(set[element], prefix + formatElement(element))) paths.push(path);
   return paths;
 }
 

@@ -3,7 +3,7 @@ import type { ObjectMeta, UnstructuredObject } from '../object.ts';
 import { isJsonObject } from '../json.ts';
 import { inVersion, type Versioned } from './changes.ts';
 import { ignored, ignoredMeta, typeIn, type Entry, type FieldOwnership } from './entries.ts';
-import { difference, intersection, union, type FieldSet } from './field-set.ts';
+import { difference, intersection, union, unionAll, type FieldSet } from './field-set.ts';
 import type { Typed } from './shape.ts';
 import { setOf, withNamedFields, withoutFields } from './typed-value.ts';
 
@@ -23,10 +23,8 @@ export function* pruneFields(merged: UnstructuredObject, options: PruneOptions):
   const { application, last, set, others } = options;
   const { apiVersion } = application;
   const managed = new Map([[apiVersion, set]]);
-  for (const each of others) {
-    const { apiVersion: version = '' } = each.meta;
-    managed.set(version, union(managed.get(version), each.set));
-  }
+  for (const [version, entries] of Map.groupBy(others, ({ meta }) => meta.apiVersion ?? ''))
+    managed.set(version, unionAll([managed.get(version), ...entries.map((each) => each.set)]));
   const lastVersion = last?.meta.apiVersion ?? apiVersion;
   if (difference(last?.set, managed.get(lastVersion)) === undefined) return merged;
   const before = yield* inVersion(merged, lastVersion);

@@ -11,7 +11,7 @@ import {
   fieldTypeInvalid,
   type FieldError,
 } from '../field-error.ts';
-import { equalJson } from '../equality.ts';
+import { jsonKey } from '../equality.ts';
 import { isJsonObject, type JsonObject } from '../json.ts';
 import { hasFormat } from './formats.ts';
 import { isUnchanged, listCorrelation } from './list-correlation.ts';
@@ -59,15 +59,20 @@ function typeErrors(value: unknown, schema: JsonSchema, path: string): FieldErro
   return [fieldTypeInvalid(path, type, `${inBody(path)} must be of type ${wanted}: ${JSON.stringify(type)}`)];
 }
 
+/** The members of each enum that has been used, and its error. Every item of a list is checked against the same enum. */
+const enums = new WeakMap<readonly unknown[], { readonly keys: ReadonlySet<string>; error?: FieldError }>();
+
 function enumErrors(value: unknown, { enum: values }: JsonSchema, path: string): FieldError[] {
-  if (values === undefined || values.some((each) => equalJson(each, value))) return [];
-  return [
-    fieldNotSupported(
-      path,
-      value,
-      values.map((each) => (typeof each === 'string' ? each : JSON.stringify(each))),
-    ),
-  ];
+  if (values === undefined) return [];
+  let known = enums.get(values);
+  if (known === undefined) enums.set(values, (known = { keys: new Set(values.map(jsonKey)) }));
+  if (known.keys.has(jsonKey(value))) return [];
+  known.error ??= fieldNotSupported(
+    '',
+    undefined,
+    values.map((each) => (typeof each === 'string' ? each : JSON.stringify(each))),
+  );
+  return [{ ...known.error, field: path, value }];
 }
 
 function numberErrors(value: unknown, schema: JsonSchema, path: string): FieldError[] {
@@ -141,7 +146,8 @@ function listErrors(value: unknown, schema: JsonSchema, { path, old }: Place): F
   const errors: FieldError[] = [];
   if (items !== undefined) {
     const oldOf = listCorrelation(old, schema);
-    for (const [i, each] of value.entries()) errors.push(...validateValue(each, items, `${path}[${i}]`, oldOf(each)));
+    for (const [i, each] of value.entries())
+      for (const error of validateValue(each, items, `${path}[${i}]`, oldOf(each))) errors.push(error);
   }
   if (minItems !== undefined && value.length < minItems)
     errors.push(fieldInvalid(path, value.length, `${inBody(path)} should have at least ${minItems} items`));
@@ -152,7 +158,7 @@ function listErrors(value: unknown, schema: JsonSchema, { path, old }: Place): F
 }
 
 function hasDuplicates(list: readonly unknown[]): boolean {
-  return list.some((each, i) => list.slice(0, i).some((other) => equalJson(each, other)));
+  return new Set(list.map(jsonKey)).size < list.length;
 }
 
 function objectErrors(value: unknown, schema: JsonSchema, { path, old }: Place): FieldError[] {
@@ -161,7 +167,7 @@ function objectErrors(value: unknown, schema: JsonSchema, { path, old }: Place):
   const errors: FieldError[] = [];
   const at = (key: string): string => (path === '' ? key : `${path}.${key}`);
   for (const name of schema.required ?? []) if (!Object.hasOwn(value, name)) errors.push(fieldRequired(at(name)));
-  errors.push(...propertyErrors(value, schema, { at, old: isJsonObject(old) ? old : {} }));
+  for (const error of propertyErrors(value, schema, { at, old: isJsonObject(old) ? old : {} })) errors.push(error);
   const count = Object.keys(value).length;
   if (minProperties !== undefined && count < minProperties)
     errors.push(fieldInvalid(path, count, `${inBody(path)} should have at least ${minProperties} properties`));

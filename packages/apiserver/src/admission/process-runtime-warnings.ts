@@ -34,8 +34,8 @@ export function processRuntimeWarnings(): AdmissionPlugin {
         return;
       const spec = podTemplateOf(resource, object)?.spec;
       if (spec === undefined) return;
-      const known = warningsOf(podTemplateOf(resource, oldObject)?.spec);
-      const added = warningsOf(spec).filter((each) => !known.includes(each));
+      const known = new Set(warningsOf(podTemplateOf(resource, oldObject)?.spec));
+      const added = warningsOf(spec).filter((each) => !known.has(each));
       if (added.length === 0 || !processNodes(store).some((node) => mayRunOn(spec, node))) return;
       for (const warning of added) attributes.warn(warning);
     },

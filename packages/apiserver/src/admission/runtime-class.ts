@@ -1,4 +1,4 @@
-import { equalJson, runtimeClasses, type Pod, type RuntimeClass } from '@naru/api';
+import { equalJson, jsonKey, runtimeClasses, type Pod, type RuntimeClass } from '@naru/api';
 import type { StoredObjects } from '../cache/stored-objects.ts';
 import type { AdmissionAttributes, AdmissionPlugin } from '../registry/admission.ts';
 import { isResource, refuse } from './refusal.ts';
@@ -26,7 +26,8 @@ export const runtimeClass: AdmissionPlugin = {
     }
     if (Object.keys(nodeSelector).length > 0) spec.nodeSelector = { ...spec.nodeSelector, ...nodeSelector };
     const own = spec.tolerations ?? [];
-    const added = tolerations.filter((each) => !own.some((other) => equalJson(other, each)));
+    const present = new Set(own.map(jsonKey));
+    const added = tolerations.filter((each) => !present.has(jsonKey(each)));
     if (added.length > 0) spec.tolerations = [...own, ...structuredClone(added)];
   },
   async validate(attributes, store) {

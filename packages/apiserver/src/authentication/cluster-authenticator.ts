@@ -117,7 +117,8 @@ class UnionAuthenticator implements ClusterAuthenticator {
     if (user === undefined) return undefined;
     const { audiences: given = this.#audiences, ...info } = user;
     const wanted = audiences.length === 0 ? this.#audiences : audiences;
-    const common = wanted.length === 0 ? given : wanted.filter((each) => given.includes(each));
+    const granted = new Set(given);
+    const common = wanted.length === 0 ? given : wanted.filter((each) => granted.has(each));
     return wanted.length > 0 && common.length === 0 ? undefined : { user: authenticated(info), audiences: common };
   }
 }

@@ -123,8 +123,8 @@ export class ServiceAccountTokens {
     if (isLegacy) return await this.#authenticateLegacy(token, claims, audiences);
     if (!this.#isWithinValidity(claims)) return undefined;
     const wanted = audiences.length === 0 ? this.audiences : audiences;
-    const given = [claims['aud'] ?? []].flat() as unknown[];
-    const common = wanted.filter((each) => given.includes(each));
+    const given = new Set<unknown>([claims['aud'] ?? []].flat());
+    const common = wanted.filter((each) => given.has(each));
     if (common.length === 0) return undefined;
     const kubernetes = claims['kubernetes.io'] as KubernetesClaims | undefined;
     if (kubernetes === undefined || !(await this.#boundObjectsExist(kubernetes))) return undefined;

@@ -39,53 +39,83 @@ function urlMatches(pattern: string, path: string): boolean {
   return pattern.endsWith('*') && path.startsWith(pattern.replace(/(?<!\*)\*+$/u, ''));
 }
 
+/** A rule stands for the product of its lists, so a short one can have billions of uncovered combinations. */
+const UNCOVERED_RULES_MAX = 10_000;
+
 /**
- * The privilege escalation check. Returns the `wanted` rules that `owner` does not cover, split into one rule per verb, group,
- * resource and name.
+ * The privilege escalation check. Returns the first `wanted` rules that `owner` does not cover, split into one rule per verb,
+ * group, resource and name.
  */
 export function uncoveredRules(owner: readonly PolicyRule[], wanted: readonly PolicyRule[]): PolicyRule[] {
-  return wanted.flatMap(breakDown).filter((rule) => !owner.some((each) => covers(each, rule)));
+  const grants = owner.map(grantOf);
+  return wanted
+    .values()
+    .flatMap((rule) => uncoveredParts(rule, grants))
+    .take(UNCOVERED_RULES_MAX)
+    .toArray();
 }
 
-function breakDown(rule: PolicyRule): PolicyRule[] {
-  const rules: PolicyRule[] = [];
-  for (const verb of rule.verbs) {
-    for (const apiGroup of rule.apiGroups ?? []) {
-      for (const resource of rule.resources ?? []) {
-        const base = { verbs: [verb], apiGroups: [apiGroup], resources: [resource] };
-        const names = rule.resourceNames ?? [];
-        if (names.length === 0) rules.push(base);
-        else rules.push(...names.map((name) => ({ ...base, resourceNames: [name] })));
-      }
+type RuleField = keyof PolicyRule;
+
+/** An owner's rule, as a test for the values of each field. */
+interface Grant extends Record<RuleField, (value: string) => boolean> {
+  readonly id: number;
+  readonly hasAllNames: boolean;
+}
+
+function grantOf(rule: PolicyRule, id: number): Grant {
+  const testOf = (list: readonly string[] | undefined): ((value: string) => boolean) => {
+    const values = new Set(list);
+    return (value) => values.has('*') || values.has(value);
+  };
+  const hasResource = testOf(rule.resources);
+  const names = new Set(rule.resourceNames);
+  return {
+    id,
+    hasAllNames: names.size === 0,
+    verbs: testOf(rule.verbs),
+    apiGroups: testOf(rule.apiGroups),
+    resources: (name) => hasResource(name) || (name.includes('/') && hasResource(`*${name.slice(name.indexOf('/'))}`)),
+    resourceNames: (name) => names.size === 0 || names.has(name),
+    nonResourceURLs: (url) => (rule.nonResourceURLs ?? []).some((each) => urlMatches(each, url)),
+  };
+}
+
+function* uncoveredParts(rule: PolicyRule, all: readonly Grant[]): Generator<PolicyRule, undefined> {
+  // Values that leave the same grants have the same outcome, so a search that found nothing is not repeated.
+  const covered = new Set<string>();
+  let found = 0;
+  function* search(part: PolicyRule, fields: readonly RuleField[], grants: readonly Grant[]): Generator<PolicyRule> {
+    const [field, ...rest] = fields;
+    if (field === undefined) {
+      if (grants.length > 0) return;
+      found++;
+      yield part;
+      return;
     }
-    rules.push(...(rule.nonResourceURLs ?? []).map((url) => ({ verbs: [verb], nonResourceURLs: [url] })));
+    const key = `${field} ${grants.map(({ id }) => id).join()}`;
+    if (covered.has(key)) return;
+    const before = found;
+    for (const value of rule[field] ?? [])
+      yield* search(
+        { ...part, [field]: [value] },
+        rest,
+        grants.filter((grant) => grant[field](value)),
+      );
+    if (found === before) covered.add(key);
   }
-  return rules;
-}
-
-function covers(owner: PolicyRule, rule: PolicyRule): boolean {
-  if (!coversAll(owner.verbs, rule.verbs)) return false;
-  const urls = rule.nonResourceURLs ?? [];
-  if (urls.length > 0) {
-    return urls.every((url) => (owner.nonResourceURLs ?? []).some((each) => each === url || urlMatches(each, url)));
+  for (const verb of rule.verbs) {
+    const part = { verbs: [verb] };
+    const grants = all.filter((grant) => grant.verbs(verb));
+    if ((rule.resourceNames ?? []).length > 0) yield* search(part, ['apiGroups', 'resources', 'resourceNames'], grants);
+    else
+      yield* search(
+        part,
+        ['apiGroups', 'resources'],
+        grants.filter(({ hasAllNames }) => hasAllNames),
+      );
+    yield* search(part, ['nonResourceURLs'], grants);
   }
-  const resources = rule.resources ?? [];
-  const resourcesCovered = resources.every((resource) => {
-    const slash = resource.indexOf('/');
-    const owned = owner.resources ?? [];
-    return (
-      owned.includes('*') || owned.includes(resource) || (slash !== -1 && owned.includes(`*${resource.slice(slash)}`))
-    );
-  });
-  const ownedNames = owner.resourceNames ?? [];
-  const names = rule.resourceNames ?? [];
-  const namesCovered =
-    ownedNames.length === 0 || (names.length > 0 && names.every((name) => ownedNames.includes(name)));
-  return coversAll(owner.apiGroups, rule.apiGroups) && resourcesCovered && namesCovered;
-}
-
-function coversAll(owner: readonly string[] | undefined, wanted: readonly string[] | undefined): boolean {
-  return owner !== undefined && (owner.includes('*') || (wanted ?? []).every((each) => owner.includes(each)));
 }
 
 /** Merges resource rules that differ only in their verbs. */

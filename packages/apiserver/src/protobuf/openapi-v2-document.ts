@@ -117,6 +117,10 @@ const located: Readonly<Record<string, Field>> = {
 };
 const valued = { ...located, allowEmptyValue: [5, 'boolean'] } as const;
 
+const sections = { paths: [8, 'Paths'], definitions: [9, 'Definitions'] } as const;
+
+export type OpenApiSection = keyof typeof sections;
+
 const messages: Readonly<Record<string, WriteValue>> = {
   Document: struct(
     {
@@ -127,8 +131,7 @@ const messages: Readonly<Record<string, WriteValue>> = {
       schemes: [5, 'string[]'],
       consumes: [6, 'string[]'],
       produces: [7, 'string[]'],
-      paths: [8, 'Paths'],
-      definitions: [9, 'Definitions'],
+      ...sections,
     },
     16,
   ),
@@ -253,8 +256,26 @@ const messages: Readonly<Record<string, WriteValue>> = {
 
 /** Encodes an OpenAPI v2 document as protobuf. It omits security, tags, and shared parameters and responses, which ours lacks. */
 export function encodeOpenApiV2(document: object): Buffer {
+  return encode((writer) => messages['Document']?.(writer, document));
+}
+
+/** Encodes one path or definition. */
+export function encodeOpenApiV2Entry(section: OpenApiSection, name: string, value: unknown): Buffer {
+  return encode((writer) => messages[sections[section][1]]?.(writer, { [name]: value }));
+}
+
+/** The chunks that add encoded entries to a document, when they are appended to it. */
+export function openApiV2Section(section: OpenApiSection, encoded: readonly Buffer[]): Buffer[] {
+  const length = encoded.reduce((sum, each) => sum + each.length, 0);
+  return [
+    encode((writer) => void writer.uint32((sections[section][0] << 3) | LENGTH_DELIMITED).uint32(length)),
+    ...encoded,
+  ];
+}
+
+function encode(write: (writer: Protobuf.Writer) => void): Buffer {
   const { Writer } = createRequire(import.meta.url)('#protobufjs') as typeof Protobuf;
   const writer = Writer.create();
-  messages['Document']?.(writer, document);
+  write(writer);
   return writer.finish() as Buffer;
 }

@@ -211,7 +211,7 @@ function finalizersFor(
   const wanted = [...others];
   if (orphan) wanted.push(orphanFinalizer);
   if (foreground) wanted.push(foregroundFinalizer);
-  const isSame = wanted.length === present.length && wanted.every((each) => present.includes(each));
+  const isSame = wanted.length === present.length && new Set(wanted).isSubsetOf(new Set(present));
   return isSame ? present : wanted;
 }
 

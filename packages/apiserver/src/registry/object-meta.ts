@@ -25,7 +25,8 @@ export function validateObjectMetaUpdate(meta: ObjectMeta, old: ObjectMeta): Fie
   ] as const)
     if (meta[field] !== old[field]) errors.push(immutable(`metadata.${field}`, meta[field]));
   if (old.deletionTimestamp !== undefined) {
-    const added = (meta.finalizers ?? []).filter((each) => !(old.finalizers ?? []).includes(each));
+    const present = new Set(old.finalizers);
+    const added = (meta.finalizers ?? []).filter((each) => !present.has(each));
     if (added.length > 0)
       errors.push(
         fieldForbidden(

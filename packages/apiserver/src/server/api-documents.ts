@@ -1,5 +1,6 @@
 /** Serves the discovery and OpenAPI documents. The large ones are built on first request and cached as bytes. */
 import { createHash } from 'node:crypto';
+import { setImmediate } from 'node:timers/promises';
 import {
   aggregatedDiscoveryDocument,
   apiGroupDocument,
@@ -10,6 +11,7 @@ import {
   openApiV3Document,
   openApiV3Index,
   openApiV3Path,
+  type JsonObject,
   type Resource,
 } from '@naru/api';
 import type { HttpRequest, HttpResponse } from '@naru/component/http2';
@@ -17,18 +19,13 @@ import {
   mergeAggregated,
   mergeGroup,
   mergeGroupList,
-  mergeOpenApiV2,
   mergeOpenApiV3Index,
+  remoteOpenApiV2,
   type RemoteGroupVersion,
 } from './merged-documents.ts';
-import { encodeOpenApiV2 } from '../protobuf/openapi-v2-document.ts';
+import { writeBytes } from './handlers/list-response.ts';
 import { acceptClauses } from './negotiation/negotiation.ts';
-
-/** An encoded document and its hash, which is the ETag. */
-interface CachedDocument {
-  readonly bytes: Buffer;
-  readonly hash: string;
-}
+import { encodeOpenApi, v2Json, v2Protobuf, v3Json, type EncodedDocument } from './openapi-encoding.ts';
 
 const aggregatedMediaType = 'application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList';
 const openApiV2Protobuf = 'application/com.github.proto-openapi.spec.v2.v1.0+protobuf';
@@ -49,7 +46,10 @@ interface ApiDocumentsOptions {
 
 export class ApiDocuments {
   readonly #options: ApiDocumentsOptions;
-  readonly #cache = new Map<string, CachedDocument>();
+  readonly #aggregated = new Map<string, EncodedDocument>();
+  readonly #openApi = new Map<string, Promise<EncodedDocument>>();
+  /** The builds in progress, including those that were invalidated. */
+  readonly #building = new Map<string, Promise<EncodedDocument>>();
   #resources: readonly Resource[] | undefined;
 
   constructor(options: ApiDocumentsOptions) {
@@ -58,7 +58,8 @@ export class ApiDocuments {
 
   /** Discards the cached documents after the served resources changed. */
   invalidate(): void {
-    this.#cache.clear();
+    this.#aggregated.clear();
+    this.#openApi.clear();
     this.#resources = undefined;
   }
 
@@ -95,95 +96,117 @@ export class ApiDocuments {
   serveAggregated(path: string, request: HttpRequest, response: HttpResponse): boolean {
     const at = path.replace(/\/$/u, '');
     if ((at !== '/api' && at !== '/apis') || !wantsAggregated(request)) return false;
-    const cached = this.#cached(`aggregated ${at}`, () => {
+    let document = this.#aggregated.get(at);
+    if (document === undefined) {
       const own = aggregatedDiscoveryDocument(this.#all(), at);
-      return at === '/api' ? own : mergeAggregated(own, this.#options.remotes());
-    });
+      document = encodeJson(at === '/api' ? own : mergeAggregated(own, this.#options.remotes()));
+      this.#aggregated.set(at, document);
+    }
     response.setHeader('cache-control', 'public');
-    send(request, response, cached, aggregatedMediaType);
+    if (beginResponse(request, response, document, aggregatedMediaType)) response.end(document.bytes);
     return true;
   }
 
   /** Serves `/openapi/v2`, `/openapi/v3` and the v3 group version documents. Returns false if the path has no document. */
-  serveOpenApi(path: string, request: HttpRequest, response: HttpResponse): boolean {
-    const { version } = this.#options;
-    const resources = this.#all();
+  async serveOpenApi(path: string, request: HttpRequest, response: HttpResponse): Promise<boolean> {
     const [, , kind = '', ...rest] = path.split('/');
-    if (kind === 'v2' && rest.length === 0) {
-      this.#serveOpenApiV2(request, response);
-      return true;
-    }
-    if (kind !== 'v3') return false;
-    const below = rest.join('/');
-    if (below === '') {
-      send(
-        request,
-        response,
-        this.#cached('v3', () => this.#index()),
-        'application/json',
-      );
-      return true;
-    }
-    const own = resources.filter((each) => openApiV3Path(each) === below);
-    if (own.length === 0) return false;
-    const cached = this.#cached(`v3 ${below}`, () => openApiV3Document(own, { version }));
-    send(request, response, cached, 'application/json');
-    return true;
-  }
-
-  #serveOpenApiV2(request: HttpRequest, response: HttpResponse): void {
-    const type = openApiV2TypeOf(request);
+    const isV2 = kind === 'v2' && rest.length === 0;
+    if (!isV2 && kind !== 'v3') return false;
+    const type = isV2 ? openApiV2TypeOf(request) : 'application/json';
     if (type === undefined) {
       response.writeHead(406, { vary: 'Accept', 'content-length': 0 });
       response.end();
-      return;
+      return true;
     }
-    const { remotes, version } = this.#options;
-    const make = (): object => mergeOpenApiV2(openApiV2Document(this.#all(), { version }), remotes());
-    const cached = this.#cached(`v2 ${type}`, make, type === openApiV2Protobuf ? encodeOpenApiV2 : encodeJson);
-    send(request, response, cached, type);
+    const document = isV2 ? await this.#v2(type) : await this.#v3(rest.join('/'));
+    if (document === undefined) return false;
+    // The request may have timed out during the build.
+    if (!response.headersSent && beginResponse(request, response, document, type))
+      await writeBytes(response, document.bytes);
+    return true;
   }
 
-  #index(): object {
-    const byPath = Map.groupBy(this.#all(), openApiV3Path);
-    // A document depends only on its resources and the version. Hashing those avoids building every document.
-    const documents = [...byPath].map(([path, own]) => ({
-      path,
-      hash: hashOf(JSON.stringify([this.#options.version, own])),
-    }));
+  async #v2(type: string): Promise<EncodedDocument> {
+    const format = type === openApiV2Protobuf ? v2Protobuf : v2Json;
+    return await this.#cached(`v2 ${type}`, async () => await encodeOpenApi(this.#v2Parts(), format));
+  }
+
+  *#v2Parts(): Generator<JsonObject> {
+    for (const resource of this.#all()) yield openApiV2Document([resource], this.#options);
+    for (const remote of this.#options.remotes()) yield remoteOpenApiV2(remote);
+  }
+
+  async #v3(path: string): Promise<EncodedDocument | undefined> {
+    if (path === '') return await this.#cached('v3', async () => encodeJson(await this.#v3Index()));
+    if (!this.#all().some((each) => openApiV3Path(each) === path)) return undefined;
+    return await this.#cached(`v3 ${path}`, async () => await encodeOpenApi(this.#v3Parts(path), v3Json));
+  }
+
+  *#v3Parts(path: string): Generator<JsonObject> {
+    // The group version may have lost its resources while the build waited.
+    yield openApiV3Document([], this.#options);
+    for (const each of this.#all()) if (openApiV3Path(each) === path) yield openApiV3Document([each], this.#options);
+  }
+
+  async #v3Index(): Promise<object> {
+    const documents: { path: string; hash: string }[] = [];
+    for (const [path, own] of Map.groupBy(this.#all(), openApiV3Path)) {
+      // A document depends only on its resources and the version. Hashing those avoids building every document.
+      let hash = this.#options.version;
+      for (const resource of own) {
+        hash = hashOf(hash + JSON.stringify(resource));
+        if (resource.schema !== undefined) await setImmediate();
+      }
+      documents.push({ path, hash });
+    }
     return mergeOpenApiV3Index(openApiV3Index(documents), this.#options.remotes());
   }
 
-  #cached(key: string, make: () => object, encode: (document: object) => Buffer = encodeJson): CachedDocument {
-    let cached = this.#cache.get(key);
-    if (cached === undefined) {
-      const bytes = encode(make());
-      cached = { bytes, hash: hashOf(bytes) };
-      this.#cache.set(key, cached);
+  /** Concurrent requests share a build. A document has one build at a time, which bounds memory while CRDs keep changing. */
+  async #cached(key: string, build: () => Promise<EncodedDocument>): Promise<EncodedDocument> {
+    if (!this.#openApi.has(key)) await this.#building.get(key)?.catch(() => undefined);
+    const known = this.#openApi.get(key);
+    if (known !== undefined) return await known;
+    const document = build();
+    this.#openApi.set(key, document);
+    this.#building.set(key, document);
+    try {
+      return await document;
+    } catch (error) {
+      this.#openApi.delete(key);
+      throw error;
+    } finally {
+      this.#building.delete(key);
     }
-    return cached;
   }
 }
 
-function encodeJson(document: object): Buffer {
-  return Buffer.from(JSON.stringify(document));
+function encodeJson(document: object): EncodedDocument {
+  const bytes = Buffer.from(JSON.stringify(document));
+  return { bytes, hash: hashOf(bytes) };
 }
 
 function hashOf(content: Buffer | string): string {
   return createHash('sha256').update(content).digest('hex').toUpperCase();
 }
 
-function send(request: HttpRequest, response: HttpResponse, cached: CachedDocument, contentType: string): void {
-  const etag = JSON.stringify(cached.hash);
+/** Sends the headers, and returns whether the body must follow. It need not if the client has the document. */
+function beginResponse(
+  request: HttpRequest,
+  response: HttpResponse,
+  { bytes, hash }: EncodedDocument,
+  contentType: string,
+): boolean {
+  const etag = JSON.stringify(hash);
   response.setHeader('etag', etag);
   response.setHeader('vary', 'Accept');
   if (request.headers['if-none-match'] === etag) {
     response.writeHead(304);
     response.end();
-    return;
+    return false;
   }
-  response.writeHead(200, { 'content-type': contentType, 'content-length': cached.bytes.length });
-  response.end(cached.bytes);
+  response.writeHead(200, { 'content-type': contentType, 'content-length': bytes.length });
+  return true;
 }
 
 /** Negotiates the content type of `/openapi/v2`. Returns undefined if none is acceptable. */

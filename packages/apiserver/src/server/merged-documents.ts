@@ -128,18 +128,11 @@ export function mergeOpenApiV3Index(own: object, remotes: readonly RemoteGroupVe
   return { ...own, paths: { ...paths, ...Object.fromEntries(others) } };
 }
 
-/** Builds `/openapi/v2`. It adds the paths of aggregated group versions and any definitions that this server lacks. */
-export function mergeOpenApiV2(own: object, remotes: readonly RemoteGroupVersion[]): object {
-  const { paths, definitions, ...rest } = own as { readonly paths: JsonObject; readonly definitions: JsonObject };
-  const allPaths = { ...paths };
-  let allDefinitions = definitions;
-  for (const { group, version, openApiV2 } of remotes) {
-    const prefix = `/apis/${group}/${version}/`;
-    for (const [path, item] of Object.entries(objectOf(openApiV2?.['paths'])))
-      if (path.startsWith(prefix)) allPaths[path] = item;
-    allDefinitions = { ...objectOf(openApiV2?.['definitions']), ...allDefinitions };
-  }
-  return { ...rest, paths: allPaths, definitions: allDefinitions };
+/** An aggregated group version's part of `/openapi/v2`: its own paths, and all of its server's definitions. */
+export function remoteOpenApiV2({ group, version, openApiV2 }: RemoteGroupVersion): JsonObject {
+  const prefix = `/apis/${group}/${version}/`;
+  const paths = Object.entries(objectOf(openApiV2?.['paths'])).filter(([path]) => path.startsWith(prefix));
+  return { paths: Object.fromEntries(paths), definitions: objectOf(openApiV2?.['definitions']) };
 }
 
 function objectOf(value: unknown): JsonObject {

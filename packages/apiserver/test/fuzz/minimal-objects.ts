@@ -182,3 +182,8 @@ export function minimalObject(resource: Resource, number: number, namespace: str
     ...rest,
   };
 }
+
+export function collectionOf({ group, version, namespaced, resource }: Resource, namespace: string): string {
+  const root = group === '' ? '/api/v1' : `/apis/${group}/${version}`;
+  return `${root}${namespaced ? `/namespaces/${namespace}` : ''}/${resource}`;
+}

@@ -9,12 +9,11 @@ import {
   type FieldSchema,
   type FieldType,
   type JsonObject,
-  type Resource,
 } from '@naru/api';
 import { etcdClientOf, startStore } from '../api-fixture.ts';
 import { protobufRoundTrip } from '../protobuf-round-trip.ts';
 import { startFuzzedServer } from './fuzz-server.ts';
-import { hasMinimalObject, minimalObject } from './minimal-objects.ts';
+import { collectionOf, hasMinimalObject, minimalObject } from './minimal-objects.ts';
 import { layOver, overlayOf } from './overlays.ts';
 
 const SEED = 20_261_226;
@@ -44,11 +43,6 @@ function addZeros(type: FieldType, value: unknown, isWanted: (field: FieldSchema
 function mayBeZero({ type, zero }: FieldSchema, [withoutPointers]: readonly boolean[]): boolean {
   if (zero !== undefined || type === 'array' || type === 'map') return true;
   return type === 'boolean' && withoutPointers === false;
-}
-
-function collectionOf({ group, version, namespaced, resource }: Resource): string {
-  const root = group === '' ? '/api/v1' : `/apis/${group}/${version}`;
-  return `${root}${namespaced ? `/namespaces/${NAMESPACE}` : ''}/${resource}`;
 }
 
 /** Tests `runs` objects of each kind: the minimal one, then random ones. */
@@ -96,12 +90,12 @@ export async function testZeroValues(t: Test, runs: number): Promise<void> {
         let at = 0;
         const isPicked = (): boolean => picks[at++ % picks.length] === true;
         addZeros({ type: 'ref', ref: resource.model }, object, (field) => mayBeZero(field, picks) && isPicked());
-        const created = await api.request('POST', collectionOf(resource), { body: object });
+        const created = await api.request('POST', collectionOf(resource, NAMESPACE), { body: object });
         if (created.status === 400 || created.status === 403 || created.status === 422) return;
         if (created.status !== 201) throw new Error(created.text);
         accepted++;
         const { name = '' } = created.body.metadata;
-        const path = `${collectionOf(resource)}/${encodeURIComponent(name)}`;
+        const path = `${collectionOf(resource, NAMESPACE)}/${encodeURIComponent(name)}`;
         await expectNoChange('a new object', path);
         await storeWithZeros(name);
         await expectNoChange('an object of an earlier release', path);

@@ -93,10 +93,10 @@ function isForItself(
     metadata.name,
     ...(status?.addresses ?? []).map(({ address }) => address),
   ];
-  const wanted = [...dnsNames, ...ipAddresses];
+  const wanted = new Set([...dnsNames, ...ipAddresses]);
   const own = nodes.filter(({ metadata }) => metadata.name === name).flatMap(namesOf);
   const taken = nodes.filter(({ metadata }) => metadata.name !== name).flatMap(namesOf);
-  return wanted.every((each) => own.includes(each) && !taken.includes(each));
+  return wanted.isSubsetOf(new Set(own)) && wanted.isDisjointFrom(new Set(taken));
 }
 
 /**

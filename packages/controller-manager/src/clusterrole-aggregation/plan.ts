@@ -9,12 +9,14 @@ import { canonicalJson } from '../canonical-json.ts';
 export function planRules(role: Stored<ClusterRole>, all: readonly Stored<ClusterRole>[]): PolicyRule[] | undefined {
   if (role.aggregationRule === undefined) return undefined;
   const rules = new Map<string, PolicyRule>();
-  const byName = all.toSorted((a, b) => (a.metadata.name < b.metadata.name ? -1 : 1));
+  const unselected = new Set(all.toSorted((a, b) => (a.metadata.name < b.metadata.name ? -1 : 1)));
   for (const each of role.aggregationRule.clusterRoleSelectors ?? []) {
     const selector = labelSelectorFrom(each);
-    for (const { metadata, rules: others } of byName) {
+    for (const other of unselected) {
+      const { metadata } = other;
       if (metadata.name === role.metadata.name || !selector.matches(metadata.labels)) continue;
-      for (const rule of others ?? []) rules.set(canonicalJson(rule), rule);
+      unselected.delete(other);
+      for (const rule of other.rules ?? []) rules.set(canonicalJson(rule), rule);
     }
   }
   const wanted = [...rules.values()];

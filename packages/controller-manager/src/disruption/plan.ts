@@ -130,8 +130,9 @@ function stillDisrupted({ budget, pods, nowMs }: ObservedBudget): {
   const disruptedPods: Record<string, string> = {};
   const notDeleted: Pod[] = [];
   let requeueAfterMs: number | undefined;
+  const byName = new Map(pods.map((pod) => [pod.metadata.name, pod]));
   for (const [name, time] of Object.entries(budget.status?.disruptedPods ?? {})) {
-    const pod = pods.find(({ metadata }) => metadata.name === name);
+    const pod = byName.get(name);
     if (pod === undefined || pod.metadata.deletionTimestamp !== undefined) continue;
     const leftMs = parseTime(time) + DISRUPTED_TIMEOUT_MS - nowMs;
     if (leftMs <= 0) {

@@ -15,7 +15,6 @@ import {
   type Node,
   type Pod,
   type Service,
-  type ServicePort,
   type Stored,
 } from '@naru/api';
 import { isPodReady, isPodTerminal } from '../pod/plan/pod-state.ts';
@@ -319,21 +318,20 @@ function hintsOf(
 /** Resolves the Service's target ports for this pod. Named ports that the pod lacks are omitted. */
 export function endpointPorts(service: Stored<Service>, pod: Stored<Pod>): EndpointPort[] {
   const ports: EndpointPort[] = [];
-  for (const servicePort of service.spec?.ports ?? []) {
-    const port = targetPort(servicePort, pod);
+  let named: ReadonlyMap<string, number> | undefined;
+  for (const { name = '', port: servicePort, targetPort, protocol = 'TCP', appProtocol } of service.spec?.ports ?? []) {
+    const target = targetPort === undefined || targetPort === 0 || targetPort === '' ? servicePort : targetPort;
+    const port = typeof target === 'number' ? target : (named ??= namedPortsOf(pod)).get(`${target}/${protocol}`);
     if (port === undefined) continue;
-    const { name = '', protocol = 'TCP', appProtocol } = servicePort;
     ports.push({ name, port, protocol, ...(appProtocol === undefined ? {} : { appProtocol }) });
   }
   return ports;
 }
 
-/** Resolves a Service port's `targetPort` to a port number of this pod. */
-function targetPort({ targetPort, port, protocol = 'TCP' }: ServicePort, pod: Stored<Pod>): number | undefined {
-  if (targetPort === undefined || targetPort === 0 || targetPort === '') return port;
-  if (typeof targetPort === 'number') return targetPort;
-  for (const container of longRunningContainers(pod.spec))
-    for (const each of container.ports ?? [])
-      if (each.name === targetPort && (each.protocol ?? 'TCP') === protocol) return each.containerPort;
-  return undefined;
+/** The pod's port numbers by `NAME/PROTOCOL`. Of ports with the same name, the first counts. */
+function namedPortsOf({ spec }: Stored<Pod>): ReadonlyMap<string, number> {
+  const ports = longRunningContainers(spec).flatMap((container) => container.ports ?? []);
+  return new Map(
+    ports.reverse().map(({ name = '', protocol = 'TCP', containerPort }) => [`${name}/${protocol}`, containerPort]),
+  );
 }

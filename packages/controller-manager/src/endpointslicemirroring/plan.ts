@@ -61,13 +61,13 @@ export function planMirroring(
   }
   for (const [key, each] of present) if (!groups.has(key)) remove.push(...each);
   // Reuse slices that would otherwise be deleted. The address type must match, because it is immutable.
+  const unused = Map.groupBy(remove.toReversed(), ({ addressType }) => addressType);
   const left = create.filter((wanted) => {
-    const at = remove.findIndex(({ addressType }) => addressType === wanted.addressType);
-    const [reused] = at === -1 ? [] : remove.splice(at, 1);
+    const reused = unused.get(wanted.addressType)?.pop();
     if (reused !== undefined) update.push(inPlaceOf(reused, wanted));
     return reused === undefined;
   });
-  return { create: left, update, remove, invalid, tooMany };
+  return { create: left, update, remove: [...unused.values()].flat().reverse(), invalid, tooMany };
 }
 
 function groupsOf(
@@ -83,6 +83,8 @@ function groupsOf(
       protocol,
       ...(appProtocol === undefined ? {} : { appProtocol }),
     }));
+    const ofPorts = portsKey(slicePorts);
+    const keys = { IPv4: `IPv4 ${ofPorts}`, IPv6: `IPv6 ${ofPorts}` };
     let added = 0;
     for (const [ready, list] of [
       [true, addresses],
@@ -95,7 +97,7 @@ function groupsOf(
         else {
           added++;
           const addressType = `IPv${family}` as const;
-          const key = `${addressType} ${portsKey(slicePorts)}`;
+          const key = keys[addressType];
           const group = groups.get(key) ?? { addressType, ports: slicePorts, endpoints: new Map<string, Endpoint>() };
           groups.set(key, group);
           group.endpoints.set(ip, {

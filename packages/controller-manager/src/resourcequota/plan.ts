@@ -17,12 +17,10 @@ export function countedKinds(quota: ResourceQuota): GroupResource[] {
   const kinds = dedicatedEvaluators
     .filter((each) => each.matchingResources(names).length > 0)
     .map((each) => each.resource);
-  for (const name of names) {
-    const counted = countedResource(name);
-    if (counted === undefined) continue;
-    if (!kinds.some((each) => each.group === counted.group && each.resource === counted.resource)) kinds.push(counted);
-  }
-  return kinds;
+  const all = [...kinds, ...names.flatMap((name) => countedResource(name) ?? [])];
+  return [...Map.groupBy(all, ({ group, resource }) => `${resource}.${group}`).values()].flatMap((same) =>
+    same.slice(0, 1),
+  );
 }
 
 /** Returns the quota's new status, or undefined if it is up to date. `usage` is keyed by resource name. */

@@ -103,6 +103,8 @@ export class ResourceQuotaController extends KeyedLoop {
     let counted = 0;
     for (const kind of countedKinds(quota)) {
       const objects = await this.#objects.list(kind, namespace, signal);
+      // Each kind costs a pass over `hard`, which may name thousands of kinds that do not exist.
+      if (objects.length === 0) continue;
       counted += objects.length;
       const evaluator = quotaEvaluator(kind);
       const nowMs = clock.now();

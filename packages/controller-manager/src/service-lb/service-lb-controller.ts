@@ -23,7 +23,7 @@ const BALANCED = 'balanced';
 const addressesOf = ({ status }: Node): readonly string[] => (status?.addresses ?? []).map(({ address }) => address);
 
 const hasAll = (service: Service, addresses: readonly string[]): boolean =>
-  addresses.every((each) => balancerAddresses(service).includes(each));
+  new Set(addresses).isSubsetOf(new Set(balancerAddresses(service)));
 
 /** Allocates unique IPs to each LoadBalancer Service. kube-proxy serves these IPs. */
 export class ServiceLbController extends KeyedLoop {
@@ -58,7 +58,7 @@ export class ServiceLbController extends KeyedLoop {
       added: changed,
       updated(service, old) {
         changed(service);
-        if (balancerAddresses(old).some((each) => !balancerAddresses(service).includes(each))) released();
+        if (!hasAll(service, balancerAddresses(old))) released();
       },
       deleted: (service) => {
         this.#allocated.delete(keyOf(service));

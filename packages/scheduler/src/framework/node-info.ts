@@ -1,5 +1,6 @@
 import type { Node, Stored, Taint } from '@naru/api';
-import type { HostPort, PodInfo } from './pod-info.ts';
+import { HostPorts } from './host-ports.ts';
+import type { PodInfo } from './pod-info.ts';
 import { addResources, newResources, resourcesOf, type MutableResources, type Resources } from './resources.ts';
 import type { Labels } from './selector.ts';
 
@@ -27,7 +28,7 @@ export class NodeInfo {
   readonly pods = new Map<string, PodInfo>();
   readonly requested: MutableResources = newResources();
   readonly nonZeroRequested: MutableResources = newResources();
-  readonly #usedPorts = new Map<string, number>();
+  readonly usedPorts = new HostPorts();
   #node: Stored<Node> | undefined;
   #allocatable: Resources = newResources();
   #unschedulable = false;
@@ -92,23 +93,9 @@ export class NodeInfo {
     return true;
   }
 
-  /** Whether a pod on the node already uses this host port; 0.0.0.0 conflicts with every address. */
-  portTaken({ hostIP, protocol, hostPort }: HostPort): boolean {
-    if (this.#usedPorts.size === 0) return false;
-    const suffix = `${protocol}/${hostPort}`;
-    if (hostIP !== '0.0.0.0')
-      return this.#usedPorts.has(`0.0.0.0/${suffix}`) || this.#usedPorts.has(`${hostIP}/${suffix}`);
-    return [...this.#usedPorts.keys()].some((key) => key.endsWith(`/${suffix}`));
-  }
-
   #account(pod: PodInfo, sign: 1 | -1): void {
     addResources(this.requested, pod.requests, sign);
     addResources(this.nonZeroRequested, pod.nonZeroRequests, sign);
-    for (const { hostIP, protocol, hostPort } of pod.hostPorts) {
-      const key = `${hostIP}/${protocol}/${hostPort}`;
-      const users = (this.#usedPorts.get(key) ?? 0) + sign;
-      if (users > 0) this.#usedPorts.set(key, users);
-      else this.#usedPorts.delete(key);
-    }
+    this.usedPorts.add(pod.hostPorts, sign);
   }
 }

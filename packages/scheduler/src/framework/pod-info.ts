@@ -89,11 +89,10 @@ function compileTerm(term: PodAffinityTerm, pod: Stored<Pod>): AffinityTerm {
     term.namespaceSelector === undefined ? undefined : compileLabelSelector(term.namespaceSelector);
   const labels: Labels = pod.metadata.labels ?? {};
   // A key that the API server has merged into the selector keeps the value that the pod had at creation.
-  const isMerged = (key: string, operator: string): boolean =>
-    term.labelSelector?.matchExpressions?.some((each) => each.key === key && each.operator === operator) ?? false;
+  const merged = new Set(term.labelSelector?.matchExpressions?.map(({ key, operator }) => `${key} ${operator}`));
   const keys = (operator: 'In' | 'NotIn', names: readonly string[] | undefined) =>
     (names ?? []).flatMap((key) =>
-      labels[key] === undefined || isMerged(key, operator) ? [] : [{ key, operator, values: [labels[key]] }],
+      labels[key] === undefined || merged.has(`${key} ${operator}`) ? [] : [{ key, operator, values: [labels[key]] }],
     );
   const extra = [...keys('In', term.matchLabelKeys), ...keys('NotIn', term.mismatchLabelKeys)];
   const selector = compileLabelSelector(

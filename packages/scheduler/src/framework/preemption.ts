@@ -121,7 +121,7 @@ function selectVictims(
     if (rejected !== undefined) return rejected.rejection;
     // Reprieve as many victims as possible: first those that would violate a PodDisruptionBudget, then the rest by priority.
     const violating = findViolating(lower, budgets);
-    for (const each of [...violating, ...lower.filter((other) => !violating.includes(other))]) {
+    for (const each of new Set([...violating, ...lower])) {
       change(each, 1);
       victims.delete(each);
       if (framework.filterWithNominated(pod, node, filters) === undefined) continue;

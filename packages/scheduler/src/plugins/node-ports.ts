@@ -1,3 +1,4 @@
+import { HostPorts } from '../framework/host-ports.ts';
 import { unschedulable, type Plugin } from '../framework/plugin.ts';
 
 /** Rejects nodes on which one of the pod's host ports is already in use. */
@@ -6,16 +7,12 @@ export const nodePorts: Plugin = {
   events: [
     {
       kind: 'AssignedPodDelete',
-      hint: (pod, event) =>
-        event.kind === 'AssignedPodDelete' &&
-        event.pod.hostPorts.some((freed) =>
-          pod.hostPorts.some(
-            (wanted) =>
-              wanted.hostPort === freed.hostPort &&
-              wanted.protocol === freed.protocol &&
-              (wanted.hostIP === freed.hostIP || wanted.hostIP === '0.0.0.0' || freed.hostIP === '0.0.0.0'),
-          ),
-        ),
+      hint(pod, event) {
+        if (event.kind !== 'AssignedPodDelete' || event.pod.hostPorts.length === 0) return false;
+        const wanted = new HostPorts();
+        wanted.add(pod.hostPorts, 1);
+        return wanted.conflictsWith(event.pod.hostPorts);
+      },
     },
     { kind: 'NodeAdd' },
   ],
@@ -23,7 +20,7 @@ export const nodePorts: Plugin = {
     return pod.hostPorts.length === 0 ? { kind: 'skip' } : { kind: 'filter', state: undefined };
   },
   filter(pod, node) {
-    return pod.hostPorts.some((port) => node.portTaken(port))
+    return node.usedPorts.conflictsWith(pod.hostPorts)
       ? unschedulable("node(s) didn't have free ports for the requested pod ports")
       : undefined;
   },

@@ -36,11 +36,13 @@ function attachedVolumesOf(nodeName: string, volumes: VolumeSnapshot): ReadonlyM
   return found;
 }
 
+const namesOf = (claims: PodInfo['claims']): ReadonlySet<string> => new Set(claims.map(({ claimName }) => claimName));
+
 /** A volume that another pod brings to a node needs no further slot there. */
 const sharesClaim: QueueingHint = ({ namespace, claims }, event) =>
   event.kind === 'AssignedPodAdd' &&
   event.pod.namespace === namespace &&
-  event.pod.claims.some((other) => claims.some(({ claimName }) => claimName === other.claimName));
+  !namesOf(claims).isDisjointFrom(namesOf(event.pod.claims));
 
 /** Enforces each CSI driver's volume limit per node, as reported in the CSINode. */
 export const nodeVolumeLimits: Plugin<CsiVolumes> = {

@@ -1,4 +1,4 @@
-import { findUntoleratedTaint, isTolerated, type Toleration } from '@naru/api';
+import { findUntoleratedTaint, tolerationFinder, type Toleration } from '@naru/api';
 import { changesTolerations } from '../framework/cluster-event.ts';
 import { normalizeScores, unresolvable, type Plugin, type QueueingHint } from '../framework/plugin.ts';
 
@@ -32,9 +32,11 @@ export const taintToleration: Plugin<undefined, readonly Toleration[]> = {
     );
   },
   score(_pod, node, tolerations) {
+    if (node.taints.length === 0) return 0;
+    const tolerationOf = tolerationFinder(node.taints, tolerations);
     let intolerable = 0;
     for (const taint of node.taints)
-      if (taint.effect === 'PreferNoSchedule' && !isTolerated(tolerations, taint)) intolerable++;
+      if (taint.effect === 'PreferNoSchedule' && tolerationOf(taint) === undefined) intolerable++;
     return intolerable;
   },
   normalizeScores(scores) {

@@ -6,7 +6,6 @@ import {
   builtInResources,
   customResourceDefinitions,
   isNotFound,
-  parseApiVersion,
   validatingAdmissionPolicies,
   type JsonSchema,
   type KubeObject,
@@ -17,7 +16,7 @@ import { WorkQueue, WorkQueueMetrics, type Clock, type Logger, type Registry } f
 import type { ObjectChange } from '../../cache/object-observer.ts';
 import type { ResourceStack } from '../../registry/resource-stack.ts';
 import { loopbackContext } from '../../request/request-context.ts';
-import { typeWarnings, type KindFinder, type KnownKind } from './type-warnings.ts';
+import { typeWarnings, type KnownKind } from './type-warnings.ts';
 
 const RETRY = { baseDelayMs: 100, maxDelayMs: 30_000 } as const;
 
@@ -78,7 +77,7 @@ export class PolicyTypeChecks {
   }
 
   #checked(policy: UnstructuredObject): UnstructuredObject {
-    const warnings = typeWarnings(policy['spec'] ?? {}, this.#finder);
+    const warnings = typeWarnings(policy['spec'] ?? {}, [...this.#knownKinds()]);
     const status = {
       ...(policy['status'] as object | undefined),
       observedGeneration: policy.metadata.generation ?? 0,
@@ -87,29 +86,15 @@ export class PolicyTypeChecks {
     return { ...policy, metadata: { ...policy.metadata }, status };
   }
 
-  readonly #finder: KindFinder = {
-    ofResource: (group, version, resource) =>
-      this.#find((each) => each.group === group && each.version === version && each.resource === resource),
-    ofParam: ({ apiVersion = '', kind = '' }) => {
-      const { group, version } = parseApiVersion(apiVersion);
-      return this.#find((each) => each.group === group && each.version === version && each.kind === kind);
-    },
-  };
-
-  #find(isWanted: (each: Pick<Resource, 'group' | 'version' | 'resource' | 'kind'>) => boolean): KnownKind | undefined {
-    const builtIn = builtInResources.find((each) => each.schema === undefined && isWanted(each));
-    if (builtIn !== undefined) {
-      const { group, version, kind, model } = builtIn;
-      return { group, version, kind, schema: { model } };
-    }
+  *#knownKinds(): Generator<KnownKind> {
+    for (const { group, version, resource, kind, model, schema } of builtInResources)
+      if (schema === undefined) yield { group, version, resource, kind, schema: { model } };
     for (const { spec } of this.#stack.caches.list(customResourceDefinitions))
-      for (const { name: version, served, schema } of spec.versions) {
-        const { group, names } = spec;
-        const { kind } = names;
-        if (!served || !isWanted({ group, version, resource: names.plural, kind })) continue;
-        return { group, version, kind, schema: { schema: (schema?.openAPIV3Schema ?? {}) as unknown as JsonSchema } };
+      for (const version of spec.versions.filter(({ served }) => served)) {
+        const { plural: resource, kind } = spec.names;
+        const schema = (version.schema?.openAPIV3Schema ?? {}) as unknown as JsonSchema;
+        yield { group: spec.group, version: version.name, resource, kind, schema: { schema } };
       }
-    return undefined;
   }
 }
 

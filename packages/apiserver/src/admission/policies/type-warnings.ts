@@ -2,22 +2,17 @@
  * Type-checks the expressions of a ValidatingAdmissionPolicy against the kinds that it matches
  * (k8s.io/apiserver/pkg/admission/plugin/policy/validating/typechecking.go). The warnings do not affect enforcement.
  */
-import type { Model } from '@naru/api';
+import { parseApiVersion, type Model } from '@naru/api';
 import { celEnvironment, checkTypes, DeclaredTypes, type Environment, type KindSchema } from '@naru/cel';
-import type { ParamKind } from './params.ts';
 import type { ValidatingPolicySpec } from './validating-policies.ts';
 
 /** A kind whose schema is known. */
 export interface KnownKind {
   readonly group: string;
   readonly version: string;
+  readonly resource: string;
   readonly kind: string;
   readonly schema: KindSchema;
-}
-
-export interface KindFinder {
-  ofResource(group: string, version: string, resource: string): KnownKind | undefined;
-  ofParam(kind: ParamKind): KnownKind | undefined;
 }
 
 type ExpressionWarning = Model<'V1ExpressionWarning'>;
@@ -25,9 +20,12 @@ type ExpressionWarning = Model<'V1ExpressionWarning'>;
 /** Maximum number of kinds that a policy is checked against. Upstream applies this limit per rule. */
 const KINDS_MAX = 10;
 
-export function typeWarnings(spec: ValidatingPolicySpec, finder: KindFinder): ExpressionWarning[] {
-  const kinds = kindsOf(spec, finder);
-  const params = spec.paramKind === undefined ? undefined : finder.ofParam(spec.paramKind);
+export function typeWarnings(spec: ValidatingPolicySpec, known: readonly KnownKind[]): ExpressionWarning[] {
+  const kinds = kindsOf(spec, known);
+  const param = { ...parseApiVersion(spec.paramKind?.apiVersion ?? ''), kind: spec.paramKind?.kind };
+  const params = known.find(
+    ({ group, version, kind }) => group === param.group && version === param.version && kind === param.kind,
+  );
   const checks = kinds.map((kind) => ({ kind, check: checkerOf(spec, kind, params) }));
   const warningOf = (fieldRef: string, expression: string | undefined): ExpressionWarning[] => {
     if (expression === undefined || expression === '') return [];
@@ -58,17 +56,21 @@ function checkerOf(
     params === undefined ? 'dyn' : types.ofKind(params.schema, `Params.${params.kind}`),
   );
   // A variable can refer only to variables declared before it.
-  const fields: Record<string, string> = {};
-  const withVariables = (): Environment => {
+  const declared = new Map<string, string>();
+  const withVariables = (names: readonly string[]): Environment => {
+    const fields = names
+      .filter((name) => declared.has(name))
+      .map((name) => [name, declared.get(name) ?? 'dyn'] as const);
     const inner = environment.clone();
-    const name = new DeclaredTypes(inner).ofFields('Variables', fields);
+    const name = new DeclaredTypes(inner).ofFields('Variables', Object.fromEntries(fields));
     return inner.registerVariable('variables', name);
   };
   for (const { name, expression } of variables) {
-    const checked = checkTypes(withVariables(), expression);
-    fields[name] = 'type' in checked ? namedType(environment, checked.type) : 'dyn';
+    // Declaring all earlier variables for each one would take quadratic time.
+    const checked = checkTypes(withVariables(expression.match(/\w+/gu) ?? []), expression);
+    declared.set(name, 'type' in checked ? namedType(environment, checked.type) : 'dyn');
   }
-  const composed = withVariables();
+  const composed = withVariables([...declared.keys()]);
   return (expression) => {
     const checked = checkTypes(composed, expression);
     return 'issue' in checked ? checked.issue : undefined;
@@ -88,17 +90,15 @@ function namedType(environment: Environment, type: string): string {
 }
 
 /** The kinds that the policy's rules name explicitly. Rules with a wildcard group or version are skipped. */
-function kindsOf({ matchConstraints }: ValidatingPolicySpec, finder: KindFinder): readonly KnownKind[] {
+function kindsOf({ matchConstraints }: ValidatingPolicySpec, known: readonly KnownKind[]): readonly KnownKind[] {
+  const nameOf = ({ group, version, resource }: KnownKind): string => `${group} ${version} ${resource}`;
+  const sorted = known.toSorted((a, b) => (nameOf(a) < nameOf(b) ? -1 : 1));
   const found = new Map<string, KnownKind>();
   for (const { apiGroups = [], apiVersions = [], resources = [] } of matchConstraints?.resourceRules ?? []) {
     if ([...apiGroups, ...apiVersions].some((each) => each.includes('*'))) continue;
-    const kinds = apiGroups.toSorted().flatMap((group) =>
-      apiVersions.toSorted().flatMap((version) =>
-        resources
-          .filter((each) => !/[*/]/u.test(each))
-          .toSorted()
-          .flatMap((resource) => finder.ofResource(group, version, resource) ?? []),
-      ),
+    const [groups, versions, names] = [new Set(apiGroups), new Set(apiVersions), new Set(resources)];
+    const kinds = sorted.filter(
+      (each) => groups.has(each.group) && versions.has(each.version) && names.has(each.resource),
     );
     for (const kind of kinds) if (found.size < KINDS_MAX) found.set(`${kind.group} ${kind.version} ${kind.kind}`, kind);
   }

@@ -25,7 +25,7 @@ interface Choice {
   readonly ranges: readonly NumberRange[];
   /** Part of a range that is used up before any other number is allocated. */
   readonly preferred?: NumberRange | undefined;
-  readonly except?: ReadonlySet<string>;
+  readonly except?: Pick<ReadonlySet<string>, 'has'>;
   readonly dryRun: boolean;
 }
 

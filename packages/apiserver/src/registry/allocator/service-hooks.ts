@@ -104,7 +104,8 @@ function ownerOf({ metadata }: UnstructuredObject): Owner {
 }
 
 function without<T>(list: readonly T[], others: readonly T[]): T[] {
-  return list.filter((each) => !others.includes(each));
+  const excluded = new Set(others);
+  return list.filter((each) => !excluded.has(each));
 }
 
 /** Tracks the allocations of one write, so that they can be rolled back. */
@@ -197,7 +198,7 @@ class Allocation {
     const text = await ports.allocateNext(this.#owner, {
       ranges: [portsIn(portRange)],
       preferred: preferredPorts && portsIn(preferredPorts),
-      except: new Set(Array.from(allocated, String)),
+      except: { has: (number) => allocated.has(Number(number)) },
       dryRun: this.#context.dryRun,
     });
     if (text === undefined) throw newInternalError('failed to allocate a nodePort: range is full');
@@ -208,12 +209,13 @@ class Allocation {
   }
 
   async #assignPorts(spec: ServiceSpec, allocated: Set<number>): Promise<void> {
+    const byNumber = Map.groupBy(spec.ports ?? [], ({ port }) => port);
     for (const port of spec.ports ?? []) {
       if ((port.nodePort ?? 0) !== 0) continue;
       // A port number that TCP and UDP both serve gets one node port for both.
-      const twin = (spec.ports ?? []).find(
-        (each) => each.port === port.port && each.protocol !== port.protocol && (each.nodePort ?? 0) !== 0,
-      )?.nodePort;
+      const twin = byNumber
+        .get(port.port)
+        ?.find((each) => each.protocol !== port.protocol && (each.nodePort ?? 0) !== 0)?.nodePort;
       port.nodePort = twin ?? (await this.#allocateNextPort(allocated));
     }
   }

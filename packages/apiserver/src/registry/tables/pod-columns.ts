@@ -130,9 +130,8 @@ function formatRestarts({ restarts, lastRestart }: Tally): string | Elapsed {
 function readinessGates({ spec, status }: Pod): string {
   const gates = spec?.readinessGates ?? [];
   if (gates.length === 0) return '<none>';
-  const met = gates.filter(({ conditionType }) =>
-    (status?.conditions ?? []).some(({ type, status: value }) => type === conditionType && value === 'True'),
-  );
+  const types = new Set(status?.conditions?.filter((each) => each.status === 'True').map(({ type }) => type));
+  const met = gates.filter(({ conditionType }) => types.has(conditionType));
   return `${met.length}/${gates.length}`;
 }
 

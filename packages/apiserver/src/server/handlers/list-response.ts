@@ -178,6 +178,13 @@ export async function writeList(
   await writeChunks(compressor, body);
 }
 
+/** Writes a large body in pieces, because TLS encrypts all of one write at once. */
+export async function writeBytes(response: HttpResponse, bytes: Buffer): Promise<void> {
+  const items: Buffer[] = [];
+  for (let at = 0; at < bytes.length; at += WRITE_BYTES) items.push(bytes.subarray(at, at + WRITE_BYTES));
+  await writeChunks(response, { head: Buffer.alloc(0), items, tail: Buffer.alloc(0), length: bytes.length });
+}
+
 async function writeChunks(output: BodyWriter, body: ListBody): Promise<void> {
   let chunks: Buffer[] = [body.head];
   let size = body.head.length;

@@ -127,7 +127,7 @@ export class NonResourceHandler {
   async #serveOpenApi(path: string, raw: HttpRequest, response: HttpResponse): Promise<boolean> {
     const remote = /^\/openapi\/v3(\/apis\/.+)$/u.exec(path)?.[1];
     const document = remote === undefined ? undefined : await this.#options.remoteOpenApiV3(remote);
-    if (document === undefined) return this.#options.documents.serveOpenApi(path, raw, response);
+    if (document === undefined) return await this.#options.documents.serveOpenApi(path, raw, response);
     response.setHeader('content-type', 'application/json');
     response.end(JSON.stringify(document));
     return true;

@@ -1,7 +1,7 @@
 /** Decides which nodes run a DaemonSet's pods, and pins each pod to its node. */
 import {
-  isTolerated,
   matchesNodeAffinity,
+  tolerationFinder,
   type DaemonSet,
   type Node,
   type Pod,
@@ -85,8 +85,9 @@ export function placementOn(daemonSet: Stored<DaemonSet>, node: Stored<Node>): P
   const elsewhere = (spec?.nodeName ?? '') !== '' && spec?.nodeName !== node.metadata.name;
   if (elsewhere || !matchesNodeAffinity(spec, node)) return { shouldRun: false, shouldContinueRunning: false };
   const tolerations = [...(spec?.tolerations ?? []), ...daemonTolerations(spec?.hostNetwork === true)];
+  const tolerationOf = tolerationFinder(node.spec?.taints, tolerations);
   const untolerated = (effect: string): boolean =>
-    (node.spec?.taints ?? []).some((taint) => taint.effect === effect && !isTolerated(tolerations, taint));
+    (node.spec?.taints ?? []).some((taint) => taint.effect === effect && tolerationOf(taint) === undefined);
   if (untolerated('NoExecute')) return { shouldRun: false, shouldContinueRunning: false };
   return { shouldRun: !untolerated('NoSchedule'), shouldContinueRunning: true };
 }

@@ -108,8 +108,12 @@ export function newReplicaSetAnnotations(
     if (text !== '') {
       const history = (present[REVISION_HISTORY] ?? '').split(',').filter((each) => each !== '');
       history.push(text);
-      while (history.join(',').length > REVISION_HISTORY_LENGTH_MAX) history.shift();
-      next[REVISION_HISTORY] = history.join(',');
+      // Keep the newest revisions that fit whole.
+      next[REVISION_HISTORY] = `,${history.join(',')}`
+        .slice(-REVISION_HISTORY_LENGTH_MAX - 1)
+        .split(',')
+        .slice(1)
+        .join(',');
     }
   }
   return next;

@@ -42,10 +42,10 @@ export interface GraphChanges {
   readonly attemptToDelete: readonly GraphNode[];
   readonly attemptToOrphan: readonly GraphNode[];
   /** Invalid references to an owner in another namespace. */
-  readonly crossNamespaceReferences: readonly CrossNamespaceReference[];
+  readonly crossNamespaceReferences: readonly DependentReference[];
 }
 
-interface CrossNamespaceReference {
+interface DependentReference {
   readonly dependent: GraphNode;
   readonly reference: OwnerReference;
 }
@@ -59,7 +59,7 @@ interface ObservedObject {
 class Changes implements GraphChanges {
   readonly #delete = new Set<GraphNode>();
   readonly #orphan = new Set<GraphNode>();
-  readonly crossNamespaceReferences: CrossNamespaceReference[] = [];
+  readonly crossNamespaceReferences: DependentReference[] = [];
 
   get attemptToDelete(): readonly GraphNode[] {
     return [...this.#delete];
@@ -106,7 +106,10 @@ export class ObjectGraph {
     node.kind = resource.kind;
     node.namespace = namespaceOf({ metadata });
     node.name = metadata.name;
-    if (first) for (const dependent of node.dependents) checkReferences(dependent, node, changes);
+    if (first)
+      for (const dependent of node.dependents)
+        for (const reference of dependent.owners)
+          if (reference.uid === uid) checkReference({ dependent, reference }, node, changes);
     this.#setOwners(node, metadata.ownerReferences ?? [], changes);
     node.beingDeleted = metadata.deletionTimestamp !== undefined;
     const finalizers = node.beingDeleted ? (metadata.finalizers ?? []) : [];
@@ -216,7 +219,7 @@ export class ObjectGraph {
       // The existence of an unobserved owner must be checked with the API server.
       if (owner.virtual) changes.delete(owner);
       const renamed = old === undefined || !refersTo(old, node.namespace, identityOf(reference, node.namespace));
-      if (known !== undefined && renamed) checkReferences(node, owner, changes);
+      if (known !== undefined && renamed) checkReference({ dependent: node, reference }, owner, changes);
       const unblocked = old?.blockOwnerDeletion === true && reference.blockOwnerDeletion !== true;
       if (unblocked && owner.deletingDependents) changes.delete(owner);
       // A new dependent of an owner in foreground deletion must be deleted too.
@@ -227,17 +230,14 @@ export class ObjectGraph {
 }
 
 /** Enqueues the dependent if its reference has the owner's UID but another name, kind or namespace, and so may be dangling. */
-function checkReferences(dependent: GraphNode, owner: GraphNode, changes: Changes): void {
-  const { namespace, owners } = dependent;
-  for (const reference of owners) {
-    if (reference.uid !== owner.uid) continue;
-    const meant = identityOf(reference, namespace);
-    // A virtual owner's scope is unknown, so compare its identity exactly.
-    if (owner.virtual ? identityKey(meant) === identityKey(owner) : refersTo(reference, namespace, owner)) continue;
-    changes.delete(dependent);
-    if (!owner.virtual && owner.namespace !== '' && owner.namespace !== namespace)
-      changes.crossNamespaceReferences.push({ dependent, reference });
-  }
+function checkReference({ dependent, reference }: DependentReference, owner: GraphNode, changes: Changes): void {
+  const { namespace } = dependent;
+  const meant = identityOf(reference, namespace);
+  // A virtual owner's scope is unknown, so compare its identity exactly.
+  if (owner.virtual ? identityKey(meant) === identityKey(owner) : refersTo(reference, namespace, owner)) return;
+  changes.delete(dependent);
+  if (!owner.virtual && owner.namespace !== '' && owner.namespace !== namespace)
+    changes.crossNamespaceReferences.push({ dependent, reference });
 }
 
 /** The dependents whose `blockOwnerDeletion` blocks the node's foreground deletion. */

@@ -1,5 +1,5 @@
 /** Derives taints from node conditions, and computes how long pods tolerate them. */
-import { findCondition, tolerates, wellKnownTaints, type Node, type Taint, type Toleration } from '@naru/api';
+import { findCondition, tolerationFinder, wellKnownTaints, type Node, type Taint, type Toleration } from '@naru/api';
 
 /** The taint key for each condition type and status. */
 const conditionTaints: readonly (readonly [type: string, status: string, key: string])[] = [
@@ -65,16 +65,18 @@ export function tolerationSeconds(
   taints: readonly Taint[] | undefined,
   tolerations: readonly Toleration[] | undefined,
 ): number | undefined {
-  let least: number | undefined;
-  for (const taint of taints ?? []) {
-    if (taint.effect !== 'NoExecute') continue;
-    const matching = (tolerations ?? []).filter((each) => tolerates(each, taint));
-    if (matching.length === 0) return 0;
-    for (const { tolerationSeconds: seconds } of matching) {
-      if (seconds === undefined) continue;
-      const stay = Math.max(0, seconds);
-      if (least === undefined || stay < least) least = stay;
-    }
+  const evicting = taints?.filter(({ effect }) => effect === 'NoExecute') ?? [];
+  if (evicting.length === 0) return undefined;
+  const secondsOf = (toleration: Toleration): number => toleration.tolerationSeconds ?? Infinity;
+  const shortestOf = tolerationFinder(
+    evicting,
+    tolerations?.toSorted((a, b) => secondsOf(a) - secondsOf(b)),
+  );
+  let least = Infinity;
+  for (const taint of evicting) {
+    const toleration = shortestOf(taint);
+    if (toleration === undefined) return 0;
+    least = Math.min(least, secondsOf(toleration));
   }
-  return least;
+  return least === Infinity ? undefined : Math.max(0, least);
 }

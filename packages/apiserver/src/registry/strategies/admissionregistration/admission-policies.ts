@@ -274,11 +274,12 @@ function bindingStrategy(isMutating: boolean): Strategy {
       if (!isMutating) {
         if (validationActions.length === 0)
           errors.push(fieldRequired('spec.validationActions', 'at least one validation action is required'));
-        for (const [i, action] of validationActions.entries())
-          errors.push(
-            ...optionalOneOf(`spec.validationActions[${i}]`, action, ['Audit', 'Deny', 'Warn']),
-            ...(validationActions.indexOf(action) < i ? [fieldDuplicate(`spec.validationActions[${i}]`, action)] : []),
-          );
+        const seen = new Set<string>();
+        for (const [i, action] of validationActions.entries()) {
+          errors.push(...optionalOneOf(`spec.validationActions[${i}]`, action, ['Audit', 'Deny', 'Warn']));
+          if (seen.has(action)) errors.push(fieldDuplicate(`spec.validationActions[${i}]`, action));
+          seen.add(action);
+        }
         if (validationActions.includes('Deny') && validationActions.includes('Warn'))
           errors.push(
             fieldInvalid(

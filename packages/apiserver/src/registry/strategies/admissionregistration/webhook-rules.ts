@@ -16,11 +16,12 @@ const operations = ['*', 'CONNECT', 'CREATE', 'DELETE', 'UPDATE'];
 
 export function reviewVersionErrors(path: string, versions: readonly string[]): FieldError[] {
   if (versions.length === 0) return [fieldRequired(path, `must specify one of ${reviewVersions.join(', ')}`)];
-  const errors = versions.flatMap((version, i) =>
-    versions.indexOf(version) < i
-      ? [fieldInvalid(`${path}[${i}]`, version, 'duplicate version')]
-      : invalidAll(`${path}[${i}]`, version, isDns1035Label(version)),
-  );
+  const seen = new Set<string>();
+  const errors = versions.flatMap((version, i) => {
+    if (seen.has(version)) return [fieldInvalid(`${path}[${i}]`, version, 'duplicate version')];
+    seen.add(version);
+    return invalidAll(`${path}[${i}]`, version, isDns1035Label(version));
+  });
   if (!versions.some((version) => reviewVersions.includes(version)))
     errors.push(fieldInvalid(path, versions, `must include at least one of ${reviewVersions.join(', ')}`));
   return errors;

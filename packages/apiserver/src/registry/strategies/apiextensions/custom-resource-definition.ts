@@ -64,7 +64,8 @@ export const customResourceDefinitionStrategy: Strategy = {
     checkDecoding(object, old);
     const status = (old['status'] ?? {}) as { storedVersions?: string[] };
     const stored = status.storedVersions ?? [];
-    const added = storageVersionsOf(object).filter((each) => !stored.includes(each));
+    const known = new Set(stored);
+    const added = storageVersionsOf(object).filter((each) => !known.has(each));
     object['status'] = added.length === 0 ? status : { ...status, storedVersions: [...stored, ...added] };
   },
   // As upstream, a status update may change metadata, so that one write can finish the cleanup and remove its finalizer.
@@ -250,12 +251,12 @@ function immutableErrors(definition: CustomResourceDefinition, old: CustomResour
 }
 
 function storedVersionErrors(definition: CustomResourceDefinition): FieldError[] {
-  const names = (specOf(definition).versions ?? []).map(({ name }) => name);
+  const names = new Set(specOf(definition).versions?.map(({ name }) => name));
   const stored = definition.status?.storedVersions ?? [];
   if (stored.length === 0)
     return [fieldInvalid('status.storedVersions', null, 'must have at least one stored version')];
   return stored.flatMap((version, i) =>
-    names.includes(version)
+    names.has(version)
       ? []
       : [
           fieldInvalid(

@@ -52,6 +52,7 @@ export function versionErrors(versions: readonly Version[], { before, isLegacy }
       ...invalidAll(`${path}.deprecationWarning`, version.deprecationWarning ?? '', deprecationProblems(version)),
     ];
   });
+  const oldSchemas = new Map(before.map(({ name, schema }) => [name, schema]));
   return [
     ...errors,
     ...each('schema', (version, path) => {
@@ -61,7 +62,7 @@ export function versionErrors(versions: readonly Version[], { before, isLegacy }
       return schemaErrors(schema, `${path}.openAPIV3Schema`, {
         isLegacy,
         hasStatus: sharing.some(({ subresources }) => subresources?.status !== undefined),
-        isUnchanged: equalJson(version.schema, before.find(({ name }) => name === version.name)?.schema),
+        isUnchanged: equalJson(version.schema, oldSchemas.get(version.name)),
       });
     }),
     ...each('subresources', scaleErrors),

@@ -39,7 +39,7 @@ export function keepDecisions(object: UnstructuredObject, old: UnstructuredObjec
   for (const type of decisions) {
     const [now, before] = [ofType(conditions, type), ofType(conditionsOf(old), type)];
     if (now.length !== before.length) continue;
-    for (const [i, each] of now.entries()) conditions[conditions.indexOf(each)] = { ...each, ...before[i] };
+    for (const [i, each] of now.entries()) Object.assign(each, before[i]);
   }
 }
 

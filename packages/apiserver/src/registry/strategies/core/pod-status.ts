@@ -1,12 +1,12 @@
 /** Validation of updates of `pods/status`. */
 import {
   fieldRequired,
+  finalTerminationsOf,
   initAndRegularContainers,
   fieldDuplicate,
   fieldForbidden,
   fieldInvalid,
   fieldNotSupported,
-  isFinalTermination,
   parseIp,
   type ContainerStatus,
   type FieldError,
@@ -95,15 +95,19 @@ function validateIPs(path: string, ips: readonly { readonly ip?: string }[]): Fi
 
 /** A container that has terminated for good stays terminated. */
 function validateTransitions(pod: Pod, old: Pod): FieldError[] {
-  return statusLists.flatMap((list) =>
-    (old.status?.[list] ?? []).flatMap(({ name, state }, i) => {
+  return statusLists.flatMap((list) => {
+    const before = old.status?.[list] ?? [];
+    if (before.every(({ state }) => state?.terminated === undefined)) return [];
+    const isFinal = finalTerminationsOf(old.spec);
+    const byName = Map.groupBy(pod.status?.[list] ?? [], ({ name }) => name);
+    return before.flatMap(({ name, state }, i) => {
       if (state?.terminated === undefined) return [];
-      const now = pod.status?.[list]?.find((each) => each.name === name);
+      const now = byName.get(name)?.[0];
       if (now === undefined || now.state?.terminated !== undefined) return [];
-      if (!isFinalTermination(old.spec, name, state.terminated.exitCode)) return [];
+      if (!isFinal(name, state.terminated.exitCode)) return [];
       return [fieldForbidden(`status.${list}[${i}].state`, 'may not be transitioned to non-terminated state')];
-    }),
-  );
+    });
+  });
 }
 
 function validateClaimStatuses({ spec, status }: Pod): FieldError[] {

@@ -101,9 +101,8 @@ const namesOf = (containers: readonly Container[] = []): string => containers.ma
 /** A kubelet that can resize reports its running containers' resources. Earlier releases omit them for a container that has none. */
 function isResizeSupported({ spec, status }: Pod): boolean {
   const sized = spec?.containers.filter(({ resources }) => resources?.requests !== undefined) ?? [];
-  const running = status?.containerStatuses?.find(
-    ({ name, state }) => state?.running !== undefined && sized.some((each) => each.name === name),
-  );
+  const names = new Set(sized.map(({ name }) => name));
+  const running = status?.containerStatuses?.find(({ name, state }) => state?.running !== undefined && names.has(name));
   return running === undefined || running.resources !== undefined;
 }
 

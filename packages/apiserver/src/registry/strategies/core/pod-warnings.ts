@@ -31,6 +31,9 @@ const deprecatedVolumes: Readonly<Record<string, string>> = {
   rbd: 'deprecated in v1.28, non-functional in v1.31+',
 };
 
+/** The number of pairs that one check reports. It exceeds what fits in the Warning headers of a response. */
+const PAIRS_MAX = 256;
+
 interface Place {
   readonly path: string;
   readonly container: Container;
@@ -202,13 +205,42 @@ interface File {
 
 function collisions(files: readonly File[]): string[] {
   const text = ({ path, source }: File): string => (source === '' ? `"${path}"` : `"${path}" (${source})`);
-  const isIn = (a: File, b: File): boolean => `${a.path}/`.startsWith(`${b.path}/`);
-  return files.flatMap((file, i) =>
-    files
-      .slice(0, i)
-      .filter((other) => file.path !== '' && other.path !== '' && (isIn(file, other) || isIn(other, file)))
-      .map((other) => `${text(file)} with ${text(other)}`),
-  );
+  const named = files.filter(({ path }) => path !== '');
+  const overlaps = overlapsOf(named.map(({ path }) => `${path}/`));
+  const pairs = earlierPairs(named, ({ path }) => ({ keys: [`${path}/`], wanted: overlaps.get(`${path}/`) ?? [] }));
+  return pairs.map(([file, other]) => `${text(file)} with ${text(other)}`);
+}
+
+/** Maps each directory to itself, its ancestors and its descendants. Each must end in a slash. */
+function overlapsOf(directories: readonly string[]): ReadonlyMap<string, readonly string[]> {
+  const overlaps = new Map<string, string[]>();
+  const ancestors: string[] = [];
+  for (const directory of [...new Set(directories)].sort()) {
+    while (!directory.startsWith(ancestors.at(-1) ?? '')) ancestors.pop();
+    for (const ancestor of ancestors) overlaps.get(ancestor)?.push(directory);
+    ancestors.push(directory);
+    overlaps.set(directory, [...ancestors]);
+  }
+  return overlaps;
+}
+
+/** Pairs each item with the earlier items that have a key that it wants, in list order, until there are PAIRS_MAX pairs. */
+function earlierPairs<T>(
+  items: readonly T[],
+  keysOf: (item: T) => { readonly keys: readonly string[]; readonly wanted: readonly string[] },
+): (readonly [item: T, earlier: T])[] {
+  const byKey = new Map<string, { readonly i: number; readonly item: T }[]>();
+  const pairs: (readonly [T, T])[] = [];
+  for (const [i, item] of items.entries()) {
+    const { keys, wanted } = keysOf(item);
+    for (const earlier of wanted.flatMap((key) => byKey.get(key) ?? []).sort((a, b) => a.i - b.i))
+      if (pairs.push([item, earlier.item]) === PAIRS_MAX) return pairs;
+    for (const key of keys) {
+      if (!byKey.has(key)) byKey.set(key, []);
+      byKey.get(key)?.push({ i, item });
+    }
+  }
+  return pairs;
 }
 
 function containerWarnings({ path, container }: Place): string[] {
@@ -246,25 +278,25 @@ function isFractional(amount: string): boolean {
 
 function portWarnings(containers: readonly Place[]): string[] {
   const all = containers.flatMap(({ path, container }) =>
-    (container.ports ?? []).map((port, i) => ({ at: `${path}.ports[${i}]`, ...port })),
+    (container.ports ?? []).map((port, i) => ({ at: `${path}.ports[${i}]`, hostIP: '', hostPort: 0, ...port })),
   );
-  const found: string[] = [];
-  for (const [i, port] of all.entries()) {
-    const { hostIP = '', hostPort = 0, protocol = 'TCP' } = port;
-    for (const other of all.slice(0, i)) {
-      if (other.containerPort !== port.containerPort || (other.protocol ?? 'TCP') !== protocol) continue;
-      const [otherIp, otherPort] = [other.hostIP ?? '', other.hostPort ?? 0];
-      if (hostIP === otherIp && hostPort === otherPort)
-        found.push(`${port.at}: duplicate port definition with ${other.at}`);
-      else if (hostPort === 0 || otherPort === 0)
-        found.push(`${port.at}: overlapping port definition with ${other.at}`);
-      else if (hostPort === otherPort && (hostIP === '') !== (otherIp === ''))
-        found.push(`${port.at}: dangerously ambiguous port definition with ${other.at}`);
-    }
-  }
-  for (const [i, { at, name = '' }] of all.entries()) {
-    const other = all.slice(0, i).find((each) => name !== '' && each.name === name);
-    if (other !== undefined)
+  const pairs = earlierPairs(all, ({ containerPort, protocol = 'TCP', hostPort, hostIP }) => {
+    const port = `${containerPort}/${protocol}`;
+    const onHost = `${port}/${hostPort}`;
+    const keys = [port, onHost, `${onHost}/${hostIP}`];
+    if (hostPort === 0) return { keys, wanted: [port] };
+    return { keys, wanted: [`${port}/0`, ...(hostIP === '' ? [onHost] : [`${onHost}/`, `${onHost}/${hostIP}`])] };
+  });
+  const found = pairs.map(([{ at, hostIP, hostPort }, other]) => {
+    if (hostIP === other.hostIP && hostPort === other.hostPort)
+      return `${at}: duplicate port definition with ${other.at}`;
+    const problem = hostPort === 0 || other.hostPort === 0 ? 'overlapping' : 'dangerously ambiguous';
+    return `${at}: ${problem} port definition with ${other.at}`;
+  });
+  const byName = Map.groupBy(all, ({ name }) => name);
+  for (const { at, name = '' } of all) {
+    const other = byName.get(name)?.[0];
+    if (name !== '' && other !== undefined && other.at !== at)
       found.push(
         `${at}: duplicate port name "${name}" with ${other.at}, services and probes that select ports by name will use ${other.at}`,
       );

@@ -4,6 +4,7 @@ import {
   fieldForbidden,
   fieldInvalid,
   isJsonObject,
+  jsonKey,
   podQosClass,
   semanticDeepEqual,
   setPodSpecDefaults,
@@ -125,11 +126,9 @@ function validateDeadline(
 
 function validateAddedTolerations(spec: PodSpec, old: PodSpec): FieldError[] {
   const path = 'spec.tolerations';
-  const isKept = (toleration: object): boolean =>
-    (spec.tolerations ?? []).some((each) =>
-      semanticDeepEqual({ ...each, tolerationSeconds: undefined }, { ...toleration, tolerationSeconds: undefined }),
-    );
-  return (old.tolerations ?? []).every(isKept)
+  const identityOf = (toleration: object): string => jsonKey({ ...toleration, tolerationSeconds: undefined });
+  const kept = new Set(spec.tolerations?.map(identityOf));
+  return (old.tolerations ?? []).every((each) => kept.has(identityOf(each)))
     ? []
     : [fieldForbidden(path, 'existing toleration can not be modified except its tolerationSeconds')];
 }
@@ -207,8 +206,8 @@ function prepareForStatusUpdate(object: UnstructuredObject, old: UnstructuredObj
   if (before.status?.qosClass !== undefined) (pod.status ??= {}).qosClass ||= before.status.qosClass;
   // A client that does not know observedGeneration must not clear it.
   keepObservedGeneration(pod.status, before.status);
-  const oldConditions = Map.groupBy(before.status?.conditions ?? [], ({ type }) => type);
-  for (const each of pod.status?.conditions ?? []) keepObservedGeneration(each, oldConditions.get(each.type)?.shift());
+  const oldConditions = Map.groupBy(before.status?.conditions?.toReversed() ?? [], ({ type }) => type);
+  for (const each of pod.status?.conditions ?? []) keepObservedGeneration(each, oldConditions.get(each.type)?.pop());
 }
 
 type Observed = { observedGeneration?: number } | undefined;

@@ -63,11 +63,15 @@ function validateHard(path: string, name: string, amount: string): FieldError[] 
   return [...errors, ...validateResourceAmount(path, name, amount, countedResources)];
 }
 
-/** The standard resources in `hard` that the scope does not support. */
-function unsupportedResources(scope: string, hard: Readonly<Record<string, string>>): string[] {
-  const fitting = resourcesOfScope.get(scope);
-  if (fitting === undefined) return [];
-  return Object.keys(hard).filter((name) => isStandardQuotaResource(name) && !fitting.includes(name));
+/** Returns a lookup of the standard resources in `hard` that a scope does not support. A repeated scope gets none. */
+function unsupportedResourcesIn(hard: Readonly<Record<string, string>>): (scope: string) => string[] {
+  const unchecked = new Map(resourcesOfScope);
+  return (scope) => {
+    const fitting = unchecked.get(scope);
+    if (fitting === undefined) return [];
+    unchecked.delete(scope);
+    return Object.keys(hard).filter((name) => isStandardQuotaResource(name) && !fitting.includes(name));
+  };
 }
 
 function conflicts(path: string, value: unknown, scopes: readonly string[]): FieldError[] {
@@ -78,12 +82,11 @@ function conflicts(path: string, value: unknown, scopes: readonly string[]): Fie
 
 function validateScopes({ hard = {}, scopes = [] }: QuotaSpec): FieldError[] {
   const path = 'spec.scopes';
+  const unsupportedResources = unsupportedResourcesIn(hard);
   return [
     ...scopes.flatMap((scope) => [
       ...(resourcesOfScope.has(scope) ? [] : [fieldInvalid(path, scopes, 'unsupported scope')]),
-      ...unsupportedResources(scope, hard).map(() =>
-        fieldInvalid(path, scopes, 'unsupported scope applied to resource'),
-      ),
+      ...unsupportedResources(scope).map(() => fieldInvalid(path, scopes, 'unsupported scope applied to resource')),
     ]),
     ...conflicts(path, scopes, scopes),
   ];
@@ -93,12 +96,13 @@ function validateScopeSelector({ hard = {}, scopeSelector }: QuotaSpec): FieldEr
   const path = 'spec.scopeSelector.matchExpressions';
   const requirements = scopeSelector?.matchExpressions ?? [];
   const names = requirements.map(({ scopeName = '' }) => scopeName);
+  const unsupportedResources = unsupportedResourcesIn(hard);
   return [
     ...requirements.flatMap((requirement) => {
       const { scopeName = '' } = requirement;
       return [
         ...(resourcesOfScope.has(scopeName) ? [] : [fieldInvalid(`${path}.scopeName`, scopeName, 'unsupported scope')]),
-        ...unsupportedResources(scopeName, hard).map(() =>
+        ...unsupportedResources(scopeName).map(() =>
           fieldInvalid(path, scopeSelector, 'unsupported scope applied to resource'),
         ),
         ...validateOperator(path, requirement),

@@ -37,12 +37,14 @@ function normalizeClusterIps(spec: ServiceSpec, old: ServiceSpec): void {
   else spec.clusterIPs = [address];
 }
 
+const portKey = ({ protocol, port }: NonNullable<ServiceSpec['ports']>[number]): string => `${protocol}/${port}`;
+
 function keepNodePorts(spec: ServiceSpec, old: ServiceSpec): void {
+  const oldPorts = Map.groupBy(old.ports ?? [], portKey);
   const used = new Set((spec.ports ?? []).map(({ nodePort }) => nodePort ?? 0));
   for (const port of spec.ports ?? []) {
     if ((port.nodePort ?? 0) !== 0) continue;
-    const before = (old.ports ?? []).find((each) => each.protocol === port.protocol && each.port === port.port);
-    const nodePort = before?.nodePort ?? 0;
+    const nodePort = oldPorts.get(portKey(port))?.[0]?.nodePort ?? 0;
     if (nodePort !== 0 && !used.has(nodePort)) port.nodePort = nodePort;
   }
 }
@@ -61,10 +63,9 @@ function dropFieldsOfOldType(spec: ServiceSpec, old: ServiceSpec): void {
       if (semanticDeepEqual(spec[field], old[field])) delete spec[field];
   }
   if (needsNodePort(old) && !needsNodePort(spec)) {
+    const oldPorts = Map.groupBy(old.ports ?? [], portKey);
     for (const port of spec.ports ?? []) {
-      const before = (old.ports ?? []).find(
-        (each) => each.protocol === port.protocol && each.port === port.port && each.name === port.name,
-      );
+      const before = oldPorts.get(portKey(port))?.find(({ name }) => name === port.name);
       if (before?.nodePort === port.nodePort) delete port.nodePort;
     }
   }
