@@ -21,8 +21,8 @@ import { Running, serveDiscovery } from '../../packages/controller-manager/test/
 
 const SIZE = 3000;
 const NAMESPACE = 'default';
-const kinds = `Deployment ReplicaSet StatefulSet DaemonSet Job CronJob Pod Node Service Endpoints EndpointSlice Namespace ServiceAccount
-  ResourceQuota PersistentVolume PersistentVolumeClaim PodDisruptionBudget HorizontalPodAutoscaler ClusterRole CertificateSigningRequest`;
+const kinds = `Deployment PersistentVolumeClaim ReplicaSet StatefulSet DaemonSet Job CronJob Pod Node Service Endpoints EndpointSlice
+  Namespace ServiceAccount ResourceQuota PersistentVolume PodDisruptionBudget HorizontalPodAutoscaler ClusterRole CertificateSigningRequest`;
 const resources = kinds
   .split(/\s+/u)
   .flatMap((kind) => builtInResources.find((each) => each.kind === kind && hasMinimalObject(each)) ?? []);

@@ -56,3 +56,16 @@ export function celEnvironment(variables: readonly string[]): Environment {
     environment.registerVariable(name, name === 'authorizer' ? 'kubernetes.authorization.Authorizer' : 'dyn');
   return environment;
 }
+
+const shared = new Map<string, Environment>();
+
+/**
+ * A cached `celEnvironment` for a constant list of variables. The caller must not register anything in it. The first use of an
+ * environment costs more than compiling a typical expression.
+ */
+export function sharedEnvironment(variables: readonly string[]): Environment {
+  const key = variables.join();
+  const environment = shared.get(key) ?? celEnvironment(variables);
+  shared.set(key, environment);
+  return environment;
+}

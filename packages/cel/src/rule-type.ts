@@ -44,11 +44,14 @@ export function schemaRuleType(schema: JsonSchema | undefined, path = 'self'): R
   const additional = additionalOf(schema);
   if (additional !== undefined) return typeOf('map', string, schemaRuleType(additional, `${path}.@elem`));
   const { properties = {} } = schema['x-kubernetes-embedded-resource'] === true ? withMetadata(schema) : schema;
+  let keys: ReadonlyMap<string, string> | undefined;
+  const fields = new Map<string, RuleType>();
   const field = (name: string): RuleType | undefined => {
-    const isNamed = (each: string): boolean => celNamesOf(each).includes(name);
-    const key = Object.hasOwn(properties, name) && isNamed(name) ? name : Object.keys(properties).find(isNamed);
+    keys ??= new Map(Object.keys(properties).flatMap((key) => celNamesOf(key).map((each) => [each, key] as const)));
+    const key = keys.get(name);
     const schema = key === undefined ? undefined : properties[key];
-    return hasType(schema) ? schemaRuleType(schema, `${path}.${key}`) : undefined;
+    if (!fields.has(name) && hasType(schema)) fields.set(name, schemaRuleType(schema, `${path}.${key}`));
+    return fields.get(name);
   };
   return { name: path, parameters: [], field };
 }

@@ -13,7 +13,7 @@ import {
   type JsonSchema,
 } from '@naru/api';
 import type { CelNode } from './cel-ast.ts';
-import { celEnvironment } from './cel-environment.ts';
+import { sharedEnvironment } from './cel-environment.ts';
 import { CelError, compileCel, type CelProgram } from './cel-program.ts';
 import { DEFINITION_ESTIMATE_MAX, RULE_ESTIMATE_MAX } from './cost-model.ts';
 import { RuleOverloads } from './rule-overloads.ts';
@@ -105,6 +105,7 @@ class RuleReview {
     const rules = rulesOf(schema);
     const visible = isRoot ? withMetadata(schema) : schema;
     const type = rules.length === 0 ? undefined : schemaType(visible);
+    let self: RuleType | undefined;
     for (const [i, source] of rules.entries()) {
       const at = `${path}.x-kubernetes-validations[${i}]`;
       const wrong = textErrors(source, schema, at);
@@ -114,7 +115,7 @@ class RuleReview {
       if (!(program instanceof CelError))
         this.errors.push(...oldSelfErrors(source, program, { path: at, uncorrelatable }));
       const times = cardinality ?? Math.floor(REQUEST_BYTES_MAX / ((type?.minSerializedSize ?? 0) + 1));
-      const self = schemaRuleType(visible);
+      self ??= schemaRuleType(visible);
       const ruleTypes = new Map([
         ['self', self],
         ['oldSelf', source.optionalOldSelf === true ? typeOf('optional', self) : self],
@@ -228,7 +229,7 @@ const literalParsers: ReadonlyMap<string, string> = new Map([
 export function literalProblem(name: string, literal: string): string | undefined {
   const parser = literalParsers.get(name);
   try {
-    if (parser !== undefined) compileCel(celEnvironment(['a']), parser).evaluate({ a: literal });
+    if (parser !== undefined) compileCel(sharedEnvironment(['a']), parser).evaluate({ a: literal });
     return undefined;
   } catch (error) {
     if (!(error instanceof CelError)) throw error;

@@ -16,7 +16,7 @@ import {
   type FieldErrorType,
   type JsonSchema,
 } from '@naru/api';
-import { celEnvironment } from './cel-environment.ts';
+import { sharedEnvironment } from './cel-environment.ts';
 import { CelBudgetError, CelError, CelLimitError, compileCel, type CelProgram } from './cel-program.ts';
 import { CostBudget } from './cost-meter.ts';
 import { REQUEST_COST_MAX } from './cost-model.ts';
@@ -109,7 +109,7 @@ export function tryRule({ rule = '', messageExpression }: ValidationRule): {
   readonly program: CelProgram | CelError;
   readonly message: CelProgram | CelError | undefined;
 } {
-  const environment = celEnvironment(['self', 'oldSelf']);
+  const environment = sharedEnvironment(['self', 'oldSelf']);
   const compile = (expression: string, type: string): CelProgram | CelError => {
     try {
       return compileCel(environment, expression, type);

@@ -20,8 +20,8 @@ export function applySchemaDefaults(value: unknown, schema: JsonSchema, options:
     return;
   }
   if (!isJsonObject(value)) return;
-  for (const [name, property] of Object.entries(schema.properties ?? {}))
-    if (property.default !== undefined && !Object.hasOwn(value, name)) setOwn(value, name, defaultOf(property));
+  for (const [name, property] of defaultedPropertiesOf(schema))
+    if (!Object.hasOwn(value, name)) setOwn(value, name, defaultOf(property));
   const additional = additionalOf(schema);
   for (const key of Object.keys(value)) {
     const field = propertyOf(schema, key) ?? additional;
@@ -32,6 +32,18 @@ export function applySchemaDefaults(value: unknown, schema: JsonSchema, options:
     }
     if (Object.hasOwn(value, key)) applySchemaDefaults(value[key], field, options);
   }
+}
+
+const defaultedProperties = new WeakMap<JsonSchema, readonly (readonly [string, JsonSchema])[]>();
+
+/** Cached, so that each item of a list does not cost a pass over all properties of its schema. */
+function defaultedPropertiesOf(schema: JsonSchema): readonly (readonly [string, JsonSchema])[] {
+  let known = defaultedProperties.get(schema);
+  if (known === undefined) {
+    known = Object.entries(schema.properties ?? {}).filter(([, property]) => property.default !== undefined);
+    defaultedProperties.set(schema, known);
+  }
+  return known;
 }
 
 function defaultOf(schema: JsonSchema): unknown {

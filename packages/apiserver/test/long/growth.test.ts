@@ -1,7 +1,7 @@
 // Grows each string, list and map of each kind tenfold. FIELDS=REGEXP selects cases by their titles.
 import t from 'tap';
-import { builtInResources, pods, type JsonObject } from '@naru/api';
-import { grownFields, SeededRandom, superlinearSteps } from '@naru/testkit';
+import { builtInResources, customResourceDefinitions, pods, type JsonObject } from '@naru/api';
+import { grownFields, listOf, mapOf, SeededRandom, settle, superlinearSteps } from '@naru/testkit';
 import { startVirtualStore } from '../api-fixture.ts';
 import { startFuzzedServer } from '../fuzz/fuzz-server.ts';
 import { collectionOf, hasMinimalObject, minimalObject } from '../fuzz/minimal-objects.ts';
@@ -37,3 +37,70 @@ for (const resource of new Set([pods, ...builtInResources.filter(hasMinimalObjec
     }
   });
 }
+
+const string = { type: 'string' };
+const item = { type: 'object', required: ['name'], properties: { name: string, value: { ...string, default: 'v' } } };
+const keyed = { type: 'array', items: item, 'x-kubernetes-list-type': 'map', 'x-kubernetes-list-map-keys': ['name'] };
+const rule = (text: string): object => ({ 'x-kubernetes-validations': [{ rule: text }] });
+const propertiesOf = (size: number): object => ({
+  type: 'object',
+  properties: mapOf(2 * size, (i) => `n${i}`, string),
+});
+const asItems = (names: readonly string[]): unknown => names.map((name) => ({ name }));
+const asMap = (names: readonly string[]): unknown => Object.fromEntries(names.map((name) => [name, 'v']));
+
+type CustomCase = readonly [
+  title: string,
+  code: number,
+  schemaOf: (size: number) => object,
+  specOf: (names: string[]) => unknown,
+];
+const customCases: readonly CustomCase[] = [
+  ['a set', 201, () => ({ type: 'array', items: string, 'x-kubernetes-list-type': 'set' }), (names) => names],
+  ['a keyed list', 201, () => keyed, asItems],
+  [
+    'transition rules',
+    201,
+    () => ({ ...keyed, maxItems: SIZE, items: { ...item, ...rule('has(self.value) == has(oldSelf.value)') } }),
+    asItems,
+  ],
+  ['a map', 201, () => ({ type: 'object', additionalProperties: string }), asMap],
+  ['preserved fields', 201, () => ({ type: 'object', 'x-kubernetes-preserve-unknown-fields': true }), asMap],
+  ['pruned fields', 201, () => ({ type: 'object' }), asMap],
+  ['properties', 201, propertiesOf, asMap],
+  [
+    'items with many properties',
+    201,
+    (size) => ({ type: 'array', maxItems: SIZE, items: { ...propertiesOf(size), ...rule('true') } }),
+    (names) => names.map((name) => ({ [name]: 'v' })),
+  ],
+  ['items of the wrong type', 422, () => ({ type: 'array', items: string }), asItems],
+  [
+    'items outside an enum',
+    422,
+    (size) => ({ type: 'array', items: { ...string, enum: listOf(size, String) } }),
+    (names) => names,
+  ],
+];
+
+for (const [title, code, schemaOf, specOf] of customCases.filter(([each]) => selected.test(`custom ${each}`)))
+  await t.test(`writes of a custom resource with ${title} take linear time`, async (t) => {
+    await using store = await startVirtualStore();
+    await using api = await startFuzzedServer(store);
+    const slow = await superlinearSteps(SIZE, async (size, measure) => {
+      const body = minimalObject(customResourceDefinitions, number++, '');
+      const spec = body['spec'] as { names: { plural: string; kind: string }; versions: object[] };
+      const schema = { openAPIV3Schema: { type: 'object', properties: { spec: schemaOf(size) } } };
+      spec.versions = [{ ...spec.versions[0], schema }];
+      await measure('define', async () => {
+        await api.request('POST', collectionOf(customResourceDefinitions, ''), { body });
+        await settle();
+      });
+      const collection = `/apis/example.com/v1/namespaces/default/${spec.names.plural}`;
+      const base = { apiVersion: 'example.com/v1', kind: spec.names.kind, metadata: { name: 'a' } };
+      const from = (first: number): JsonObject => ({ ...base, spec: specOf(listOf(size, (i) => `n${first + i}`)) });
+      const codes = await measureWrites(api, { collection, base, object: from(0), changed: from(size / 2) }, measure);
+      t.equal(codes['create'], code);
+    });
+    t.strictSame(slow, []);
+  });

@@ -123,7 +123,7 @@ await linear('items of an equally large enum', 10_000, async (size, measure) => 
   await measure('create', async () => await create(`/apis/example.com/v1/k${id}s`, object));
 });
 
-await linear('groups, versions and resources of an admission policy', 50, async (size, measure) => {
+await linear('groups, versions and resources of an admission policy', 200, async (size, measure) => {
   const rule = { operations: ['CREATE'], apiGroups: names(size), apiVersions: names(size), resources: names(size) };
   const spec = { matchConstraints: { resourceRules: [rule] }, validations: [{ expression: 'true' }] };
   await measure(

@@ -103,7 +103,7 @@ function subsetsOf(service: Stored<Service>, pods: readonly Stored<Pod>[]): { su
     const ports = endpointPorts(service, pod);
     const headless = clusterIPsOf(service.spec).length === 0 && (service.spec?.ports ?? []).length === 0;
     for (const port of headless ? [undefined] : ports) {
-      const key = canonicalJson(port ?? null);
+      const key = `${port?.name}/${port?.port}/${port?.protocol}`;
       const group = byPort.get(key);
       if (group === undefined) byPort.set(key, { port, entries: [entry] });
       else group.entries.push(entry);

@@ -50,7 +50,7 @@ export function planActions(observed: ObservedStatefulSet): StatefulSetAction[] 
   for (let ordinal = start; ordinal < end; ordinal++) {
     const pod = byOrdinal.get(ordinal);
     if (pod === undefined) {
-      actions.push({ type: 'create', pod: podOf(statefulSet, ordinal, revisionFor(observed, ordinal)) });
+      actions.push(creationOf(observed, ordinal));
       if (ordered || actions.length >= CREATIONS_MAX) return actions;
       continue;
     }
@@ -77,6 +77,17 @@ export function planActions(observed: ObservedStatefulSet): StatefulSetAction[] 
     if (ordered) return actions;
   }
   return [...actions, ...planUpdate(observed, byOrdinal, isAvailable)];
+}
+
+/** The pod is built on first use. Hundreds of copies of a large template take seconds, and slow start may need only one. */
+function creationOf(observed: ObservedStatefulSet, ordinal: number): StatefulSetAction {
+  let pod: Named<Pod> | undefined;
+  return {
+    type: 'create',
+    get pod() {
+      return (pod ??= podOf(observed.statefulSet, ordinal, revisionFor(observed, ordinal)));
+    },
+  };
 }
 
 /**

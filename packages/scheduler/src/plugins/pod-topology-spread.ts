@@ -114,22 +114,26 @@ export const systemDefaultConstraints: readonly DefaultConstraint[] = [
   { topologyKey: wellKnownLabels.zone, whenUnsatisfiable: 'ScheduleAnyway', maxSkew: 5 },
 ];
 
-function compileConstraint(constraint: ConstraintOfPod, pod: PodInfo): Constraint {
+function selectorOf(constraint: ConstraintOfPod, pod: PodInfo): LabelMatcher {
   const extra = (constraint.matchLabelKeys ?? []).flatMap((key) =>
     pod.labels[key] === undefined ? [] : [{ key, operator: 'In', values: [pod.labels[key]] }],
   );
   const { labelSelector } = constraint;
+  return compileLabelSelector(
+    labelSelector === undefined || extra.length === 0
+      ? labelSelector
+      : { ...labelSelector, matchExpressions: [...(labelSelector.matchExpressions ?? []), ...extra] },
+  );
+}
+
+function compileConstraint(constraint: ConstraintOfPod, pod: PodInfo, hasAffinity: boolean): Constraint {
   return {
     maxSkew: constraint.maxSkew,
     topologyKey: constraint.topologyKey,
     minDomains: constraint.minDomains ?? 1,
-    honorsAffinity: (constraint.nodeAffinityPolicy ?? 'Honor') === 'Honor' && choosesNodes(pod),
+    honorsAffinity: (constraint.nodeAffinityPolicy ?? 'Honor') === 'Honor' && hasAffinity,
     honorsTaints: constraint.nodeTaintsPolicy === 'Honor',
-    selector: compileLabelSelector(
-      labelSelector === undefined || extra.length === 0
-        ? labelSelector
-        : { ...labelSelector, matchExpressions: [...(labelSelector.matchExpressions ?? []), ...extra] },
-    ),
+    selector: selectorOf(constraint, pod),
   };
 }
 
@@ -140,12 +144,15 @@ function constraintsOf(
   snapshot: Snapshot,
 ): readonly Constraint[] {
   const own = pod.pod.spec?.topologySpreadConstraints ?? [];
+  const hasAffinity = choosesNodes(pod);
   if (own.length > 0)
-    return own.filter((each) => each.whenUnsatisfiable === when).map((each) => compileConstraint(each, pod));
+    return own
+      .filter((each) => each.whenUnsatisfiable === when)
+      .map((each) => compileConstraint(each, pod, hasAffinity));
   const defaults = options.defaultConstraints.filter((each) => each.whenUnsatisfiable === when);
   const selector = defaults.length === 0 ? undefined : snapshot.defaultSelector(pod);
   if (selector === undefined) return [];
-  return defaults.map((each) => ({ ...compileConstraint(each, pod), selector }));
+  return defaults.map((each) => ({ ...compileConstraint(each, pod, hasAffinity), selector }));
 }
 
 /** Whether the pod has a nodeSelector or required node affinity. */
@@ -154,9 +161,27 @@ function choosesNodes({ pod: { spec } }: PodInfo): boolean {
   return required !== undefined || Object.keys(spec?.nodeSelector ?? {}).length > 0;
 }
 
-function hasAllKeys(node: NodeInfo, constraints: readonly Constraint[]): boolean {
-  for (const { topologyKey } of constraints) if (node.labels[topologyKey] === undefined) return false;
-  return true;
+/** The topology keys that a node must have for its pods to count. */
+interface RequiredKeys {
+  /** The keys that some node lacks. */
+  readonly partial: readonly string[];
+  areOn(node: NodeInfo): boolean;
+}
+
+function requiredKeysOf(constraints: readonly Constraint[], snapshot: Snapshot): RequiredKeys {
+  const keys = new Set(constraints.map(({ topologyKey }) => topologyKey));
+  const partial = [...keys].filter((key) => !snapshot.topology(key).coversAllNodes);
+  // Each constraint asks about the same nodes.
+  const known = new Map<NodeInfo, boolean>();
+  return {
+    partial,
+    areOn(node) {
+      if (partial.length === 0) return true;
+      const hasAll = known.get(node) ?? partial.every((key) => node.labels[key] !== undefined);
+      if (partial.length > 1) known.set(node, hasAll);
+      return hasAll;
+    },
+  };
 }
 
 /** Whether the node is eligible under the constraint's nodeAffinityPolicy and nodeTaintsPolicy. */
@@ -177,14 +202,11 @@ function queryOf(selector: LabelMatcher, { namespace }: PodInfo): PodQuery {
 }
 
 /** Whether every node is eligible for the constraint. In this common case, the snapshot's per-domain counts can be reused. */
-function everyNodeCounts(constraint: Constraint, requiredKeys: readonly Constraint[], snapshot: Snapshot): boolean {
-  return (
-    !constraint.honorsAffinity &&
-    !constraint.honorsTaints &&
-    requiredKeys.every(
-      ({ topologyKey }) => topologyKey === constraint.topologyKey || snapshot.topology(topologyKey).coversAllNodes,
-    )
-  );
+function everyNodeCounts(
+  { honorsAffinity, honorsTaints, topologyKey }: Constraint,
+  { partial }: RequiredKeys,
+): boolean {
+  return !honorsAffinity && !honorsTaints && partial.every((key) => key === topologyKey);
 }
 
 function isWithinSkew({ domains, matchesSelf, maxSkew, minDomains }: HardConstraint, domain: string): boolean {
@@ -194,14 +216,14 @@ function isWithinSkew({ domains, matchesSelf, maxSkew, minDomains }: HardConstra
 
 function hardConstraint(
   constraint: Constraint,
-  all: readonly Constraint[],
+  requiredKeys: RequiredKeys,
   pod: PodInfo,
   snapshot: Snapshot,
 ): HardConstraint {
   const query = queryOf(constraint.selector, pod);
   const { topologyKey } = constraint;
-  const counts = (node: NodeInfo): boolean => hasAllKeys(node, all) && nodeCounts(constraint, pod, node);
-  const domains = everyNodeCounts(constraint, all, snapshot)
+  const counts = (node: NodeInfo): boolean => requiredKeys.areOn(node) && nodeCounts(constraint, pod, node);
+  const domains = everyNodeCounts(constraint, requiredKeys)
     ? new DomainCounts(snapshot.podCountsByDomain(query, topologyKey), snapshot.topology(topologyKey).domainCount)
     : new DomainCounts(sumByDomain(snapshot.nodes.filter(counts), topologyKey, snapshot.podCounts(query)));
   return { ...constraint, domains, matchesSelf: constraint.selector.matches(pod.labels), counts, query };
@@ -224,7 +246,7 @@ function softConstraint(
   constraint: Constraint,
   pod: PodInfo,
   candidates: readonly NodeInfo[],
-  requiredKeys: readonly Constraint[],
+  requiredKeys: RequiredKeys,
   snapshot: Snapshot,
 ): SoftConstraint {
   const query = queryOf(constraint.selector, pod);
@@ -232,7 +254,7 @@ function softConstraint(
   const { topologyKey } = constraint;
   if (topologyKey === wellKnownLabels.hostname)
     return { ...constraint, countByNode, countByDomain: new Map(), weight: Math.log(candidates.length + 2) };
-  const everyNode = everyNodeCounts(constraint, requiredKeys, snapshot);
+  const everyNode = everyNodeCounts(constraint, requiredKeys);
   const totals = everyNode ? snapshot.podCountsByDomain(query, topologyKey) : undefined;
   const countByDomain = new Map<string, number>();
   for (const node of candidates) {
@@ -245,7 +267,7 @@ function softConstraint(
       const domain = node?.labels[topologyKey];
       const before = domain === undefined ? undefined : countByDomain.get(domain);
       if (node === undefined || domain === undefined || before === undefined) continue;
-      if (!hasAllKeys(node, requiredKeys) || !nodeCounts(constraint, pod, node)) continue;
+      if (!requiredKeys.areOn(node) || !nodeCounts(constraint, pod, node)) continue;
       countByDomain.set(domain, before + count);
     }
   return { ...constraint, countByNode, countByDomain, weight: Math.log(countByDomain.size + 2) };
@@ -270,7 +292,7 @@ const mayBecomeSchedulable: QueueingHint = (pod, event) => {
       return (
         event.pod.namespace === pod.namespace &&
         constraints.some((each) => {
-          const { selector } = compileConstraint(each, pod);
+          const selector = selectorOf(each, pod);
           if (event.kind !== 'AssignedPodUpdate') return selector.matches(event.pod.labels);
           return (
             selector.matches(event.pod.labels) !== selector.matches(event.old.labels) ||
@@ -331,7 +353,8 @@ export function podTopologySpread(
     preFilter(pod, snapshot) {
       const constraints = constraintsOf(pod, 'DoNotSchedule', options, snapshot);
       if (constraints.length === 0) return { kind: 'skip' };
-      const state = constraints.map((each) => hardConstraint(each, constraints, pod, snapshot));
+      const requiredKeys = requiredKeysOf(constraints, snapshot);
+      const state = constraints.map((each) => hardConstraint(each, requiredKeys, pod, snapshot));
       const limits = state.map((each) => ({
         topologyKey: each.topologyKey,
         admits: (domain: string) => isWithinSkew(each, domain),
@@ -355,10 +378,10 @@ export function podTopologySpread(
       if (constraints.length === 0) return undefined;
       const needsAllKeys =
         (pod.pod.spec?.topologySpreadConstraints ?? []).length > 0 || options.defaultingType !== 'System';
+      const requiredKeys = requiredKeysOf(needsAllKeys ? constraints : [], snapshot);
       const ignoredNodes = new Set<string>();
-      if (needsAllKeys) for (const node of nodes) if (!hasAllKeys(node, constraints)) ignoredNodes.add(node.name);
+      if (needsAllKeys) for (const node of nodes) if (!requiredKeys.areOn(node)) ignoredNodes.add(node.name);
       const candidates = ignoredNodes.size === 0 ? nodes : nodes.filter(({ name }) => !ignoredNodes.has(name));
-      const requiredKeys = needsAllKeys ? constraints : [];
       return {
         ignoredNodes,
         constraints: constraints.map((each) => softConstraint(each, pod, candidates, requiredKeys, snapshot)),

@@ -44,6 +44,15 @@ const cases: Readonly<Record<string, (size: number) => Cycle>> = {
     const containerStatuses = containers.map((each) => ({ ...each, imageID: '', ready: true, restartCount: 0 }));
     return { pod: newPod({ spec: { containers }, status: { containerStatuses } }) };
   },
+  'spread constraints and node labels'(size) {
+    const labels = mapOf(size / 2, (i) => `k${i}`, 'v');
+    const topologySpreadConstraints = Object.keys(labels).map((topologyKey) => ({
+      topologyKey,
+      maxSkew: 1,
+      whenUnsatisfiable: 'DoNotSchedule',
+    }));
+    return { pod: newPod({ spec: { topologySpreadConstraints } }), node: newNode({ name: 'node', labels }) };
+  },
   'merged label keys'(size) {
     const labels = mapOf(size, (i) => `k${i}`, 'v');
     const matchLabelKeys = Object.keys(labels);

@@ -67,7 +67,8 @@ function checkerOf(
   };
   for (const { name, expression } of variables) {
     // Declaring all earlier variables for each one would take quadratic time.
-    const checked = checkTypes(withVariables(expression.match(/\w+/gu) ?? []), expression);
+    const scope = expression.includes('variables') ? withVariables(expression.match(/\w+/gu) ?? []) : environment;
+    const checked = checkTypes(scope, expression);
     declared.set(name, 'type' in checked ? namedType(environment, checked.type) : 'dyn');
   }
   const composed = withVariables([...declared.keys()]);

@@ -25,12 +25,12 @@ import {
   required,
   validateLabelSelector,
 } from '@naru/api/rules';
-import { celEnvironment, checkTypes, withoutMessages } from '@naru/cel';
+import { checkTypes, sharedEnvironment, withoutMessages } from '@naru/cel';
 import type { Strategy } from '../../strategy.ts';
 import { webhookRuleErrors } from './webhook-rules.ts';
 import { statusOf } from '../spec-of.ts';
 import { validateConditions } from '../conditions.ts';
-import { expressionErrors, validateMatchConditions, webhookVariables, type NamedExpression } from './expressions.ts';
+import { expressionErrors, validateMatchConditions, webhookVariables } from './expressions.ts';
 
 type MatchResources = Unvalidated<'V1MatchResources'>;
 type NamedRule = Unvalidated<'V1NamedRuleWithOperations'>;
@@ -138,26 +138,29 @@ function policyStrategy(isMutating: boolean): Strategy {
 }
 
 /** Errors for references to variables that are not declared before the expression. */
-function undeclared(path: string, expression: string | undefined, known: readonly NamedExpression[]): FieldError[] {
+function undeclared(path: string, expression: string | undefined, names: ReadonlySet<string>): FieldError[] {
   const code = (expression ?? '').replaceAll(/"(?:[^"\\]|\\.)*"?|'(?:[^'\\]|\\.)*'?/gu, '""');
-  const names = new Set(known.map(({ name }) => name));
   return [...code.matchAll(/(?<![.\w])variables\.(\w+)/gu)]
-    .filter(([, name]) => !names.has(name))
+    .filter(([, name = '']) => !names.has(name))
     .map(([used]) => fieldInvalid(path, expression, `compilation failed: undeclared reference to '${used}'`));
 }
 
 function validateExpressions(spec: PolicySpec): FieldError[] {
   const { matchConditions = [], variables = [], validations = [], auditAnnotations = [] } = spec;
+  const declared = new Set<string>();
+  const ofVariables = variables.flatMap(({ name = '', expression }, i) => {
+    const errors = undeclared(`spec.variables[${i}].expression`, expression, declared);
+    declared.add(name);
+    return errors;
+  });
   return [
-    ...variables.flatMap(({ expression }, i) =>
-      undeclared(`spec.variables[${i}].expression`, expression, variables.slice(0, i)),
-    ),
+    ...ofVariables,
     ...validations.flatMap(({ expression, messageExpression }, i) => [
-      ...undeclared(`spec.validations[${i}].expression`, expression, variables),
-      ...undeclared(`spec.validations[${i}].messageExpression`, messageExpression, variables),
+      ...undeclared(`spec.validations[${i}].expression`, expression, declared),
+      ...undeclared(`spec.validations[${i}].messageExpression`, messageExpression, declared),
     ]),
     ...auditAnnotations.flatMap(({ valueExpression }, i) =>
-      undeclared(`spec.auditAnnotations[${i}].valueExpression`, valueExpression, variables),
+      undeclared(`spec.auditAnnotations[${i}].valueExpression`, valueExpression, declared),
     ),
     ...validateMatchConditions('spec.matchConditions', matchConditions, conditionVariables),
     ...variables.flatMap(({ name = '', expression }, i) => [
@@ -213,7 +216,7 @@ const scalars: ReadonlySet<string> = new Set(['bool', 'bytes', 'double', 'int', 
 function patchErrors(path: string, expression: string | undefined, wanted: string): FieldError[] {
   const errors = expressionErrors(path, expression, { variables: composedVariables });
   if (errors.length > 0 || expression === undefined) return errors;
-  const checked = checkTypes(celEnvironment(composedVariables), withoutMessages(expression));
+  const checked = checkTypes(sharedEnvironment(composedVariables), withoutMessages(expression));
   return 'type' in checked && scalars.has(checked.type)
     ? [fieldInvalid(path, expression, `must evaluate to ${wanted} but got ${checked.type}`)]
     : [];

@@ -1,7 +1,7 @@
 /** Validates the CEL expressions of admission policies and webhooks. */
 import { fieldInvalid, fieldRequired, type FieldError, type Unvalidated } from '@naru/api';
 import { duplicates, eachOf, labelName, maxItems } from '@naru/api/rules';
-import { celEnvironment, CelError, compileCel, withoutMessages } from '@naru/cel';
+import { CelError, compileCel, sharedEnvironment, withoutMessages } from '@naru/cel';
 
 const MATCH_CONDITIONS_MAX = 64;
 
@@ -18,7 +18,7 @@ export function expressionErrors(
   if (expression === undefined || expression.trim() === '')
     return [fieldRequired(path, `${path.split('.').at(-1) ?? ''} is not specified`)];
   try {
-    compileCel(celEnvironment(variables), withoutMessages(expression), type);
+    compileCel(sharedEnvironment(variables), withoutMessages(expression), type);
     return [];
   } catch (error) {
     if (!(error instanceof CelError)) throw error;
