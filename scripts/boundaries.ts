@@ -4,6 +4,7 @@ import { readFile, readdir } from 'node:fs/promises';
 import { basename, join, posix, relative, sep } from 'node:path';
 import { components } from '@naru/bundler';
 import { checkComponentRules } from './component-rules.ts';
+import { checkVolumeRules } from './volume-rules.ts';
 
 /** What each package's src may import of ours. Components never import components. */
 const mayImport: Readonly<Record<string, readonly string[]>> = {
@@ -308,7 +309,8 @@ export async function checkBoundaries(root: string): Promise<string[]> {
       if (path.split('/').some((part) => bannedNames.test(part)) || bannedNames.test(basename(path)))
         problems.push(`${path}: generic name; name it after its subject`);
       problems.push(...checkImports(path, source), ...checkPure(path, source), ...checkDeletion(path, source));
-      problems.push(...checkComponentRules(path, stripProse(source)));
+      const code = stripProse(source);
+      problems.push(...checkComponentRules(path, code), ...checkVolumeRules(path, code, importsOf));
       const [, name] = srcPrefix.exec(path) ?? [];
       if (name === undefined) continue;
       const specifiers = importsOf(source).filter((each) => each.startsWith('.'));

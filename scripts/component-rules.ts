@@ -55,6 +55,7 @@ const systemUsers: Readonly<Record<string, readonly string[]>> = {
     'kubelet/runtime/process/terminal-size.ts',
     'kubelet/streaming/spdy-remote-command.ts',
     'kubelet/streaming/stream-targets.ts',
+    'kubelet/volume/calls/main.ts',
     'kv-raft/grpc/grpc-server.ts',
     'kv-raft/server.ts',
   ],

@@ -71,6 +71,11 @@ export async function ensureJq(): Promise<string> {
   return (await onPath('jq')) ?? (await installDebian('jq', 'jq'));
 }
 
+/** bindfs, a FUSE file system that tests stop to simulate a dead NFS server. */
+export async function ensureBindfs(): Promise<string> {
+  return (await onPath('bindfs')) ?? (await installDebian('bindfs', 'bindfs'));
+}
+
 /** etcd's server, as an oracle. */
 export async function ensureEtcd(): Promise<string> {
   return (await onPath('etcd')) ?? (await installDebian('etcd', 'etcd-server'));

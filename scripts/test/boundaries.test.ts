@@ -123,7 +123,7 @@ await t.test("the files of a package's src have no import cycle", async (t) => {
 });
 
 await t.test('only the guard deletes recursively or unmounts', async (t) => {
-  const path = 'packages/kubelet/src/a.ts';
+  const path = 'packages/naru/src/a.ts';
   const problem = /delete directories with removeTree/u;
   const table: readonly Case[] = [
     [path, 'rmSync(join(root, name), { recursive: true });', problem],
@@ -172,3 +172,17 @@ await t.test(
     ]);
   },
 );
+
+await t.test("the kubelet accesses users' volumes only through VolumeAccess", async (t) => {
+  const src = 'packages/kubelet/src';
+  await check(t, [
+    [`${src}/node/volume-usage.ts`, "import { stat } from 'node:fs/promises';", /use VolumeAccess/u],
+    [`${src}/volume/local-plugin.ts`, 'await unmountTree(path);', /instead of unmountTree/u],
+    [`${src}/pod/a.ts`, "import { x } from '../volume/calls/sub-path.ts';", /with VolumeAccess\.call/u],
+    [`${src}/pod/a.ts`, "import type { X } from '../volume/calls/sub-path.ts';"],
+    [`${src}/volume/calls/a.ts`, "import { statSync } from 'node:fs';", /one asynchronous call/u],
+    [`${src}/volume/calls/a.ts`, 'await Promise.all(paths.map(stat));', /one asynchronous call/u],
+    [`${src}/volume/calls/a.ts`, "import { stat } from 'node:fs/promises';"],
+    [`${src}/log/a.ts`, "import { statSync } from 'node:fs';"],
+  ]);
+});

@@ -51,6 +51,7 @@ const modules: { readonly in: string; readonly out: string }[] = [
   { ...sourceOf('naru', join('library', 'guard.ts')), out: 'cluster-guard' },
   // Internal because pods run it, not users.
   { ...sourceOf('kubelet', join('hello', 'main.ts')), out: 'internal/hello' },
+  { ...sourceOf('kubelet', join('volume', 'calls', 'main.ts')), out: 'internal/volume-helper' },
   { ...sourceOf('apiserver', join('server', 'negotiation', 'yaml-worker.ts')), out: 'internal/yaml-worker' },
   { ...sourceOf('ingress', join('basic-auth', 'password-worker.ts')), out: 'internal/password-worker' },
 ];

@@ -2,7 +2,9 @@ import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Client } from '@naru/client';
 import { messageOf } from '@naru/component';
-import { mountsBelow, removeTree, restorePropagation, unmountTree } from '@naru/node';
+import { mountsAt, mountsBelow, removeTree, restorePropagation, unmountTree } from '@naru/node';
+import { unlessAborted } from './abort.ts';
+import { VolumeStuckError } from './errors.ts';
 import { CsiDrivers } from './volume/csi/csi-drivers.ts';
 import { hasCsiVolumes } from './volume/csi/csi-plugin.ts';
 import { LOCAL_VOLUMES_DIRECTORY, LocalVolumes } from './volume/local-volumes.ts';
@@ -14,6 +16,8 @@ import { GracePeriod } from './pod/grace-period.ts';
 import { LifecycleHooks } from './pod/lifecycle-hooks.ts';
 import { ObjectCache } from './object-cache.ts';
 import { mayHaveContainers, openRuntime, type OpenRuntimeOptions, type RuntimeName } from './runtime/open-runtime.ts';
+import { STUCK_MS } from './volume/access/call-queues.ts';
+import { VolumeAccess } from './volume/access/volume-access.ts';
 import { NodePaths } from './volume/node-paths.ts';
 import { VolumeManager } from './volume/volume-manager.ts';
 
@@ -43,14 +47,15 @@ const entriesOf = (directory: string): readonly string[] => (existsSync(director
 export async function cleanUp(options: CleanUpOptions): Promise<readonly string[]> {
   const { runtime, rootDir } = options;
   if (!mayHaveContainers(runtime, rootDir)) return [];
-  const errors = await stopPods(options).catch((error: unknown) => [messageOf(error)]);
+  using access = new VolumeAccess(options);
+  const errors = await stopPods(options, access).catch((error: unknown) => [messageOf(error)]);
   if (errors.length === 0) await removeTree(join(rootDir, 'network'));
-  const mountErrors = await unmountVolumes(rootDir);
+  const mountErrors = await unmountVolumes(rootDir, access);
   if (runtime === 'remote') await restorePropagation(rootDir);
   return [...errors, ...mountErrors];
 }
 
-async function stopPods(options: CleanUpOptions): Promise<readonly string[]> {
+async function stopPods(options: CleanUpOptions, access: VolumeAccess): Promise<readonly string[]> {
   const { clock, logger, report } = options;
   const opened = openRuntime(options.runtime, options);
   await using runtime = opened.runtime;
@@ -59,7 +64,7 @@ async function stopPods(options: CleanUpOptions): Promise<readonly string[]> {
   const { signal } = new AbortController();
   const killer = new ContainerKiller({ runtime, hooks, recorder: api, clock, logger, signal });
   const { isolates } = opened;
-  const volumes = openCsi({ ...options, isolates });
+  const volumes = openCsi({ ...options, isolates, access });
   const stopper = new NodeStopper({ runtime, killer, api, volumes, isolates, clock, report });
   options.onShorten((seconds) => stopper.shorten(seconds));
   await opened.start();
@@ -76,7 +81,7 @@ async function stopPods(options: CleanUpOptions): Promise<readonly string[]> {
 
 /** Loads the CSI volumes recorded on disk, and connects to the drivers that have a registration socket. */
 function openCsi(
-  options: CleanUpOptions & { readonly isolates: boolean },
+  options: CleanUpOptions & { readonly isolates: boolean; readonly access: VolumeAccess },
 ): StoppingVolumes & { readonly inUse: () => readonly string[] } {
   const { rootDir, client, clock, random, logger } = options;
   const podsDir = join(rootDir, 'pods');
@@ -121,12 +126,28 @@ function openCsi(
 }
 
 /** Unmounts all remaining volumes; the next kubelet mounts them again. @returns error messages */
-async function unmountVolumes(rootDir: string): Promise<readonly string[]> {
+async function unmountVolumes(rootDir: string, access: VolumeAccess): Promise<readonly string[]> {
   const errors: string[] = [];
+  const unmount = async (path: string): Promise<void> => {
+    // The wait continues for as long as mounts disappear.
+    const done = unmountTree(path).catch((error: unknown) => errors.push(messageOf(error).trim()));
+    for (let before = Infinity, left = mountsAt(path).length; left < before; left = mountsAt(path).length) {
+      before = left;
+      if (
+        await unlessAborted(done, AbortSignal.timeout(STUCK_MS)).then(
+          () => true,
+          () => false,
+        )
+      )
+        return;
+    }
+    errors.push(`failed to unmount the volumes in ${path}: ${new VolumeStuckError().message}`);
+  };
   for (const directory of [join(rootDir, 'pods'), join(rootDir, 'plugins', 'kubernetes.io')]) {
     const mounted = new Set(mountsBelow(directory).map((path) => path.slice(directory.length).split('/')[1] ?? ''));
-    for (const name of mounted)
-      await unmountTree(join(directory, name)).catch((error: unknown) => errors.push(messageOf(error).trim()));
+    await Promise.all(
+      [...mounted].map(async (name) => await access.command(async () => await unmount(join(directory, name)))),
+    );
   }
   return errors;
 }

@@ -51,6 +51,15 @@ export class GrpcStatusError extends RuntimeError {
 export const goMessageOf = (error: unknown): string =>
   error instanceof GrpcStatusError ? error.goMessage : messageOf(error);
 
+/** A call on a volume has not returned, as happens with a dead NFS server or FUSE daemon. */
+export class VolumeStuckError extends Error {
+  override readonly name = 'VolumeStuckError';
+
+  constructor() {
+    super("the volume's file system is not responding; check its server or device");
+  }
+}
+
 /** Waiting reasons of a container that cannot be started, as upstream names them. */
 const startErrorReasons = [
   'ErrImagePull',

@@ -251,7 +251,7 @@ export class Kubelet implements AsyncDisposable, Suspendable {
       source: this.#parts.usage,
       pods: () => this.#workers.active,
       memoryBytes: () => parseQuantity(this.#nodeAgent?.node?.status?.capacity?.['memory'] ?? 0).toNumber(),
-      claimMounts: (pod) => this.#parts.volumes.claimMounts(pod),
+      claimUsage: async (pod) => await this.#parts.volumes.claimUsage(pod),
       clock,
     });
     this.#evictions = this.#newEvictionManager(options.eviction);
@@ -604,7 +604,7 @@ export class Kubelet implements AsyncDisposable, Suspendable {
           : undefined,
       registry: this.registry,
       pods: () => [...this.#workers.workers].map((worker) => worker.pod),
-      usage: async () => await this.#usage.read(),
+      usage: async (wanted) => await this.#usage.read(wanted),
       details: async () => await this.#parts.details?.read(this.#workers.active.map(({ pod }) => pod)),
       probeRegistry: this.#parts.probeRegistry ?? new Registry(),
       machine: this.#parts.machine,
@@ -623,7 +623,7 @@ export class Kubelet implements AsyncDisposable, Suspendable {
     collectProcessMetrics(this.registry);
     measureVolumes(this.registry, {
       pods: () => this.#workers.active.map(({ pod }) => pod),
-      mountsOf: (pod) => this.#parts.volumes.claimMounts(pod),
+      usageOf: async (pod) => await this.#parts.volumes.claimUsage(pod),
     });
     const size = (): number => this.#workers.size;
     this.registry.registerMetric(

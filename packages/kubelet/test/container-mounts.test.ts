@@ -16,13 +16,16 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
 import type { Container, Pod, Volume } from '@naru/api';
+import { systemClock } from '@naru/component';
 import { removeTree } from '@naru/node';
 import { mountsOf, readOnlyVolumesOf } from '../src/pod/container-mounts.ts';
 import { writeAtomically, type Payload } from '../src/volume/atomic-writer.ts';
 import { setUpHostPath } from '../src/volume/host-path.ts';
+import { VolumeAccess } from '../src/volume/access/volume-access.ts';
 
 const top = mkdtempSync(join(tmpdir(), 'kubelet-mounts-'));
 t.teardown(async () => await removeTree(top));
+const access = new VolumeAccess({ rootDir: top, clock: systemClock });
 const newDirectory = (): string => mkdtempSync(join(top, 'v'));
 const modeOf = (...path: readonly string[]): number => statSync(join(...path)).mode & 0o7777;
 const visible = (directory: string): readonly string[] =>
@@ -47,6 +50,8 @@ async function prepare(
     spec: { volumes: [...volumes], containers: [container] },
   };
   return await mountsOf(container, {
+    access,
+    emit: () => undefined,
     pod,
     readOnly: readOnlyVolumesOf(pod),
     hostPaths: new Map(volumes.map(({ name }) => [name, join(directory, name)])),
@@ -174,10 +179,11 @@ await t.test("a new subPath has its volume's mode; one that leaves the volume is
 
 await t.test('a hostPath is checked, or created, by its type', async (t) => {
   const directory = newDirectory();
-  const setUp = (name: string, type: string): string => setUpHostPath({ path: join(directory, name), type });
-  t.ok(statSync(setUp('a/b', 'DirectoryOrCreate')).isDirectory());
-  t.ok(statSync(setUp('file', 'FileOrCreate')).isFile());
-  t.notOk(existsSync(setUp('file/unchecked', '')));
+  const setUp = async (name: string, type: string): Promise<string> =>
+    await setUpHostPath(access, { path: join(directory, name), type });
+  t.ok(statSync(await setUp('a/b', 'DirectoryOrCreate')).isDirectory());
+  t.ok(statSync(await setUp('file', 'FileOrCreate')).isFile());
+  t.notOk(existsSync(await setUp('file/unchecked', '')));
   for (const [name, type, message] of [
     ['file', 'DirectoryOrCreate', `hostPath type check failed: ${directory}/file is not a directory`],
     ['file/x', 'Directory', `hostPath type check failed: ${directory}/file/x is not a directory`],
@@ -185,5 +191,5 @@ await t.test('a hostPath is checked, or created, by its type', async (t) => {
     ['file/x', 'DirectoryOrCreate', `mkdir ${directory}/file: not a directory`],
     ['missing/x', 'FileOrCreate', `open ${directory}/missing/x: no such file or directory`],
   ] as const)
-    t.throws(() => setUp(name, type), { message });
+    await t.rejects(setUp(name, type), { message });
 });

@@ -10,6 +10,7 @@ import { readStorageUsage } from '../src/node/storage-usage.ts';
 import { isMet, parseThresholds, rankForEviction, type Candidate, type Observations } from '../src/plan/eviction.ts';
 import type { PodUsage } from '../src/plan/usage.ts';
 import { TestNode } from './support/test-node.ts';
+import { VolumeAccess } from '../src/volume/access/volume-access.ts';
 
 const MI = 2 ** 20;
 
@@ -196,7 +197,11 @@ await t.test('pods that exceed their ephemeral storage limits are evicted', asyn
       pods: pods.map(({ metadata }) => usage(metadata.name ?? '', 1)),
     }),
     storage: async (pod, used) =>
-      await readStorageUsage(pod, used, { emptyDir: (name) => join(dir, name), logs: join(dir, 'logs') }),
+      await readStorageUsage(pod, used, {
+        access: new VolumeAccess({ rootDir: dir, clock: systemClock }),
+        emptyDir: (name) => join(dir, name),
+        logs: join(dir, 'logs'),
+      }),
     reclaimDisk: async () => {},
     warn: () => {},
     onPressure: () => {},

@@ -13,6 +13,7 @@ import { NodeMounts } from '../src/pod/node-mounts.ts';
 import { nodeResolver } from '../src/pod/node-resolver.ts';
 import { labels, type ContainerStatus, type Mount } from '../src/runtime-service.ts';
 import { NodePaths } from '../src/volume/node-paths.ts';
+import { VolumeAccess } from '../src/volume/access/volume-access.ts';
 
 const logger = createLogger({ name: 'test', level: 'error' });
 
@@ -33,7 +34,8 @@ await t.test("only the standard paths of a node's directories are redirected", a
 });
 
 await t.test('no mount is added where it would propagate to the host or hide a volume', async (t) => {
-  const mounts = new NodeMounts(new NodePaths({ rootDir: '/data/n' }), logger);
+  using access = new VolumeAccess({ rootDir: '/data/n', clock: new VirtualClock() });
+  const mounts = new NodeMounts(new NodePaths({ rootDir: '/data/n' }), access, logger);
   const both = { readonly: false, propagation: 'PROPAGATION_BIDIRECTIONAL' } as const;
   const added = async (...own: readonly (readonly [string, string])[]): Promise<readonly string[]> => {
     const all = own.map(([hostPath, containerPath]): Mount => ({ hostPath, containerPath, ...both }));

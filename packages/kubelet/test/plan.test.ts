@@ -622,7 +622,7 @@ await t.test('variables: references, services, sources, order', async (t) => {
       ],
       configMap: (name: string) => (name === 'cm' ? configMap : undefined),
       secret: (name: string) => (name === 's' ? secret : undefined),
-      file: (volume: string, path: string) => (`${volume}/${path}` === 'out/env' ? "A='from a file'\n" : undefined),
+      fileValue: ({ path }: { readonly path: string }) => (path === 'env' ? 'from a file' : undefined),
     };
     return Object.fromEntries(
       makeEnvironment(facts, { name: 'main', ...container }).map(({ key, value }) => [key, value]),

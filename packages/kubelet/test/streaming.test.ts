@@ -24,11 +24,13 @@ import { StreamTargets } from '../src/streaming/stream-targets.ts';
 import { serveStreams } from '../src/streaming/streaming.ts';
 import { SpdyClient, SpdyFrames } from './support/spdy-client.ts';
 import { HollowStreamTargets } from '../src/runtime/hollow/hollow-parts.ts';
+import { VolumeAccess } from '../src/volume/access/volume-access.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'kubelet-streaming-'));
 const network = new LoopbackNetwork({ dir: join(dir, 'network') });
 network.setPodCIDR('127.99.2.0/24');
 const runtime = new ProcessRuntime({
+  access: new VolumeAccess({ rootDir: dir, clock: systemClock }),
   dir: join(dir, 'runtime'),
   network,
   runtimeVersion: '0.0.0',

@@ -4,8 +4,8 @@
  */
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { existsSync, mkdirSync, readdirSync, realpathSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { rmdir } from 'node:fs/promises';
+import { existsSync, mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { realpath, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { isWithin, readMounts, type MountEntry } from './mounts.ts';
@@ -39,9 +39,9 @@ export async function ensurePropagation(
   path: string,
   { owner, isBidirectional }: { readonly owner: string; readonly isBidirectional: boolean },
 ): Promise<void> {
+  const real = await realpath(path).catch(() => undefined);
   // The runtime creates a missing hostPath.
-  if (!existsSync(path)) return await ensurePropagation(join(path, '..'), { owner, isBidirectional });
-  const real = realpathSync(path);
+  if (real === undefined) return await ensurePropagation(join(path, '..'), { owner, isBidirectional });
   const directory = recordsDirectory();
   const changed = new Set(listRecords(directory).map(({ key }) => key));
   const propagates = ({ peerGroup, isSlave }: MountEntry): boolean =>

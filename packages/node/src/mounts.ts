@@ -10,6 +10,10 @@ const MOUNTINFO = '/proc/self/mountinfo';
 export interface MountEntry {
   readonly id: string;
   readonly parentId: string;
+  /** MAJOR:MINOR of the file system. */
+  readonly device: string;
+  /** The directory of the file system that is mounted. */
+  readonly root: string;
   readonly path: string;
   readonly type: string;
   /** For a shared mount: mounts and unmounts below it propagate to the other mounts of this group. */
@@ -33,12 +37,14 @@ export function readMounts(): readonly MountEntry[] {
     .split('\n')
     .filter((line) => line !== '')
     .map((line) => {
-      const [id = '', parentId = '', , , path, , ...rest] = line.split(' ');
+      const [id = '', parentId = '', device = '', root, path, , ...rest] = line.split(' ');
       const separator = rest.indexOf('-');
       const peerGroup = rest.slice(0, separator).find((field) => field.startsWith('shared:'));
       return {
         id,
         parentId,
+        device,
+        root: decode(root),
         path: decode(path),
         type: rest[separator + 1] ?? '',
         peerGroup,
@@ -87,7 +93,7 @@ export function isMountPoint(path: string): boolean {
 function* unmountCommands(list: () => readonly MountEntry[]): Generator<readonly [string, ...string[]]> {
   const sharedParents = (mounts: readonly MountEntry[]): readonly MountEntry[] =>
     mounts.filter(({ id, peerGroup }) => peerGroup !== undefined && mounts.some(({ parentId }) => parentId === id));
-  for (const { path } of sharedParents(list())) yield ['mount', '--make-rprivate', path];
+  for (const { path } of sharedParents(list())) yield ['mount', '--no-canonicalize', '--make-rprivate', path];
   const mounts = list();
   // A mount hidden under another mount cannot be made private. That matters only if it has a peer outside the tree.
   const ids = new Set(mounts.map(({ id }) => id));
@@ -96,7 +102,8 @@ function* unmountCommands(list: () => readonly MountEntry[]): Generator<readonly
   );
   if (covered !== undefined)
     throw new Error(`cannot unmount ${covered.path}: the mount on top of it would also be unmounted at its source`);
-  for (const { path } of mounts) yield ['umount', path];
+  // Without -c, umount(8) accesses the mounted file system, which may be dead.
+  for (const { path } of mounts) yield ['umount', '-c', path];
 }
 
 /** Unmounts everything at and below `path`. The mounted files stay. @throws Error for the first mount that is busy */

@@ -3,11 +3,15 @@ import { allContainers, type Pod, type Stored } from '@naru/api';
 import type { Clock } from '@naru/component';
 import type { Details, NodeDetails, OwnVolumeUsage, PodDetails } from '../plan/stats-summary.ts';
 import type { DiskUse, ImageStore, RuntimeService, SandboxStats } from '../runtime-service.ts';
-import { DiskUsageScanner, readFileSystem } from './disk-usage.ts';
+import { unlessSlow } from '../volume/access/call-queues.ts';
+import type { VolumeAccess } from '../volume/access/volume-access.ts';
+import { readFileSystem } from '../volume/file-system-usage.ts';
+import { DiskUsageScanner, measureAroundMounts } from './disk-usage.ts';
 import { readInterfaces, readSwap, readTasks } from './machine-stats.ts';
 
 interface DetailsReaderOptions {
   readonly rootDir: string;
+  readonly access: VolumeAccess;
   readonly runtime: Pick<RuntimeService, 'listPodSandboxStats'>;
   readonly imageStore: Pick<ImageStore, 'imageFolder' | 'imageUse'> | undefined;
   /** The pod's log directory, with one subdirectory per container. */
@@ -29,8 +33,10 @@ export class DetailsReader {
   }
 
   async read(pods: readonly Stored<Pod>[]): Promise<Details> {
-    const { runtime, volumeDirs } = this.#options;
-    const dirs = pods.flatMap((pod) => [...this.#logDirs(pod).values(), ...volumeDirs(pod).values()]);
+    const { access, runtime, volumeDirs } = this.#options;
+    const volumes = new Set(pods.flatMap((pod) => [...volumeDirs(pod).values()]));
+    const withMounts = new Set([...volumes].filter((dir) => access.locator.externalMountsAt(dir).length > 0));
+    const dirs = [...pods.flatMap((pod) => [...this.#logDirs(pod).values()]), ...volumes.difference(withMounts)];
     const [node, used, sandboxes] = await Promise.all([
       this.#node(),
       this.#scanner.measure(dirs),
@@ -45,7 +51,7 @@ export class DetailsReader {
       const interfaces = pod.spec?.hostNetwork === true ? node.interfaces : sandbox.interfaces;
       return [
         pod.metadata.uid,
-        { ...sandbox, interfaces, logs: new Map(logs), volumes: await this.#volumes(pod, used) },
+        { ...sandbox, interfaces, logs: new Map(logs), volumes: await this.#volumes(pod, used, withMounts) },
       ];
     });
     return { node, pods: new Map(await Promise.all(entries)) };
@@ -70,15 +76,23 @@ export class DetailsReader {
     return { ...fs, ...(await imageStore.imageUse?.()) };
   }
 
-  async #volumes(pod: Stored<Pod>, used: ReadonlyMap<string, DiskUse>): Promise<readonly OwnVolumeUsage[]> {
-    const dirs = this.#options.volumeDirs(pod);
+  async #volumes(
+    pod: Stored<Pod>,
+    used: ReadonlyMap<string, DiskUse>,
+    withMounts: ReadonlySet<string>,
+  ): Promise<readonly OwnVolumeUsage[]> {
+    const { access, volumeDirs } = this.#options;
+    const dirs = volumeDirs(pod);
     const found: OwnVolumeUsage[] = [];
     for (const { name, emptyDir, configMap } of pod.spec?.volumes ?? []) {
       const dir = dirs.get(name) ?? '';
-      const use = used.get(dir);
-      const fs = use && (await readFileSystem(dir).catch(() => undefined));
+      const amounts = await unlessSlow(async (options) => {
+        const use = withMounts.has(dir) ? await measureAroundMounts(access, dir, options) : used.get(dir);
+        const fs = use && (await access.call({ ...options, volume: dir }, 'measureVolume', dir));
+        return fs && { ...fs, ...use };
+      }).catch(() => undefined);
       const isEphemeralStorage = configMap !== undefined || (emptyDir !== undefined && emptyDir.medium !== 'Memory');
-      if (fs !== undefined) found.push({ name, amounts: { ...fs, ...use }, isEphemeralStorage });
+      if (amounts !== undefined) found.push({ name, amounts, isEphemeralStorage });
     }
     return found;
   }

@@ -1,8 +1,8 @@
 import { execFile } from 'node:child_process';
-import { statfs } from 'node:fs/promises';
 import type { Clock } from '@naru/component';
-import type { FileSystem } from '../plan/stats-summary.ts';
 import type { DiskUse } from '../runtime-service.ts';
+import type { CallOptions } from '../volume/access/call-queues.ts';
+import type { VolumeAccess } from '../volume/access/volume-access.ts';
 
 const DU_TIMEOUT_MS = 120_000;
 /** Keeps du's command line and output well within their limits. */
@@ -12,21 +12,31 @@ const WAIT_MS = 2000;
 /** After a scan, the next one waits this many times as long as it took. */
 const REST_FACTOR = 10;
 
-export async function readFileSystem(path: string): Promise<FileSystem & Record<keyof DiskUse, number>> {
-  const { bsize, blocks, bavail, bfree, files, ffree } = await statfs(path);
-  return {
-    capacityBytes: blocks * bsize,
-    availableBytes: bavail * bsize,
-    usedBytes: (blocks - bfree) * bsize,
-    inodes: files,
-    inodesFree: ffree,
-    inodesUsed: files - ffree,
-  };
-}
-
 /** The disk usage of a directory, without following symlinks or crossing mounts; 0 if it does not exist. */
 export async function diskBytes(dir: string): Promise<number> {
   return ((await du('-k', [dir])).get(dir) ?? 0) * 1024;
+}
+
+/** Measures a directory that contains external mounts. du accesses their mount points, so it can get stuck. */
+export async function measureAroundMounts(
+  access: VolumeAccess,
+  dir: string,
+  options?: CallOptions,
+): Promise<DiskUse | undefined> {
+  const target = { ...options, volume: dir, paths: access.locator.externalMountsAt(dir) };
+  return (await access.callProgram(target, async (signal) => await scan([dir], signal))).get(dir);
+}
+
+async function scan(dirs: readonly string[], signal: AbortSignal): Promise<ReadonlyMap<string, DiskUse>> {
+  const results = new Map<string, DiskUse>();
+  for (let i = 0; i < dirs.length; i += DIRECTORIES_PER_RUN) {
+    // A failed run leaves its directories unreported.
+    const totals = async (unit: '-k' | '--inodes'): Promise<ReadonlyMap<string, number>> =>
+      await du(unit, dirs.slice(i, i + DIRECTORIES_PER_RUN), signal).catch(() => new Map());
+    const [kilobytes, inodes] = [await totals('-k'), await totals('--inodes')];
+    for (const [dir, total] of kilobytes) results.set(dir, { usedBytes: total * 1024, inodesUsed: inodes.get(dir) });
+  }
+  return results;
 }
 
 /** Totals by directory. One that does not exist has none. */
@@ -76,14 +86,6 @@ export class DiskUsageScanner {
   }
 
   async #run(dirs: readonly string[]): Promise<void> {
-    const results = new Map<string, DiskUse>();
-    for (let i = 0; i < dirs.length; i += DIRECTORIES_PER_RUN) {
-      // A failed run leaves its directories unreported.
-      const totals = async (unit: '-k' | '--inodes'): Promise<ReadonlyMap<string, number>> =>
-        await du(unit, dirs.slice(i, i + DIRECTORIES_PER_RUN), this.#signal).catch(() => new Map());
-      const [kilobytes, inodes] = [await totals('-k'), await totals('--inodes')];
-      for (const [dir, total] of kilobytes) results.set(dir, { usedBytes: total * 1024, inodesUsed: inodes.get(dir) });
-    }
-    this.#results = results;
+    this.#results = await scan(dirs, this.#signal);
   }
 }

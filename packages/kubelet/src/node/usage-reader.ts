@@ -1,11 +1,17 @@
 import { allContainers, namespaceOf, parseTime, podLimits, type Pod, type PodStatus, type Stored } from '@naru/api';
 import type { Clock } from '@naru/component';
 import { allContainerStatuses } from '../plan/pod-spec.ts';
-import { sumOf, type Amounts, type ContainerUsage, type NodeUsage, type PodUsage, type Usage } from '../plan/usage.ts';
+import {
+  sumOf,
+  type Amounts,
+  type ContainerUsage,
+  type NodeUsage,
+  type PodUsage,
+  type Usage,
+  type VolumeUsage,
+} from '../plan/usage.ts';
 import type { ContainerStats, RuntimeService } from '../runtime-service.ts';
-import type { ClaimMount } from '../volume/claimed-volumes.ts';
 import { sampleKubelet, sampleMachine, type Sample } from './machine-stats.ts';
-import { readVolumeUsage } from './volume-usage.ts';
 
 /** The minimum interval between the two samples that a CPU usage rate is computed from. */
 const RATE_MS_MIN = 1000;
@@ -25,8 +31,7 @@ interface UsageReaderOptions {
   /** The active pods, with their status. */
   readonly pods: () => readonly { readonly pod: Stored<Pod>; readonly status: PodStatus }[];
   readonly memoryBytes: () => number;
-  /** The mount paths of a pod's PersistentVolumeClaims. */
-  readonly claimMounts: (pod: Stored<Pod>) => readonly ClaimMount[];
+  readonly claimUsage: (pod: Stored<Pod>) => Promise<readonly VolumeUsage[]>;
   readonly clock: Clock;
 }
 
@@ -48,8 +53,8 @@ export class UsageReader {
     this.#startedAt = options.clock.now();
   }
 
-  async read(): Promise<Usage> {
-    const { pods, source, claimMounts } = this.#options;
+  async read({ withClaims = false } = {}): Promise<Usage> {
+    const { pods, source, claimUsage } = this.#options;
     const statsOf = await source.sampleContainers();
     const last = this.#last;
     this.#last = new Map();
@@ -83,7 +88,8 @@ export class UsageReader {
       this.#podsCpuSeconds += Math.max(0, seconds - (this.#cpuSeconds.get(id) ?? 0));
     this.#cpuSeconds = cpuSeconds;
     const node = this.#node(found, last);
-    const volumes = await Promise.all(active.map(async ({ pod }) => await readVolumeUsage(claimMounts(pod))));
+    if (!withClaims) return { node, pods: found };
+    const volumes = await Promise.all(active.map(async ({ pod }) => await claimUsage(pod)));
     return {
       node,
       pods: found.map((each, i) => ({ ...each, volumes: volumes[i] ?? [] })),

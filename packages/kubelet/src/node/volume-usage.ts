@@ -1,25 +1,6 @@
-import { stat } from 'node:fs/promises';
 import { namespaceOf, type Pod, type Stored } from '@naru/api';
 import { Gauge, type Registry } from 'prom-client';
 import type { VolumeUsage } from '../plan/usage.ts';
-import type { ClaimMount } from '../volume/claimed-volumes.ts';
-import { readFileSystem } from './disk-usage.ts';
-
-/** Measures the file systems of mounted claims. Block volumes are skipped. */
-export async function readVolumeUsage(mounts: readonly ClaimMount[]): Promise<readonly VolumeUsage[]> {
-  const read = await Promise.all(
-    mounts.map(async ({ name, claimName, path }): Promise<readonly VolumeUsage[]> => {
-      try {
-        if (!(await stat(path)).isDirectory()) return [];
-        return [{ name, claimName, ...(await readFileSystem(path)) }];
-      } catch {
-        // The volume is being mounted or unmounted.
-        return [];
-      }
-    }),
-  );
-  return read.flat();
-}
 
 const gauges = {
   capacity_bytes: ['capacityBytes', 'Capacity in bytes of the volume'],
@@ -35,9 +16,13 @@ export function measureVolumes(
   registry: Registry,
   options: {
     readonly pods: () => readonly Stored<Pod>[];
-    readonly mountsOf: (pod: Stored<Pod>) => readonly ClaimMount[];
+    readonly usageOf: (pod: Stored<Pod>) => Promise<readonly VolumeUsage[]>;
   },
 ): void {
+  const read = async () =>
+    await Promise.all(options.pods().map(async (pod) => ({ pod, volumes: await options.usageOf(pod) })));
+  // The gauges are collected concurrently, and share one measurement.
+  let reading: ReturnType<typeof read> | undefined;
   for (const [name, [field, help]] of Object.entries(gauges))
     registry.registerMetric(
       new Gauge({
@@ -46,9 +31,10 @@ export function measureVolumes(
         labelNames: ['namespace', 'persistentvolumeclaim'],
         registers: [],
         async collect() {
+          const pods = await (reading ??= read().finally(() => (reading = undefined)));
           this.reset();
-          for (const pod of options.pods())
-            for (const usage of await readVolumeUsage(options.mountsOf(pod)))
+          for (const { pod, volumes } of pods)
+            for (const usage of volumes)
               this.set({ namespace: namespaceOf(pod), persistentvolumeclaim: usage.claimName }, usage[field]);
         },
       }),

@@ -12,7 +12,6 @@ import {
 import { formatHostPort, messageOf } from '@naru/component';
 import { StartError } from '../errors.ts';
 import { fieldValue, resourceValue, type DownwardFacts } from './downward-api.ts';
-import { readEnvFile } from './env-file.ts';
 import { expand } from './expansion.ts';
 import { specOf } from './pod-spec.ts';
 
@@ -21,8 +20,8 @@ interface EnvironmentFacts extends DownwardFacts {
   readonly services: readonly Stored<Service>[];
   configMap(name: string): ConfigMap | undefined;
   secret(name: string): Secret | undefined;
-  /** Reads a file in one of the pod's volumes; undefined if it does not exist. @throws Error */
-  file(volumeName: string, path: string): string | undefined;
+  /** The value in an env file; undefined if the key or an optional file is missing. @throws Error */
+  fileValue(reference: FileKeyRef): string | undefined;
 }
 
 export interface EnvironmentVariable {
@@ -87,6 +86,7 @@ function servicesEnvironment(facts: EnvironmentFacts): Map<string, string> {
 
 type EnvFromSource = NonNullable<Container['envFrom']>[number];
 type EnvVarSource = NonNullable<NonNullable<Container['env']>[number]['valueFrom']>;
+export type FileKeyRef = NonNullable<EnvVarSource['fileKeyRef']>;
 
 function fromSource(facts: EnvironmentFacts, source: EnvFromSource): [string, string][] {
   const prefix = source.prefix ?? '';
@@ -142,15 +142,11 @@ function valueFrom(facts: EnvironmentFacts, container: Container, source: EnvVar
   return fileKeyRef === undefined ? undefined : valueFromFile(facts, fileKeyRef);
 }
 
-function valueFromFile(
-  facts: EnvironmentFacts,
-  { volumeName, path, key, optional }: NonNullable<EnvVarSource['fileKeyRef']>,
-): string | undefined {
+function valueFromFile(facts: EnvironmentFacts, reference: FileKeyRef): string | undefined {
+  const { volumeName, path, key, optional } = reference;
   let value: string | undefined;
   try {
-    const text = facts.file(volumeName, path);
-    if (text === undefined && optional !== true) throw new Error('file does not exist');
-    value = text === undefined ? undefined : readEnvFile(text, key);
+    value = facts.fileValue(reference);
   } catch (error) {
     throw fail(`couldn't parse env file ${path} of volume ${volumeName}: ${messageOf(error)}`);
   }

@@ -8,17 +8,16 @@ import { reachableApiService, type DirectApiAccess } from '../plan/api-endpoint.
 import type { DownwardFacts } from '../plan/downward-api.ts';
 import { makeEnvironment, type EnvironmentVariable } from '../plan/environment.ts';
 import { sandboxIPs, type Device, type ImageSpec, type Mount } from '../runtime-service.ts';
-import { readFileWithin } from '../volume/sub-path.ts';
+import type { VolumeAccess } from '../volume/access/volume-access.ts';
 import { devicesOf, mountsOf, readOnlyVolumesOf } from './container-mounts.ts';
+import { readEnvironmentFiles } from './environment-files.ts';
 import { readEnvironmentObjects } from './environment-objects.ts';
 import type { NodeMounts } from './node-mounts.ts';
 import type { ContainerRequest, RuntimeContainerConfig } from './pod-setup.ts';
 import { terminationMessageMount } from './termination-message.ts';
 
-/** The size limit of an env file, which a container writes and the kubelet reads into memory. */
-const ENV_FILE_BYTES_MAX = 1024 * 1024;
-
 interface ContainerInputsOptions {
+  readonly access: VolumeAccess;
   readonly objects: Pick<ObjectCache, 'configMap' | 'secret'>;
   readonly services: Lister<Service>;
   readonly devices: Pick<DeviceManager, 'prepare'> | undefined;
@@ -62,7 +61,7 @@ export class ContainerInputs {
   }
 
   async resolve(request: ContainerRequest): Promise<ResolvedInputs> {
-    const { pod, container, attempt, volumes } = request;
+    const { pod, container, attempt, volumes, emit } = request;
     const plugins = (await this.#options.devices?.prepare(pod, container)) ?? [];
     const envs = override(await this.#environment(request), Object.assign({}, ...plugins.map((each) => each.envs)));
     const claimed = (await this.#options.dra?.cdiDevices(pod, container)) ?? [];
@@ -79,10 +78,12 @@ export class ContainerInputs {
         const dir = join(this.#options.podsDir, pod.metadata.uid);
         const values = new Map(envs.map(({ key, value }) => [key, value]));
         const sources = { pod, hostPaths: volumes, images, readOnly: readOnlyVolumesOf(pod) };
-        const { nodeMounts } = this.#options;
+        const { access, nodeMounts } = this.#options;
         const devices = [...devicesOf(container, sources), ...plugins.flatMap((each) => each.devices)];
         const volumeMounts = await mountsOf(container, {
           ...sources,
+          access,
+          emit,
           lookup: (name) => values.get(name),
           subPathDirectory: bindsSubPaths ? join(dir, 'volume-subpaths') : undefined,
           supportsRecursiveReadOnly,
@@ -108,8 +109,9 @@ export class ContainerInputs {
   }
 
   async #environment({ pod, container, sandbox, volumes }: ContainerRequest): Promise<readonly EnvironmentVariable[]> {
-    const { objects, services, downwardFacts, directApiAccess, signal } = this.#options;
+    const { access, objects, services, downwardFacts, directApiAccess, signal } = this.#options;
     const found = await readEnvironmentObjects(objects, { pod, container, signal });
+    const fileValue = await readEnvironmentFiles(access, container, volumes);
     const apiService = services.get('default', 'kubernetes');
     const local = services.list(namespaceOf(pod)).filter((each) => each !== apiService);
     return makeEnvironment(
@@ -117,11 +119,7 @@ export class ContainerInputs {
         ...downwardFacts(pod, sandboxIPs(sandbox)),
         services: apiService === undefined ? local : [...local, reachableApiService(apiService, directApiAccess)],
         ...found,
-        file: (volumeName, path) => {
-          const hostPath = volumes.get(volumeName);
-          if (hostPath === undefined) throw new Error(`volume ${volumeName} not found`);
-          return readFileWithin(hostPath, path, ENV_FILE_BYTES_MAX);
-        },
+        fileValue,
       },
       container,
     );

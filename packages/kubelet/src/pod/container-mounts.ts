@@ -1,15 +1,19 @@
 import { isAbsolute, join, relative, resolve } from 'node:path';
 import { allContainers, type Container, type Pod, type Volume } from '@naru/api';
-import { StartError } from '../errors.ts';
+import { StartError, VolumeStuckError } from '../errors.ts';
+import { enclosingMount } from '../plan/enclosing-mount.ts';
 import { expand } from '../plan/expansion.ts';
 import { specOf } from '../plan/pod-spec.ts';
 import { isRecursivelyReadOnly } from '../plan/runtime-features.ts';
 import type { Device, ImageSpec, Mount } from '../runtime-service.ts';
 import { makeMountPoint } from '../volume/atomic-writer.ts';
-import { createSubPath, locateSubPath, mountSubPath } from '../volume/sub-path.ts';
+import type { VolumeAccess } from '../volume/access/volume-access.ts';
 import type { NodeMounts } from './node-mounts.ts';
+import type { EmitEvent } from './pod-events.ts';
 
 interface MountSources {
+  readonly access: VolumeAccess;
+  readonly emit: EmitEvent;
   /** Host paths by volume name. */
   readonly hostPaths: ReadonlyMap<string, string>;
   /** Image volumes by name. The runtime mounts them, so they have no host path. */
@@ -73,8 +77,9 @@ function makeNestedMountPoints({ pod, hostPaths }: MountSources): void {
         isWhole: subPath === '' && subPathExpr === '',
       }))
       .toSorted((a, b) => a.path.length - b.path.length);
+    const byPath = new Map(mounts.map((each) => [each.path, each]));
     for (const { path } of mounts) {
-      const outer = mounts.findLast((each) => path.startsWith(`${each.path}/`));
+      const [, outer] = enclosingMount(byPath, path) ?? [];
       if (outer === undefined || !outer.isWhole || !projections.has(outer.name)) continue;
       const hostPath = hostPaths.get(outer.name);
       if (hostPath !== undefined) makeMountPoint(hostPath, relative(outer.path, path));
@@ -114,7 +119,7 @@ function subPathOf({ subPath = '', subPathExpr = '' }: VolumeMount, lookup: Moun
  */
 async function hostPathOf(
   of: { readonly container: Container; readonly mount: VolumeMount; readonly index: number; readonly subPath: string },
-  { hostPaths, subPathDirectory, nodeMounts }: MountSources,
+  { access, emit, hostPaths, subPathDirectory, nodeMounts }: MountSources,
 ): Promise<string> {
   const { container, mount, index } = of;
   const directory = hostPaths.get(mount.name);
@@ -127,21 +132,25 @@ async function hostPathOf(
   const { directory: volume, subPath } = located ?? { directory, subPath: of.subPath };
   await nodeMounts?.allowPropagation(volume, propagations[mount.mountPropagation ?? 'None']);
   if (subPath === '') return volume;
-  const failure = (action: string, cause: unknown): StartError =>
-    new StartError(
-      'CreateContainerConfigError',
-      `failed to ${action} for volumeMount "${mount.name}" of container "${container.name}"`,
-      { cause },
-    );
+  const failure = (action: string, cause: unknown): StartError => {
+    const why = cause instanceof VolumeStuckError ? `: ${cause.message}` : '';
+    const message = `failed to ${action} for volumeMount "${mount.name}" of container "${container.name}"${why}`;
+    return new StartError('CreateContainerConfigError', message, { cause });
+  };
+  const paths = [join(volume, subPath)];
   try {
-    createSubPath(volume, subPath);
+    await access.call({ volume, paths }, 'createSubPath', volume, subPath);
   } catch (error) {
     throw failure('create subPath directory', error);
   }
   try {
-    if (subPathDirectory === undefined) return locateSubPath(volume, subPath);
+    if (subPathDirectory === undefined) return await access.call({ volume, paths }, 'locateSubPath', volume, subPath);
     const target = join(subPathDirectory, mount.name, container.name, String(index));
-    return await mountSubPath(volume, subPath, { target, isBidirectional: mount.mountPropagation === 'Bidirectional' });
+    const onStuck = (error: Error): void =>
+      emit({ type: 'Warning', reason: 'FailedMount', message: failure('prepare subPath', error).message });
+    const options = { target, isBidirectional: mount.mountPropagation === 'Bidirectional' };
+    const withEarlierMounts = [...paths, ...access.locator.externalMountsAt(target)];
+    return await access.call({ volume, paths: withEarlierMounts, onStuck }, 'mountSubPath', volume, subPath, options);
   } catch (error) {
     throw failure('prepare subPath', error);
   }

@@ -1,19 +1,22 @@
 import { mkdirSync } from 'node:fs';
 import { join, relative, resolve } from 'node:path';
 import { messageOf, type Logger } from '@naru/component';
-import { ensurePropagation, isWithin } from '@naru/node';
+import { isWithin } from '@naru/node';
 import type { Mount } from '../runtime-service.ts';
 import type { NodePaths } from '../volume/node-paths.ts';
+import type { VolumeAccess } from '../volume/access/volume-access.ts';
 
 const depthOrder = (a: Mount, b: Mount): number => a.containerPath.length - b.containerPath.length;
 
 /** Makes a container's mounts of the host look like those of a dedicated node: its own directories, and shared mounts. */
 export class NodeMounts {
   readonly paths: NodePaths;
+  readonly #access: VolumeAccess;
   readonly #logger: Logger;
 
-  constructor(paths: NodePaths, logger: Logger) {
+  constructor(paths: NodePaths, access: VolumeAccess, logger: Logger) {
     this.paths = paths;
+    this.#access = access;
     this.#logger = logger;
   }
 
@@ -21,7 +24,8 @@ export class NodeMounts {
   async allowPropagation(hostPath: string, propagation: Mount['propagation'] = 'PROPAGATION_PRIVATE'): Promise<void> {
     if (propagation === 'PROPAGATION_PRIVATE') return;
     const isBidirectional = propagation === 'PROPAGATION_BIDIRECTIONAL';
-    await ensurePropagation(hostPath, { owner: this.paths.rootDir, isBidirectional });
+    const owner = this.paths.rootDir;
+    await this.#access.call({ volume: hostPath }, 'ensurePropagation', hostPath, { owner, isBidirectional });
   }
 
   /** The mounts that a container needs in addition to its volume mounts. */

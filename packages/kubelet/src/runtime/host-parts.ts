@@ -27,6 +27,7 @@ import { ProbeMetrics } from '../probe/probe-metrics.ts';
 import { Prober } from '../probe/prober.ts';
 import type { ImageStore, RuntimeService } from '../runtime-service.ts';
 import { StreamTargets } from '../streaming/stream-targets.ts';
+import type { VolumeAccess } from '../volume/access/volume-access.ts';
 import { CsiDrivers } from '../volume/csi/csi-drivers.ts';
 import { CsiNodeRecord } from '../volume/csi/csi-node-record.ts';
 import { LOCAL_VOLUMES_DIRECTORY, LocalVolumes } from '../volume/local-volumes.ts';
@@ -43,6 +44,7 @@ const SANDBOX_RELIST_MS = 2000;
 
 interface HostRuntime {
   readonly runtime: RuntimeService;
+  readonly access: VolumeAccess;
   readonly imageStore?: ImageStore;
   readonly isolates: boolean;
   readonly relistMs: number;
@@ -51,7 +53,7 @@ interface HostRuntime {
 
 /** Creates the parts for a runtime whose containers really run on the machine: the process runtime and CRI runtimes. */
 export function createHostParts(
-  { runtime, imageStore, isolates, relistMs, createSetup }: HostRuntime,
+  { runtime, access, imageStore, isolates, relistMs, createSetup }: HostRuntime,
   options: LogLocation & NodeIPs & { readonly nodeName: string },
   dependencies: PartsDependencies,
 ): RuntimeParts {
@@ -59,6 +61,8 @@ export function createHostParts(
   const hostIPs = nodeIPsOf(options);
   const { client, recorder, services, node, updateNodeStatus, workers, directApiAccess } = dependencies;
   const { clock, random, logger, signal } = dependencies;
+  // Pod workers are awaited before the parts are disposed, and may be waiting for a stuck volume.
+  signal.addEventListener('abort', () => access[Symbol.dispose](), { once: true });
   const podsDir = join(rootDir, 'pods');
   const directories = logDirectories(options);
   const nodePaths = isolates ? new NodePaths(options) : undefined;
@@ -82,6 +86,7 @@ export function createHostParts(
   const drivers = new CsiDrivers(csiNode);
   const localVolumes = new LocalVolumes(join(rootDir, LOCAL_VOLUMES_DIRECTORY));
   const volumes = new VolumeManager({
+    access,
     rootDir,
     podsDir,
     nodeName,
@@ -132,13 +137,14 @@ export function createHostParts(
   });
   const hooks = new LifecycleHooks({ runtime, clock, recorder });
   const inputs = new ContainerInputs({
+    access,
     objects,
     services: services(),
     devices,
     dra,
     downwardFacts,
     directApiAccess,
-    nodeMounts: nodePaths && new NodeMounts(nodePaths, logger),
+    nodeMounts: nodePaths && new NodeMounts(nodePaths, access, logger),
     podsDir,
     signal,
   });
@@ -172,6 +178,7 @@ export function createHostParts(
     localVolumes,
     usage: measuredUsage(runtime),
     details: new DetailsReader({
+      access,
       rootDir,
       runtime,
       imageStore,
@@ -188,6 +195,7 @@ export function createHostParts(
       observe: async () => observeMachine(rootDir, await imageStore?.imageFolder().catch(() => undefined)),
       storage: async (pod, usage) =>
         await readStorageUsage(pod, usage, {
+          access,
           emptyDir: (name) => volumes.emptyDirPath(pod, name),
           logs: podLogDir(directories.pods, pod),
         }),

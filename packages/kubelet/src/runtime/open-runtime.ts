@@ -27,6 +27,7 @@ import { ProcessRuntime } from './process/process-runtime.ts';
 import { repairRecords } from './process/record-repair.ts';
 import type { PartsDependencies, RuntimeParts } from './runtime-parts.ts';
 import type { ImageStore, PodNetwork, RuntimeFeatures, RuntimeService } from '../runtime-service.ts';
+import { VolumeAccess } from '../volume/access/volume-access.ts';
 
 export const runtimeNames = ['process', 'hollow', 'remote'] as const;
 export type RuntimeName = (typeof runtimeNames)[number];
@@ -79,7 +80,8 @@ export function openRuntime(name: RuntimeName, options: OpenRuntimeOptions): Ope
     case 'process': {
       const network = new LoopbackNetwork({ dir: join(options.rootDir, 'network') });
       const dir = join(options.rootDir, 'runtime');
-      const runtime = new ProcessRuntime({ ...options, dir, network });
+      const access = new VolumeAccess(options);
+      const runtime = new ProcessRuntime({ ...options, dir, network, access });
       return {
         runtime,
         isolates: false,
@@ -87,7 +89,7 @@ export function openRuntime(name: RuntimeName, options: OpenRuntimeOptions): Ope
         features: () => ({ handlers: [] }),
         notReadyReason: () => networkNotReady(network),
         async start() {
-          await repairRecords(dir, options.logger, options.podLogsDir);
+          await repairRecords(dir, { ...options, access });
           await runtime.start();
           network.releaseAllBut(runtime.sandboxIds);
           for (const { id, ip } of await runtime.listPodSandbox())
@@ -99,6 +101,7 @@ export function openRuntime(name: RuntimeName, options: OpenRuntimeOptions): Ope
           createHostParts(
             {
               runtime,
+              access,
               isolates: false,
               relistMs: 10_000,
               createSetup: ({ inputs }) =>
@@ -194,6 +197,7 @@ function openRemote(options: OpenRuntimeOptions): OpenedRuntime {
       const parts = createHostParts(
         {
           runtime,
+          access: new VolumeAccess(options),
           imageStore: images,
           isolates: true,
           relistMs: 60_000,

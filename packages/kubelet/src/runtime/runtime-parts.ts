@@ -22,7 +22,7 @@ import type { VolumeManager } from '../volume/volume-manager.ts';
 export interface RuntimeParts extends AsyncDisposable {
   readonly machine: () => Machine;
   readonly pods: PodParts;
-  readonly volumes: Pick<VolumeManager, 'inUse' | 'claimMounts'>;
+  readonly volumes: Pick<VolumeManager, 'inUse' | 'claimUsage'>;
   readonly localVolumes: Pick<LocalVolumes, 'create' | 'delete'>;
   readonly usage: UsageSource;
   /** Network, file system and process statistics. Absent if pods use none of the machine's resources. */

@@ -154,9 +154,8 @@ export class KubeletServer implements AsyncDisposable {
       async handler(request) {
         const { usage, details } = nodeOf(request.raw);
         if (queryOf(request).get('only_cpu_and_memory') !== 'true')
-          return statsSummary(...(await Promise.all([usage(), details()])));
-        const { node, pods } = await usage();
-        return statsSummary({ node, pods: pods.map((pod) => ({ ...pod, volumes: [] })) });
+          return statsSummary(...(await Promise.all([usage({ withClaims: true }), details()])));
+        return statsSummary(await usage());
       },
     });
   }

@@ -17,7 +17,7 @@ export interface NodeApi {
   readonly probeRegistry: Registry;
   readonly pods: () => readonly Pod[];
   /** Reads the resource usage of the node and its pods. */
-  readonly usage: () => Promise<Usage>;
+  readonly usage: (wanted?: { readonly withClaims: boolean }) => Promise<Usage>;
   /** Reads the rest of /stats/summary. */
   readonly details: () => Promise<Details | undefined>;
   readonly machine: () => Machine;

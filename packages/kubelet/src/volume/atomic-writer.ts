@@ -21,7 +21,7 @@ import {
 } from 'node:fs';
 import { join, posix } from 'node:path';
 import { removeTree } from '@naru/node';
-import { groupModes } from './volume-ownership.ts';
+import { groupModes } from './group-modes.ts';
 
 export interface ProjectedFile {
   readonly data: Buffer;

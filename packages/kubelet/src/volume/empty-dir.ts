@@ -4,6 +4,7 @@ import { dirname } from 'node:path';
 import { parseQuantity, podLimits } from '@naru/api';
 import { removeTree } from '@naru/node';
 import type { DownwardFacts } from '../plan/downward-api.ts';
+import type { VolumeAccess } from './access/volume-access.ts';
 import { runMount } from './mount-command.ts';
 
 /** Creates the directory, writable by any user, unless it exists. */
@@ -24,6 +25,7 @@ export function tmpfsBytes({ pod, allocatable }: DownwardFacts, sizeLimit?: stri
 
 /** Mounts a tmpfs on an existing directory, unless one is already mounted. */
 export async function mountTmpfs(
+  access: VolumeAccess,
   directory: string,
   { sizeBytes, isRunning }: { readonly sizeBytes: number | undefined; readonly isRunning: boolean },
 ): Promise<void> {
@@ -39,5 +41,5 @@ export async function mountTmpfs(
   const mount = async (options: string): Promise<void> =>
     await runMount('-t', 'tmpfs', '-o', options, 'tmpfs', directory);
   // Kernels before 6.4 reject `noswap`, and so does a user namespace.
-  await mount(`${size},noswap`).catch(async () => await mount(size));
+  await access.command(async () => await mount(`${size},noswap`).catch(async () => await mount(size)));
 }

@@ -1,11 +1,11 @@
-import { mkdirSync, statSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { allContainers, type PersistentVolume, type Pod, type Stored } from '@naru/api';
-import { isMountPoint, unmountTree } from '@naru/node';
+import { isMountPoint } from '@naru/node';
 import type { LocalVolumes } from './local-volumes.ts';
 import { setUpHostPath } from './host-path.ts';
-import { runMount } from './mount-command.ts';
-import { directoriesIn, removeMountPoint } from './volume-directories.ts';
+import type { VolumeAccess } from './access/volume-access.ts';
+import type { FileFacts } from './calls/files.ts';
+import { createMountPoint, directoriesIn, removeMountPoint } from './volume-directories.ts';
 import { applyFsGroup, fsGroupOf } from './volume-ownership.ts';
 import { runStep, VolumeError, type ActualState, type Mounter, type MountRequest } from './volume-plugin.ts';
 
@@ -21,6 +21,7 @@ const hasBidirectionalMount = (pod: Stored<Pod>): boolean =>
 interface LocalPluginOptions {
   readonly podsDir: string;
   readonly actual: ActualState;
+  readonly access: VolumeAccess;
   readonly localVolumes: Pick<LocalVolumes, 'pathOf'>;
   /** Whether the runtime isolates containers, so that the kubelet bind-mounts volumes and applies fsGroup. */
   readonly isolates: boolean;
@@ -59,11 +60,13 @@ export class LocalPlugin {
     const { name } = volume.metadata;
     const { hostPath, volumeMode, mountOptions = [] } = volume.spec ?? {};
     const { uid } = request.pod.metadata;
-    const source = hostPath === undefined ? this.#sourceOf(volume) : setUpHostPath(hostPath);
+    const { access, localVolumes } = this.#options;
+    const source = hostPath === undefined ? localVolumes.pathOf(volume) : await setUpHostPath(access, hostPath);
+    const local = hostPath === undefined ? await this.#inspect(volume, source) : undefined;
     const directory = join(this.#options.podsDir, uid, PLUGIN_DIRECTORY, name);
     this.#record(uid, directory);
-    mkdirSync(directory, { recursive: true, mode: 0o750 });
-    if (!this.#options.isolates || hostPath !== undefined || volumeMode === 'Block') {
+    createMountPoint(directory);
+    if (!this.#options.isolates || local === undefined || volumeMode === 'Block') {
       if (mountOptions.length > 0)
         request.warn(
           'NotEnforced',
@@ -74,41 +77,41 @@ export class LocalPlugin {
     if (isMountPoint(directory)) return directory;
     const options = [...mountOptions, ...(request.readOnly ? ['ro'] : [])].flatMap((each) => each.split(','));
     // fsGroup is applied before mounting, so that a mount found after a restart implies that it was applied completely.
-    if (!request.isRunning && !options.includes('ro')) await this.#applyFsGroup(name, source, request);
+    if (!request.isRunning && !options.includes('ro')) await this.#applyFsGroup(name, local, request);
     // Receive mount events from the host, but do not propagate back unless a container has a Bidirectional mount.
     const propagation = hasBidirectionalMount(request.pod) ? [] : ['--make-slave', '--make-shared'];
-    await runMount(...propagation, '-o', ['bind', ...options].join(','), '--', source, directory);
+    const onStuck = (error: Error): void =>
+      request.warn('FailedMount', new VolumeError('MountVolume.SetUp', name, error).message);
+    const flags = [...propagation, '-o', ['bind', ...options].join(',')];
+    await access.call({ volume: source, onStuck }, 'runMount', ...flags, '--', source, directory);
     return directory;
   }
 
-  #sourceOf(volume: Stored<PersistentVolume>): string {
+  async #inspect(volume: Stored<PersistentVolume>, path: string): Promise<FileFacts> {
     const { name } = volume.metadata;
-    const path = this.#options.localVolumes.pathOf(volume);
-    const stat = statSync(path, { throwIfNoEntry: false });
+    const stat = await this.#options.access.call({ volume: path }, 'inspectFile', path);
     if (stat === undefined)
       throw new VolumeError('MountVolume.NewMounter initialization', name, `path "${path}" does not exist`);
     if (volume.spec?.volumeMode === 'Block') {
-      if (stat.isBlockDevice()) return path;
+      if (stat.isBlockDevice) return stat;
       throw new VolumeError('MapVolume.MapPodDevice', name, `path "${path}" is not a block device`);
     }
-    if (stat.isDirectory()) return path;
-    const problem = stat.isBlockDevice()
+    if (stat.isDirectory) return stat;
+    const problem = stat.isBlockDevice
       ? `path "${path}" is a block device: format and mount it, or use volumeMode Block`
       : 'only directory and block device are supported';
     throw new VolumeError('MountVolume.NewMounter initialization', name, problem);
   }
 
   /** Applies fsGroup only if no other pod has the volume mounted, so that files in use keep their group and modes. */
-  async #applyFsGroup(name: string, source: string, request: MountRequest): Promise<void> {
+  async #applyFsGroup(name: string, { realPath, gid }: FileFacts, request: MountRequest): Promise<void> {
     const fsGroup = fsGroupOf(request.pod);
     if (fsGroup === undefined) return;
-    const { dev, ino, gid } = statSync(source, { bigint: true });
-    const isMounted = [...this.#directories].some((directory) => {
-      const stat = statSync(directory, { bigint: true, throwIfNoEntry: false });
-      return stat?.dev === dev && stat.ino === ino;
-    });
-    if (!isMounted) await applyFsGroup(source, request);
-    else if (Number(gid) !== fsGroup)
+    const { access } = this.#options;
+    const { id } = access.locator.locate(realPath);
+    const isMounted = [...this.#directories].some((directory) => access.locator.locate(directory).id === id);
+    if (!isMounted) await applyFsGroup(access, realPath, request);
+    else if (gid !== fsGroup)
       request.warn(
         'AlreadyMountedVolume',
         `The requested fsGroup is ${fsGroup}, but the volume ${name} has GID ${gid}. The volume may not be shareable.`,
@@ -123,7 +126,7 @@ export class LocalPlugin {
       uniqueName: uniqueNameOf(basename(directory)),
       unmount: async () =>
         await runStep('UnmountVolume.TearDown', basename(directory), async () => {
-          await unmountTree(directory);
+          await this.#options.access.unmount(directory);
           removeMountPoint(directory);
           this.#directories.delete(directory);
         }),

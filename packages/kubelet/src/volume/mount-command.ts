@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 
 /** Runs mount(8). @throws Error with the program's own message */
-export async function runMount(...args: readonly string[]): Promise<void> {
+export async function runMount(...args: string[]): Promise<void> {
   try {
     await promisify(execFile)('mount', args);
   } catch (error) {

@@ -1,5 +1,5 @@
-/** Listing and removing the directories that volumes are mounted on. */
-import { existsSync, lstatSync, readdirSync, rmdirSync, unlinkSync } from 'node:fs';
+/** Listing, creating and removing the directories that volumes are mounted on. */
+import { existsSync, lstatSync, mkdirSync, readdirSync, rmdirSync, unlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { isMountPoint } from '@naru/node';
 
@@ -9,6 +9,11 @@ export function directoriesIn(parent: string): readonly string[] {
   return readdirSync(parent, { withFileTypes: true })
     .filter((entry) => entry.isDirectory())
     .map(({ name }) => join(parent, name));
+}
+
+/** Creates a directory to mount on, or in. An existing mount is not accessed, since it may be dead. */
+export function createMountPoint(path: string): void {
+  if (!isMountPoint(path)) mkdirSync(path, { recursive: true, mode: 0o750 });
 }
 
 /**

@@ -3,12 +3,15 @@ import { join } from 'node:path';
 import { claimReferencesOf, type Node, type Pod, type Stored, type Volume } from '@naru/api';
 import type { EventRecorder } from '@naru/client';
 import { messageOf } from '@naru/component';
-import { removeTree, unmountTree } from '@naru/node';
+import { removeTree } from '@naru/node';
 import { CsiPlugin, type CsiPluginOptions } from './csi/csi-plugin.ts';
 import type { LocalVolumes } from './local-volumes.ts';
 import type { DownwardFacts } from '../plan/downward-api.ts';
 import { specOf } from '../plan/pod-spec.ts';
 import type { ObjectCache } from '../object-cache.ts';
+import { VolumeStuckError } from '../errors.ts';
+import type { VolumeUsage } from '../plan/usage.ts';
+import { unlessSlow, type CallOptions } from './access/call-queues.ts';
 import { isWritten, writeAtomically } from './atomic-writer.ts';
 import type { ClaimMount } from './claimed-volumes.ts';
 import { makeEmptyDir, mountTmpfs, tmpfsBytes } from './empty-dir.ts';
@@ -135,6 +138,22 @@ export class VolumeManager {
     });
   }
 
+  /** Measures the file systems of a pod's claims. Block volumes and slow ones are left out, and a stuck one causes an event. */
+  async claimUsage(pod: Stored<Pod>): Promise<readonly VolumeUsage[]> {
+    const read = this.claimMounts(pod).map(async ({ name, claimName, path }) => {
+      const measure = async (options: CallOptions) =>
+        await this.#options.access.call({ ...options, volume: path }, 'measureVolume', path).catch((error: unknown) => {
+          // Other errors occur while the volume is being unmounted.
+          if (error instanceof VolumeStuckError)
+            this.#warn(pod, 'VolumeConditionAbnormal', `Volume ${name}: ${error.message}`);
+          return undefined;
+        });
+      const usage = await unlessSlow(measure);
+      return usage === undefined ? [] : [{ name, claimName, ...usage }];
+    });
+    return (await Promise.all(read)).flat();
+  }
+
   /** The directories of the volumes that the kubelet itself creates, by volume name. */
   ownDirectories(pod: Stored<Pod>): ReadonlyMap<string, string> {
     return new Map(
@@ -183,7 +202,7 @@ export class VolumeManager {
     // Unmount subPaths first, since they keep their volumes busy. CSI volumes are unmounted only by their drivers.
     const own = ownKinds.map((kind) => this.#kindDirectory(podUid, kind));
     for (const directory of [join(this.#options.podsDir, podUid, 'volume-subpaths'), ...own])
-      if (existsSync(directory)) await unmountTree(directory);
+      if (existsSync(directory)) await this.#options.access.unmount(directory);
     await this.#reconciler.release(podUid, options);
   }
 
@@ -191,8 +210,12 @@ export class VolumeManager {
     const { uid } = facts.pod.metadata;
     const { name, hostPath } = volume;
     if (isReconciled(volume)) return this.#reconciler.pathOf(uid, name);
+    // As upstream, these are not set up again for a running pod.
+    const known = options.isRunning ? this.#paths.get(uid)?.get(name) : undefined;
+    if (known !== undefined && (hostPath ?? volume.emptyDir) !== undefined) return known;
+    const { access, nodePaths } = this.#options;
     if (hostPath !== undefined)
-      return await runStep('MountVolume.SetUp', name, () => setUpHostPath(hostPath, this.#options.nodePaths));
+      return await runStep('MountVolume.SetUp', name, async () => await setUpHostPath(access, hostPath, nodePaths));
     const kind = ownKindOf(volume);
     if (kind === undefined) throw unresolvedError(name, noPluginError(name));
     const directory = join(this.#kindDirectory(uid, kind), name);
@@ -208,16 +231,23 @@ export class VolumeManager {
     { emptyDir: { medium = '', sizeLimit } = {} }: Volume,
     { directory, isRunning }: SetUpOptions & { readonly directory: string },
   ): Promise<void> {
-    const { isolates, signal } = this.#options;
+    const { access, isolates, signal } = this.#options;
     const { pod } = facts;
     if (medium.startsWith('HugePages')) throw new Error(`storage medium "${medium}" is not supported`);
     if (medium !== '' && medium !== 'Memory') throw new Error(`unknown storage medium "${medium}"`);
+    // A container has mounted something over the volume, as FUSE sidecars do.
+    if (access.locator.isExternalMountPoint(directory)) return;
     makeEmptyDir(directory);
     if (!isolates) return;
-    if (medium === 'Memory') await mountTmpfs(directory, { sizeBytes: tmpfsBytes(facts, sizeLimit), isRunning });
+    if (medium === 'Memory')
+      await mountTmpfs(access, directory, { sizeBytes: tmpfsBytes(facts, sizeLimit), isRunning });
     // fsGroup is applied only to a new, empty volume, so that files created by the pod keep their modes.
     if (!isRunning && readdirSync(directory).length === 0)
-      await applyFsGroup(directory, { pod, signal, warn: (reason, message) => this.#warn(pod, reason, message) });
+      await applyFsGroup(access, directory, {
+        pod,
+        signal,
+        warn: (reason, message) => this.#warn(pod, reason, message),
+      });
   }
 
   async #writeFiles(
@@ -225,11 +255,11 @@ export class VolumeManager {
     volume: Volume,
     { directory, isRunning }: SetUpOptions & { readonly directory: string },
   ): Promise<void> {
-    const { isolates, signal, clock } = this.#options;
+    const { access, isolates, signal, clock } = this.#options;
     const payload = await this.#files.payloadOf(facts, volume, signal);
     makeEmptyDir(directory);
     if (isolates && volume.configMap === undefined)
-      await mountTmpfs(directory, { sizeBytes: tmpfsBytes(facts), isRunning });
+      await mountTmpfs(access, directory, { sizeBytes: tmpfsBytes(facts), isRunning });
     await writeAtomically(directory, payload, new Date(clock.now()), isolates ? fsGroupOf(facts.pod) : undefined);
   }
 

@@ -9,6 +9,7 @@ import { LoopbackNetwork } from '../../src/runtime/process/loopback-network.ts';
 import { isAlive, readProcStat } from '../../src/runtime/process/proc-stat.ts';
 import { ProcessRuntime } from '../../src/runtime/process/process-runtime.ts';
 import type { ContainerConfig, PodSandboxConfig } from '../../src/runtime-service.ts';
+import { VolumeAccess } from '../../src/volume/access/volume-access.ts';
 
 export const PATH = '/usr/local/bin:/usr/bin:/bin';
 
@@ -25,6 +26,7 @@ export function runtimeFixture(t: Test) {
     const network = new LoopbackNetwork({ dir: join(dir, name, 'network') });
     network.setPodCIDR(podCIDR);
     const runtime = new ProcessRuntime({
+      access: new VolumeAccess({ rootDir: dir, clock }),
       dir: join(dir, name),
       network,
       runtimeVersion: '0.0.0',

@@ -46,6 +46,7 @@ import type { PodRecorder } from '../../src/pod/pod-events.ts';
 import { DiskPodStorage } from '../../src/pod/pod-storage.ts';
 import { CriPodSetup } from '../../src/runtime/cri/cri-pod-setup.ts';
 import { ProcessPodSetup } from '../../src/runtime/process/process-pod-setup.ts';
+import { VolumeAccess } from '../../src/volume/access/volume-access.ts';
 
 type Devices = Pick<DeviceManager, 'allocate' | 'prepare'> | undefined;
 
@@ -376,7 +377,10 @@ export class TestNode implements AsyncDisposable {
         this.messages.push(message);
       },
     };
+    const access = new VolumeAccess({ rootDir: dir, clock });
+    signal.addEventListener('abort', () => access[Symbol.dispose]());
     const volumes = new VolumeManager({
+      access,
       rootDir: dir,
       podsDir,
       nodeName: 'n1',
@@ -408,7 +412,7 @@ export class TestNode implements AsyncDisposable {
       allocatable: {},
     });
     const services = { list: () => [], get: () => undefined, byIndex: () => [] };
-    const inputs = new ContainerInputs({ objects, services, devices, dra, downwardFacts, podsDir, signal });
+    const inputs = new ContainerInputs({ access, objects, services, devices, dra, downwardFacts, podsDir, signal });
     const linux = noLinuxPods as LinuxPods;
     const puller = new ImagePuller({ images: { ...images, listImages: async () => [] }, objects, clock, rootDir: dir });
     return createPodWorkers(

@@ -16,10 +16,12 @@ import { join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
 import t from 'tap';
 import type { KubeObject, PersistentVolume, Pod, PodSpec, Stored } from '@naru/api';
+import { systemClock } from '@naru/component';
 import { isMountPoint, mountsAt, mountsBelow, removeTree, unmountTree } from '@naru/node';
 import { applyFsGroup } from '../../src/volume/volume-ownership.ts';
 import { DRIVER, TestDriver } from '../support/test-driver.ts';
 import { TestNode } from '../support/test-node.ts';
+import { VolumeAccess } from '../../src/volume/access/volume-access.ts';
 
 const skip = process.getuid?.() !== 0 && 'only root can mount';
 const scratch = mkdtempSync(join(tmpdir(), 'kubelet-volume-mounts-'));
@@ -213,14 +215,19 @@ await t.test('fsGroup yields to the event loop, and stays within the volume', { 
   mount('--bind', outside, join(disk, 'mounted'));
   const pod = { metadata: {}, spec: { containers: [], securityContext: { fsGroup: 999 } } } as unknown as Stored<Pod>;
   const stop = new AbortController();
-  const walk = applyFsGroup(disk, { pod, signal: stop.signal, warn: (_, message) => t.fail(message) });
+  using access = new VolumeAccess({ rootDir: scratch, clock: systemClock });
+  const walk = applyFsGroup(access, disk, { pod, signal: stop.signal, warn: (_, message) => t.fail(message) });
   const changed = (): number => files.filter((file) => statSync(file).gid === 999).length;
   for (let i = 0; i < 10_000 && changed() === 0; i++) await turn();
   stop.abort(new Error('the pod was deleted'));
   await t.rejects(walk, /the pod was deleted/u);
   t.ok(changed() > 0 && changed() < files.length, 'other code ran during the walk');
   t.equal(modeAndGroup(disk), '700 0', 'the root does not claim that an interrupted walk is complete');
-  await applyFsGroup(disk, { pod, signal: new AbortController().signal, warn: (_, message) => t.fail(message) });
+  await applyFsGroup(access, disk, {
+    pod,
+    signal: new AbortController().signal,
+    warn: (_, message) => t.fail(message),
+  });
   t.equal(changed(), files.length);
   t.equal(statSync(oddName).gid, 999);
   t.strictSame([disk, join(disk, 'file-0'), outside].map(modeAndGroup), ['2770 999', '4775 999', '700 0']);

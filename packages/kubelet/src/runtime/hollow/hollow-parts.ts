@@ -109,7 +109,7 @@ export function createHollowParts(
       devices: undefined,
       syncPolicy,
     },
-    volumes: { inUse: [], claimMounts: () => [] },
+    volumes: { inUse: [], claimUsage: async () => [] },
     localVolumes: hollowLocalVolumes(rootDir),
     usage: declaredUsage(clock),
     streamTargets: new HollowStreamTargets({ runtime, find: (namespace, name) => workers().find(namespace, name) }),

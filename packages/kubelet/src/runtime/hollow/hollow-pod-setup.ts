@@ -84,7 +84,7 @@ export class HollowPodSetup implements PodSetup {
     );
     if (env.length === 0 && container.envFrom === undefined) return;
     const found = await readEnvironmentObjects(objects, { pod, container, signal });
-    const facts = { ...found, pod, podIPs: [], hostIPs: [], allocatable: {}, services: [], file: () => undefined };
+    const facts = { ...found, pod, podIPs: [], hostIPs: [], allocatable: {}, services: [], fileValue: () => undefined };
     makeEnvironment(facts, { ...container, env });
   }
 }

@@ -8,6 +8,8 @@ import { RuntimeError } from '../../errors.ts';
 import type { ExecProcess } from '../../runtime-service.ts';
 import { killLeftovers, readProcStat } from './proc-stat.ts';
 import { TerminalResizer } from './terminal-size.ts';
+import { withoutBlocking, type Invocation } from './container-program.ts';
+import type { VolumeAccess } from '../../volume/access/volume-access.ts';
 
 /** A child process's exit code; 128 plus the signal number if it was killed, as in shells. */
 export function exitCodeOf(code: number | null, signal: NodeJS.Signals | null): number {
@@ -18,8 +20,7 @@ export function exitCodeOf(code: number | null, signal: NodeJS.Signals | null): 
 const TERMINAL_SCRIPT = 'tty >"$0"; stty sane; exec "$@"';
 
 interface ExecOptions {
-  readonly env: Readonly<Record<string, string>>;
-  readonly cwd: string;
+  readonly access: VolumeAccess;
   /** Path of util-linux's script(1), which allocates the TTY; undefined for no TTY. */
   readonly terminal: string | undefined;
   /** The directory for the file that holds the TTY's path. */
@@ -34,24 +35,30 @@ function quote(word: string): string {
  * Runs an exec command beside a container's main process, in a new session. Node.js cannot create a pty without a native module,
  * so script(1) creates one and connects it to the pipes. Rejects with a RuntimeError if the process fails to start.
  */
-export async function startExec(file: string, args: readonly string[], options: ExecOptions): Promise<ExecProcess> {
+export async function startExec(
+  { file, args, cwd, ...program }: Invocation,
+  options: ExecOptions,
+): Promise<ExecProcess> {
   const id = randomBytes(8).toString('hex');
   const ttyFile = join(options.dir, `tty-${id}`);
-  const env: Record<string, string> = { ...options.env, NARU_EXEC: id };
-  const { terminal, cwd } = options;
-  let child: ChildProcess;
-  if (terminal === undefined) child = spawn(file, args, { cwd, env, detached: true });
+  const env: Record<string, string> = { ...program.env, NARU_EXEC: id };
+  const { terminal, access } = options;
+  let invocation: Invocation;
+  if (terminal === undefined) invocation = { file, args, cwd, env };
   else {
     env['TERM'] ??= 'xterm';
     const line = ['exec', '/bin/sh', '-c', TERMINAL_SCRIPT, ttyFile, file, ...args].map(quote).join(' ');
     // script(1) runs its command with $SHELL.
-    const shell = env['SHELL'] ?? '/bin/sh';
-    child = spawn(terminal, ['-q', '-e', '-f', '-c', line.replace("'exec'", 'exec'), '/dev/null'], {
+    env['SHELL'] ??= '/bin/sh';
+    invocation = {
+      file: terminal,
+      args: ['-q', '-e', '-f', '-c', line.replace("'exec'", 'exec'), '/dev/null'],
       cwd,
-      env: { ...env, SHELL: shell },
-      detached: true,
-    });
+      env,
+    };
   }
+  const launch = withoutBlocking(access, invocation);
+  const child = spawn(launch.file, launch.args, { cwd: launch.cwd, env: launch.env, detached: true });
   return await started(child, { id, ttyFile, hasTerminal: terminal !== undefined });
 }
 

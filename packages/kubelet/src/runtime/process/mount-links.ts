@@ -1,66 +1,115 @@
-/**
- * Emulates a container's mounts with symlinks below its root. The link for a nested mount has to be inside the outer volume,
- * which may be shared and hold user data. Such a link exists only while a container needs it, and replaces nothing but an empty
- * directory.
- */
-import {
-  lstatSync,
-  mkdirSync,
-  readdirSync,
-  readlinkSync,
-  realpathSync,
-  rmdirSync,
-  statSync,
-  symlinkSync,
-  unlinkSync,
-  type Stats,
-} from 'node:fs';
+import { mkdir, realpath, symlink } from 'node:fs/promises';
 import { basename, dirname, join, relative, resolve } from 'node:path';
-import { messageOf } from '@naru/component';
+import { messageOf, type Logger } from '@naru/component';
 import { RuntimeError } from '../../errors.ts';
-import { resolveWithin } from '../../volume/sub-path.ts';
+import { enclosingMount } from '../../plan/enclosing-mount.ts';
 import type { Mount } from '../../runtime-service.ts';
-
-/** The prefix of link targets inside volumes. It does not change the path, and distinguishes these links from the user's. */
-const MARK = '/./.';
-/** Matches the targets of links from earlier releases, which had no marker and were never removed. */
-const UNMARKED_TARGET = /^\/.*\/(?:pods\/[\da-f-]{32,36}\/(?:volumes|containers)|local-volumes)\//u;
+import { unlessSlow } from '../../volume/access/call-queues.ts';
+import type { VolumeAccess } from '../../volume/access/volume-access.ts';
+import type { LinksInUse, NestedLink } from '../../volume/calls/nested-links.ts';
 
 interface Link {
   readonly containerPath: string;
   readonly target: string;
-  /** For a nested mount: the host path of the innermost enclosing mount, and the path relative to it. */
-  readonly within?: { readonly volume: string; readonly path: string };
+  readonly nested?: NestedLink;
 }
 
-/** The mounts of all other containers that are created or running. */
-type Others = readonly (readonly Mount[])[];
+/** Emulates containers' mounts with symlinks below their roots. The link for a nested mount has to be inside the outer volume. */
+export class MountLinks {
+  readonly #access: VolumeAccess;
+  readonly #logger: Logger;
+  /** By container id, the nested links in use, by their file names. */
+  readonly #inUse = new Map<string, ReadonlyMap<string, readonly NestedLink[]>>();
+  /** The removals in progress, by container id. */
+  readonly #removals = new Map<string, Promise<void>>();
 
-/** Creates the links for a container's mounts. @throws RuntimeError if a mount point inside a volume is already in use */
-export function linkMounts(root: string, mounts: readonly Mount[], others: Others): void {
-  mkdirSync(root, { recursive: true, mode: 0o755 });
-  for (const { containerPath, target, within } of linksOf(mounts)) {
-    try {
-      if (containerPath === '/') throw new Error('the process runtime does not support a mount at the root directory');
-      if (within !== undefined) resolveWithin(within.volume, dirname(within.path));
-      const path = within === undefined ? join(root, containerPath) : join(within.volume, within.path);
-      mkdirSync(dirname(path), { recursive: true });
-      if (within === undefined) symlinkSync(target, path);
-      else linkInVolume(path, target, others);
-    } catch (error) {
-      const message = `cannot mount at ${containerPath}: ${messageOf(error)}`;
-      throw new RuntimeError('invalid-argument', message, { cause: error });
+  constructor(access: VolumeAccess, logger: Logger) {
+    this.#access = access;
+    this.#logger = logger;
+  }
+
+  /** Marks a container's links as in use until `unlink`. */
+  retain(id: string, mounts: readonly Mount[]): void {
+    this.#inUse.set(
+      id,
+      Map.groupBy(nestedLinksOf(mounts), ({ path }) => basename(path)),
+    );
+  }
+
+  /** Creates and retains a container's links. @throws RuntimeError if a mount point inside a volume is already in use */
+  async link(id: string, mounts: readonly Mount[], root: string): Promise<void> {
+    this.retain(id, mounts);
+    await mkdir(root, { recursive: true, mode: 0o755 });
+    for (const { containerPath, target, nested } of linksOf(mounts)) {
+      try {
+        if (containerPath === '/')
+          throw new Error('the process runtime does not support a mount at the root directory');
+        if (nested === undefined) {
+          await mkdir(dirname(join(root, containerPath)), { recursive: true });
+          await symlink(target, join(root, containerPath));
+        } else {
+          const inUse = await this.#findInUse(nested, (other) => other.target !== target);
+          await this.#access.call(placeOf(nested), 'linkInVolume', nested, inUse());
+        }
+      } catch (error) {
+        const message = `cannot mount at ${containerPath}: ${messageOf(error)}`;
+        throw new RuntimeError('invalid-argument', message, { cause: error });
+      }
     }
   }
-}
 
-/** Removes an exited container's links from volumes. A link to a directory becomes an empty mount point, as with CRI runtimes. */
-export function unlinkMounts(mounts: readonly Mount[], others: Others): void {
-  for (const { path, target } of nestedLinksOf(mounts).toReversed()) {
-    if (lstatOf(path)?.isSymbolicLink() !== true || !isOwnLink(path) || targetOf(path) !== target) continue;
-    if (isInUse(path, others)) continue;
-    unlinkSync(path);
-    if (statSync(target, { throwIfNoEntry: false })?.isDirectory() === true) mkdirSync(path);
+  /**
+   * Removes an exited container's links from volumes. A link to a directory becomes an empty mount point, as with CRI runtimes.
+   * Failures are only logged.
+   */
+  async unlink(id: string, mounts: readonly Mount[]): Promise<void> {
+    this.#inUse.delete(id);
+    if (!this.#removals.has(id))
+      this.#removals.set(
+        id,
+        this.#remove(id, mounts).finally(() => this.#removals.delete(id)),
+      );
+    await this.unlinked(id);
+  }
+
+  /** Waits for an `unlink` in progress. */
+  async unlinked(id: string): Promise<void> {
+    await this.#removals.get(id);
+  }
+
+  async #remove(containerId: string, mounts: readonly Mount[]): Promise<void> {
+    const access = this.#access;
+    for (const link of nestedLinksOf(mounts).toReversed()) {
+      const { target } = link;
+      const inner = await access.call({ volume: target }, 'inspectFile', target).catch(() => undefined);
+      const inUse = await this.#findInUse(link, (other) => other.target === target);
+      await access
+        .call(placeOf(link), 'unlinkInVolume', link, { inUse: inUse(), leavesDirectory: inner?.isDirectory === true })
+        .catch((err: unknown) =>
+          this.#logger.warn({ err, containerId }, 'failed to remove the symlink of a nested mount'),
+        );
+    }
+  }
+
+  /**
+   * Finds the retained links that may be the same file as `link`. Each is read by a call on its own volume, which may be stuck.
+   * @returns a function that adds the links retained in the meantime
+   */
+  async #findInUse(link: NestedLink, matters: (other: NestedLink) => boolean): Promise<() => LinksInUse> {
+    const others = (): readonly NestedLink[] =>
+      [...this.#inUse.values()].flatMap((byName) => byName.get(basename(link.path)) ?? []).filter(matters);
+    const inodeOf = async (other: NestedLink): Promise<string | undefined> =>
+      await unlessSlow(
+        async (options) => await this.#access.call({ ...placeOf(other), ...options }, 'inodeOf', other.path),
+      ).catch(() => undefined);
+    const isMissing =
+      others().length === 0 ||
+      (await this.#access.call(placeOf(link), 'inodeOf', link.path).then(
+        () => false,
+        () => true,
+      ));
+    const inodes = isMissing ? [] : await Promise.all(others().map(inodeOf));
+    return () => [...inodes.filter((each) => each !== undefined), ...others().map(({ path }) => path)];
   }
 }
 
@@ -68,72 +117,38 @@ export function unlinkMounts(mounts: readonly Mount[], others: Others): void {
  * After the root directory was moved or copied, removes a container's links from the volumes in the new root, since they point
  * into the old one. Links in other volumes are kept, because the original may still use them.
  */
-export function unlinkRelocated(
+export async function unlinkRelocated(
+  access: VolumeAccess,
   mounts: readonly Mount[],
   { from, to }: { readonly from: string; readonly to: string },
-): void {
+): Promise<void> {
   for (const { path, target } of nestedLinksOf(mounts)) {
     if (!path.startsWith(`${from}/`)) continue;
     const own = join(to, relative(from, path));
-    if (lstatOf(own)?.isSymbolicLink() !== true || !isOwnLink(own) || targetOf(own) !== target) continue;
-    if (realpathSync(dirname(own)).startsWith(`${realpathSync(to)}/`)) unlinkSync(own);
+    const volume = dirname(own);
+    const parent = await access.call({ volume }, 'inspectFile', volume).catch(() => undefined);
+    if (parent?.realPath.startsWith(`${await realpath(to)}/`) === true)
+      await access.call({ volume }, 'unlinkInVolume', { path: own, target }, { inUse: [], leavesDirectory: false });
   }
 }
+
+const placeOf = ({ volume, path }: NestedLink) => ({ volume, entries: [path] });
 
 /** The links for a list of mounts, outer mounts first. If two mounts have the same path, the later one wins. */
 function linksOf(mounts: readonly Mount[]): readonly Link[] {
   const targets = new Map(mounts.map(({ containerPath, hostPath }) => [resolve('/', containerPath), hostPath]));
   const sorted = [...targets].toSorted(([a], [b]) => a.length - b.length);
   return sorted.map(([containerPath, target]) => {
-    const outer = sorted.findLast(([path]) => containerPath.startsWith(`${path}/`));
+    const outer = enclosingMount(targets, containerPath);
     if (outer === undefined) return { containerPath, target };
-    return { containerPath, target, within: { volume: outer[1], path: relative(outer[0], containerPath) } };
+    const [outerPath, volume] = outer;
+    return {
+      containerPath,
+      target,
+      nested: { volume, path: join(volume, relative(outerPath, containerPath)), target },
+    };
   });
 }
 
-function nestedLinksOf(mounts: readonly Mount[]): readonly { readonly path: string; readonly target: string }[] {
-  return linksOf(mounts).flatMap(({ target, within }) =>
-    within === undefined ? [] : [{ path: join(within.volume, within.path), target }],
-  );
-}
-
-function linkInVolume(path: string, target: string, others: Others): void {
-  const found = lstatOf(path);
-  if (found?.isSymbolicLink() === true) {
-    if (targetOf(path) === target) return;
-    if (isInUse(path, others))
-      throw new Error('another container has a different volume at this path of the outer volume');
-    if (!isOwnLink(path)) throw new Error(`the outer volume has a symbolic link named ${basename(path)}`);
-    unlinkSync(path);
-  } else if (found?.isDirectory() === true && readdirSync(path).length === 0) rmdirSync(path);
-  else if (found !== undefined)
-    throw new Error('the outer volume has files there, which the process runtime cannot hide');
-  symlinkSync(`${MARK}${target}`, path);
-}
-
-function targetOf(link: string): string {
-  const target = readlinkSync(link);
-  return target.startsWith(`${MARK}/`) ? target.slice(MARK.length) : target;
-}
-
-function isOwnLink(link: string): boolean {
-  const target = readlinkSync(link);
-  return target.startsWith(`${MARK}/`) || UNMARKED_TARGET.test(target);
-}
-
-/** Whether another container uses the link. Compares inodes, since pods reach the same volume by different paths. */
-function isInUse(link: string, others: Others): boolean {
-  const { dev, ino } = lstatSync(link);
-  return others
-    .flatMap((mounts) => nestedLinksOf(mounts))
-    .map(({ path }) => lstatOf(path))
-    .some((stat) => stat?.dev === dev && stat.ino === ino);
-}
-
-function lstatOf(path: string): Stats | undefined {
-  try {
-    return lstatSync(path);
-  } catch {
-    return undefined;
-  }
-}
+const nestedLinksOf = (mounts: readonly Mount[]): readonly NestedLink[] =>
+  linksOf(mounts).flatMap(({ nested }) => nested ?? []);

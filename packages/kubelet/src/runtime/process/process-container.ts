@@ -18,7 +18,9 @@ import {
   signalProcess,
   type ProcessIdentity,
 } from './proc-stat.ts';
-import { imageDefaults, resolveProgram } from './process-images.ts';
+import { imageDefaults } from './process-images.ts';
+import { resolveProgram } from './container-program.ts';
+import type { VolumeAccess } from '../../volume/access/volume-access.ts';
 
 const shimPath = fileURLToPath(import.meta.resolve('#kubelet/src/runtime/process/shim.sh'));
 /** How long the shim may take to start the program. It forks several times, and the machine may be busy. */
@@ -40,8 +42,9 @@ interface ProcessContainerOptions {
   /** PATH for the commands that the shim itself runs. */
   readonly path: string;
   readonly bootId: string;
-  /** Path of script(1), which allocates TTYs. Without it, containers get no TTY. */
-  readonly terminal?: string | undefined;
+  readonly access: VolumeAccess;
+  /** Finds script(1), which allocates TTYs. Without it, containers get no TTY. */
+  readonly findTerminal: () => Promise<string | undefined>;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly onEvent: (type: ContainerEventType) => void;
@@ -140,11 +143,12 @@ export class ProcessContainer implements Disposable {
     try {
       const root = join(this.dir, 'root');
       const [program = '', ...rest] = this.#argv();
-      const file = resolveProgram(program, { root, cwd, path: env['PATH'] ?? '' });
+      const file = await resolveProgram(this.#options.access, program, { root, cwd, path: env['PATH'] ?? '' });
+      const terminal = config.tty === true ? await this.#options.findTerminal() : undefined;
       writeFileSync(join(this.dir, 'run'), runScript(this.#record, [file, ...rest]), { mode: 0o600 });
       this.#update({ bootId: this.#options.bootId });
       this.#watch();
-      await this.#spawnShim();
+      await this.#spawnShim(terminal);
     } catch (error) {
       const failure = { message: messageOf(error), at: this.#options.clock.now() };
       // The shim may only be slow. Kill it, so that the program cannot start after the failure is reported.
@@ -266,15 +270,10 @@ export class ProcessContainer implements Disposable {
     return argv;
   }
 
-  async #spawnShim(): Promise<void> {
+  async #spawnShim(terminal = ''): Promise<void> {
     const { clock, path } = this.#options;
-    const { stdin, tty } = this.#record.config;
-    const argv = [
-      shimPath,
-      this.dir,
-      stdin === true ? 'stdin' : '',
-      tty === true ? (this.#options.terminal ?? '') : '',
-    ];
+    const { stdin } = this.#record.config;
+    const argv = [shimPath, this.dir, stdin === true ? 'stdin' : '', terminal];
     const shim = spawn('/bin/sh', argv, {
       detached: true,
       stdio: 'ignore',

@@ -1,8 +1,6 @@
-import { accessSync, constants, existsSync, statSync } from 'node:fs';
-import { isAbsolute, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { HELLO_IMAGE, parseImage } from '@naru/node';
-import { RuntimeError, StartError } from '../../errors.ts';
+import { StartError } from '../../errors.ts';
 import type { Image, ImageService } from '../../runtime-service.ts';
 
 /** The file that the hello image runs. */
@@ -32,38 +30,4 @@ export function imageDefaults(image: string): {
   return name === HELLO_IMAGE
     ? { entrypoint: [process.execPath, helloMain], env: { VERSION: tag } }
     : { entrypoint: [], env: {} };
-}
-
-function isExecutableFile(path: string): boolean {
-  try {
-    accessSync(path, constants.X_OK);
-    return statSync(path).isFile();
-  } catch {
-    return false;
-  }
-}
-
-/**
- * Resolves a program to its executable. An absolute path is looked up in the container's mounts and then on the host, a relative
- * path in the working directory, and a bare name in PATH.
- * @throws RuntimeError `start-failed`, with the message that container runtimes use
- */
-export function resolveProgram(
-  program: string,
-  container: { readonly root: string; readonly cwd: string; readonly path: string },
-): string {
-  const fail = (why: string): RuntimeError =>
-    new RuntimeError('start-failed', `exec: ${JSON.stringify(program)}: ${why}`);
-  if (program.includes('/')) {
-    const inRoot = join(container.root, program);
-    const file = isAbsolute(program) ? (existsSync(inRoot) ? inRoot : program) : resolve(container.cwd, program);
-    if (!existsSync(file)) throw fail(`stat ${program}: no such file or directory`);
-    if (!isExecutableFile(file)) throw fail('permission denied');
-    return file;
-  }
-  for (const dir of container.path.split(':')) {
-    const file = join(dir === '' ? '.' : dir, program);
-    if (isAbsolute(file) && isExecutableFile(file)) return file;
-  }
-  throw fail('executable file not found in $PATH');
 }

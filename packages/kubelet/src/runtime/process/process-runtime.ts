@@ -14,19 +14,20 @@ import {
   type ExecProcess,
   type ExecSyncResponse,
   type LabelFilter,
-  type Mount,
   type PodNetwork,
   type PodSandbox,
   type PodSandboxConfig,
   type RuntimeService,
 } from '../../runtime-service.ts';
+import type { VolumeAccess } from '../../volume/access/volume-access.ts';
+import { resolveProgram, withoutBlocking, type Invocation } from './container-program.ts';
 import { readJson, writeJson, type ContainerRecord, type SandboxRecord } from './container-record.ts';
 import { exitCodeOf, startExec } from './exec-process.ts';
-import { linkMounts, unlinkMounts } from './mount-links.ts';
+import { MountLinks } from './mount-links.ts';
 import { isSamePidNamespace, pidNamespaceId } from './proc-stat.ts';
 import { ProcessContainer, removeContainerDir } from './process-container.ts';
 import { ProcessUsage } from './process-usage.ts';
-import { imageDefaults, resolveProgram } from './process-images.ts';
+import { imageDefaults } from './process-images.ts';
 
 /** The limit on captured execSync output per stream. The rest is dropped, as upstream does for probes. */
 const EXEC_OUTPUT_BYTES_MAX = 16 * 1024 * 1024;
@@ -34,6 +35,8 @@ const EXEC_OUTPUT_BYTES_MAX = 16 * 1024 * 1024;
 interface ProcessRuntimeOptions {
   /** Holds `sandboxes/` and `containers/`. */
   readonly dir: string;
+  /** It is disposed with the runtime. */
+  readonly access: VolumeAccess;
   readonly network: PodNetwork;
   readonly runtimeVersion: string;
   readonly nodeName: string;
@@ -59,11 +62,13 @@ export class ProcessRuntime implements RuntimeService {
   readonly #sandboxes = new Map<string, SandboxRecord>();
   readonly #containers = new Map<string, ProcessContainer>();
   readonly #listeners = new Set<(event: ContainerEvent) => void>();
+  readonly #links: MountLinks;
   readonly #usage = new ProcessUsage();
   readonly #bootId = pidNamespaceId();
 
   constructor(options: ProcessRuntimeOptions) {
     this.#options = options;
+    this.#links = new MountLinks(options.access, options.logger);
     this.version = { runtimeName: 'process', runtimeVersion: options.runtimeVersion };
     this.#sandboxesDir = join(options.dir, 'sandboxes');
     this.#containersDir = join(options.dir, 'containers');
@@ -89,8 +94,9 @@ export class ProcessRuntime implements RuntimeService {
       if (!existsSync(join(dir, 'container.json'))) await removeContainerDir(dir);
       else this.#containers.set(id, ProcessContainer.load(dir, this.#containerOptions(id)));
     }
+    for (const { record } of this.#containers.values()) this.#links.retain(record.id, record.config.mounts);
     await Promise.all([...this.#containers.values()].map(async (container) => await container.adopt()));
-    for (const { record, hasExited } of this.#containers.values()) if (hasExited) this.#unlinkMounts(record);
+    for (const { record, hasExited } of this.#containers.values()) if (hasExited) void this.#unlinkMounts(record);
   }
 
   get sandboxIds(): ReadonlySet<string> {
@@ -107,7 +113,11 @@ export class ProcessRuntime implements RuntimeService {
   async stopPodSandbox(podSandboxId: string): Promise<void> {
     const record = this.#sandboxes.get(podSandboxId);
     if (record === undefined) return;
-    await Promise.all(this.#containersOf(podSandboxId).map(async (container) => await container.stop(0)));
+    await Promise.all(
+      this.#containersOf(podSandboxId).map(
+        async (each) => await this.stopContainer(each.record.id, { timeoutSeconds: 0 }),
+      ),
+    );
     if (!record.stopped) this.#putSandbox({ ...record, stopped: true });
     await this.#options.network.tearDownPod(podSandboxId);
   }
@@ -151,11 +161,12 @@ export class ProcessRuntime implements RuntimeService {
       podUid: sandbox.metadata.uid,
     };
     try {
-      linkMounts(join(dir, 'root'), config.mounts, this.#mountsBesides(id));
-      mkdirSync(container.cwd, { recursive: true });
+      const root = join(dir, 'root');
+      await this.#links.link(id, config.mounts, root);
+      await this.#options.access.call({ volume: root, paths: [container.cwd] }, 'makeDirectory', container.cwd);
       writeJson(join(dir, 'container.json'), container);
     } catch (error) {
-      this.#unlinkMounts(container);
+      await this.#unlinkMounts(container);
       await removeTree(dir);
       throw error;
     }
@@ -173,13 +184,14 @@ export class ProcessRuntime implements RuntimeService {
 
   async stopContainer(containerId: string, options: { readonly timeoutSeconds: number }): Promise<void> {
     await this.#containers.get(containerId)?.stop(options.timeoutSeconds);
+    await this.#links.unlinked(containerId);
   }
 
   async removeContainer(containerId: string): Promise<void> {
     const container = this.#containers.get(containerId);
     if (container === undefined) return;
     if (container.isRunning) await container.stop(0);
-    this.#unlinkMounts(container.record);
+    await this.#unlinkMounts(container.record);
     await container.remove();
     this.#containers.delete(containerId);
     this.#emit({ containerId, type: 'CONTAINER_DELETED_EVENT', podUid: container.record.podUid });
@@ -213,7 +225,7 @@ export class ProcessRuntime implements RuntimeService {
     command: readonly string[],
     options: { readonly timeoutSeconds: number },
   ): Promise<ExecSyncResponse> {
-    const { file, args, env, cwd } = this.#programOf(containerId, command);
+    const { file, args, env, cwd } = withoutBlocking(this.#options.access, await this.#programOf(containerId, command));
     return await run(file, args, { env, cwd, timeoutMs: options.timeoutSeconds * 1000 });
   }
 
@@ -222,14 +234,17 @@ export class ProcessRuntime implements RuntimeService {
     command: readonly string[],
     options: { readonly tty: boolean },
   ): Promise<ExecProcess> {
-    const { file, args, env, cwd, dir } = this.#programOf(containerId, command);
-    return await startExec(file, args, { env, cwd, dir, terminal: options.tty ? this.#terminal() : undefined });
+    const { dir } = this.#container(containerId);
+    const terminal = options.tty ? await this.#terminal() : undefined;
+    return await startExec(await this.#programOf(containerId, command), {
+      access: this.#options.access,
+      dir,
+      terminal,
+    });
   }
 
   async attach(containerId: string, options: { readonly stdin: boolean }): Promise<Attachment> {
-    const container = this.#container(containerId);
-    if (!container.isRunning) throw new RuntimeError('failed-precondition', 'container is not running');
-    return container.attach(options);
+    return this.#running(containerId).attach(options);
   }
 
   async reopenContainerLog(containerId: string): Promise<void> {
@@ -245,6 +260,7 @@ export class ProcessRuntime implements RuntimeService {
   async [Symbol.asyncDispose](): Promise<void> {
     for (const container of this.#containers.values()) container[Symbol.dispose]();
     this.#listeners.clear();
+    this.#options.access[Symbol.dispose]();
   }
 
   #container(id: string): ProcessContainer {
@@ -253,17 +269,25 @@ export class ProcessRuntime implements RuntimeService {
     return container;
   }
 
-  #programOf(containerId: string, command: readonly string[]) {
-    const { isRunning, record, dir } = this.#container(containerId);
-    if (!isRunning) throw new RuntimeError('failed-precondition', 'container is not running');
+  async #programOf(containerId: string, command: readonly string[]): Promise<Invocation> {
+    const { record, dir } = this.#running(containerId);
     const { env, cwd } = record;
     const [program = '', ...args] = command;
-    const file = resolveProgram(program, { root: join(dir, 'root'), cwd, path: env['PATH'] ?? '' });
-    return { file, args, env, cwd, dir };
+    const places = { root: join(dir, 'root'), cwd, path: env['PATH'] ?? '' };
+    const file = await resolveProgram(this.#options.access, program, places);
+    // Nothing would kill a command that starts after its container has exited.
+    this.#running(containerId);
+    return { file, args, env, cwd };
   }
 
-  #terminal(): string {
-    const found = this.#findTerminal();
+  #running(id: string): ProcessContainer {
+    const container = this.#container(id);
+    if (!container.isRunning) throw new RuntimeError('failed-precondition', 'container is not running');
+    return container;
+  }
+
+  async #terminal(): Promise<string> {
+    const found = await this.#findTerminal();
     if (found === undefined)
       throw new RuntimeError(
         'failed-precondition',
@@ -272,44 +296,32 @@ export class ProcessRuntime implements RuntimeService {
     return found;
   }
 
-  #findTerminal(): string | undefined {
-    try {
-      return resolveProgram('script', { root: '/', cwd: '/', path: this.#options.path });
-    } catch {
-      return undefined;
-    }
+  async #findTerminal(): Promise<string | undefined> {
+    const { access, path } = this.#options;
+    return await resolveProgram(access, 'script', { root: '/', cwd: '/', path }).catch(() => undefined);
   }
 
   #containersOf(podSandboxId: string): readonly ProcessContainer[] {
     return [...this.#containers.values()].filter(({ record }) => record.podSandboxId === podSandboxId);
   }
 
-  #mountsBesides(id: string): readonly (readonly Mount[])[] {
-    return [...this.#containers.values()]
-      .filter(({ record, hasExited }) => record.id !== id && !hasExited)
-      .map(({ record }) => record.config.mounts);
-  }
-
-  #unlinkMounts({ id, config }: ContainerRecord): void {
-    try {
-      unlinkMounts(config.mounts, this.#mountsBesides(id));
-    } catch (error) {
-      this.#options.logger.warn({ err: error, containerId: id }, 'failed to remove the symlink of a nested mount');
-    }
+  async #unlinkMounts({ id, config }: ContainerRecord): Promise<void> {
+    await this.#links.unlink(id, config.mounts);
   }
 
   #containerOptions(id: string, podUid?: string) {
-    const { path, clock, logger } = this.#options;
+    const { access, path, clock, logger } = this.#options;
     return {
+      access,
       path,
       clock,
       logger,
       bootId: this.#bootId,
-      terminal: this.#findTerminal(),
+      findTerminal: async () => await this.#findTerminal(),
       onEvent: (type: ContainerEvent['type']) => {
         const record = this.#containers.get(id)?.record;
         // Unlink on exit, since the pod's volumes are unmounted before its containers are removed.
-        if (type === 'CONTAINER_STOPPED_EVENT' && record !== undefined) this.#unlinkMounts(record);
+        if (type === 'CONTAINER_STOPPED_EVENT' && record !== undefined) void this.#unlinkMounts(record);
         this.#emit({ containerId: id, type, podUid: podUid ?? record?.podUid ?? '' });
       },
     };

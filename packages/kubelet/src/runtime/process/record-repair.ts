@@ -7,6 +7,7 @@ import { POD_LOGS_DIRECTORY } from '../../log/log-path.ts';
 import { readJson, readStarted, writeJson, type ContainerRecord, type SandboxRecord } from './container-record.ts';
 import { unlinkRelocated } from './mount-links.ts';
 import { hasEnvironmentEntry, killLeftovers } from './proc-stat.ts';
+import type { VolumeAccess } from '../../volume/access/volume-access.ts';
 
 /** A `bootId` that matches no PID namespace: the runtime treats the record as after a reboot, and never uses its pids. */
 const RELOCATED = 'relocated';
@@ -14,9 +15,16 @@ const RELOCATED = 'relocated';
 /**
  * Drops damaged records, so that their pods start again, and marks those that were written in another directory as ended.
  * @param runtimeDir `ROOT/runtime`
- * @param podLogsDir `--pod-logs-dir`, if set
+ * @param options.podLogsDir `--pod-logs-dir`, if set
  */
-export async function repairRecords(runtimeDir: string, logger: Logger, podLogsDir?: string): Promise<void> {
+export async function repairRecords(
+  runtimeDir: string,
+  {
+    access,
+    logger,
+    podLogsDir,
+  }: { readonly access: VolumeAccess; readonly logger: Logger; readonly podLogsDir?: string | undefined },
+): Promise<void> {
   const rootDir = dirname(runtimeDir);
   const drop = (path: string): void => {
     logger.warn({ path }, 'discarded damaged runtime record');
@@ -50,7 +58,7 @@ export async function repairRecords(runtimeDir: string, logger: Logger, podLogsD
       // ROOT/runtime/containers/ID
       const roots = { from: dirname(dirname(dirname(recordedDir))), to: rootDir };
       // The container's links point to volumes in the old root directory.
-      unlinkRelocated(record.config.mounts, roots);
+      await unlinkRelocated(access, record.config.mounts, roots);
       await removeTree(join(dir, 'root'));
       writeJson(path, relocate(record, roots));
     }

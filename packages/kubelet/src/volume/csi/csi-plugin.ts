@@ -1,12 +1,12 @@
 import { createHash } from 'node:crypto';
-import { mkdirSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { csiDrivers, formatTime, secrets, volumeAttachments, type CSIDriver, type Pod, type Stored } from '@naru/api';
 import { unlessGone, type Client } from '@naru/client';
 import { messageOf, type Clock, type Logger } from '@naru/component';
 import { attachmentNameOf, uniqueVolumeNameOf } from '@naru/node';
+import type { VolumeAccess } from '../access/volume-access.ts';
 import type { ServiceAccountTokens } from '../service-account-token.ts';
-import { directoriesIn } from '../volume-directories.ts';
+import { createMountPoint, directoriesIn } from '../volume-directories.ts';
 import { applyFsGroup, fsGroupOf } from '../volume-ownership.ts';
 import { runStep, type ActualState, type Mounter, type MountRequest } from '../volume-plugin.ts';
 import { isFinalError, type CsiDriver } from './csi-driver.ts';
@@ -33,6 +33,7 @@ export interface CsiPluginOptions {
   readonly podsDir: string;
   readonly nodeName: string;
   readonly actual: ActualState;
+  readonly access: VolumeAccess;
   readonly client: Client;
   readonly drivers: Pick<CsiDrivers, 'get'>;
   readonly tokens: ServiceAccountTokens;
@@ -127,7 +128,7 @@ export class CsiPlugin {
   }
 
   async #mount(volume: CsiVolume, settings: CSIDriver | undefined, request: MountRequest): Promise<string> {
-    const { drivers, isolates } = this.#options;
+    const { drivers, isolates, access } = this.#options;
     const { specName, lifecycle } = volume;
     const { pod, signal } = request;
     const target = this.#targetOf(pod.metadata.uid, volume);
@@ -157,7 +158,7 @@ export class CsiPlugin {
     // fsGroup is not applied again on a republish, or for a running pod after a kubelet restart.
     const isFirst = !this.#ready.has(target.path) && !request.isRunning;
     if (isFirst && fsGroup !== undefined && !driverSetsGroup && belongsToFsGroup(volume, settings))
-      await applyFsGroup(target.path, request);
+      await applyFsGroup(access, target.path, request);
     this.#ready.add(target.path);
     return target.path;
   }
@@ -188,7 +189,7 @@ export class CsiPlugin {
     this.#addDevice(volume, { isAttachable: needsAttach(volume, settings) });
     await writeRecord(dirname(path), volume);
     if (common.stagingTargetPath !== '') {
-      mkdirSync(path, { recursive: true, mode: 0o750 });
+      createMountPoint(path);
       try {
         await driver.call('NodeStageVolume', { ...common, secrets: stageSecrets, volumeContext: volume.attributes });
       } catch (error) {
@@ -217,7 +218,7 @@ export class CsiPlugin {
     const isNew = !mounts.has(target.directory);
     this.#addMount(target, volume);
     if (!this.#ready.has(target.path)) await writeRecord(target.directory, volume);
-    mkdirSync(dirname(target.path), { recursive: true, mode: 0o750 });
+    createMountPoint(dirname(target.path));
     try {
       await driver.call('NodePublishVolume', request);
     } catch (error) {

@@ -2,26 +2,27 @@
  * Resolves paths inside a volume safely. Containers can write to the volume, so symlinks must never lead the kubelet outside it.
  */
 import {
-  chmodSync,
-  closeSync,
+  chmod,
   constants,
-  fstatSync,
-  lstatSync,
-  mkdirSync,
-  openSync,
-  readFileSync,
-  realpathSync,
-  statSync,
-  writeFileSync,
-} from 'node:fs';
+  lstat,
+  mkdir,
+  open,
+  readFile,
+  realpath,
+  stat,
+  writeFile,
+  type FileHandle,
+} from 'node:fs/promises';
 import { basename, dirname, join, relative } from 'node:path';
 import { isMountPoint, readMounts, removeTree, unmountTree } from '@naru/node';
-import { runMount } from './mount-command.ts';
+import { runMount } from '../mount-command.ts';
+import { ignoreMissing } from './files.ts';
 
 /** open(2)'s O_PATH, which Node.js does not export. It opens a file of any type without reading it. */
 const O_PATH = 0o10000000;
 
-const pathOf = (handle: number): string => `/proc/self/fd/${handle}`;
+const pathOf = (handle: FileHandle): string => `/proc/self/fd/${handle.fd}`;
+const isMissing = async (path: string): Promise<boolean> => (await lstat(path).catch(ignoreMissing)) === undefined;
 
 async function mount(...args: readonly string[]): Promise<void> {
   await runMount('--no-canonicalize', ...args);
@@ -32,13 +33,13 @@ async function mount(...args: readonly string[]): Promise<void> {
  * write to the volume can write to it.
  * @throws Error if it would be outside the volume, or a dangling link is in the way
  */
-export function createSubPath(volume: string, subPath: string): void {
+export async function createSubPath(volume: string, subPath: string): Promise<void> {
   try {
-    statSync(join(volume, subPath));
+    await stat(join(volume, subPath));
   } catch (error) {
     // Any other problem is reported when the subPath is opened.
     if ((error as NodeJS.ErrnoException).code === 'ENOENT')
-      closeSync(openWithin(volume, subPath, { createWithMode: statSync(volume).mode & 0o7777 }));
+      await (await openWithin(volume, subPath, { createWithMode: (await stat(volume)).mode & 0o7777 })).close();
   }
 }
 
@@ -57,29 +58,29 @@ export async function mountSubPath(
   { target, isBidirectional }: { readonly target: string; readonly isBidirectional: boolean },
 ): Promise<string> {
   const mountPoint = isBidirectional ? join(target, 'mount') : target;
-  const handle = openWithin(volume, subPath);
+  const handle = await openWithin(volume, subPath);
   try {
-    if (isMountPoint(mountPoint) && isSameFile(handle, mountPoint)) return mountPoint;
+    if (isMountPoint(mountPoint) && (await isSameFile(handle, mountPoint))) return mountPoint;
     await unmountTree(target);
     await removeTree(target);
-    mkdirSync(dirname(mountPoint), { recursive: true, mode: 0o750 });
+    await mkdir(dirname(mountPoint), { recursive: true, mode: 0o750 });
     if (isBidirectional) {
       await mount('--bind', '--make-private', target, target);
       await mount('--make-shared', target);
     }
-    if (fstatSync(handle).isDirectory()) mkdirSync(mountPoint);
-    else writeFileSync(mountPoint, '');
-    const propagation = !isBidirectional && isOnSharedMount(handle) ? ['--make-slave'] : [];
-    await mount('--bind', ...propagation, `/proc/${process.pid}/fd/${handle}`, mountPoint);
+    if ((await handle.stat()).isDirectory()) await mkdir(mountPoint);
+    else await writeFile(mountPoint, '');
+    const propagation = !isBidirectional && (await isOnSharedMount(handle)) ? ['--make-slave'] : [];
+    await mount('--bind', ...propagation, `/proc/${process.pid}/fd/${handle.fd}`, mountPoint);
     return mountPoint;
   } finally {
-    closeSync(handle);
+    await handle.close();
   }
 }
 
 /** Resolves a subPath's host path without mounting it. @throws Error if it is missing or leads out of the volume */
-export function locateSubPath(volume: string, subPath: string): string {
-  closeSync(openWithin(volume, subPath));
+export async function locateSubPath(volume: string, subPath: string): Promise<string> {
+  await (await openWithin(volume, subPath)).close();
   return join(volume, subPath);
 }
 
@@ -87,22 +88,22 @@ export function locateSubPath(volume: string, subPath: string): string {
  * A file of a volume as text; undefined if it does not exist.
  * @throws Error if it is not a regular file, too large, or outside the volume
  */
-export function readFileWithin(volume: string, path: string, bytesMax: number): string | undefined {
-  let handle: number;
+export async function readFileWithin(volume: string, path: string, bytesMax: number): Promise<string | undefined> {
+  let handle: FileHandle;
   try {
-    handle = openWithin(volume, path);
+    handle = await openWithin(volume, path);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
     throw error;
   }
   try {
-    const stat = fstatSync(handle);
+    const file = await handle.stat();
     // Reading a FIFO could block forever.
-    if (!stat.isFile()) throw new Error(`${path} is not a file`);
-    if (stat.size > bytesMax) throw new Error(`${path} is larger than ${bytesMax} bytes`);
-    return readFileSync(pathOf(handle), 'utf8');
+    if (!file.isFile()) throw new Error(`${path} is not a file`);
+    if (file.size > bytesMax) throw new Error(`${path} is larger than ${bytesMax} bytes`);
+    return await readFile(pathOf(handle), 'utf8');
   } finally {
-    closeSync(handle);
+    await handle.close();
   }
 }
 
@@ -110,15 +111,15 @@ export function readFileWithin(volume: string, path: string, bytesMax: number): 
  * Resolves symlinks in `path`, and returns its components relative to the volume's real root. Trailing components need not exist.
  * @throws Error if a link dangles or leads out of the volume
  */
-export function resolveWithin(volume: string, path: string): readonly string[] {
-  const root = realpathSync(volume);
+export async function resolveWithin(volume: string, path: string): Promise<readonly string[]> {
+  const root = await realpath(volume);
   const missing: string[] = [];
   let existing = join(root, path);
-  while (lstatSync(existing, { throwIfNoEntry: false }) === undefined) {
+  while (await isMissing(existing)) {
     missing.unshift(basename(existing));
     existing = dirname(existing);
   }
-  const steps = relative(root, realpathSync.native(existing)).split('/');
+  const steps = relative(root, await realpath(existing)).split('/');
   if (steps[0] === '..') throw new Error(`${JSON.stringify(path)} resolves to a path outside the volume`);
   return [...steps, ...missing].filter((each) => each !== '');
 }
@@ -127,37 +128,37 @@ export function resolveWithin(volume: string, path: string): readonly string[] {
  * Returns an O_PATH descriptor that the caller closes. Components are opened one by one with O_NOFOLLOW, to prevent symlink
  * races.
  */
-function openWithin(
+async function openWithin(
   volume: string,
   path: string,
   { createWithMode }: { readonly createWithMode?: number } = {},
-): number {
-  const steps = resolveWithin(volume, path);
-  let handle = openSync(realpathSync(volume), O_PATH);
+): Promise<FileHandle> {
+  const steps = await resolveWithin(volume, path);
+  let handle = await open(await realpath(volume), O_PATH);
   try {
     for (const step of steps) {
       const next = join(pathOf(handle), step);
-      const mode = lstatSync(next, { throwIfNoEntry: false }) === undefined ? createWithMode : undefined;
+      const mode = (await isMissing(next)) ? createWithMode : undefined;
       // `recursive` tolerates another pod creating the directory concurrently.
-      if (mode !== undefined) mkdirSync(next, { recursive: true, mode });
+      if (mode !== undefined) await mkdir(next, { recursive: true, mode });
       const parent = handle;
-      handle = openSync(next, O_PATH | constants.O_NOFOLLOW | (mode === undefined ? 0 : constants.O_DIRECTORY));
-      closeSync(parent);
-      if (fstatSync(handle).isSymbolicLink()) throw new Error(`${JSON.stringify(step)} has become a symbolic link`);
+      handle = await open(next, O_PATH | constants.O_NOFOLLOW | (mode === undefined ? 0 : constants.O_DIRECTORY));
+      await parent.close();
+      if ((await handle.stat()).isSymbolicLink()) throw new Error(`${JSON.stringify(step)} has become a symbolic link`);
       // mkdir applies the umask and ignores the setgid bit.
-      if (mode !== undefined) chmodSync(pathOf(handle), mode);
+      if (mode !== undefined) await chmod(pathOf(handle), mode);
     }
     return handle;
   } catch (error) {
-    closeSync(handle);
+    await handle.close();
     throw error;
   }
 }
 
-function isSameFile(handle: number, path: string): boolean {
-  const wanted = fstatSync(handle, { bigint: true });
+async function isSameFile(handle: FileHandle, path: string): Promise<boolean> {
+  const wanted = await handle.stat({ bigint: true });
   try {
-    const found = statSync(path, { bigint: true });
+    const found = await stat(path, { bigint: true });
     return wanted.dev === found.dev && wanted.ino === found.ino;
   } catch {
     // A stale network or FUSE mount is replaced.
@@ -165,7 +166,7 @@ function isSameFile(handle: number, path: string): boolean {
   }
 }
 
-function isOnSharedMount(handle: number): boolean {
-  const id = /^mnt_id:\s*(\d+)$/mu.exec(readFileSync(`/proc/self/fdinfo/${handle}`, 'utf8'))?.[1];
+async function isOnSharedMount(handle: FileHandle): Promise<boolean> {
+  const id = /^mnt_id:\s*(\d+)$/mu.exec(await readFile(`/proc/self/fdinfo/${handle.fd}`, 'utf8'))?.[1];
   return readMounts().some((each) => each.id === id && each.peerGroup !== undefined);
 }
