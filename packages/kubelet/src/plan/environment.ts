@@ -33,6 +33,22 @@ function fail(message: string): StartError {
   return new StartError('CreateContainerConfigError', message);
 }
 
+/** The size limit of a CRI message. Linux starts no program whose arguments and environment exceed 6 MiB. */
+const EXPANDED_BYTES_MAX = 16 * 1024 * 1024;
+/** What each string counts beyond its length, which bounds the number of strings too. */
+const STRING_BYTES = 32;
+
+/** Returns a function that counts strings. References multiply, so a small pod can describe gigabytes. @throws StartError */
+function sizeLimit(subject: string): <T extends string | undefined>(text: T) => T {
+  let bytes = 0;
+  return (text) => {
+    if (text !== undefined) bytes += text.length + STRING_BYTES;
+    if (bytes > EXPANDED_BYTES_MAX)
+      throw fail(`the container's ${subject} exceeds 16 MiB; use a volume for large values`);
+    return text;
+  };
+}
+
 /** Decodes a Secret's base64 value as UTF-8. */
 function decode(value: string): string {
   return Buffer.from(value, 'base64').toString('utf8');
@@ -95,7 +111,7 @@ function fromSource(facts: EnvironmentFacts, source: EnvFromSource): [string, st
     const { name = '', optional } = source.configMapRef;
     const configMap = facts.configMap(name);
     if (configMap === undefined && optional !== true) throw fail(`configmap "${name}" not found`);
-    entries.push(...Object.entries(configMap?.data ?? {}));
+    for (const entry of Object.entries(configMap?.data ?? {})) entries.push(entry);
   } else if (source.secretRef !== undefined) {
     const { name = '', optional } = source.secretRef;
     const secret = facts.secret(name);
@@ -163,13 +179,16 @@ function valueFromFile(facts: EnvironmentFacts, reference: FileKeyRef): string |
 export function makeEnvironment(facts: EnvironmentFacts, container: Container): readonly EnvironmentVariable[] {
   const services = servicesEnvironment(facts);
   const result = new Map<string, string>();
-  for (const source of container.envFrom ?? [])
-    for (const [key, value] of fromSource(facts, source)) result.set(key, value);
-  const lookup = (name: string): string | undefined => result.get(name) ?? services.get(name);
+  const counted = sizeLimit('environment');
+  // Only the last of equal sources has an effect.
+  const sources = new Map(container.envFrom?.toReversed().map((each) => [JSON.stringify(each), each]));
+  for (const source of [...sources.values()].toReversed())
+    for (const [key, value] of fromSource(facts, source)) result.set(counted(key), counted(value));
+  const lookup = (name: string): string | undefined => counted(result.get(name) ?? services.get(name));
   for (const { name, value, valueFrom: source } of container.env ?? []) {
     if (source !== undefined) {
       const found = valueFrom(facts, container, source);
-      if (found !== undefined) result.set(name, found);
+      if (found !== undefined) result.set(name, counted(found));
     } else result.set(name, expand(value ?? '', lookup));
   }
   for (const [key, value] of services) if (!result.has(key)) result.set(key, value);
@@ -182,7 +201,8 @@ export function expandCommand(
   environment: readonly EnvironmentVariable[],
 ): string[] {
   const values = new Map(environment.map(({ key, value }) => [key, value]));
-  return (words ?? []).map((word) => expand(word, (name) => values.get(name)));
+  const counted = sizeLimit('command');
+  return (words ?? []).map((word) => expand(word, (name) => counted(values.get(name))));
 }
 
 /** Names of the ConfigMaps and Secrets that a pod refers to, in variables and volumes. */

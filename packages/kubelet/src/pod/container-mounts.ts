@@ -8,8 +8,11 @@ import { isRecursivelyReadOnly } from '../plan/runtime-features.ts';
 import type { Device, ImageSpec, Mount } from '../runtime-service.ts';
 import { makeMountPoint } from '../volume/atomic-writer.ts';
 import type { VolumeAccess } from '../volume/access/volume-access.ts';
+import { paced } from '../volume/paced.ts';
 import type { NodeMounts } from './node-mounts.ts';
 import type { EmitEvent } from './pod-events.ts';
+
+const MOUNTS_PER_TURN = 64;
 
 interface MountSources {
   readonly access: VolumeAccess;
@@ -32,7 +35,7 @@ interface MountSources {
 
 /** Prepares a container's volume mounts, and returns them with their host paths. @throws Error with upstream's message */
 export async function mountsOf(container: Container, sources: MountSources): Promise<readonly Mount[]> {
-  makeNestedMountPoints(sources);
+  await makeNestedMountPoints(sources);
   const mounts: Mount[] = [];
   for (const [index, mount] of (container.volumeMounts ?? []).entries()) {
     const { name, mountPath, readOnly, mountPropagation = 'None' } = mount;
@@ -67,7 +70,7 @@ export function readOnlyVolumesOf(pod: Pod): ReadonlySet<string> {
  * Creates the mount points nested in projected volumes. It covers all containers, so that start order does not affect a volume's
  * content.
  */
-function makeNestedMountPoints({ pod, hostPaths }: MountSources): void {
+async function makeNestedMountPoints({ pod, hostPaths }: MountSources): Promise<void> {
   const projections = new Set(specOf(pod).volumes?.flatMap((each) => (isProjection(each) ? [each.name] : [])));
   for (const { volumeMounts = [] } of allContainers(pod.spec)) {
     const mounts = volumeMounts
@@ -78,7 +81,7 @@ function makeNestedMountPoints({ pod, hostPaths }: MountSources): void {
       }))
       .toSorted((a, b) => a.path.length - b.path.length);
     const byPath = new Map(mounts.map((each) => [each.path, each]));
-    for (const { path } of mounts) {
+    for await (const { path } of paced(mounts, MOUNTS_PER_TURN)) {
       const [, outer] = enclosingMount(byPath, path) ?? [];
       if (outer === undefined || !outer.isWhole || !projections.has(outer.name)) continue;
       const hostPath = hostPaths.get(outer.name);

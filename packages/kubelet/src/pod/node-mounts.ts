@@ -1,7 +1,7 @@
 import { mkdirSync } from 'node:fs';
 import { join, relative, resolve } from 'node:path';
 import { messageOf, type Logger } from '@naru/component';
-import { isWithin } from '@naru/node';
+import { enclosingMount } from '../plan/enclosing-mount.ts';
 import type { Mount } from '../runtime-service.ts';
 import type { NodePaths } from '../volume/node-paths.ts';
 import type { VolumeAccess } from '../volume/access/volume-access.ts';
@@ -32,21 +32,25 @@ export class NodeMounts {
   async additionalMounts(volumeMounts: readonly Mount[]): Promise<readonly Mount[]> {
     const own = volumeMounts.map((each) => ({ ...each, containerPath: resolve(each.containerPath) }));
     const added: Mount[] = [];
+    const byPath = new Map<string, Mount>(own.map((each) => [each.containerPath, each]));
+    const add = (mount: Mount): void => {
+      added.push(mount);
+      byPath.set(mount.containerPath, mount);
+    };
     const enclosing = (path: string): Mount | undefined =>
-      [...own, ...added].toSorted(depthOrder).findLast(({ containerPath }) => isWithin(path, containerPath));
+      byPath.get(path) ?? enclosingMount(byPath, path)?.[1] ?? byPath.get('/');
     for (const mount of own.filter(({ hostPath }) => hostPath !== '').toSorted(depthOrder)) {
       // The kubelet sends CSI drivers paths in its actual root directory, so they need their mount at that path too.
       const { containerPath, hostPath } = mount;
       const isStandard = containerPath !== resolve(hostPath) && this.paths.locate(containerPath) === hostPath;
-      if (isStandard && acceptsMountPoint(enclosing(hostPath), hostPath))
-        added.push({ ...mount, containerPath: hostPath });
+      if (isStandard && acceptsMountPoint(enclosing(hostPath), hostPath)) add({ ...mount, containerPath: hostPath });
       // A mount within a Bidirectional mount would propagate to the host.
       if (mount.propagation === 'PROPAGATION_BIDIRECTIONAL') continue;
       for (const { standard, actual } of this.paths.below(hostPath)) {
         const nested = join(containerPath, relative(hostPath, standard));
         if (enclosing(nested) !== mount || !this.#makeMountPoint(standard)) continue;
         await this.allowPropagation(actual, mount.propagation);
-        added.push({ ...mount, containerPath: nested, hostPath: actual });
+        add({ ...mount, containerPath: nested, hostPath: actual });
       }
     }
     return added;

@@ -22,6 +22,7 @@ import {
 import { join, posix } from 'node:path';
 import { removeTree } from '@naru/node';
 import { groupModes } from './group-modes.ts';
+import { paced } from './paced.ts';
 
 export interface ProjectedFile {
   readonly data: Buffer;
@@ -40,6 +41,7 @@ const DIRECTORY_MODE = 0o755;
 /** The directory mode bits for fsGroup: setgid, and readable by the group. */
 const GROUP_DIRECTORY_MODE = 0o2110 | groupModes.readOnly;
 const UNCHANGED_ID = -1;
+const FILES_PER_TURN = 32;
 
 /**
  * Atomically replaces the files in a directory with `payload`. If `gid` (the pod's fsGroup) is given, that group owns and can
@@ -54,7 +56,7 @@ export async function writeAtomically(directory: string, payload: Payload, now: 
   mkdirSync(directory, { recursive: true, mode: DIRECTORY_MODE });
   if (gid !== undefined) shareDirectory(directory, gid);
   let current = linkTarget(join(directory, DATA_LINK));
-  const isChanged = current === undefined || !holds(join(directory, current), files);
+  const isChanged = current === undefined || !(await holds(join(directory, current), files));
   if (isChanged) {
     current = `..${now.toISOString().slice(0, 19).replaceAll(/[-T:]/gu, '_')}.${randomBytes(4).readUInt32BE()}`;
     await writeFiles(join(directory, current), files);
@@ -64,7 +66,7 @@ export async function writeAtomically(directory: string, payload: Payload, now: 
     renameSync(join(directory, NEW_DATA_LINK), join(directory, DATA_LINK));
   }
   // This also runs when nothing changed, to finish an interrupted update.
-  linkNames(directory, new Set([...files.keys()].map((path) => path.split('/')[0] ?? path)));
+  await linkNames(directory, new Set([...files.keys()].map((path) => path.split('/')[0] ?? path)));
   for (const name of readdirSync(directory))
     if (TIMESTAMPED.test(name) && name !== current) await removeTree(join(directory, name));
   return isChanged;
@@ -108,10 +110,12 @@ function linkTarget(path: string): string | undefined {
 const isOwnLink = (directory: string, name: string): boolean =>
   linkTarget(join(directory, name)) === join(DATA_LINK, name);
 
-function linkNames(directory: string, names: ReadonlySet<string>): void {
+async function linkNames(directory: string, names: ReadonlySet<string>): Promise<void> {
   const present = new Set(readdirSync(directory));
-  for (const name of names.difference(present)) symlinkSync(join(DATA_LINK, name), join(directory, name));
-  for (const name of present.difference(names)) if (isOwnLink(directory, name)) unlinkSync(join(directory, name));
+  for await (const name of paced(names.difference(present), FILES_PER_TURN))
+    symlinkSync(join(DATA_LINK, name), join(directory, name));
+  for await (const name of paced(present.difference(names), FILES_PER_TURN))
+    if (isOwnLink(directory, name)) unlinkSync(join(directory, name));
 }
 
 /** Sets the directory's group and setgid bit, so that new entries inherit the group. */
@@ -131,9 +135,9 @@ function makeDirectory(path: string): void {
 async function writeFiles(root: string, files: Payload): Promise<void> {
   try {
     makeDirectory(root);
-    for (const [path, { data, mode, uid }] of files) {
+    for await (const [path, { data, mode, uid }] of paced(files, FILES_PER_TURN)) {
       let parent = root;
-      for (const step of path.split('/').slice(0, -1)) {
+      for await (const step of paced(path.split('/').slice(0, -1), FILES_PER_TURN)) {
         parent = join(parent, step);
         if (!existsSync(parent)) makeDirectory(parent);
       }
@@ -148,10 +152,17 @@ async function writeFiles(root: string, files: Payload): Promise<void> {
   }
 }
 
-function holds(root: string, files: Payload): boolean {
+async function holds(root: string, files: Payload): Promise<boolean> {
   if (!existsSync(root)) return false;
-  const found = readdirSync(root, { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile());
-  return found.length === files.size && [...files].every(([path, file]) => isSameFile(join(root, path), file));
+  const directories = [root];
+  let count = 0;
+  for await (const directory of paced(directories, FILES_PER_TURN))
+    for (const entry of readdirSync(directory, { withFileTypes: true }))
+      if (entry.isDirectory()) directories.push(join(directory, entry.name));
+      else if (entry.isFile()) count++;
+  if (count !== files.size) return false;
+  for await (const [path, file] of paced(files, FILES_PER_TURN)) if (!isSameFile(join(root, path), file)) return false;
+  return true;
 }
 
 function isSameFile(path: string, { data, mode }: ProjectedFile): boolean {

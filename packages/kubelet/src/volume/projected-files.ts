@@ -3,9 +3,11 @@ import { fieldValue, resourceValue, type DownwardFacts } from '../plan/downward-
 import { specOf } from '../plan/pod-spec.ts';
 import type { ObjectCache } from '../object-cache.ts';
 import type { Payload, ProjectedFile } from './atomic-writer.ts';
+import { paced } from './paced.ts';
 import type { ServiceAccountTokens } from './service-account-token.ts';
 
 const DEFAULT_MODE = 0o644;
+const SOURCES_PER_TURN = 8;
 
 interface ProjectedFilesOptions {
   readonly objects: ObjectCache;
@@ -60,7 +62,7 @@ export class ProjectedFiles {
     signal?: AbortSignal,
   ): Promise<void> {
     const { defaultMode = DEFAULT_MODE, sources = [] } = projected;
-    for (const { configMap, secret, downwardAPI, serviceAccountToken } of sources) {
+    for await (const { configMap, secret, downwardAPI, serviceAccountToken } of paced(sources, SOURCES_PER_TURN)) {
       const base = { defaultMode };
       if (configMap !== undefined) {
         const { name = '', items, optional = false } = configMap;
@@ -112,23 +114,27 @@ export class ProjectedFiles {
 
   async #data(
     pod: Stored<Pod>,
-    { kind, name }: ObjectSource,
+    { kind, name, items }: ObjectSource,
     signal?: AbortSignal,
   ): Promise<ReadonlyMap<string, Buffer> | undefined> {
     const reference = { namespace: namespaceOf(pod), uid: pod.metadata.uid };
-    const decoded = (data: Readonly<Record<string, string>> | undefined): [string, Buffer][] =>
-      Object.entries(data ?? {}).map(([key, value]) => [key, Buffer.from(value, 'base64')]);
+    const wanted = items && [...new Set(items.map(({ key }) => key))];
+    const decoded = (
+      data: Readonly<Record<string, string>> | undefined,
+      encoding: BufferEncoding,
+    ): [string, Buffer][] =>
+      data === undefined
+        ? []
+        : (wanted ?? Object.keys(data))
+            .filter((key) => Object.hasOwn(data, key))
+            .map((key) => [key, Buffer.from(data[key] ?? '', encoding)]);
     if (kind === 'secret') {
       const secret = await this.#options.objects.secret(reference, name, signal);
-      return secret === undefined ? undefined : new Map(decoded(secret.data));
+      return secret === undefined ? undefined : new Map(decoded(secret.data, 'base64'));
     }
     const configMap = await this.#options.objects.configMap(reference, name, signal);
     if (configMap === undefined) return undefined;
-    const text = Object.entries(configMap.data ?? {}).map(([key, value]): [string, Buffer] => [
-      key,
-      Buffer.from(value),
-    ]);
-    return new Map([...text, ...decoded(configMap.binaryData)]);
+    return new Map([...decoded(configMap.data, 'utf8'), ...decoded(configMap.binaryData, 'base64')]);
   }
 }
 
@@ -147,14 +153,18 @@ function addDownward(
   defaultMode: number,
   payload: Map<string, ProjectedFile>,
 ): void {
+  // Many items may name one large field, such as the annotations.
+  const fields = new Map<string, Buffer>();
   for (const { path, fieldRef, resourceFieldRef, mode = defaultMode } of items) {
     const value =
       fieldRef === undefined
         ? resourceFieldRef === undefined
           ? undefined
           : resourceValue(facts, resourceFieldRef)
-        : fieldValue(facts, fieldRef.fieldPath);
+        : (fields.get(fieldRef.fieldPath) ?? fieldValue(facts, fieldRef.fieldPath));
     if (value === undefined) throw new Error(`unsupported downward API item for ${path}`);
-    payload.set(path, { data: Buffer.from(value), mode });
+    const data = typeof value === 'string' ? Buffer.from(value) : value;
+    if (fieldRef !== undefined) fields.set(fieldRef.fieldPath, data);
+    payload.set(path, { data, mode });
   }
 }

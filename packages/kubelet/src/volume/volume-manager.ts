@@ -18,6 +18,7 @@ import { makeEmptyDir, mountTmpfs, tmpfsBytes } from './empty-dir.ts';
 import { setUpHostPath } from './host-path.ts';
 import { LocalPlugin } from './local-plugin.ts';
 import type { NodePaths } from './node-paths.ts';
+import { paced } from './paced.ts';
 import { ProjectedFiles } from './projected-files.ts';
 import { ServiceAccountTokens } from './service-account-token.ts';
 import { applyFsGroup, fsGroupOf } from './volume-ownership.ts';
@@ -33,6 +34,8 @@ const pluginNames = {
   downwardAPI: 'downward-api',
   projected: 'projected',
 } as const;
+
+const VOLUMES_PER_TURN = 8;
 
 type OwnKind = keyof typeof pluginNames;
 
@@ -115,7 +118,8 @@ export class VolumeManager {
     if (volumes.some(isReconciled)) this.#reconciler.want(pod, volumes.filter(isReconciled), options);
     const paths = new Map<string, string>();
     const errors: unknown[] = [];
-    for (const volume of volumes) {
+    for await (const volume of paced(volumes, VOLUMES_PER_TURN)) {
+      this.#options.signal.throwIfAborted();
       const path = await this.#setUpVolume(facts, volume, options).catch((error: unknown) => {
         this.#warn(pod, 'FailedMount', messageOf(error));
         const stale = this.#stalePath(uid, volume);

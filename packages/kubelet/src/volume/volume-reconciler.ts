@@ -1,3 +1,4 @@
+import { setImmediate as turn } from 'node:timers/promises';
 import type { Pod, Stored, Volume } from '@naru/api';
 import { backoffMs, messageOf, type Cancel, type Clock, type Logger } from '@naru/component';
 import { planVolumeOperations, type DesiredVolumeFacts, type VolumeOperation } from '../plan/volume-operations.ts';
@@ -7,6 +8,8 @@ import type { ActualState, Device, Mount, Mounter } from './volume-plugin.ts';
 const retry = { baseMs: 500, maxMs: 60_000 };
 /** How often a CSI volume is checked for expansion and republished. */
 const REFRESH_MS = 30_000;
+/** The volumes of one pod whose objects are read from the API at once. */
+const RESOLVES_MAX = 16;
 
 interface VolumeReconcilerOptions {
   readonly actual: ActualState;
@@ -24,7 +27,9 @@ interface VolumeReconcilerOptions {
 interface DesiredPod {
   pod: Stored<Pod>;
   isRunning: boolean;
-  readonly volumes: DesiredVolume[];
+  readonly volumes: Map<string, DesiredVolume>;
+  /** The number of its volumes that are being resolved. */
+  resolving: number;
   readonly unwanted: AbortController;
 }
 
@@ -67,6 +72,7 @@ export class VolumeReconciler {
   /** Backoff state by operation id. */
   readonly #backoff = new Map<string, { readonly failures: number; readonly retryAt: number }>();
   #lastInUse = '';
+  #isPassScheduled = false;
   #cancelTimer: Cancel | undefined;
 
   constructor(options: VolumeReconcilerOptions) {
@@ -92,9 +98,16 @@ export class VolumeReconciler {
       Object.assign(known, { pod, isRunning });
       return;
     }
-    const owner: DesiredPod = { pod, isRunning, volumes: [], unwanted: new AbortController() };
+    const owner: DesiredPod = { pod, isRunning, volumes: new Map(), resolving: 0, unwanted: new AbortController() };
     for (const source of sources)
-      owner.volumes.push({ owner, source, podUid, name: source.name, uniqueName: undefined, next: 'resolve' });
+      owner.volumes.set(source.name, {
+        owner,
+        source,
+        podUid,
+        name: source.name,
+        uniqueName: undefined,
+        next: 'resolve',
+      });
     this.#desired.set(podUid, owner);
     this.#fail(podUid, new Error('the pod needs its volumes again'));
     this.#released.delete(podUid);
@@ -103,7 +116,7 @@ export class VolumeReconciler {
 
   /** Where a pod's volume is mounted; undefined while it is not. */
   pathOf(podUid: string, name: string): string | undefined {
-    return this.#desired.get(podUid)?.volumes.find((each) => each.name === name)?.path;
+    return this.#desired.get(podUid)?.volumes.get(name)?.path;
   }
 
   /**
@@ -118,7 +131,7 @@ export class VolumeReconciler {
     if (mounts.length === 0 && desired === undefined && earlier === undefined) return;
     desired?.unwanted.abort(new Error('the pod no longer needs the volume'));
     this.#desired.delete(podUid);
-    const names = unstage ? [...mounts, ...(desired?.volumes ?? [])].map(({ uniqueName }) => uniqueName) : [];
+    const names = unstage ? [...mounts, ...(desired?.volumes.values() ?? [])].map(({ uniqueName }) => uniqueName) : [];
     const waiter = Promise.withResolvers<void>();
     this.#released.set(podUid, {
       devices: new Set([...(earlier?.devices ?? []), ...names]),
@@ -130,7 +143,7 @@ export class VolumeReconciler {
   }
 
   #volumes(): readonly DesiredVolume[] {
-    return [...this.#desired.values()].flatMap(({ volumes }) => volumes);
+    return [...this.#desired.values()].flatMap(({ volumes }) => [...volumes.values()]);
   }
 
   #plan(): readonly Operation[] {
@@ -174,7 +187,7 @@ export class VolumeReconciler {
     for (const operation of operations) {
       const retryAt = this.#backoff.get(operation.id)?.retryAt ?? now;
       if (retryAt > now) nextAt = Math.min(nextAt, retryAt);
-      else if (!this.#running.has(operation.lock)) void this.#run(operation);
+      else if (this.#mayStart(operation)) void this.#run(operation);
     }
     const outstanding = [...operations, ...this.#running.values()];
     for (const [podUid, { waiters }] of this.#released) {
@@ -189,6 +202,11 @@ export class VolumeReconciler {
     onInUseChange();
   }
 
+  #mayStart(operation: Operation): boolean {
+    if (this.#running.has(operation.lock)) return false;
+    return operation.type !== 'resolve' || operation.volume.owner.resolving < RESOLVES_MAX;
+  }
+
   async #run(operation: Operation): Promise<void> {
     this.#running.set(operation.lock, operation);
     try {
@@ -197,6 +215,11 @@ export class VolumeReconciler {
       this.#onFailure(operation, error);
     }
     this.#running.delete(operation.lock);
+    // A pass looks at every volume, so operations that end together share one.
+    if (this.#isPassScheduled) return;
+    this.#isPassScheduled = true;
+    await turn();
+    this.#isPassScheduled = false;
     this.#reconcile();
   }
 
@@ -217,7 +240,8 @@ export class VolumeReconciler {
     const { pod, isRunning, unwanted } = volume.owner;
     const signal = AbortSignal.any([unwanted.signal, this.#options.signal]);
     if (operation.type === 'resolve' || volume.mounter === undefined) {
-      const mounter = await resolve(pod, volume.source, signal);
+      volume.owner.resolving++;
+      const mounter = await resolve(pod, volume.source, signal).finally(() => volume.owner.resolving--);
       volume.mounter = mounter;
       volume.uniqueName = mounter.uniqueName;
       volume.next = 'mount';
