@@ -108,6 +108,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   kubelet: [
     'errors.ts',
     'abort.ts',
+    'operation-queue.ts',
     'runtime-service.ts',
     'plan',
     'read-runtime-pod.ts',

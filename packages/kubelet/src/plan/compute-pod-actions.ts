@@ -1,9 +1,10 @@
 import { initAndRegularContainers, isSidecar, type Container, type Pod } from '@naru/api';
 import { annotations, type ContainerStatus } from '../runtime-service.ts';
-import { allContainerStatuses, containerHash, isInitContainer, specOf } from './pod-spec.ts';
+import { containerHash, isInitContainer, specOf, findContainerStatus } from './pod-spec.ts';
 import { needsRestart, noResize, type ResizeProgress } from './resize.ts';
 import { isRestartable, lastRestartAllAt, shouldRestart, type KilledContainers } from './restart-policy.ts';
 import { hasExited, isRunning, newestContainer, readySandbox, type RuntimePod } from './runtime-pod.ts';
+import { allNamed, findNamed } from './name-index.ts';
 
 /** Probe results of running containers, by container id. */
 export interface ProbeResults {
@@ -155,7 +156,7 @@ class PodPlan {
   }
 
   #startsRegular(): boolean {
-    return specOf(this.#pod).containers.some(({ name }) => this.#toStart.some((each) => each.name === name));
+    return this.#toStart.some(({ name }) => findNamed(specOf(this.#pod).containers, name) !== undefined);
   }
 
   /**
@@ -238,8 +239,8 @@ class PodPlan {
   #start(container: Container): void {
     const last = newestContainer(this.#all, container.name);
     // The backoff ignores a container that the kubelet has just killed, so only repeated kills delay the restart, as upstream.
-    const ended = this.#all.containers.find(
-      (each) => each.metadata.name === container.name && hasExited(each) && !this.#killed.has(each.id),
+    const ended = allNamed(this.#all.containers, container.name).find(
+      (each) => hasExited(each) && !this.#killed.has(each.id),
     );
     this.#toStart.push({
       name: container.name,
@@ -250,7 +251,7 @@ class PodPlan {
 
   /** The next restart count according to the API status, for a container that the runtime has no record of. */
   #restartsBefore(name: string): number {
-    const status = allContainerStatuses(this.#pod.status).find((each) => each.name === name);
+    const status = findContainerStatus(this.#pod, name);
     return status?.containerID === undefined ? 0 : status.restartCount + 1;
   }
 }

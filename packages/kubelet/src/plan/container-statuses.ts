@@ -8,10 +8,11 @@ import {
   type Pod,
 } from '@naru/api';
 import type { ContainerStatus } from '../runtime-service.ts';
-import { allContainerStatuses, isEphemeral, isInitContainer, specOf } from './pod-spec.ts';
+import { isEphemeral, isInitContainer, specOf, findContainerStatus } from './pod-spec.ts';
 import type { ResizeProgress, ResourceRequirements } from './resize.ts';
 import { shouldRestart, type KilledContainers } from './restart-policy.ts';
 import { hasExited, newestContainer, type RuntimePod } from './runtime-pod.ts';
+import { allNamed } from './name-index.ts';
 
 type ApiContainerState = NonNullable<ApiContainerStatus['state']>;
 
@@ -59,12 +60,11 @@ function containerStatus(facts: ContainerFacts, container: Container): ApiContai
 
 function statusOf(facts: ContainerFacts, container: Container, current: ContainerStatus): ApiContainerStatus {
   const { name } = container;
-  const previous = facts.runtime.containers.find(
-    (each) => each !== current && each.metadata.name === name && hasExited(each),
-  );
+  const previous = allNamed(facts.runtime.containers, name).find((each) => each !== current && hasExited(each));
   let state = stateOf(facts, current);
   let lastState: ApiContainerState = previous === undefined ? {} : endedState(facts, previous);
-  if (previous === undefined && current.metadata.attempt > 0) lastState = oldStatus(facts.pod, name)?.lastState ?? {};
+  if (previous === undefined && current.metadata.attempt > 0)
+    lastState = findContainerStatus(facts.pod, name)?.lastState ?? {};
   const isOnce = isEphemeral(facts.pod, name);
   // The API would not let a killed container leave the terminated state if its exit code does not call for a restart.
   const looksFinal =
@@ -129,10 +129,6 @@ function endedState(facts: ContainerFacts, status: ContainerStatus): ApiContaine
   };
 }
 
-function oldStatus(pod: Pod, name: string): ApiContainerStatus | undefined {
-  return allContainerStatuses(pod.status).find((each) => each.name === name);
-}
-
 function defaultWaiting(pod: Pod): WaitingReason {
   const hasInit = (specOf(pod).initContainers?.length ?? 0) > 0;
   return { reason: hasInit ? 'PodInitializing' : 'ContainerCreating', message: '' };
@@ -140,7 +136,7 @@ function defaultWaiting(pod: Pod): WaitingReason {
 
 /** The status of a container that the runtime has not created yet, or has already removed. */
 function statusWithoutContainer(facts: ContainerFacts, container: Container): ApiContainerStatus {
-  const old = oldStatus(facts.pod, container.name);
+  const old = findContainerStatus(facts.pod, container.name);
   const isDeleted = facts.pod.metadata.deletionTimestamp !== undefined;
   const waiting = (isDeleted ? undefined : facts.waiting.get(container.name)) ?? defaultWaiting(facts.pod);
   const status: ApiContainerStatus = {

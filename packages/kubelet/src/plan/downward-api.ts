@@ -1,5 +1,5 @@
-import { allContainers, namespaceOf, parseQuantity, type Container, type Pod, type Stored } from '@naru/api';
-import { specOf } from './pod-spec.ts';
+import { namespaceOf, parseQuantity, type Container, type Pod, type Stored } from '@naru/api';
+import { specOf, findContainer } from './pod-spec.ts';
 
 export interface DownwardFacts {
   readonly pod: Stored<Pod>;
@@ -69,7 +69,7 @@ export function resourceValue(
   const container =
     reference.containerName === undefined || reference.containerName === ''
       ? self
-      : allContainers(facts.pod.spec).find(({ name }) => name === reference.containerName);
+      : findContainer(facts.pod, reference.containerName);
   const [kind = '', ...rest] = reference.resource.split('.');
   const name = rest.join('.');
   if (container === undefined || (kind !== 'limits' && kind !== 'requests') || name === '') return undefined;

@@ -7,6 +7,7 @@ import {
   type PodStatus,
 } from '@naru/api';
 import { specOf } from './pod-spec.ts';
+import { findNamed } from './name-index.ts';
 
 export type PodCondition = NonNullable<PodStatus['conditions']>[number];
 
@@ -80,7 +81,7 @@ function initializedVerdict({ pod, phase, statuses, initStatuses }: ConditionFac
     ? []
     : initContainers
         .filter((container) => {
-          const status = initStatuses.find((each) => each.name === container.name);
+          const status = findNamed(initStatuses, container.name);
           return isSidecar(container) ? status?.started !== true : status?.ready !== true;
         })
         .map(({ name }) => name);
@@ -95,9 +96,7 @@ function containersReadyVerdict({ pod, phase, statuses, initStatuses }: Conditio
   const spec = specOf(pod);
   const watched = [...(spec.initContainers ?? []).filter(isSidecar), ...spec.containers];
   const known = [...initStatuses, ...statuses];
-  const unready = watched
-    .filter(({ name }) => known.find((each) => each.name === name)?.ready !== true)
-    .map(({ name }) => name);
+  const unready = watched.filter(({ name }) => findNamed(known, name)?.ready !== true).map(({ name }) => name);
   if (unready.length === 0) return { status: 'True' };
   const message = `containers with unready status: [${unready.join(' ')}]`;
   return { status: 'False', reason: 'ContainersNotReady', message };

@@ -1,4 +1,5 @@
 import { fnv32a, type Container, type ContainerStatus, type Pod, type PodSpec, type PodStatus } from '@naru/api';
+import { findNamed } from './name-index.ts';
 
 export function specOf(pod: Pod): PodSpec {
   return pod.spec ?? { containers: [] };
@@ -9,13 +10,29 @@ export function allContainerStatuses(status: PodStatus | undefined): readonly Co
   return [...initContainerStatuses, ...containerStatuses, ...ephemeralContainerStatuses];
 }
 
+export function findContainer({ spec }: Pod, name: string): Container | undefined {
+  return (
+    findNamed(spec?.initContainers, name) ??
+    findNamed(spec?.containers, name) ??
+    findNamed(spec?.ephemeralContainers, name)
+  );
+}
+
+export function findContainerStatus({ status }: Pod, name: string): ContainerStatus | undefined {
+  return (
+    findNamed(status?.initContainerStatuses, name) ??
+    findNamed(status?.containerStatuses, name) ??
+    findNamed(status?.ephemeralContainerStatuses, name)
+  );
+}
+
 /** Whether the name belongs to an ephemeral container (`kubectl debug`), which is never restarted. */
 export function isEphemeral(pod: Pod, name: string): boolean {
-  return specOf(pod).ephemeralContainers?.some((each) => each.name === name) === true;
+  return findNamed(specOf(pod).ephemeralContainers, name) !== undefined;
 }
 
 export function isInitContainer(pod: Pod, name: string): boolean {
-  return specOf(pod).initContainers?.some((each) => each.name === name) === true;
+  return findNamed(specOf(pod).initContainers, name) !== undefined;
 }
 
 /** A hash that changes when the container must be recreated. It covers only the name and the image. */

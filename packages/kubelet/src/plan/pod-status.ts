@@ -30,6 +30,7 @@ import { specOf } from './pod-spec.ts';
 import { noResize } from './resize.ts';
 import { isRestartingAll, restartsWhenLost, lastRestartAllAt, shouldRestart } from './restart-policy.ts';
 import { isRunning, newestContainer, readySandbox, type RuntimePod } from './runtime-pod.ts';
+import { findNamed } from './name-index.ts';
 
 type PodPhase = 'Pending' | 'Running' | 'Succeeded' | 'Failed';
 
@@ -77,7 +78,7 @@ function podPhase(
   );
   let pendingInit = 0;
   for (const container of spec.initContainers ?? []) {
-    const status = statuses.init.find((each) => each.name === container.name);
+    const status = findNamed(statuses.init, container.name);
     if (isSidecar(container)) {
       if (status?.started !== true && !hasStarted) pendingInit++;
     } else if (status?.state?.terminated === undefined) pendingInit++;
@@ -189,10 +190,11 @@ function byName(statuses: readonly ApiContainerStatus[]): ApiContainerStatus[] {
 /** Returns a predicate for whether an exited container is due for a restart. A deletion counts only once the pod has terminated. */
 function restartsIn({ pod: whole, runtime, killed }: StatusInput): (container: Container) => boolean {
   const pod = { ...whole, metadata: {} };
-  const hasEarlierRound = runtime.containers.some(({ createdAt }) => createdAt < lastRestartAllAt(pod, runtime));
+  const roundBegan = lastRestartAllAt(pod, runtime);
+  const hasEarlierRound = runtime.containers.some(({ createdAt }) => createdAt < roundBegan);
   return (container) => {
     const status = newestContainer(runtime, container.name);
-    const isEarlier = hasEarlierRound && (status === undefined || status.createdAt < lastRestartAllAt(pod, runtime));
+    const isEarlier = hasEarlierRound && (status === undefined || status.createdAt < roundBegan);
     if (isEarlier) return true;
     return status === undefined ? restartsWhenLost(pod, container) : shouldRestart(pod, container, { status, killed });
   };
@@ -279,7 +281,7 @@ function withImmutableParts(pod: Pod, before: PodStatus, desired: PodStatus): Po
   if (before.qosClass !== undefined) after.qosClass = before.qosClass;
   for (const list of ['initContainerStatuses', 'containerStatuses', 'ephemeralContainerStatuses'] as const) {
     const statuses = desired[list]?.map((status) => {
-      const old = before[list]?.find(({ name }) => name === status.name);
+      const old = findNamed(before[list], status.name);
       const exitCode = old?.state?.terminated?.exitCode;
       if (old === undefined || exitCode === undefined || status.state?.terminated !== undefined) return status;
       return isFinalTermination(pod.spec, status.name, exitCode) ? old : status;

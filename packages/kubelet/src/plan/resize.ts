@@ -2,6 +2,7 @@
 import { initAndRegularContainers, parseQuantity, type Container, type Pod } from '@naru/api';
 import type { Verdict } from './pod-conditions.ts';
 import { allContainerStatuses, specOf } from './pod-spec.ts';
+import { findNamed } from './name-index.ts';
 
 export type ResourceRequirements = NonNullable<Container['resources']>;
 /** Resources by container name. The pod-level resources have the name `POD_LEVEL`. */
@@ -36,7 +37,7 @@ export function allocatedResources(pod: Pod): Allocation {
   const statuses = allContainerStatuses(pod.status);
   return new Map(
     initAndRegularContainers(pod.spec).map(({ name, resources = {} }) => {
-      const status = statuses.find((each) => each.name === name);
+      const status = findNamed(statuses, name);
       return [name, status?.containerID === undefined ? resources : (status.resources ?? {})];
     }),
   ).set(POD_LEVEL, pod.status?.resources ?? specOf(pod).resources ?? {});

@@ -8,6 +8,8 @@ import {
 } from '@naru/api';
 import type { ContainerStatus } from '../runtime-service.ts';
 import { hasExited, isRunning, type RuntimePod } from './runtime-pod.ts';
+import { allNamed } from './name-index.ts';
+import { findContainerStatus } from './pod-spec.ts';
 
 type RestartRule = NonNullable<Container['restartPolicyRules']>[number];
 
@@ -36,8 +38,7 @@ export function shouldRestart(
 
 /** Whether a container that the runtime has no record of is restarted. Uses the exit code in the API status, or else 137. */
 export function restartsWhenLost(pod: Pod, container: Container): boolean {
-  const { initContainerStatuses = [], containerStatuses = [] } = pod.status ?? {};
-  const status = [...initContainerStatuses, ...containerStatuses].find(({ name }) => name === container.name);
+  const status = findContainerStatus(pod, container.name);
   const exitCode = status?.state?.terminated?.exitCode ?? 137;
   return restartsAfterExit(pod.spec, container, exitCode);
 }
@@ -54,8 +55,8 @@ export function isRestartingAll(pod: Pod, runtime: RuntimePod): boolean {
  */
 export function lastRestartAllAt(pod: Pod, runtime: RuntimePod): number {
   const ends = initAndRegularContainers(pod.spec).flatMap((container) =>
-    runtime.containers
-      .filter((status) => status.metadata.name === container.name && hasExited(status))
+    allNamed(runtime.containers, container.name)
+      .filter(hasExited)
       .filter(({ exitCode }) => matchingRestartRule(container, exitCode)?.action === 'RestartAllContainers')
       .map(({ finishedAt }) => finishedAt),
   );

@@ -1,4 +1,5 @@
 import type { ContainerStatus, PodSandbox } from '../runtime-service.ts';
+import { findNamed } from './name-index.ts';
 
 /** A pod's sandboxes and containers in the runtime, newest first. */
 export interface RuntimePod {
@@ -20,7 +21,7 @@ export function readySandbox(runtime: RuntimePod): PodSandbox | undefined {
 
 /** The newest container with this name, in any of the pod's sandboxes. */
 export function newestContainer(runtime: RuntimePod, name: string): ContainerStatus | undefined {
-  return runtime.containers.find((each) => each.metadata.name === name);
+  return findNamed(runtime.containers, name);
 }
 
 export function isRunning(status: ContainerStatus | undefined): boolean {

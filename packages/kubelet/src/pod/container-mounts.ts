@@ -72,6 +72,7 @@ export function readOnlyVolumesOf(pod: Pod): ReadonlySet<string> {
  */
 async function makeNestedMountPoints({ pod, hostPaths }: MountSources): Promise<void> {
   const projections = new Set(specOf(pod).volumes?.flatMap((each) => (isProjection(each) ? [each.name] : [])));
+  if (projections.size === 0) return;
   for (const { volumeMounts = [] } of allContainers(pod.spec)) {
     const mounts = volumeMounts
       .map(({ name, mountPath, subPath = '', subPathExpr = '' }) => ({

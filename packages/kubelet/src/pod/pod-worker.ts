@@ -1,4 +1,4 @@
-import { allContainers, equalJson, isTerminalPhase, parseTime, type Pod, type PodStatus, type Stored } from '@naru/api';
+import { equalJson, isTerminalPhase, parseTime, type Pod, type PodStatus, type Stored } from '@naru/api';
 import { backoffMs, messageOf, type Cancel, type Environment, type TimerOptions } from '@naru/component';
 import type { DraManager } from '../dra/dra-manager.ts';
 import { StartError } from '../errors.ts';
@@ -11,7 +11,8 @@ import {
 } from '../plan/compute-pod-actions.ts';
 import type { WaitingReason } from '../plan/container-statuses.ts';
 import { backoffInMessage, CrashLoopBackoff, formatSeconds } from '../plan/crash-loop-backoff.ts';
-import { allContainerStatuses, containerHash, gracePeriodSeconds, specOf } from '../plan/pod-spec.ts';
+import { allContainerStatuses, containerHash, gracePeriodSeconds, specOf, findContainer } from '../plan/pod-spec.ts';
+import { findNamed } from '../plan/name-index.ts';
 import type { PodFailure } from '../plan/pod-status.ts';
 import { isRoutineUpdate } from '../plan/routine-update.ts';
 import { isRunning, readySandbox, type RuntimePod } from '../plan/runtime-pod.ts';
@@ -516,7 +517,7 @@ export class PodWorker {
         next = this.#earliest(next, wait);
         continue;
       }
-      const container = allContainers(this.#pod.spec).find(({ name }) => name === start.name);
+      const container = findContainer(this.#pod, start.name);
       if (container === undefined) continue;
       const changes = this.#changes;
       try {
@@ -542,7 +543,7 @@ export class PodWorker {
     this.#report(runtime);
     // A started sidecar can unblock the next containers without any runtime event, so sync again.
     const { containersToStart } = this.#actions(runtime);
-    if (containersToStart.some(({ name }) => !actions.containersToStart.some((each) => each.name === name)))
+    if (containersToStart.some(({ name }) => findNamed(actions.containersToStart, name) === undefined))
       this.#dirty = true;
     return next;
   }
@@ -576,7 +577,7 @@ export class PodWorker {
 
   /** The key includes the container's hash, so that a new image resets the backoff. */
   #backoffKey(name: string): string {
-    const container = allContainers(this.#pod.spec).find((each) => each.name === name);
+    const container = findContainer(this.#pod, name);
     return `${name}/${container === undefined ? '' : containerHash(container)}`;
   }
 

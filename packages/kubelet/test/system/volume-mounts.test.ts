@@ -153,6 +153,28 @@ await t.test('fsGroup applies to a local volume at its first mount only, through
   t.equal(modeAndGroup(key), '660 2000');
 });
 
+await t.test('fsGroup and subPath work on an external file system', { skip }, async (t) => {
+  const [layers, disk] = [newDirectory(), newDirectory()];
+  mount('-t', 'tmpfs', 'tmpfs', layers);
+  const options = ['lowerdir', 'upperdir', 'workdir'].map((name) => `${name}=${mkdtempSync(join(layers, name))}`);
+  mount('-t', 'overlay', '-o', options.join(), 'overlay', disk);
+  writeFileSync(join(disk, 'clé'), '', { mode: 0o600 });
+  await using node = await nodeWithClaim({ local: { path: disk } });
+  const volumeMounts = [{ name: 'data', mountPath: '/d', subPath: 'sub' }];
+  await start(node, 'p', { ...onClaim({ fsGroup: 999 }), containers: [{ name: 'c', image: 'host', volumeMounts }] });
+  t.strictSame([join(disk, 'clé'), join(disk, 'sub')].map(modeAndGroup), ['660 999', '2770 999']);
+  t.strictSame(
+    mountsAt(node.dir)
+      .map(({ root }) => root)
+      .toSorted(),
+    ['/', '/sub'],
+  );
+  await start(node, 'second', onClaim({ fsGroup: 2000 }));
+  t.ok(node.events.includes('AlreadyMountedVolume'));
+  for (const name of ['p', 'second']) await remove(node, name);
+  t.strictSame(mountsBelow(node.dir), []);
+});
+
 await t.test('mountOptions of a local volume apply', { skip }, async (t) => {
   const disk = newDirectory();
   await using node = await nodeWithClaim({ local: { path: disk }, mountOptions: ['ro', 'noexec'] });

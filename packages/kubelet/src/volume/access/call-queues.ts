@@ -1,4 +1,4 @@
-import type { Cancel, Clock } from '@naru/component';
+import { startTimeout, type Cancel, type Clock } from '@naru/component';
 import { VolumeStuckError } from '../../errors.ts';
 
 const SLOW_MS = 2000;
@@ -61,13 +61,12 @@ export class CallQueues {
       (call.onStuck ?? call.reject)(new VolumeStuckError());
       for (const { reject } of queue.waiting.splice(0)) reject(new VolumeStuckError());
     };
-    // The timers run in sequence, so that one stall of the event loop cannot make a volume count as stuck.
     const slow = (): void => {
       queue.state = 'slow';
-      cancel = this.#clock.after(STUCK_MS - SLOW_MS, stuck);
+      cancel = startTimeout(STUCK_MS - SLOW_MS, stuck, this.#clock);
       for (const { onSlow } of [call, ...queue.waiting]) onSlow?.();
     };
-    await call.run(() => (cancel = this.#clock.after(SLOW_MS, slow)));
+    await call.run(() => (cancel = startTimeout(SLOW_MS, slow, this.#clock)));
     cancel?.();
     queue.state = 'responsive';
   }

@@ -1,9 +1,9 @@
 import { realTime, type Clock } from '@naru/component';
 import { mountsAt, unmountTree } from '@naru/node';
 import { unlessAborted } from '../../abort.ts';
+import { OperationQueue } from '../../operation-queue.ts';
 import { mountCalls, runCall, type VolumeCalls } from '../calls/volume-calls.ts';
 import { CallQueues, type CallOptions } from './call-queues.ts';
-import { ExpiringSlots } from './expiring-slots.ts';
 import { HelperProcess } from './helper-process.ts';
 import { PathLocator } from './path-locator.ts';
 
@@ -11,6 +11,7 @@ import { PathLocator } from './path-locator.ts';
 const COMMANDS_MAX = 4;
 /** The other calls that run at once. It is below a helper's capacity, so only stuck volumes can cause a second helper. */
 const CALLS_MAX = 32;
+const SLOT_MS = 1000;
 
 interface Target extends CallOptions {
   /** The volume's host path. */
@@ -29,8 +30,8 @@ export class VolumeAccess implements Disposable {
   readonly locator: PathLocator;
   readonly #clock: Clock;
   readonly #queues: CallQueues;
-  readonly #commands: ExpiringSlots;
-  readonly #calls: ExpiringSlots;
+  readonly #commands: OperationQueue;
+  readonly #calls: OperationQueue;
   readonly #stop = new AbortController();
   #helpers: HelperProcess[] = [];
 
@@ -38,8 +39,9 @@ export class VolumeAccess implements Disposable {
     this.locator = new PathLocator(rootDir);
     this.#clock = realTime(clock);
     this.#queues = new CallQueues(this.#clock);
-    this.#commands = new ExpiringSlots(COMMANDS_MAX, this.#clock);
-    this.#calls = new ExpiringSlots(CALLS_MAX, this.#clock);
+    const queue = { slotMs: SLOT_MS, clock: this.#clock, signal: this.#stop.signal };
+    this.#commands = new OperationQueue({ ...queue, concurrency: COMMANDS_MAX });
+    this.#calls = new OperationQueue({ ...queue, concurrency: CALLS_MAX });
   }
 
   /** Runs a function of `calls/` after the volume's earlier calls. @throws VolumeStuckError, or the function's error */
@@ -53,7 +55,7 @@ export class VolumeAccess implements Disposable {
       const task = async (): Promise<unknown> =>
         await (isExternal ? this.#helper().call({ name, args }, started) : runCall({ name, args }));
       if (name in mountCalls) return await this.command(task);
-      return await (isExternal ? this.#calls.run(task) : task());
+      return await (isExternal ? this.#calls.result(task) : task());
     };
     return (await this.#queues.add(id, run, target)) as Awaited<ReturnType<VolumeCalls[Name]>>;
   }
@@ -70,11 +72,8 @@ export class VolumeAccess implements Disposable {
 
   /** Runs a task that starts programs one after another. Only a few such tasks run at once. */
   async command<T>(task: () => Promise<T>): Promise<T> {
-    const { signal } = this.#stop;
-    return await this.#commands.run(async () => {
-      signal.throwIfAborted();
-      return await unlessAborted(task(), AbortSignal.any([signal]));
-    });
+    // A derived signal, since any number of stuck tasks may listen to it.
+    return await this.#commands.result(async () => await unlessAborted(task(), AbortSignal.any([this.#stop.signal])));
   }
 
   /** See `unmountTree`. It does not wait for the volume's calls, since a dead mount can often still be unmounted. */
@@ -99,7 +98,6 @@ export class VolumeAccess implements Disposable {
   }
 
   #helper(): HelperProcess {
-    this.#stop.signal.throwIfAborted();
     this.#helpers = this.#helpers.filter(({ isClosed }) => !isClosed);
     const found = this.#helpers.find(({ hasFreeThread }) => hasFreeThread);
     if (found !== undefined) return found;
