@@ -167,7 +167,7 @@ await t.test(
       ],
       ['packages/kubelet/src/pod/a.ts', 'const { random = Math.random } = options;', /instead of Math\.random/u],
       ['packages/ingress/src/a.ts', 'socket.setTimeout(5); AbortSignal.timeout(5); // not Date.now()'],
-      ['packages/cluster-dns/src/forwarder.ts', 'setTimeout(fail, 5);'],
+      ['packages/kubelet/src/log/log-reader.ts', 'setTimeout(fail, 5);'],
       ['packages/naru/src/a.ts', 'const now = Date.now();'],
     ]);
   },

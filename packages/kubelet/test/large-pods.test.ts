@@ -43,6 +43,23 @@ await testGrowth("a pod's containers are not searched once for each container", 
   node.create('p', { containers: times(size, (i) => watch({ name: `c${i}`, image: 'host', command: ['x'] })) });
 });
 
+await t.test('a pod with more claims than one pass handles starts and ends', async (t) => {
+  await using node = new TestNode();
+  await node.start();
+  const volumes = times(40, (i) => {
+    const claim = { metadata: { name: `c${i}`, uid: 'u' }, spec: { volumeName: `v${i}` }, status: { phase: 'Bound' } };
+    const volume = { metadata: { name: `v${i}` }, spec: { claimRef: { uid: 'u' }, hostPath: { path: node.dir } } };
+    for (const each of [claim, volume]) node.putObject(each as unknown as KubeObject);
+    return { name: `v${i}`, persistentVolumeClaim: { claimName: `c${i}` } };
+  });
+  const pod = node.create('p', { volumes });
+  await node.until(() => node.status('p').phase === 'Running');
+  t.equal((await node.volumes.claimUsage(pod)).length, volumes.length);
+  node.delete('p', 1);
+  await node.until(() => node.get('p') === undefined);
+  t.strictSame(readdirSync(join(node.dir, 'pods')), []);
+});
+
 await t.test('writing many files yields to the event loop', async (t) => {
   const volume = mkdtempSync(join(tmpdir(), 'kubelet-large-'));
   t.teardown(async () => await removeTree(volume));

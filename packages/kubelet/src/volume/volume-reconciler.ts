@@ -1,4 +1,3 @@
-import { setImmediate as turn } from 'node:timers/promises';
 import type { Pod, Stored, Volume } from '@naru/api';
 import { backoffMs, messageOf, type Cancel, type Clock, type Logger } from '@naru/component';
 import { planVolumeOperations, type DesiredVolumeFacts, type VolumeOperation } from '../plan/volume-operations.ts';
@@ -10,6 +9,8 @@ const retry = { baseMs: 500, maxMs: 60_000 };
 const REFRESH_MS = 30_000;
 /** The volumes of one pod whose objects are read from the API at once. */
 const RESOLVES_MAX = 16;
+/** The operations that one pass starts before it lets the event loop run. */
+const STARTS_MAX = 32;
 
 interface VolumeReconcilerOptions {
   readonly actual: ActualState;
@@ -72,7 +73,8 @@ export class VolumeReconciler {
   /** Backoff state by operation id. */
   readonly #backoff = new Map<string, { readonly failures: number; readonly retryAt: number }>();
   #lastInUse = '';
-  #isPassScheduled = false;
+  /** Whether the last pass reached `STARTS_MAX`, so that another is due at once. */
+  #isPassDue = false;
   #cancelTimer: Cancel | undefined;
 
   constructor(options: VolumeReconcilerOptions) {
@@ -184,11 +186,14 @@ export class VolumeReconciler {
     const operations = this.#plan();
     const ids = new Set(operations.map(({ id }) => id));
     for (const id of this.#backoff.keys()) if (!ids.has(id)) this.#backoff.delete(id);
+    let starts = 0;
     for (const operation of operations) {
       const retryAt = this.#backoff.get(operation.id)?.retryAt ?? now;
       if (retryAt > now) nextAt = Math.min(nextAt, retryAt);
-      else if (this.#mayStart(operation)) void this.#run(operation);
+      else if (this.#mayStart(operation) && ++starts <= STARTS_MAX) void this.#run(operation);
     }
+    this.#isPassDue = starts > STARTS_MAX;
+    if (this.#isPassDue) nextAt = now;
     const outstanding = [...operations, ...this.#running.values()];
     for (const [podUid, { waiters }] of this.#released) {
       if (outstanding.some((each) => this.#holdsUp(each, podUid))) continue;
@@ -215,12 +220,7 @@ export class VolumeReconciler {
       this.#onFailure(operation, error);
     }
     this.#running.delete(operation.lock);
-    // A pass looks at every volume, so operations that end together share one.
-    if (this.#isPassScheduled) return;
-    this.#isPassScheduled = true;
-    await turn();
-    this.#isPassScheduled = false;
-    this.#reconcile();
+    if (!this.#isPassDue) this.#reconcile();
   }
 
   async #execute(operation: Operation): Promise<void> {

@@ -379,7 +379,7 @@ export class TestNode implements AsyncDisposable {
     };
     const access = new VolumeAccess({ rootDir: dir, clock });
     const call = access.call.bind(access);
-    access.call = async (target, name, ...args) => await clock.track(call(target, name, ...args));
+    access.call = async (target, name, ...args) => (await clock.track(call(target, name, ...args))) as never;
     signal.addEventListener('abort', () => access[Symbol.dispose]());
     const volumes = new VolumeManager({
       access,
