@@ -13,6 +13,11 @@ const COMMANDS_MAX = 4;
 const CALLS_MAX = 32;
 const SLOT_MS = 1000;
 
+interface Identity {
+  readonly id: string;
+  readonly isExternal: boolean;
+}
+
 interface Target extends CallOptions {
   /** The volume's host path. */
   readonly volume: string;
@@ -33,6 +38,8 @@ export class VolumeAccess implements Disposable {
   readonly #commands: OperationQueue;
   readonly #calls: OperationQueue;
   readonly #stop = new AbortController();
+  /** A walk reuses its target, and so does not read the mount table for each directory. */
+  readonly #identified = new WeakMap<Target, Identity>();
   #helpers: HelperProcess[] = [];
 
   constructor({ rootDir, clock }: { readonly rootDir: string; readonly clock: Clock }) {
@@ -50,7 +57,8 @@ export class VolumeAccess implements Disposable {
     name: Name,
     ...args: Parameters<VolumeCalls[Name]>
   ): Promise<Awaited<ReturnType<VolumeCalls[Name]>>> {
-    const { id, isExternal } = this.#identify(target);
+    const { id, isExternal } = this.#identified.get(target) ?? this.#identify(target);
+    this.#identified.set(target, { id, isExternal });
     const run = async (started: () => void): Promise<unknown> => {
       const task = async (): Promise<unknown> =>
         await (isExternal ? this.#helper().call({ name, args }, started) : runCall({ name, args }));
@@ -87,7 +95,7 @@ export class VolumeAccess implements Disposable {
     for (const helper of this.#helpers) helper.close(this.#stop.signal.reason);
   }
 
-  #identify({ volume, paths = [], entries = [] }: Target): { readonly id: string; readonly isExternal: boolean } {
+  #identify({ volume, paths = [], entries = [] }: Target): Identity {
     const own = this.locator.locate(volume);
     const other = paths
       .map((path) => this.locator.locate(path))
