@@ -53,6 +53,7 @@ export * from './persistent-volume.ts';
 export * from './pod-references.ts';
 export * from './pod-resources.ts';
 export * from './restart-policy.ts';
+export * from './push-all.ts';
 export * from './quantity.ts';
 export * from './query-parameters.ts';
 export * from './quota/quota-evaluator.ts';

@@ -13,6 +13,7 @@ import {
   type FieldError,
 } from './field-error.ts';
 import type { LabelSelector } from './object.ts';
+import { pushAll } from './push-all.ts';
 import { newBadRequest } from './status.ts';
 import { isQualifiedName, isValidLabelValue } from './validation.ts';
 
@@ -147,7 +148,7 @@ function valueErrors(operator: LabelOperator, values: readonly string[]): FieldE
 function requirementErrors({ key, operator, values }: LabelRequirement): FieldError[] {
   const keyErrors = isQualifiedName(key);
   const errors = keyErrors.length === 0 ? [] : [fieldInvalid('key', key, keyErrors.join('; '))];
-  errors.push(...valueErrors(operator, values));
+  pushAll(errors, valueErrors(operator, values));
   for (const [i, value] of values.entries()) {
     const messages = isValidLabelValue(value);
     if (messages.length !== 0) errors.push(fieldInvalid(`values[${i}][${key}]`, value, messages.join('; ')));

@@ -2,6 +2,8 @@
  * Validators for names and values (k8s.io/apimachinery/pkg/util/validation). Each returns a list of upstream's error messages,
  * which is empty if the value is valid. Lengths are in UTF-8 bytes.
  */
+import { pushAll } from './push-all.ts';
+
 const bytesOf = (text: string): number => Buffer.byteLength(text);
 
 const DNS_LABEL_BYTES_MAX = 63;
@@ -66,7 +68,11 @@ export function isQualifiedName(value: string): string[] {
   if (parts.length === 2) {
     const prefix = parts[0] ?? '';
     if (prefix === '') errors.push(`prefix part ${emptyError}`);
-    else errors.push(...isDns1123Subdomain(prefix).map((each) => `prefix part ${each}`));
+    else
+      pushAll(
+        errors,
+        isDns1123Subdomain(prefix).map((each) => `prefix part ${each}`),
+      );
   }
   if (name === '') errors.push(`name part ${emptyError}`);
   else if (bytesOf(name) > QUALIFIED_NAME_BYTES_MAX) errors.push(`name part ${maxLenError(QUALIFIED_NAME_BYTES_MAX)}`);

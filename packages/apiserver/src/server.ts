@@ -1,6 +1,13 @@
 /** Wires the API server: store, caches, registries, security, HTTP. */
 import type { Duplex } from 'node:stream';
-import { builtInResources, customResourceDefinitions, newStatusError, podDisruptionBudgets, services } from '@naru/api';
+import {
+  builtInResources,
+  customResourceDefinitions,
+  newStatusError,
+  podDisruptionBudgets,
+  pushAll,
+  services,
+} from '@naru/api';
 import {
   acceptStream,
   backoffMs,
@@ -407,14 +414,14 @@ export class KubeApiserver implements Component {
   async start(abort?: AbortSignal): Promise<void> {
     const { config, logger, clock } = this.#options;
     const { signal } = this.#stop;
-    this.#running.push(
+    pushAll(this.#running, [
       this.#stack.run(signal),
       this.#custom.run(signal),
       this.#watchConfiguration(signal),
       this.#maintainCaches(signal),
       runCompactor({ client: this.#client, clock, logger, intervalMs: config.compactionIntervalMs }, signal),
       ...tlsCredentialsOf(config).map(async (each) => await each.follow({ clock, logger }, signal)),
-    );
+    ]);
     await this.#http.ready();
     if (config.listenWhenReady !== true) await this.#listen();
     await this.#metricsServer?.start();

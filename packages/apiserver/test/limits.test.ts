@@ -136,3 +136,11 @@ await t.test('during the shutdown delay, readiness fails and requests are still 
   t.equal(watchEnded, true);
   await t.rejects(fetch(api.url));
 });
+
+await t.test('a flat list of more wrong items than a call can have arguments is reported as invalid', async (t) => {
+  const spec = { containers: [{ name: 'a', image: 'a', env: Array.from({ length: 150_000 }, () => ({})) }] };
+  const pod = { metadata: { name: 'a' }, spec };
+  const { status, body } = await api.request('POST', '/api/v1/namespaces/default/pods', { body: pod });
+  t.equal(status, 422);
+  t.match(body.message, /^Pod "a" is invalid: \[spec\.containers\[0\]\.env\[0\]\.name: Required value/u);
+});

@@ -8,6 +8,7 @@ import {
   fieldInvalid,
   fieldNotSupported,
   fieldRequired,
+  pushAll,
   resolveFieldPath,
   type FieldError,
   type JsonSchema,
@@ -109,11 +110,11 @@ class RuleReview {
     for (const [i, source] of rules.entries()) {
       const at = `${path}.x-kubernetes-validations[${i}]`;
       const wrong = textErrors(source, schema, at);
-      this.errors.push(...wrong);
+      pushAll(this.errors, wrong);
       if (wrong.length > 0) continue;
       const { program, message } = tryRule(source);
       if (!(program instanceof CelError))
-        this.errors.push(...oldSelfErrors(source, program, { path: at, uncorrelatable }));
+        pushAll(this.errors, oldSelfErrors(source, program, { path: at, uncorrelatable }));
       const times = cardinality ?? Math.floor(REQUEST_BYTES_MAX / ((type?.minSerializedSize ?? 0) + 1));
       self ??= schemaRuleType(visible);
       const ruleTypes = new Map([

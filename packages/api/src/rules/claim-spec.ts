@@ -2,6 +2,7 @@
 import { semanticDeepEqual } from '../equality.ts';
 import { fieldForbidden, fieldInvalid, fieldRequired, type FieldError } from '../field-error.ts';
 import type { Unvalidated } from '../object.ts';
+import { pushAll } from '../push-all.ts';
 import { dnsLabel, dnsSubdomain, labelsOf, optionalOneOf, required } from './field-rules.ts';
 import { validateLabelSelector } from './label-selectors.ts';
 import { validateAnnotations } from './metadata.ts';
@@ -35,7 +36,7 @@ function validateDataSource(path: string, source: DataSource | undefined): Field
   if (source === undefined) return [];
   const { apiGroup = '', kind, name, namespace = '' } = source;
   const errors = [...required(`${path}.name`, name), ...required(`${path}.kind`, kind)];
-  if (apiGroup !== '') errors.push(...dnsSubdomain(`${path}.apiGroup`, apiGroup));
+  if (apiGroup !== '') pushAll(errors, dnsSubdomain(`${path}.apiGroup`, apiGroup));
   else if (kind !== 'PersistentVolumeClaim')
     errors.push(
       fieldInvalid(path, kind ?? '', "must be 'PersistentVolumeClaim' when referencing the default apiGroup"),

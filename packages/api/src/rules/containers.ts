@@ -8,6 +8,7 @@ import {
 } from '../field-error.ts';
 import type { Container, PodSpec } from '../object.ts';
 import { initAndRegularContainers, isSidecar } from '../pod-containers.ts';
+import { pushAll } from '../push-all.ts';
 import { isValidPortName } from '../validation.ts';
 import { validateEnv, validateEnvFrom } from './environment.ts';
 import { invalidAll, oneOf, optionalOneOf, portNumber, required, requiredDnsLabel, tooMany } from './field-rules.ts';
@@ -37,15 +38,15 @@ export function validateContainers(context: ContainerContext): FieldError[] {
   if ((spec.containers ?? []).length === 0) errors.push(fieldRequired(`${path}.containers`));
   for (const [i, container] of (spec.containers ?? []).entries()) {
     const at = `${path}.containers[${i}]`;
-    errors.push(...validateContainer(at, container, context, names));
-    errors.push(...validateLifecycle(at, container, spec.terminationGracePeriodSeconds));
-    errors.push(...validateProbes(at, container));
-    errors.push(...validateRestartRules(at, container));
-    if (spec.hostNetwork === true) errors.push(...validateHostNetworkPorts(`${at}.ports`, container));
+    pushAll(errors, validateContainer(at, container, context, names));
+    pushAll(errors, validateLifecycle(at, container, spec.terminationGracePeriodSeconds));
+    pushAll(errors, validateProbes(at, container));
+    pushAll(errors, validateRestartRules(at, container));
+    if (spec.hostNetwork === true) pushAll(errors, validateHostNetworkPorts(`${at}.ports`, container));
   }
-  errors.push(...hostPortConflicts(spec.containers ?? [], `${path}.containers`));
+  pushAll(errors, hostPortConflicts(spec.containers ?? [], `${path}.containers`));
   for (const [i, container] of (spec.initContainers ?? []).entries())
-    errors.push(...validateInitContainer(`${path}.initContainers[${i}]`, container, context, names));
+    pushAll(errors, validateInitContainer(`${path}.initContainers[${i}]`, container, context, names));
   return [...errors, ...validateEphemeralContainers(context, names)];
 }
 
@@ -97,13 +98,13 @@ function validateRestartRules(path: string, container: Container): FieldError[] 
     errors.push(tooMany(`${path}.restartPolicyRules`, rules.length, RESTART_RULES_MAX));
   for (const [i, { action, exitCodes }] of rules.entries()) {
     const at = `${path}.restartPolicyRules[${i}]`;
-    errors.push(...oneOf(`${at}.action`, action, ['Restart', 'RestartAllContainers']));
+    pushAll(errors, oneOf(`${at}.action`, action, ['Restart', 'RestartAllContainers']));
     if (exitCodes === undefined) {
       errors.push(fieldRequired(`${at}.exitCodes`, 'must be specified'));
       continue;
     }
     const { operator, values = [] } = exitCodes;
-    errors.push(...oneOf(`${at}.exitCodes.operator`, operator, ['In', 'NotIn']));
+    pushAll(errors, oneOf(`${at}.exitCodes.operator`, operator, ['In', 'NotIn']));
     if (values.length > EXIT_CODES_MAX) errors.push(tooMany(`${at}.exitCodes.values`, values.length, EXIT_CODES_MAX));
   }
   return errors;
@@ -116,12 +117,12 @@ function validateInitContainer(
   names: Set<string>,
 ): FieldError[] {
   const errors = validateContainer(path, container, context, names);
-  errors.push(...hostPortConflicts([container], path.replace(/\[\d+\]$/u, '')));
+  pushAll(errors, hostPortConflicts([container], path.replace(/\[\d+\]$/u, '')));
   // Upstream checks an init container's rules only if it has a restart policy.
-  if (container.restartPolicy !== undefined) errors.push(...validateRestartRules(path, container));
+  if (container.restartPolicy !== undefined) pushAll(errors, validateRestartRules(path, container));
   if (isSidecar(container)) {
-    errors.push(...validateLifecycle(path, container, context.spec.terminationGracePeriodSeconds));
-    errors.push(...validateProbes(path, container));
+    pushAll(errors, validateLifecycle(path, container, context.spec.terminationGracePeriodSeconds));
+    pushAll(errors, validateProbes(path, container));
     return errors;
   }
   for (const [i, { restartPolicy }] of (container.resizePolicy ?? []).entries())
@@ -153,7 +154,7 @@ function validateContainer(
     if (names.has(container.name)) errors.push(fieldDuplicate(`${path}.name`, container.name));
     names.add(container.name);
   }
-  errors.push(
+  pushAll(errors, [
     ...required(`${path}.image`, container.image),
     ...oneOf(`${path}.terminationMessagePolicy`, container.terminationMessagePolicy, ['FallbackToLogsOnError', 'File']),
     ...validatePorts(`${path}.ports`, container),
@@ -166,7 +167,7 @@ function validateContainer(
     ...validateClaimReferences(`${path}.resources.claims`, container.resources, claims),
     ...validateResizePolicy(`${path}.resizePolicy`, container, spec.restartPolicy),
     ...validateSecurityContext(`${path}.securityContext`, container, spec),
-  );
+  ]);
   return errors;
 }
 
@@ -179,10 +180,10 @@ function validateResizePolicy(
   return resizePolicy.flatMap(({ resourceName, restartPolicy }, i) => {
     const errors = names.has(resourceName) ? [fieldDuplicate(`${path}[${i}]`, resourceName)] : [];
     names.add(resourceName);
-    errors.push(
+    pushAll(errors, [
       ...oneOf(path, resourceName, ['cpu', 'memory']),
       ...oneOf(path, restartPolicy, ['NotRequired', 'RestartContainer']),
-    );
+    ]);
     if (podRestartPolicy === 'Never' && restartPolicy !== 'NotRequired')
       errors.push(fieldInvalid(path, restartPolicy, "must be 'NotRequired' when pod `restartPolicy` is 'Never'"));
     return errors;
@@ -196,14 +197,15 @@ function validatePorts(path: string, { ports = [] }: Container): FieldError[] {
     const at = `${path}[${i}]`;
     if (port.name !== undefined && port.name !== '') {
       const problems = invalidAll(`${at}.name`, port.name, isValidPortName(port.name));
-      if (problems.length > 0) errors.push(...problems);
+      if (problems.length > 0) pushAll(errors, problems);
       else if (names.has(port.name)) errors.push(fieldDuplicate(`${at}.name`, port.name));
       names.add(port.name);
     }
     if (port.containerPort === undefined || port.containerPort === 0) errors.push(fieldRequired(`${at}.containerPort`));
-    else errors.push(...portNumber(`${at}.containerPort`, port.containerPort));
-    if (port.hostPort !== undefined && port.hostPort !== 0) errors.push(...portNumber(`${at}.hostPort`, port.hostPort));
-    errors.push(...oneOf(`${at}.protocol`, port.protocol, protocols));
+    else pushAll(errors, portNumber(`${at}.containerPort`, port.containerPort));
+    if (port.hostPort !== undefined && port.hostPort !== 0)
+      pushAll(errors, portNumber(`${at}.hostPort`, port.hostPort));
+    pushAll(errors, oneOf(`${at}.protocol`, port.protocol, protocols));
   }
   return errors;
 }

@@ -1,6 +1,7 @@
 /** Validation of a container's environment, and of references to the downward API. */
 import { fieldInvalid, fieldNotFound, fieldNotSupported, fieldRequired, type FieldError } from '../field-error.ts';
 import type { Container } from '../object.ts';
+import { pushAll } from '../push-all.ts';
 import { parseQuantity } from '../quantity.ts';
 import { isQualifiedName, isRelaxedEnvVarName } from '../validation.ts';
 import { dataKey, dnsSubdomain, invalidAll, requiredDnsLabel } from './field-rules.ts';
@@ -55,12 +56,12 @@ function validateValueFrom(path: string, { value, valueFrom }: EnvVar, volumes: 
   if (valueFrom === undefined) return [];
   const { fieldRef, resourceFieldRef, configMapKeyRef, secretKeyRef, fileKeyRef } = valueFrom;
   const errors: FieldError[] = [];
-  if (fieldRef !== undefined) errors.push(...validateFieldRef(`${path}.fieldRef`, fieldRef, envFieldPaths));
+  if (fieldRef !== undefined) pushAll(errors, validateFieldRef(`${path}.fieldRef`, fieldRef, envFieldPaths));
   if (resourceFieldRef !== undefined)
-    errors.push(...validateResourceFieldRef(`${path}.resourceFieldRef`, resourceFieldRef, { needsContainer: false }));
-  if (configMapKeyRef !== undefined) errors.push(...validateKeyRef(`${path}.configMapKeyRef`, configMapKeyRef));
-  if (secretKeyRef !== undefined) errors.push(...validateKeyRef(`${path}.secretKeyRef`, secretKeyRef));
-  if (fileKeyRef !== undefined) errors.push(...validateFileKeyRef(`${path}.fileKeyRef`, fileKeyRef, volumes));
+    pushAll(errors, validateResourceFieldRef(`${path}.resourceFieldRef`, resourceFieldRef, { needsContainer: false }));
+  if (configMapKeyRef !== undefined) pushAll(errors, validateKeyRef(`${path}.configMapKeyRef`, configMapKeyRef));
+  if (secretKeyRef !== undefined) pushAll(errors, validateKeyRef(`${path}.secretKeyRef`, secretKeyRef));
+  if (fileKeyRef !== undefined) pushAll(errors, validateFileKeyRef(`${path}.fileKeyRef`, fileKeyRef, volumes));
   const count = valueSources.filter((each) => valueFrom[each] !== undefined).length;
   if (count === 0)
     errors.push(
@@ -154,9 +155,9 @@ export function validateEnvFrom(path: string, { envFrom = [] }: Container): Fiel
     const at = `${path}[${i}]`;
     const errors: FieldError[] = [];
     if (prefix !== undefined && prefix !== '')
-      errors.push(...invalidAll(`${at}.prefix`, prefix, isRelaxedEnvVarName(prefix)));
-    if (configMapRef !== undefined) errors.push(...validateSourceName(`${at}.configMapRef.name`, configMapRef.name));
-    if (secretRef !== undefined) errors.push(...validateSourceName(`${at}.secretRef.name`, secretRef.name));
+      pushAll(errors, invalidAll(`${at}.prefix`, prefix, isRelaxedEnvVarName(prefix)));
+    if (configMapRef !== undefined) pushAll(errors, validateSourceName(`${at}.configMapRef.name`, configMapRef.name));
+    if (secretRef !== undefined) pushAll(errors, validateSourceName(`${at}.secretRef.name`, secretRef.name));
     if (configMapRef === undefined && secretRef === undefined)
       errors.push(fieldInvalid(at, '', 'must specify one of: `configMapRef` or `secretRef`'));
     if (configMapRef !== undefined && secretRef !== undefined)

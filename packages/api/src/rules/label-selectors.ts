@@ -1,6 +1,7 @@
 import { fieldForbidden, fieldInvalid, fieldRequired, type FieldError } from '../field-error.ts';
 import { labelSelectorFrom } from '../label-selector.ts';
 import type { LabelSelector, Unvalidated } from '../object.ts';
+import { pushAll } from '../push-all.ts';
 import { isValidLabelValue } from '../validation.ts';
 import { invalidAll, labelName, labelsOf } from './field-rules.ts';
 
@@ -37,9 +38,9 @@ export function validateRequirement(
     if (values.length !== 1)
       errors.push(fieldRequired(`${path}.values`, "must be specified single value when `operator` is 'Lt' or 'Gt'"));
   } else errors.push(fieldInvalid(`${path}.operator`, operator, 'not a valid selector operator'));
-  errors.push(...labelName(`${path}.key`, key));
+  pushAll(errors, labelName(`${path}.key`, key));
   for (const [i, value] of values.entries())
-    errors.push(...invalidAll(`${path}.values[${i}]`, value, isValidLabelValue(value)));
+    pushAll(errors, invalidAll(`${path}.values[${i}]`, value, isValidLabelValue(value)));
   return errors;
 }
 

@@ -1,6 +1,7 @@
 /** Validates ObjectMeta with upstream's rules and messages (k8s.io/apimachinery/pkg/api/validation). */
 import { fieldForbidden, fieldInvalid, fieldRequired, fieldTooLong, type FieldError } from '../field-error.ts';
 import type { ObjectMeta, OwnerReference } from '../object.ts';
+import { pushAll } from '../push-all.ts';
 import type { Resource } from '../resource.ts';
 import {
   isDns1123Label,
@@ -53,8 +54,14 @@ export function nameProblems(name: string, rule: NameRule): readonly string[] {
 export function validateLabels(labels: Readonly<Record<string, string>> | undefined, field: string): FieldError[] {
   const errors: FieldError[] = [];
   for (const [key, value] of Object.entries(labels ?? {})) {
-    errors.push(...isQualifiedName(key).map((detail) => fieldInvalid(field, key, detail)));
-    errors.push(...isValidLabelValue(value).map((detail) => fieldInvalid(field, value, detail)));
+    pushAll(
+      errors,
+      isQualifiedName(key).map((detail) => fieldInvalid(field, key, detail)),
+    );
+    pushAll(
+      errors,
+      isValidLabelValue(value).map((detail) => fieldInvalid(field, value, detail)),
+    );
   }
   return errors;
 }
@@ -66,7 +73,10 @@ export function validateAnnotations(
   const errors: FieldError[] = [];
   let size = 0;
   for (const [key, value] of Object.entries(annotations ?? {})) {
-    errors.push(...isQualifiedName(key.toLowerCase()).map((detail) => fieldInvalid(field, key, detail)));
+    pushAll(
+      errors,
+      isQualifiedName(key.toLowerCase()).map((detail) => fieldInvalid(field, key, detail)),
+    );
     size += Buffer.byteLength(key) + Buffer.byteLength(value);
   }
   if (size > ANNOTATIONS_BYTES_MAX) errors.push(fieldTooLong(field, ANNOTATIONS_BYTES_MAX));
@@ -118,7 +128,10 @@ function validateFinalizers(finalizers: readonly string[] | undefined, { group, 
   const errors: FieldError[] = [];
   const all = finalizers ?? [];
   for (const finalizer of all)
-    errors.push(...isQualifiedName(finalizer).map((detail) => fieldInvalid('metadata.finalizers', finalizer, detail)));
+    pushAll(
+      errors,
+      isQualifiedName(finalizer).map((detail) => fieldInvalid('metadata.finalizers', finalizer, detail)),
+    );
   if (all.includes('orphan') && all.includes('foregroundDeletion'))
     errors.push(fieldInvalid('metadata.finalizers', all, 'finalizer orphan and foregroundDeletion cannot be both set'));
   if (isExtension) return errors;
@@ -142,19 +155,25 @@ export function validateObjectMeta(
 ): FieldError[] {
   const errors: FieldError[] = [];
   if (meta.generateName !== undefined && meta.generateName !== '')
-    errors.push(
-      ...nameProblems(meta.generateName.replace(/-$/u, 'a'), rule).map((detail) =>
+    pushAll(
+      errors,
+      nameProblems(meta.generateName.replace(/-$/u, 'a'), rule).map((detail) =>
         fieldInvalid('metadata.generateName', meta.generateName, detail),
       ),
     );
   if (meta.name === undefined || meta.name === '')
     errors.push(fieldRequired('metadata.name', 'name or generateName is required'));
-  else errors.push(...nameProblems(meta.name, rule).map((detail) => fieldInvalid('metadata.name', meta.name, detail)));
+  else
+    pushAll(
+      errors,
+      nameProblems(meta.name, rule).map((detail) => fieldInvalid('metadata.name', meta.name, detail)),
+    );
   if (resource.namespaced) {
     if (meta.namespace === undefined || meta.namespace === '') errors.push(fieldRequired('metadata.namespace'));
     else
-      errors.push(
-        ...nameProblems(meta.namespace, 'dns-label').map((detail) =>
+      pushAll(
+        errors,
+        nameProblems(meta.namespace, 'dns-label').map((detail) =>
           fieldInvalid('metadata.namespace', meta.namespace, detail),
         ),
       );
@@ -162,13 +181,13 @@ export function validateObjectMeta(
     errors.push(fieldForbidden('metadata.namespace', 'not allowed on this type'));
   if ((meta.generation ?? 0) < 0)
     errors.push(fieldInvalid('metadata.generation', meta.generation, isNegativeErrorMessage));
-  errors.push(
+  pushAll(errors, [
     ...validateLabels(meta.labels, 'metadata.labels'),
     ...validateAnnotations(meta.annotations, 'metadata.annotations'),
     ...validateOwnerReferences(meta.ownerReferences),
     ...validateFinalizers(meta.finalizers, resource),
     ...validateManagers(meta.managedFields),
-  );
+  ]);
   return errors;
 }
 

@@ -2,6 +2,7 @@
 import { fieldDuplicate, fieldForbidden, fieldInvalid, fieldNotSupported, type FieldError } from '../field-error.ts';
 import type { PodSpec } from '../object.ts';
 import { amountsOf, containerTotals, isHugePages, isPodLevelResource } from '../pod-resources.ts';
+import { pushAll } from '../push-all.ts';
 import { dnsSubdomain, requiredDnsLabel } from './field-rules.ts';
 import { validateResourceRequirements } from './resource-requirements.ts';
 
@@ -48,8 +49,8 @@ export function validatePodResourceClaims(path: string, claims: PodSpec['resourc
       );
     if (direct === undefined && template === undefined)
       errors.push(fieldInvalid(at, claim, 'must specify one of: `resourceClaimName`, `resourceClaimTemplateName`'));
-    if (direct !== undefined) errors.push(...dnsSubdomain(`${at}.resourceClaimName`, direct));
-    if (template !== undefined) errors.push(...dnsSubdomain(`${at}.resourceClaimTemplateName`, template));
+    if (direct !== undefined) pushAll(errors, dnsSubdomain(`${at}.resourceClaimName`, direct));
+    if (template !== undefined) pushAll(errors, dnsSubdomain(`${at}.resourceClaimTemplateName`, template));
     return errors;
   });
 }

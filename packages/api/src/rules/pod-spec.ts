@@ -8,6 +8,7 @@ import {
 } from '../field-error.ts';
 import type { Pod, PodSpec, PodTemplateSpec } from '../object.ts';
 import { isMirrorPod } from '../pod-references.ts';
+import { pushAll } from '../push-all.ts';
 import { containersWithPaths } from './container-paths.ts';
 import { validateContainers } from './containers.ts';
 import { dnsLabel, dnsSubdomain, labelName, labelsOf, oneOf, optionalOneOf, required } from './field-rules.ts';
@@ -131,7 +132,7 @@ function validateNames(spec: PodSpec, path: string): FieldError[] {
   const errors: FieldError[] = [];
   const check = (field: keyof PodSpec, rule: (path: string, value: string) => FieldError[]): void => {
     const value = spec[field];
-    if (typeof value === 'string' && value !== '') errors.push(...rule(`${path}.${field}`, value));
+    if (typeof value === 'string' && value !== '') pushAll(errors, rule(`${path}.${field}`, value));
   };
   check('serviceAccountName', dnsSubdomain);
   check('nodeName', dnsSubdomain);
@@ -139,7 +140,7 @@ function validateNames(spec: PodSpec, path: string): FieldError[] {
   check('subdomain', dnsLabel);
   check('priorityClassName', dnsSubdomain);
   if (spec.runtimeClassName !== undefined)
-    errors.push(...dnsSubdomain(`${path}.runtimeClassName`, spec.runtimeClassName));
+    pushAll(errors, dnsSubdomain(`${path}.runtimeClassName`, spec.runtimeClassName));
   return errors;
 }
 
@@ -194,7 +195,7 @@ function validateDnsConfig(path: string, { dnsPolicy, dnsConfig }: PodSpec): Fie
     errors.push(
       fieldInvalid(`${path}.nameservers`, nameservers, `must not have more than ${DNS_NAMESERVERS_MAX} nameservers`),
     );
-  for (const [i, address] of nameservers.entries()) errors.push(...ipAddress(`${path}.nameservers[${i}]`, address));
+  for (const [i, address] of nameservers.entries()) pushAll(errors, ipAddress(`${path}.nameservers[${i}]`, address));
   const searches = dnsConfig.searches ?? [];
   if (searches.length > DNS_SEARCHES_MAX)
     errors.push(fieldInvalid(`${path}.searches`, searches, `must not have more than ${DNS_SEARCHES_MAX} search paths`));
@@ -206,9 +207,9 @@ function validateDnsConfig(path: string, { dnsPolicy, dnsConfig }: PodSpec): Fie
         `must not have more than ${DNS_SEARCH_LIST_LENGTH_MAX} characters (including spaces) in the search list`,
       ),
     );
-  for (const [i, search] of searches.entries()) errors.push(...validateSearchDomain(`${path}.searches[${i}]`, search));
+  for (const [i, search] of searches.entries()) pushAll(errors, validateSearchDomain(`${path}.searches[${i}]`, search));
   for (const [i, { name }] of (dnsConfig.options ?? []).entries())
-    errors.push(...required(`${path}.options[${i}]`, name, 'must not be empty'));
+    pushAll(errors, required(`${path}.options[${i}]`, name, 'must not be empty'));
   return errors;
 }
 

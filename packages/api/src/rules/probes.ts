@@ -1,5 +1,6 @@
 import { fieldForbidden, fieldInvalid, fieldRequired, type FieldError } from '../field-error.ts';
 import type { Container, IntOrString, Probe } from '../object.ts';
+import { pushAll } from '../push-all.ts';
 import { isHttpHeaderName } from '../validation.ts';
 import {
   invalidAll,
@@ -28,7 +29,7 @@ function validateHandler(path: string, handler: Handler, graceSeconds?: number):
     if (handler[type] === undefined) continue;
     count++;
     if (count > 1) errors.push(fieldForbidden(`${path}.${type}`, 'may not specify more than 1 handler type'));
-    else errors.push(...validateAction(`${path}.${type}`, type, handler, graceSeconds));
+    else pushAll(errors, validateAction(`${path}.${type}`, type, handler, graceSeconds));
   }
   if (count === 0) errors.push(fieldRequired(path, 'must specify a handler type'));
   return errors;
@@ -90,7 +91,7 @@ export function validateProbes(path: string, container: Container): FieldError[]
   const errors: FieldError[] = [];
   for (const name of ['livenessProbe', 'readinessProbe', 'startupProbe'] as const) {
     const probe = container[name];
-    errors.push(...validateProbe(`${path}.${name}`, probe));
+    pushAll(errors, validateProbe(`${path}.${name}`, probe));
     if (probe === undefined) continue;
     if (name !== 'readinessProbe' && (probe.successThreshold ?? 1) !== 1)
       errors.push(fieldInvalid(`${path}.${name}.successThreshold`, probe.successThreshold, 'must be 1'));

@@ -9,6 +9,7 @@ import {
 } from '../field-error.ts';
 import type { Container } from '../object.ts';
 import { isHugePages, isExtendedResource } from '../pod-resources.ts';
+import { pushAll } from '../push-all.ts';
 import { parseQuantity, QuantityError, type Quantity } from '../quantity.ts';
 import { isQualifiedName, isNegativeErrorMessage } from '../validation.ts';
 import { dnsLabel, labelName } from './field-rules.ts';
@@ -94,10 +95,10 @@ export function validateResourceRequirements(
   ] as const)
     for (const [name, text] of Object.entries(amounts)) {
       const at = `${path}.${part}[${name}]`;
-      errors.push(...validateName(at, name), ...validateResourceAmount(at, name, text));
+      pushAll(errors, [...validateName(at, name), ...validateResourceAmount(at, name, text)]);
       if (part === 'requests')
-        errors.push(...validateRequestAgainstLimit(`${path}.requests`, name, text, limits[name]));
-      if (isHugePages(name)) errors.push(...validateWholePages(at, name, text));
+        pushAll(errors, validateRequestAgainstLimit(`${path}.requests`, name, text, limits[name]));
+      if (isHugePages(name)) pushAll(errors, validateWholePages(at, name, text));
     }
   const names = [...Object.keys(limits), ...Object.keys(requests)];
   if (names.some(isHugePages) && !names.includes('cpu') && !names.includes('memory'))

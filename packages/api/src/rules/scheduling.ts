@@ -1,6 +1,7 @@
 /** Validation of scheduling constraints: node selectors, affinity, tolerations, taints and topology spread. */
 import { fieldDuplicate, fieldInvalid, fieldNotSupported, fieldRequired, type FieldError } from '../field-error.ts';
 import type { Affinity, PodSpec, Taint, Toleration, Unvalidated } from '../object.ts';
+import { pushAll } from '../push-all.ts';
 import { isDns1123Subdomain, isValidLabelValue } from '../validation.ts';
 import { dnsLabel, invalidAll, labelName, optionalOneOf, required } from './field-rules.ts';
 import { validateLabelKeys } from './label-keys.ts';
@@ -16,7 +17,7 @@ export function validateTolerations(path: string, tolerations: readonly Tolerati
     const at = `${path}[${i}]`;
     const { key = '', operator = '', value = '', effect = '', tolerationSeconds } = toleration;
     const errors: FieldError[] = [];
-    if (key !== '') errors.push(...labelName(`${at}.key`, key));
+    if (key !== '') pushAll(errors, labelName(`${at}.key`, key));
     else if (operator !== 'Exists')
       errors.push(
         fieldInvalid(
@@ -28,7 +29,7 @@ export function validateTolerations(path: string, tolerations: readonly Tolerati
     if (tolerationSeconds !== undefined && effect !== 'NoExecute')
       errors.push(fieldInvalid(`${at}.effect`, effect, "effect must be 'NoExecute' when `tolerationSeconds` is set"));
     if (operator === '' || operator === 'Equal')
-      errors.push(...invalidAll(`${at}.operator`, value, isValidLabelValue(value)));
+      pushAll(errors, invalidAll(`${at}.operator`, value, isValidLabelValue(value)));
     else if (operator === 'Exists') {
       if (value !== '')
         errors.push(fieldInvalid(`${at}.operator`, value, "value must be empty when `operator` is 'Exists'"));
@@ -71,11 +72,9 @@ function validateNodeAffinity(path: string, { nodeAffinity }: Affinity): FieldEr
   const errors: FieldError[] = [];
   const requiredTerms = nodeAffinity.requiredDuringSchedulingIgnoredDuringExecution;
   if (requiredTerms !== undefined)
-    errors.push(
-      ...validateNodeSelector(
-        `${path}.requiredDuringSchedulingIgnoredDuringExecution`,
-        requiredTerms.nodeSelectorTerms,
-      ),
+    pushAll(
+      errors,
+      validateNodeSelector(`${path}.requiredDuringSchedulingIgnoredDuringExecution`, requiredTerms.nodeSelectorTerms),
     );
   // A missing `preference` is treated as empty, like a Go zero value.
   for (const [i, { weight, preference = {} }] of (
@@ -86,7 +85,7 @@ function validateNodeAffinity(path: string, { nodeAffinity }: Affinity): FieldEr
     const ofTerm = validateTerm(`${at}.preference`, preference).filter(
       ({ field }) => !/matchExpressions\[\d+\]\.values\[/u.test(field),
     );
-    errors.push(...validateWeight(`${at}.weight`, weight), ...ofTerm);
+    pushAll(errors, [...validateWeight(`${at}.weight`, weight), ...ofTerm]);
   }
   return errors;
 }
@@ -118,7 +117,7 @@ function validateFieldRequirement(path: string, { key = '', operator = '', value
   if (key !== 'metadata.name') errors.push(fieldInvalid(`${path}.key`, key, 'not a valid field selector key'));
   else
     for (const [i, value] of values.entries())
-      errors.push(...invalidAll(`${path}.values[${i}]`, value, isDns1123Subdomain(value)));
+      pushAll(errors, invalidAll(`${path}.values[${i}]`, value, isDns1123Subdomain(value)));
   return errors;
 }
 
@@ -133,15 +132,15 @@ function validatePodAffinity(
   if (affinity === undefined) return [];
   const errors: FieldError[] = [];
   for (const [i, term] of (affinity.requiredDuringSchedulingIgnoredDuringExecution ?? []).entries())
-    errors.push(...validateAffinityTerm(`${path}.requiredDuringSchedulingIgnoredDuringExecution[${i}]`, term));
+    pushAll(errors, validateAffinityTerm(`${path}.requiredDuringSchedulingIgnoredDuringExecution[${i}]`, term));
   for (const [i, { weight, podAffinityTerm = { topologyKey: '' } }] of (
     affinity.preferredDuringSchedulingIgnoredDuringExecution ?? []
   ).entries()) {
     const at = `${path}.preferredDuringSchedulingIgnoredDuringExecution[${i}]`;
-    errors.push(
+    pushAll(errors, [
       ...validateWeight(`${at}.weight`, weight),
       ...validateAffinityTerm(`${at}.podAffinityTerm`, podAffinityTerm),
-    );
+    ]);
   }
   return errors;
 }
@@ -174,7 +173,7 @@ export function validateTopologySpread(path: string, constraints: PodSpec['topol
     const errors: FieldError[] = [];
     if (maxSkew === undefined || maxSkew <= 0)
       errors.push(fieldInvalid(`${at}.maxSkew`, maxSkew ?? 0, 'must be greater than zero'));
-    errors.push(...required(`${at}.topologyKey`, key, 'can not be empty'));
+    pushAll(errors, required(`${at}.topologyKey`, key, 'can not be empty'));
     if (!unsatisfiableActions.includes(whenUnsatisfiable))
       errors.push(fieldNotSupported(`${at}.whenUnsatisfiable`, whenUnsatisfiable, unsatisfiableActions));
     const id = `{${key}, ${whenUnsatisfiable}}`;
@@ -191,9 +190,9 @@ export function validateTopologySpread(path: string, constraints: PodSpec['topol
         ),
       );
     for (const field of ['nodeAffinityPolicy', 'nodeTaintsPolicy'] as const)
-      errors.push(...optionalOneOf(`${at}.${field}`, constraint[field], ['Honor', 'Ignore']));
-    errors.push(...validateLabelKeys(at, constraint));
-    errors.push(...validateLabelSelector(`${at}.labelSelector`, constraint.labelSelector));
+      pushAll(errors, optionalOneOf(`${at}.${field}`, constraint[field], ['Honor', 'Ignore']));
+    pushAll(errors, validateLabelKeys(at, constraint));
+    pushAll(errors, validateLabelSelector(`${at}.labelSelector`, constraint.labelSelector));
     return errors;
   });
 }

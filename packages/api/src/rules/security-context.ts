@@ -1,6 +1,7 @@
 /** Validation of the security contexts of pods and containers. */
 import { fieldInvalid, fieldRequired, fieldTooLong, type FieldError } from '../field-error.ts';
 import type { Container, Model, PodSpec } from '../object.ts';
+import { pushAll } from '../push-all.ts';
 import { optionalOneOf } from './field-rules.ts';
 import { descendingPath } from './file-paths.ts';
 import { validateWindowsOptions } from './pod-os.ts';
@@ -55,7 +56,7 @@ export function validateSecurityContext(path: string, { securityContext }: Conta
   ];
   if (procMount === 'Unmasked' && spec.hostUsers !== false)
     errors.push(fieldInvalid(`${path}.procMount`, procMount, '`hostUsers` must be false to use `Unmasked`'));
-  errors.push(...validateSeccompProfile(`${path}.seccompProfile`, securityContext.seccompProfile));
+  pushAll(errors, validateSeccompProfile(`${path}.seccompProfile`, securityContext.seccompProfile));
   if (allowPrivilegeEscalation === false) {
     const conflict = (other: string): FieldError =>
       fieldInvalid(path, securityContext, `cannot set \`allowPrivilegeEscalation\` to false and ${other}`);

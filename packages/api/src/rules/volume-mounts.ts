@@ -1,6 +1,7 @@
 /** Validation of a container's `volumeMounts` and `volumeDevices`. */
 import { fieldForbidden, fieldInvalid, fieldNotFound, type FieldError } from '../field-error.ts';
 import type { Container, Volume } from '../object.ts';
+import { pushAll } from '../push-all.ts';
 import { optionalOneOf, required } from './field-rules.ts';
 import { descendingPath } from './file-paths.ts';
 
@@ -18,13 +19,13 @@ export function validateVolumeMounts(path: string, container: Container, volumes
     const { name, mountPath, subPath = '', subPathExpr = '' } = mount;
     const errors = required(`${at}.name`, name);
     if (!volumes.has(name)) errors.push(fieldNotFound(`${at}.name`, name));
-    errors.push(...required(`${at}.mountPath`, mountPath));
+    pushAll(errors, required(`${at}.mountPath`, mountPath));
     if (paths.has(mountPath)) errors.push(fieldInvalid(`${at}.mountPath`, mountPath, 'must be unique'));
     paths.add(mountPath);
     if (deviceNames.has(name)) errors.push(fieldInvalid(`${at}.name`, name, 'must not already exist in volumeDevices'));
     if (devicePaths.has(mountPath))
       errors.push(fieldInvalid(`${at}.mountPath`, mountPath, 'must not already exist as a path in volumeDevices'));
-    errors.push(...descendingPath(`${at}.subPath`, subPath));
+    pushAll(errors, descendingPath(`${at}.subPath`, subPath));
     if (subPath !== '' && subPathExpr !== '')
       errors.push(fieldInvalid(`${at}.subPathExpr`, subPathExpr, 'subPathExpr and subPath are mutually exclusive'));
     return [

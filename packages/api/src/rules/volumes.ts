@@ -1,5 +1,6 @@
 import { fieldDuplicate, fieldForbidden, fieldInvalid, fieldRequired, type FieldError } from '../field-error.ts';
 import type { Pod, Volume } from '../object.ts';
+import { pushAll } from '../push-all.ts';
 import { isDns1123Subdomain } from '../validation.ts';
 import { validateClaimTemplate } from './claim-spec.ts';
 import { pullPolicies } from './containers.ts';
@@ -56,7 +57,7 @@ export function validateVolumesOfPod({ metadata, spec }: Pod): FieldError[] {
     if (volume.ephemeral !== undefined && (metadata.name ?? '') !== '')
       for (const why of isDns1123Subdomain(claimNameOf(volume)))
         errors.push(fieldInvalid(`${at}.name`, volume.name, `PVC name "${claimNameOf(volume)}": ${why}`));
-    if (volume.image !== undefined) errors.push(...required(`${at}.image.reference`, volume.image.reference));
+    if (volume.image !== undefined) pushAll(errors, required(`${at}.image.reference`, volume.image.reference));
     const claimName = volume.persistentVolumeClaim?.claimName ?? '';
     if (generated.has(claimName))
       errors.push(
@@ -164,13 +165,14 @@ function validateDownwardItems(path: string, items: NonNullable<Volume['downward
     const at = `${path}[${i}]`;
     const errors = [...required(`${at}.path`, file), ...localPath(`${at}.path`, file ?? '')];
     if (fieldRef !== undefined) {
-      errors.push(...validateFieldRef(`${at}.fieldRef`, fieldRef, volumeFieldPaths));
+      pushAll(errors, validateFieldRef(`${at}.fieldRef`, fieldRef, volumeFieldPaths));
       if (resourceFieldRef !== undefined)
         errors.push(fieldInvalid(at, 'resource', 'fieldRef and resourceFieldRef can not be specified simultaneously'));
     } else if (resourceFieldRef === undefined)
       errors.push(fieldRequired(at, 'one of fieldRef and resourceFieldRef is required'));
-    else errors.push(...validateResourceFieldRef(`${at}.resourceFieldRef`, resourceFieldRef, { needsContainer: true }));
-    errors.push(...validateMode(`${at}.mode`, mode));
+    else
+      pushAll(errors, validateResourceFieldRef(`${at}.resourceFieldRef`, resourceFieldRef, { needsContainer: true }));
+    pushAll(errors, validateMode(`${at}.mode`, mode));
     return errors;
   });
 }
@@ -225,6 +227,6 @@ function validateTokenProjection(
     errors.push(
       fieldInvalid(`${path}.expirationSeconds`, seconds, 'may not specify a duration larger than 2^32 seconds'),
     );
-  errors.push(...required(`${path}.path`, file), ...localPath(`${path}.path`, file));
+  pushAll(errors, [...required(`${path}.path`, file), ...localPath(`${path}.path`, file)]);
   return errors;
 }

@@ -2,6 +2,7 @@
 import { validateSchema } from '../decode.ts';
 import { fieldInvalid, type FieldError } from '../field-error.ts';
 import { cloneJson, isJsonObject, type JsonObject } from '../json.ts';
+import { pushAll } from '../push-all.ts';
 import { additionalOf, propertyOf, type JsonSchema } from './structural-schema.ts';
 
 export interface EmbeddedResource {
@@ -53,7 +54,10 @@ export function decodeEmbeddedResources(all: readonly EmbeddedResource[]): {
     if (decoded.error !== undefined)
       return { error: fieldInvalid(`${prefix}metadata`, given, decoded.error), unknownFields };
     resource['metadata'] = metadata;
-    unknownFields.push(...decoded.unknownFields.map((path) => `${prefix}metadata.${path}`));
+    pushAll(
+      unknownFields,
+      decoded.unknownFields.map((path) => `${prefix}metadata.${path}`),
+    );
   }
   return { unknownFields };
 }

@@ -13,6 +13,7 @@ import {
 } from '../field-error.ts';
 import { jsonKey } from '../equality.ts';
 import { isJsonObject, type JsonObject } from '../json.ts';
+import { pushAll } from '../push-all.ts';
 import { hasFormat } from './formats.ts';
 import { isUnchanged, listCorrelation } from './list-correlation.ts';
 import { compilePattern, isPattern } from './pattern.ts';
@@ -204,7 +205,7 @@ function compositionErrors(value: unknown, schema: JsonSchema, path: string): Fi
   if (anyOf.length > 0) {
     const all = anyOf.map((each) => validateValue(value, each, path));
     if (all.every((each) => each.length > 0))
-      errors.push(composition(`${quoted} must validate at least one schema (anyOf)`), ...fewest(all));
+      pushAll(errors, [composition(`${quoted} must validate at least one schema (anyOf)`), ...fewest(all)]);
   }
   if (oneOf.length > 0) {
     const all = oneOf.map((each) => validateValue(value, each, path));
@@ -212,13 +213,13 @@ function compositionErrors(value: unknown, schema: JsonSchema, path: string): Fi
     if (valid !== 1) {
       const found = valid === 0 ? 'Found none valid' : `Found ${valid} valid alternatives`;
       errors.push(composition(`${quoted} must validate one and only one schema (oneOf). ${found}`));
-      if (valid === 0) errors.push(...fewest(all));
+      if (valid === 0) pushAll(errors, fewest(all));
     }
   }
   const failed = allOf.map((each) => validateValue(value, each, path)).filter((each) => each.length > 0);
   if (failed.length > 0) {
     const none = failed.length === allOf.length ? '. None validated' : '';
-    errors.push(...failed.flat(), composition(`${quoted} must validate all the schemas (allOf)${none}`));
+    pushAll(errors, [...failed.flat(), composition(`${quoted} must validate all the schemas (allOf)${none}`)]);
   }
   if (not !== undefined && validateValue(value, not, path).length === 0)
     errors.push(composition(`${quoted} must not validate the schema (not)`));

@@ -1,6 +1,6 @@
 /** Builds the audit events (audit.k8s.io/v1) of requests. */
 import { isIP } from 'node:net';
-import { formatMicroTime, isJsonObject, type ObjectMeta, type Status } from '@naru/api';
+import { formatMicroTime, isJsonObject, pushAll, type ObjectMeta, type Status } from '@naru/api';
 import type { Clock, Environment } from '@naru/component';
 import type { HttpRequest, HttpResponse } from '@naru/component/http2';
 import type { UserInfo } from '../authentication/authenticator.ts';
@@ -161,8 +161,9 @@ function sourcesOf({ headers, socket }: HttpRequest): string[] {
       .map((each) => each.trim().replace(/^::ffff:(?=.*\.)/u, ''))
       .filter((each) => isIP(each) !== 0);
   const sources = addressesIn(headers['x-forwarded-for']);
-  sources.push(
-    ...addressesIn(headers['x-real-ip'])
+  pushAll(
+    sources,
+    addressesIn(headers['x-real-ip'])
       .slice(0, 1)
       .filter((each) => !sources.includes(each)),
   );

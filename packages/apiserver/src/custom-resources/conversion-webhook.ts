@@ -6,6 +6,7 @@ import {
   formatFieldErrors,
   goTypeName,
   isJsonObject,
+  pushAll,
   StatusError,
   type CustomResourceDefinition,
   type JsonObject,
@@ -77,7 +78,7 @@ export function conversionWebhook(
   };
   return async (objects, apiVersion) => {
     const all: UnstructuredObject[] = [];
-    for (const batch of batchesOf(objects)) all.push(...(await review(batch, apiVersion)));
+    for (const batch of batchesOf(objects)) pushAll(all, await review(batch, apiVersion));
     return all;
   };
 }

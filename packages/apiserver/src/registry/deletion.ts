@@ -9,6 +9,7 @@ import {
   formatTime,
   newConflict,
   newInvalid,
+  pushAll,
   type DeleteOptions,
   type FieldError,
   type ObjectMeta,
@@ -45,7 +46,7 @@ export function validateDeleteOptions({ orphanDependents, propagationPolicy, dry
     );
   if (propagationPolicy !== undefined && !propagationPolicies.includes(propagationPolicy))
     errors.push(fieldNotSupported('propagationPolicy', propagationPolicy, [...propagationPolicies, 'nil']));
-  errors.push(...dryRunErrors(dryRun));
+  pushAll(errors, dryRunErrors(dryRun));
   if (errors.length > 0) throw newInvalid({ group: 'meta.k8s.io', kind: 'DeleteOptions' }, '', errors);
 }
 

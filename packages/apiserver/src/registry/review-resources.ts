@@ -4,6 +4,7 @@ import {
   localSubjectAccessReviews,
   newBadRequest,
   newInvalid,
+  pushAll,
   selfSubjectAccessReviews,
   selfSubjectReviews,
   selfSubjectRulesReviews,
@@ -87,7 +88,7 @@ function subjectAccessReview(
     const errors = validateAttributes(spec);
     if ((spec.user ?? '') === '' && (spec.groups ?? []).length === 0)
       errors.push(fieldInvalid('spec.user', spec.user ?? '', 'at least one of user or group must be specified'));
-    if (isLocal) errors.push(...validateLocal(spec, request.namespace));
+    if (isLocal) pushAll(errors, validateLocal(spec, request.namespace));
     refuseInvalid(resource, errors);
     const user: UserInfo = {
       name: spec.user ?? '',

@@ -9,6 +9,7 @@ import {
   integerParameter,
   newInvalid,
   newUnknownError,
+  pushAll,
   validateSchema,
   type DeleteOptions,
   type FieldError,
@@ -48,7 +49,7 @@ export function writeOptionsOf(
   if (applies && fieldManager === '') errors.push(fieldRequired('fieldManager', 'is required for apply patch'));
   if (verb === 'patch' && !applies && query.has('force'))
     errors.push(fieldForbidden('force', 'may not be specified for non-apply patch'));
-  errors.push(...fieldManagerErrors(fieldManager), ...dryRunErrors(dryRun));
+  pushAll(errors, [...fieldManagerErrors(fieldManager), ...dryRunErrors(dryRun)]);
   if (!fieldValidations.includes(fieldValidation))
     errors.push(fieldNotSupported('fieldValidation', fieldValidation, fieldValidations));
   if (errors.length > 0) throw newInvalid({ group: 'meta.k8s.io', kind }, '', errors);

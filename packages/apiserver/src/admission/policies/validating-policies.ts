@@ -1,4 +1,5 @@
 import {
+  pushAll,
   StatusError,
   statusReasons,
   validatingAdmissionPolicies,
@@ -67,7 +68,7 @@ async function failuresOf(
       continue;
     }
     try {
-      failures.push(...failuresByValidation(policy, application));
+      pushAll(failures, failuresByValidation(policy, application));
       auditAnnotations(policy, application, attributes);
     } catch (error) {
       // An exhausted cost budget fails the whole application and discards the results of its validations.

@@ -5,6 +5,7 @@ import {
   listUniquenessErrors,
   propertyOf,
   additionalOf,
+  pushAll,
   someSchema,
   validateValue,
   type FieldError,
@@ -66,11 +67,12 @@ export function customResourceStrategy({
       : errorsBelow('', validateValue(object, schema, '', old));
     // As upstream, these errors do not ratchet. A terminating object is exempt, because earlier releases stored such values.
     const isTerminating = old?.metadata.deletionTimestamp !== undefined;
-    errors.push(
-      ...withoutOldErrors(implicitErrors(object, isStatus), () => (isTerminating ? implicitErrors(old, isStatus) : [])),
+    pushAll(
+      errors,
+      withoutOldErrors(implicitErrors(object, isStatus), () => (isTerminating ? implicitErrors(old, isStatus) : [])),
     );
     const duplicates = listUniquenessErrors(object, schema);
-    if (duplicates.length > 0 && listUniquenessErrors(old, schema).length === 0) errors.push(...duplicates);
+    if (duplicates.length > 0 && listUniquenessErrors(old, schema).length === 0) pushAll(errors, duplicates);
     if (rules === undefined) return errors;
     // CEL rules assume that required fields are present and have the declared type and size.
     if (errors.some(({ type }) => blocking.has(type))) return [...errors, unchecked];

@@ -9,6 +9,7 @@ import {
   isQualifiedName,
   isValidPathSegmentName,
   parseApiVersion,
+  pushAll,
   type FieldError,
   type UnstructuredObject,
   type Unvalidated,
@@ -121,7 +122,7 @@ function policyStrategy(isMutating: boolean): Strategy {
       if (spec.matchConstraints === undefined) errors.push(fieldRequired('spec.matchConstraints'));
       else if ((spec.matchConstraints.resourceRules ?? []).length === 0)
         errors.push(fieldRequired('spec.matchConstraints.resourceRules'));
-      errors.push(
+      pushAll(errors, [
         ...(spec.paramKind === undefined ? [] : paramKindErrors(spec.paramKind)),
         ...matchErrors('spec.matchConstraints', spec.matchConstraints, isMutating),
         ...validateExpressions(spec),
@@ -131,7 +132,7 @@ function policyStrategy(isMutating: boolean): Strategy {
               ...oneOf('spec.reinvocationPolicy', spec.reinvocationPolicy, ['IfNeeded', 'Never']),
             ]
           : validationErrors(spec)),
-      );
+      ]);
       return errors;
     },
   };
@@ -279,7 +280,7 @@ function bindingStrategy(isMutating: boolean): Strategy {
           errors.push(fieldRequired('spec.validationActions', 'at least one validation action is required'));
         const seen = new Set<string>();
         for (const [i, action] of validationActions.entries()) {
-          errors.push(...optionalOneOf(`spec.validationActions[${i}]`, action, ['Audit', 'Deny', 'Warn']));
+          pushAll(errors, optionalOneOf(`spec.validationActions[${i}]`, action, ['Audit', 'Deny', 'Warn']));
           if (seen.has(action)) errors.push(fieldDuplicate(`spec.validationActions[${i}]`, action));
           seen.add(action);
         }
@@ -292,9 +293,9 @@ function bindingStrategy(isMutating: boolean): Strategy {
             ),
           );
       }
-      if ((policyName ?? '') !== '') errors.push(...dnsSubdomain('spec.policyName', policyName ?? ''));
-      if (paramRef !== undefined) errors.push(...paramRefErrors(paramRef));
-      errors.push(...matchErrors('spec.matchResources', matchResources, isMutating));
+      if ((policyName ?? '') !== '') pushAll(errors, dnsSubdomain('spec.policyName', policyName ?? ''));
+      if (paramRef !== undefined) pushAll(errors, paramRefErrors(paramRef));
+      pushAll(errors, matchErrors('spec.matchResources', matchResources, isMutating));
       return errors;
     },
   };

@@ -2,6 +2,7 @@ import {
   fieldDuplicate,
   fieldInvalid,
   fieldRequired,
+  pushAll,
   type FieldError,
   type UnstructuredObject,
   type Unvalidated,
@@ -58,24 +59,24 @@ function validateWebhook(path: string, webhook: Webhook): FieldError[] {
   const errors: FieldError[] = [];
   if (name === '') errors.push(fieldRequired(`${path}.name`));
   else {
-    errors.push(...dnsSubdomain(`${path}.name`, name));
+    pushAll(errors, dnsSubdomain(`${path}.name`, name));
     if (name.split('.').length < 3)
       errors.push(
         fieldInvalid(`${path}.name`, name, 'should be a domain with at least three segments separated by dots'),
       );
   }
-  errors.push(
+  pushAll(errors, [
     ...reviewVersionErrors(`${path}.admissionReviewVersions`, admissionReviewVersions),
     ...(webhook.rules ?? []).flatMap((rule, i) => webhookRuleErrors(`${path}.rules[${i}]`, rule)),
-  );
+  ]);
   if (sideEffects === undefined)
     errors.push(fieldRequired(`${path}.sideEffects`, 'must specify one of None, NoneOnDryRun'));
-  else errors.push(...optionalOneOf(`${path}.sideEffects`, sideEffects, ['None', 'NoneOnDryRun']));
-  errors.push(
+  else pushAll(errors, optionalOneOf(`${path}.sideEffects`, sideEffects, ['None', 'NoneOnDryRun']));
+  pushAll(errors, [
     ...optionalOneOf(`${path}.failurePolicy`, webhook.failurePolicy, ['Fail', 'Ignore']),
     ...optionalOneOf(`${path}.matchPolicy`, webhook.matchPolicy, ['Equivalent', 'Exact']),
     ...optionalOneOf(`${path}.reinvocationPolicy`, webhook.reinvocationPolicy, ['IfNeeded', 'Never']),
-  );
+  ]);
   if (timeoutSeconds < 1 || timeoutSeconds > 30)
     errors.push(
       fieldInvalid(`${path}.timeoutSeconds`, timeoutSeconds, 'the timeout value must be between 1 and 30 seconds'),

@@ -13,6 +13,7 @@ import {
   jsonTypeOf,
   nestedSchemasOf,
   newDecodeError,
+  pushAll,
   setCondition,
   type CustomResourceDefinition,
   type FieldError,
@@ -179,7 +180,7 @@ function specErrors(definition: CustomResourceDefinition, before: readonly Versi
   const errors: FieldError[] = [];
   if (group === undefined || group === '') errors.push(fieldRequired('spec.group'));
   else if (isDns1123Subdomain(group).length > 0)
-    errors.push(...invalidAll('spec.group', group, isDns1123Subdomain(group)));
+    pushAll(errors, invalidAll('spec.group', group, isDns1123Subdomain(group)));
   else if (!group.includes('.'))
     errors.push(fieldInvalid('spec.group', group, 'should be a domain with at least one dot'));
   if ((scope ?? '') === '') errors.push(fieldRequired('spec.scope'));
@@ -216,11 +217,14 @@ function namesErrors(names: Partial<Spec['names']>, path: string): FieldError[] 
       // Kinds must be DNS labels, except that they may contain uppercase letters.
       const messages = isDns1035Label(field.toLowerCase().endsWith('kind') ? value.toLowerCase() : value);
       const prefix = field.toLowerCase().endsWith('kind') ? 'may have mixed case, but should otherwise match: ' : '';
-      errors.push(...messages.map((message) => fieldInvalid(`${path}.${field}`, value, prefix + message)));
+      pushAll(
+        errors,
+        messages.map((message) => fieldInvalid(`${path}.${field}`, value, prefix + message)),
+      );
     }
   }
-  for (const [i, each] of shortNames.entries()) errors.push(...label(`${path}.shortNames[${i}]`, each));
-  for (const [i, each] of categories.entries()) errors.push(...label(`${path}.categories[${i}]`, each));
+  for (const [i, each] of shortNames.entries()) pushAll(errors, label(`${path}.shortNames[${i}]`, each));
+  for (const [i, each] of categories.entries()) pushAll(errors, label(`${path}.categories[${i}]`, each));
   if ((kind ?? '') !== '' && kind === listKind)
     errors.push(fieldInvalid(`${path}.listKind`, listKind, 'kind and listKind may not be the same'));
   return errors;

@@ -6,6 +6,7 @@ import {
   fieldInvalid,
   formatFieldErrors,
   pruneValue,
+  pushAll,
   validateValue,
   type FieldError,
   type JsonObject,
@@ -29,14 +30,14 @@ export function defaultErrors(schema: JsonSchema, path: string): FieldError[] {
 function nodeErrors(schema: JsonSchema, path: string, surround: Surround | undefined): FieldError[] {
   const errors = schema.default === undefined ? [] : ownErrors(schema, `${path}.default`, surround);
   if (schema.items !== undefined)
-    errors.push(...nodeErrors(schema.items, `${path}.items`, surround && ((value) => surround([value]))));
+    pushAll(errors, nodeErrors(schema.items, `${path}.items`, surround && ((value) => surround([value]))));
   for (const [name, each] of Object.entries(schema.properties ?? {})) {
     const isImplicit =
       schema['x-kubernetes-embedded-resource'] === true && ['apiVersion', 'kind', 'metadata'].includes(name);
     const inner: Surround | undefined = isImplicit
       ? (value) => ({ apiVersion: 'v1', kind: 'Default', [name]: value })
       : surround && ((value) => surround({ [name]: value }));
-    errors.push(...nodeErrors(each, `${path}.properties[${name}]`, inner));
+    pushAll(errors, nodeErrors(each, `${path}.properties[${name}]`, inner));
   }
   return errors;
 }

@@ -5,6 +5,7 @@ import {
   findCondition,
   formatFieldErrors,
   isConditionTrue,
+  pushAll,
   removeCondition,
   setCondition,
   type CustomResourceDefinition,
@@ -100,7 +101,7 @@ function nonStructuralCondition({ spec }: CustomResourceDefinition): Condition |
     const path = `spec.versions[${i}].schema.openAPIV3Schema`;
     if (schema === undefined) continue;
     const error = decodeNestedSchemas(schema);
-    errors.push(...(error === undefined ? structuralErrors(schema, path) : [fieldInvalid(path, '', error)]));
+    pushAll(errors, error === undefined ? structuralErrors(schema, path) : [fieldInvalid(path, '', error)]);
   }
   if (errors.length === 0) return undefined;
   return { type: 'NonStructuralSchema', status: 'True', reason: 'Violations', message: formatFieldErrors(errors) };

@@ -7,6 +7,7 @@ import {
   isJsonObject,
   nestedSchemasOf,
   propertyOf,
+  pushAll,
   type FieldError,
   type JsonSchema,
 } from '@naru/api';
@@ -95,7 +96,7 @@ function extensionErrors(schema: JsonSchema, path: string): FieldError[] {
       ),
     );
   if (items === undefined || !isJsonObject(schema.items) || (listType !== 'set' && listType !== 'map')) return errors;
-  errors.push(...(listType === 'set' ? setItemErrors(items, `${path}.items`) : mapListErrors(items, keys, path)));
+  pushAll(errors, listType === 'set' ? setItemErrors(items, `${path}.items`) : mapListErrors(items, keys, path));
   if (items.nullable === true)
     errors.push(
       fieldForbidden(`${path}.items.nullable`, `cannot be nullable when x-kubernetes-list-type is ${listType}`),

@@ -9,6 +9,7 @@ import {
   formatFieldError,
   nestedSchemasOf,
   propertyOf,
+  pushAll,
   type FieldError,
   type JsonSchema,
 } from '@naru/api';
@@ -69,9 +70,7 @@ function nodeErrors(schema: JsonSchema, path: string, level: Level): FieldError[
         errors.push(fieldInvalid(`${path}.${keyword}`, true, 'must be false if x-kubernetes-int-or-string is true'));
   for (const [at, each] of nestedSchemasOf(withoutIntOrString(schema))) {
     const below = at === 'items' ? 'for specified array items' : 'for specified object fields';
-    errors.push(
-      ...(isJunctor(at) ? constraintErrors(each, `${path}.${at}`) : nodeErrors(each, `${path}.${at}`, below)),
-    );
+    pushAll(errors, isJunctor(at) ? constraintErrors(each, `${path}.${at}`) : nodeErrors(each, `${path}.${at}`, below));
   }
   return errors;
 }

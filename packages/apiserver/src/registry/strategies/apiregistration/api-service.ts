@@ -4,6 +4,7 @@ import {
   fieldRequired,
   isDns1035Label,
   isDns1123Subdomain,
+  pushAll,
   type APIService,
   type FieldError,
   type UnstructuredObject,
@@ -53,8 +54,8 @@ export const apiServiceStrategy: Strategy = {
       );
     if (group === '' && version !== 'v1')
       errors.push(fieldRequired('spec.group', 'only v1 may have an empty group and it better be legacy kube'));
-    if (group !== '') errors.push(...invalidAll('spec.group', group, isDns1123Subdomain(group)));
-    errors.push(...invalidAll('spec.version', version, isDns1035Label(version)));
+    if (group !== '') pushAll(errors, invalidAll('spec.group', group, isDns1123Subdomain(group)));
+    pushAll(errors, invalidAll('spec.version', version, isDns1035Label(version)));
     if (groupPriorityMinimum <= 0 || groupPriorityMinimum > PRIORITY_MAX.group)
       errors.push(
         fieldInvalid('spec.groupPriorityMinimum', groupPriorityMinimum, 'must be positive and less than 20000'),

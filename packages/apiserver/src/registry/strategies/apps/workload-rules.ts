@@ -4,6 +4,7 @@ import {
   fieldInvalid,
   fieldNotSupported,
   fieldRequired,
+  pushAll,
   type FieldError,
   type LabelSelector,
   type PodTemplateSpec,
@@ -22,7 +23,7 @@ export function validateSelectorAndTemplate(
   if (selector === undefined) {
     if (kind !== 'daemonset') errors.push(fieldRequired(`${path}.selector`));
   } else {
-    errors.push(...validateLabelSelector(`${path}.selector`, selector));
+    pushAll(errors, validateLabelSelector(`${path}.selector`, selector));
     if (isEmptySelector(selector))
       errors.push(fieldInvalid(`${path}.selector`, selector, `empty selector is invalid for ${kind}`));
   }
@@ -33,7 +34,7 @@ export function validateSelectorAndTemplate(
     errors.push(
       fieldInvalid(`${path}.template.metadata.labels`, labels ?? null, '`selector` does not match template `labels`'),
     );
-  errors.push(...validatePodTemplate(template, `${path}.template`));
+  pushAll(errors, validatePodTemplate(template, `${path}.template`));
   return errors;
 }
 

@@ -4,6 +4,7 @@ import {
   fieldInvalid,
   fieldNotSupported,
   fieldRequired,
+  pushAll,
   semanticDeepEqual,
   type DaemonSet,
   type Deployment,
@@ -77,7 +78,7 @@ function validateDeploymentStrategy(path: string, strategy: NonNullable<Deployme
   const errors = [...intOrPercent(`${at}.maxUnavailable`, maxUnavailable), ...intOrPercent(`${at}.maxSurge`, maxSurge)];
   if (isZero(maxUnavailable) && isZero(maxSurge))
     errors.push(fieldInvalid(`${at}.maxUnavailable`, maxUnavailable, 'may not be 0 when `maxSurge` is 0'));
-  errors.push(...notOver100Percent(`${at}.maxUnavailable`, maxUnavailable));
+  pushAll(errors, notOver100Percent(`${at}.maxUnavailable`, maxUnavailable));
   return errors;
 }
 
@@ -129,7 +130,7 @@ function validateStatefulSet(object: UnstructuredObject): FieldError[] {
         ),
       );
   } else if (type === 'RollingUpdate')
-    errors.push(...nonNegative('spec.updateStrategy.rollingUpdate.partition', rollingUpdate?.partition));
+    pushAll(errors, nonNegative('spec.updateStrategy.rollingUpdate.partition', rollingUpdate?.partition));
   else errors.push(fieldInvalid('spec.updateStrategy', set.updateStrategy, "must be 'RollingUpdate' or 'OnDelete'"));
   const retention = set.persistentVolumeClaimRetentionPolicy;
   return [

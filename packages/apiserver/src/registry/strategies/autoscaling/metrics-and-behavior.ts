@@ -6,6 +6,7 @@ import {
   fieldRequired,
   isNegativeErrorMessage,
   parseQuantity,
+  pushAll,
   type FieldError,
   type Unvalidated,
 } from '@naru/api';
@@ -122,7 +123,7 @@ function validateSource(
   if (type === 'Resource' || type === 'ContainerResource') {
     if (name === '') errors.unshift(fieldRequired(`${path}.name`, 'must specify a resource name'));
     else if (type === 'ContainerResource') errors.unshift(...validateContainerResourceName(`${path}.name`, name));
-    if (type === 'ContainerResource') errors.push(...requiredDnsLabel(`${path}.container`, container));
+    if (type === 'ContainerResource') pushAll(errors, requiredDnsLabel(`${path}.container`, container));
     if (averageUtilization === undefined && averageValue === undefined)
       errors.push(
         fieldRequired(`${at}.averageUtilization`, 'must set either a target raw value or a target utilization'),
@@ -132,8 +133,8 @@ function validateSource(
     return errors;
   }
   if ((metric?.name ?? '') === '') errors.unshift(fieldRequired(`${path}.metric.name`, 'must specify a metric name'));
-  errors.push(...pathSegment(`${path}.metric.name`, metric?.name));
-  if (type === 'Object') errors.push(...validateDescribedObject(`${path}.describedObject`, describedObject));
+  pushAll(errors, pathSegment(`${path}.metric.name`, metric?.name));
+  if (type === 'Object') pushAll(errors, validateDescribedObject(`${path}.describedObject`, describedObject));
   if (type === 'External' && value !== undefined && averageValue !== undefined)
     errors.push(fieldForbidden(`${at}.value`, 'may not set both a target value for metric and a per-pod target'));
   if (type === 'Pods') {

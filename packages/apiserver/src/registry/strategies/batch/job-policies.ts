@@ -1,5 +1,5 @@
 /** Validates the policies in a Job's spec: pod failure, pod replacement, success, and limits per index. */
-import { fieldInvalid, fieldRequired, fieldTooLong, type FieldError, type Job } from '@naru/api';
+import { fieldInvalid, fieldRequired, fieldTooLong, pushAll, type FieldError, type Job } from '@naru/api';
 import { duplicates, eachOf, labelName, maxItems, nonNegative, oneOf, optionalOneOf } from '@naru/api/rules';
 import { conditionStatuses } from '../conditions.ts';
 import { parseIndexList } from './index-list.ts';
@@ -62,7 +62,7 @@ function validateFailureRule(path: string, rule: FailureRule, spec: JobSpec): Fi
   const errors = oneOf(`${path}.action`, action, ['Count', 'FailIndex', 'FailJob', 'Ignore']);
   if (action === 'FailIndex' && spec.backoffLimitPerIndex === undefined)
     errors.push(fieldInvalid(`${path}.action`, action, 'requires the backoffLimitPerIndex to be set'));
-  if (onExitCodes !== undefined) errors.push(...validateExitCodes(`${path}.onExitCodes`, onExitCodes, spec));
+  if (onExitCodes !== undefined) pushAll(errors, validateExitCodes(`${path}.onExitCodes`, onExitCodes, spec));
   if (onExitCodes !== undefined && onPodConditions.length > 0)
     errors.push(fieldInvalid(path, undefined, 'specifying both OnExitCodes and OnPodConditions is not supported'));
   if (onExitCodes === undefined && onPodConditions.length === 0)

@@ -5,6 +5,7 @@ import {
   fieldRequired,
   isDns1123Label,
   parseCronSchedule,
+  pushAll,
   type CronJob,
   type FieldError,
   type Job,
@@ -83,11 +84,11 @@ function validateJobSpec(spec: JobSpec | undefined, path: string): FieldError[] 
       );
   }
   if (spec.managedBy !== undefined)
-    errors.push(
+    pushAll(errors, [
       ...domainPrefixedPath(`${path}.managedBy`, spec.managedBy),
       ...maxBytes(`${path}.managedBy`, spec.managedBy, MANAGED_BY_BYTES_MAX),
-    );
-  errors.push(...validateJobPolicies(path, spec), ...validatePodTemplate(spec.template, `${path}.template`));
+    ]);
+  pushAll(errors, [...validateJobPolicies(path, spec), ...validatePodTemplate(spec.template, `${path}.template`)]);
   const policy = spec.template?.spec?.restartPolicy;
   if (policy !== 'OnFailure' && policy !== 'Never')
     errors.push(fieldRequired(`${path}.template.spec.restartPolicy`, 'valid values: "OnFailure", "Never"'));
@@ -110,7 +111,7 @@ function validateJob(object: UnstructuredObject): FieldError[] {
   else {
     if (spec?.manualSelector !== true && selectorExcludes(selector, generatedLabels(metadata)))
       errors.push(fieldInvalid('spec.selector', selector, '`selector` not auto-generated'));
-    errors.push(...validateLabelSelector('spec.selector', selector));
+    pushAll(errors, validateLabelSelector('spec.selector', selector));
   }
   const labels = spec?.template?.metadata?.labels;
   if (selectorExcludes(selector, labels))
@@ -197,14 +198,14 @@ function validateCronJob(object: UnstructuredObject): FieldError[] {
       if (!(error instanceof CronScheduleError)) throw error;
       errors.push(fieldInvalid('spec.schedule', schedule, error.message));
     }
-  errors.push(
+  pushAll(errors, [
     ...nonNegative('spec.startingDeadlineSeconds', spec?.startingDeadlineSeconds),
     ...validateTimeZone('spec.timeZone', spec?.timeZone),
     ...oneOf('spec.concurrencyPolicy', spec?.concurrencyPolicy, ['Allow', 'Forbid', 'Replace']),
     ...validateJobSpec(spec?.jobTemplate?.spec, 'spec.jobTemplate.spec'),
     ...nonNegative('spec.successfulJobsHistoryLimit', spec?.successfulJobsHistoryLimit),
     ...nonNegative('spec.failedJobsHistoryLimit', spec?.failedJobsHistoryLimit),
-  );
+  ]);
   const selector = spec?.jobTemplate?.spec?.selector;
   if (selector !== undefined)
     errors.push(fieldInvalid('spec.jobTemplate.spec.selector', selector, '`selector` will be auto-generated'));

@@ -1,4 +1,4 @@
-import { fieldDuplicate, fieldInvalid, fieldRequired, type FieldError, type Unvalidated } from '@naru/api';
+import { fieldDuplicate, fieldInvalid, fieldRequired, pushAll, type FieldError, type Unvalidated } from '@naru/api';
 import { optionalOneOf } from '@naru/api/rules';
 import { keepAllButStatus } from '../../reset-fields.ts';
 import type { Strategy } from '../../strategy.ts';
@@ -71,7 +71,7 @@ export const csrStrategy: Strategy = {
     if (usages.length === 0) errors.push(fieldRequired('spec.usages'));
     const seen = new Set<string>();
     for (const [i, usage] of usages.entries()) {
-      errors.push(...optionalOneOf(`spec.usages[${i}]`, usage, keyUsages));
+      pushAll(errors, optionalOneOf(`spec.usages[${i}]`, usage, keyUsages));
       if (seen.has(usage)) errors.push(fieldDuplicate(`spec.usages[${i}]`, usage));
       seen.add(usage);
     }

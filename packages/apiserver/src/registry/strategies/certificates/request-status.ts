@@ -3,6 +3,7 @@ import {
   fieldDuplicate,
   fieldForbidden,
   fieldInvalid,
+  pushAll,
   type CertificateSigningRequest,
   type FieldError,
   type UnstructuredObject,
@@ -56,10 +57,10 @@ export function validateApproval(object: UnstructuredObject, old: UnstructuredOb
   const seen = new Set<string>();
   for (const [i, { type = '', status }] of conditions.entries()) {
     const path = `status.conditions[${i}]`;
-    errors.push(
+    pushAll(errors, [
       ...required(`${path}.type`, type),
       ...oneOf(`${path}.status`, status, outcomes.includes(type) ? ['True'] : conditionStatuses),
-    );
+    ]);
     if (seen.has(type)) errors.push(fieldDuplicate(`${path}.type`, type));
     seen.add(type);
     if (decisions.includes(type) && decisions.every((each) => seen.has(each)))

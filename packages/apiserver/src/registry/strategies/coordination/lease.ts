@@ -1,4 +1,4 @@
-import { fieldInvalid, type FieldError, type Lease } from '@naru/api';
+import { fieldInvalid, pushAll, type FieldError, type Lease } from '@naru/api';
 import { nonNegative } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
 
@@ -13,7 +13,7 @@ export const leaseStrategy: Strategy = {
     if (spec?.leaseDurationSeconds !== undefined && spec.leaseDurationSeconds <= 0)
       errors.push(fieldInvalid('spec.leaseDurationSeconds', spec.leaseDurationSeconds, 'must be greater than 0'));
     if (spec?.leaseTransitions !== undefined)
-      errors.push(...nonNegative('spec.leaseTransitions', spec.leaseTransitions));
+      pushAll(errors, nonNegative('spec.leaseTransitions', spec.leaseTransitions));
     return errors;
   },
   validateUpdate: (object) => leaseStrategy.validate?.(object) ?? [],

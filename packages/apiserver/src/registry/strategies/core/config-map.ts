@@ -3,6 +3,7 @@ import {
   fieldInvalid,
   fieldRequired,
   fieldTooLong,
+  pushAll,
   secretTypes,
   semanticDeepEqual,
   wellKnownAnnotations,
@@ -31,11 +32,11 @@ function validateConfigMap(object: UnstructuredObject): FieldError[] {
   const binaryData = (object['binaryData'] ?? {}) as Data;
   const errors: FieldError[] = [];
   for (const key of Object.keys(data)) {
-    errors.push(...dataKey(`data[${key}]`, key));
+    pushAll(errors, dataKey(`data[${key}]`, key));
     if (Object.hasOwn(binaryData, key))
       errors.push(fieldInvalid(`data[${key}]`, key, 'duplicate of key present in binaryData'));
   }
-  for (const key of Object.keys(binaryData)) errors.push(...dataKey(`binaryData[${key}]`, key));
+  for (const key of Object.keys(binaryData)) pushAll(errors, dataKey(`binaryData[${key}]`, key));
   if (sizeOf(data, textSize) + sizeOf(binaryData, base64Size) > DATA_BYTES_MAX)
     errors.push(fieldTooLong('', DATA_BYTES_MAX));
   return errors;

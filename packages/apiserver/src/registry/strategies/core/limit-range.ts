@@ -1,4 +1,4 @@
-import { fieldDuplicate, fieldForbidden, fieldInvalid, fieldRequired, type FieldError } from '@naru/api';
+import { fieldDuplicate, fieldForbidden, fieldInvalid, fieldRequired, pushAll, type FieldError } from '@naru/api';
 import { labelName, quantityAt, validateContainerResourceName } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
 import { setLimitRangeDefaults } from './defaults.ts';
@@ -41,7 +41,7 @@ export const limitRangeStrategy: Strategy = {
       if (type === 'Container' || type === 'Pod')
         for (const field of ['min', 'max', 'default', 'defaultRequest', 'maxLimitRequestRatio'] as const)
           for (const name of Object.keys(limit[field] ?? {}))
-            errors.push(...validateContainerResourceName(`${path}.${field}[${name}]`, name));
+            pushAll(errors, validateContainerResourceName(`${path}.${field}[${name}]`, name));
       if (type === 'PersistentVolumeClaim' && (limit.min ?? limit.max)?.['storage'] === undefined)
         errors.push(
           fieldRequired(

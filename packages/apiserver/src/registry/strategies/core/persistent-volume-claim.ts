@@ -1,5 +1,12 @@
 /** The PersistentVolumeClaim strategy. */
-import { equalJson, fieldForbidden, volumeAnnotations, type FieldError, type UnstructuredObject } from '@naru/api';
+import {
+  equalJson,
+  fieldForbidden,
+  pushAll,
+  volumeAnnotations,
+  type FieldError,
+  type UnstructuredObject,
+} from '@naru/api';
 import {
   immutable,
   labelName,
@@ -50,7 +57,7 @@ function validateClaimUpdate(object: UnstructuredObject, oldObject: Unstructured
     const [now, before] = [object, oldObject].map(
       ({ metadata }) => metadata.annotations?.[volumeAnnotations.betaStorageClass],
     );
-    errors.push(...immutable('metadata', now, before));
+    pushAll(errors, immutable('metadata', now, before));
   }
   const { phase }: { phase?: string } = object['status'] ?? {};
   const requests = { ...spec.resources?.requests, storage: storageOf(old) ?? '0' };
@@ -68,10 +75,10 @@ function validateClaimUpdate(object: UnstructuredObject, oldObject: Unstructured
         'spec is immutable after creation except resources.requests and volumeAttributesClassName for bound claims',
       ),
     );
-  errors.push(
+  pushAll(errors, [
     ...validateSizeUpdate(claimOf(object), oldObject),
     ...immutable('volumeMode', volumeMode, claimOf(oldObject).volumeMode),
-  );
+  ]);
   if ((claimOf(oldObject).volumeAttributesClassName ?? '') !== '' && (volumeAttributesClassName ?? '') === '')
     errors.push(
       fieldForbidden(

@@ -3,6 +3,7 @@ import {
   fieldInvalid,
   fieldNotSupported,
   fieldRequired,
+  pushAll,
   semanticDeepEqual,
   wellKnownLabels,
   type FieldError,
@@ -35,33 +36,33 @@ function validatePersistentVolume(object: UnstructuredObject): FieldError[] {
     errors.push(fieldNotSupported('spec.capacity', spec.capacity ?? null, ['storage']));
   for (const [name, amount] of Object.entries(capacity)) {
     const path = `spec.capacity[${name}]`;
-    errors.push(...positiveQuantity(path, amount));
+    pushAll(errors, positiveQuantity(path, amount));
   }
-  errors.push(
+  pushAll(errors, [
     ...optionalOneOf('spec.persistentVolumeReclaimPolicy', spec.persistentVolumeReclaimPolicy, [
       'Delete',
       'Recycle',
       'Retain',
     ]),
     ...optionalOneOf('spec.volumeMode', spec.volumeMode, ['Block', 'Filesystem']),
-  );
+  ]);
   if (spec.nodeAffinity !== undefined) {
     const { required: nodes } = spec.nodeAffinity;
     const path = 'spec.nodeAffinity.required';
     if (nodes === undefined) errors.push(fieldRequired(path, 'must specify required node constraints'));
-    else errors.push(...validateNodeSelector(path, nodes.nodeSelectorTerms));
+    else pushAll(errors, validateNodeSelector(path, nodes.nodeSelectorTerms));
   }
-  errors.push(...validateSource('spec', spec));
+  pushAll(errors, validateSource('spec', spec));
   if (spec.local !== undefined && spec.nodeAffinity?.required === undefined)
     errors.push(fieldRequired('spec.nodeAffinity', 'Local volume requires node affinity'));
   if (spec.storageClassName !== undefined && spec.storageClassName !== '')
-    errors.push(...dnsSubdomain('spec.storageClassName', spec.storageClassName));
+    pushAll(errors, dnsSubdomain('spec.storageClassName', spec.storageClassName));
   if (spec.hostPath?.path === '/' && spec.persistentVolumeReclaimPolicy === 'Recycle')
     errors.push(
       fieldForbidden('spec.persistentVolumeReclaimPolicy', "may not be 'recycle' for a hostPath mount of '/'"),
     );
   if (spec.volumeAttributesClassName !== undefined) {
-    errors.push(...dnsSubdomain('spec.volumeAttributesClassName', spec.volumeAttributesClassName));
+    pushAll(errors, dnsSubdomain('spec.volumeAttributesClassName', spec.volumeAttributesClassName));
     if (spec.csi === undefined)
       errors.push(fieldRequired('spec.csi', 'has to be specified when using volumeAttributesClassName'));
   }
@@ -118,7 +119,7 @@ function validatePersistentVolumeUpdate(object: UnstructuredObject, oldObject: U
     errors.push(
       fieldForbidden('spec.persistentvolumesource', 'spec.persistentvolumesource is immutable after creation'),
     );
-  errors.push(...immutable('volumeMode', spec.volumeMode, old.volumeMode));
+  pushAll(errors, immutable('volumeMode', spec.volumeMode, old.volumeMode));
   if (old.volumeAttributesClassName !== undefined && spec.volumeAttributesClassName === undefined)
     errors.push(fieldForbidden('spec.volumeAttributesClassName', 'update from non-nil value to nil is forbidden'));
   if (old.nodeAffinity !== undefined && !semanticDeepEqual(withNewerLabels(spec), withNewerLabels(old)))

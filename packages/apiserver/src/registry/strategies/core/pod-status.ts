@@ -8,6 +8,7 @@ import {
   fieldInvalid,
   fieldNotSupported,
   parseIp,
+  pushAll,
   type ContainerStatus,
   type FieldError,
   type Pod,
@@ -46,7 +47,7 @@ export function validatePodStatusUpdate(pod: Pod, old: Pod): FieldError[] {
   ];
   if (nominatedNodeName !== '' && nominatedNodeName !== old.status?.nominatedNodeName) {
     const path = 'status.nominatedNodeName';
-    errors.push(...dnsSubdomain(path, nominatedNodeName));
+    pushAll(errors, dnsSubdomain(path, nominatedNodeName));
     if ((old.spec?.nodeName ?? '') !== '')
       errors.push(fieldForbidden(path, 'may not be set on pods that are already bound to a node'));
   }
@@ -154,7 +155,7 @@ function validateExtendedResourceClaim({ spec, status }: Pod): FieldError[] {
           'must match the extended resource name of an entry in the requests of the container',
         ),
       );
-    errors.push(...dnsLabel(`${at}.requestName`, requestName));
+    pushAll(errors, dnsLabel(`${at}.requestName`, requestName));
     const key = `${containerName}/${resourceName}/${requestName}`;
     if (seen.has(key)) errors.push(fieldDuplicate(at, key));
     seen.add(key);

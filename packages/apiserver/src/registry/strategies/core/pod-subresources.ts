@@ -5,6 +5,7 @@ import {
   fieldInvalid,
   isMirrorPod,
   podQosClass,
+  pushAll,
   semanticDeepEqual,
   type Container,
   type FieldError,
@@ -88,10 +89,10 @@ export const resizeStrategy: SubresourceStrategy = {
     if (!isResizeSupported(old)) errors.push(fieldForbidden('spec', 'Pod running on node without support for resize'));
     const moved = containerFields.flatMap((field) => validateOrder(field, spec[field], before[field]));
     if (moved.length > 0) return [...errors, ...moved];
-    errors.push(...validateResize('spec.resources', spec.resources, before.resources));
+    pushAll(errors, validateResize('spec.resources', spec.resources, before.resources));
     for (const field of containerFields)
       for (const [i, { resources }] of (spec[field] ?? []).entries())
-        errors.push(...validateResize(`spec.${field}[${i}].resources`, resources, before[field]?.[i]?.resources));
+        pushAll(errors, validateResize(`spec.${field}[${i}].resources`, resources, before[field]?.[i]?.resources));
     return errors;
   },
 };

@@ -6,6 +6,7 @@ import {
   isJsonObject,
   jsonKey,
   podQosClass,
+  pushAll,
   semanticDeepEqual,
   setPodSpecDefaults,
   type NodeSelectorTerm,
@@ -64,7 +65,7 @@ function validateUpdate(object: UnstructuredObject, oldObject: UnstructuredObjec
   const errors = [...validatePod(asPod(object)), ...validatePodAnnotationsUpdate(asPod(object), asPod(oldObject))];
   const counts = validateContainerCounts(spec, old);
   if (counts.length > 0) return [...errors, ...counts];
-  errors.push(...validateDeadline(spec, old), ...validateAddedTolerations(spec, old));
+  pushAll(errors, [...validateDeadline(spec, old), ...validateAddedTolerations(spec, old)]);
   // Reset the mutable fields to their old values. The result must then equal the old spec.
   const munged = cloneJson(spec);
   for (const field of ['containers', 'initContainers'] as const) {
@@ -77,13 +78,13 @@ function validateUpdate(object: UnstructuredObject, oldObject: UnstructuredObjec
   copyField(munged, old, 'tolerations');
   copyField(munged, old, 'schedulingGates');
   if ((old.schedulingGates ?? []).length > 0) {
-    errors.push(...validateGatedScheduling(munged, old));
+    pushAll(errors, validateGatedScheduling(munged, old));
     copyField(munged, old, 'nodeSelector');
     const { nodeAffinity: _now, ...others } = munged.affinity ?? {};
     const { nodeAffinity: _before, ...oldOthers } = old.affinity ?? {};
     if (semanticDeepEqual(others, oldOthers)) copyField(munged, old, 'affinity');
   }
-  errors.push(...validateGates(spec, old));
+  pushAll(errors, validateGates(spec, old));
   if (!equalJson(munged, old) && !equalJson(munged, withCurrentDefaults(old)))
     errors.push(
       fieldForbidden(

@@ -4,6 +4,7 @@ import {
   fieldInvalid,
   ipFamilyNames,
   isHeadless,
+  pushAll,
   semanticDeepEqual,
   type FieldError,
   type IpFamilyName,
@@ -129,7 +130,7 @@ export function validateIpFamilies(spec: ServiceSpec): FieldError[] {
   ];
   if (malformed.length > 0 || isHeadless(spec)) return errors;
   const isOneFamily = clusterIPs.length > 1 && new Set(clusterIPs.map(familyOf)).size === 1;
-  errors.push(...invalidList(isOneFamily, 'may specify no more than one IP for each IP family'));
+  pushAll(errors, invalidList(isOneFamily, 'may specify no more than one IP for each IP family'));
   for (const [i, address] of clusterIPs.entries()) {
     const family = ipFamilyNames.find((each) => each === ipFamilies[i]);
     if (family !== undefined && family !== familyOf(address))

@@ -6,6 +6,7 @@ import {
   isDns1123Subdomain,
   isHeadless,
   parseIp,
+  pushAll,
   type FieldError,
   type Service,
   type ServicePort,
@@ -48,17 +49,21 @@ function validateService(object: UnstructuredObject): FieldError[] {
   const ports = spec.ports ?? [];
   const errors: FieldError[] = [];
   if (ports.length === 0 && !isHeadless(spec) && spec.type !== 'ExternalName') errors.push(fieldRequired('spec.ports'));
-  errors.push(...validateType(spec), ...validateSessionAffinity(spec), ...labelsOf('spec.selector', spec.selector));
+  pushAll(errors, [
+    ...validateType(spec),
+    ...validateSessionAffinity(spec),
+    ...labelsOf('spec.selector', spec.selector),
+  ]);
   for (const [i, address] of (spec.externalIPs ?? []).entries())
-    errors.push(...endpointAddress(`spec.externalIPs[${i}]`, address));
-  errors.push(
+    pushAll(errors, endpointAddress(`spec.externalIPs[${i}]`, address));
+  pushAll(errors, [
     ...oneOf('spec.type', spec.type, serviceTypes),
     ...validatePorts(spec),
     ...validateSourceRanges(object, spec),
     ...validateTrafficPolicies(spec),
     ...validateHealthCheckNodePort(spec),
     ...validateIpFamilies(spec),
-  );
+  ]);
   return errors;
 }
 
@@ -68,7 +73,7 @@ function validateType(spec: ServiceSpec): FieldError[] {
   const errors: FieldError[] = [];
   const name = (spec.externalName ?? '').replace(/\.$/u, '');
   if (name === '') errors.push(fieldRequired('spec.externalName'));
-  else errors.push(...invalidAll('spec.externalName', name, isDns1123Subdomain(name)));
+  else pushAll(errors, invalidAll('spec.externalName', name, isDns1123Subdomain(name)));
   for (const field of ['clusterIPs', 'ipFamilies', 'ipFamilyPolicy'] as const) {
     const value = spec[field];
     if (typeof value === 'string' || (value ?? []).length > 0)
@@ -103,9 +108,12 @@ function validateSourceRanges({ metadata }: UnstructuredObject, spec: ServiceSpe
   const path = ranges.length > 0 ? 'spec.LoadBalancerSourceRanges' : `metadata.annotations[${sourceRangesAnnotation}]`;
   const errors: FieldError[] = [];
   if (spec.type !== 'LoadBalancer') errors.push(fieldForbidden(path, "may only be used when `type` is 'LoadBalancer'"));
-  for (const [i, range] of ranges.entries()) errors.push(...cidr(`${path}[${i}]`, range.trim()));
+  for (const [i, range] of ranges.entries()) pushAll(errors, cidr(`${path}[${i}]`, range.trim()));
   if (ranges.length === 0 && annotation !== undefined && annotation.trim() !== '')
-    errors.push(...annotation.split(',').flatMap((range) => cidr(path, range.trim())));
+    pushAll(
+      errors,
+      annotation.split(',').flatMap((range) => cidr(path, range.trim())),
+    );
   return errors;
 }
 
@@ -158,16 +166,16 @@ function validatePort(path: string, port: ServicePort, needsName: boolean, names
   if (name === '') {
     if (needsName) errors.push(fieldRequired(`${path}.name`));
   } else {
-    errors.push(...dnsLabel(`${path}.name`, name));
+    pushAll(errors, dnsLabel(`${path}.name`, name));
     if (names.has(name)) errors.push(fieldDuplicate(`${path}.name`, name));
     names.add(name);
   }
-  if (port.appProtocol !== undefined) errors.push(...labelName(`${path}.appProtocol`, port.appProtocol));
-  errors.push(
+  if (port.appProtocol !== undefined) pushAll(errors, labelName(`${path}.appProtocol`, port.appProtocol));
+  pushAll(errors, [
     ...portNumber(`${path}.port`, port.port ?? 0),
     ...oneOf(`${path}.protocol`, port.protocol, protocols),
     ...portNumberOrName(`${path}.targetPort`, port.targetPort ?? 0),
-  );
+  ]);
   return errors;
 }
 
@@ -187,10 +195,11 @@ function validateTrafficPolicies(spec: ServiceSpec): FieldError[] {
       errors.push(
         fieldInvalid('spec.externalTrafficPolicy', external, 'may only be set for externally-accessible services'),
       );
-    else errors.push(...optionalOneOf('spec.externalTrafficPolicy', external, ['Cluster', 'Local']));
+    else pushAll(errors, optionalOneOf('spec.externalTrafficPolicy', external, ['Cluster', 'Local']));
   }
-  errors.push(...optionalOneOf('spec.internalTrafficPolicy', spec.internalTrafficPolicy, ['Cluster', 'Local']));
-  if (spec.loadBalancerClass !== undefined) errors.push(...labelName('spec.loadBalancerClass', spec.loadBalancerClass));
+  pushAll(errors, optionalOneOf('spec.internalTrafficPolicy', spec.internalTrafficPolicy, ['Cluster', 'Local']));
+  if (spec.loadBalancerClass !== undefined)
+    pushAll(errors, labelName('spec.loadBalancerClass', spec.loadBalancerClass));
   return [...errors, ...optionalOneOf('spec.trafficDistribution', spec.trafficDistribution, trafficDistributions)];
 }
 
@@ -232,9 +241,9 @@ function validateStatus(object: UnstructuredObject): FieldError[] {
     const errors = ip === '' ? [] : ipAddress(`${at}.ip`, ip);
     if (ip === '' && ipMode !== undefined)
       errors.push(fieldForbidden(`${at}.ipMode`, 'may not be specified when `ip` is not set'));
-    else errors.push(...optionalOneOf(`${at}.ipMode`, ipMode, ['Proxy', 'VIP']));
+    else pushAll(errors, optionalOneOf(`${at}.ipMode`, ipMode, ['Proxy', 'VIP']));
     if (hostname === '') return errors;
-    errors.push(...dnsSubdomain(`${at}.hostname`, hostname));
+    pushAll(errors, dnsSubdomain(`${at}.hostname`, hostname));
     if (parseIp(hostname) !== undefined)
       errors.push(fieldInvalid(`${at}.hostname`, hostname, 'must be a DNS name, not an IP address'));
     return errors;

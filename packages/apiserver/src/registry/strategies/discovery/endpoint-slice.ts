@@ -5,6 +5,7 @@ import {
   fieldRequired,
   isDns1123Subdomain,
   parseIp,
+  pushAll,
   semanticDeepEqual,
   type EndpointSlice,
   type FieldError,
@@ -49,24 +50,24 @@ function validateEndpointSlice(object: UnstructuredObject): FieldError[] {
     else if (addresses.length > ADDRESSES_PER_ENDPOINT_MAX)
       errors.push(tooMany(`${path}.addresses`, addresses.length, ADDRESSES_PER_ENDPOINT_MAX));
     for (const [j, each] of addresses.entries())
-      errors.push(...sliceAddress(`${path}.addresses[${j}]`, each, addressType));
-    if (hostname !== undefined) errors.push(...dnsLabel(`${path}.hostname`, hostname));
-    if (nodeName !== undefined) errors.push(...dnsSubdomain(`${path}.nodeName`, nodeName));
+      pushAll(errors, sliceAddress(`${path}.addresses[${j}]`, each, addressType));
+    if (hostname !== undefined) pushAll(errors, dnsLabel(`${path}.hostname`, hostname));
+    if (nodeName !== undefined) pushAll(errors, dnsSubdomain(`${path}.nodeName`, nodeName));
     if (hints !== undefined)
-      errors.push(
+      pushAll(errors, [
         ...validateHints(`${path}.hints.forZones`, hints.forZones, labelValue),
         ...validateHints(`${path}.hints.forNodes`, hints.forNodes, dnsSubdomain),
-      );
+      ]);
   }
   if (ports.length > PORTS_PER_SLICE_MAX) errors.push(tooMany('ports', ports.length, PORTS_PER_SLICE_MAX));
   const names = new Set<string>();
   for (const [i, { name = '', protocol, appProtocol }] of ports.entries()) {
     const path = `ports[${i}]`;
-    if (appProtocol !== undefined) errors.push(...labelName(`${path}.appProtocol`, appProtocol));
-    if (name !== '') errors.push(...dnsLabel(`${path}.name`, name));
+    if (appProtocol !== undefined) pushAll(errors, labelName(`${path}.appProtocol`, appProtocol));
+    if (name !== '') pushAll(errors, dnsLabel(`${path}.name`, name));
     if (names.has(name)) errors.push(fieldDuplicate(`${path}.name`, name));
     names.add(name);
-    errors.push(...oneOf(`${path}.protocol`, protocol, protocols));
+    pushAll(errors, oneOf(`${path}.protocol`, protocol, protocols));
   }
   return errors;
 }

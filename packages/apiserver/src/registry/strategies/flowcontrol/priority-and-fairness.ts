@@ -5,6 +5,7 @@ import {
   fieldInvalid,
   fieldNotSupported,
   fieldRequired,
+  pushAll,
   type FieldError,
   type FlowSchema,
   type PriorityLevelConfiguration,
@@ -88,11 +89,14 @@ export const flowSchemaStrategy: Strategy = {
         fieldInvalid(path, matchingPrecedence, "only the schema named 'exempt' may have matchingPrecedence 1"),
       );
     if (distinguisherMethod !== undefined)
-      errors.push(...oneOf('spec.distinguisherMethod.type', distinguisherMethod.type, ['ByNamespace', 'ByUser']));
+      pushAll(errors, oneOf('spec.distinguisherMethod.type', distinguisherMethod.type, ['ByNamespace', 'ByUser']));
     const level = priorityLevelConfiguration?.name ?? '';
     const at = 'spec.priorityLevelConfiguration.name';
-    errors.push(...(level === '' ? [fieldRequired(at, 'must reference a priority level')] : dnsSubdomain(at, level)));
-    errors.push(...rules.flatMap((each, i) => rulesErrors(`spec.rules[${i}]`, each)));
+    pushAll(errors, level === '' ? [fieldRequired(at, 'must reference a priority level')] : dnsSubdomain(at, level));
+    pushAll(
+      errors,
+      rules.flatMap((each, i) => rulesErrors(`spec.rules[${i}]`, each)),
+    );
     return [...errors, ...fixedSpecErrors(object, mandatoryFlowSchemas)];
   },
 };
@@ -109,7 +113,7 @@ function rulesErrors(
     errors.push(fieldRequired(path, 'at least one of resourceRules and nonResourceRules has to be non-empty'));
   for (const [i, rule] of resourceRules.entries()) {
     const at = `${path}.resourceRules[${i}]`;
-    errors.push(
+    pushAll(errors, [
       ...verbsErrors(at, rule.verbs),
       ...listErrors(
         `${at}.apiGroups`,
@@ -118,7 +122,7 @@ function rulesErrors(
         'api groups',
       ),
       ...listErrors(`${at}.resources`, rule.resources, 'resource rules must supply at least one resource', 'resources'),
-    );
+    ]);
     const { namespaces = [] } = rule;
     if (namespaces.length === 0 && rule.clusterScope !== true)
       errors.push(
@@ -127,12 +131,16 @@ function rulesErrors(
           'resource rules that are not cluster scoped must supply at least one namespace',
         ),
       );
-    else if (namespaces.includes('*')) errors.push(...listErrors(`${at}.namespaces`, namespaces, '', 'namespaces'));
-    else errors.push(...namespaces.flatMap((each, n) => dnsLabel(`${at}.namespaces[${n}]`, each)));
+    else if (namespaces.includes('*')) pushAll(errors, listErrors(`${at}.namespaces`, namespaces, '', 'namespaces'));
+    else
+      pushAll(
+        errors,
+        namespaces.flatMap((each, n) => dnsLabel(`${at}.namespaces[${n}]`, each)),
+      );
   }
   for (const [i, rule] of nonResourceRules.entries()) {
     const at = `${path}.nonResourceRules[${i}]`;
-    errors.push(
+    pushAll(errors, [
       ...verbsErrors(at, rule.verbs),
       ...listErrors(
         `${at}.nonResourceURLs`,
@@ -141,7 +149,7 @@ function rulesErrors(
         'non-resource URLs',
       ),
       ...eachOf(`${at}.nonResourceURLs`, rule.nonResourceURLs, urlErrors),
-    );
+    ]);
   }
   return errors;
 }
@@ -185,15 +193,14 @@ function subjectErrors(path: string, subject: Subject): FieldError[] {
   if (named === undefined)
     errors.push(fieldRequired(`${path}.${field}`, `${field} is required when subject kind is '${kind}'`));
   else {
-    errors.push(...required(`${path}.${field}.name`, named.name));
+    pushAll(errors, required(`${path}.${field}.name`, named.name));
     if (kind === 'ServiceAccount') {
-      if (named.name && named.name !== '*') errors.push(...dnsSubdomain(`${path}.${field}.name`, named.name));
+      if (named.name && named.name !== '*') pushAll(errors, dnsSubdomain(`${path}.${field}.name`, named.name));
       const namespace = subject.serviceAccount?.namespace ?? '';
       const at = `${path}.serviceAccount.namespace`;
-      errors.push(
-        ...(namespace === ''
-          ? [fieldRequired(at, 'must specify namespace for service account')]
-          : dnsLabel(at, namespace)),
+      pushAll(
+        errors,
+        namespace === '' ? [fieldRequired(at, 'must specify namespace for service account')] : dnsLabel(at, namespace),
       );
     }
   }
@@ -246,11 +253,11 @@ export const priorityLevelConfigurationStrategy: Strategy = {
     if (type === 'Limited' && limited === undefined)
       errors.push(fieldRequired('spec.limited', 'must not be empty when type is Limited'));
     if (exempt !== undefined)
-      errors.push(
+      pushAll(errors, [
         ...nonNegative('spec.exempt.nominalConcurrencyShares', exempt.nominalConcurrencyShares),
         ...percent('spec.exempt.lendablePercent', exempt.lendablePercent),
-      );
-    if (limited !== undefined && type === 'Limited') errors.push(...limitedErrors(limited));
+      ]);
+    if (limited !== undefined && type === 'Limited') pushAll(errors, limitedErrors(limited));
     return [...errors, ...fixedSpecErrors(object, mandatoryPriorityLevels)];
   },
 };
@@ -277,11 +284,11 @@ function limitedErrors(limited: NonNullable<LevelSpec['limited']>): FieldError[]
     errors.push(fieldRequired(`${path}.queuing`, 'must not be empty if limited.limitResponse.type is Limited'));
   if (queuing === undefined) return errors;
   const { queues = 0, handSize = 0, queueLengthLimit = 0 } = queuing;
-  errors.push(
+  pushAll(errors, [
     ...positive(`${path}.queuing.queues`, queues),
     ...positive(`${path}.queuing.handSize`, handSize),
     ...positive(`${path}.queuing.queueLengthLimit`, queueLengthLimit),
-  );
+  ]);
   const bits = handSize > 0 && handSize <= queues ? requiredEntropyBits(queues, handSize) : 0;
   if (queues > QUEUES_MAX)
     errors.push(fieldInvalid(`${path}.queuing.queues`, queues, `must not be greater than ${QUEUES_MAX}`));

@@ -6,6 +6,7 @@ import {
   isDns1123Subdomain,
   isWildcardDns1123Subdomain,
   parseIp,
+  pushAll,
   type FieldError,
   type UnstructuredObject,
   type Unvalidated,
@@ -37,20 +38,21 @@ function validateIngress(object: UnstructuredObject): FieldError[] {
   const errors: FieldError[] = [];
   if (rules.length === 0 && spec.defaultBackend === undefined)
     errors.push(fieldInvalid('spec', null, 'either `defaultBackend` or `rules` must be specified'));
-  if (spec.defaultBackend !== undefined) errors.push(...validateBackend('spec.defaultBackend', spec.defaultBackend));
+  if (spec.defaultBackend !== undefined) pushAll(errors, validateBackend('spec.defaultBackend', spec.defaultBackend));
   for (const [i, { host = '', http }] of rules.entries()) {
     const path = `spec.rules[${i}]`;
-    if (host !== '') errors.push(...validateHost(`${path}.host`, host));
+    if (host !== '') pushAll(errors, validateHost(`${path}.host`, host));
     if (http === undefined) continue;
     if ((http.paths ?? []).length === 0) errors.push(fieldRequired(`${path}.http.paths`));
     for (const [j, each] of (http.paths ?? []).entries())
-      errors.push(...validateIngressPath(`${path}.http.paths[${j}]`, each));
+      pushAll(errors, validateIngressPath(`${path}.http.paths[${j}]`, each));
   }
   for (const [i, { hosts = [] }] of (spec.tls ?? []).entries())
-    for (const [j, host] of hosts.entries()) errors.push(...validateHost(`spec.tls[${i}].hosts[${j}]`, host));
+    for (const [j, host] of hosts.entries()) pushAll(errors, validateHost(`spec.tls[${i}].hosts[${j}]`, host));
   for (const [i, { secretName = '' }] of (spec.tls ?? []).entries())
-    if (secretName !== '') errors.push(...dnsSubdomain(`spec.tls[${i}].secretName`, secretName));
-  if (spec.ingressClassName !== undefined) errors.push(...dnsSubdomain('spec.ingressClassName', spec.ingressClassName));
+    if (secretName !== '') pushAll(errors, dnsSubdomain(`spec.tls[${i}].secretName`, secretName));
+  if (spec.ingressClassName !== undefined)
+    pushAll(errors, dnsSubdomain('spec.ingressClassName', spec.ingressClassName));
   return errors;
 }
 
@@ -72,7 +74,7 @@ function validateIngressPath(
 ): FieldError[] {
   const errors: FieldError[] = [];
   if (pathType === undefined) return [fieldRequired(`${path}.pathType`, 'pathType must be specified')];
-  errors.push(...optionalOneOf(`${path}.pathType`, pathType, ['Exact', 'ImplementationSpecific', 'Prefix']));
+  pushAll(errors, optionalOneOf(`${path}.pathType`, pathType, ['Exact', 'ImplementationSpecific', 'Prefix']));
   if (pathType !== 'ImplementationSpecific' || text !== '') {
     if (!text.startsWith('/')) errors.push(fieldInvalid(`${path}.path`, text, 'must be an absolute path'));
     if (pathType !== 'ImplementationSpecific') {
@@ -82,7 +84,7 @@ function validateIngressPath(
         if (text.endsWith(each)) errors.push(fieldInvalid(`${path}.path`, text, `cannot end with '${each}'`));
     }
   }
-  errors.push(...validateBackend(`${path}.backend`, backend ?? {}));
+  pushAll(errors, validateBackend(`${path}.backend`, backend ?? {}));
   return errors;
 }
 
@@ -98,9 +100,9 @@ function validateBackend(path: string, { service, resource }: Backend): FieldErr
       ? [fieldRequired(`${path}.service.name`)]
       : invalidAll(`${path}.service.name`, name, isDns1123Label(name));
   if (portName !== '' && number !== 0) errors.push(fieldInvalid(path, '', 'cannot set both port name & port number'));
-  else if (portName !== '') errors.push(...portNumberOrName(`${path}.service.port.name`, portName));
+  else if (portName !== '') pushAll(errors, portNumberOrName(`${path}.service.port.name`, portName));
   else if (number === 0) errors.push(fieldRequired(path, 'port name or number is required'));
-  else errors.push(...portNumber(`${path}.service.port.number`, number));
+  else pushAll(errors, portNumber(`${path}.service.port.number`, number));
   return errors;
 }
 
@@ -137,7 +139,7 @@ function parameterErrors(parameters: Unvalidated<'V1IngressClassParametersRefere
   ];
   const [at, why] = [`${path}.namespace`, `\`parameters.scope\` is set to '${scope}'`];
   if (scope === 'Namespace')
-    errors.push(...(namespace === undefined ? [fieldRequired(at, why)] : dnsLabel(at, namespace)));
+    pushAll(errors, namespace === undefined ? [fieldRequired(at, why)] : dnsLabel(at, namespace));
   if (scope === 'Cluster' && namespace !== undefined) errors.push(fieldForbidden(at, why));
   return errors;
 }

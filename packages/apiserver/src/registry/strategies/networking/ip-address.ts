@@ -1,6 +1,7 @@
 import {
   fieldRequired,
   isValidPathSegmentName,
+  pushAll,
   type FieldError,
   type UnstructuredObject,
   type Unvalidated,
@@ -20,7 +21,7 @@ function validateIpAddress(object: UnstructuredObject): FieldError[] {
   for (const field of ['resource', 'name', 'namespace'] as const) {
     const value = parentRef[field] ?? '';
     const at = `spec.parentRef.${field}`;
-    if (value !== '') errors.push(...invalidAll(at, value, isValidPathSegmentName(value)));
+    if (value !== '') pushAll(errors, invalidAll(at, value, isValidPathSegmentName(value)));
     else if (field !== 'namespace') errors.push(fieldRequired(at));
   }
   const { group = '' } = parentRef;

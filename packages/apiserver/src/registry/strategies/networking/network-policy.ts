@@ -2,6 +2,7 @@ import {
   fieldForbidden,
   fieldInvalid,
   fieldRequired,
+  pushAll,
   type FieldError,
   type LabelSelector,
   type Unvalidated,
@@ -39,13 +40,13 @@ export const networkPolicyStrategy: Strategy = {
     const spec = (object['spec'] ?? {}) as NetworkPolicySpec;
     const errors = validateLabelSelector('spec.podSelector', spec.podSelector);
     for (const [i, { from, ports }] of (spec.ingress ?? []).entries())
-      errors.push(...validatePolicyRule(`spec.ingress[${i}]`, 'from', from, ports));
+      pushAll(errors, validatePolicyRule(`spec.ingress[${i}]`, 'from', from, ports));
     for (const [i, { to, ports }] of (spec.egress ?? []).entries())
-      errors.push(...validatePolicyRule(`spec.egress[${i}]`, 'to', to, ports));
+      pushAll(errors, validatePolicyRule(`spec.egress[${i}]`, 'to', to, ports));
     if ((spec.policyTypes ?? []).length > 2)
       errors.push(fieldInvalid('spec.policyTypes', spec.policyTypes, 'may not specify more than two policyTypes'));
     for (const [i, type] of (spec.policyTypes ?? []).entries())
-      errors.push(...optionalOneOf(`spec.policyTypes[${i}]`, type, ['Ingress', 'Egress']));
+      pushAll(errors, optionalOneOf(`spec.policyTypes[${i}]`, type, ['Ingress', 'Egress']));
     return errors;
   },
 };
@@ -59,10 +60,10 @@ function validatePolicyRule(
   const errors: FieldError[] = [];
   for (const [i, { protocol, port, endPort }] of ports.entries()) {
     const at = `${path}.ports[${i}]`;
-    errors.push(...optionalOneOf(`${at}.protocol`, protocol, ['TCP', 'UDP', 'SCTP']));
-    if (port !== undefined) errors.push(...portNumberOrName(`${at}.port`, port));
+    pushAll(errors, optionalOneOf(`${at}.protocol`, protocol, ['TCP', 'UDP', 'SCTP']));
+    if (port !== undefined) pushAll(errors, portNumberOrName(`${at}.port`, port));
     if (endPort === undefined) continue;
-    errors.push(...portNumber(`${at}.endPort`, endPort));
+    pushAll(errors, portNumber(`${at}.endPort`, endPort));
     if (port === undefined) errors.push(fieldRequired(`${at}.port`, 'must be specified when endPort is set'));
     else if (typeof port === 'string')
       errors.push(fieldInvalid(`${at}.endPort`, endPort, 'may not be specified when `port` is non-numeric'));
@@ -71,12 +72,12 @@ function validatePolicyRule(
   }
   for (const [i, { podSelector, namespaceSelector, ipBlock }] of peers.entries()) {
     const at = `${path}.${direction}[${i}]`;
-    errors.push(
+    pushAll(errors, [
       ...validateLabelSelector(`${at}.podSelector`, podSelector),
       ...validateLabelSelector(`${at}.namespaceSelector`, namespaceSelector),
-    );
+    ]);
     if (ipBlock !== undefined) {
-      errors.push(...validateIpBlock(`${at}.ipBlock`, ipBlock));
+      pushAll(errors, validateIpBlock(`${at}.ipBlock`, ipBlock));
       if (podSelector !== undefined || namespaceSelector !== undefined)
         errors.push(fieldForbidden(at, 'may not specify both ipBlock and another peer'));
     } else if (podSelector === undefined && namespaceSelector === undefined)

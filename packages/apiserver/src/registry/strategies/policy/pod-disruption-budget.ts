@@ -1,4 +1,4 @@
-import { fieldInvalid, type FieldError, type Unvalidated } from '@naru/api';
+import { fieldInvalid, pushAll, type FieldError, type Unvalidated } from '@naru/api';
 import { intOrPercent, nonNegative, notOver100Percent, optionalOneOf, validateLabelSelector } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
 import { specOf, statusOf } from '../spec-of.ts';
@@ -29,7 +29,7 @@ export const pdbStrategy: Strategy = {
     for (const field of ['minAvailable', 'maxUnavailable'] as const) {
       const value = spec[field];
       if (value !== undefined)
-        errors.push(...intOrPercent(`spec.${field}`, value), ...notOver100Percent(`spec.${field}`, value));
+        pushAll(errors, [...intOrPercent(`spec.${field}`, value), ...notOver100Percent(`spec.${field}`, value)]);
     }
     return [
       ...errors,

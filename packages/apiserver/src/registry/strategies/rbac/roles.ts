@@ -3,6 +3,7 @@ import {
   fieldNotSupported,
   fieldRequired,
   isValidPathSegmentName,
+  pushAll,
   semanticDeepEqual,
   type FieldError,
   type PolicyRule,
@@ -68,7 +69,7 @@ export const clusterRoleStrategy: Strategy = {
         ),
       );
     for (const [i, selector] of selectors.entries())
-      errors.push(...validateLabelSelector(`aggregationRule.clusterRoleSelectors[${i}]`, selector));
+      pushAll(errors, validateLabelSelector(`aggregationRule.clusterRoleSelectors[${i}]`, selector));
     return errors;
   },
   allowCreateOnUpdate: true,
@@ -91,9 +92,9 @@ function validateBinding(object: UnstructuredObject, isNamespaced: boolean): Fie
   if (!kinds.includes(roleRef.kind ?? '')) errors.push(fieldNotSupported('roleRef.kind', roleRef.kind ?? '', kinds));
   const name = roleRef.name ?? '';
   if (name === '') errors.push(fieldRequired('roleRef.name'));
-  else errors.push(...invalidAll('roleRef.name', name, isValidPathSegmentName(name)));
+  else pushAll(errors, invalidAll('roleRef.name', name, isValidPathSegmentName(name)));
   for (const [i, subject] of ((object['subjects'] ?? []) as Subject[]).entries())
-    errors.push(...validateSubject(`subjects[${i}]`, subject, isNamespaced));
+    pushAll(errors, validateSubject(`subjects[${i}]`, subject, isNamespaced));
   return errors;
 }
 
@@ -102,7 +103,7 @@ function validateSubject(path: string, subject: Subject, isNamespaced: boolean):
   const errors: FieldError[] = name === '' ? [fieldRequired(`${path}.name`)] : [];
   switch (kind) {
     case 'ServiceAccount':
-      if (name !== '') errors.push(...dnsSubdomain(`${path}.name`, name));
+      if (name !== '') pushAll(errors, dnsSubdomain(`${path}.name`, name));
       if (apiGroup !== '') errors.push(fieldNotSupported(`${path}.apiGroup`, apiGroup, ['']));
       if (!isNamespaced && namespace === '') errors.push(fieldRequired(`${path}.namespace`));
       break;

@@ -1,5 +1,5 @@
 /** Defaults and validates the spec of a ResourceClaim. */
-import { fieldInvalid, fieldNotSupported, fieldRequired, type FieldError, type Unvalidated } from '@naru/api';
+import { fieldInvalid, fieldNotSupported, fieldRequired, pushAll, type FieldError, type Unvalidated } from '@naru/api';
 import { dnsLabel, dnsSubdomain, eachOf, labelName, labelValue, oneOf, optionalOneOf } from '@naru/api/rules';
 import {
   boundedList,
@@ -108,7 +108,7 @@ function validateCriteria(path: string, request: DeviceCriteria): FieldError[] {
     deviceClassName === ''
       ? [fieldRequired(`${path}.deviceClassName`)]
       : dnsSubdomain(`${path}.deviceClassName`, deviceClassName);
-  errors.push(...validateSelectors(`${path}.selectors`, selectors));
+  pushAll(errors, validateSelectors(`${path}.selectors`, selectors));
   if (allocationMode === 'All') {
     if (count !== 0)
       errors.push(fieldInvalid(`${path}.count`, count, `must not be specified when allocationMode is 'All'`));

@@ -2,6 +2,7 @@ import {
   fieldForbidden,
   fieldInvalid,
   fieldRequired,
+  pushAll,
   type FieldError,
   type NodeSelectorTerm,
   type UnstructuredObject,
@@ -86,7 +87,7 @@ function validateSlice(object: UnstructuredObject): FieldError[] {
     errors.push(fieldInvalid('spec.pool.resourceSliceCount', resourceSliceCount, 'must be greater than zero'));
   if (generation < 0)
     errors.push(fieldInvalid('spec.pool.generation', generation, 'must be greater than or equal to zero'));
-  errors.push(...validateNodeSelection('spec', spec, [...deviceSelections, 'perDeviceNodeSelection']));
+  pushAll(errors, validateNodeSelection('spec', spec, [...deviceSelections, 'perDeviceNodeSelection']));
   const terms = nodeSelector?.nodeSelectorTerms ?? [];
   if (terms.length > 1)
     errors.push(fieldInvalid('spec.nodeSelector.nodeSelectorTerms', terms, 'must have exactly one node selector term'));
@@ -171,7 +172,7 @@ function validateProperties(path: string, { attributes = {}, capacity = {}, ...d
   const errors: FieldError[] = [];
   for (const [name, attribute] of Object.entries(attributes)) {
     const [at, { string, version }] = [`${path}.attributes[${name}]`, attribute];
-    errors.push(...validateAttributeName(at, name), ...maxBytes(at, string ?? version, ATTRIBUTE_BYTES_MAX));
+    pushAll(errors, [...validateAttributeName(at, name), ...maxBytes(at, string ?? version, ATTRIBUTE_BYTES_MAX)]);
     if (Object.keys(attribute).length !== 1)
       errors.push(fieldInvalid(at, attribute, 'exactly one value must be specified'));
     if (version !== undefined && version.length <= ATTRIBUTE_BYTES_MAX && !semanticVersion.test(version))
@@ -179,8 +180,8 @@ function validateProperties(path: string, { attributes = {}, capacity = {}, ...d
   }
   for (const [name, each] of Object.entries(capacity)) {
     const at = `${path}.capacity[${name}]`;
-    errors.push(...validateAttributeName(at, name));
-    if (device.allowMultipleAllocations === true) errors.push(...validateRequestPolicy(`${at}.requestPolicy`, each));
+    pushAll(errors, validateAttributeName(at, name));
+    if (device.allowMultipleAllocations === true) pushAll(errors, validateRequestPolicy(`${at}.requestPolicy`, each));
     else if (each.requestPolicy !== undefined)
       errors.push(fieldForbidden(`${at}.requestPolicy`, 'allowMultipleAllocations must be true'));
   }

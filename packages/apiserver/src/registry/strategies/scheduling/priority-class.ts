@@ -1,4 +1,4 @@
-import { fieldForbidden, type FieldError } from '@naru/api';
+import { fieldForbidden, pushAll, type FieldError } from '@naru/api';
 import { immutable, optionalOneOf } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
 
@@ -27,8 +27,9 @@ export const priorityClassStrategy: Strategy = {
       errors.push(
         fieldForbidden('value', `maximum allowed value of a user defined priority is ${SYSTEM_PRIORITY_MIN}`),
       );
-    errors.push(
-      ...optionalOneOf('preemptionPolicy', object['preemptionPolicy'] as string | undefined, [
+    pushAll(
+      errors,
+      optionalOneOf('preemptionPolicy', object['preemptionPolicy'] as string | undefined, [
         'PreemptLowerPriority',
         'Never',
       ]),
