@@ -1,7 +1,7 @@
 import t from 'tap';
 import { findCondition, hasFinalizer, jobs, pods, type Job, type Pod } from '@naru/api';
 import { backoffLeftMs, nextBackoff, noBackoff } from '../src/job/plan/backoff.ts';
-import { formatIndexes, indexOf, parseIndexes } from '../src/job/plan/indexes.ts';
+import { indexOf, IndexSet, parseIndexes } from '../src/job/plan/indexes.ts';
 import { isFinished, TRACKING_FINALIZER, type JobSpec } from '../src/job/plan.ts';
 import { JobController } from '../src/job/job-controller.ts';
 import { matchPodFailurePolicy } from '../src/job/plan/pod-failure-policy.ts';
@@ -371,7 +371,7 @@ await t.test('rules of policies', (t) => {
   t.match(matchPodFailurePolicy(policy, disrupted), { action: 'Ignore', counts: false });
   t.match(matchPodFailurePolicy(policy, failed({})), { action: undefined, counts: true });
   const met = (rule: object, succeeded: number[]): number | undefined =>
-    metSuccessRule(jobOf({ completions: 2 ** 31 - 1, successPolicy: { rules: [rule] } }), new Set(succeeded));
+    metSuccessRule(jobOf({ completions: 2 ** 31 - 1, successPolicy: { rules: [rule] } }), IndexSet.of(succeeded));
   t.equal(met({ succeededIndexes: '0-2' }, [0, 1]), undefined);
   t.equal(met({ succeededIndexes: '0-2', succeededCount: 2 }, [0, 1]), 0);
   t.equal(met({ succeededIndexes: '1,3-4' }, [4, 0, 3, 2, 1]), 0);
@@ -390,9 +390,14 @@ await t.test('indexes as text', (t) => {
     ['0-2,5', [0, 1, 2, 5]],
     ['1,3-7,9', [1, 3, 4, 5, 6, 7, 9]],
   ] as const) {
-    t.equal(formatIndexes(indexes), text);
-    t.same([...parseIndexes(text, 10)], indexes);
+    t.equal(IndexSet.of(indexes).toString(), text);
+    t.strictSame(
+      [0, 1, 2, 3, 4, 5, 6, 7, 8, 9].filter((i) => parseIndexes(text, 10).has(i)),
+      indexes,
+    );
   }
-  t.same([...parseIndexes('0-4,7', 3)], [0, 1, 2], 'those that the Job still has');
+  t.equal(parseIndexes('0-4,7', 3).toString(), '0-2', 'those that the Job still has');
+  const vast = parseIndexes('0-1999999998', 2 ** 31 - 1).union(IndexSet.of([5, 1_999_999_999]));
+  t.strictSame([vast.size, vast.nextAbsent(0), vast.toString()], [2e9, 2e9, '0-1999999999'], 'a range is not expanded');
   t.end();
 });

@@ -2,7 +2,7 @@
 import { hasFinalizer, isBeingDeleted, type Job, type Pod, type Stored } from '@naru/api';
 import { isPodActive, isPodReady, isPodTerminating } from '../../pod/plan/pod-state.ts';
 import { finishedMs, nextBackoff, type Backoff } from './backoff.ts';
-import { indexOf, parseIndexes } from './indexes.ts';
+import { indexesOf, indexOf, IndexSet, parseIndexes } from './indexes.ts';
 import { completionsOf, countsPerIndex, isIndexed, replacesFailedOnly, TRACKING_FINALIZER } from '../plan.ts';
 import { matchPodFailurePolicy } from './pod-failure-policy.ts';
 
@@ -30,9 +30,9 @@ export interface JobCount {
   readonly tracked: readonly Stored<Pod>[];
   readonly succeeded: number;
   readonly failed: number;
-  readonly succeededIndexes: ReadonlySet<number>;
+  readonly succeededIndexes: IndexSet;
   /** Undefined unless the Job sets backoffLimitPerIndex. */
-  readonly failedIndexes: ReadonlySet<number> | undefined;
+  readonly failedIndexes: IndexSet | undefined;
   /** The last failed pod of each index that has no replacement yet. The replacement inherits its failure count. */
   readonly awaitingReplacement: ReadonlyMap<number, Stored<Pod>>;
   readonly backoff: Backoff;
@@ -73,9 +73,8 @@ export function countPods({ job, pods, untracked, backoff }: ObservedJob): JobCo
   const failed = fresh('failed', (pod) => isPodFailed(job, pod));
   const counted = failed.filter((pod) => matchPodFailurePolicy(job, pod).counts);
   const succeededIndexes = isIndexed(job)
-    ? parseIndexes(status.completedIndexes, completionsOf(job))
-    : new Set<number>();
-  if (isIndexed(job)) for (const pod of succeeded) succeededIndexes.add(indexOf(pod) ?? 0);
+    ? parseIndexes(status.completedIndexes, completionsOf(job)).union(indexesOf(succeeded))
+    : new IndexSet();
   const failedIndexes = countsPerIndex(job) ? failedIndexesOf(job, failed) : undefined;
   return {
     active,
@@ -93,27 +92,22 @@ export function countPods({ job, pods, untracked, backoff }: ObservedJob): JobCo
         ? new Map()
         : awaitingReplacement(
             tracked.filter((pod) => hasValidIndex(job, pod) && isPodFailed(job, pod)),
-            new Set([...succeededIndexes, ...failedIndexes, ...active.map((pod) => indexOf(pod) ?? -1)]),
+            succeededIndexes.union(failedIndexes).union(indexesOf(active)),
           ),
     backoff: nextBackoff(backoff, succeeded, failed),
   };
 }
 
-function failedIndexesOf(job: Stored<Job>, failed: readonly Stored<Pod>[]): ReadonlySet<number> {
-  const indexes = parseIndexes(job.status?.failedIndexes, completionsOf(job));
+function failedIndexesOf(job: Stored<Job>, failed: readonly Stored<Pod>[]): IndexSet {
   const limit = job.spec?.backoffLimitPerIndex ?? 0;
-  for (const pod of failed) {
+  const final = failed.filter((pod) => {
     const { action, counts } = matchPodFailurePolicy(job, pod);
-    if (action === 'FailIndex' || (counts && annotatedFailures(pod, INDEX_FAILURES) >= limit))
-      indexes.add(indexOf(pod) ?? 0);
-  }
-  return indexes;
+    return action === 'FailIndex' || (counts && annotatedFailures(pod, INDEX_FAILURES) >= limit);
+  });
+  return parseIndexes(job.status?.failedIndexes, completionsOf(job)).union(indexesOf(final));
 }
 
-function awaitingReplacement(
-  failed: readonly Stored<Pod>[],
-  settled: ReadonlySet<number>,
-): ReadonlyMap<number, Stored<Pod>> {
+function awaitingReplacement(failed: readonly Stored<Pod>[], settled: IndexSet): ReadonlyMap<number, Stored<Pod>> {
   const last = new Map<number, Stored<Pod>>();
   for (const pod of failed.toSorted((a, b) => finishedMs(a) - finishedMs(b))) {
     const index = indexOf(pod) ?? 0;

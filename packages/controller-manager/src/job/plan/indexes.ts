@@ -8,46 +8,71 @@ export function indexOf({ metadata }: Pod): number | undefined {
   return text !== undefined && /^\d+$/u.test(text) ? Number(text) : undefined;
 }
 
-/** Returns the listed ranges, cut off at `completions`. Malformed parts are skipped. */
-export function parseRanges(
-  text: string | undefined,
-  completions: number,
-): { readonly first: number; readonly last: number }[] {
-  return (text ?? '').split(',').flatMap((part) => {
+interface Range {
+  readonly first: number;
+  readonly last: number;
+}
+
+/** An immutable set of indexes. It holds ranges, because one range may span two billion. */
+export class IndexSet {
+  readonly size: number;
+  /** Invariant: ascending, with a gap between any two. */
+  readonly #ranges: Range[] = [];
+
+  constructor(ranges: readonly Range[] = []) {
+    for (const range of ranges.toSorted((a, b) => a.first - b.first)) {
+      const previous = this.#ranges.at(-1);
+      if (previous === undefined || range.first > previous.last + 1) this.#ranges.push(range);
+      else this.#ranges[this.#ranges.length - 1] = { first: previous.first, last: Math.max(previous.last, range.last) };
+    }
+    this.size = this.#ranges.reduce((sum, { first, last }) => sum + last - first + 1, 0);
+  }
+
+  static of(indexes: readonly number[]): IndexSet {
+    return new IndexSet(indexes.map((index) => ({ first: index, last: index })));
+  }
+
+  union(other: IndexSet | undefined): IndexSet {
+    return other === undefined ? this : new IndexSet([...this.#ranges, ...other.#ranges]);
+  }
+
+  has(index: number): boolean {
+    return this.nextAbsent(index) !== index;
+  }
+
+  /** The lowest index from `index` on that is not in the set. */
+  nextAbsent(index: number): number {
+    let [low, high] = [0, this.#ranges.length];
+    while (low < high) {
+      const middle = (low + high) >> 1;
+      const range = this.#ranges[middle];
+      if (range === undefined || index < range.first) high = middle;
+      else if (index > range.last) low = middle + 1;
+      else return range.last + 1;
+    }
+    return index;
+  }
+
+  /** Runs of three or more are written as a range. */
+  toString(): string {
+    return this.#ranges
+      .map(({ first, last }) => (first === last ? `${first}` : `${first}${last === first + 1 ? ',' : '-'}${last}`))
+      .join(',');
+  }
+}
+
+export function indexesOf(pods: readonly Pod[]): IndexSet {
+  return IndexSet.of(pods.flatMap((pod) => indexOf(pod) ?? []));
+}
+
+/** Returns the listed indexes below `completions`. Malformed parts are skipped. */
+export function parseIndexes(text: string | undefined, completions: number): IndexSet {
+  const ranges = (text ?? '').split(',').flatMap((part) => {
     const match = /^(\d+)(?:-(\d+))?$/u.exec(part);
     if (match === null) return [];
     const first = Number(match[1]);
     const last = Math.min(Number(match[2] ?? first), completions - 1);
     return first <= last ? [{ first, last }] : [];
   });
-}
-
-/** Returns the indexes of `parseRanges`. Use it only for indexes that have run: a range in the spec may span two billion. */
-export function parseIndexes(text: string | undefined, completions: number): Set<number> {
-  const indexes = new Set<number>();
-  for (const { first, last } of parseRanges(text, completions))
-    for (let index = first; index <= last; index++) indexes.add(index);
-  return indexes;
-}
-
-/** Formats indexes in ascending order. Runs of three or more become a range. */
-export function formatIndexes(indexes: Iterable<number>): string {
-  const parts: string[] = [];
-  let first: number | undefined;
-  let last = -1;
-  const flush = (): void => {
-    if (first === undefined) return;
-    if (first === last) parts.push(String(first));
-    else parts.push(last === first + 1 ? `${first},${last}` : `${first}-${last}`);
-  };
-  for (const index of [...indexes].sort((a, b) => a - b)) {
-    if (first !== undefined && index === last + 1) last = index;
-    else {
-      flush();
-      first = index;
-      last = index;
-    }
-  }
-  flush();
-  return parts.join(',');
+  return new IndexSet(ranges);
 }

@@ -3,7 +3,7 @@ import type { Job, Pod, Stored } from '@naru/api';
 import { rankForDeletion } from '../../replicaset/plan.ts';
 import { backoffLeftMs, finishedMs } from './backoff.ts';
 import { allFailures, type JobCount, type ObservedJob } from './counting.ts';
-import { indexOf } from './indexes.ts';
+import { indexesOf, indexOf } from './indexes.ts';
 import { completionsOf, countsPerIndex, isIndexed, isSuspended, replacesFailedOnly } from '../plan.ts';
 
 /** Maximum number of pods created or deleted per sync (upstream's value). */
@@ -67,12 +67,11 @@ function surplusPods(
 
 /** The lowest indexes that are unfinished and have no pod, up to `most` of them. */
 function pendingIndexes(job: Stored<Job>, count: JobCount, most: number): number[] {
-  const taken = new Set(count.active.map(indexOf));
-  if (replacesFailedOnly(job)) for (const pod of count.terminating) taken.add(indexOf(pod));
+  const pods = replacesFailedOnly(job) ? [...count.active, ...count.terminating] : count.active;
+  const taken = indexesOf(pods).union(count.succeededIndexes).union(count.failedIndexes);
   const pending: number[] = [];
-  for (let index = 0; index < completionsOf(job) && pending.length < most; index++)
-    if (!taken.has(index) && !count.succeededIndexes.has(index) && count.failedIndexes?.has(index) !== true)
-      pending.push(index);
+  for (let i = taken.nextAbsent(0); i < completionsOf(job) && pending.length < most; i = taken.nextAbsent(i + 1))
+    pending.push(i);
   return pending;
 }
 

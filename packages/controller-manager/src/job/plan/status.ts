@@ -6,7 +6,7 @@
 import { findCondition, isBeingDeleted, type Job, type Pod, type Stored } from '@naru/api';
 import { withoutZeros } from '../../without-zeros.ts';
 import { hasValidIndex, isPodFailed, uidOf, type JobCount, type ObservedJob } from './counting.ts';
-import { formatIndexes, indexOf } from './indexes.ts';
+import { indexOf } from './indexes.ts';
 import { isIndexed, isSuspended, type JobCondition, type JobStatus } from '../plan.ts';
 import type { Outcome } from './outcome.ts';
 import { matchPodFailurePolicy } from './pod-failure-policy.ts';
@@ -75,8 +75,8 @@ export function planStatus(observed: ObservedJob, count: JobCount, progress: Job
       ready: progress.ready,
       terminating: progress.terminating,
       uncountedTerminatedPods: uncounted(noted),
-      ...(succeededIndexes.size === 0 ? {} : { completedIndexes: formatIndexes(succeededIndexes) }),
-      ...(failedIndexes === undefined ? {} : { failedIndexes: formatIndexes(failedIndexes) }),
+      ...(succeededIndexes.size === 0 ? {} : { completedIndexes: succeededIndexes.toString() }),
+      ...(failedIndexes === undefined ? {} : { failedIndexes: failedIndexes.toString() }),
       ...(conditions.length === 0 ? {} : { conditions }),
     },
   };
