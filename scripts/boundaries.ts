@@ -299,6 +299,12 @@ function checkDeletion(path: string, source: string): string[] {
     : [];
 }
 
+function checkSpread(path: string, source: string): string[] {
+  return /^packages\/(?:api|apiserver|cel)\/src\//u.test(path) && /\.push\(\s*\.\.\./u.test(source)
+    ? [`${path}: push(...list) overflows the stack on a long list; use pushAll from @naru/api`]
+    : [];
+}
+
 /** All violations, one line each. */
 export async function checkBoundaries(root: string): Promise<string[]> {
   const problems: string[] = [];
@@ -309,7 +315,12 @@ export async function checkBoundaries(root: string): Promise<string[]> {
       const source = await readFile(file, 'utf8');
       if (path.split('/').some((part) => bannedNames.test(part)) || bannedNames.test(basename(path)))
         problems.push(`${path}: generic name; name it after its subject`);
-      problems.push(...checkImports(path, source), ...checkPure(path, source), ...checkDeletion(path, source));
+      problems.push(
+        ...checkImports(path, source),
+        ...checkPure(path, source),
+        ...checkDeletion(path, source),
+        ...checkSpread(path, source),
+      );
       const code = stripProse(source);
       problems.push(...checkComponentRules(path, code), ...checkVolumeRules(path, code, importsOf));
       const [, name] = srcPrefix.exec(path) ?? [];

@@ -186,3 +186,11 @@ await t.test("the kubelet accesses users' volumes only through VolumeAccess", as
     [`${src}/log/a.ts`, "import { statSync } from 'node:fs';"],
   ]);
 });
+
+await t.test('code that validates requests does not spread a list into push', async (t) => {
+  await check(t, [
+    ['packages/apiserver/src/a.ts', 'errors.push(\n  ...more,\n);', /use pushAll/u],
+    ['packages/apiserver/src/a.ts', 'errors.push({ ...error });'],
+    ['packages/naru/src/a.ts', 'args.push(...more);'],
+  ]);
+});
