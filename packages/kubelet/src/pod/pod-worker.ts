@@ -42,6 +42,8 @@ const BACKOFF_EVENT_REASON = 'BackOff';
 interface FailedStart {
   /** See `ContainerToStart`. */
   readonly lastFinishedAt: number | undefined;
+  /** On the monotonic clock. */
+  readonly retryAt: number;
 }
 
 interface PodWorkerOptions extends Omit<Environment, 'uuid'> {
@@ -559,14 +561,17 @@ export class PodWorker {
 
   /** Holds a failed start back until a timer ends the wait. Syncs in between neither cancel nor restart that timer. */
   #retryLater({ name, lastFinishedAt }: ContainerToStart): void {
-    const failed = { lastFinishedAt };
+    const { clock } = this.#options;
+    const failed = { lastFinishedAt, retryAt: clock.monotonic() + START_RETRY_MS };
     this.#failedStarts.set(name, failed);
     const allow = (): void => {
       if (this.#isTerminated || this.#failedStarts.get(name) !== failed) return;
-      this.#failedStarts.delete(name);
+      // Starts that are due together share one sync, or each of a pod's containers would cause its own.
+      const now = Math.max(clock.monotonic(), failed.retryAt);
+      for (const [other, { retryAt }] of this.#failedStarts) if (retryAt <= now) this.#failedStarts.delete(other);
       this.wake();
     };
-    this.#options.clock.after(START_RETRY_MS, allow, { kind: 'periodic' });
+    clock.after(START_RETRY_MS, allow, { kind: 'periodic' });
   }
 
   /** Whether a failed start may not be repeated yet. If it left an exited container, the restart backoff applies instead. */
