@@ -378,3 +378,14 @@ await t.test('strategic merge patch: applying twice is applying once; without li
   );
   t.end();
 });
+
+await t.test('a strategic merge patch may repeat a merge key, up to a limit on the repeated work', async (t) => {
+  const patch = (...containers: readonly JsonObject[]): JsonObject =>
+    applyStrategicMergePatch({ containers: [{ name: 'c' }] }, { containers }, 'V1PodSpec');
+  const repeats = Array.from({ length: 200 }, (_, i) => ({ name: 'c', env: [{ name: `n${i}` }] }));
+  t.strictSame(patch(...repeats), { containers: [{ name: 'c', env: repeats.flatMap(({ env }) => env).toReversed() }] });
+  t.equal(
+    refusal(() => patch({ name: 'c', image: 'i'.repeat(100_000) }, ...repeats)),
+    '413 RequestEntityTooLarge: the patch has too many list elements with the name "c"; combine them into one',
+  );
+});

@@ -9,7 +9,7 @@
  */
 import type { FieldSchema, FieldType } from '../schema.ts';
 import { schemaOf } from '../schemas.ts';
-import { newBadRequest, newUnknownError } from '../status.ts';
+import { newBadRequest, newStatusError, newUnknownError } from '../status.ts';
 import { cloneJson, isJsonObject, jsonTypeOf, setOwn, type JsonObject } from '../json.ts';
 import { checkSetElementOrder, enforceOrder, identityOf, positionsOf, type List } from './list-order.ts';
 import { newBadFormat, newBadPatchType, newNoMergeKey } from './patch-errors.ts';
@@ -18,6 +18,16 @@ const DIRECTIVE = '$patch';
 const RETAIN_KEYS = '$retainKeys';
 const DELETE_FROM_PRIMITIVE_LIST = '$deleteFromPrimitiveList/';
 const SET_ELEMENT_ORDER = '$setElementOrder/';
+
+/**
+ * Each repetition of a merge key merges into the whole element again, which takes quadratic time. This limits the total size of those
+ * elements. It is reached by about 1,500 repetitions that each add an item; upstream, which takes cubic time, then needs half a minute.
+ */
+const REPEATED_BYTES_MAX = 16 * 1024 * 1024;
+
+interface RepeatBudget {
+  bytes: number;
+}
 
 /** The schema of a value. Undefined if it is unknown, such as inside a free-form field. */
 type Schema = FieldSchema | FieldType | undefined;
@@ -85,7 +95,7 @@ function listUnder(object: JsonObject, key: string): List | undefined {
 }
 
 /** Merges each list that has a `$setElementOrder`, then removes the list and the directive from the patch. */
-function applySetElementOrder(original: JsonObject, patch: JsonObject, schema: Schema): void {
+function applySetElementOrder(original: JsonObject, patch: JsonObject, schema: Schema, budget: RepeatBudget): void {
   for (const directive of Object.keys(patch)) {
     if (!directive.startsWith(SET_ELEMENT_ORDER)) continue;
     const order = patch[directive];
@@ -104,7 +114,7 @@ function applySetElementOrder(original: JsonObject, patch: JsonObject, schema: S
     let merged: List;
     if (change === undefined) merged = before ?? [];
     else if (before === undefined) merged = withoutDirectives(change) as List;
-    else merged = merge ? mergeList(before, change, field, mergeKey) : change;
+    else merged = merge ? mergeList(before, change, field, mergeKey, budget) : change;
     setOwn(original, key, enforceOrder(merged, { patchOrder: order, serverOrder, mergeKey }));
   }
 }
@@ -115,7 +125,7 @@ function newUnknownField(schema: Schema, key: string): Error {
 }
 
 /** Patches a list of objects, deleting, merging or appending elements by merge key. */
-function mergeObjects(original: List, patch: List, items: FieldType, mergeKey: string): List {
+function mergeObjects(original: List, patch: List, items: FieldType, mergeKey: string, budget: RepeatBudget): List {
   const deleted = new Set<string>();
   let replace = false;
   const changes: JsonObject[] = [];
@@ -141,13 +151,21 @@ function mergeObjects(original: List, patch: List, items: FieldType, mergeKey: s
   if (replace) return withoutDirectives(changes) as List;
   const list = original.filter((each) => !deleted.has(identityOf(each, mergeKey) ?? ''));
   const positions = positionsOf(list, mergeKey);
+  const seen = new Set<string>();
   for (const change of changes) {
     const identity = identityOf(change, mergeKey);
     if (identity === undefined) throw newNoMergeKey(change, mergeKey);
     const at = positions.get(identity);
     const found = at === undefined ? undefined : list[at];
+    if (seen.has(identity)) budget.bytes -= JSON.stringify(found).length;
+    if (budget.bytes < 0)
+      throw newStatusError(
+        'RequestEntityTooLarge',
+        `the patch has too many list elements with the ${mergeKey} ${identity}; combine them into one`,
+      );
+    seen.add(identity);
     if (at !== undefined && isJsonObject(found)) {
-      list[at] = mergeMap(found, change, items);
+      list[at] = mergeMap(found, change, items, budget);
     } else {
       positions.set(identity, list.length);
       list.push(withoutDirectives(change));
@@ -160,7 +178,13 @@ function uniqueScalars(list: List): List {
   return [...positionsOf(list, '').values()].map((at) => list[at]);
 }
 
-function mergeList(original: List, patch: List, field: FieldSchema | FieldType, mergeKey: string): List {
+function mergeList(
+  original: List,
+  patch: List,
+  field: FieldSchema | FieldType,
+  mergeKey: string,
+  budget: RepeatBudget,
+): List {
   if (original.length === 0 && patch.length === 0) return original;
   const ofObjects = isJsonObject(original[0] ?? patch[0]);
   if (!ofObjects) {
@@ -171,7 +195,7 @@ function mergeList(original: List, patch: List, field: FieldSchema | FieldType, 
     const name = field.type === 'array' && field.items.type === 'ref' ? field.items.ref : field.type;
     throw newUnknownError(`cannot merge lists without merge key for ${name}`);
   }
-  const merged = mergeObjects(original, patch, field.items, mergeKey);
+  const merged = mergeObjects(original, patch, field.items, mergeKey, budget);
   const named = patch.filter((each) => isJsonObject(each) && !Object.hasOwn(each, DIRECTIVE));
   return enforceOrder(merged, { patchOrder: named, serverOrder: original, mergeKey });
 }
@@ -182,17 +206,19 @@ function deleteScalars(original: unknown, values: unknown): unknown {
   return Array.isArray(original) ? original.filter((each) => !deleted.has(JSON.stringify(each))) : original;
 }
 
-function mergeValue(original: unknown, change: unknown, field: Schema): unknown {
+function mergeValue(original: unknown, change: unknown, field: Schema, budget: RepeatBudget): unknown {
   if (isJsonObject(original) && isJsonObject(change))
-    return replacesMap(field) ? withoutDirectives(change) : mergeMap(original, change, field);
+    return replacesMap(field) ? withoutDirectives(change) : mergeMap(original, change, field, budget);
   if (Array.isArray(original) && Array.isArray(change)) {
     const { merge, mergeKey } = listStrategy(field);
-    return merge && field !== undefined ? mergeList(original, change, field, mergeKey) : withoutDirectives(change);
+    return merge && field !== undefined
+      ? mergeList(original, change, field, mergeKey, budget)
+      : withoutDirectives(change);
   }
   return withoutDirectives(change);
 }
 
-function mergeMap(original: JsonObject, patch: JsonObject, schema: Schema): JsonObject {
+function mergeMap(original: JsonObject, patch: JsonObject, schema: Schema, budget: RepeatBudget): JsonObject {
   if (Object.hasOwn(patch, DIRECTIVE)) {
     const directive = patch[DIRECTIVE];
     if (directive === 'delete') return {};
@@ -200,7 +226,7 @@ function mergeMap(original: JsonObject, patch: JsonObject, schema: Schema): Json
     return withoutDirectives(patch) as JsonObject;
   }
   applyRetainKeys(original, patch);
-  applySetElementOrder(original, patch, schema);
+  applySetElementOrder(original, patch, schema, budget);
   for (const key of Object.keys(patch)) {
     const change = patch[key];
     if (key.startsWith(DELETE_FROM_PRIMITIVE_LIST)) {
@@ -209,7 +235,7 @@ function mergeMap(original: JsonObject, patch: JsonObject, schema: Schema): Json
     } else if (change === null) {
       delete original[key];
     } else if (Object.hasOwn(original, key)) {
-      setOwn(original, key, mergeValue(original[key], change, fieldOf(schema, key)));
+      setOwn(original, key, mergeValue(original[key], change, fieldOf(schema, key), budget));
     } else if (!hasDirective(change)) {
       setOwn(original, key, withoutDirectives(withoutDirectedMaps(change)));
     }
@@ -230,5 +256,5 @@ export function applyStrategicMergePatchTo(document: JsonObject, patch: unknown,
   if (patch === null) return document;
   if (!isJsonObject(patch))
     throw newBadRequest(`json: cannot unmarshal ${jsonTypeOf(patch)} into Go value of type map[string]interface {}`);
-  return mergeMap(document, cloneJson(patch), { type: 'ref', ref: model });
+  return mergeMap(document, cloneJson(patch), { type: 'ref', ref: model }, { bytes: REPEATED_BYTES_MAX });
 }
