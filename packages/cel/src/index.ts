@@ -9,6 +9,6 @@ export { DeclaredTypes, type KindSchema } from './declared-types.ts';
 export * from './device-selector.ts';
 export { withoutMessages } from './message-literals.ts';
 export { schemaRuleErrors } from './schema-rule-errors.ts';
-export { compileSchemaRules } from './schema-rules.ts';
+export { compileSchemaRules, type CompiledFields } from './schema-rules.ts';
 export { keyType, scalarType, schemaType, textOf, type SizedType } from './sized-type.ts';
 export { checkTypes } from './type-issue.ts';

@@ -22,7 +22,7 @@ import { RuleTypeError } from './rule-type-check.ts';
 import { schemaRuleType, typeOf, type RuleType } from './rule-type.ts';
 import { ruleReasons, rulesOf, tryRule, type ValidationRule } from './schema-rules.ts';
 import { withMetadata } from './schema-values.ts';
-import { REQUEST_BYTES_MAX, schemaType, type SchemaType } from './sized-type.ts';
+import { REQUEST_BYTES_MAX, schemaType, type SchemaType, type SchemaTypes } from './sized-type.ts';
 
 interface Expensive {
   readonly path: string;
@@ -96,6 +96,7 @@ class RuleReview {
   readonly errors: FieldError[] = [];
   readonly #isUnchanged: boolean;
   readonly #overloads = new RuleOverloads();
+  readonly #types: SchemaTypes = new Map();
   readonly #costs: Expensive[] = [];
 
   constructor(isUnchanged: boolean) {
@@ -105,7 +106,7 @@ class RuleReview {
   visit(schema: JsonSchema, { path, cardinality, isRoot = false, uncorrelatable }: Place): void {
     const rules = rulesOf(schema);
     const visible = isRoot ? withMetadata(schema) : schema;
-    const type = rules.length === 0 ? undefined : schemaType(visible);
+    const type = rules.length === 0 ? undefined : schemaType(visible, this.#types);
     let self: RuleType | undefined;
     for (const [i, source] of rules.entries()) {
       const at = `${path}.x-kubernetes-validations[${i}]`;

@@ -63,9 +63,18 @@ const reasons: Readonly<Record<string, FieldErrorType>> = {
 /** The allowed values of a rule's `reason`. */
 export const ruleReasons: readonly string[] = Object.keys(reasons);
 
+/** The compiled rules of fields. Calls for several levels of one schema share them. */
+export type CompiledFields = Map<JsonSchema, RuleNode | undefined>;
+
 /** `isResource` is false for the schema of a field. */
-export function compileSchemaRules(schema: JsonSchema, { isResource = true } = {}): RuleValidator | undefined {
-  const node = compileNode(schema, isResource ? withMetadata(schema) : schema);
+export function compileSchemaRules(
+  schema: JsonSchema,
+  {
+    isResource = true,
+    compiled = new Map(),
+  }: { readonly isResource?: boolean; readonly compiled?: CompiledFields } = {},
+): RuleValidator | undefined {
+  const node = isResource ? compileNode(schema, compiled, withMetadata(schema)) : compileField(schema, compiled);
   if (node === undefined) return undefined;
   return (value, old, warn) => {
     const errors: FieldError[] = [];
@@ -79,8 +88,13 @@ export function compileSchemaRules(schema: JsonSchema, { isResource = true } = {
   };
 }
 
+function compileField(schema: JsonSchema, compiled: CompiledFields): RuleNode | undefined {
+  if (!compiled.has(schema)) compiled.set(schema, compileNode(schema, compiled));
+  return compiled.get(schema);
+}
+
 /** `visible` is the schema by which values are converted to CEL. */
-function compileNode(schema: JsonSchema, visible = schema): RuleNode | undefined {
+function compileNode(schema: JsonSchema, compiled: CompiledFields, visible = schema): RuleNode | undefined {
   const rules = rulesOf(schema).map((source): CompiledRule => {
     const { program, message } = tryRule(source);
     return {
@@ -92,12 +106,12 @@ function compileNode(schema: JsonSchema, visible = schema): RuleNode | undefined
   });
   const properties = new Map<string, RuleNode>();
   for (const [name, each] of Object.entries(schema.properties ?? {})) {
-    const node = compileNode(each);
+    const node = compileField(each, compiled);
     if (node !== undefined) properties.set(name, node);
   }
   const additionalSchema = additionalOf(schema);
-  const additional = additionalSchema === undefined ? undefined : compileNode(additionalSchema);
-  const items = schema.items === undefined ? undefined : compileNode(schema.items);
+  const additional = additionalSchema === undefined ? undefined : compileField(additionalSchema, compiled);
+  const items = schema.items === undefined ? undefined : compileField(schema.items, compiled);
   const isEmpty = rules.length === 0 && properties.size === 0 && additional === undefined && items === undefined;
   return isEmpty ? undefined : { schema: visible, rules, properties, additional, items };
 }

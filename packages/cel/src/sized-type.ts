@@ -52,8 +52,16 @@ const declared = (kind: OperandKind, max: number, minSerializedSize: number): Sc
   minSerializedSize,
 });
 
+/** The types computed so far. Without them, each level of a schema would repeat the work of all levels below it. */
+export type SchemaTypes = Map<JsonSchema, SchemaType | undefined>;
+
 /** Returns the sized type of a schema, or undefined if its values are not accessible from CEL. */
-export function schemaType(schema: JsonSchema): SchemaType | undefined {
+export function schemaType(schema: JsonSchema, known: SchemaTypes = new Map()): SchemaType | undefined {
+  if (!known.has(schema)) known.set(schema, computeType(schema, known));
+  return known.get(schema);
+}
+
+function computeType(schema: JsonSchema, known: SchemaTypes): SchemaType | undefined {
   const { maxLength, maxItems, maxProperties, format = '' } = schema;
   if (schema['x-kubernetes-int-or-string'] === true) return declared('dyn', charactersMax(maxLength), 1);
   switch (schema.type) {
@@ -70,7 +78,7 @@ export function schemaType(schema: JsonSchema): SchemaType | undefined {
       return declared('string', maxLength === undefined ? longestOf(schema.enum) : charactersMax(maxLength), 2);
     }
     case 'array': {
-      const items = schema.items === undefined ? undefined : schemaType(schema.items);
+      const items = schema.items === undefined ? undefined : schemaType(schema.items, known);
       if (items === undefined) return undefined;
       const max = maxItems ?? Math.floor(TEXT_MAX / (items.minSerializedSize + 1));
       return { ...declared('list', max, 2), items };
@@ -79,16 +87,17 @@ export function schemaType(schema: JsonSchema): SchemaType | undefined {
       return objectType(
         schema['x-kubernetes-embedded-resource'] === true ? withMetadata(schema) : schema,
         maxProperties,
+        known,
       );
     default:
       return undefined;
   }
 }
 
-function objectType(schema: JsonSchema, maxProperties: number | undefined): SchemaType | undefined {
+function objectType(schema: JsonSchema, maxProperties: number | undefined, known: SchemaTypes): SchemaType | undefined {
   const additional = additionalOf(schema);
   if (additional !== undefined) {
-    const items = schemaType(additional);
+    const items = schemaType(additional, known);
     if (items === undefined) return undefined;
     // Each entry also needs a key, its quotes, a colon and a comma.
     const max = maxProperties ?? Math.floor(TEXT_MAX / (items.minSerializedSize + 6));
@@ -98,7 +107,7 @@ function objectType(schema: JsonSchema, maxProperties: number | undefined): Sche
   const required = new Set(schema.required);
   let minSerializedSize = 2;
   for (const [name, each] of Object.entries(schema.properties ?? {})) {
-    const type = schemaType(each);
+    const type = schemaType(each, known);
     if (type === undefined) continue;
     // As upstream, a reserved word such as `namespace` has its size bounds only in its escaped form.
     const celName = escapedName(name);

@@ -123,6 +123,13 @@ await linear('items of an equally large enum', 10_000, async (size, measure) => 
   await measure('create', async () => await create(`/apis/example.com/v1/k${id}s`, object));
 });
 
+await linear('levels of a schema with rules and defaults', 300, async (size, measure) => {
+  let schema: object = { type: 'object', properties: mapOf(10 * size, (i) => `n${i}`, { type: 'string' }) };
+  for (let level = 0; level < size; level++)
+    schema = { type: 'object', properties: { a: schema }, default: {}, 'x-kubernetes-validations': [{ rule: 'true' }] };
+  await measure('create', async () => await create(`${definitions}?dryRun=All`, definition('Deep', schema)));
+});
+
 await linear('groups, versions and resources of an admission policy', 200, async (size, measure) => {
   const rule = { operations: ['CREATE'], apiGroups: names(size), apiVersions: names(size), resources: names(size) };
   const spec = { matchConstraints: { resourceRules: [rule] }, validations: [{ expression: 'true' }] };

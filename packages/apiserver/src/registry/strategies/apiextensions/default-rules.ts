@@ -12,7 +12,7 @@ import {
   type JsonObject,
   type JsonSchema,
 } from '@naru/api';
-import { compileSchemaRules } from '@naru/cel';
+import { compileSchemaRules, type CompiledFields } from '@naru/cel';
 import { embeddedResourceErrors } from '../embedded-resource-rules.ts';
 import { errorsBelow } from '../errors-below.ts';
 
@@ -23,26 +23,36 @@ const anyResource: JsonSchema = { 'x-kubernetes-embedded-resource': true };
 
 /** Validates the defaults in a root schema. As upstream, those of map values are not checked. */
 export function defaultErrors(schema: JsonSchema, path: string): FieldError[] {
-  return nodeErrors({ ...schema, ...anyResource }, path, undefined);
+  return nodeErrors({ ...schema, ...anyResource }, path, undefined, new Map());
 }
 
 /** `surround` is set inside the type and metadata of a resource. */
-function nodeErrors(schema: JsonSchema, path: string, surround: Surround | undefined): FieldError[] {
-  const errors = schema.default === undefined ? [] : ownErrors(schema, `${path}.default`, surround);
+function nodeErrors(
+  schema: JsonSchema,
+  path: string,
+  surround: Surround | undefined,
+  compiled: CompiledFields,
+): FieldError[] {
+  const errors = schema.default === undefined ? [] : ownErrors(schema, `${path}.default`, surround, compiled);
   if (schema.items !== undefined)
-    pushAll(errors, nodeErrors(schema.items, `${path}.items`, surround && ((value) => surround([value]))));
+    pushAll(errors, nodeErrors(schema.items, `${path}.items`, surround && ((value) => surround([value])), compiled));
   for (const [name, each] of Object.entries(schema.properties ?? {})) {
     const isImplicit =
       schema['x-kubernetes-embedded-resource'] === true && ['apiVersion', 'kind', 'metadata'].includes(name);
     const inner: Surround | undefined = isImplicit
       ? (value) => ({ apiVersion: 'v1', kind: 'Default', [name]: value })
       : surround && ((value) => surround({ [name]: value }));
-    pushAll(errors, nodeErrors(each, `${path}.properties[${name}]`, inner));
+    pushAll(errors, nodeErrors(each, `${path}.properties[${name}]`, inner, compiled));
   }
   return errors;
 }
 
-function ownErrors(schema: JsonSchema, path: string, surround: Surround | undefined): FieldError[] {
+function ownErrors(
+  schema: JsonSchema,
+  path: string,
+  surround: Surround | undefined,
+  compiled: CompiledFields,
+): FieldError[] {
   const { default: value } = schema;
   if (surround !== undefined) {
     const wrong = metadataErrors(surround(value), anyResource);
@@ -52,7 +62,8 @@ function ownErrors(schema: JsonSchema, path: string, surround: Surround | undefi
     return [fieldInvalid(path, value, 'must not have unknown fields')];
   let errors = metadataErrors(value, schema);
   if (errors.length === 0) errors = validateValue(value, schema);
-  if (errors.length === 0) errors = compileSchemaRules(schema, { isResource: false })?.(value, undefined) ?? [];
+  if (errors.length === 0)
+    errors = compileSchemaRules(schema, { isResource: false, compiled })?.(value, undefined) ?? [];
   return errorsBelow(path, errors);
 }
 
