@@ -51,8 +51,12 @@ async function hashAt(store: MvccStore, revision: number): Promise<KeySpaceHash>
     let hash = crc32(`${at.revision}/${at.compactRevision}`);
     for (const payload of recordPayloads(store, at)) {
       // Skip the payload's type byte, so that the hash does not depend on payload boundaries, which can differ between members.
-      hash = crc32(payload.subarray(1), hash);
-      await nextTurn();
+      let start = 1;
+      for (const part of payload()) {
+        hash = crc32(part.subarray(start), hash);
+        start = 0;
+        await nextTurn();
+      }
     }
     return { hash, ...at };
   } finally {

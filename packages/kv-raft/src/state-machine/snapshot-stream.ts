@@ -7,7 +7,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { crc32 } from 'node:zlib';
 import { ChunkReader } from '../codec/chunk-reader.ts';
-import { SnapshotLoader, snapshotPayloads, type SnapshotHeader } from './snapshot.ts';
+import { SnapshotLoader, snapshotPayloads, type Payload, type SnapshotHeader } from './snapshot.ts';
 import type { MvccStore } from '../mvcc/store.ts';
 import type { VersionArchive } from '../mvcc/version-archive.ts';
 
@@ -43,16 +43,30 @@ async function* chunksOf(
 ): AsyncGenerator<Uint8Array, void, undefined> {
   try {
     yield MAGIC;
-    for (const payload of snapshotPayloads(store, header)) {
-      const head = Buffer.alloc(FRAME_HEAD_BYTES);
-      head.writeUInt32LE(payload.length, 0);
-      head.writeUInt32LE(crc32(payload), 4);
-      yield head;
-      for (let at = 0; at < payload.length; at += CHUNK_BYTES_MAX) yield payload.subarray(at, at + CHUNK_BYTES_MAX);
-      await nextTurn();
-    }
+    for (const payload of snapshotPayloads(store, header)) yield* frameOf(payload);
   } finally {
     unpin();
+  }
+}
+
+/** The length and checksum come first, so a payload of several parts is encoded twice instead of being held in memory. */
+async function* frameOf(payload: Payload): AsyncGenerator<Uint8Array, void, undefined> {
+  let [length, checksum] = [0, 0];
+  let only: Buffer | undefined;
+  for (const part of payload()) {
+    if (length > 0) await nextTurn();
+    only = length === 0 ? part : undefined;
+    length += part.length;
+    checksum = crc32(part, checksum);
+  }
+  const head = Buffer.alloc(FRAME_HEAD_BYTES);
+  head.writeUInt32LE(length, 0);
+  head.writeUInt32LE(checksum, 4);
+  yield head;
+  for (const part of only === undefined ? payload() : [only]) {
+    for (let at = 0; at < part.length; at += CHUNK_BYTES_MAX)
+      yield Buffer.from(part.subarray(at, at + CHUNK_BYTES_MAX));
+    await nextTurn();
   }
 }
 

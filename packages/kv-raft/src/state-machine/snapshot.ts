@@ -16,8 +16,8 @@ import { BinaryReader, BinaryWriter } from '../codec/binary.ts';
 import { alarmTypes, type AlarmType } from './command.ts';
 import { NO_END } from '../mvcc/operation.ts';
 import { MvccStore } from '../mvcc/store.ts';
-import { isRun, type VersionArchive } from '../mvcc/version-archive.ts';
-import { readVersion, writeVersion, type Version } from '../mvcc/version.ts';
+import { isRun, type Run, type VersionArchive } from '../mvcc/version-archive.ts';
+import { readVersion, sizeOf, writeVersion, type Version } from '../mvcc/version.ts';
 
 const HEADER = 1;
 const RECORDS = 2;
@@ -28,6 +28,23 @@ const AUTH = 4;
 const RECORDS_BYTES = 256 * 1024;
 /** Maximum number of keys visited per payload, which bounds how long the event loop is blocked. */
 const RECORDS_KEYS = 2000;
+/** A part of a payload ends after the first version that reaches this size. */
+const PART_BYTES = 2 * RECORDS_BYTES;
+
+/**
+ * Encodes a payload in parts, because the versions of one key can be as large as the store. A part is valid until the next one is
+ * encoded. Each call gives the same bytes.
+ */
+export type Payload = () => Iterable<Buffer>;
+
+function onePart(bytes: Buffer): Payload {
+  return () => [bytes];
+}
+
+interface VisibleRecord {
+  readonly key: string;
+  readonly versions: readonly (Version | Run)[];
+}
 
 export interface Alarm {
   readonly memberId: bigint;
@@ -46,7 +63,7 @@ export interface SnapshotHeader {
 }
 
 /** Yields the payloads of `store` at the header's revision. The store may be written between payloads, but must be pinned. */
-export function* snapshotPayloads(store: MvccStore, header: SnapshotHeader): Generator<Buffer, void, undefined> {
+export function* snapshotPayloads(store: MvccStore, header: SnapshotHeader): Generator<Payload, void, undefined> {
   const writer = new BinaryWriter();
   writer.u8(HEADER);
   writer.uvarint(header.appliedIndex);
@@ -63,12 +80,12 @@ export function* snapshotPayloads(store: MvccStore, header: SnapshotHeader): Gen
     writer.u64(alarm.memberId);
     writer.u8(alarmTypes.indexOf(alarm.alarm) + 1);
   }
-  yield writer.take();
-  if (header.auth !== undefined) yield Buffer.concat([Buffer.of(AUTH), header.auth]);
+  yield onePart(writer.take());
+  if (header.auth !== undefined) yield onePart(Buffer.concat([Buffer.of(AUTH), header.auth]));
   const keys = yield* recordPayloads(store, header);
   writer.u8(END);
   writer.uvarint(keys);
-  yield writer.take();
+  yield onePart(writer.take());
 }
 
 /**
@@ -78,32 +95,48 @@ export function* snapshotPayloads(store: MvccStore, header: SnapshotHeader): Gen
 export function* recordPayloads(
   store: MvccStore,
   at: { readonly revision: number; readonly compactRevision: number },
-): Generator<Buffer, number, undefined> {
+): Generator<Payload, number, undefined> {
   const writer = new BinaryWriter();
   let keys = 0;
   for (let next: string | undefined = ''; next !== undefined;) {
     const from: string = next;
     next = undefined;
     let seen = 0;
-    writer.u8(RECORDS);
+    let bytes = 0;
+    const records: VisibleRecord[] = [];
     store.visitRecords(from, NO_END, (record) => {
-      if (++seen > RECORDS_KEYS || writer.length >= RECORDS_BYTES) {
+      if (++seen > RECORDS_KEYS || bytes >= RECORDS_BYTES) {
         next = record.key;
         return false;
       }
       const versions = record.visible(at);
       if (versions.length === 0) return true;
-      keys++;
-      writer.latin1(record.key);
-      writer.uvarint(versions.reduce((sum, each) => sum + (isRun(each) ? each.count : 1), 0));
-      for (const each of versions)
-        if (isRun(each)) writer.raw(each.encoded());
-        else writeVersion(writer, each);
+      records.push({ key: record.key, versions });
+      for (const each of versions) bytes += isRun(each) ? each.sizeBytes : sizeOf(each);
       return true;
     });
-    yield writer.take();
+    keys += records.length;
+    yield () => recordParts(records, writer);
   }
   return keys;
+}
+
+function* recordParts(records: readonly VisibleRecord[], writer: BinaryWriter): Generator<Buffer, void, undefined> {
+  writer.reset();
+  writer.u8(RECORDS);
+  for (const { key, versions } of records) {
+    writer.latin1(key);
+    writer.uvarint(versions.reduce((sum, each) => sum + (isRun(each) ? each.count : 1), 0));
+    for (const each of versions) {
+      if (writer.length >= PART_BYTES) {
+        yield writer.view();
+        writer.reset();
+      }
+      if (isRun(each)) writer.raw(each.encoded());
+      else writeVersion(writer, each);
+    }
+  }
+  yield writer.view();
 }
 
 /** Builds a store from snapshot payloads. @throws RangeError if the payloads are not a valid snapshot */

@@ -7,6 +7,7 @@ import type { Operation, OperationResult, RangeOperation, Refusal } from '../../
 import { executeRange } from '../../src/mvcc/range.ts';
 import { checkRequest } from '../../src/mvcc/request.ts';
 import { recordPayloads, SnapshotLoader, snapshotPayloads } from '../../src/state-machine/snapshot.ts';
+import { wholePayloads } from '../whole-payloads.ts';
 import { MvccStore } from '../../src/mvcc/store.ts';
 import { executeTxn } from '../../src/mvcc/txn.ts';
 import type { Version } from '../../src/mvcc/version.ts';
@@ -151,7 +152,9 @@ const strict = {
 function payloads(store: MvccStore): Buffer[] {
   const { revision, compactRevision } = store;
   const leases = Array.from(store.leases.values(), ({ id, ttl, renewedIndex }) => ({ id, ttl, renewedIndex }));
-  return [...snapshotPayloads(store, { appliedIndex: 5, revision, compactRevision, leases, alarms: [] })];
+  return [
+    ...wholePayloads(snapshotPayloads(store, { appliedIndex: 5, revision, compactRevision, leases, alarms: [] })),
+  ];
 }
 
 await t.test('a store answers as the model does, at every revision, after any operations', async (t) => {
@@ -204,7 +207,7 @@ await t.test('a snapshot is of the revision at which it was begun, though the st
   const expected = payloads(store).map((each) => each.toString('hex'));
   const unpin = store.pin();
   const actual: Buffer[] = [];
-  for (const payload of snapshotPayloads(store, { ...header, appliedIndex: 5 })) {
+  for (const payload of wholePayloads(snapshotPayloads(store, { ...header, appliedIndex: 5 }))) {
     actual.push(payload);
     for (let i = 0; i < 500; i++) put(`key/${i}/new`, 'later');
     store.deleteRange({ type: 'deleteRange', key: 'key/1', end: 'key/2', prevKv: false });
@@ -222,7 +225,7 @@ function hashOf(chunks: readonly Buffer[]): string {
   const loader = new SnapshotLoader();
   for (const chunk of chunks) loader.add(chunk);
   const { store } = loader.finish();
-  return Buffer.concat([...recordPayloads(store, store)]).toString('hex');
+  return Buffer.concat([...wholePayloads(recordPayloads(store, store))]).toString('hex');
 }
 
 await t.test('compaction gives the space back in short steps', async (t) => {
@@ -261,7 +264,11 @@ await t.test('an archive changes neither size nor snapshots, and is empty when a
         const { compactRevision } = store;
         for (let revision = Math.max(1, compactRevision); revision <= store.revision; revision++) {
           const at = { revision, compactRevision };
-          strict.same([...recordPayloads(store, at)], [...recordPayloads(plain, at)], `records at ${revision}`);
+          strict.same(
+            [...wholePayloads(recordPayloads(store, at))],
+            [...wholePayloads(recordPayloads(plain, at))],
+            `records at ${revision}`,
+          );
         }
         archived += scratch.items.size;
         store.compact(store.revision);

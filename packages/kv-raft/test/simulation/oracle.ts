@@ -4,6 +4,7 @@ import type { CommandEntry } from '../../src/consensus.ts';
 import { decodeCommand, type Command } from '../../src/state-machine/command.ts';
 import { NO_END, type Operation, type TxnOperation } from '../../src/mvcc/operation.ts';
 import { recordPayloads } from '../../src/state-machine/snapshot.ts';
+import { wholePayloads } from '../whole-payloads.ts';
 import type { KvStateMachine } from '../../src/state-machine/state-machine.ts';
 import { ModelStore, type ModelKv } from '../mvcc/model.ts';
 import { modelKv } from './model-words.ts';
@@ -260,7 +261,7 @@ export class Oracle {
     const at = { revision: store.revision, compactRevision: store.compactRevision };
     let hash = 0;
     // Where records are cut into payloads may differ.
-    for (const payload of recordPayloads(store, at)) hash = crc32(payload.subarray(1), hash);
+    for (const payload of wholePayloads(recordPayloads(store, at))) hash = crc32(payload.subarray(1), hash);
     const key = `${at.revision}/${at.compactRevision}`;
     const known = this.#hashes.get(key);
     if (known !== undefined && known !== hash) this.fail(`${where} has another hash at revision ${key} than others`);

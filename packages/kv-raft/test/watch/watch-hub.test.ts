@@ -4,6 +4,7 @@ import { LeaseStore } from '../../src/lease/lease-store.ts';
 import { contains, type KeyRange } from '../../src/mvcc/operation.ts';
 import { newArchive } from '../mvcc/memory-scratch.ts';
 import { SnapshotLoader, snapshotPayloads } from '../../src/state-machine/snapshot.ts';
+import { wholePayloads } from '../whole-payloads.ts';
 import { MvccStore } from '../../src/mvcc/store.ts';
 import { executeTxn } from '../../src/mvcc/txn.ts';
 import type { Version } from '../../src/mvcc/version.ts';
@@ -207,7 +208,7 @@ class World {
     const { revision, compactRevision } = from;
     const loader = new SnapshotLoader(newArchive());
     const header = { appliedIndex: 1, revision, compactRevision, leases: [], alarms: [] };
-    for (const payload of snapshotPayloads(from, header)) loader.add(payload);
+    for (const payload of wholePayloads(snapshotPayloads(from, header))) loader.add(payload);
     for (const change of from.history.from(this.store.revision + 1))
       this.history.push(from.versionOf(change) as Version);
     this.store = loader.finish().store;
