@@ -178,7 +178,7 @@ async function fillAndEmpty(t: Test, api: LimitedCluster, filling: Filling): Pro
   t.notMatch(readFileSync(join(cluster.dataDir, 'logs', 'supervisor.log'), 'utf8'), /SIGABRT/u, 'no heap runs out');
 }
 
-// The bundler must not count against the limits.
+// Bundling is slower within the limits.
 await makeBundles(join(import.meta.dirname, '..', '..'), () => undefined);
 
 const compact = ['--compact', '--nodes=1'];

@@ -12,6 +12,7 @@ import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { basename, join, parse, relative } from 'node:path';
 import { promisify } from 'node:util';
 import type { BuildOptions, Plugin } from 'esbuild';
+import { buildAll } from './build-all.ts';
 
 /** The cluster's components. Each is a package with a `src/main.ts`. */
 export const components = [
@@ -237,39 +238,39 @@ export async function makeBundles(root: string, onStart?: () => void): Promise<v
       inject: [missingGlobal],
       plugins: [unusedOfUndici, withoutOpenTelemetry],
     };
-    const results = await Promise.all([
-      build({
+    const results = await buildAll(build, [
+      {
         ...ours,
         ...asFunction,
         entryPoints: programs.map((each) => ({ ...each, out: join('internal', each.out) })),
         outExtension: { '.js': '.cjs' },
         define: { ...define, ...asFunction.define },
-      }),
-      build({
+      },
+      {
         ...ours,
         entryPoints: modules,
         outExtension: { '.js': '.mjs' },
         format: 'esm',
         banner: { js: banner },
         define,
-      }),
-      build({
+      },
+      {
         ...common,
         entryPoints: [packageEntry],
         outExtension: { '.js': '.cjs' },
         format: 'cjs',
         define: { 'import.meta.filename': '__filename', 'import.meta.dirname': '__dirname' },
         footer: { js: disposeSymbols },
-      }),
-      build({
+      },
+      {
         ...common,
         entryPoints: libraries,
         // Only grpc-js's channelz and ORCA services load it, and they are unused.
         external: ['@grpc/proto-loader'],
         outExtension: { '.js': '.cjs' },
         format: 'cjs',
-      }),
-      build({
+      },
+      {
         ...common,
         entryPoints: pageFiles.map((each) => ({
           in: join('packages', 'dashboard', 'page', each.in),
@@ -284,7 +285,7 @@ export async function makeBundles(root: string, onStart?: () => void): Promise<v
         charset: 'utf8',
         jsx: 'automatic',
         jsxImportSource: 'preact',
-      }),
+      },
     ]);
     const inputs = new Set([
       'package.json',
