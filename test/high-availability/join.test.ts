@@ -68,7 +68,9 @@ await t.test('a machine joins with the command that naru token create prints', a
     /second-machine has joined/u,
   );
   t.ok(await isReady());
-  t.match(await naru('second', 'status'), /kubelet +kubelet +\d+ +running/u);
+  const status = await machines.naruOutput('second', 'status');
+  t.match(status.stdout, /kubelet +kubelet +\d+ +running/u);
+  t.match(status.stderr, /earliest certificate expiry: [\d-]+ \(kubelet-\S+\)/u);
 });
 
 const addressOf = async (name: string): Promise<string> =>

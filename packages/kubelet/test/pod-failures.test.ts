@@ -105,6 +105,22 @@ for (const [method, reason] of [
     t.same(seconds.slice(3), [25, 26], 'and at once after a change of the spec or of a dependency');
   });
 
+await t.test('failed starts that are due together are retried in one sync', async (t) => {
+  const readsWith = async (length: number): Promise<number> => {
+    await using node = new TestNode();
+    node.runtime.createContainer = async () => await Promise.reject(new Error('no command'));
+    await node.start();
+    node.create('p', {
+      containers: Array.from({ length }, (_, i) => ({ name: `c${i}`, image: 'host', command: ['x'] })),
+    });
+    await node.clock.advance(9000);
+    const reads = t.capture(node.runtime, 'listContainers', node.runtime.listContainers);
+    await node.clock.advance(2000);
+    return reads().length;
+  };
+  t.equal(await readsWith(10), await readsWith(1));
+});
+
 await t.test('a resize that fails with the current memory usage in its message is retried every 10 s', async (t) => {
   await using node = new TestNode({ isolates: true });
   await node.start();
