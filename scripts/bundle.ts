@@ -29,8 +29,8 @@ async function makeTypes(): Promise<void> {
 await expireBundlesOfOtherCommit(root);
 await makeBundles(root);
 await writeFile(join(root, 'dist', 'THIRD-PARTY-NOTICES.txt'), await licenceNotices(root));
-// An installation for production has no compiler, and needs no types.
-if (existsSync(tsc)) await makeTypes();
+// An installation for production has no compiler, and needs no types. Nor does `npx naru`, and tsc does not fit in 512 MiB.
+if (existsSync(tsc) && process.env['npm_command'] !== 'exec') await makeTypes();
 // After `sudo npx naru`, the checkout's owner must still be able to replace these files.
 const { uid, gid } = await stat(root);
 if (process.getuid?.() === 0 && uid !== 0)

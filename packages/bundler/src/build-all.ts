@@ -11,11 +11,7 @@ interface Build extends BuildOptions {
 }
 
 /** Runs the builds at once or, with little memory, one entry point at a time. */
-export async function buildAll(
-  build: typeof esbuild,
-
-  builds: readonly Build[],
-): Promise<BuildResult<Build>[]> {
+export async function buildAll(build: typeof esbuild, builds: readonly Build[]): Promise<BuildResult<Build>[]> {
   if (Math.min(totalmem(), process.constrainedMemory() || Infinity) >= PARALLEL_BYTES_MIN)
     return await Promise.all(builds.map(async (each) => await build(each)));
   const results: BuildResult<Build>[] = [];
