@@ -150,6 +150,7 @@ const entries: ReadonlySet<string> = new Set([
   '@naru/kv-raft/snapshot-files',
   '@naru/naru/port-base',
   '@naru/testing/worker',
+  '@naru/testkit/tap',
   ...components.map((name) => `@naru/${name}/program`),
 ]);
 

@@ -1,7 +1,7 @@
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { licenceNotices } from '../licence-notices.ts';
 
 const root = await mkdtemp(join(tmpdir(), 'naru-notices-'));

@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { checkLinks } from '../links.ts';
 
 const guide = [

@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { replay } from '../interop/comparison.ts';
 import { autoscalingComparison } from '../interop/controllers/autoscaling-comparison.ts';
 

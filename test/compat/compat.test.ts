@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { loadKubeconfig } from '@naru/client';
 import { eventually, ProcessCluster, reservePortBase, runProgram } from '@naru/testkit';
 import { protobufRoundTrip } from '../../packages/apiserver/test/protobuf-round-trip.ts';

@@ -1,7 +1,7 @@
 // Programs and scripts written against a release (COMMIT-interface.json, from make-data.sh) find all that they use.
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { isCIdentifier, isEnvVarName, isTooManyRequests, newStatusError } from '@naru/api';
 import { publicInterfaceOf, type PublicInterface } from './public-interface.ts';
 

@@ -2,7 +2,7 @@
 // FOCUS=REGEXP selects tests by name.
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { ProcessCluster } from '@naru/testkit';
 import { ensureContainerd } from '../../scripts/programs.ts';
 import { E2eProgram, isParallel, isRacy, isSerial } from './e2e-program.ts';

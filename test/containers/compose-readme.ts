@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import { eventually } from '@naru/testkit';
 import { request } from 'undici';
 import { commandsOf, normalizeOutput, textOf } from '../e2e/manual.ts';

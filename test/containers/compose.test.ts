@@ -1,7 +1,7 @@
 // The main path of Docker Compose: the README's commands, a second start, and a lost quorum. test/runtimes/compose.test.ts has the rest.
 import { once } from 'node:events';
 import { createServer } from 'node:net';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { eventually } from '@naru/testkit';
 import { wholeStore } from '../e2e/cluster-status.ts';
 import { ComposeProject, NGINX, patiently, ports, published, written } from './compose-project.ts';

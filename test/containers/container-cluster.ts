@@ -1,6 +1,6 @@
 /** The fixture of the tests on container nodes: a cluster with a busybox image, and the manifests that use it. */
 import { join } from 'node:path';
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import { ProcessCluster, reservePortBase } from '@naru/testkit';
 import { containerNetwork, type ContainerNetwork } from '../../packages/naru/src/spec/container-network.ts';
 import { ensureContainerd } from '../../scripts/programs.ts';

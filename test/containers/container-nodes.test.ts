@@ -1,6 +1,6 @@
 // Container nodes: containerd behind CRI, each node in its own network namespace. All subjects share one cluster of two nodes, and
 // each starts with an empty `default` namespace.
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { eventually, type ProcessCluster } from '@naru/testkit';
 import { copyAndMove } from '../e2e/moved-data-dir.ts';
 import { BUSYBOX_IMAGE } from './busybox-image.ts';

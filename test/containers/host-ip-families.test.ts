@@ -1,6 +1,6 @@
 // What depends on the IP families of the host, in a network namespace without a route out.
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { parseFlags } from '@naru/component';
 import { runProgram } from '@naru/testkit';
 import { flags, withNodeIP } from '../../packages/kubelet/src/flags.ts';
@@ -19,8 +19,8 @@ await t.test('the kubelet replaces an unspecified --node-ip with an address of t
   await sh(`ip link add eth0 up type veth peer name eth1; ip link set eth1 up
     ip addr add 192.0.2.1/24 dev eth0; ip addr add 2001:db8::1/64 dev eth0 nodad
     ip route add default dev eth0; ip -6 route add default dev eth0`);
-  t.has(await resolve('::'), { 'node-ip': '2001:db8::1', address: '::' });
-  t.has(await resolve('0.0.0.0'), { 'node-ip': '192.0.2.1', address: '0.0.0.0' });
+  t.match(await resolve('::'), { 'node-ip': '2001:db8::1', address: '::' });
+  t.match(await resolve('0.0.0.0'), { 'node-ip': '192.0.2.1', address: '0.0.0.0' });
 });
 
 await t.test('a host with IPv6 disabled refuses --ip-family', async (t) => {

@@ -1,5 +1,5 @@
 // Container nodes with IPv6.
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { eventually, runProgram, type ProcessCluster } from '@naru/testkit';
 import { BUSYBOX_IMAGE } from './busybox-image.ts';
 import { field, networkOf, requireContainerd, startContainerCluster } from './container-cluster.ts';

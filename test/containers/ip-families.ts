@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import { familyOf, podIPsOf, type Ingress, type IpFamilyName, type Node, type Pod, type Service } from '@naru/api';
 import { formatHostPort } from '@naru/component';
 import { eventually, runProgram } from '@naru/testkit';

@@ -10,7 +10,7 @@ import { delimiter, join } from 'node:path';
 import { endpointSlices, services } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { componentMain, eventually, FakeApiServer } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { newService, newSlice } from '../../packages/kube-proxy/test/fixtures.ts';
 import { ensureKernelProxy } from '../../scripts/programs.ts';
 import { enterPrivateNetwork } from './private-namespaces.ts';

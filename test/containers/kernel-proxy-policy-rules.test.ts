@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { oddObjects } from '@naru/testkit';
 import fc from 'fast-check';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { deleteFlowsOf } from '../../packages/kube-proxy/src/network-policy/released-addresses.ts';
 import { Nft } from '../../packages/kube-proxy/src/nftables/nft.ts';
 import { planNetworkPolicies } from '../../packages/kube-proxy/src/plan/network-policy.ts';

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import type { KubeObject, Node, Service } from '@naru/api';
 import { eventually } from '@naru/testkit';
 import fc from 'fast-check';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { newService, newSlice } from '../../packages/kube-proxy/test/fixtures.ts';
 import { oddService } from '../../packages/kube-proxy/test/odd-services.ts';
 import { ensureKubernetes } from '../../scripts/programs.ts';

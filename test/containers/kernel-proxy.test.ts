@@ -1,5 +1,5 @@
 // kube-proxy's kernel modes with real traffic: a node, two pods and an external client, each in a network namespace without a route out.
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import type { EndpointSlice, KubeObject, Namespace, NetworkPolicy, Pod, Service } from '@naru/api';
 import { eventually } from '@naru/testkit';
 import { answers, ipv6Of, kernelModes, local, nodeIP, outside, remote, startNodeNetwork } from './node-network.ts';

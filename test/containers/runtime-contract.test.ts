@@ -5,7 +5,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, s
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import type { Container, Pod, Stored } from '@naru/api';
 import { silentLogger, systemClock } from '@naru/component';
 import { removeCgroup } from '@naru/node';

@@ -1,5 +1,5 @@
 // Three control-plane machines in Linux namespaces, of which one dies. test/high-availability has the other failures.
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { firstSuccessMs, nowMs } from '../high-availability/attempts.ts';
 import { MachineCluster } from '../high-availability/machine-cluster.ts';
 import { documented } from '../high-availability/manual-commands.ts';

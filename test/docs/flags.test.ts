@@ -1,5 +1,5 @@
 import { readFile } from 'node:fs/promises';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { componentMain, runProgram } from '@naru/testkit';
 import { components } from '@naru/bundler';
 import { cliDoc, cliDocPath, flagsDoc, flagsDocPath } from '../../scripts/flags-doc.ts';

@@ -1,7 +1,7 @@
 // The manual agrees with itself and with the product. `npm run check` checks its links, and test/e2e runs its commands.
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 
 const root = join(import.meta.dirname, '..', '..');
 const read = (file: string): string => readFileSync(join(root, file), 'utf8');

@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ProcessCluster } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { Agent, request } from 'undici';
 import { onPath } from '../../scripts/programs.ts';
 import { failOver } from '../e2e/failover.ts';

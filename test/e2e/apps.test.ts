@@ -1,5 +1,5 @@
 // The manifests of examples/apps on hollow nodes. test/e2e/kubectl.test.ts applies them with kubectl.
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { startCluster } from '@naru/naru';
 import { appsFolder, checkAppsReady } from './example-apps.ts';
 import { clientPrograms } from '../integration/client-programs.ts';

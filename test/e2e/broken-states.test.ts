@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { chmod, cp, mkdir, readdir, rm, stat, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { ProcessCluster, runProgram } from '@naru/testkit';
 import { shellWord } from '../../packages/naru/src/base/shell.ts';
 import { rerunUnshared } from '../containers/private-namespaces.ts';

@@ -8,7 +8,7 @@ import { createInterface } from 'node:readline';
 import { PassThrough } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { Exec, KubeConfig, Log, PortForward, type V1Status } from '@kubernetes/client-node';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { eventually, freePort, ProcessCluster, reservePortBase } from '@naru/testkit';
 import { request } from 'undici';
 import {

@@ -1,7 +1,7 @@
 /** `naru up --compact`: a cluster whose components share one process. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { eventually, ProcessCluster } from '@naru/testkit';
 import { processStartTime } from '../../packages/naru/src/process/process-table.ts';
 import { ControlClient } from '../../packages/naru/src/supervisor/control-client.ts';

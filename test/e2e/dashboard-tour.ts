@@ -1,7 +1,7 @@
 /** What a user does on the dashboard, in headless Chromium. It runs on `naru up` and on Compose. */
 import { eventually } from '@naru/testkit';
 import type { Locator, Page } from 'playwright-core';
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import { getGlobalDispatcher, request } from 'undici';
 import { launchBrowser, openPage } from './browser.ts';
 

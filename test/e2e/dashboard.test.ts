@@ -4,7 +4,7 @@ import { readdir, readFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { pageDirOf } from '@naru/bundler';
 import { eventually, ProcessCluster } from '@naru/testkit';
 import { portOffsets } from '../../packages/naru/src/spec/ports.ts';

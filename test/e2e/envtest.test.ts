@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { chmod, mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { delimiter, dirname, join } from 'node:path';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { Agent, request } from 'undici';
 import {
   componentMain,

@@ -1,7 +1,7 @@
 // `naru up --etcd-servers`: a cluster on an external store.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { freePort, ProcessCluster, startStore } from '@naru/testkit';
 import { processes, storeMembers } from './cluster-status.ts';
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { eventually, type ProcessCluster } from '@naru/testkit';
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import { Agent, request } from 'undici';
 import { allRunning, leaderOf } from './cluster-status.ts';
 

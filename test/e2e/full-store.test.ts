@@ -1,6 +1,6 @@
 // A store at its quota, below an API server.
 import { eventually, freePort, StoreCluster } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { ApiFixture } from '../../packages/apiserver/test/api-fixture.ts';
 
 const NS = '/api/v1/namespaces/default';

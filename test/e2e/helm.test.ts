@@ -1,5 +1,5 @@
 // Helm with the chart that `helm create` generates. `helm test` needs real pods, and is in test/e2e/clients.test.ts.
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { startCluster } from '@naru/naru';
 import { clientPrograms } from '../integration/client-programs.ts';
 

@@ -4,7 +4,7 @@ import { execFileSync, spawn } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { isMountPoint, mountsBelow, readOrEmpty, removeTree } from '@naru/node';
 import { eventually, ProcessCluster } from '@naru/testkit';
 import { ensureBindfs } from '../../scripts/programs.ts';

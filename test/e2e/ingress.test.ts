@@ -1,6 +1,6 @@
 // The bundled ingress on the process runtime: its published addresses, with or without the right to bind low ports, and its restarts.
 import { setTimeout as delay } from 'node:timers/promises';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { defaultOptions, describeCluster } from '@naru/naru';
 import { lowestBindablePort } from '@naru/node';
 import { eventually, ProcessCluster } from '@naru/testkit';

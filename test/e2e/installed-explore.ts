@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { cp, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import type { ExploreReport } from '@naru/naru';
 import { plantedBugs, type Edit, type PlantedBug } from './planted-bugs.ts';
 

@@ -1,7 +1,7 @@
 /** `startCluster()` as its users get it: the tarball, installed by a user without root into a copy of examples/operator. */
 import { copyFile, cp, mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import { delimiter, join } from 'node:path';
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import { runProgram, type Result } from '@naru/testkit';
 import { testInstalledExplore } from './installed-explore.ts';
 import { codeOf } from './manual.ts';

@@ -1,7 +1,7 @@
 // Every kubectl command that talks to the API server, on hollow nodes. Those that need real pods are in clients.test.ts.
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { startCluster, type ClusterObject } from '@naru/naru';
 import { newSigningRequest } from '@naru/testkit';
 import { clientPrograms } from '../integration/client-programs.ts';

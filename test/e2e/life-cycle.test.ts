@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { mkdir, readFile, rm } from 'node:fs/promises';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { eventually, ProcessCluster } from '@naru/testkit';
 import { ControlClient } from '../../packages/naru/src/supervisor/control-client.ts';
 import { controlSocketPath } from '../../packages/naru/src/supervisor/control-socket.ts';

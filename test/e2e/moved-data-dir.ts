@@ -1,7 +1,7 @@
 /** A cluster's data directory is copied while it runs, and later moved. The same steps for each runtime. */
 import { existsSync, globSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import { eventually, runProgram, type ProcessCluster } from '@naru/testkit';
 
 const main = join(import.meta.dirname, '..', '..', 'packages', 'naru', 'src', 'main.ts');

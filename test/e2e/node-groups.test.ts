@@ -1,6 +1,6 @@
 /** `naru up --node-group`: hollow nodes in one process. */
 import { existsSync, readdirSync } from 'node:fs';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { eventually, ProcessCluster } from '@naru/testkit';
 import { ControlClient } from '../../packages/naru/src/supervisor/control-client.ts';
 

@@ -2,7 +2,7 @@
 import { chmod, mkdir, mkdtemp, readFile, readdir, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { delimiter, dirname, join, resolve } from 'node:path';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { commitOf } from '@naru/bundler';
 import { naruVersion } from '@naru/component';
 import { reservePortBase, runProgram } from '@naru/testkit';

@@ -8,7 +8,7 @@ import { pathToFileURL } from 'node:url';
 import { loadKubeconfig, RestClient } from '@naru/client';
 import { startCluster } from '@naru/naru';
 import { eventually } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { bundleOf, makeBundles } from '@naru/bundler';
 
 const root = join(import.meta.dirname, '..', '..');

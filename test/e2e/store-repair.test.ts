@@ -1,7 +1,7 @@
 // Store members of `naru up` whose data is damaged or lost: one case of each repair. packages/naru/test has the decision tables.
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { eventually, ProcessCluster } from '@naru/testkit';
 import { Agent, request } from 'undici';
 import { portOffsets } from '../../packages/naru/src/spec/ports.ts';

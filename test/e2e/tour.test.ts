@@ -4,7 +4,7 @@ import { cp, lchown, mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'no
 import { tmpdir } from 'node:os';
 import { delimiter, dirname, join } from 'node:path';
 import { eventually, reservePortBase, runProgram } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { ensureJq, ensureKubectl, onPath } from '../../scripts/programs.ts';
 import { commandsOf, linesOf, stepsOf } from './manual.ts';
 import { nodePortOf } from './node-port.ts';

@@ -1,6 +1,6 @@
 /** Runs the curl part of docs/tutorial.md block by block, and compares each block's output with the page. */
 import { eventually } from '@naru/testkit';
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import { normalizeOutput, stepsOf, type Step } from './manual.ts';
 import { quote } from './shell-session.ts';
 

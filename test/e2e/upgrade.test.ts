@@ -1,7 +1,7 @@
 // `naru upgrade` on a hardened cluster whose pods are processes.
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { eventually, ProcessCluster } from '@naru/testkit';
 import { processStartTime } from '../../packages/naru/src/process/process-table.ts';
 import { portOffsets } from '../../packages/naru/src/spec/ports.ts';

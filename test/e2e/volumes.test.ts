@@ -1,7 +1,7 @@
 // Local volumes on process nodes: the data outlives its pod, a restart of the cluster and a move of the data directory.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { eventually, ProcessCluster } from '@naru/testkit';
 import { copyAndMove } from './moved-data-dir.ts';
 

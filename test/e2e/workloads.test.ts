@@ -1,6 +1,6 @@
 // A Deployment on the default cluster: deploy, expose, scale, update, survive faults and a restart, and delete.
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import type { Service } from '@naru/api';
 import { eventually, ProcessCluster } from '@naru/testkit';
 import { request } from 'undici';

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { eventually } from '@naru/testkit';
 import { requireContainerd } from '../containers/container-cluster.ts';
 import { describeFailures, nowMs } from './attempts.ts';

@@ -1,6 +1,6 @@
 // `naru join --control-plane` with an external etcd, which runs on a machine of its own.
 import { globSync } from 'node:fs';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { eventually } from '@naru/testkit';
 import { ensureEtcd } from '../../scripts/programs.ts';
 import { requireContainerd } from '../containers/container-cluster.ts';

@@ -1,5 +1,5 @@
 // Machines that join a cluster with IPv6. They are network namespaces on one switch; nothing leaves this machine.
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { loadBusybox } from '../containers/busybox-image.ts';
 import { requireContainerd } from '../containers/container-cluster.ts';
 import { testIpFamilies } from '../containers/ip-families.ts';

@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { eventually } from '@naru/testkit';
 import { containerNetwork } from '../../packages/naru/src/spec/container-network.ts';
 import { BUSYBOX_IMAGE as image, loadBusybox } from '../containers/busybox-image.ts';

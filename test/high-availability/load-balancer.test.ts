@@ -1,7 +1,7 @@
 // `naru up --load-balancer-pool`: a client on the LAN reaches a Service through whichever machine announces its address.
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { eventually } from '@naru/testkit';
 import { requireContainerd } from '../containers/container-cluster.ts';
 import { Agent } from '../containers/agent.ts';

@@ -1,7 +1,7 @@
 import { copyFile, cp, glob, mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import { eventually } from '@naru/testkit';
 import { Machines } from '../containers/machines.ts';
 import type { Target } from './attempts.ts';

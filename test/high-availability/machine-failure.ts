@@ -1,4 +1,4 @@
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import { eventually } from '@naru/testkit';
 import { announcerOf, awaitAllPods, nodeOn, type Application } from './application.ts';
 import { describeFailures, firstSuccessMs, lastingSuccessMs, longestGapMs, nowMs } from './attempts.ts';

@@ -1,5 +1,5 @@
 // Three control-plane machines of a release are upgraded one at a time. Those of 022c0b7a publish no reports; those of 65c707a0 do.
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { eventually } from '@naru/testkit';
 import { requireContainerd } from '../containers/container-cluster.ts';
 import { ensureRelease } from '../e2e/release.ts';

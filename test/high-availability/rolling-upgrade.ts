@@ -1,4 +1,4 @@
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import { nodeOn, nodePortAt, type Application } from './application.ts';
 import { describeFailures, nowMs } from './attempts.ts';
 import type { MachineCluster } from './machine-cluster.ts';

@@ -1,5 +1,5 @@
 import { basename, join } from 'node:path';
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import type { MachineCluster } from './machine-cluster.ts';
 
 const logs = join(import.meta.dirname, '..', '..', '.cache', 'logs', basename(process.argv[1] ?? '', '.test.ts'));

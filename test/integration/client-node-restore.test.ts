@@ -7,7 +7,7 @@ import {
   type KubernetesListObject,
   type KubernetesObject,
 } from '@kubernetes/client-node';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { startCluster, type Snapshot } from '@naru/naru';
 import { eventually } from '@naru/testkit';
 

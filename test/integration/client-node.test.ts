@@ -16,7 +16,7 @@ import {
   Watch,
   type V1ConfigMap,
 } from '@kubernetes/client-node';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { startCluster } from '@naru/naru';
 import { eventually } from '@naru/testkit';
 

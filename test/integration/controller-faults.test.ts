@@ -1,5 +1,5 @@
 // A sample of the faults that test/robustness/controller-faults.test.ts tries on naru's own controllers.
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { startExplorer } from './controller-faults/explore-controller.ts';
 import { mainScenarios } from './controller-faults/scenarios.ts';
 

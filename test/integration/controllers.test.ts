@@ -1,6 +1,6 @@
 // The controllers together, under RBAC, with the real API server, scheduler and hollow kubelets. Time is frozen.
 import assert from 'node:assert/strict';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import {
   configMaps,
   cronJobs,

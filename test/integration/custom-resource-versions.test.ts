@@ -1,5 +1,5 @@
 // Controllers that find resources by discovery, when a CRD changes what it serves.
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import {
   configMaps,
   customResourceDefinitions,

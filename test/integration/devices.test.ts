@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import type { Pod, ResourceClaim, ResourceSlice } from '@naru/api';
 import { startCluster } from 'naru';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 
 await using cluster = await startCluster({ nodes: 2 });
 await cluster.apply(join(import.meta.dirname, '../../examples/gpus.yaml'));

@@ -18,7 +18,7 @@ import { RestClient } from '@naru/client';
 import { start as startEmbedded } from '@naru/embedded';
 import { start as startIngress } from '@naru/ingress';
 import { selfSignedCertificate, testEnvironment } from '@naru/testkit';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import {
   gatewayClasses,
   gatewayController,

@@ -1,7 +1,7 @@
 // Test clusters with IPv6.
 import { familyOf, podIPsOf, type EndpointSlice, type Node, type Pod, type Service } from '@naru/api';
 import { startCluster } from 'naru';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 
 const manifest = `
 apiVersion: v1

@@ -1,5 +1,5 @@
 // Time is frozen and the cluster settles before each count, so the counts do not depend on the machine's speed.
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { RestClient } from '@naru/client';
 import { start } from '@naru/embedded';
 import { testEnvironment } from '@naru/testkit';

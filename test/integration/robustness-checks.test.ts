@@ -1,5 +1,5 @@
 // The checks of `npm run robustness -- cluster`, on histories with known faults.
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { checkHolders, checkNodes } from '../robustness/naru-up/leadership.ts';
 import { growing } from '../robustness/naru-up/memory-trend.ts';
 import { checkTellings, type Telling, type ToldEvent } from '../robustness/naru-up/told-events.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { RestClient } from '@naru/client';
 import { testEnvironment } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { startComponents } from '../../packages/embedded/src/cluster-components.ts';
 import { OperationQueue } from '../../packages/embedded/src/operation-queue.ts';
 import { ClusterTime } from '../../packages/embedded/src/time/cluster-time.ts';

@@ -1,5 +1,5 @@
 // The small comparisons with upstream's recorded answers. They share a file to load the API server once.
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { allocationComparison } from '../interop/allocation/allocation-comparison.ts';
 import { replay } from '../interop/comparison.ts';
 import { admissionComparison } from '../interop/differential/admission-comparison.ts';

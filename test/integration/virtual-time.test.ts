@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';
 import { mock } from 'node:test';
 import { BatchV1Api, CoreV1Api, KubeConfig, makeInformer } from '@kubernetes/client-node';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { startCluster, type ClusterObject } from '@naru/naru';
 import { eventually } from '@naru/testkit';
 

@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { allocationCases } from './allocation/allocation-cases.ts';
 import { allocationComparison } from './allocation/allocation-comparison.ts';
 import { compareLive } from './comparison.ts';

@@ -1,5 +1,5 @@
 // CORPUS=REGEXP selects requests by name. DIFFERENCES=FILE writes all differences to a file, the listed ones too.
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { compareLive } from './comparison.ts';
 import { corpusComparison } from './differential/corpus-comparison.ts';
 import { withoutUpstream as skip } from './upstream-programs.ts';

@@ -1,6 +1,6 @@
 // A Go program (client-go/main.go) reads every object of examples/apps and writes it back. Nothing may change.
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { startCluster, type Cluster } from '@naru/naru';
 import { eventually, runProgram } from '@naru/testkit';
 import { ensureClientGo } from '../../scripts/programs.ts';

@@ -1,7 +1,7 @@
 /** Compares naru with upstream, either live or from a recording. Importing a comparison neither fetches nor starts upstream. */
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import { formatRecording, parseRecording, type NamedRequest } from './recording.ts';
 
 export type Side = 'ours' | 'upstream';

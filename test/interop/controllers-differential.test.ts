@@ -2,7 +2,7 @@
 // to the same objects, but for what controllers/known-differences.ts lists with its reason.
 import { writeFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { ControlPlane } from './controllers/control-plane.ts';
 import { knownDifferences } from './controllers/known-differences.ts';
 import { observeAll, type Observed } from './controllers/observed.ts';

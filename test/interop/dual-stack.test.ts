@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { componentMain, eventually, runProgram } from '@naru/testkit';
 import { containerNetwork, namespaceFile } from '../../packages/naru/src/spec/container-network.ts';
 import { field, startContainerCluster } from '../containers/container-cluster.ts';

@@ -1,7 +1,7 @@
 // A Go operator's test suite (envtest/) runs on `naru envtest`, and on etcd and kube-apiserver to show that its expectations are upstream's.
 import { mkdir, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { runProgram } from '@naru/testkit';
 import { ensureClientGo, ensureEtcd, ensureKubectl } from '../../scripts/programs.ts';
 import { upstreamProgram, withoutUpstream } from './upstream-programs.ts';

@@ -5,7 +5,7 @@ import { cpSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { componentMain, eventually } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 
 const scratch = mkdtempSync(join(tmpdir(), 'naru-lock-'));
 const children: ChildProcess[] = [];

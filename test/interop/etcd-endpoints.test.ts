@@ -4,7 +4,7 @@ import { readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { checkEndpoint, EtcdClient } from '@naru/etcd-client';
 import { componentMain, eventually, StoreCluster } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { ApiFixture } from '../../packages/apiserver/test/api-fixture.ts';
 
 const run = promisify(execFile);

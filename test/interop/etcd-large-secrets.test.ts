@@ -1,5 +1,5 @@
 // Real sizes: more Secrets than one JavaScript string can hold, for a server that starts and for a client that lists.
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { secrets } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { EtcdClient } from '@naru/etcd-client';

@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { eventually, ProcessCluster, RealEtcdCluster, runProgram } from '@naru/testkit';
 import { Agent, request } from 'undici';
 import { savedCluster } from '../../packages/naru/src/state/saved-options.ts';

@@ -1,6 +1,6 @@
 // The tests of the etcd client and of the API server's storage, on etcd instead of kv-raft: both stores must behave the same.
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 
 const packages = join(import.meta.dirname, '..', '..', 'packages');
 const files = [

@@ -1,5 +1,5 @@
 // `explore()` raises no false alarm for a controller that was not written for it: the one for Deployments in kube-controller-manager.
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { startCluster } from '@naru/naru';
 import { upstreamProgram, withoutUpstream } from './upstream-programs.ts';
 

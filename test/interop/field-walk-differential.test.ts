@@ -1,6 +1,6 @@
 // KINDS=Pod,Service limits the walk. FINDINGS=FILE writes all differences to a file. ENCODING=protobuf sends all creates, and reads
 // all responses, as protobuf.
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { compareLive } from './comparison.ts';
 import { fieldWalkComparison } from './field-walk/field-walk-comparison.ts';
 import { withoutUpstream as skip } from './upstream-programs.ts';

@@ -1,6 +1,6 @@
 // The launchers of `naru envtest` and upstream's binaries get the same command lines. Each ends before a server starts.
 import { basename, join } from 'node:path';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { componentMain, runProgram } from '@naru/testkit';
 import { ensureEtcd } from '../../scripts/programs.ts';
 import { upstreamProgram, withoutUpstream as skip } from './upstream-programs.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { startCluster, type ExploreOptions, type ExploreReport, type Fault, type RunOperatorOptions } from '@naru/naru';
 import { runProgram } from '@naru/testkit';
 import { ensureClientGo } from '../../scripts/programs.ts';

@@ -1,5 +1,5 @@
 import { connect } from 'node:tls';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { reactionTo, violations } from '../../packages/apiserver/test/http2-violations.ts';
 import { ApiserverUnderTest } from './differential/apiserver-under-test.ts';
 import { withoutUpstream as skip } from './upstream-programs.ts';

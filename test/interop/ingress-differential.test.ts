@@ -1,5 +1,5 @@
 // CORPUS=REGEXP selects cases by name.
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { compareLive } from './comparison.ts';
 import { ingressComparison } from './ingress/ingress-comparison.ts';
 

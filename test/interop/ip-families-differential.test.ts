@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { compareLive } from './comparison.ts';
 import { ipFamilyComparison } from './differential/ip-family-comparison.ts';
 import { withoutUpstream as skip } from './upstream-programs.ts';

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { eventually, freePort, StoreCluster } from '@naru/testkit';
 import { withoutUpstream, upstreamProgram } from './upstream-programs.ts';
 

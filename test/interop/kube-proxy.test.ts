@@ -1,6 +1,6 @@
 // Runs the cases of naru's kube-proxy on upstream's, to show that their expectations are upstream's behavior.
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { withoutUpstream as skip, upstreamProgram } from './upstream-programs.ts';
 
 const cases = (name: string): string => join(import.meta.dirname, '..', 'containers', `${name}.test.ts`);

@@ -7,7 +7,7 @@ import { mkdir, mkdtemp, readdir, readFile, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import type { Pod } from '@naru/api';
 import { readKubeconfig, kubeconfigTls } from '@naru/component';
 import { decodeYaml } from '@naru/component/configuration';

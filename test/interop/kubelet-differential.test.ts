@@ -2,7 +2,7 @@
 // have the same mounts, modes, owners, statuses and events. CASES=REGEXP selects cases; OBSERVED=DIRECTORY keeps what both nodes did.
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import type { Node } from '@naru/api';
 import { eventually } from '@naru/testkit';
 import { parseThresholds } from '../../packages/kubelet/src/plan/eviction.ts';

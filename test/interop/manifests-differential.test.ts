@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { compareLive } from './comparison.ts';
 import { manifestsComparison } from './differential/manifests-comparison.ts';
 import { withoutUpstream as skip } from './upstream-programs.ts';

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { text as readText } from 'node:stream/consumers';
 import { RestClient } from '@naru/client';
 import { parseConfig, defaultConfig, type SchedulerConfig } from '@naru/scheduler';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import {
   invalidConfigs,
   notPortableConfigs,

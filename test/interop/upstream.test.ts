@@ -1,7 +1,7 @@
 // Kubernetes' own components on our API server, in protobuf, and ours on its API server.
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { eventually } from '@naru/testkit';
 import { Agent, request } from 'undici';
 import { UpstreamParts } from './upstream-parts.ts';

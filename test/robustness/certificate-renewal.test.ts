@@ -3,7 +3,7 @@ import { X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { configMaps, type KubeObject } from '@naru/api';
 import { followKubeconfig, RestClient } from '@naru/client';
 import { silentLogger, systemClock } from '@naru/component';

@@ -1,6 +1,6 @@
 // Each component of a `naru up` cluster is killed in turn while a Deployment scales.
 import { ProcessCluster } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { crashWhileScaling, scalingComponents } from '../e2e/workloads/component-crash.ts';
 import { HelloDeployment } from '../e2e/workloads/hello-deployment.ts';
 

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { execFile } from 'node:child_process';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { eventually } from '@naru/testkit';
 import { Agent, request } from 'undici';
 import { apply, field, networkOf, socketOf, startContainerCluster } from '../containers/container-cluster.ts';

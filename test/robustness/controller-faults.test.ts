@@ -1,5 +1,5 @@
 // Every fault at every write and watch event of seven controllers.
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { startExplorer } from '../integration/controller-faults/explore-controller.ts';
 import { furtherScenarios, mainScenarios } from '../integration/controller-faults/scenarios.ts';
 

@@ -1,6 +1,6 @@
 // Grows each list and map of the kinds that controllers act on tenfold. A real API server defaults and validates each object, and
 // all controllers then see it on a fake one, whose own work is small. FIELDS=REGEXP selects cases by their titles.
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import {
   builtInResources,
   isNotFound,

@@ -2,7 +2,7 @@
 import type { Ingress, Service, Stored } from '@naru/api';
 import { encodeYaml } from '@naru/component/configuration';
 import { listOf, mapOf, superlinearSteps, type GrowthScenario, type Measure } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { recordTypes } from '../../packages/cluster-dns/src/message/resource-record.ts';
 import { lookUp } from '../../packages/cluster-dns/src/plan/cluster-names.ts';
 import { newView } from '../../packages/cluster-dns/test/fixtures.ts';

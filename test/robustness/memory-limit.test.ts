@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { makeBundles } from '@naru/bundler';
 import { eventually, ProcessCluster, runProgram } from '@naru/testkit';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { MemoryCgroup, whyNoMemoryCgroup } from './memory-cgroup.ts';
 
 const NS = '/api/v1/namespaces/fill';

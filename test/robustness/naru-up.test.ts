@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { runIsolated, whyNoIsolation } from './naru-up/isolation.ts';
 import type { RoundReport, ScenarioOptions } from './naru-up/scenario.ts';
 

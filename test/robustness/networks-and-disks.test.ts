@@ -1,5 +1,5 @@
 // The faults that need root: network partitions and full disks. The others are in robustness.test.ts.
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { whyNoNamespaces } from './network.ts';
 import { whyNoMounts } from './scenario.ts';
 import { survive } from './survive.ts';

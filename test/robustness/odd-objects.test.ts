@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { deployments, endpointSlices, namespaces, nodes, pods, services, type KubeObject, type Node } from '@naru/api';
 import { eventually, selfSignedCertificate } from '@naru/testkit';
 import { nodeSample, runningStatus } from './odd-objects/application-data.ts';

@@ -1,5 +1,5 @@
 import { SeededRandom } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { Cluster } from './cluster.ts';
 import { wipeMember } from './nemesis.ts';
 import { runScenario } from './scenario.ts';

@@ -1,6 +1,6 @@
 // The store's leader of a `naru up` cluster is killed and restarted again and again, under writes.
 import { ProcessCluster } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { failOver } from '../e2e/failover.ts';
 
 const FAILOVERS = 10;

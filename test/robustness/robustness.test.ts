@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { survive } from './survive.ts';
 
 // Real members, clients and watchers under real faults. What everybody saw is checked: linearizable, all guarantees of

@@ -1,4 +1,4 @@
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import { runScenario, type ScenarioOptions } from './scenario.ts';
 
 /** Runs a scenario with a fixed seed, and asserts that every fault happened and no guarantee was broken. */

@@ -1,6 +1,6 @@
 // `npm run test:autoscaling`: a HorizontalPodAutoscaler with all defaults follows what real pods use: up within two minutes or so, and
 // down once that was right for five minutes.
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { ProcessCluster } from '@naru/testkit';
 import { ensureContainerd } from '../../scripts/programs.ts';
 import { startContainerCluster } from '../containers/container-cluster.ts';

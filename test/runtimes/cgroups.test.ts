@@ -6,7 +6,7 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } fro
 import { cpus, tmpdir, totalmem } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { events, nodes, parseQuantity, pods, type Container, type Pod, type PodSpec } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { parseFlags } from '@naru/component';
@@ -181,14 +181,14 @@ async function checkDriver(t: Test, driver: string): Promise<void> {
   if (hasSystemd) await run('systemctl', ['daemon-reload']);
   const allocatable = Math.floor((totalmem() - 300 * MIB) / PAGE_BYTES) * PAGE_BYTES;
   const allShares = Math.floor((cpus().length * 1000 - 100) * 1.024);
-  t.has(settingsOf(pathOf(driver)), { weight: weightOf(allShares), memory: allocatable }, 'kubepods');
+  t.match(settingsOf(pathOf(driver)), { weight: weightOf(allShares), memory: allocatable }, 'kubepods');
   t.equal(settingsOf(pathOf(driver, 'burstable')).weight, weightOf(768), 'the Burstable class');
   t.equal(settingsOf(pathOf(driver, 'besteffort')).weight, weightOf(2), 'the BestEffort class');
   t.same(settingsOf(burstable.pod), { weight: weightOf(768), quota: 100_000, memory: 64 * MIB, pids: 200 }, 'a pod');
-  t.has(settingsOf(bestEffort.pod), { weight: weightOf(2), quota: -1, pids: 200 }, 'a BestEffort pod');
+  t.match(settingsOf(bestEffort.pod), { weight: weightOf(2), quota: -1, pids: 200 }, 'a BestEffort pod');
   t.equal(started.get('pod-level')?.status?.qosClass, 'Guaranteed');
   for (const group of Object.values(podLevel))
-    t.has(settingsOf(group), { quota: 50_000, memory: 64 * MIB }, 'pod-level limits');
+    t.match(settingsOf(group), { quota: 50_000, memory: 64 * MIB }, 'pod-level limits');
   const [swapFile, noSwap] = isV2 ? ['memory.swap.max', 0] : ['memory.memsw.limit_in_bytes', 64 * MIB];
   t.equal(Number(read(burstable.container, swapFile)), noSwap, 'no swap');
   t.equal(statusOf('hungry')?.state?.terminated?.exitCode, isV2 ? 137 : 3, 'only cgroup v2 kills the whole container');
@@ -204,7 +204,7 @@ async function checkDriver(t: Test, driver: string): Promise<void> {
   });
   await client.patch(pods, 'burstable', 'merge', { spec: { containers } }, { namespace });
   await eventually(() => settingsOf(burstable.container).memory === 96 * MIB, patience);
-  t.has(settingsOf(burstable.pod), { weight: weightOf(1280), quota: 150_000, memory: 96 * MIB }, 'a resized pod');
+  t.match(settingsOf(burstable.pod), { weight: weightOf(1280), quota: 150_000, memory: 96 * MIB }, 'a resized pod');
   t.equal(settingsOf(pathOf(driver, 'burstable')).weight, weightOf(1280), 'its class');
 
   for (const name of started.keys()) await client.delete(pods, name, { namespace });

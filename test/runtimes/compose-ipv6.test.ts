@@ -1,6 +1,6 @@
 // docker-compose.ipv6.yml.
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { runProgram } from '@naru/testkit';
 import { loadBusybox } from '../containers/busybox-image.ts';
 import { ComposeProject } from '../containers/compose-project.ts';

@@ -1,7 +1,7 @@
 // Docker Compose beyond the main path of test/containers/compose.test.ts. The README's commands create the cluster and its workloads.
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { eventually, ProcessCluster } from '@naru/testkit';
 import { ensureContainerd } from '../../scripts/programs.ts';
 import { dashboardUrlIn } from '../e2e/browser.ts';

@@ -4,7 +4,7 @@ import { Resolver } from 'node:dns/promises';
 import { once } from 'node:events';
 import { appendFile, cp, mkdir, readdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { delimiter, dirname, join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { eventually, reservePortBase, runProgram } from '@naru/testkit';
 import { defaultNodePorts } from '../../packages/naru/src/backends/docker/container-spec.ts';
 import { ensureImage } from '../../packages/naru/src/backends/docker/image.ts';

@@ -6,7 +6,7 @@ import { mkdir, mkdtemp, open, readdir, readFile, rename, rm, writeFile } from '
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { unmountBelow } from '@naru/node';
 import { eventually, reservePortBase } from '@naru/testkit';
 import { imageArchitecture } from '../../packages/naru/src/host/images/built-in-images.ts';

@@ -1,5 +1,5 @@
 // The usage that annotations set on hollow pods, through metrics-server to kubectl and the autoscaler.
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { eventually, ProcessCluster } from '@naru/testkit';
 
 await using cluster = await ProcessCluster.start({

@@ -7,7 +7,7 @@ import { mkdtemp } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import type { Container } from '@naru/api';
 import { removeTree, unmountTree } from '@naru/node';
 import { eventually, reservePortBase } from '@naru/testkit';

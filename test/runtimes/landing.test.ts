@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { ProcessCluster } from '@naru/testkit';
 import { reserveNodePorts } from '../containers/container-cluster.ts';
 import { testLandingExample } from '../containers/subjects/landing.ts';

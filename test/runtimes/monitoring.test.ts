@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { cp, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { eventually, runProgram } from '@naru/testkit';
 import { ensureContainerd, ensurePrometheus } from '../../scripts/programs.ts';
 import { startMachines } from '../containers/machines.ts';

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { cidrContains, parseCidr, parseIp, type Node, type Pod } from '@naru/api';
 import { readMounts, removeTree, unmountTree } from '@naru/node';
 import { eventually, ProcessCluster, reservePortBase } from '@naru/testkit';

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { mkdir, readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import type { Pod } from '@naru/api';
 import { removeTree } from '@naru/node';
 import { eventually } from '@naru/testkit';

@@ -1,6 +1,6 @@
 // Container nodes with IPv6, as a user without root.
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { reservePortBase, runProgram } from '@naru/testkit';
 import { ensureRootless } from '../../scripts/programs.ts';
 import { BUSYBOX_IMAGE, writeBusyboxImage } from '../containers/busybox-image.ts';

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { eventually, reservePortBase } from '@naru/testkit';
 import { ControlClient } from '../../packages/naru/src/supervisor/control-client.ts';
 import { ensureNginx, ensureRootless } from '../../scripts/programs.ts';

@@ -4,7 +4,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { eventually } from '@naru/testkit';
 import { request } from 'undici';
 import { requireContainerd, startContainerCluster } from '../containers/container-cluster.ts';

@@ -4,7 +4,7 @@ import { execFileSync, spawn } from 'node:child_process';
 import { chownSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { removeTree } from '@naru/node';
 import { eventually, runProgram } from '@naru/testkit';
 import { unitName, unitText } from '../../packages/naru/src/host/systemd/unit-file.ts';

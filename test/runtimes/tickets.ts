@@ -2,7 +2,7 @@
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import { eventually } from '@naru/testkit';
 import { request } from 'undici';
 

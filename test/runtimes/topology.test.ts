@@ -1,7 +1,7 @@
 // The network topology cases in each mode of kube-proxy, on one cluster that changes from mode to mode.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { reservePortBase } from '@naru/testkit';
 import { machineLimits } from '../../scripts/machine-limits.ts';
 import { hasIpvs } from '../../scripts/programs.ts';

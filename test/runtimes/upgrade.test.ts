@@ -1,7 +1,7 @@
 // `naru upgrade` of a control-plane machine and a worker that run under release 3c4077a, and then under this version.
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { containerNetwork } from '../../packages/naru/src/spec/container-network.ts';
 import { ControlClient } from '../../packages/naru/src/supervisor/control-client.ts';
 import { BUSYBOX_IMAGE as image, loadBusybox } from '../containers/busybox-image.ts';

@@ -1,6 +1,6 @@
 /** Uses WordPress through the HTTPS ingress with Chromium, which sends each cookie as its own HTTP/2 header field. */
 import { randomBytes } from 'node:crypto';
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import type { ProcessCluster } from '@naru/testkit';
 import { containerNetwork, namespaceFile } from '../../packages/naru/src/spec/container-network.ts';
 import { launchBrowserIn, openPage } from '../e2e/browser.ts';

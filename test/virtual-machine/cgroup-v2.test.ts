@@ -1,5 +1,5 @@
 // The tests that depend on the cgroup version, in a virtual machine with systemd, cgroup v2 and AppArmor.
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { ensureAppArmorParser } from '../../scripts/programs.ts';
 import { requireContainerd } from '../containers/container-cluster.ts';
 import { runTests } from './virtual-machine.ts';

@@ -3,7 +3,7 @@
 import { execFileSync } from 'node:child_process';
 import { existsSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { eventually } from '@naru/testkit';
 import { importImages } from '../../packages/naru/src/host/containerd/container-runtimes.ts';
 import { clusterRoot } from '../../packages/naru/src/host/rootless/namespace-processes.ts';

@@ -11,7 +11,7 @@ import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { stripVTControlCharacters } from 'node:util';
 import { build, stop } from 'esbuild';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { makeBundles } from '@naru/bundler';
 import { isMachineLimit } from '../../scripts/machine-limits.ts';
 import { ensureMke2fs, ensureSystemd, ensureVirtualMachine, type VirtualMachine } from '../../scripts/programs.ts';

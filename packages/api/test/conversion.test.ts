@@ -8,7 +8,7 @@ import {
   type UnstructuredObject,
   validateSchema,
 } from '@naru/api';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 
 await t.test('kinds with one shape are stored as they are', (t) => {
   t.equal(conversionOf(pods), undefined);

@@ -1,5 +1,5 @@
 import fc from 'fast-check';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { parseDuration } from '@naru/component';
 import { CronScheduleError, parseCronSchedule } from '../src/cron-schedule.ts';
 

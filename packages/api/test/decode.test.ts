@@ -9,7 +9,7 @@ import {
   validateSchema,
 } from '@naru/api';
 import fc from 'fast-check';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 
 const podGvk = { group: '', version: 'v1', kind: 'Pod' };
 

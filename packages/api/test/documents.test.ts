@@ -19,7 +19,7 @@ import {
 } from '@naru/api';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 
 /** Paths and methods of upstream's API, as client-node's generated clients know them. */
 function upstreamOperations(): Map<string, Set<string>> {

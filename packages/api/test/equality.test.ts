@@ -1,6 +1,6 @@
 import { cloneJson, equalJson, semanticDeepEqual, shareJson } from '@naru/api';
 import fc from 'fast-check';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 
 await t.test('two notions of equality: the same JSON, and the same to the API', (t) => {
   const table: readonly (readonly [unknown, unknown, { readonly json: boolean; readonly semantic: boolean }])[] = [

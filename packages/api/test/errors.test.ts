@@ -30,7 +30,7 @@ import {
   pathOf,
   pods,
 } from '@naru/api';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 
 const podResource = { group: '', resource: 'pods' };
 const deploymentResource = { group: 'apps', resource: 'deployments' };

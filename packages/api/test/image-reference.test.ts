@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { defaultPullPolicy } from '../src/image-reference.ts';
 
 const digest = `@sha256:${'0'.repeat(64)}`;

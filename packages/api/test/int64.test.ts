@@ -1,6 +1,6 @@
 import { cloneJson, equalJson, isJsonObject, parseJson, semanticDeepEqual } from '@naru/api';
 import fc from 'fast-check';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 
 await t.test('every int64 keeps its digits, wherever it is in the text', (t) => {
   const int64 = fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n });

@@ -1,6 +1,6 @@
 import { isIP, SocketAddress } from 'node:net';
 import fc from 'fast-check';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { cidrContains, cidrCovers, formatCidr, formatIp, maskedCidr, parseCidr, parseIp } from '../src/index.ts';
 
 const canonical = (text: string): string | undefined => {

@@ -1,5 +1,5 @@
 /** Lists by key and sets that updates have left with several elements of one name, as upstream's table of duplicates has them. */
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import {
   applyConfiguration,
   isStatusError,

@@ -1,5 +1,5 @@
 /** Server-side apply and managedFields, in upstream's cases and words. */
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import fc from 'fast-check';
 import {
   applyConfiguration,

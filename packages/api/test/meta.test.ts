@@ -23,7 +23,7 @@ import {
   setCondition,
   splitKey,
 } from '@naru/api';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 
 await t.test('controller references', (t) => {
   const owner = { metadata: { name: 'web', namespace: 'default', uid: 'u-1' } };

@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { formatNodeGroup, nodesOfGroups, parseNodeGroup, type NodeGroup } from '../src/node-group.ts';
 
 await t.test('a group is parsed in any order of its fields, and formatted back', async (t) => {

@@ -10,7 +10,7 @@ import {
   tolerates,
   tolerationFinder,
 } from '@naru/api';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 
 const node: Node = {
   apiVersion: 'v1',

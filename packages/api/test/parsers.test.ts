@@ -1,5 +1,5 @@
 // Parsers of what users write: whatever the text, it is read or refused by the parser's own error, and what is written is read back.
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import fc from 'fast-check';
 import {
   escapeFieldValue,

@@ -9,7 +9,7 @@ import {
   StatusError,
 } from '@naru/api';
 import fc from 'fast-check';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 
 function refusal(run: () => unknown): string {
   try {

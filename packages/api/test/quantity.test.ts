@@ -1,6 +1,6 @@
 import { canonicalQuantity, newMilliQuantity, newQuantity, parseQuantity, Quantity } from '@naru/api';
 import fc from 'fast-check';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 
 await t.test('the canonical text is upstream’s', (t) => {
   const table: readonly (readonly [string | number, string])[] = [

@@ -10,7 +10,7 @@ import {
   type LabelSelector,
 } from '@naru/api';
 import fc from 'fast-check';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 
 function messageOf(run: () => unknown): string {
   try {

@@ -1,5 +1,5 @@
 /** Custom resources' schemas: pruning, defaulting, validation; JSON paths. */
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import {
   applySchemaDefaults,
   cloneJson,

@@ -8,7 +8,7 @@
  * Lists have commas; each verb on each resource is a row. `/NAME` is in no namespace, `*` stands for all verbs.
  */
 import type { KubeObject } from '@naru/api';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import type { UserInfo } from '../src/authentication/authenticator.ts';
 import type { AuthorizationAttributes } from '../src/authorization/authorizer.ts';
 import { bootstrapPolicy } from '../src/authorization/bootstrap-policy.ts';

@@ -1,5 +1,5 @@
 /** The ingress, cluster-dns and metrics-server may write only their own objects. */
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { ApiFixture, startVirtualStore } from './api-fixture.ts';
 
 await using store = await startVirtualStore();

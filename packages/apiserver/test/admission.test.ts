@@ -20,7 +20,7 @@ import {
   type Resource,
 } from '@naru/api';
 import { signingRequestFor } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { readAdmissionConfig } from '../src/admission/admission-config.ts';
 import type { UserInfo } from '../src/authentication/authenticator.ts';
 import { bootstrapPolicy } from '../src/authorization/bootstrap-policy.ts';

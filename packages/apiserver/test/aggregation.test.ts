@@ -8,7 +8,7 @@ import { connect, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TLSSocket } from 'node:tls';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { alternativeNames, CertificateSigner, DynamicTls, selfSign } from '@naru/component';
 import { eventually, runProgram, selfSignedCertificate } from '@naru/testkit';
 import { ApiFixture, startStore, type Answer } from './api-fixture.ts';

@@ -1,7 +1,7 @@
 /** docs/reference/resources.md says what the server serves. `UPDATE=1` writes its table. */
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { parseApiVersion } from '@naru/api';
 import { hasOwnStrategy } from '../src/registry/strategies/strategies.ts';
 import { ApiFixture, startVirtualStore } from './api-fixture.ts';

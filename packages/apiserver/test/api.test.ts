@@ -1,5 +1,5 @@
 /** The API as its clients see it, on the in-memory store; test/interop/etcd-store.test.ts runs the same on etcd. */
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { ApiFixture, startStore, type Answer, type Body, type Event } from './api-fixture.ts';
 
 const configMaps = '/api/v1/namespaces/default/configmaps';

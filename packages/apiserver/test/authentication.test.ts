@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { connect, createServer, type TLSSocket } from 'node:tls';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { createAuthenticator } from '../src/authentication/cluster-authenticator.ts';
 import { ServiceAccountTokens } from '../src/authentication/service-account-tokens.ts';
 import { parseTokenFile } from '../src/authentication/token-file-authenticator.ts';

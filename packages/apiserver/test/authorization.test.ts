@@ -1,5 +1,5 @@
 import { findResourceByKind, parseApiVersion, type KubeObject, type PolicyRule } from '@naru/api';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import type { UserInfo } from '../src/authentication/authenticator.ts';
 import type { AuthorizationAttributes } from '../src/authorization/authorizer.ts';
 import { bootstrapPolicy } from '../src/authorization/bootstrap-policy.ts';

@@ -1,6 +1,6 @@
 /** What makes no sense is refused with upstream's code, reason and message; nothing hangs, nothing dies. */
 import { once } from 'node:events';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { componentMain, runProgram, settle } from '@naru/testkit';
 import { ApiFixture, startVirtualStore, type RequestOptions } from './api-fixture.ts';
 

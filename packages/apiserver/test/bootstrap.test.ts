@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { BATCH_PATH, prefixRangeEnd } from '@naru/etcd';
 import { StoreRecorder } from '@naru/testkit';
 import { bootstrapObjects } from '../src/registry/bootstrap-objects.ts';

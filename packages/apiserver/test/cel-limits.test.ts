@@ -1,6 +1,6 @@
 /** CEL cost limits through the API: the estimate when an expression is defined, and the actual cost when it runs. */
 import { mock } from 'node:test';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import type { UnstructuredObject } from '@naru/api';
 import { formatFieldError } from '@naru/api';
 import { CostBudget, MATCH_CONDITIONS_COST_MAX, PER_CALL_COST_MAX, REQUEST_COST_MAX } from '@naru/cel';

@@ -1,7 +1,7 @@
 import { X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { parseFlags } from '@naru/component';
 import { selfSignedCertificate } from '@naru/testkit';
 import { apiserverFlags, toOptions } from '../src/flags.ts';

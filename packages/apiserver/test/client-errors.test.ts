@@ -5,7 +5,7 @@ import { text } from 'node:stream/consumers';
 import { connect as connectTls } from 'node:tls';
 import { handleClientError, systemClock } from '@naru/component';
 import { selfSignedCertificate } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { ApiFixture, startStore, startVirtualStore } from './api-fixture.ts';
 
 await t.test('a malformed request gets 400, and a connection that times out is closed silently', async (t) => {

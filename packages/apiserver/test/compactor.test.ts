@@ -1,7 +1,7 @@
 import { silentLogger } from '@naru/component';
 import { EtcdError, type StatusResponse, type TxnResponse } from '@naru/etcd';
 import { VirtualClock } from '@naru/testkit';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { ALARM_POLL_MS, FULL_RETENTION_MS, runCompactor } from '../src/storage/compactor.ts';
 
 /** Runs a compactor on a store that is only a revision and an alarm. */

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { parseFlags } from '@naru/component';
 import { testEnvironment } from '@naru/testkit';
 import type { ApiserverConfig } from '../src/config.ts';

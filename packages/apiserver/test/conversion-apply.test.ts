@@ -1,5 +1,5 @@
 /** Server-side apply across versions that a webhook converts: what is owned is owned in the version in which it was set. */
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { settle } from '@naru/testkit';
 import { ApiFixture, startStore, type Answer } from './api-fixture.ts';
 import { convertAll, ConversionHook } from './conversion-hook.ts';

@@ -1,5 +1,5 @@
 /** CustomResourceDefinitions with several versions and a webhook that converts between them. */
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { eventually, settle } from '@naru/testkit';
 import { ApiFixture, startStore, type Answer, type Body, type Event } from './api-fixture.ts';
 import { convert, convertAll, ConversionHook, type Gadget, type Respond } from './conversion-hook.ts';

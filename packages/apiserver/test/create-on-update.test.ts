@@ -1,6 +1,6 @@
 /** PUT and server-side apply follow one rule when the object does not exist. */
 import { settle } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { ApiFixture, startVirtualStore, type Answer } from './api-fixture.ts';
 
 const leases = '/apis/coordination.k8s.io/v1/namespaces/default/leases';

@@ -1,5 +1,5 @@
 /** Server-side apply of custom resources, whose schema says what is owned as a whole and what by its parts; in several versions. */
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { settle } from '@naru/testkit';
 import { ApiFixture, startVirtualStore, type Answer } from './api-fixture.ts';
 

@@ -1,5 +1,5 @@
 /** The schema of a custom resource over its life: writes, reads after a schema change, and data stored under laxer rules. */
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { settle } from '@naru/testkit';
 import { ApiFixture, etcdClientOf, startVirtualStore, type Answer } from './api-fixture.ts';
 

@@ -3,7 +3,7 @@ import assert from 'node:assert';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { runProgram, settle } from '@naru/testkit';
 import { ApiFixture, startStore, startVirtualStore, type Answer } from './api-fixture.ts';
 import { startProxy } from './kubectl-proxy.ts';

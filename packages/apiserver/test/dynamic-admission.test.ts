@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { selfSignedCertificate, settle } from '@naru/testkit';
 import { ApiFixture, startStore, type Answer } from './api-fixture.ts';
 

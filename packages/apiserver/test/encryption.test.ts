@@ -1,5 +1,5 @@
 /** Values encrypted in the store. */
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { parseEncryptionConfig } from '../src/storage/encryption/encryption-config.ts';
 import { ApiFixture, etcdClientOf, startStore } from './api-fixture.ts';
 

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { silentLogger } from '@naru/component';
 import { FastForwardClock } from '@naru/testkit';
 import { checkStoreEndpoints } from '../src/endpoint-check.ts';

@@ -1,5 +1,5 @@
 /** Event writes when the store has lost the lease that they share. */
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { eventually } from '@naru/testkit';
 import { ApiFixture, etcdClientOf, startStore, startVirtualStore, type Answer } from './api-fixture.ts';
 import { StoreProxy } from './store-proxy.ts';

@@ -1,5 +1,5 @@
 import { parseFlags } from '@naru/component';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { apiserverFlags, toOptions } from '../src/flags.ts';
 import { ignoredRuntimeConfig } from '../src/runtime-config.ts';
 

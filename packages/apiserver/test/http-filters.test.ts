@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { acceptStream, silentLogger } from '@naru/component';
 import { InProcessNetwork, settle, testEnvironment, VirtualClock } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { parseAuditPolicy } from '../src/audit/audit-policy.ts';
 import { Auditor } from '../src/audit/auditor.ts';
 import type { UserInfo } from '../src/authentication/authenticator.ts';

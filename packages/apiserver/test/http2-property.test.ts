@@ -5,7 +5,7 @@ import { connect, type TLSSocket } from 'node:tls';
 import type { Header } from '@naru/component/http2';
 import { RawHttp2Client, selfSignedCertificate } from '@naru/testkit';
 import fc from 'fast-check';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { ApiFixture, startStore } from './api-fixture.ts';
 
 await using store = await startStore();

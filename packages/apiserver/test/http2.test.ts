@@ -13,7 +13,7 @@ import { text } from 'node:stream/consumers';
 import { connect as connectTls, type TLSSocket } from 'node:tls';
 import { DynamicTls } from '@naru/component';
 import { eventually, TestAuthority } from '@naru/testkit';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { ApiFixture, startStore } from './api-fixture.ts';
 import { answerOf, closeOf, type Http2Answer } from './http2-client.ts';
 import { reactionTo, violations } from './http2-violations.ts';
@@ -87,7 +87,7 @@ await t.test('a TLS renegotiation closes the connection', async (t) => {
 await t.test("ALPN prefers HTTP/2, with upstream's settings", async (t) => {
   t.equal(await negotiated(api, ['http/1.1', 'h2']), 'h2');
   t.equal(await negotiated(api, ['http/1.1']), 'http/1.1');
-  t.has((await open(t)).remoteSettings, {
+  t.match((await open(t)).remoteSettings, {
     maxConcurrentStreams: 100,
     initialWindowSize: 262_144,
     maxFrameSize: 262_144,
@@ -102,7 +102,7 @@ await t.test('client certificates and repeated impersonation headers identify th
   t.match((await post(session, path, {})).text, '"username":"ann"');
   const groups = Array.from({ length: 300 }, (_, i) => `a, ${i}`);
   const answer = await post(session, path, {}, { 'impersonate-user': 'bob', 'impersonate-group': groups });
-  t.has(JSON.parse(answer.text), { status: { userInfo: { username: 'bob', groups } } });
+  t.match(JSON.parse(answer.text), { status: { userInfo: { username: 'bob', groups } } });
 });
 
 await t.test(
@@ -189,8 +189,8 @@ await t.test('the proxy translates to and from HTTP/1.1', async (t) => {
   const proxy = `${pods}/web:${(backend.address() as AddressInfo).port}/proxy`;
 
   const answer = await post(session, `${proxy}/`, { a: 1 }, { ':authority': 'api.test', cookie: ['a=1', 'b=2'] });
-  t.has(answer.headers, { etag: '"a"', 'set-cookie': ['a=1', 'b=2'] });
-  t.has(JSON.parse(answer.text), {
+  t.match(answer.headers, { etag: '"a"', 'set-cookie': ['a=1', 'b=2'] });
+  t.match(JSON.parse(answer.text), {
     body: '{"a":1}',
     headers: {
       cookie: ['a=1; b=2'],

@@ -3,7 +3,7 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { parseFlags } from '@naru/component';
 import type { ApiserverConfig } from '../src/config.ts';
 import { apiserverFlags, toOptions } from '../src/flags.ts';

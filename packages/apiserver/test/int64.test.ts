@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { text as textOf } from 'node:stream/consumers';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { patchTypes } from '@naru/api';
 import { settle, TestAuthority } from '@naru/testkit';
 import { ApiFixture, startStore, type RequestOptions } from './api-fixture.ts';

@@ -2,7 +2,7 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { runProgram } from '@naru/testkit';
 import { ApiFixture, startStore } from './api-fixture.ts';
 import { startProxy } from './kubectl-proxy.ts';

@@ -1,7 +1,7 @@
 /** Ranges and lists are bounded in bytes. test/interop/etcd-large-secrets.test.ts has the real sizes. */
 import { systemClock } from '@naru/component';
 import { PassThrough } from 'node:stream';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { secrets, type UnstructuredObject } from '@naru/api';
 import { EtcdError } from '@naru/etcd';
 import { CacheWatcher } from '../src/cache/cache-watcher.ts';

@@ -1,7 +1,7 @@
 /** Limits on the size, depth and duration of requests and on unread responses, and the shutdown delay. */
 import { once } from 'node:events';
 import { text as textOf } from 'node:stream/consumers';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { settle } from '@naru/testkit';
 import { ApiFixture, startVirtualStore, type Answer } from './api-fixture.ts';
 

@@ -3,7 +3,7 @@ import { createServer } from 'node:http';
 import { connect, type AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { Listeners } from '../src/server/listeners.ts';
 
 const CROWD = 128;

@@ -13,7 +13,7 @@ import {
   type Resource,
 } from '@naru/api';
 import { signingRequestFor } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import type { UserInfo } from '../src/authentication/authenticator.ts';
 import { createAuthorizer } from '../src/authorization/cluster-authorizer.ts';
 import { admit, cluster, newPod, plugins, type AdmissionRequest } from './admission-fixture.ts';

@@ -1,5 +1,5 @@
 import { configMaps, leases, pods } from '@naru/api';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { ObjectQuota, type QuotaWrite } from '../src/registry/object-quota.ts';
 import { ObjectStore } from '../src/storage/object-store.ts';
 import { scanRange } from '../src/storage/range-scan.ts';

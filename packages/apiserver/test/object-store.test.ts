@@ -2,7 +2,7 @@ import { systemClock } from '@naru/component';
 import { once } from 'node:events';
 import { createServer as createHttpServer } from 'node:http';
 import { connect, createServer, type AddressInfo } from 'node:net';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { BATCH_PATH } from '@naru/etcd';
 import { EtcdClient } from '@naru/etcd-client';
 import { freePort, startStore, StoreRecorder } from '@naru/testkit';

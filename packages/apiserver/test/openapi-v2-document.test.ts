@@ -1,5 +1,5 @@
 /** OpenAPI v2 as protobuf, read by a reader that knows wire types only. */
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { createRequire } from 'node:module';
 import type * as Protobuf from 'protobufjs';
 import { encodeOpenApiV2 } from '../src/protobuf/openapi-v2-document.ts';

@@ -1,5 +1,5 @@
 import { text } from 'node:stream/consumers';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { ApiFixture, startVirtualStore } from './api-fixture.ts';
 
 await t.test('an exec that follows a list on the same connection is answered after it', async (t) => {

@@ -1,6 +1,6 @@
 /** Pod validation through the API: rules across fields, status updates, features of 1.36, and pods that were stored earlier. */
 import { setPodSpecDefaults, type Pod } from '@naru/api';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { ApiFixture, etcdClientOf, startVirtualStore, type Answer } from './api-fixture.ts';
 import { podCases, podUpdateCases } from './strategies/pod-cases-data.ts';
 

@@ -1,5 +1,5 @@
 import { cronJobs, deployments, nodes, pods } from '@naru/api';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { admit, cluster, newPod, plugins, type AdmissionRequest } from './admission-fixture.ts';
 
 async function warningsOf(request: AdmissionRequest, runtimes: readonly string[] = ['process']): Promise<string[]> {

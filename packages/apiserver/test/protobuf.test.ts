@@ -1,7 +1,7 @@
 /** Kubernetes protobuf: every built-in kind there and back, and what the server says in it. */
 import { isDeepStrictEqual } from 'node:util';
 import fc from 'fast-check';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import {
   apiVersionOf,
   builtInResources,

@@ -7,7 +7,7 @@ import { nodes, pods, type Pod } from '@naru/api';
 import { DynamicTls } from '@naru/component';
 import { TestAuthority } from '@naru/testkit';
 import { fastify } from 'fastify';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { WebSocket } from 'ws';
 import { identityHeaders } from '../src/authentication/request-header-authenticator.ts';
 import { userHeaders } from '../src/aggregation/remote-client.ts';

@@ -3,7 +3,7 @@ import type { StatusError } from '@naru/api';
 import { EtcdError } from '@naru/etcd';
 import type { MemberCount } from '@naru/etcd-client';
 import { VirtualClock } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { QuorumMonitor } from '../src/storage/quorum-monitor.ts';
 import { toStatusError } from '../src/storage/storage-errors.ts';
 

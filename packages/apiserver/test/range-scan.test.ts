@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { scanPrefixes, type RangeReader } from '../src/storage/range-scan.ts';
 
 const keysBelow = (prefix: string, count: number): string[] =>

@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import type { AuthorizationAttributes, Verdict } from '../src/authorization/authorizer.ts';
 import { createAuthorizer } from '../src/authorization/cluster-authorizer.ts';
 

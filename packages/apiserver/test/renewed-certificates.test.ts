@@ -11,7 +11,7 @@ import type { TLSSocket } from 'node:tls';
 import { nodes, type Pod } from '@naru/api';
 import { CertificateAuthority, DynamicTls } from '@naru/component';
 import { TestAuthority, VirtualClock } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { readReviewWebhookConfig, ReviewWebhook } from '../src/webhook/review-webhook.ts';
 import { KubeletProxy } from '../src/server/proxy/kubelet-proxy.ts';
 import { asStored, MemoryObjects } from './object-fixture.ts';

@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import type { RequestInfo } from '../src/request/request-info.ts';
 import { REQUEST_SERIES_MAX, ServerMetrics } from '../src/server/metrics.ts';
 

@@ -1,5 +1,5 @@
 // Options, patches, YAML bodies and continue tokens are read as kube-apiserver reads them.
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { patchTypes } from '@naru/api';
 import { ApiFixture, etcdClientOf, startVirtualStore } from './api-fixture.ts';
 

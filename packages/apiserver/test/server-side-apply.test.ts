@@ -1,5 +1,5 @@
 /** Server-side apply and managedFields over HTTP. */
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { settle } from '@naru/testkit';
 import { ApiFixture, startVirtualStore, type Answer } from './api-fixture.ts';
 

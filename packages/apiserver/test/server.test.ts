@@ -2,7 +2,7 @@
 import { createPublicKey, generateKeyPairSync, verify, type JsonWebKey } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { apiVersionOf, builtInResources, namespaces, type Resource } from '@naru/api';
 import { DynamicTls } from '@naru/component';
 import { eventually, freePort } from '@naru/testkit';

@@ -1,7 +1,7 @@
 import { silentLogger } from '@naru/component';
 import { SeededRandom, testEnvironment, VirtualClock } from '@naru/testkit';
 import type { UnstructuredObject } from '@naru/api';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import type { AllocationStore } from '../src/registry/allocator/allocation-store.ts';
 import { createServiceAllocation } from '../src/registry/allocator/service-allocation.ts';
 import { keepAllocatedFields } from '../src/registry/strategies/core/service-fields.ts';

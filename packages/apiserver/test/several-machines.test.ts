@@ -1,7 +1,7 @@
 /** API servers on several machines: the `kubernetes` Service, and a list of store members that changes. */
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { ApiFixture, etcdClientOf, startStore, startVirtualStore } from './api-fixture.ts';
 import { StoreProxy } from './store-proxy.ts';
 

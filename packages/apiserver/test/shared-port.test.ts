@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { connect } from 'node:http2';
 import type { Duplex } from 'node:stream';
 import { eventually, freePort, TestAuthority } from '@naru/testkit';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { request } from 'undici';
 import { ApiFixture, startVirtualStore } from './api-fixture.ts';
 

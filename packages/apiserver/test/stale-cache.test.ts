@@ -1,6 +1,6 @@
 /** Requests while the watch cache does not follow the store: it lags, or the store was restored. */
 import { systemClock } from '@naru/component';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { eventually, settle, testEnvironment } from '@naru/testkit';
 import { scanRange } from '../src/storage/range-scan.ts';
 import { ObjectStore } from '../src/storage/object-store.ts';

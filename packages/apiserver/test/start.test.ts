@@ -2,7 +2,7 @@
 import { generateKeyPairSync } from 'node:crypto';
 import { parseFlags, silentLogger, systemClock } from '@naru/component';
 import { TestAuthority, testEnvironment, VirtualClock } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { Agent, request } from 'undici';
 import { ApiServer, apiserverFlags, readConfig, start, toOptions } from '../src/index.ts';
 import { ApiFixture, startStore, startVirtualStore, type Body } from './api-fixture.ts';

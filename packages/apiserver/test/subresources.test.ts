@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createServer, type IncomingMessage, type Server } from 'node:http';
 import { connect, type AddressInfo } from 'node:net';
 import { gzipSync } from 'node:zlib';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { ApiFixture, startStore, type Answer } from './api-fixture.ts';
 
 await using store = await startStore();

@@ -1,6 +1,6 @@
 import type { UnstructuredObject } from '@naru/api';
 import fc from 'fast-check';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { newCachedObject } from '../src/cache/cached-object.ts';
 import { Elapsed, humanDuration } from '../src/registry/tables/duration.ts';
 import { tableFor } from '../src/registry/tables/tables.ts';

@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { pods, type UnstructuredObject } from '@naru/api';
 import { builtInVersions } from '../src/registry/kind-versions.ts';
 import { TEMPLATE_LENGTH_MAX, TemplateFields, TEMPLATES_MAX } from '../src/registry/template-fields.ts';

@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ExpiringCache, issueJwt, keyIdOf, parseFlags, silentLogger, UsageError } from '@naru/component';
 import { selfSignedCertificate, VirtualClock } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { OidcAuthenticator } from '../src/authentication/oidc-authenticator.ts';
 import { readTokenConfig, tokenFlags, type TokenConfig } from '../src/authentication/token-flags.ts';
 import { authorizationWebhookFlags, readAuthorizationWebhook } from '../src/authorization/webhook-flags.ts';

@@ -1,5 +1,5 @@
 /** Stored values that cannot be decrypted or decoded. */
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { configMaps } from '@naru/api';
 import { RestClient, SharedInformer } from '@naru/client';
 import { silentLogger, systemClock } from '@naru/component';

@@ -5,7 +5,7 @@ import type { Duplex } from 'node:stream';
 import { mock } from 'node:test';
 import { DynamicTls } from '@naru/component';
 import { fastify } from 'fastify';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { acceptUpgrades, UpgradeTunnels } from '../src/server/proxy/upgrade-tunnels.ts';
 
 const CONNECT_TIMEOUT_MS = 5000;

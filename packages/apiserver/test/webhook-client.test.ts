@@ -5,7 +5,7 @@ import { createServer } from 'node:https';
 import { createServer as createTcpServer, type AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { alternativeNames, CertificateSigner, selfSign, type KeyPairPem } from '@naru/component';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { WebhookClient } from '../src/webhook/webhook-client.ts';
 import { MemoryObjects } from './object-fixture.ts';
 

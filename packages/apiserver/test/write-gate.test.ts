@@ -1,5 +1,5 @@
 import { setImmediate } from 'node:timers/promises';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { WriteGate } from '../src/storage/write-gate.ts';
 
 await t.test('held writes run in order after their release, unless the client has left', async (t) => {

@@ -1,6 +1,6 @@
 /** Guards that depend on other objects or on the request. The field walk in test/interop covers the rules of single fields. */
 import { settle } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { ApiFixture, etcdClientOf, startVirtualStore, type Answer } from './api-fixture.ts';
 
 await using store = await startVirtualStore();

@@ -3,7 +3,7 @@ import { EventEmitter } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import type { ServerResponse } from 'node:http';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { patchTypes } from '@naru/api';
 import { decodeYaml } from '@naru/component/configuration';
 import { settle, VirtualClock } from '@naru/testkit';

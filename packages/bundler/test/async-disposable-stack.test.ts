@@ -1,4 +1,4 @@
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { OrderedDisposal, SyncDisposal } from '../src/async-disposable-stack.ts';
 
 /** What happens, in order, when resources of all kinds are disposed of and two of them fail. */

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { commitOf, expireBundlesOfOtherCommit } from '../src/index.ts';
 
 /** A git repository with one commit of the file `tracked`. `commit` adds another, and returns its ID. */

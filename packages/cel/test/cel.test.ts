@@ -12,7 +12,7 @@ import {
   toCel,
   withoutMessages,
 } from '@naru/cel';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 
 const environment = celEnvironment(['self', 'authorizer']);
 const self = { replicas: 3, ratio: 0.5, name: 'web', tags: ['a', 'b'], nested: { on: true }, none: null };

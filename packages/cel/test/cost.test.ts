@@ -1,5 +1,5 @@
 /** What expressions cost: the tables are upstream's (cel-go and k8s.io/apiserver/pkg/cel/library tests). */
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import type { JsonSchema } from '@naru/api';
 import {
   type AccessReviewer,

@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { compileDeviceSelector, deviceMatches, isAffordableSelector } from '../src/index.ts';
 
 const own = 'device.attributes["a.com"]';

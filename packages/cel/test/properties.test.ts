@@ -1,7 +1,7 @@
 // CEL, by expressions that nobody wrote: whatever the text, it is an expression or a CelError, and it means what its parts mean.
 import { celEnvironment, CelError, compileCel, fromCel, toCel } from '@naru/cel';
 import fc from 'fast-check';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 
 const run = { seed: 1, numRuns: 1000 } as const;
 const environment = celEnvironment(['self']);

@@ -1,5 +1,5 @@
 import { Socket } from 'node:net';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { VirtualClock } from '@naru/testkit';
 import { Dialer } from '../src/connector.ts';
 

@@ -3,7 +3,7 @@ import { writeFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { pods } from '@naru/api';
 import { apiAccessFromFlags, RestClient, withFailover } from '@naru/client';
 import { silentLogger } from '@naru/component';

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http2';
 import { connect, type AddressInfo } from 'node:net';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { Http2Pool } from '../src/http2/http2-pool.ts';
 
 await t.test('a pooled connection serves one server name, within its limits of streams and stream IDs', async (t) => {

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { constants, createSecureServer, type Http2ServerRequest, type Http2ServerResponse } from 'node:http2';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { pods } from '@naru/api';
 import { RestClient, type RestClientOptions } from '@naru/client';
 import { DynamicTls } from '@naru/component';
@@ -175,7 +175,7 @@ await t.test('a watch ends cleanly only if the server has ended it', async (t) =
   const [server, client] = await start(t);
   const [ended, lost] = [await openWatch(client), await openWatch(client)];
   server.watches[0]?.end();
-  t.has(await ended.next(), { done: true });
+  t.match(await ended.next(), { done: true });
   for (const socket of server.sockets) socket.destroy();
   await t.rejects(lost.next());
 });
@@ -225,7 +225,7 @@ await t.test('a renewed certificate is used for new requests while old watches g
     ['first', 'second'],
   );
   server.watches[0]?.end(EVENT);
-  t.has(await old.next(), { done: false });
+  t.match(await old.next(), { done: false });
 });
 
 await t.test('after a failover, the connection to the server that was left is not used again', async (t) => {

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { createServer as createHttpsServer } from 'node:https';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { pods } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { FakeApiServer, selfSignedCertificate, settle, VirtualClock } from '@naru/testkit';

@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { configMaps, type ConfigMap, type Stored } from '@naru/api';
 import { InformerPartitions, RestClient, SharedInformerFactory } from '@naru/client';
 import { silentLogger } from '@naru/component';

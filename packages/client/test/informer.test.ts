@@ -1,6 +1,6 @@
 import type { ServerResponse } from 'node:http';
 import { pino } from 'pino';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { configMaps, namespaces, networkPolicies, pods, type ConfigMap } from '@naru/api';
 import { silentLogger } from '@naru/component';
 import { FakeApiServer, settle, VirtualClock } from '@naru/testkit';

@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { defaultLeaderElection, leaderElectionFlags, leaderElectionOf } from '@naru/client';
 import { parseFlags } from '@naru/component';
 

@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { leases, type Lease } from '@naru/api';
 import { silentLogger } from '@naru/component';
 import { FakeApiServer, settle, VirtualClock } from '@naru/testkit';

@@ -1,7 +1,7 @@
 import { Readable } from 'node:stream';
 import { isDeepStrictEqual } from 'node:util';
 import fc from 'fast-check';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { configMaps, parseJson } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { FakeApiServer } from '@naru/testkit';

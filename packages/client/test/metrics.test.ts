@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { configMaps, type ConfigMap } from '@naru/api';
 import { Controller, LeaderElector, RestClient } from '@naru/client';
 import { checkpointMetrics, HealthServer, RestClientMetrics, silentLogger, type Registry } from '@naru/component';
@@ -27,7 +27,7 @@ await t.test('a work queue counts as client-go does', async (t) => {
     );
   const queue = newQueue('job');
   newQueue('other').add('x');
-  t.has(await read(), { depth: 0, adds_total: 0, retries_total: 0, unfinished_work_seconds: 0 });
+  t.match(await read(), { depth: 0, adds_total: 0, retries_total: 0, unfinished_work_seconds: 0 });
 
   for (const key of ['a', 'a', 'b', 'c']) queue.add(key);
   await clock.advance(1000);
@@ -49,7 +49,7 @@ await t.test('a work queue counts as client-go does', async (t) => {
   queue.done('a');
   queue.addRateLimited('b');
   queue.addAfter('d', 0);
-  t.has(await read(), { adds_total: 5, retries_total: 2, depth: 3, work_duration_seconds_sum: 6 });
+  t.match(await read(), { adds_total: 5, retries_total: 2, depth: 3, work_duration_seconds_sum: 6 });
   const bounds = (await registry.metrics()).matchAll(/^workqueue_work_duration_seconds_bucket\{le="([^"+]+)"/gmu);
   t.strictSame(
     Array.from(bounds, ([, bound]) => Number(bound)),
@@ -58,7 +58,7 @@ await t.test('a work queue counts as client-go does', async (t) => {
 
   queue.shutDown();
   queue.done('b');
-  t.has(await read(), { depth: 0, unfinished_work_seconds: 0 });
+  t.match(await read(), { depth: 0, unfinished_work_seconds: 0 });
   t.strictSame(await samples(newRegistry(), 'workqueue_'), {}, 'registries share nothing');
   reset();
   t.strictSame(await read(), {});
@@ -89,7 +89,7 @@ await t.test('a REST client reports calls, watches and connection failures', asy
     [`{code="200",${host},method="GET"}`]: 2,
     [`{code="<error>",${host},method="DELETE"}`]: 1,
   });
-  t.has(await samples(registry, 'rest_client_'), {
+  t.match(await samples(registry, 'rest_client_'), {
     [`request_duration_seconds_count{${host},verb="GET"}`]: 2,
     [`request_duration_seconds_count{${host},verb="DELETE"}`]: 1,
     [`request_size_bytes_sum{${host},verb="POST"}`]: Buffer.byteLength(JSON.stringify(object)),

@@ -4,7 +4,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { configMaps, isConflict, isGone, isNotFound, isStatusError, nodes, pods, type ConfigMap } from '@naru/api';
 import { silentLogger } from '@naru/component';
 import { FakeApiServer, TestAuthority, VirtualClock } from '@naru/testkit';

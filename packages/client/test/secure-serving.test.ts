@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { Agent, request } from 'undici';
 import { parseFlags, silentLogger, systemEnvironment } from '@naru/component';
 import { TestAuthority } from '@naru/testkit';

@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { newModifiedConflict } from '@naru/api';
 import { silentLogger } from '@naru/component';
 import { settle, VirtualClock } from '@naru/testkit';

@@ -2,7 +2,7 @@ import assert from 'node:assert';
 import packet from 'dns-packet';
 import fc from 'fast-check';
 import { Registry } from 'prom-client';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { silentLogger, systemClock } from '@naru/component';
 import { AnswerCache } from '../src/answer-cache.ts';
 import { DnsMetrics } from '../src/metrics.ts';

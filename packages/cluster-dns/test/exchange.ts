@@ -3,7 +3,7 @@ import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import packet from 'dns-packet';
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import { silentLogger, type HostPort } from '@naru/component';
 import { DnsServer } from '../src/dns-server.ts';
 import type { Protocol } from '../src/forwarder.ts';

@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import packet from 'dns-packet';
 import { Registry } from 'prom-client';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { parseFlags, silentLogger, systemClock, type Clock, type HostPort } from '@naru/component';
 import { testEnvironment, VirtualClock } from '@naru/testkit';
 import { flags, toOptions } from '../src/flags.ts';

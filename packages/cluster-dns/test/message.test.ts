@@ -2,7 +2,7 @@
 import assert from 'node:assert';
 import packet from 'dns-packet';
 import fc from 'fast-check';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { readAnswer, TCP_BYTES, udpBytesMax, writeAnswer, type Answer } from '../src/message/answer.ts';
 import { HEADER_BYTES, readQuery, writeQuery } from '../src/message/query.ts';
 import { parseName, rcodes, recordTypes, type RecordData } from '../src/message/resource-record.ts';

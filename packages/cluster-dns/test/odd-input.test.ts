@@ -4,7 +4,7 @@ import packet from 'dns-packet';
 import fc from 'fast-check';
 import { pino } from 'pino';
 import { Registry } from 'prom-client';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { endpointSlices, services, type EndpointSlice, type Service, type Stored } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { systemClock } from '@naru/component';

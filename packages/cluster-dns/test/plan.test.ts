@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { parseName, recordTypes, type RecordData } from '../src/message/resource-record.ts';
 import { lookUp } from '../src/plan/cluster-names.ts';
 import { newService, newSlice, newView } from './fixtures.ts';

@@ -2,7 +2,7 @@
 import { endpointSlices, leases, services } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { FakeApiServer, settle, testEnvironment, VirtualClock } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { start } from '../src/server.ts';
 
 const namespace = 'kube-system';

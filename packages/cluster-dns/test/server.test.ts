@@ -4,7 +4,7 @@ import { promises as dns } from 'node:dns';
 import { connect } from 'node:net';
 import { once } from 'node:events';
 import fc from 'fast-check';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { endpointSlices, services } from '@naru/api';
 import { loadKubeconfig, RestClient } from '@naru/client';
 import { silentLogger, systemClock } from '@naru/component';

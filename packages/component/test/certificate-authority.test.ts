@@ -2,7 +2,7 @@ import type { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import { connect, createServer, type TLSSocket } from 'node:tls';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { selfSignedCertificate } from '@naru/testkit';
 import { CertificateAuthority, CertificateSigner, DynamicTls, type KeyPairPem } from '../src/index.ts';
 

@@ -3,7 +3,7 @@ import 'reflect-metadata';
 import { generateKeyPairSync, X509Certificate, type KeyObject } from 'node:crypto';
 import * as x509 from '@peculiar/x509';
 import fc from 'fast-check';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import {
   alternativeNames,
   CertificateSigner,

@@ -1,7 +1,7 @@
 import { X509Certificate } from 'node:crypto';
 import { signingRequestFor, TestAuthority, type SubjectFields } from '@naru/testkit';
 import fc from 'fast-check';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { parseCertificateRequest, readSubject, type CertificateSubject } from '../src/index.ts';
 
 const authority = await TestAuthority.create('ca');

@@ -1,5 +1,5 @@
 import { mock } from 'node:test';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { systemClock } from '@naru/component';
 
 await t.test('a timer longer than Node can count fires when it is due, and not at once', (t) => {

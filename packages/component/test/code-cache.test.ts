@@ -2,7 +2,7 @@ import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { compileBundle, type CompiledBundle } from '@naru/component/code-cache';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 
 const folder = t.testdir({
   internal: { 'mark.cjs': '(function (require, importMeta) { importMeta.ran = true; })' },

@@ -1,6 +1,6 @@
 // What people write and save. Values and errors of the YAML table are those of upstream's reader, gopkg.in/yaml.v2 2.4.0.
 import { isDeepStrictEqual } from 'node:util';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import fc from 'fast-check';
 import {
   decodeConfiguration,

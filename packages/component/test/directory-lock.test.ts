@@ -1,7 +1,7 @@
 // The lock across network namespaces is tested in /test/interop/etcd-data-dir-lock.test.ts.
 import { cp, mkdir, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { lockDirectory } from '../src/directory-lock.ts';
 
 const IN_USE = { message: /in use by another process/u };

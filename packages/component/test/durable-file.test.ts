@@ -1,6 +1,6 @@
 import { mkdirSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { writeDurably, writeDurablySync } from '../src/durable-file.ts';
 
 const writeSync: typeof writeDurably = async (...args) => await Promise.resolve(writeDurablySync(...args));

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
 import { connect, createServer, type TLSSocket } from 'node:tls';
 import type { AddressInfo } from 'node:net';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { DynamicTls, RenewedConnections, renewServer, silentLogger } from '@naru/component';
 import { selfSignedCertificate, VirtualClock } from '@naru/testkit';
 

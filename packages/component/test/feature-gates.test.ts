@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { parseFeatureGates, UsageError, warnOfIgnoredGates, type Logger } from '../src/index.ts';
 
 await t.test('the last setting of a gate wins, and a malformed one is refused', async (t) => {

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { refusePlainHttp } from '../src/index.ts';
 
 await t.test('plain HTTP on a TLS port is told so', async (t) => {

@@ -1,6 +1,6 @@
 import { createServer, connect as connectTcp, type AddressInfo, type Socket } from 'node:net';
 import { connect, constants } from 'node:http2';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { eventually, SeededRandom } from '@naru/testkit';
 import { HpackDecoder, HpackError } from '../src/http2/hpack-decoder.ts';
 import { encodeHeaders } from '../src/http2/hpack-encoder.ts';

@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { setImmediate as turn } from 'node:timers/promises';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import fc from 'fast-check';
 import { frame, FrameSplitter, frameTypes, PREFACE, settingsFrame } from '../src/http2/frames.ts';
 import { HpackDecoder } from '../src/http2/hpack-decoder.ts';

@@ -5,7 +5,7 @@ import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { InProcessNetwork, settle, VirtualClock } from '@naru/testkit';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import {
   errorCodes,
   flags,
@@ -198,7 +198,7 @@ await t.test('response headers may exceed a frame, and a client may disable the 
   const [, response] = await nextRequest();
   t.throws(() => response.writeHead(200, { a: 'b\r\nc: d' }), { code: 'ERR_INVALID_CHAR' });
   response.writeHead(200, { connection: 'close', a: 'b'.repeat(40_000) }).end();
-  t.has(await answered, [{ a: 'b'.repeat(40_000) }]);
+  t.match(await answered, [{ a: 'b'.repeat(40_000) }]);
 });
 
 await t.test('a stream with unlimited data does not starve another', async (t) => {

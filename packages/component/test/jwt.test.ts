@@ -1,5 +1,5 @@
 import { createSecretKey, generateKeyPairSync } from 'node:crypto';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { decodeJwt, isJwtSignedBy, issueJwt, keyIdOf, signJwt, verifyJwt } from '../src/index.ts';
 
 const ec = (namedCurve: string) => generateKeyPairSync('ec', { namedCurve });

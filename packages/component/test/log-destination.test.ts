@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { LogDestination } from '../src/process/log-destination.ts';
 
 await t.test('lines that cannot be written are dropped and counted', (t) => {

@@ -1,7 +1,7 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { eventually, freePort } from '@naru/testkit';
 
 const sleeper = join(import.meta.dirname, 'fixtures', 'sleeper.ts');

@@ -1,6 +1,6 @@
 import type { LookupAddress } from 'node:dns';
 import { promisify } from 'node:util';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { cachedLookup, type Resolve } from '../src/http/name-lookup.ts';
 
 const address = (text: string): LookupAddress[] => [{ address: text, family: 4 }];

@@ -1,5 +1,5 @@
 import { Registry } from 'prom-client';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { collectProcessMetrics } from '@naru/component';
 import { eventually } from '@naru/testkit';
 

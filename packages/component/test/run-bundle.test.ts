@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 
 const run = promisify(execFile);
 const source = join(import.meta.dirname, '..', 'src', 'process', 'run-bundle.ts');

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { alternativeNames, newCertificate } from '@naru/component';
 import { storedServingCertificate } from '@naru/component/self-signed-certificate';
 import { selfSignedCertificate } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 
 const DAY_MS = 86_400_000;
 const subject = { commonName: 'localhost', dnsNames: ['localhost'], nowMs: Date.UTC(2026, 0, 1) };

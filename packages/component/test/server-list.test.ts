@@ -1,6 +1,6 @@
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { readServerList, ServerList, silentLogger } from '@naru/component';
 import { VirtualClock } from '@naru/testkit';
 

@@ -1,6 +1,6 @@
 import { timeoutSignal } from '@naru/component';
 import { VirtualClock } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 
 await t.test('without a stall, a timeout fires on time', async (t) => {
   for (const ms of [1, 17, 1000]) {

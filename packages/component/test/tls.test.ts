@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { TestAuthority, VirtualClock } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { ClientCertificates, TokenFile } from '../src/index.ts';
 
 const folder = await mkdtemp(join(tmpdir(), 'naru-tls-'));

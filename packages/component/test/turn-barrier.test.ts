@@ -1,5 +1,5 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { TurnBarrier } from '@naru/component';
 
 await t.test('tasks that separate callbacks of one turn have woken go on in lockstep, each time', async (t) => {

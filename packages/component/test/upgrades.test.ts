@@ -5,7 +5,7 @@ import { connect, type AddressInfo, type Socket } from 'node:net';
 import { Readable } from 'node:stream';
 import { connect as connectTls } from 'node:tls';
 import { selfSignedCertificate, VirtualClock } from '@naru/testkit';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { onUpgrade, UPGRADE_WAIT_MS, upgradeResponse } from '../src/http/upgrades.ts';
 
 const certificate = await selfSignedCertificate('server', ['127.0.0.1']);

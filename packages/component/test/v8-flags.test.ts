@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { v8FlagsFor } from '../src/process/v8-flags.ts';
 
 await t.test("Node 22's V8 gets no flag that it lacks", async (t) => {

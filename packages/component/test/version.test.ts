@@ -1,6 +1,6 @@
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { naruVersion } from '../src/index.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');

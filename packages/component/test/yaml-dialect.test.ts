@@ -1,5 +1,5 @@
 // YAML that the specification forbids or reads otherwise. The values are those that kube-apiserver 1.34 stores.
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { decodeYaml } from '@naru/component/configuration';
 
 await t.test('YAML is read as go-yaml reads it', (t) => {

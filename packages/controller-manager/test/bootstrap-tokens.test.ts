@@ -1,7 +1,7 @@
 import { createHmac } from 'node:crypto';
 import { configMaps, secrets, type ConfigMap, type Secret } from '@naru/api';
 import { settle } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { BootstrapSignerController, detachedSignature } from '../src/bootstrap-tokens/bootstrap-signer-controller.ts';
 import { planSignatures, tokenOf } from '../src/bootstrap-tokens/plan.ts';
 import { TokenCleanerController } from '../src/bootstrap-tokens/token-cleaner-controller.ts';

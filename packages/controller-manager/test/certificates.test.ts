@@ -22,7 +22,7 @@ import {
   type RequestedCertificate,
 } from '@naru/component';
 import { settle } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { CsrApprovingController } from '../src/certificates/csr-approving-controller.ts';
 import { CsrCleanerController } from '../src/certificates/csr-cleaner-controller.ts';
 import { CsrSigningController } from '../src/certificates/csr-signing-controller.ts';

@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { cronJobs, formatTime, jobs, parseCronSchedule, type CronJob, type Job, type Stored } from '@naru/api';
 import { listAll } from '@naru/client';
 import { CronJobController } from '../src/cronjob/cron-job-controller.ts';

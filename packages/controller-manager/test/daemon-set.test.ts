@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { daemonSets, nodes, type DaemonSet, type Node, type Pod, type Stored } from '@naru/api';
 import { settle } from '@naru/testkit';
 import { DaemonSetController } from '../src/daemonset/daemon-set-controller.ts';

@@ -1,5 +1,5 @@
 import fc from 'fast-check';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { findCondition, formatTime, type Deployment, type ReplicaSet, type Stored } from '@naru/api';
 import { planDeployment, type DeploymentPlan } from '../src/deployment/plan.ts';
 import { equalIgnoreHash, templateHash } from '../src/deployment/plan/revision.ts';

@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { parseFlags, UsageError } from '@naru/component';
 import { testEnvironment } from '@naru/testkit';
 import { selectControllers } from '../src/controllers.ts';

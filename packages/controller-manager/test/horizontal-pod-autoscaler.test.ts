@@ -1,7 +1,7 @@
 // Upstream's algorithm as tables, and the controller between a target and its metrics.
 import { horizontalPodAutoscalers, pods, type HorizontalPodAutoscaler, type Pod, type Stored } from '@naru/api';
 import type { FakeReactor } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { decide, recordScaleEvent, type Behavior, type History } from '../src/podautoscaler/plan/behavior.ts';
 import { HorizontalPodAutoscalerController } from '../src/podautoscaler/horizontal-pod-autoscaler-controller.ts';
 import {

@@ -1,5 +1,5 @@
 // Controllers that watch discovered resources must not take "not discovered" or "not listed" for "no objects".
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import {
   apiServices,
   configMaps,

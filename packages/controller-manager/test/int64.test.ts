@@ -9,7 +9,7 @@ import {
   type KubeObject,
   type Resource,
 } from '@naru/api';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { settle } from '@naru/testkit';
 import { DaemonSetController } from '../src/daemonset/daemon-set-controller.ts';
 import { DeploymentController } from '../src/deployment/deployment-controller.ts';

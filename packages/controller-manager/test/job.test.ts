@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { findCondition, hasFinalizer, jobs, pods, type Job, type Pod } from '@naru/api';
 import { backoffLeftMs, nextBackoff, noBackoff } from '../src/job/plan/backoff.ts';
 import { indexOf, IndexSet, parseIndexes } from '../src/job/plan/indexes.ts';

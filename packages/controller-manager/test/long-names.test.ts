@@ -1,6 +1,6 @@
 /** The names that controllers derive from an owner's name stay valid, however long that is. */
 import { daemonSets, isDns1123Subdomain, replicaSets, type Deployment, type Stored } from '@naru/api';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { planDeployment } from '../src/deployment/plan.ts';
 import { HASH_LABEL, planHistory } from '../src/history/plan.ts';
 import { podFromTemplate } from '../src/pod/plan/pod-from-template.ts';

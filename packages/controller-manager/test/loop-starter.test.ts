@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { configMaps, secrets, type Resource } from '@naru/api';
 import { LoopStarter, SYNC_WAIT_MS } from '../src/loop-starter.ts';
 import { Running } from './running.ts';

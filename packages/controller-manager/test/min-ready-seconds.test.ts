@@ -1,6 +1,6 @@
 // A pod that becomes available by time alone is counted, however the clock's readings fall around that moment.
 import assert from 'node:assert/strict';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { daemonSets, nodes, replicaSets, statefulSets, type Resource } from '@naru/api';
 import type { Cancel } from '@naru/component';
 import { settle, VirtualClock } from '@naru/testkit';
@@ -64,5 +64,5 @@ for (const [resource, make, field, earlyMs] of runs)
       conditions: [{ type: 'Ready', status: 'True', lastTransitionTime }],
     });
     await running.clock.advance(3000);
-    t.has(await client.get(resource, 'a', { namespace }), { status: { [field]: 1 } });
+    t.match(await client.get(resource, 'a', { namespace }), { status: { [field]: 1 } });
   });

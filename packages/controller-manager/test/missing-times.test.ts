@@ -1,5 +1,5 @@
 // The API accepts conditions without times. They must not make a controller requeue in a busy loop.
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import type { Deployment, Pod } from '@naru/api';
 import { deadlineRequeueMs } from '../src/deployment/plan/conditions.ts';
 import { nextAvailableMs } from '../src/pod/plan/pod-state.ts';

@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import {
   pods,
   resourceClaims,
@@ -111,7 +111,7 @@ await t.test('a claim is generated from its template, replaced if it is lost, an
   await client.create(resourceClaimTemplates, template);
   const [first] = await claimsOf(running);
   const name = first?.metadata.name ?? '';
-  t.has(first, {
+  t.match(first, {
     metadata: {
       generateName: 'web-e-',
       labels: { a: 'b' },
@@ -191,7 +191,7 @@ await t.test('a reservation is kept for a pod that the cache lacks, until the se
     path.endsWith('/pods/unseen') &&
     response.writeHead(200, { 'content-type': 'application/json' }).end(JSON.stringify(unseen)).writableEnded;
   await client.create(resourceClaims, claim({ allocation, reservedFor: [consumer(unseen)] }));
-  t.has((await claimsOf(running))[0]?.status, { allocation });
+  t.match((await claimsOf(running))[0]?.status, { allocation });
   server.reactor = undefined;
   await clock.advance(10_000);
   t.same((await claimsOf(running))[0]?.status, {});

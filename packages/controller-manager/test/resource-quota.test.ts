@@ -9,7 +9,7 @@ import {
   type ResourceQuota,
 } from '@naru/api';
 import { settle } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { countedKinds, lowers, planStatus } from '../src/resourcequota/plan.ts';
 import { ResourceQuotaController } from '../src/resourcequota/resource-quota-controller.ts';
 import { Running } from './running.ts';

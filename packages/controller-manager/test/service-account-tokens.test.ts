@@ -2,7 +2,7 @@ import { generateKeyPairSync } from 'node:crypto';
 import { configMaps, namespaces, secrets, serviceAccounts, type Secret, type Stored } from '@naru/api';
 import { decodeJwt, DynamicTls, isJwtSignedBy } from '@naru/component';
 import { settle, TestAuthority } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { RootCaPublisher } from '../src/serviceaccount/root-ca-publisher.ts';
 import { planTokenSecret } from '../src/serviceaccount/plan/token.ts';
 import { TokensController } from '../src/serviceaccount/tokens-controller.ts';

@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import type { IPAddress, ServiceCIDR, Stored } from '@naru/api';
 import { FINALIZER, planServiceCidr } from '../src/servicecidrs/plan.ts';
 

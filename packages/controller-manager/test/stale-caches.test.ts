@@ -1,5 +1,5 @@
 // The reactions to lagging watches and failed writes that `explore` has shown to matter, without its cost.
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import {
   configMaps,
   controllerRevisions,

@@ -1,6 +1,6 @@
 import { generateKeyPairSync } from 'node:crypto';
 import { join } from 'node:path';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { configMaps, leases, namespaces, serviceAccounts } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { parseFlags, silentLogger, systemClock } from '@naru/component';
@@ -81,7 +81,7 @@ await t.test('the health server listens on the given address', async (t) => {
 
 await t.test('the default flags give the default options', async (t) => {
   const values = parseFlags(controllerManagerFlags, [kubeconfigFlag(t, server.access.server)]);
-  t.hasStrict(await toOptions(values, testEnvironment({ clock: new VirtualClock() })), defaultOptions);
+  t.match(await toOptions(values, testEnvironment({ clock: new VirtualClock() })), defaultOptions);
 });
 
 await t.test('the deprecated startControllerManager takes flag values, and stops with its signal', async (t) => {

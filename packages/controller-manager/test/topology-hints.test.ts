@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { endpointSlices, events, nodes, pods, services, type Node } from '@naru/api';
 import { settle } from '@naru/testkit';
 import { EndpointSliceController } from '../src/endpointslice/endpoint-slice-controller.ts';

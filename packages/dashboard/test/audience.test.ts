@@ -1,6 +1,6 @@
 import type { ServerResponse } from 'node:http';
 import { PassThrough } from 'node:stream';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { RestClient } from '@naru/client';
 import { FakeApiServer, testEnvironment, VirtualClock } from '@naru/testkit';
 import { Audience, LINGER_MS } from '../src/audience.ts';

@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { applyMergePatch, type CoreEvent, type JsonObject, type Stored } from '@naru/api';
 import { describeDifference, differences } from '../src/model/object-diff.ts';
 import { PodHistories, STEPS_MAX, STEPS_PER_OBJECT_MAX } from '../src/model/pod-histories.ts';

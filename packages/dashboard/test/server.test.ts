@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { eventually, FakeApiServer, settle, testEnvironment } from '@naru/testkit';
 import { Client } from 'undici';
 import { PAGES_MAX } from '../src/audience.ts';

@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { INCIDENTS_MAX, StoreHistory } from '../src/model/store-history.ts';
 import type { MemberSample } from '../src/index.ts';
 

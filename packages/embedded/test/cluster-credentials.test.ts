@@ -1,6 +1,6 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { UsageError } from '@naru/component';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { ClusterCredentials } from '../src/cluster-credentials.ts';
 
 const credentials = new ClusterCredentials();

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { eventually, testEnvironment } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { ComponentHost, type Programs } from '../src/compact/component-host.ts';
 import type { ExitMessage } from '../src/compact/messages.ts';
 

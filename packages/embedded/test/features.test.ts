@@ -19,7 +19,7 @@ import {
 import { RestClient, type RestClientOptions } from '@naru/client';
 import { https, newCertificateRequest } from '@naru/component';
 import { testEnvironment } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { start } from '../src/index.ts';
 
 const cluster = await start({ nodes: 2, time: 'frozen' }, testEnvironment());

@@ -1,5 +1,5 @@
 // Hollow nodes that share their watches, connections and server.
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { configMaps, events, leases, nodes, pods, type Pod, type PodSpec } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { testEnvironment } from '@naru/testkit';
@@ -45,9 +45,9 @@ const watchesOf = async (resource: string): Promise<number> =>
 await t.test('a group has its labels, zone, taints and capacity', async (t) => {
   await cluster.settle();
   const { metadata, spec, status } = await client.get(nodes, 'gpu-2');
-  t.has(metadata.labels, { ...gpus.labels, 'topology.kubernetes.io/zone': 'east' });
+  t.match(metadata.labels, { ...gpus.labels, 'topology.kubernetes.io/zone': 'east' });
   t.same(spec?.taints, gpus.taints);
-  t.has(status?.allocatable, { ...gpus.capacity, cpu: '4k' });
+  t.match(status?.allocatable, { ...gpus.capacity, cpu: '4k' });
   const all = (await client.list(nodes)).items;
   t.equal(new Set(all.map((each) => each.spec?.podCIDR)).size, 12);
   t.equal((await client.list(leases, { namespace: 'kube-node-lease' })).items.length, 12);

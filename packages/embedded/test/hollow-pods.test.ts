@@ -1,5 +1,5 @@
 // Hollow pods in a whole cluster. Time is frozen, so what follows `settle()` needed no timer.
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import {
   configMaps,
   events,

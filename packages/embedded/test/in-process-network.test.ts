@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import type { Duplex } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { InProcessNetwork } from '../src/in-process-network.ts';
 
 function connection(network: InProcessNetwork): { readonly client: Duplex; readonly server: Duplex } {

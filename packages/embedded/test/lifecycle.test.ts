@@ -2,7 +2,7 @@ import { configMaps, pods } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { silentLogger, UsageError, type Logger } from '@naru/component';
 import { testEnvironment } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { start } from '../src/index.ts';
 
 const inDefault = { namespace: 'default' };

@@ -2,7 +2,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { RestClient } from '@naru/client';
 import { systemClock, type Clock } from '@naru/component';
 import { testEnvironment } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { start } from '../src/index.ts';
 
 const STALL_MS = 120_000;

@@ -3,7 +3,7 @@ import type { RequestListener, ServerResponse } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { acceptStream, http } from '@naru/component';
 import { StreamDispatcher } from '@naru/component/stream-dispatcher';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { InProcessNetwork } from '../src/in-process-network.ts';
 
 function serve(t: Test, listener: RequestListener, connectionsMax?: number) {

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { request, type IncomingMessage } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { setImmediate } from 'node:timers/promises';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { BATCH_BYTES_MAX, BATCH_PATH, BATCH_TXNS_MAX, type TxnRequest, type TxnResponse } from '@naru/etcd';
 import { EtcdClient } from '@naru/etcd-client';
 import { startStore, StoreRecorder } from '@naru/testkit';

@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { createServer, type Server } from 'node:net';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { BATCH_PATH, isEtcdError, prefixRangeEnd, type WatchResponse } from '@naru/etcd';
 import { EtcdClient } from '@naru/etcd-client';
 import { startStore, StoreRecorder } from '@naru/testkit';

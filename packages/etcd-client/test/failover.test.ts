@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { createServer, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { EtcdClient } from '@naru/etcd-client';
 import { eventually } from '@naru/testkit';
 

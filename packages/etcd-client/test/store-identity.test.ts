@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { EtcdClient, StoreIdentity } from '@naru/etcd-client';
 
 const key = Buffer.from('k');

@@ -4,7 +4,7 @@ import { createServer } from 'node:http';
 import { createServer as createHttp2Server } from 'node:http2';
 import type { AddressInfo, Server } from 'node:net';
 import { startStore } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { checkEndpoint, EtcdClient } from '../src/index.ts';
 
 const store = await startStore();

@@ -2,7 +2,7 @@ import { endpointSlices, parseCidr, services } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { parseFlags, silentLogger, systemClock, type Clock } from '@naru/component';
 import { FakeApiServer, settle, testEnvironment, VirtualClock } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { flags, toOptions } from '../src/flags.ts';
 import { IngressListeners } from '../src/ingress-listeners.ts';
 import type { Ports } from '../src/plan/model/route.ts';

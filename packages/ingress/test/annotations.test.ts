@@ -4,7 +4,7 @@ import { createSecureServer, createServer as createH2cServer } from 'node:http2'
 import { createServer as createTlsServer } from 'node:https';
 import { newSelfSignedCertificate } from '@naru/component/self-signed-certificate';
 import { settle } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { IngressFixture, nginx, rule, type RequestOptions } from './ingress-fixture.ts';
 
 const fixture = await IngressFixture.start();

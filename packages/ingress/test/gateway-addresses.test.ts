@@ -21,7 +21,7 @@ import {
   testEnvironment,
   VirtualClock,
 } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import {
   gatewayClasses,
   gateways,

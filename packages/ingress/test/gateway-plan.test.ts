@@ -1,7 +1,7 @@
 // Gateways and routes as functions of objects: which request goes where, and what the status says.
 import { isDns1035Label, type Stored } from '@naru/api';
 import fc from 'fast-check';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { planGateways, type GatewayInput, type GatewayPlan } from '../src/plan/gateway/attachment.ts';
 import { serviceNamesOf } from '../src/plan/gateway/gateway-service.ts';
 import { commonHostname } from '../src/plan/gateway/hostnames.ts';

@@ -14,7 +14,7 @@ import {
 import { RestClient } from '@naru/client';
 import { newSelfSignedCertificate } from '@naru/component/self-signed-certificate';
 import { eventually, FakeApiServer, settle, testEnvironment } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { Agent, request } from 'undici';
 import {
   gatewayClasses,

@@ -2,7 +2,7 @@
 import { customResourceDefinitions, endpointSlices, ingressClasses, services, type IngressClass } from '@naru/api';
 import { newSelfSignedCertificate } from '@naru/component/self-signed-certificate';
 import { eventually, settle } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { gatewayClasses, gateways, httpRoutes, referenceGrants } from '../src/plan/gateway/objects.ts';
 import { IngressFixture, rule, to } from './ingress-fixture.ts';
 

@@ -2,7 +2,7 @@
 import { endpointSlices, ingresses, services, type KubeObject, type Resource } from '@naru/api';
 import { oddObjects } from '@naru/testkit';
 import fc from 'fast-check';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { RouteTable } from '../src/plan/ingress/route-table.ts';
 import { endpointsOf } from '../src/plan/request/endpoints.ts';
 import { IngressFixture, rule } from './ingress-fixture.ts';

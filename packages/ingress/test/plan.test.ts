@@ -1,7 +1,7 @@
 // Which request goes where, as functions of objects.
 import type { EndpointSlice, Ingress, IngressClass, Service, Stored } from '@naru/api';
 import { VirtualClock } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { ExternalNames } from '../src/external-names.ts';
 import { isOwn, newIngressClass } from '../src/plan/ingress/ingress-class.ts';
 import { RouteTable } from '../src/plan/ingress/route-table.ts';

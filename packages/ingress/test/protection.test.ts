@@ -2,7 +2,7 @@
 import { secrets } from '@naru/api';
 import { systemClock } from '@naru/component';
 import { settle } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { verifyPassword } from '../src/basic-auth/password-hashes.ts';
 import { PasswordVerifier, QUEUED_CHECKS_MAX } from '../src/basic-auth/password-verifier.ts';
 import { parsePasswordHash } from '../src/plan/request/htpasswd.ts';

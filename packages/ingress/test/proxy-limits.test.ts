@@ -5,7 +5,7 @@ import { constants } from 'node:http2';
 import { createServer } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { eventually, VirtualClock } from '@naru/testkit';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import * as limits from '../src/proxy/limits.ts';
 import { accept, cannedBackend, http2Request, Peer, TestProxy, type TestRoute } from './proxy-fixture.ts';
 

@@ -3,7 +3,7 @@ import { createServer as createHttpServer } from 'node:http';
 import { createServer as createHttp2Server } from 'node:http2';
 import { createServer } from 'node:net';
 import fc from 'fast-check';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { encodePath, forwardedPath, normalizePath, pathAfterPrefix } from '../src/plan/model/normal-url.ts';
 import { ResponseParser } from '../src/proxy/response-parser.ts';
 import { http2Request, TestProxy, toBytes } from './proxy-fixture.ts';

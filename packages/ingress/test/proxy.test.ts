@@ -9,7 +9,7 @@ import type { TLSSocket } from 'node:tls';
 import * as grpc from '@grpc/grpc-js';
 import { newSelfSignedCertificate } from '@naru/component/self-signed-certificate';
 import { eventually, RawHttp2Client } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { accept, cannedBackend, http2Request, Peer, TestProxy, toBytes } from './proxy-fixture.ts';
 
 const proxy = await TestProxy.start();
@@ -206,8 +206,8 @@ await t.test('the backend sees the path and host that were matched', async (t) =
     ['/app/a%2Fb%20c%25//d', '/app/a%2Fb%20c%25//d'],
     ['/app/\\..\\x', '/app/%5C..%5Cx'],
   ];
-  for (const [sent = '', url] of cases) t.has(echoed(await proxy.http1(echo, `GET ${sent}`)), { url }, sent);
-  t.has(echoed(await proxy.http1('other.test', `GET http://${echo}/app?q`)), {
+  for (const [sent = '', url] of cases) t.match(echoed(await proxy.http1(echo, `GET ${sent}`)), { url }, sent);
+  t.match(echoed(await proxy.http1('other.test', `GET http://${echo}/app?q`)), {
     url: '/app?q',
     headers: { host: [echo] },
   });
@@ -245,14 +245,14 @@ await t.test('text from a route cannot inject headers or change the framing', as
     filters: { ...none, requestHeaders: length, responseHeaders: length, urlRewrite },
   });
   const { body } = await http2Request(session, { ':authority': host, ':method': 'POST' }, 'abc');
-  t.has(echoed(body), { url: '/a%20b%0D%0A%ED%95%9C', body: 'abc' });
+  t.match(echoed(body), { url: '/a%20b%0D%0A%ED%95%9C', body: 'abc' });
 });
 
 await t.test('an upgrade offer that is not accepted opens no tunnel', async (t) => {
   const h2c = 'connection: Upgrade, HTTP2-Settings|upgrade: h2c|http2-settings: AAMAAABk|';
   const client = proxy.open(`POST /app HTTP/1.1|host: ${echo}|${h2c}transfer-encoding: chunked||3|abc|0||`);
   const first = await client.until(/\}$/u);
-  t.has(echoed(first), { body: 'abc' });
+  t.match(echoed(first), { body: 'abc' });
   t.notMatch(first, /h2c/u);
   client.send(`GET /app HTTP/1.1|host: ${echo}|${h2c}|`);
   await client.until(/"body":""/u);
@@ -373,7 +373,7 @@ await t.test('backends over TLS, by host name, and from a given source address',
   await using bound = await TestProxy.start({
     localAddressFor: (to) => (to === '127.0.0.1' ? '127.0.0.9' : undefined),
   });
-  t.has(echoed(await bound.http1(await bound.serve(echoBackend()))), { from: '127.0.0.9' });
+  t.match(echoed(await bound.http1(await bound.serve(echoBackend()))), { from: '127.0.0.9' });
 });
 
 await t.test("more requests than an HTTP/2 backend's stream limit open more connections", async (t) => {

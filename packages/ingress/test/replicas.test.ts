@@ -4,7 +4,7 @@ import { customResourceDefinitions, endpointSlices, ingresses, services, type Re
 import { RestClient } from '@naru/client';
 import { isPortInUse, systemClock, type Clock } from '@naru/component';
 import { eventually, FakeApiServer, freePort, settle, testEnvironment, VirtualClock } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { gateways } from '../src/plan/gateway/objects.ts';
 import { start, type IngressOptions } from '../src/server.ts';
 import { apiVersion, definitionOf, gatewayResources } from './gateway-fixtures.ts';

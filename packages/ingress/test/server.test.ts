@@ -9,7 +9,7 @@ import { endpointSlices, ingressClasses, ingresses, secrets, services, type Ingr
 import { RestClient } from '@naru/client';
 import { newSelfSignedCertificate } from '@naru/component/self-signed-certificate';
 import { eventually, FakeApiServer, settle, testEnvironment } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { Agent, request } from 'undici';
 import { WebSocket, WebSocketServer } from 'ws';
 import { start } from '../src/server.ts';

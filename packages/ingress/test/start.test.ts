@@ -5,7 +5,7 @@ import { RestClient } from '@naru/client';
 import { parseFlags, silentLogger } from '@naru/component';
 import { FakeApiServer, settle, testEnvironment, VirtualClock } from '@naru/testkit';
 import { pino } from 'pino';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { flags, toOptions } from '../src/flags.ts';
 import { start, startIngress } from '../src/index.ts';
 

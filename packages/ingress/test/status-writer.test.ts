@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import type { Ingress } from '@naru/api';
 import { silentLogger } from '@naru/component';
 import { VirtualClock } from '@naru/testkit';

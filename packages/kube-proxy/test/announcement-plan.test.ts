@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { LOAD_BALANCER_POOL_ANNOTATION, parseCidr, type Cidr, type Lease, type Node } from '@naru/api';
 import {
   HOLDERS_ANNOTATION,

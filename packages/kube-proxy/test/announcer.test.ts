@@ -1,6 +1,6 @@
 // Several announcers on one API server and a virtual clock. Their hosts are simulated, including the lifetimes of addresses.
 import assert from 'node:assert/strict';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import {
   endpointSlices,
   keyOf,

@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { explainBindFailure } from '../src/server.ts';
 
 const failure = (code: string): Error => Object.assign(new Error(`listen ${code}`), { code });

@@ -1,5 +1,5 @@
 import type { Service } from '@naru/api';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { AddressClaims } from '../src/plan/address-claims.ts';
 import { checkService } from '../src/plan/checked-service.ts';
 import {

@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { parseNodePortAddresses, selectNodePortAddresses } from '../src/node-addresses.ts';
 
 await t.test('NodePort addresses: the node’s own, or those of the machine in the CIDRs', (t) => {

@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import type { Service, Stored } from '@naru/api';
 import { planPort, type PortRules } from '../src/plan/iptables-rules.ts';
 import { IptablesTables } from '../src/plan/iptables-tables.ts';

@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import type { Service, Stored } from '@naru/api';
 import { Ipsets } from '../src/plan/ipsets.ts';
 import { ownServers } from '../src/plan/ipvs-ownership.ts';

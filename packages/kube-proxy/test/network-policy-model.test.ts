@@ -2,7 +2,7 @@
 import assert from 'node:assert';
 import type { LabelSelector, Namespace, NetworkPolicy, Pod } from '@naru/api';
 import fc from 'fast-check';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { planNetworkPolicies } from '../src/plan/network-policy.ts';
 import { accepts, inputOf, inRange, NODE, podCIDRs, type Cluster, type Packet } from './policy-fixtures.ts';
 

@@ -1,5 +1,5 @@
 import type { EndpointSlice, NetworkPolicy } from '@naru/api';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { checkPolicy } from '../src/plan/checked-policy.ts';
 import { planNetworkPolicies } from '../src/plan/network-policy.ts';
 import { updatePolicyTable, type PolicyTable } from '../src/plan/policy-table.ts';

@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import type { Service, Stored } from '@naru/api';
 import { planRules, type RuleOptions, type ServiceRules } from '../src/plan/nftables-rules.ts';
 import { NftablesTable } from '../src/plan/nftables-table.ts';

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Server } from 'node:net';
 import { text } from 'node:stream/consumers';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { silentLogger, systemClock } from '@naru/component';
 import { eventually } from '@naru/testkit';
 import type { ListenerPlan } from '../src/plan/listener-plan.ts';

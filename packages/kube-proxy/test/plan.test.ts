@@ -1,5 +1,5 @@
 import type { EndpointSlice, Service, Stored } from '@naru/api';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import type { Backend } from '../src/plan/endpoints.ts';
 import { admits, planListeners } from '../src/plan/listener-plan.ts';
 import { planService } from '../src/plan/service-plan.ts';

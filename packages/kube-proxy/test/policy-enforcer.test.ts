@@ -7,7 +7,7 @@ import { parseFlags } from '@naru/component';
 import { readNetworkPolicyState, recordSandboxAddress, writeNetworkPolicyState } from '@naru/node';
 import { eventually, FakeApiServer, testEnvironment, VirtualClock } from '@naru/testkit';
 import { Registry } from 'prom-client';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { flags, toOptions } from '../src/flags.ts';
 import { start } from '../src/index.ts';
 import { ProxyMetrics } from '../src/metrics.ts';

@@ -1,5 +1,5 @@
 import { VirtualClock } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { ProxyHealth } from '../src/proxy-health.ts';
 
 await t.test('a failed sync ends readiness at once, and health after two sync periods', async (t) => {

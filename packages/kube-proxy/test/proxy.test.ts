@@ -7,7 +7,7 @@ import { endpointSlices, events, nodes, services } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { silentLogger, systemClock, type Component } from '@naru/component';
 import { eventually, FakeApiServer, freePort, settle, testEnvironment } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { start } from '../src/server.ts';
 import { TcpService } from '../src/userspace/tcp-service.ts';
 import { newBackend, newService, newSlice } from './fixtures.ts';

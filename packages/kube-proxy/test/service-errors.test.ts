@@ -7,7 +7,7 @@ import { endpointSlices, events, services, type Service } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { FakeApiServer, freePort, freePorts, settle, testEnvironment } from '@naru/testkit';
 import fc from 'fast-check';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { start, type ProxyOptions } from '../src/server.ts';
 import { newService, newSlice } from './fixtures.ts';
 import { oddService, type OddService } from './odd-services.ts';

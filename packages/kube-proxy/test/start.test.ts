@@ -1,7 +1,7 @@
 import { parseFlags, silentLogger } from '@naru/component';
 import { FakeApiServer, freePort, settle, testEnvironment, VirtualClock } from '@naru/testkit';
 import { pino } from 'pino';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { flags, toOptions } from '../src/flags.ts';
 import { start, startProxy } from '../src/index.ts';
 

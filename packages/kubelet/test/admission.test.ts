@@ -1,5 +1,5 @@
 // The checks that a node applies to pods. test/interop/kubelets/lifecycle-cases.ts compares them with Kubernetes' kubelet.
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import type { Container, Node, Pod, PodSpec } from '@naru/api';
 import { competesWithOthers, refuseAppArmor, refuseOperatingSystem } from '../src/plan/admit.ts';
 import { containerSecurityContext, sandboxSecurityContext } from '../src/plan/security-context.ts';

@@ -1,5 +1,5 @@
 import type { Service } from '@naru/api';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { reachableApiService } from '../src/plan/api-endpoint.ts';
 
 const kubernetes: Service = {

@@ -5,7 +5,7 @@ import { lstat, mkdtemp, readdir, readlink, rm, stat, writeFile } from 'node:fs/
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createSecureContext } from 'node:tls';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { certificateSigningRequests, type CertificateSigningRequest } from '@naru/api';
 import { loadKubeconfig, RestClient } from '@naru/client';
 import { CertificateSigner, parseCertificateRequest, silentLogger } from '@naru/component';

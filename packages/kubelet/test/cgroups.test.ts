@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import type { Container, Pod, PodSpec, Stored } from '@naru/api';
 import { parseFlags, silentLogger } from '@naru/component';
 import { VirtualClock } from '@naru/testkit';
@@ -51,7 +51,7 @@ await t.test('only node-critical pods are protected from the OOM killer', async 
 
 await t.test("a pod's cgroup includes its overhead, and its sidecars beside an init container", async (t) => {
   const overhead = { cpu: '10m', memory: '16Mi' };
-  t.has(podResources(podOf({ containers: [limited], overhead })), { cpuQuota: 30_000, memoryLimitInBytes: 80 * MIB });
+  t.match(podResources(podOf({ containers: [limited], overhead })), { cpuQuota: 30_000, memoryLimitInBytes: 80 * MIB });
   t.same(podResources(podOf({ containers: [container()], overhead })), { cpuShares: 2 });
   t.same(podResources(podOf({ containers: [limited, container({}, 'd')] })), { cpuShares: 102 });
   const initContainers = [{ ...limited, restartPolicy: 'Always' }, container({ limits: { memory: '100Mi' } })];
@@ -144,7 +144,7 @@ await t.test('flags', async (t) => {
   const options = (...argv: readonly string[]) => cgroupOptions(parseFlags(cgroupFlags, argv));
   const reserving = ['--system-reserved=cpu=100m,memory=1Gi', '--kube-reserved=cpu=1,pid=50'];
   const reserved = { cpu: '1100m', memory: '1Gi', pid: '50' };
-  t.has(options(...reserving), { reserved, cgroups: { enforcedReserved: reserved } });
+  t.match(options(...reserving), { reserved, cgroups: { enforcedReserved: reserved } });
   for (const flag of [
     'enforce-node-allocatable=none',
     'enforce-node-allocatable=',

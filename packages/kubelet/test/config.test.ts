@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { givenFlags, parseFlags, tlsPolicyOf, UsageError } from '@naru/component';
 import { parseConfig, withOrigins, type Configured } from '../src/config.ts';
 import { flags, toCleanupOptions, toOptions } from '../src/flags.ts';
@@ -15,7 +15,7 @@ const thresholdsOf = (fields: object): readonly string[] =>
   ) ?? [];
 
 await t.test("an empty file has Kubernetes' defaults, which are stricter than those of the flags", async (t) => {
-  t.has(parse({}).values, {
+  t.match(parse({}).values, {
     address: '0.0.0.0',
     'anonymous-auth': false,
     'authentication-token-webhook': true,
@@ -44,7 +44,7 @@ await t.test('fields become flag values', async (t) => {
     shutdownGracePeriod: '1m30s',
     systemReserved: { cpu: '100m', memory: '1Gi' },
   });
-  t.hasStrict(values, {
+  t.match(values, {
     'anonymous-auth': true,
     'authentication-token-webhook': false,
     'authentication-token-webhook-cache-ttl': 5000,
@@ -65,7 +65,7 @@ await t.test('fields become flag values', async (t) => {
 
 await t.test('zero values and null mean the default, but health port 0 disables the endpoint', async (t) => {
   const { values } = parse({ port: 0, maxPods: null, nodeStatusUpdateFrequency: '0s', address: '', healthzPort: 0 });
-  t.hasStrict(values, {
+  t.match(values, {
     port: 10_250,
     'max-pods': 110,
     'node-status-update-frequency': 10_000,
@@ -77,7 +77,7 @@ await t.test('zero values and null mean the default, but health port 0 disables 
 
 await t.test("relative paths start at the file's directory, and those of flags do not", async (t) => {
   const fields = { staticPodPath: '../pods', tlsCertFile: 'a', authentication: { x509: { clientCAFile: 'ca.crt' } } };
-  t.hasStrict(parse({ ...fields, resolvConf: '' }, '--tls-cert-file=b').values, {
+  t.match(parse({ ...fields, resolvConf: '' }, '--tls-cert-file=b').values, {
     'pod-manifest-path': '/etc/pods',
     'client-ca-file': '/etc/node/ca.crt',
     'tls-cert-file': 'b',

@@ -14,7 +14,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import type { Container, Pod, Volume } from '@naru/api';
 import { systemClock } from '@naru/component';
 import { removeTree } from '@naru/node';

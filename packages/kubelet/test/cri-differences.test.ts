@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { silentLogger, systemClock, type Clock } from '@naru/component';
 import { eventually, FastForwardClock } from '@naru/testkit';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { GrpcServer } from '../src/grpc/grpc-server.ts';
 import { LogManager } from '../src/log/log-manager.ts';
 import { readLog, type LogOptions } from '../src/log/log-reader.ts';

@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { silentLogger } from '@naru/component';
 import { VirtualClock } from '@naru/testkit';
 import { RuntimeError } from '../src/errors.ts';

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Pod, PodSpec, Stored } from '@naru/api';
 import { silentLogger, systemClock } from '@naru/component';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { GrpcServer } from '../src/grpc/grpc-server.ts';
 import { refuseGroupsPolicy, userNamespaceProblem } from '../src/plan/runtime-features.ts';
 import { LinuxPods } from '../src/pod/linux-pods.ts';

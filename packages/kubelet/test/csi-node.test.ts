@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { csiNodes, nodes } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { parseFlags } from '@naru/component';

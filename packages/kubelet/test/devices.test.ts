@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import type { Container, Pod, Stored } from '@naru/api';
 import { silentLogger } from '@naru/component';
 import { FastForwardClock } from '@naru/testkit';

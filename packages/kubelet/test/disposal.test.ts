@@ -5,7 +5,7 @@ import { nodes } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { silentLogger } from '@naru/component';
 import { FakeApiServer, selfSignedCertificate, VirtualClock } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { Kubelet } from '../src/index.ts';
 import { TestNode } from './support/test-node.ts';
 

@@ -2,7 +2,7 @@
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import type { Container, Pod, PodSpec, ResourceClaim } from '@naru/api';
 import { silentLogger, systemClock, type Clock } from '@naru/component';
 import { eventually, VirtualClock } from '@naru/testkit';

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import type { Pod, Stored } from '@naru/api';
 import { silentLogger, systemClock } from '@naru/component';
 import { VirtualClock } from '@naru/testkit';

@@ -4,7 +4,7 @@ import { createServer as createHttp2Server, type ServerHttp2Stream } from 'node:
 import { createServer, type AddressInfo, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { GrpcStatusError } from '../src/errors.ts';
 import { GrpcClient } from '../src/grpc/grpc-client.ts';
 import { GrpcServer } from '../src/grpc/grpc-server.ts';

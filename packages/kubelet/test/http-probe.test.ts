@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer, type IncomingHttpHeaders } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { VirtualClock } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { LifecycleHooks } from '../src/pod/lifecycle-hooks.ts';
 import { HttpProber, type HttpTarget, type ProbeAnswer } from '../src/probe/http-probe.ts';
 import { ScriptedRuntime } from './support/scripted-runtime.ts';

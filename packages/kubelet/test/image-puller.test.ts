@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import type { Pod, Secret, Stored } from '@naru/api';
 import { VirtualClock } from '@naru/testkit';
 import type { StartError } from '../src/errors.ts';

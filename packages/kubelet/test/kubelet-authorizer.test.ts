@@ -1,5 +1,5 @@
 import type { IncomingMessage } from 'node:http';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import type { SubjectAccessReview, TokenReview } from '@naru/api';
 import type { Client } from '@naru/client';
 import { VirtualClock } from '@naru/testkit';

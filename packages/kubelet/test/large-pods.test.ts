@@ -1,7 +1,7 @@
 import { mkdtempSync, readdirSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import type { KubeObject } from '@naru/api';
 import { removeTree } from '@naru/node';
 import { writeAtomically } from '../src/volume/atomic-writer.ts';

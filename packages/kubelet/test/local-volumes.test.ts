@@ -11,7 +11,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { LOCAL_PROVISIONER, volumeAnnotations, type PersistentVolume } from '@naru/api';
 import { LocalVolumes } from '../src/volume/local-volumes.ts';
 import { hollowLocalVolumes } from '../src/runtime/hollow/hollow-parts.ts';

@@ -1,7 +1,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { NetworkPolicyState } from '@naru/node';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { TestNode } from './support/test-node.ts';
 
 const covering = (pods: Record<string, string>): NetworkPolicyState => ({ enforces: true, hasPolicies: true, pods });

@@ -1,7 +1,7 @@
 // What node agents expect of a node: standard paths, log links, a reachable resolver and a CNI configuration that follows the Node.
 import { mkdirSync, readdirSync, readFileSync, readlinkSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import type { Pod, Stored } from '@naru/api';
 import { createLogger } from '@naru/component';
 import { settle, VirtualClock } from '@naru/testkit';

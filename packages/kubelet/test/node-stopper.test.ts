@@ -1,6 +1,6 @@
 import type { Container, PodSpec } from '@naru/api';
 import { silentLogger } from '@naru/component';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { NodeStopper, type StoppingVolumes } from '../src/node/node-stopper.ts';
 import { ContainerKiller } from '../src/pod/container-killer.ts';
 import { LifecycleHooks } from '../src/pod/lifecycle-hooks.ts';

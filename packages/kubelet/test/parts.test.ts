@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import type { Pod, Probe, Stored } from '@naru/api';
 import { silentLogger } from '@naru/component';
 import { VirtualClock } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { parseLogQuery } from '../src/server/log-query.ts';
 import { LogManager, removeLogs } from '../src/log/log-manager.ts';
 import { readLog, type LogOptions } from '../src/log/log-reader.ts';

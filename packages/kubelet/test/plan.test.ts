@@ -12,7 +12,7 @@ import {
   type Service,
   type Stored,
 } from '@naru/api';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { StartError } from '../src/errors.ts';
 import { admit } from '../src/plan/admit.ts';
 import { computePodActions, type ProbeResults } from '../src/plan/compute-pod-actions.ts';

@@ -1,5 +1,5 @@
 // Many pods that start or end at once.
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { TestNode } from './support/test-node.ts';
 
 const names = Array.from({ length: 20 }, (_, i) => `p${i}`);

@@ -1,5 +1,5 @@
 // Dead sandboxes, and sandboxes and containers that the runtime fails to create.
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { TestNode } from './support/test-node.ts';
 
 const calls = (node: TestNode, pattern: RegExp): string[] => node.runtime.calls.filter((call) => pattern.test(call));

@@ -1,7 +1,7 @@
 import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ConfigMap, RuntimeClass } from '@naru/api';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { ownUsers, TestNode } from './support/test-node.ts';
 
 await t.test('a container that ends while the runtime is asked is started again once', async (t) => {

@@ -12,7 +12,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { eventually } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { readProcStat } from '../src/runtime/process/proc-stat.ts';
 import type { ContainerConfig, ContainerEvent } from '../src/runtime-service.ts';
 import { containerConfig, exited, logLines, PATH, processesWith, runtimeFixture } from './support/runtime-fixture.ts';

@@ -1,7 +1,7 @@
 /** Containers whose resources change while they run. */
 import type { Container, Node, Pod, PodSpec } from '@naru/api';
 import { podRequests, reservedSpec } from '@naru/api';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { admitResize } from '../src/plan/admit.ts';
 import { TestNode } from './support/test-node.ts';
 

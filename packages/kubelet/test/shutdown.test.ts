@@ -1,4 +1,4 @@
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { silentLogger } from '@naru/component';
 import { ShutdownManager } from '../src/node/shutdown-manager.ts';
 import { TestNode } from './support/test-node.ts';

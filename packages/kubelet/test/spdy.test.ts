@@ -1,7 +1,7 @@
 // SPDY, by bytes that nobody sent: a session reads them or ends, and what is cut anywhere arrives whole.
 import { once } from 'node:events';
 import fc from 'fast-check';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { SpdyHeaders } from '../src/streaming/spdy-headers.ts';
 import { SpdySession, type SpdyStream } from '../src/streaming/spdy-session.ts';
 import { SpdyFrames } from './support/spdy-client.ts';

@@ -13,7 +13,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { loadKubeconfig } from '@naru/client';
 import { eventually, selfSignedCertificate as newCertificate, testEnvironment } from '@naru/testkit';
 import { bootstrapIdentity } from '../src/certificate/bootstrap.ts';

@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { buffer, text } from 'node:stream/consumers';
 import { setImmediate } from 'node:timers/promises';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { attachByUrl, execByUrl, forwardByUrl } from '../src/runtime/cri/stream-client.ts';
 import { exitStatus, failureStatus } from '../src/streaming/remote-command.ts';
 import { openSpdySession } from '../src/streaming/spdy-remote-command.ts';

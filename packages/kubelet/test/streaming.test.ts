@@ -12,7 +12,7 @@ import { deflateSync } from 'node:zlib';
 import { silentLogger, systemClock } from '@naru/component';
 import { eventually } from '@naru/testkit';
 import { fastify } from 'fastify';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { WebSocket } from 'ws';
 import { LoopbackNetwork } from '../src/runtime/process/loopback-network.ts';
 import { ProcessRuntime } from '../src/runtime/process/process-runtime.ts';

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { fastify } from 'fastify';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { serveSystemLogs } from '../src/server/system-logs.ts';
 
 await t.test("the node's logs are listed and read, and nothing beside them", async (t) => {

@@ -1,7 +1,7 @@
 import { mkdtempSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { removeTree } from '@naru/node';
 import { VirtualClock } from '@naru/testkit';
 import { CallQueues, STUCK_MS, unlessSlow } from '../src/volume/access/call-queues.ts';

@@ -1,7 +1,7 @@
 // Pods come and go on shared volumes whose operations are slow and fail at random.
 import { deepStrictEqual } from 'node:assert';
 import fc from 'fast-check';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import type { Pod, Stored } from '@naru/api';
 import { silentLogger } from '@naru/component';
 import { VirtualClock } from '@naru/testkit';

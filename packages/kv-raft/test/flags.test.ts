@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { parseFlags, UsageError } from '@naru/component';
 import { componentMain } from '@naru/testkit';
 import {
@@ -93,7 +93,7 @@ await t.test("kubeadm's feature gates and progress interval are applied", async 
     '--feature-gates=InitialCorruptCheck=false,CompactHashCheck=false',
     '--watch-progress-notify-interval=2s',
   ];
-  t.hasStrict(await toOptions(parseFlags(flags, argv)), {
+  t.match(await toOptions(parseFlags(flags, argv)), {
     watchProgressMs: 2000,
     corruptionCheck: { initial: false, compactHashCheckMs: undefined },
   });

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { parseFlags } from '@naru/component';
 import { EtcdClient } from '@naru/etcd-client';
 import { testEnvironment, VirtualClock } from '@naru/testkit';

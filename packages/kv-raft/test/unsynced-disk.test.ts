@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { parseFlags, systemClock } from '@naru/component';
 import { SeededRandom, SimulatedDisk } from '@naru/testkit';
 import { readWhole } from '../src/disk/disk.ts';

@@ -1,5 +1,5 @@
 // From what kubelets say to the objects of metrics.k8s.io.
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { parseResourceMetrics } from '../src/plan/resource-metrics.ts';
 import { newNodeMetrics, newPodMetrics, usageOf } from '../src/plan/usage.ts';
 

@@ -21,7 +21,7 @@ import {
   testEnvironment,
   VirtualClock,
 } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { Agent, request } from 'undici';
 import { start } from '../src/server.ts';
 

@@ -3,7 +3,7 @@ import { RestClient } from '@naru/client';
 import { silentLogger } from '@naru/component';
 import { FakeApiServer, settle, testEnvironment, VirtualClock } from '@naru/testkit';
 import { pino } from 'pino';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { start, startMetricsServer } from '../src/index.ts';
 
 const api = new FakeApiServer();

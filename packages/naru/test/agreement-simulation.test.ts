@@ -1,6 +1,6 @@
 // Joins, removals, restores, changed settings and power losses in random order, on a model of machines with the real decisions.
 import assert from 'node:assert/strict';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { StoreIdentity } from '@naru/etcd-client';
 import { SeededRandom } from '@naru/testkit';
 import {

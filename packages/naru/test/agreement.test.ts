@@ -1,7 +1,7 @@
 // The decision whether a control-plane machine serves, as a table. test/high-availability/agreement.test.ts runs it on machines.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { fingerprintSettings, readEncryptionKeys } from '../src/membership/control-plane/fingerprints.ts';
 import { ensureClusterPki } from '../src/pki/cluster-pki.ts';
 import { pkiOptions } from '../src/pki/pki-options.ts';

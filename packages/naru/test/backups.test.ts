@@ -8,7 +8,7 @@ import type { AddressInfo } from 'node:net';
 import { basename, join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { createServer as createTlsServer } from 'node:tls';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { systemClock } from '@naru/component';
 import { runProgram, startStore } from '@naru/testkit';
 import { encodeArchive, readArchive } from '../src/backups/backup-archive.ts';

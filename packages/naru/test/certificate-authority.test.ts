@@ -1,5 +1,5 @@
 import { generateKeyPairSync, X509Certificate } from 'node:crypto';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { selfSign } from '@naru/component';
 import { CertificateAuthority } from '../src/pki/certificate-authority.ts';
 

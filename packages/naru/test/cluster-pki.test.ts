@@ -2,7 +2,7 @@ import { createHash, createPublicKey, X509Certificate } from 'node:crypto';
 import { readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { createServer, request } from 'node:https';
 import { basename, join } from 'node:path';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { silentLogger, systemClock } from '@naru/component';
 import { decodeYaml } from '@naru/component/configuration';
 import { caCertHash } from '../src/membership/joining/discovery.ts';

@@ -2,7 +2,7 @@
 import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { reservePortBase } from '@naru/testkit';
 import { formatTable } from '../src/base/terminal.ts';
 import { ensureClusterPki } from '../src/pki/cluster-pki.ts';

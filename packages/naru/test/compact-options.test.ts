@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { describeCluster } from '../src/spec/topology.ts';
 import { compactConflict } from '../src/spec/validate-options.ts';
 import { resolveOptions, saveOptions } from '../src/state/saved-options.ts';
@@ -7,7 +7,7 @@ await t.test('--compact implies one store member and one API server, and is save
   const dataDir = t.testdir();
   await saveOptions(await resolveOptions(dataDir, { compact: true }));
   const saved = await resolveOptions(dataDir, {});
-  t.has(saved, { compact: true, kv: 1, apiservers: 1 });
+  t.match(saved, { compact: true, kv: 1, apiservers: 1 });
   t.equal(compactConflict(saved), undefined);
   t.match(compactConflict({ ...saved, etcd: { servers: ['http://127.0.0.1:1'] } }), /external etcd/u);
   t.match(compactConflict({ ...saved, machine: { name: 'b', address: '127.0.0.2', labels: [] } }), /other machines/u);

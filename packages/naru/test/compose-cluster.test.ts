@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { decodeYaml } from '@naru/component/configuration';
 import { forwardedPorts } from '../src/backends/compose/front-service.ts';
 import { SOCKET_DIR } from '../src/backends/compose/image-socket.ts';

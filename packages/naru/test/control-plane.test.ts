@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { readKubeconfig } from '@naru/component';
 import { decodeYaml, encodeYaml } from '@naru/component/configuration';
 import { keyFiles } from '../src/backups/cluster-keys.ts';

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { silentLogger } from '@naru/component';
 import { ControlClient } from '../src/supervisor/control-client.ts';
 import { ControlServer } from '../src/supervisor/control-server.ts';

@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { mkdir, readFile, rm, stat, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { describeFailure } from '../src/base/errors.ts';
 import { completeCommands, pathWord } from '../src/base/shell.ts';
 import { requireAddress } from '../src/host/port-conflict.ts';

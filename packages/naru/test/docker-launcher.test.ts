@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { saveRecord } from '../src/backends/docker/cluster-record.ts';
 import { capabilities, defaultNodePorts, publishFlags } from '../src/backends/docker/container-spec.ts';
 import { collectHostFiles } from '../src/backends/docker/host-files.ts';

@@ -2,7 +2,7 @@
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { runProgram } from '@naru/testkit';
 import { commandFile, imageClusterCommand, invocation, root } from '../src/base/installation.ts';
 import { runtimeNotice } from '../src/daemon/start-banner.ts';

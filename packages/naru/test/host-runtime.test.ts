@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { chooseHostRuntime } from '../src/host/remote-runtime/runtime-checks.ts';
 import { flagValue } from '../src/spec/process-spec.ts';
 import { describeCluster } from '../src/spec/topology.ts';

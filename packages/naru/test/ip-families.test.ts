@@ -1,5 +1,5 @@
 import { familyOf, splitDualStack } from '@naru/api';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { describeCompose } from '../src/spec/compose-cluster.ts';
 import { containerNetwork, sharedNetwork } from '../src/spec/container-network.ts';
 import { describeJoinedNode } from '../src/spec/joined-node.ts';

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { buffer } from 'node:stream/consumers';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { MockAgent } from 'undici';
 import { openSnapshot, rankMembers } from '../src/store/live-snapshot.ts';
 

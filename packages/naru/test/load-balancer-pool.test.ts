@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { parseCidr, type Cidr } from '@naru/api';
 import { withCheckedPool } from '../src/spec/load-balancer-pool.ts';
 import { defaultOptions, type ClusterOptions } from '../src/spec/options.ts';

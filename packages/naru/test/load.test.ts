@@ -4,7 +4,7 @@ import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { gzipSync, zstdCompressSync } from 'node:zlib';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { imageArchitecture } from '../src/host/images/built-in-images.ts';
 import { ImageArchive } from '../src/host/images/image-archive.ts';
 import { imageArchive } from '../src/host/images/oci-archive.ts';

@@ -1,6 +1,6 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { silentLogger } from '@naru/component';
 import { eventually } from '@naru/testkit';
 import { ManagedProcess } from '../src/process/managed-process.ts';

@@ -2,7 +2,7 @@ import { totalmem } from 'node:os';
 import { join } from 'node:path';
 import { silentLogger } from '@naru/component';
 import { eventually } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { memoryFlags } from '../src/backends/compose/component-service.ts';
 import { memoryLimitBytes, OomKills } from '../src/base/machine-memory.ts';
 import { ManagedProcess } from '../src/process/managed-process.ts';

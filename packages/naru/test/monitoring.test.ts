@@ -4,7 +4,7 @@ import { createServer, type IncomingMessage } from 'node:http';
 import { connect, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import type { Client } from '@naru/client';
 import { CertificateAuthority, DynamicTls, silentLogger } from '@naru/component';
 import { eventually, TestAuthority, VirtualClock, type CertifiedKey } from '@naru/testkit';
@@ -34,7 +34,7 @@ await t.test('each of 16 API servers has a metrics port of its own, which no Ser
   t.ok(urls.every((url) => url?.hostname.startsWith('127.')));
   t.equal(urls[topology.processes.findIndex(({ name }) => name === 'apiserver-16')]?.port, '6487');
   t.match(flagValue(topology.processes.at(-1)?.args ?? [], 'reserved-ports'), /^6440-6487,/u);
-  t.has(monitoredControlPlane(topology), { addresses: ['127.0.0.1', '192.0.2.1'], port: 6471 });
+  t.match(monitoredControlPlane(topology), { addresses: ['127.0.0.1', '192.0.2.1'], port: 6471 });
   t.end();
 });
 

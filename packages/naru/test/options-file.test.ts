@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { readJoinOptions, resolveOptions, saveJoinOptions, saveOptions } from '../src/state/saved-options.ts';
 
 const cluster = { portBase: 6440, kv: 1, apiservers: 1, nodes: 0, runtime: 'hollow' } as const;
@@ -30,7 +30,7 @@ await t.test('saved options load again, with unknown and null fields too', async
   t.match(await resolveOptions(join(folder, 'edited'), {}), { ...cluster, listen: undefined });
   const options = { ...cluster, dataDir: join(folder, 'cluster'), egress: true, extraConfig: ['kubelet.v=2'] };
   await saveOptions(options);
-  t.has(await resolveOptions(options.dataDir, {}), options);
+  t.match(await resolveOptions(options.dataDir, {}), options);
   const joined = { ...node, dataDir: join(folder, 'node') };
   t.equal(await readJoinOptions(joined.dataDir), undefined);
   await saveJoinOptions(joined);

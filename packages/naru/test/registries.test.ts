@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { parseFlags } from '@naru/component';
 import { parse } from 'smol-toml';
 import { CertificateAuthority } from '#naru/src/pki/certificate-authority.ts';

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { createSecureContext } from 'node:tls';
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import { ensureClusterPki } from '../src/pki/cluster-pki.ts';
 import { watchCredentials } from '../src/store/cluster-access.ts';
 

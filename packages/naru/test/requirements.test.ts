@@ -1,6 +1,6 @@
 import { chmodSync } from 'node:fs';
 import { join } from 'node:path';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { missingAsRoot } from '../src/host/requirements.ts';
 import { missingForUser } from '../src/host/user-requirements.ts';
 

@@ -2,7 +2,7 @@
 import { existsSync, globSync } from 'node:fs';
 import { chmod, cp, mkdir, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { builtInImages } from '../src/host/images/built-in-images.ts';
 import { ensureClusterPki } from '../src/pki/cluster-pki.ts';
 import { certificateSubjects } from '../src/pki/pki-options.ts';

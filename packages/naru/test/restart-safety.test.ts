@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { blockersOfRestart } from '../src/store/replacement-plan.ts';
 
 await t.test('a restart is blocked only if it loses a quorum that the whole store would keep', (t) => {

@@ -1,7 +1,7 @@
 // How the flags of a later start change the saved options.
 import { readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { givenExtraConfig, mergeExtraConfig } from '../src/spec/extra-config.ts';
 import { optionChanges } from '../src/spec/option-changes.ts';
 import { defaultOptions } from '../src/spec/options.ts';

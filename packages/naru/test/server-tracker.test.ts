@@ -4,7 +4,7 @@ import { writeFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { silentLogger } from '@naru/component';
 import { eventually } from '@naru/testkit';
 import { NodeClient } from '../src/membership/joining/node-client.ts';

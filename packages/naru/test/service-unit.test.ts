@@ -2,7 +2,7 @@
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { unprivileged } from '@naru/testkit';
 import { notifyReady } from '../src/host/systemd/notify.ts';
 import { startsDataDir, unitName } from '../src/host/systemd/unit-file.ts';

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { silentLogger } from '@naru/component';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { reservePortBase } from '../src/library/port-base.ts';
 import type { ChosenOptions } from '../src/spec/options.ts';
 import { sharedNodesAddress } from '../src/spec/placement.ts';

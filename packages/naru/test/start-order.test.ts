@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { silentLogger } from '@naru/component';
 import { eventually, freePort } from '@naru/testkit';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { Supervisor } from '../src/supervisor/supervisor.ts';
 
 /** Supervises an API server that does not listen on `port`, and a client. */

@@ -17,7 +17,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { pingGroupRange, writeCniConfig } from '../src/host/containerd/cni-config.ts';
 import { cniTemplate } from '../src/host/containerd/containerd-config.ts';
 import { checkIdentityFiles } from '../src/membership/joining/identity-check.ts';
@@ -198,7 +198,7 @@ await t.test('saved paths into the data directory follow it, and others stay', a
   });
   await saveOptions(await resolveOptions(from, pathsIn(from)));
   cpSync(from, to, { recursive: true });
-  t.has(await resolveOptions(to, {}), { ...pathsIn(to), dataDir: to });
+  t.match(await resolveOptions(to, {}), { ...pathsIn(to), dataDir: to });
 });
 
 await t.test("containerd's CNI configuration follows the data directory, and a damaged one is deleted", async (t) => {

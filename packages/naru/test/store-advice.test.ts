@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { composeCommands, describeCorruption } from '../src/store/store-advice.ts';
 import type { StoreStatus } from '../src/store/store-status.ts';
 

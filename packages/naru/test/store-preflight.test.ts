@@ -1,7 +1,7 @@
 // The checks of the store before `naru up` starts a process. test/e2e/store-repair.test.ts has one real case of each repair.
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { freePort, reservePortBase, startStore } from '@naru/testkit';
 import { openStoreRecord } from '../src/backends/local/store-preflight.ts';
 import { defaultOptions } from '../src/spec/options.ts';

@@ -1,7 +1,7 @@
 // The record, the launch of a member, and the keeper, against a model of the store's membership.
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import type { Member } from '@naru/etcd';
 import { eventually } from '@naru/testkit';
 import { parseEtcdFlags } from '../src/cli/start-flags.ts';

@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { StoreReport, type StoreView, type WritesView } from '../src/store/observer/store-view.ts';
 
 /** One letter per member: Leader, Follower or Down. */

@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { describeStore, type MemberView } from '../src/store/observer/store-view.ts';
 
 const member = (name: string, state: 'leads' | 'follows' | 'down', term = 3): MemberView => {

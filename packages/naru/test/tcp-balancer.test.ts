@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { buffer } from 'node:stream/consumers';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { cachedLookup } from '@naru/component';
 import { TcpBalancer } from '../src/base/tcp-balancer.ts';
 

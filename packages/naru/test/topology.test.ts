@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { createServer, type Server } from 'node:net';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { reservePortBase } from '@naru/testkit';
 import { describePortConflict } from '../src/host/port-conflict.ts';
 import type { ClusterOptions } from '../src/spec/options.ts';

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { applyJsonPatch, applyMergePatch, type JsonObject } from '@naru/api';
 import { DynamicTls } from '@naru/component';
 import { WriteProbe } from '../src/store/observer/write-probe.ts';

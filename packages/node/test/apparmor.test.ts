@@ -1,6 +1,6 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { canLoadAppArmorProfiles, isAppArmorEnabled } from '../src/apparmor.ts';
 
 type Files = Readonly<Record<string, string | undefined>>;

@@ -1,6 +1,6 @@
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { cgroupControllers } from '../src/cgroups.ts';
 
 const v1 = `#subsys_name	hierarchy	num_cgroups	enabled

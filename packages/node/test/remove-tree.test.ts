@@ -11,7 +11,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { unprivileged } from '@naru/testkit';
 import { removeTree } from '../src/remove-tree.ts';
 

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { readSandboxAddresses, recordSandboxAddress } from '../src/index.ts';
 
 await t.test('a pod has only its latest addresses, and an address one pod', (t) => {

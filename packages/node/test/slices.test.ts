@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { slicePath, sliceProperties } from '../src/slices.ts';
 
 await t.test('each level of a slice path repeats the names of its ancestors', async (t) => {

@@ -1,6 +1,6 @@
 // Walks the configuration's schemas: each field changes the result, or is named by a warning.
 import type { NamedSchema } from '@naru/component/configuration';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { configSchema, plugins as pluginsSchema } from '../src/config/config-schema.ts';
 import { parseConfig, type SchedulerConfig } from '../src/config/config.ts';
 import { API_VERSION, readers, readPluginConfig } from '../src/config/plugin-config.ts';

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseFlags } from '@naru/component';
 import { testEnvironment } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { defaultConfig, parseConfig } from '../src/config/config.ts';
 import { flags, toOptions } from '../src/flags.ts';
 import type { Profile } from '../src/framework/framework.ts';

@@ -1,7 +1,7 @@
 // A device stays counted while its allocation may be stored, although the informer does not show it.
 import { deviceClasses, resourceClaims, resourceSlices, type ResourceClaim } from '@naru/api';
 import { settle } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { newCluster } from './cluster.ts';
 // Loaded here so that the scheduler's own import takes no real time.
 import '@naru/cel';

@@ -1,6 +1,6 @@
 /** The scenarios of dynamic resource allocation. */
 import { deviceClasses, resourceClaims, resourceSlices } from '@naru/api';
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import type { PodShorthand } from './fixtures.ts';
 import type { ScenarioCluster } from './scenario-cluster.ts';
 

@@ -1,6 +1,6 @@
 // Device allocation beyond what kube-scheduler 1.34 can confirm: limits, failures, and the features that are beta in 1.36.
 import { deviceClasses, nodes, pods, resourceClaims, resourceSlices } from '@naru/api';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { defaultConfig } from '../src/config/config.ts';
 import { SimulatedCluster } from './simulated-cluster.ts';
 

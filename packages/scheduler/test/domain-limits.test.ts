@@ -1,7 +1,7 @@
 // Passing over whole domains, and taking their sums from the cache, must give the answers of a walk over all nodes.
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import type { ScheduleResult } from '../src/framework/framework.ts';
 import type { Plugin } from '../src/framework/plugin.ts';
 import { newPodInfo, type PodInfo } from '../src/framework/pod-info.ts';

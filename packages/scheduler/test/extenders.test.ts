@@ -3,7 +3,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { systemClock, type Clock } from '@naru/component';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { parseConfig, type SchedulerConfig } from '../src/config/config.ts';
 import { Cluster, unelected } from './cluster.ts';
 

@@ -2,7 +2,7 @@
 // it must get, or the message, or the pods that must make room for it.
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { decodeYaml } from '@naru/component/configuration';
 import { fitErrorMessage } from '../src/framework/diagnosis.ts';
 import { preempt } from '../src/framework/preemption.ts';

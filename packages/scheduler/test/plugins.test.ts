@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { PodCounterIndex } from '../src/cache/pod-counter-index.ts';
 import type { Plugin, Rejection } from '../src/framework/plugin.ts';
 import { podRequests } from '../src/framework/resources.ts';

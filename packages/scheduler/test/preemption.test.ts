@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { Framework } from '../src/framework/framework.ts';
 import type { PodInfo } from '../src/framework/pod-info.ts';
 import { preempt } from '../src/framework/preemption.ts';

@@ -1,7 +1,7 @@
 // Random histories of a cluster: what is kept up to date per event must equal what a walk over everything gives, and no
 // placement may break what it promises.
 import fc from 'fast-check';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import type { NodeInfo } from '../src/framework/node-info.ts';
 import { newPodInfo, termMatches, type PodInfo } from '../src/framework/pod-info.ts';
 import { newResources, addResources } from '../src/framework/resources.ts';

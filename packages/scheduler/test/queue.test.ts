@@ -1,5 +1,5 @@
 import { VirtualClock } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import type { ClusterEvent } from '../src/framework/cluster-event.ts';
 import { defaultPlugins } from '../src/plugins/default-plugins.ts';
 import { SchedulingQueue } from '../src/queue/scheduling-queue.ts';

@@ -1,7 +1,7 @@
 // Queueing hints: no change that makes a pending pod fit may leave it to the five-minute retry.
 import { pods } from '@naru/api';
 import { SeededRandom } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { defaultConfig, parseConfig } from '../src/config/config.ts';
 import type { EventKind } from '../src/framework/cluster-event.ts';
 import { features, randomChanges } from './random-changes.ts';

@@ -8,7 +8,7 @@ import {
   validatingAdmissionPolicyBindings,
   volumeAttachments,
 } from '@naru/api';
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import { deviceScenarios } from './device-scenarios.ts';
 import type { PodShorthand } from './fixtures.ts';
 import type { ScenarioCluster } from './scenario-cluster.ts';

@@ -1,7 +1,7 @@
 // The whole scheduler against an in-process API server, on a virtual clock: binding, failures, preemption and leader election.
 import { leases, pods } from '@naru/api';
 import { settle } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { defaultConfig } from '../src/config/config.ts';
 import { newCluster } from './cluster.ts';
 

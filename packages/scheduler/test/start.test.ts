@@ -1,5 +1,5 @@
 import type { ServerResponse } from 'node:http';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { silentLogger } from '@naru/component';
 import { settle, testEnvironment } from '@naru/testkit';
 import { defaultConfig, start, startScheduler } from '../src/index.ts';

@@ -1,5 +1,5 @@
 import type { Stored } from '@naru/api';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { Comparison, type State } from '../src/worker/explore/comparison.ts';
 
 interface Given {

@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import type { Job, Pod } from '@naru/api';
 import { startCluster } from '@naru/naru';
 

@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { planTrials, writeAfter, type PlanOptions } from '../src/worker/explore/plan.ts';
 import { faultTypes, matches, type Call } from '../src/worker/faults/fault.ts';
 

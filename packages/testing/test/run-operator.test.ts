@@ -5,7 +5,7 @@ import { configMaps, secrets, serviceAccounts, type ConfigMap, type KubeObject, 
 import { loadKubeconfig, RestClient, type RestClientOptions } from '@naru/client';
 import { decodeBody, watchFormatOf } from '@naru/embedded';
 import { startCluster, type Fault, type Identity, type RunningOperator } from '@naru/naru';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 
 await using cluster = await startCluster({ nodes: 0 });
 const clean = await cluster.snapshot();

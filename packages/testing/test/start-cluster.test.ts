@@ -7,7 +7,7 @@ import { pathToFileURL } from 'node:url';
 import { configMaps } from '@naru/api';
 import { loadKubeconfig, RestClient } from '@naru/client';
 import { eventually } from '@naru/testkit';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { ClusterError, startCluster, type ClusterObject, type Identity } from '@naru/naru';
 
 await using cluster = await startCluster({ nodes: 2 });

@@ -2,7 +2,7 @@ import { readFile } from 'node:fs/promises';
 import { configMaps } from '@naru/api';
 import { RestClient, SharedInformerFactory } from '@naru/client';
 import { silentLogger } from '@naru/component';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { FakeApiServer } from '../src/fake-api-server.ts';
 import { settle } from '../src/settle.ts';
 import { VirtualClock } from '../src/virtual-clock.ts';

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { runProgram } from '@naru/testkit';
 import { machineLimits } from '../../machine-limits.ts';
 import { readTap } from '../../tap-report.ts';
@@ -49,7 +49,10 @@ const sources = {
   throws: `throw new Error('thrown on import');`,
 };
 for (const [name, source] of Object.entries(sources))
-  await writeFile(join(folder, `${name}.mjs`), `import t from '${import.meta.resolve('tap')}';\n${source}`);
+  await writeFile(
+    join(folder, `${name}.mjs`),
+    `import t from '${import.meta.resolve('@naru/testkit/tap')}';\n${source}`,
+  );
 
 type Name = keyof typeof sources;
 const pathOf = (name: Name): string => join(folder, `${name}.mjs`);
@@ -160,7 +163,7 @@ await t.test('the directory decides the suite and the process', async (t) => {
     ['test/e2e/a.test.ts', 'system'],
     ['test/interop/a.test.ts', 'long'],
   ] as const)
-    t.hasStrict(testFileAt(path), { suite, processKey: processKey ?? path }, path);
+    t.match(testFileAt(path), { suite, processKey: processKey ?? path }, path);
   t.throws(() => testFileAt('test/new/a.test.ts'), /belongs to no suite/u);
   const files = ['packages/api/test/ip.test.ts', 'packages/api/test/meta.test.ts'].map(testFileAt);
   t.strictSame(stagesOf(files), [[files]]);

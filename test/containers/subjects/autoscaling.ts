@@ -2,7 +2,7 @@
 // `npm run test:autoscaling` covers the default behavior, which takes minutes longer.
 import { readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import { eventually, type ProcessCluster } from '@naru/testkit';
 import { ScaledApp } from '../scaled-app.ts';
 

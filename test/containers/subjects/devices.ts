@@ -2,7 +2,7 @@
 import assert from 'node:assert';
 import { mkdirSync, readdirSync, rmdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import { eventually, type ProcessCluster } from '@naru/testkit';
 import { TestDraDriver } from '../../../packages/kubelet/test/support/test-dra-driver.ts';
 import { apply, container, field } from '../container-cluster.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mkdtemp, rm, statfs, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import { eventually, type ProcessCluster } from '@naru/testkit';
 import type { StoredImage } from '../../../packages/kubelet/src/runtime-service.ts';
 import { CriClient } from '../../../packages/kubelet/src/runtime/cri/cri-client.ts';

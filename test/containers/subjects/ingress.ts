@@ -1,5 +1,5 @@
 // Pods reach the ingress, and NetworkPolicies select it as they would a pod.
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import { eventually, type ProcessCluster } from '@naru/testkit';
 import { definitionOf, gatewayResources } from '../../../packages/ingress/test/gateway-fixtures.ts';
 import {

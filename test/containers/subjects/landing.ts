@@ -1,7 +1,7 @@
 // The Services of examples/landing.yaml answer at their DNS names, on the host and in pods.
 import { Resolver } from 'node:dns/promises';
 import { join } from 'node:path';
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import { eventually, type ProcessCluster } from '@naru/testkit';
 import { request } from 'undici';
 import { BUSYBOX_IMAGE } from '../busybox-image.ts';

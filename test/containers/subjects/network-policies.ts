@@ -1,7 +1,7 @@
 // NetworkPolicies at the moments when the rules could lag behind the pods.
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import { eventually, runProgram, type ProcessCluster } from '@naru/testkit';
 import { apply, container, field } from '../container-cluster.ts';
 

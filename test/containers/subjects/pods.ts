@@ -1,4 +1,4 @@
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import { eventually, type ProcessCluster } from '@naru/testkit';
 import { machineLimits } from '../../../scripts/machine-limits.ts';
 import { BUSYBOX_IMAGE } from '../busybox-image.ts';

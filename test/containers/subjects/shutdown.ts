@@ -1,5 +1,5 @@
 import { open, readFile } from 'node:fs/promises';
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import { runProgram as run, type ProcessCluster } from '@naru/testkit';
 import { BUSYBOX_IMAGE } from '../busybox-image.ts';
 import { apply, container, networkOf, socketOf } from '../container-cluster.ts';

@@ -1,5 +1,5 @@
 // Connectivity between the host, a node and the pods of two nodes, through each kind of Service.
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import type { KubeList, Pod, Service } from '@naru/api';
 import { eventually, runProgram as run, type ProcessCluster } from '@naru/testkit';
 import { Agent } from '../agent.ts';

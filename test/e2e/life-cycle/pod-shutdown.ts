@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import type { Pod } from '@naru/api';
 import { eventually, type ProcessCluster } from '@naru/testkit';
 import { ControlClient } from '../../../packages/naru/src/supervisor/control-client.ts';

@@ -1,6 +1,6 @@
 /** SIGKILL of cluster components while a Deployment scales. */
 import { eventually } from '@naru/testkit';
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import { processes } from '../cluster-status.ts';
 import type { HelloDeployment } from './hello-deployment.ts';
 

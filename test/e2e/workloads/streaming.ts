@@ -5,7 +5,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import { eventually, type ProcessCluster } from '@naru/testkit';
 import { request } from 'undici';
 

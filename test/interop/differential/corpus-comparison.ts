@@ -1,6 +1,6 @@
 /** naru's API server must answer the corpus as kube-apiserver 1.34 does, except for the listed differences. */
 import { writeFileSync } from 'node:fs';
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import type { Comparison, Exchange, Side } from '../comparison.ts';
 import { ApiserverUnderTest, upstreamSetup } from './apiserver-under-test.ts';
 import { compareAnswers, type Difference } from './compare.ts';

@@ -1,5 +1,5 @@
 import { Writable } from 'node:stream';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { silentLogger } from '@naru/component';
 import type { KeyValue, ResponseHeader, WatchCreateRequest, WatchEvent, WatchResponse } from '@naru/etcd';
 import { EtcdError } from '@naru/etcd';

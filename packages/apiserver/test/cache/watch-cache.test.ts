@@ -1,6 +1,6 @@
 import { PassThrough } from 'node:stream';
 import { setImmediate as turn } from 'node:timers/promises';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { isGone, type UnstructuredObject } from '@naru/api';
 import { settle } from '@naru/testkit';
 import { CacheWatcher } from '../../src/cache/cache-watcher.ts';

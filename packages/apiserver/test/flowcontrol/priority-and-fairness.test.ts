@@ -1,6 +1,6 @@
 import type { ClientRequest, IncomingMessage } from 'node:http';
 import { settle } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { ApiFixture, startVirtualStore, type Answer } from '../api-fixture.ts';
 
 const api = '/apis/flowcontrol.apiserver.k8s.io/v1';

@@ -1,6 +1,6 @@
 import type { FlowSchema } from '@naru/api';
 import fc from 'fast-check';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import {
   mandatoryFlowSchemas,
   mandatoryPriorityLevels,

@@ -1,4 +1,4 @@
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import { ApiFixture, startStore, type Store } from '../api-fixture.ts';
 import { fuzzObjects, type ObjectFuzzReport } from './object-fuzz.ts';
 

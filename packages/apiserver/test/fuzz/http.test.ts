@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { SeededRandom, testEnvironment } from '@naru/testkit';
 import { ApiFixture, startVirtualStore } from '../api-fixture.ts';
 import { checkedStatusCodes, targetObjects } from './http-fuzz.ts';

@@ -1,6 +1,6 @@
 // For every kind: reading an object as protobuf and writing it back changes neither its generation nor its resourceVersion.
 import fc from 'fast-check';
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import {
   apiVersionOf,
   builtInResources,

@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { testRandomObjects } from '../fuzz/fuzz-server.ts';
 import { testZeroValues } from '../fuzz/zero-values.ts';
 

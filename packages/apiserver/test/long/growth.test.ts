@@ -1,5 +1,5 @@
 // Grows each string, list and map of each kind tenfold. FIELDS=REGEXP selects cases by their titles.
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { builtInResources, customResourceDefinitions, pods, type JsonObject } from '@naru/api';
 import { grownFields, listOf, mapOf, SeededRandom, settle, superlinearSteps } from '@naru/testkit';
 import { startVirtualStore } from '../api-fixture.ts';

@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { spec, container, checkDefaults, checkErrors, checkUpdates } from './strategy-fixture.ts';
 
 await t.test('defaults are upstream’s', (t) => {

@@ -1,5 +1,5 @@
 import { formatFieldError, isDns1123Subdomain } from '@naru/api';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import {
   strategyOf,
   objectOf,

@@ -15,7 +15,7 @@ import {
   checkErrors,
   checkUpdates,
 } from './strategy-fixture.ts';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 
 const cidrMessage = 'must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)';
 

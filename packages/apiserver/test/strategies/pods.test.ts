@@ -1,5 +1,5 @@
 import { type UnstructuredObject } from '@naru/api';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import {
   strategyOf,
   objectOf,

@@ -1,5 +1,5 @@
 import { formatFieldError, type UnstructuredObject } from '@naru/api';
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import { strategyFor } from '../../src/registry/strategies/strategies.ts';
 
 export type Json = Record<string, unknown>;

@@ -1,6 +1,6 @@
 // Requests whose cost could grow faster than their size. ../long/growth.test.ts grows every single field.
 import assert from 'node:assert/strict';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { patchTypes } from '@naru/api';
 import { listOf, mapOf, settle, superlinearSteps, type GrowthScenario } from '@naru/testkit';
 import { uncoveredRules } from '../../src/authorization/rbac-rules.ts';

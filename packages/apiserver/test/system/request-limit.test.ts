@@ -1,5 +1,5 @@
 // Objects that kube-apiserver fits into etcd's default request limit of 1.5 MiB, although their JSON is larger.
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { equalJson, patchTypes } from '@naru/api';
 import { ApiFixture, startStore, type Answer } from '../api-fixture.ts';
 

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { Agent, get } from 'node:http';
 import { connect } from 'node:net';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { eventually, freePort } from '@naru/testkit';
 import { ApiFixture, startStore } from '../api-fixture.ts';
 

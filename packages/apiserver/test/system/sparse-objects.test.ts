@@ -8,7 +8,7 @@ import {
   type FieldType,
   type UnstructuredObject,
 } from '@naru/api';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { registrationFor } from '../../src/registry/resource-stack.ts';
 import { hasMinimalObject, minimalObject } from '../fuzz/minimal-objects.ts';
 

@@ -1,5 +1,5 @@
 // What the watch cache needs from the store's progress notifications. test/interop/etcd-store.test.ts runs this on etcd too.
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { ApiFixture, startStore } from '../api-fixture.ts';
 import { StoreProxy } from '../store-proxy.ts';
 

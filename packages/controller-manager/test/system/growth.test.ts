@@ -1,5 +1,5 @@
 // Lists that are matched against each other. test/robustness/controller-growth.test.ts grows every single field.
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { pods } from '@naru/api';
 import { listOf, mapOf, superlinearSteps } from '@naru/testkit';
 import { planRules } from '../../src/clusterrole-aggregation/plan.ts';

@@ -1,7 +1,7 @@
 // The controller manager's process against an API server process, under RBAC as system:kube-controller-manager.
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { configMaps, leases, namespaces, nodes, serviceAccounts } from '@naru/api';
 import { componentMain, eventually, startControlPlaneProcesses } from '@naru/testkit';
 

@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { checkRandomRestores } from '../snapshot/random-restores.ts';
 import { seeds } from './seeds.ts';
 

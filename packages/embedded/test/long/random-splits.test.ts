@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { checkRandomSplits } from '../time/random-splits.ts';
 import { seeds } from './seeds.ts';
 

@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { isClusterState, planRestore, type Entry } from '../../src/snapshot/plan.ts';
 
 /** Entries from `KEY=UID:CONTENT`, oldest first. */

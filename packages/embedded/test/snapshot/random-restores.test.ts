@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { checkRandomRestores } from './random-restores.ts';
 
 await t.test('after random changes, a restored cluster equals the snapshot, also after settling', async (t) => {

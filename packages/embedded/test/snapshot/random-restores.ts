@@ -1,4 +1,4 @@
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import { isStatusError, type Stored } from '@naru/api';
 import { SeededRandom } from '@naru/testkit';
 import type { EmbeddedSnapshot } from '../../src/index.ts';

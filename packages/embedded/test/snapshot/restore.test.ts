@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { findCondition, type Node, type Pod, type ResourceQuota, type Service } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { ferryDefinition, podSpec, SnapshotFixture, workload, type Manifest } from './snapshot-fixture.ts';

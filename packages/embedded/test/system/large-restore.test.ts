@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { SnapshotFixture, workload, type Manifest } from '../snapshot/snapshot-fixture.ts';
 
 const configMap = (name: string): Manifest => ({ kind: 'ConfigMap', metadata: { name } });

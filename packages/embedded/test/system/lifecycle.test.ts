@@ -4,7 +4,7 @@ import { promisify } from 'node:util';
 import { nodes } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { testEnvironment } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { start } from '../../src/index.ts';
 
 await t.test(

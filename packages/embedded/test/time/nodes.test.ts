@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { deployments, events, findCondition, namespaces, nodes, pods } from '@naru/api';
 import { inDefault, podOf, startTimed, workloadOf } from './timed-cluster.ts';
 

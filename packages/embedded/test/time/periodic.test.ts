@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import {
   apiServices,
   deployments,

@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { checkRandomSplits } from './random-splits.ts';
 
 await t.test('after random changes, one long advance ends as any split of it does', async (t) => {

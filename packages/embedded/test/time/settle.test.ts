@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { configMaps, deployments, jobs, statefulSets } from '@naru/api';
 import { systemClock, type Clock } from '@naru/component';
 import { eventually, testEnvironment } from '@naru/testkit';

@@ -1,4 +1,4 @@
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import { builtInResources, parseTime, type KubeObject, type Resource, type Stored } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { start, type EmbeddedOptions } from '@naru/embedded';

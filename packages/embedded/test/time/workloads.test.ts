@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { cronJobs, deployments, events, findCondition, jobs, namespaces, pods } from '@naru/api';
 import { SharedInformerFactory } from '@naru/client';
 import { silentLogger, systemClock } from '@naru/component';

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { EtcdClient } from '@naru/etcd-client';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 
 /** Longer than the timeouts of a probe and of the watch's keepalive. */
 const STALL_MS = 4500;

@@ -1,7 +1,7 @@
 // When and how the kernel modes write their rules. Scripts stand in for nft and conntrack.
 import { endpointSlices, events, services, type Service } from '@naru/api';
 import { eventually } from '@naru/testkit';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { newService, newSlice } from '../fixtures.ts';
 import { scriptedProxy } from './scripted-proxy.ts';
 

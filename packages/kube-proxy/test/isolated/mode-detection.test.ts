@@ -1,7 +1,7 @@
 // The choice of the proxy mode. Scripts stand in for nft and iptables.
 import { events, networkPolicies } from '@naru/api';
 import { eventually } from '@naru/testkit';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 import { scriptedProxy } from './scripted-proxy.ts';
 
 const WORKS = 'exit 0';

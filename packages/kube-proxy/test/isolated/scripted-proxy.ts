@@ -7,7 +7,7 @@ import { RestClient } from '@naru/client';
 import { parseFlags } from '@naru/component';
 import { FakeApiServer, FastForwardClock, testEnvironment } from '@naru/testkit';
 import { pino } from 'pino';
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import { flags, toOptions } from '../../src/flags.ts';
 import { start } from '../../src/server.ts';
 

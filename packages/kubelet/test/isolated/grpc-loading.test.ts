@@ -3,7 +3,7 @@ import { mkdtempDisposableSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { GrpcClient } from '../../src/grpc/grpc-client.ts';
 import { GrpcServer } from '../../src/grpc/grpc-server.ts';
 

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { silentLogger, systemClock, type Clock } from '@naru/component';
 import { eventually } from '@naru/testkit';
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import { parseLogEntry } from '../../src/log/cri-log.ts';
 import { LoopbackNetwork } from '../../src/runtime/process/loopback-network.ts';
 import { isAlive, readProcStat } from '../../src/runtime/process/proc-stat.ts';

@@ -13,7 +13,7 @@ import {
 } from '@naru/api';
 import { naruVersion } from '@naru/component';
 import { eventually, freePort } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { Agent, request } from 'undici';
 import { ControlPlane } from './control-plane.ts';
 

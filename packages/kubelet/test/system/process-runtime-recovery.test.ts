@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { eventually, FastForwardClock, settle } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { readProcStat } from '../../src/runtime/process/proc-stat.ts';
 import type { ProcessRuntime } from '../../src/runtime/process/process-runtime.ts';
 import { containerConfig, exited, logLines, PATH, processesWith, runtimeFixture } from '../support/runtime-fixture.ts';

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { setImmediate } from 'node:timers/promises';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { HttpProber } from '../../src/probe/http-probe.ts';
 import { probeTcp } from '../../src/probe/tcp-probe.ts';
 

@@ -14,7 +14,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import type { KubeObject, PersistentVolume, Pod, PodSpec, Stored } from '@naru/api';
 import { systemClock } from '@naru/component';
 import { isMountPoint, mountsAt, mountsBelow, removeTree, unmountTree } from '@naru/node';

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import fc from 'fast-check';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { backupBytes, encodeBackup, openBackup, type BackupSource } from '../../src/backup/backup-file.ts';
 
 async function* piecesOf(bytes: Buffer, size: number): AsyncGenerator<Uint8Array> {

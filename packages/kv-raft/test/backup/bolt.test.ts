@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { metaChecksum, metaOffsets } from '../../src/backup/bolt-format.ts';
 import { BoltReader, TREE_DEPTH_MAX, type BoltSource } from '../../src/backup/bolt-reader.ts';
 import { writeBolt, type BoltBuckets } from '../../src/backup/bolt-writer.ts';

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { appendFileSync, globSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { backupCommand } from '../../src/backup-command.ts';
 import { readStoppedCluster } from '../../src/backup/stopped-cluster.ts';
 import { nodeDisk as disk } from '../../src/disk/node-disk.ts';

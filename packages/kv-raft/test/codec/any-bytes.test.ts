@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import fc from 'fast-check';
 import { DecodeError } from '../../src/codec/bytes.ts';
 import { readItems } from '../../src/wal/record.ts';

@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { ByteReader, ByteWriter, DecodeError } from '../../src/codec/bytes.ts';
 
 await t.test('what is written is read back, wherever the buffer had to grow', async (t) => {

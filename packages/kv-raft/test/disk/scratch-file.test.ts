@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, readdirSync, readlinkSync, writeFileSync } from 
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import fc from 'fast-check';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { createLogger } from '@naru/component';
 import { ScratchFile } from '../../src/disk/scratch-file.ts';
 

@@ -1,6 +1,6 @@
 import { silentLogger } from '@naru/component';
 import { VirtualClock } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import type { MemberInfo } from '../../src/consensus.ts';
 import { ABSENT_FOUNDER_WAIT_MS, Admission, LostLogError, type Applicant } from '../../src/driver/admission.ts';
 import { awaitAdmission, JOIN_TIMEOUT_MS } from '../../src/driver/await-admission.ts';

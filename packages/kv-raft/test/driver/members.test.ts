@@ -1,6 +1,6 @@
 import { globSync } from 'node:fs';
 import { eventually } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { LocalCluster, patiently } from './local-cluster.ts';
 
 await t.test('three members on localhost', async (t) => {

@@ -1,5 +1,5 @@
 import { eventually } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { MemberRemovedError, type MemberInfo, type MembershipChange } from '../../src/consensus.ts';
 import { joinCluster } from '../../src/driver/admission.ts';
 import { checkReconfiguration, HEALTH_INTERVAL_MS } from '../../src/driver/reconfiguration.ts';

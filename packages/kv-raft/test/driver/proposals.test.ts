@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { PendingProposals } from '../../src/driver/proposals.ts';
 import { LocalCluster } from './local-cluster.ts';
 

@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { collectGarbage } from '@naru/component';
 import { VirtualClock } from '@naru/testkit';
 import { MemoryReclaimer } from '../../src/server/memory-reclaimer.ts';

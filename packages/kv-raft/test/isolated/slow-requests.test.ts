@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { setImmediate as turn } from 'node:timers/promises';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { collectGarbage } from '@naru/component';
 import { eventually } from '@naru/testkit';
 import { startTestServer } from '../server/test-server.ts';

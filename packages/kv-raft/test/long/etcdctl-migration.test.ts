@@ -1,7 +1,7 @@
 // Snapshots between kv-raft and the etcd on the PATH, in both directions.
 import { copyFile, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { EtcdClient } from '@naru/etcd-client';
 import { runProgram, StoreCluster } from '@naru/testkit';
 import { backupCommand } from '../../src/backup-command.ts';

@@ -3,7 +3,7 @@ import { mkdtemp, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { eventually, freePorts, StoreCluster } from '@naru/testkit';
-import t, { type Test } from 'tap';
+import t, { type Test } from '@naru/testkit/tap';
 
 const ours = await StoreCluster.start({ flags: ['--bcrypt-cost=4'] });
 const etcd = await StoreCluster.start({ kind: 'etcd', flags: ['--bcrypt-cost=4'] });

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { eventually, freePorts } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 
 interface Answer {
   readonly id: number;

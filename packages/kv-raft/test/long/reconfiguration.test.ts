@@ -1,6 +1,6 @@
 import { execFile } from 'node:child_process';
 import { eventually, freePort, StoreCluster, type StoreClusterOptions, type StoreMember } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 
 /** Asks a member by the JSON gateway. */
 async function ask(member: StoreMember, path: string, body: object = {}): Promise<Response> {

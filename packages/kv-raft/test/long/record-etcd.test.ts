@@ -1,6 +1,6 @@
 // Records the answers that server/differential.test.ts replays. Commit the recording if it changes.
 import { writeFile } from 'node:fs/promises';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { startRealEtcd } from '@naru/testkit';
 import { collectAnswers, compareWithEtcd, RECORDING } from '../server/store-answers.ts';
 

@@ -1,6 +1,6 @@
 // More seeds than the default suite runs. `npm run sim -- --seed N` repeats one.
 import { randomInt } from 'node:crypto';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { checkFixedSeeds } from '../simulation/fixed-seeds.ts';
 import { huntPlants } from '../simulation/hunt.ts';
 import { plants } from '../simulation/plants.ts';

@@ -1,5 +1,5 @@
 // Every combination of the case in system/lost-log.test.ts.
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { checkWipedMember } from '../system/wiped-member.ts';
 
 const names = ['a', 'b', 'c'];

@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { LeaseStore } from '../../src/lease/lease-store.ts';
 import { putOperation } from '../../src/mvcc/request.ts';
 import { MvccStore } from '../../src/mvcc/store.ts';

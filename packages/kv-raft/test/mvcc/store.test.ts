@@ -1,6 +1,6 @@
 import { inspect, isDeepStrictEqual } from 'node:util';
 import fc from 'fast-check';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { LeaseStore } from '../../src/lease/lease-store.ts';
 import { CommandEncoder, decodeCommand, type Command } from '../../src/state-machine/command.ts';
 import type { Operation, OperationResult, RangeOperation, Refusal } from '../../src/mvcc/operation.ts';

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { DynamicTls } from '@naru/component';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { HttpDiscovery } from '../../src/peer/http-discovery.ts';
 
 const discovery = new HttpDiscovery({ listenUrls: [], tls: new DynamicTls({}), clientCertAuth: false });

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { silentLogger, systemClock } from '@naru/component';
 import { eventually, freePort, SeededRandom, VirtualClock } from '@naru/testkit';
 import { emptyReport } from '../../src/peer/discovery.ts';

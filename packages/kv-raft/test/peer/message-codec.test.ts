@@ -1,5 +1,5 @@
 import fc from 'fast-check';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { ByteWriter, DecodeError } from '../../src/codec/bytes.ts';
 import { decodeMessage, FRAME_BYTES_MAX, FrameDecoder, writeFrame } from '../../src/peer/message-codec.ts';
 import { emptyConfState, encodeConfChange } from '../../src/raft/conf-change.ts';

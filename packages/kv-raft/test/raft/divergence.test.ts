@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { PendingReads } from '../../src/driver/pending-reads.ts';
 import { emptyConfState } from '../../src/raft/conf-change.ts';
 import { LogConflictError } from '../../src/raft/divergence.ts';

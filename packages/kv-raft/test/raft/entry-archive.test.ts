@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { EntryArchive } from '../../src/raft/entry-archive.ts';
 import { RaftLog } from '../../src/raft/log.ts';
 import type { Entry, SnapshotMetadata } from '../../src/raft/message.ts';

@@ -2,7 +2,7 @@
 // UPDATE_GOLDEN=1 the output is written anew; read the difference before it is committed.
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { Script } from './script.ts';
 
 const directory = join(import.meta.dirname, 'golden');

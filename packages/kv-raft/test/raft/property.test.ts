@@ -1,5 +1,5 @@
 import fc from 'fast-check';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { encodeConfChange, type ConfChangeSingle } from '../../src/raft/conf-change.ts';
 import type { Entry } from '../../src/raft/message.ts';
 import { Cluster, voters, type Node } from './cluster.ts';

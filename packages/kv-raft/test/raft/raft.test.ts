@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { encodeConfChange } from '../../src/raft/conf-change.ts';
 import type { MsgApp } from '../../src/raft/message.ts';
 import { Cluster } from './cluster.ts';

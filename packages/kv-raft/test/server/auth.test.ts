@@ -1,6 +1,6 @@
 import { generateKeyPairSync } from 'node:crypto';
 import fc from 'fast-check';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { BATCH_PATH } from '@naru/etcd';
 import type { AuthOperation } from '../../src/auth/auth-operation.ts';
 import { KeySet } from '../../src/auth/permission.ts';

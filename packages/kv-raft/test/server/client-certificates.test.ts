@@ -7,7 +7,7 @@ import { text } from 'node:stream/consumers';
 import { parseFlags, silentLogger, type TlsMaterial } from '@naru/component';
 import { checkEndpoint, EtcdClient } from '@naru/etcd-client';
 import { TestAuthority, testEnvironment } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { flags, toOptions } from '../../src/flags.ts';
 import { start } from '../../src/server.ts';
 import { startTestServer } from './test-server.ts';

@@ -1,6 +1,6 @@
 import { silentLogger } from '@naru/component';
 import { VirtualClock } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import type { ConsensusStatus } from '../../src/consensus.ts';
 import { flags } from '../../src/flags.ts';
 import { differingMembers, HASHING_SHARE_MAX, type MemberHash } from '../../src/server/corruption-checker.ts';

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { connect, constants, type ClientHttp2Session, type ClientHttp2Stream } from 'node:http2';
 import { connect as connectTcp, type Socket } from 'node:net';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { grpcCodes } from '@naru/etcd';
 import { EtcdClient } from '@naru/etcd-client';
 import { eventually } from '@naru/testkit';

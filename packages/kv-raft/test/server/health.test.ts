@@ -1,7 +1,7 @@
 import { silentLogger } from '@naru/component';
 import { EtcdClient } from '@naru/etcd-client';
 import { VirtualClock } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { startInProcessServer, startTestServer, type TestServer } from './test-server.ts';
 
 async function get(url: string): Promise<string> {

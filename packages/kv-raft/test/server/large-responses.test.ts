@@ -1,5 +1,5 @@
 /** Responses that are too large to encode at once. */
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import type { WatchResponse } from '@naru/etcd';
 import { decodeWatchResponse } from '@naru/etcd';
 import { LeaseStore } from '../../src/lease/lease-store.ts';

@@ -1,5 +1,5 @@
 import { silentLogger } from '@naru/component';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { startTestServer } from './test-server.ts';
 
 await t.test('the metrics port serves no stored data', async (t) => {

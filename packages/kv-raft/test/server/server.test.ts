@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { prefixRangeEnd, type WatchResponse } from '@naru/etcd';
 import { EtcdClient } from '@naru/etcd-client';
 import { eventually, VirtualClock } from '@naru/testkit';

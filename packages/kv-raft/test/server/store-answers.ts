@@ -1,6 +1,6 @@
 // Collects a store's answers to fixed requests, in a form that is the same on every run.
 import { join } from 'node:path';
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import type { KeyValue, WatchCreateRequest } from '@naru/etcd';
 import { EtcdClient } from '@naru/etcd-client';
 import { authCorpus } from './auth-corpus.ts';

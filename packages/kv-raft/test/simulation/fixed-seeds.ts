@@ -1,4 +1,4 @@
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import { Simulation, type SimulationReport } from './simulation.ts';
 
 /** Runs seeds 1 to `count`, which throw if an invariant is violated. Asserts that there was enough work, and enough faults. */

@@ -1,5 +1,5 @@
 // long/simulation.test.ts and `npm run sim -- --plants` check that the simulation finds these bugs.
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { plantedSource } from './planting.ts';
 import { plants } from './plants.ts';
 

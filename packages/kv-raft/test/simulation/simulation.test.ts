@@ -1,5 +1,5 @@
 // Whole members on simulated disk, network and clock. A failure names its seed; `npm run sim -- --seed N` runs it again.
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { checkFixedSeeds } from './fixed-seeds.ts';
 import { Simulation } from './simulation.ts';
 import { ThreeMembers } from './three-members.ts';

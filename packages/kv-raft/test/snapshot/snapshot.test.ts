@@ -1,7 +1,7 @@
 import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { DecodeError } from '../../src/codec/bytes.ts';
 import { nodeDisk } from '../../src/disk/node-disk.ts';
 import { emptyConfState } from '../../src/raft/conf-change.ts';

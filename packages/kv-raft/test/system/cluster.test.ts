@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { isEtcdError, type KeyValue } from '@naru/etcd';
 import { EtcdClient } from '@naru/etcd-client';
 import { componentMain, eventually, runProgram, StoreCluster } from '@naru/testkit';

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { EtcdError, type StatusResponse } from '@naru/etcd';
 import { EtcdClient } from '@naru/etcd-client';
 import { eventually, StoreCluster, type StoreMember } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { nodeDisk } from '../../src/disk/node-disk.ts';
 import { readSnapshot, writeSnapshot } from '../../src/state-machine/snapshot-stream.ts';
 import { SnapshotStore } from '../../src/snapshot/snapshot-store.ts';

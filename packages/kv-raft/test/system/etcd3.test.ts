@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { Etcd3, type IOptions, type Lease } from 'etcd3';
 import { eventually, StoreCluster } from '@naru/testkit';
 

@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect as connectTls } from 'node:tls';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { EtcdClient } from '@naru/etcd-client';
 import { TestAuthority } from '@naru/testkit';
 import { startTestServer } from '../server/test-server.ts';

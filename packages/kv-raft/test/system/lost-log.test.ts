@@ -2,7 +2,7 @@
 import { readdir, rm, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { eventually, StoreCluster, type StoreMember } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { readWhole } from '../../src/disk/disk.ts';
 import { nodeDisk } from '../../src/disk/node-disk.ts';
 import type { Entry } from '../../src/raft/message.ts';

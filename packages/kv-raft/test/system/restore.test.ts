@@ -3,7 +3,7 @@ import { readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { EtcdClient } from '@naru/etcd-client';
 import { componentMain, runProgram, StoreCluster, type Result, type StoreMember } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { backupCommand } from '../../src/backup-command.ts';
 import { restoreCommand } from '../../src/restore-command.ts';
 

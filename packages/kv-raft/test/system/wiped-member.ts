@@ -1,6 +1,6 @@
 import { cp, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import { EtcdClient } from '@naru/etcd-client';
 import { eventually, StoreCluster, type StoreMember } from '@naru/testkit';
 

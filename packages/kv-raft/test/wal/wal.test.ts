@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { crc32c } from '@node-rs/crc32';
 import { SeededRandom, SimulatedDisk, VirtualClock } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { nodeDisk } from '../../src/disk/node-disk.ts';
 import type { Entry } from '../../src/raft/message.ts';
 import { WalCorruptError } from '../../src/wal/replay.ts';

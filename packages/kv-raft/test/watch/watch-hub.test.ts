@@ -1,5 +1,5 @@
 import fc from 'fast-check';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { LeaseStore } from '../../src/lease/lease-store.ts';
 import { contains, type KeyRange } from '../../src/mvcc/operation.ts';
 import { newArchive } from '../mvcc/memory-scratch.ts';

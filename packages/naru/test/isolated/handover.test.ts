@@ -1,6 +1,6 @@
 /** Isolated, because it examines all children of this process. */
 import { spawn } from 'node:child_process';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { processStartTime } from '../../src/process/process-table.ts';
 import { waitForCommands } from '../../src/supervisor/handover.ts';
 

@@ -1,4 +1,4 @@
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { readDuringRenewals } from '../renewal-race.ts';
 
 await t.test('credentials that are read during a renewal are not reported as damaged', async (t) => {

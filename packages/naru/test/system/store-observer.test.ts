@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { eventually } from '@naru/testkit';
 import { ensureClusterPki } from '../../src/pki/cluster-pki.ts';
 import { StoreObserver } from '../../src/store/observer/store-observer.ts';

@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { isMountPoint, mountsBelow, unmountBelow, unmountTree } from '../../src/mounts.ts';
 import { removeFolder, removeTree } from '../../src/remove-tree.ts';
 

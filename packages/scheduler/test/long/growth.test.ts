@@ -1,5 +1,5 @@
 // Grows each string, list and map of a pod and of a node tenfold.
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { grownFields, SeededRandom, superlinearSteps, type GrownField } from '@naru/testkit';
 import { newNode, newPod } from '../fixtures.ts';
 import { measureCycle } from '../growth-cycle.ts';

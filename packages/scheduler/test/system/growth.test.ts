@@ -1,5 +1,5 @@
 // Lists that are matched against each other. ../long/growth.test.ts grows every single field.
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import type { PodSpec } from '@naru/api';
 import { listOf, mapOf, superlinearSteps } from '@naru/testkit';
 import { newNode, newPod } from '../fixtures.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { events, leases, nodes, pods, priorityClasses, serviceAccounts, type Pod } from '@naru/api';
 import { componentMain, eventually, startControlPlaneProcesses } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 import { newNode, newPod, type PodShorthand } from '../fixtures.ts';
 
 await using controlPlane = await startControlPlaneProcesses('system:kube-scheduler');

@@ -4,7 +4,7 @@ import { randomUUID } from 'node:crypto';
 import { configMaps, isNotFound, isStatusError, secrets, type ConfigMap, type Secret, type Stored } from '@naru/api';
 import { loadKubeconfig, RestClient } from '@naru/client';
 import { startCluster, type ExploreOptions, type ExploreProgress, type ExploreReport } from '@naru/naru';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 
 await using cluster = await startCluster({ nodes: 0 });
 const inDefault = { namespace: 'default' };

@@ -5,7 +5,7 @@ import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { startCluster } from '@naru/naru';
 import { eventually } from '@naru/testkit';
-import t from 'tap';
+import t from '@naru/testkit/tap';
 
 await using cluster = await startCluster({ nodes: 0 });
 

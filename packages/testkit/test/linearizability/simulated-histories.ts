@@ -1,4 +1,4 @@
-import type { Test } from 'tap';
+import type { Test } from '@naru/testkit/tap';
 import {
   changedStore,
   checkLinearizability,
