@@ -63,7 +63,7 @@ import { createAccessControl, createIdentity, type Identity } from './security.t
 import { serveResources } from './served-resources.ts';
 import { CacheReads } from './server/handlers/cache-reads.ts';
 import type { ApiRequest, ApiResponse } from './server/api-request.ts';
-import { ApiDocuments } from './server/api-documents.ts';
+import { ApiDocuments } from './server/handlers/api-documents.ts';
 import { createHttpServer, isWrite, type HttpServer } from './server/http-server.ts';
 import { createHttp2Server } from './server/http2-server.ts';
 import { Listeners } from './server/listeners.ts';

@@ -8,7 +8,7 @@ import { CacheWatcher } from '../src/cache/cache-watcher.ts';
 import { newCachedObject, type CachedObject } from '../src/cache/cached-object.ts';
 import { WatchCache } from '../src/cache/watch-cache.ts';
 import { ObjectConverter } from '../src/server/negotiation/object-converter.ts';
-import { protobufListBody } from '../src/server/negotiation/protobuf-response.ts';
+import { protobufListBody } from '../src/server/handlers/protobuf-response.ts';
 import { encodeObject } from '../src/storage/object-codec.ts';
 import { ObjectStore } from '../src/storage/object-store.ts';
 import { PAGE_KEYS_FIRST, PAGE_KEYS_MAX, scanRange, type RangeReader } from '../src/storage/range-scan.ts';

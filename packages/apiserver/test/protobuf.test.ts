@@ -13,7 +13,7 @@ import {
 } from '@naru/api';
 import { messageNameOf, ProtobufMessages } from '../src/protobuf/messages.ts';
 import { protobufCodec } from '../src/protobuf/protobuf-codec.ts';
-import { protobufEncoder } from '../src/server/negotiation/protobuf-response.ts';
+import { protobufEncoder } from '../src/server/handlers/protobuf-response.ts';
 import { ApiFixture, startVirtualStore } from './api-fixture.ts';
 import { decodeEvent } from './protobuf-events.ts';
 import { SchemaArbitrary } from './schema-arbitrary.ts';

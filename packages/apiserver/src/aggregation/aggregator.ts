@@ -44,7 +44,7 @@ import { UpgradeTunnels } from '../server/proxy/upgrade-tunnels.ts';
 import { apiServiceName, remoteServiceOf } from './api-services.ts';
 import { AutoRegistration } from './auto-registration.ts';
 import { availabilityOf } from './availability.ts';
-import type { RemoteGroupVersion } from '../server/merged-documents.ts';
+import type { RemoteGroupVersion } from '../server/handlers/merged-documents.ts';
 import { RemoteApi, type RemoteDiscovery } from './remote-api.ts';
 import { userHeaders } from './remote-client.ts';
 import type { ServiceResolver } from '../webhook/service-resolver.ts';

@@ -45,7 +45,7 @@ import { builtInVersions, type KindVersions } from './kind-versions.ts';
 import type { ObjectQuota } from './object-quota.ts';
 import { withoutOldErrors } from './old-errors.ts';
 import type { RequestContext } from '../request/request-context.ts';
-import { keepAllButStatus, resetFieldsOf } from './reset-fields.ts';
+import { keepAllButStatus, resetFieldsOf } from './strategies/reset-fields.ts';
 import type { StorageHooks, Transition } from './storage-hooks.ts';
 import type { StorageVersion } from './storage-version.ts';
 import { toStoredValue } from './stored-formats.ts';

@@ -151,3 +151,12 @@ export function writeError(
   auditResponse(response, status);
   writeBody(response, failure.code, encode(status, { encoding, as: 'object' }, false), { encoding });
 }
+
+/** Headers of a plain-text response, with MIME sniffing disabled. */
+export const plainText = { 'content-type': 'text/plain; charset=utf-8', 'x-content-type-options': 'nosniff' };
+
+/** Writes upstream's plain-text 404 for an unknown path. */
+export function writeNotFound(response: HttpResponse): void {
+  response.writeHead(404, plainText);
+  response.end('404 page not found\n');
+}

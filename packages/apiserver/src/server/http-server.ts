@@ -33,7 +33,7 @@ import type { Authenticator, UserInfo } from '../authentication/authenticator.ts
 import { decide, type AuthorizationAttributes, type Authorizer, type Verdict } from '../authorization/authorizer.ts';
 import { newForbiddenRequest } from '../authorization/forbidden.ts';
 import type { ApiRequest, ApiResponse } from './api-request.ts';
-import { writeApiResponse, writeError } from './api-responder.ts';
+import { writeApiResponse, writeError, writeNotFound } from './api-responder.ts';
 import { impersonatedUser } from './filters/impersonation.ts';
 import { HEADER_BYTES_MAX, HEADERS_TIMEOUT_MS, KEEP_ALIVE_TIMEOUT_MS } from './connection-limits.ts';
 import { streamSubresources } from './proxy/kubelet-proxy.ts';
@@ -237,15 +237,6 @@ function clientCertificates(tls: TlsOptions): object {
 function notFound(_request: FastifyRequest, reply: FastifyReply): void {
   void reply.hijack();
   writeNotFound(reply.raw);
-}
-
-/** Headers of a plain-text response, with MIME sniffing disabled. */
-export const plainText = { 'content-type': 'text/plain; charset=utf-8', 'x-content-type-options': 'nosniff' };
-
-/** Writes upstream's plain-text 404 for an unknown path. */
-export function writeNotFound(response: HttpResponse): void {
-  response.writeHead(404, plainText);
-  response.end('404 page not found\n');
 }
 
 /** Maps fastify's errors to upstream's Status errors. */

@@ -16,7 +16,7 @@ import {
 import { standardFinalizers } from '@naru/api/rules';
 import { compileSchemaRules } from '@naru/cel';
 import { withoutOldErrors } from '../old-errors.ts';
-import { keepAllButStatusAndManagedFields } from '../reset-fields.ts';
+import { keepAllButStatusAndManagedFields } from './reset-fields.ts';
 import type { Strategy, StrategyContext } from '../strategy.ts';
 import { embeddedResourceErrors } from './embedded-resource-rules.ts';
 import { errorsBelow } from './errors-below.ts';

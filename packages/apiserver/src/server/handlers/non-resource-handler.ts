@@ -9,9 +9,9 @@ import {
 } from '@naru/component';
 import type { HttpRequest, HttpResponse } from '@naru/component/http2';
 import type { Registry } from 'prom-client';
-import type { ApiDocuments } from '../api-documents.ts';
+import type { ApiDocuments } from './api-documents.ts';
 import type { ApiRequest, ApiResponse } from '../api-request.ts';
-import { plainText, writeNotFound } from '../http-server.ts';
+import { plainText, writeNotFound } from '../api-responder.ts';
 import { noSuchResource, verbNotAllowed } from './request-checks.ts';
 
 const ISSUER_PATH = '/.well-known/openid-configuration';

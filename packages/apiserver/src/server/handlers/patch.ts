@@ -20,7 +20,7 @@ import type { GenericRegistry } from '../../registry/generic-registry.ts';
 import { runWithConversion } from '../../registry/kind-versions.ts';
 import type { RequestContext } from '../../request/request-context.ts';
 import { cloneObject } from '../../registry/object-meta.ts';
-import { resetFieldsOf } from '../../registry/reset-fields.ts';
+import { resetFieldsOf } from '../../registry/strategies/reset-fields.ts';
 import { requiredBody, type ApiRequest } from '../api-request.ts';
 import { parseConfiguration, unsupportedMediaType, type ObjectBody } from '../negotiation/object-body.ts';
 import { checkObject, type BodyKind, warningsOf } from '../../registry/object-decoder.ts';

@@ -45,7 +45,7 @@ import {
   type ListBody,
 } from './list-response.ts';
 import { decodeObjectBody, protobufType } from '../negotiation/object-body.ts';
-import { protobufEncoder, protobufListBody } from '../negotiation/protobuf-response.ts';
+import { protobufEncoder, protobufListBody } from './protobuf-response.ts';
 import { isApply, newApplyPatch, newPatch } from './patch.ts';
 import { readComputed } from './computed-reads.ts';
 import { checkName, inScope, noSuchResource, verbNotAllowed } from './request-checks.ts';

@@ -1,27 +1,19 @@
 /** Defaults of the workload kinds; upstream's pkg/apis/{apps,batch,autoscaling}/v1/defaults.go. */
 import {
-  setPodSpecDefaults,
   type CronJob,
   type DaemonSet,
   type Deployment,
   type Job,
   type Model,
-  type PodSpec,
   type PodTemplateSpec,
   type ReplicaSet,
   type StatefulSet,
   type UnstructuredObject,
 } from '@naru/api';
 import { setPersistentVolumeClaimDefaults } from '../core/defaults.ts';
+import { setTemplateDefaults } from '../core/pod-template.ts';
 
 const DEFAULT_BACKOFF_LIMIT = 6;
-
-export function setTemplateDefaults(template: PodTemplateSpec | undefined): void {
-  if (template === undefined) return;
-  template.metadata ??= {};
-  template.spec ??= {} as PodSpec;
-  setPodSpecDefaults(template.spec, { isPod: false });
-}
 
 interface Workload {
   spec?: { template?: PodTemplateSpec };

@@ -1,6 +1,6 @@
 import { fieldDuplicate, fieldInvalid, fieldRequired, pushAll, type FieldError, type Unvalidated } from '@naru/api';
 import { optionalOneOf } from '@naru/api/rules';
-import { keepAllButStatus } from '../../reset-fields.ts';
+import { keepAllButStatus } from '../reset-fields.ts';
 import type { Strategy } from '../../strategy.ts';
 import { keepFields } from '../keep-fields.ts';
 import { specOf } from '../spec-of.ts';

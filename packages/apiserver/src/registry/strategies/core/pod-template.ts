@@ -1,8 +1,13 @@
-import type { FieldError, PodTemplateSpec, UnstructuredObject } from '@naru/api';
+import {
+  setPodSpecDefaults,
+  type FieldError,
+  type PodSpec,
+  type PodTemplateSpec,
+  type UnstructuredObject,
+} from '@naru/api';
 import { validatePodTemplate } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
 import { podWarnings } from './pod-warnings.ts';
-import { setTemplateDefaults } from '../apps/workload-defaults.ts';
 
 function validateTemplate(object: UnstructuredObject): FieldError[] {
   return validatePodTemplate(object['template'] as PodTemplateSpec, 'template');
@@ -18,3 +23,10 @@ export const podTemplateStrategy: Strategy = {
   warnings: (object) => podWarnings('template', object['template'] as PodTemplateSpec),
   validateUpdate: validateTemplate,
 };
+
+export function setTemplateDefaults(template: PodTemplateSpec | undefined): void {
+  if (template === undefined) return;
+  template.metadata ??= {};
+  template.spec ??= {} as PodSpec;
+  setPodSpecDefaults(template.spec, { isPod: false });
+}

@@ -8,7 +8,7 @@ import {
   type UnstructuredObject,
 } from '@naru/api';
 import { cidr, immutable } from '@naru/api/rules';
-import { keepAllButStatusAndManagedFields } from '../../reset-fields.ts';
+import { keepAllButStatusAndManagedFields } from '../reset-fields.ts';
 import type { Strategy } from '../../strategy.ts';
 
 function validateServiceCidr(object: UnstructuredObject): FieldError[] {

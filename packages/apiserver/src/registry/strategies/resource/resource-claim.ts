@@ -1,7 +1,7 @@
 /** The strategies of ResourceClaim and ResourceClaimTemplate. */
 import { equalJson, fieldInvalid, type FieldError, type UnstructuredObject, type Unvalidated } from '@naru/api';
 import { immutableMessage, validateTemplateMetadata } from '@naru/api/rules';
-import { keepAllButStatusAndManagedFields } from '../../reset-fields.ts';
+import { keepAllButStatusAndManagedFields } from '../reset-fields.ts';
 import type { Strategy } from '../../strategy.ts';
 import { specOf, statusOf } from '../spec-of.ts';
 import { setClaimDefaults, setTolerationDefaults, validateClaimSpec, type ClaimSpec } from './claim-spec.ts';

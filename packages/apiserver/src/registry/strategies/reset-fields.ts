@@ -1,7 +1,7 @@
 /** Reset fields: the fields that a write to a resource or subresource cannot change. PURE. */
 import type { ObjectMeta, Resource, UnstructuredObject } from '@naru/api';
-import { keepFields } from './strategies/keep-fields.ts';
-import type { Strategy } from './strategy.ts';
+import { keepFields } from './keep-fields.ts';
+import type { Strategy } from '../strategy.ts';
 
 /** The fields that a write through `subresource` ignores. The writer does not become their field manager. */
 export function resetFieldsOf(

@@ -4,11 +4,11 @@ import { apiVersionOf, type Resource } from '@naru/api';
 import type { FrameEncoder } from '../../cache/cache-event.ts';
 import type { CachedObject } from '../../cache/cached-object.ts';
 import { protobufCodec } from '../../protobuf/protobuf-codec.ts';
-import type { ListResult } from '../handlers/cache-reads.ts';
-import { listKindOf, listMetadata, type ListBody } from '../handlers/list-response.ts';
-import { metaApiVersionOf, type MediaType } from './negotiation.ts';
-import { concatChunks, parseCached, partialMetadataChunks } from './table.ts';
-import type { ReadView } from './version-view.ts';
+import type { ListResult } from './cache-reads.ts';
+import { listKindOf, listMetadata, type ListBody } from './list-response.ts';
+import { metaApiVersionOf, type MediaType } from '../negotiation/negotiation.ts';
+import { concatChunks, parseCached, partialMetadataChunks } from '../negotiation/table.ts';
+import type { ReadView } from '../negotiation/version-view.ts';
 
 /** Objects to encode before yielding to the event loop. */
 const OBJECTS_PER_TURN = 256;

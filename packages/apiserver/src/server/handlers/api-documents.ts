@@ -23,8 +23,8 @@ import {
   remoteOpenApiV2,
   type RemoteGroupVersion,
 } from './merged-documents.ts';
-import { writeBytes } from './handlers/list-response.ts';
-import { acceptClauses } from './negotiation/negotiation.ts';
+import { writeBytes } from './list-response.ts';
+import { acceptClauses } from '../negotiation/negotiation.ts';
 import { encodeOpenApi, v2Json, v2Protobuf, v3Json, type EncodedDocument } from './openapi-encoding.ts';
 
 const aggregatedMediaType = 'application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList';

@@ -7,7 +7,7 @@ import {
   encodeOpenApiV2Entry,
   openApiV2Section,
   type OpenApiSection,
-} from '../protobuf/openapi-v2-document.ts';
+} from '../../protobuf/openapi-v2-document.ts';
 
 /** The event loop gets a turn after this many bytes are hashed. */
 const TURN_BYTES = 1024 * 1024;
