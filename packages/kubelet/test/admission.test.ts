@@ -32,8 +32,14 @@ await t.test("a sysctl must be safe or allowed, and not in one of the host's nam
     t.equal(refusal(name), undefined, name);
   for (const name of ['kernel.msgmni', 'net.corex', 'net.ipv4.tcp_rmem2', 'vm.swappiness'])
     t.equal(refusal(name), `forbidden sysctl: "${name}" not allowlisted`);
-  t.match(refusal('net.core.somaxconn', { hostNetwork: true }), 'not allowed with host Net enabled');
-  t.match(refusal('kernel.msgmax', { hostIPC: true }), 'not allowed with host IPC enabled');
+  t.equal(
+    refusal('net.core.somaxconn', { hostNetwork: true }),
+    'forbidden sysctl: "net.core.somaxconn" not allowed with host Net enabled',
+  );
+  t.equal(
+    refusal('kernel.msgmax', { hostIPC: true }),
+    'forbidden sysctl: "kernel.msgmax" not allowed with host IPC enabled',
+  );
   t.equal(refusal('kernel.msgmax', { hostNetwork: true }), undefined);
 });
 
@@ -51,7 +57,8 @@ await t.test('only namespaced sysctls can be allowed', async (t) => {
     t.equal(sysctlPatternProblem(pattern), undefined, pattern);
   for (const pattern of ['*', 'net*', 'kernel.*', 'vm.swappiness'])
     t.equal(sysctlPatternProblem(pattern), 'is not known to be namespaced', pattern);
-  for (const pattern of ['', 'net.*.x', 'net..a', 'Net.a']) t.match(sysctlPatternProblem(pattern), 'must be', pattern);
+  for (const pattern of ['', 'net.*.x', 'net..a', 'Net.a'])
+    t.equal(sysctlPatternProblem(pattern), 'must be the name of a sysctl, or a prefix followed by *', pattern);
 });
 
 await t.test('a pod for another operating system is rejected', async (t) => {

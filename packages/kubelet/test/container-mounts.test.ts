@@ -78,7 +78,7 @@ await t.test('the files of a volume change at one moment, and only if they diffe
   t.equal(readdirSync(volume).length, 3, 'the old directory is gone');
   for (const path of ['../x', '/x', 'a/../../x', '', '..x', './..data'])
     await t.rejects(writeAtomically(volume, payload({ [path]: '' }), now), /invalid path/u);
-  await t.rejects(writeAtomically(volume, payload({ a: '4', 'a/b': '4' }), now));
+  await t.rejects(writeAtomically(volume, payload({ a: '4', 'a/b': '4' }), now), { code: 'ENOTDIR' });
   t.equal(readdirSync(volume).length, 3, 'a failed update leaves nothing');
   t.equal(readFileSync(join(volume, 'a'), 'utf8'), '3');
 });

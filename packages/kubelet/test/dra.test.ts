@@ -240,7 +240,7 @@ await t.test('a claim that replaces one of the same name waits until the old one
   putClaim(node, 'c', ['q'], { metadata: { uid: 'new' } });
   createPod(node, 'q', ['c']);
   await node.until(() => node.events.includes('FailedPrepareDynamicResources'));
-  t.match(node.messages.join('\n'), 'old ResourceClaim with same name c and different UID c-uid still exists');
+  t.match(node.messages.join('\n'), /old ResourceClaim with same name c and different UID c-uid still exists/u);
   driver.unprepare = () => ({});
   await phase(node, 'q', 'Running');
   t.same(driver.calls.slice(-2), ['unprepare c', 'prepare c']);

@@ -53,7 +53,8 @@ await t.test('thresholds are amounts or shares', (t) => {
   t.equal(isMet(disk, {}), false, 'nobody knows');
   for (const wrong of ['memory<100Mi', 'memory.available<much', 'memory.available>1Gi'])
     t.throws(() => parseThresholds([wrong]), { message: new RegExp(wrong) }, wrong);
-  t.match(observeMachine('/', '/'), { 'memory.available': { capacity: Number }, 'nodefs.available': {} });
+  const amounts = { available: Number, capacity: Number };
+  t.match(observeMachine('/', '/'), { 'memory.available': amounts, 'nodefs.available': amounts });
   t.end();
 });
 

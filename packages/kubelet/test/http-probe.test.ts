@@ -66,8 +66,11 @@ await t.test(
     t.strictSame(requests, [{ ...common, authorization: 'secret' }, common]);
     t.same(reasons, ['LifecycleHTTPFallback']);
     await t.rejects(hooks.run({ httpGet: { port: 'web', path: '/a' } }, target), {
-      message: 'HTTP lifecycle hook (/a) for Container "c" in Pod "p_ns(u)" failed - error: strconv.Atoi',
+      message:
+        'HTTP lifecycle hook (/a) for Container "c" in Pod "p_ns(u)" failed - error: strconv.Atoi: parsing "web": invalid syntax',
     });
-    await t.rejects(hooks.run({ tcpSocket: { port } }, target), { message: 'Cannot run handler' });
+    await t.rejects(hooks.run({ tcpSocket: { port } }, target), {
+      message: 'Cannot run handler: invalid handler: tcpSocket is not supported',
+    });
   },
 );

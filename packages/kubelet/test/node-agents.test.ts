@@ -124,7 +124,7 @@ await t.test('the CNI configuration follows the pod CIDR', async (t) => {
   );
   file.setPodCIDR('10.244.2.0/24,fd00:2::/64');
   t.match(JSON.parse(readFileSync(path, 'utf8')), {
-    plugins: [{ ipam: { ranges: [[{ subnet: '10.244.2.0/24' }], [{ subnet: 'fd00:2::/64' }]] } }],
+    plugins: [{ ipam: { ranges: [[{ subnet: '10.244.2.0/24' }], [{ subnet: 'fd00:2::/64' }]] } }, { type: 'portmap' }],
   });
   const single = { ip: '10.244.2.2', createdAt: 0 };
   t.ok(file.isOutdated(single), 'a sandbox from before the second family is replaced');

@@ -244,7 +244,8 @@ await t.test('http, tcp, exec and grpc probes answer as upstream words it', asyn
       const isHealth = headers[constants.HTTP2_HEADER_PATH] === '/grpc.health.v1.Health/Check';
       const code = { unknown: '5', slow: '4' }[service] ?? '0';
       stream.respond({ ':status': 200, 'content-type': 'application/grpc' }, { waitForTrailers: true });
-      stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': isHealth ? code : '12' }));
+      const message = service === 'unknown' ? { 'grpc-message': 'unknown service' } : {};
+      stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': isHealth ? code : '12', ...message }));
       stream.end(Buffer.from([0, 0, 0, 0, 2, 8, service === 'down' ? 2 : 1]));
     });
   });
@@ -256,7 +257,7 @@ await t.test('http, tcp, exec and grpc probes answer as upstream words it', asyn
     output: 'service unhealthy (responded with "NOT_SERVING")',
   });
   t.match(await probe({ grpc: { port: grpcPort, service: 'unknown' } }), {
-    output: 'error: health rpc probe failed: rpc error: code = NotFound desc = ',
+    output: 'error: health rpc probe failed: rpc error: code = NotFound desc = unknown service',
   });
   t.match(await probe({ grpc: { port: grpcPort, service: 'slow' } }), {
     output: 'timeout: health rpc did not complete within 2s',

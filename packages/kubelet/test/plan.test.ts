@@ -245,7 +245,7 @@ await t.test('the next actions follow from the spec and the runtime alone', asyn
   const running = runtime(ready, [['main', 'running']]);
   const failing = { ...noProbes, livenessFailed: new Set(['main-0']) };
   t.match(computePodActions({ pod: newPod({}), runtime: running, probes: failing }).containersToKill, [
-    { id: 'main-0', message: 'Container main failed liveness probe' },
+    { id: 'main-0', message: 'Container main failed liveness probe, will be restarted' },
   ]);
   const starting = { ...noProbes, isStarted: () => false };
   const side = runtime(ready, [['side', 'running']]);
@@ -421,7 +421,7 @@ await t.test('container states: waiting reasons, restarts, last states', async (
   ]);
   t.match(of(again, { waiting }), {
     restartCount: 1,
-    state: { running: {} },
+    state: { running: { startedAt: '2026-01-01T11:59:20Z' } },
     lastState: { terminated: { exitCode: 3 } },
   });
   const lost = {

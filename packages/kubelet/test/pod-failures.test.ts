@@ -72,7 +72,7 @@ await t.test('failed sandbox creations back off, and leave one sandbox at most',
   runtime.runPodSandbox = run;
   await node.clock.advance(80_000);
   t.equal(node.status('p').phase, 'Running');
-  t.match(await runtime.listPodSandbox(), { length: 1, 0: { state: 'SANDBOX_READY' } });
+  t.match(await runtime.listPodSandbox(), [{ state: 'SANDBOX_READY' }]);
 });
 
 /** The most failures that a test's runtime produces, so that a retry loop without a delay ends too. */

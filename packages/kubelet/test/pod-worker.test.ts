@@ -48,11 +48,14 @@ await t.test('a container that is killed for a restart is never reported as term
   node.update('p', (pod) => ({ ...pod, spec: { ...pod.spec, containers: containers('b') } }));
   await node.clock.advance(100);
   t.match(node.status('p').containerStatuses?.[0], {
-    state: { waiting: {} },
+    state: { waiting: { reason: 'ContainerCreating' } },
     lastState: { terminated: { exitCode: 0 } },
   });
   await node.clock.advance(1000);
-  t.match(node.status('p'), { phase: 'Running', containerStatuses: [{ state: { running: {} }, restartCount: 1 }] });
+  t.match(node.status('p'), {
+    phase: 'Running',
+    containerStatuses: [{ state: { running: { startedAt: String } }, restartCount: 1 }],
+  });
 });
 
 await t.test('a status whose only change is observedGeneration waits briefly for another change', async (t) => {
@@ -388,6 +391,7 @@ await t.test('an image is mounted by the runtime, once it is there', async (t) =
   t.match(node.runtime.configs[0]?.mounts, [
     { ...mount, containerPath: '/all', imageSubPath: '' },
     { ...mount, containerPath: '/part', imageSubPath: 'a/b' },
+    { containerPath: '/dev/termination-log' },
   ]);
 
   const mustBeReadOnly = { name: 'scratch', mountPath: '/x', readOnly: true, recursiveReadOnly: 'Enabled' };

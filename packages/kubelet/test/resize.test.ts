@@ -96,7 +96,8 @@ await t.test('each resize condition names its own generation, and both end with 
   node.onResize = () => ({ reason: 'Infeasible', message: 'too large' });
   resize(node, 'p', '9000');
   await node.clock.advance(1000);
-  t.match(node.status('p').conditions, [
+  const conditions = node.status('p').conditions?.filter(({ type }) => type.startsWith('PodResize'));
+  t.match(conditions, [
     { type: 'PodResizePending', observedGeneration: 3, lastProbeTime: String },
     { type: 'PodResizeInProgress', observedGeneration: 2, lastProbeTime: String },
   ]);

@@ -126,7 +126,7 @@ await t.test('a node that was renamed while a container ran ends it, and keeps i
   await eventually(() => !container.runs());
   const { state, logPath } = await runtime.containerStatus(container.id);
   t.equal(state, 'CONTAINER_EXITED');
-  t.match(readFileSync(logPath, 'utf8'), 'hello');
+  t.match(readFileSync(logPath, 'utf8'), / stdout F hello$/mu);
   t.notOk(existsSync(original), 'the old directory does not come back');
 });
 

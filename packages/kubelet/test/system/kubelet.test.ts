@@ -205,7 +205,7 @@ await t.test('a pod’s CPU and memory usage is reported in the summary and in m
   );
   t.match(resource, /^node_memory_working_set_bytes \d+ \d{13}$/mu);
   t.equal(await ask('/healthz'), 'ok');
-  t.match(await ask('/metrics/slis'), 'kubernetes_healthcheck{name="ping",type="healthz"} 1\n');
+  t.match(await ask('/metrics/slis'), /^kubernetes_healthcheck\{name="ping",type="healthz"\} 1$/mu);
   t.match(await ask('/metrics/cadvisor'), /^machine_cpu_cores \d+$/mu);
   await remove('busy', 0);
   await gone('busy');
@@ -630,7 +630,7 @@ await t.test(
     const begun = await until('begun', isReady);
     t.match(begun.status?.initContainerStatuses, [
       { state: { terminated: { exitCode: 0, reason: 'Completed' } } },
-      { ready: true, state: { running: {} } },
+      { ready: true, state: { running: { startedAt: String } } },
     ]);
     t.match((await until('job', ({ status }) => status?.phase === 'Succeeded')).status?.containerStatuses, [
       { state: { terminated: { exitCode: 0, reason: 'Completed' } } },
