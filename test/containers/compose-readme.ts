@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Test } from '@naru/testkit/tap';
+import { containing, type Test } from '@naru/testkit/tap';
 import { eventually } from '@naru/testkit';
 import { request } from 'undici';
 import { commandsOf, normalizeOutput, textOf } from '../e2e/manual.ts';
@@ -50,7 +50,7 @@ export async function followReadme(t: Test, { shell, type, lines, answer }: Comp
           killed = members.filter((each) => !running.includes(each)).join();
           await up?.sees(new RegExp(`kv-\\d is the leader \\(term \\d+\\) · ${killed} is down · writes succeed`, 'u'));
         });
-        t.match(up?.shown, `${killed} is the leader`, `${killed} was the leader`);
+        t.match(up?.shown, containing(`${killed} is the leader`), `${killed} was the leader`);
         t.strictSame(failures, [], 'no request failed during the election');
         t.ok(served > 0, `${served} were served`);
         t.match(await type('docker compose exec -T naru naru status'), new RegExp(`^${killed} +kv +unavailable`, 'mu'));
@@ -64,7 +64,7 @@ export async function followReadme(t: Test, { shell, type, lines, answer }: Comp
         await up?.sees(/ is down[^]*3 of 3/u);
         const shown = normalizeOutput(up?.shown ?? '');
         for (const line of normalizeOutput(await textOf('README.md', 'Watch a failover')).split('\n'))
-          t.match(shown, line, 'the README shows real output');
+          t.match(shown, containing(line), 'the README shows real output');
       },
     ],
     [/pod\.yaml$/u, async (t, command) => t.match(await type(command), /"kind": ?"Pod"/u, command)],

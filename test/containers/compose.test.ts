@@ -1,7 +1,7 @@
 // The main path of Docker Compose: the README's commands, a second start, and a lost quorum. test/runtimes/compose.test.ts has the rest.
 import { once } from 'node:events';
 import { createServer } from 'node:net';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { eventually } from '@naru/testkit';
 import { wholeStore } from '../e2e/cluster-status.ts';
 import { ComposeProject, NGINX, patiently, ports, published, written } from './compose-project.ts';
@@ -29,7 +29,7 @@ await t.test('a port that is in use is reported with its variable, before anythi
 
 await t.test('a changed API port also moves the other default ports', async (t) => {
   const config = await type('env -u NARU_HTTP_PORT -u NARU_HTTPS_PORT -u NARU_DASHBOARD_PORT docker compose config');
-  for (const port of [16_448, 16_449, 16_470]) t.match(config, `published: "${port}"`);
+  for (const port of [16_448, 16_449, 16_470]) t.match(config, containing(`published: "${port}"`));
 });
 
 await t.test(

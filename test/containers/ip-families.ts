@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Test } from '@naru/testkit/tap';
+import { containing, type Test } from '@naru/testkit/tap';
 import { familyOf, podIPsOf, type Ingress, type IpFamilyName, type Node, type Pod, type Service } from '@naru/api';
 import { formatHostPort } from '@naru/component';
 import { eventually, runProgram } from '@naru/testkit';
@@ -122,10 +122,13 @@ export async function testIpFamilies(t: Test, cluster: FamilyCluster): Promise<v
       nodeIps[1],
     );
     t.equal(await inClient('echo $IPS'), `${podIPsOf(client).join()}\n`);
-    for (const ip of podIPsOf(client)) t.match(await inClient('cat /etc/hosts'), `${ip}\tclient\n`);
+    for (const ip of podIPsOf(client)) t.match(await inClient('cat /etc/hosts'), containing(`${ip}\tclient\n`));
     for (const ip of web.spec?.clusterIPs ?? []) {
-      t.match(await eventually(async () => await inClient('nslookup web.default.svc.cluster.local'), patiently), ip);
-      t.match(await inClient(`nslookup ${ip}`), 'web.default.svc.cluster.local');
+      t.match(
+        await eventually(async () => await inClient('nslookup web.default.svc.cluster.local'), patiently),
+        containing(ip),
+      );
+      t.match(await inClient(`nslookup ${ip}`), containing('web.default.svc.cluster.local'));
     }
     await t.resolves(inClient('nc -w 5 $KUBERNETES_SERVICE_HOST 443 < /dev/null'), 'pods reach the API');
   });

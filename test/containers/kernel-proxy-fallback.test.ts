@@ -10,7 +10,7 @@ import { delimiter, join } from 'node:path';
 import { endpointSlices, services } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { componentMain, eventually, FakeApiServer } from '@naru/testkit';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { newService, newSlice } from '../../packages/kube-proxy/test/fixtures.ts';
 import { ensureKernelProxy } from '../../scripts/programs.ts';
 import { enterPrivateNetwork } from './private-namespaces.ts';
@@ -62,9 +62,9 @@ for (const { mode, programs, rules } of cases)
       proxy.kill();
       await closed;
     }
-    t.match(log, `"mode":"${mode}"`);
+    t.match(log, containing(`"mode":"${mode}"`));
     t.equal(log.includes('network policies are not enforced'), mode !== 'nftables');
-    if (rules !== undefined) t.match(run(rules), '10.96.0.7');
+    if (rules !== undefined) t.match(run(rules), containing('10.96.0.7'));
     t.notMatch(run('iptables-save; iptables-legacy-save; nft list ruleset'), /probe/iu, 'the probes leave no rules');
     execFileSync(process.execPath, [componentMain('kube-proxy'), '--cleanup'], options);
     t.notMatch(

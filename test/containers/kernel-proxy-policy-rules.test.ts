@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { oddObjects } from '@naru/testkit';
 import fc from 'fast-check';
-import t, { type Test } from '@naru/testkit/tap';
+import t, { containing, type Test } from '@naru/testkit/tap';
 import { deleteFlowsOf } from '../../packages/kube-proxy/src/network-policy/released-addresses.ts';
 import { Nft } from '../../packages/kube-proxy/src/nftables/nft.ts';
 import { planNetworkPolicies } from '../../packages/kube-proxy/src/plan/network-policy.ts';
@@ -74,7 +74,7 @@ await t.test('nft accepts 1,000 pods with 100 policies, and the removal of a pod
   const to = planNetworkPolicies(inputOf({ ...cluster, pods: cluster.pods.slice(1) }), 'IPv4');
   const pods = (): string => run('nft', 'list', 'map', 'ip', 'naru-network-policies', 'ingress-pods');
   await nft.run(replacePolicyTable('IPv4', from));
-  t.match(pods(), '10.244.0.2 : goto');
+  t.match(pods(), containing('10.244.0.2 : goto'));
   await nft.run(updatePolicyTable('IPv4', { from, to }));
   t.notMatch(pods(), '10.244.0.2 : goto');
 });
@@ -89,6 +89,6 @@ await t.test('the flows from and to a released address are deleted, and no other
   for (const flow of flows) run('conntrack', ...`-I -p udp --sport 1 --dport 2 -t 600 ${flow}`.split(' '));
   await deleteFlowsOf(new Set(['10.244.0.2', 'fd00:244::2', '10.244.0.9']));
   const left = ['ipv4', 'ipv6'].map((family) => run('conntrack', '-L', '-f', family)).join('');
-  t.match(left, 'src=10.244.0.22 ');
+  t.match(left, containing('src=10.244.0.22 '));
   t.equal(left.trim().split('\n').length, 1);
 });

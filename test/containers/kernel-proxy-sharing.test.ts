@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import type { KubeObject, Node, Service } from '@naru/api';
 import { eventually } from '@naru/testkit';
 import fc from 'fast-check';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { newService, newSlice } from '../../packages/kube-proxy/test/fixtures.ts';
 import { oddService } from '../../packages/kube-proxy/test/odd-services.ts';
 import { ensureKubernetes } from '../../scripts/programs.ts';
@@ -317,7 +317,7 @@ if (isOurs && modes.includes('ipvs')) {
     await sh('ip link set kube-ipvs0 up');
     for (let i = 0; i < 3; i++) {
       await settled();
-      t.match(await sh('ip address show dev kube-ipvs0'), `${clusterIP}/32`);
+      t.match(await sh('ip address show dev kube-ipvs0'), containing(`${clusterIP}/32`));
       t.equal(await who(client, clusterIP)(), 'two');
     }
   });

@@ -5,7 +5,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, s
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import t, { type Test } from '@naru/testkit/tap';
+import t, { containing, type Test } from '@naru/testkit/tap';
 import type { Container, Pod, Stored } from '@naru/api';
 import { silentLogger, systemClock } from '@naru/component';
 import { removeCgroup } from '@naru/node';
@@ -174,13 +174,17 @@ const cases: Cases = {
     const [stats] = (await runtime.listContainerStats()).filter((each) => each.id === id);
     t.ok((stats?.workingSetBytes ?? 0) > 0, 'it has memory stats');
     await runtime.stopContainer(id, { timeoutSeconds: 0 });
-    await t.rejects(runtime.execSync(id, ['true'], options), 'not once it has ended');
+    await t.rejects(
+      runtime.execSync(id, ['true'], options),
+      { name: 'RuntimeError', message: /not running|CONTAINER_EXITED/u },
+      'exec fails in a stopped container',
+    );
   },
   'an unknown container and a missing program are errors': async (t, runtime) => {
     await t.rejects(runtime.containerStatus('0'.repeat(64)), { code: 'not-found' });
     const pod = await new TestPod(runtime).start();
     const id = await pod.create(['/no/such/program']);
-    await t.rejects(runtime.startContainer(id));
+    await t.rejects(runtime.startContainer(id), { name: 'RuntimeError', message: containing('/no/such/program') });
     t.not((await pod.exited(id)).exitCode, 0);
     for (let i = 0; i < 2; i++) await runtime.removeContainer(id);
     await t.rejects(runtime.containerStatus(id), { code: 'not-found' });
@@ -244,7 +248,7 @@ async function imagesAreMounted(t: Test, runtime: RuntimeService): Promise<void>
     },
   );
   if (!mountsImages(runtime))
-    await t.rejects(pod.run(script, 'main', { mounts: [mount] }), 'nothing else is mounted instead');
+    await t.rejects(pod.run(script, 'main', { mounts: [mount] }), /failed to mkdir ""/u, 'an older containerd fails the container');
   const part = { ...mount, imageSubPath: 'bin' };
   await t.rejects(pod.run(script, 'part', { mounts: [part] }), { message: /^ImageVolumeMountFailed: subPath "bin"/u });
 }

@@ -170,7 +170,7 @@ await t.test('a scheduled backup restores the cluster and its keys after a reset
     `--certificate-authority=${inDataDir('pki', 'ca.crt')}`,
     `--token=${token}`,
   ];
-  t.match(await kubectl(...asRobot, 'auth', 'whoami'), 'system:serviceaccount:default:robot');
+  t.match(await kubectl(...asRobot, 'auth', 'whoami'), /system:serviceaccount:default:robot/u);
   t.match(await status(), /^scheduled backups are off/mu);
   t.match(JSON.parse(readFileSync(inDataDir('cluster.json'), 'utf8')), {
     apiservers: 1,

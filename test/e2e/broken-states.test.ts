@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { chmod, cp, mkdir, readdir, rm, stat, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { ProcessCluster, runProgram } from '@naru/testkit';
 import { shellWord } from '../../packages/naru/src/base/shell.ts';
 import { rerunUnshared } from '../containers/private-namespaces.ts';
@@ -98,6 +98,7 @@ for (const [state, breakIt] of Object.entries(states))
       const output = outputs[i] ?? '';
       t.notMatch(output, /^\s+at |internal error|Node\.js v/mu, line);
       for (const [suggested] of output.matchAll(/`[^`]*naru\S* (?:up|down|status|reset|logs|restore)\b[^`]*`/gu))
-        if (!['doctor', 'token create'].includes(line)) t.match(suggested, ` --data-dir ${shellWord(dataDir)}\``, line);
+        if (!['doctor', 'token create'].includes(line))
+          t.match(suggested, containing(` --data-dir ${shellWord(dataDir)}\``), line);
     }
   });

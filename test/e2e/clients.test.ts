@@ -8,7 +8,7 @@ import { createInterface } from 'node:readline';
 import { PassThrough } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { Exec, KubeConfig, Log, PortForward, type V1Status } from '@kubernetes/client-node';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { eventually, freePort, ProcessCluster, reservePortBase } from '@naru/testkit';
 import { request } from 'undici';
 import {
@@ -148,7 +148,10 @@ await t.test(
     const nodePort = await output('get service web-naru -o jsonpath={.spec.ports[0].nodePort}');
     const served = async (target: string): Promise<void> =>
       await eventually(async () => equal((await ask(target)).outcome, 200));
-    t.match(await output('get gateway web -o jsonpath={.status.conditions[1].message}'), `node port ${nodePort}`);
+    t.match(
+      await output('get gateway web -o jsonpath={.status.conditions[1].message}'),
+      containing(`node port ${nodePort}`),
+    );
     await t.resolves(served(`${address}:${port}`));
     await cluster.naru('restart', 'ingress');
     await t.resolves(served(`${address}:${port}`), 'the address after the restart');

@@ -1,7 +1,7 @@
 /** What a user does on the dashboard, in headless Chromium. It runs on `naru up` and on Compose. */
 import { eventually } from '@naru/testkit';
 import type { Locator, Page } from 'playwright-core';
-import type { Test } from '@naru/testkit/tap';
+import { containing, type Test } from '@naru/testkit/tap';
 import { getGlobalDispatcher, request } from 'undici';
 import { launchBrowser, openPage } from './browser.ts';
 
@@ -106,7 +106,7 @@ async function readLog(t: Test, page: Page): Promise<void> {
     return (await body.text()).startsWith('hello from');
   }, patiently);
   await sees(panel.locator('pre'), /onerror/u);
-  t.match(await panel.locator('pre').innerText(), MARKUP, 'markup in a log line stays text');
+  t.match(await panel.locator('pre').innerText(), containing(MARKUP), 'markup in a log line stays text');
   t.equal(await panel.locator('pre *').count(), 0);
   await page.keyboard.press('Escape');
 }
@@ -139,14 +139,14 @@ async function failOver(t: Test, page: Page, cluster: TouredCluster): Promise<vo
   await goTo(page, 'Cluster');
   const store = page.locator('.store');
   const [, first = ''] = await sees(store, /(kv-\d)\s+Leader/u);
-  t.match(await act(page, 'Kill the leader', cluster), ` kill ${first}`);
+  t.match(await act(page, 'Kill the leader', cluster), containing(` kill ${first}`));
   await sees(store, new RegExp(`${first}\\s+Down`, 'u'));
   const incident = page.locator('.incident');
   await sees(incident, new RegExp(`Failover from ${first} to kv-\\d[^]*Writes paused for \\d`, 'u'));
   const shown = await incident.innerText();
   t.match(shown, /\b0 of [1-9][\d,]* acknowledged writes lost/u);
   for (const milestone of ['Last write before', 'stops responding', 'wins the election', 'First write after'])
-    t.match(shown, milestone);
+    t.match(shown, containing(milestone));
 
   await act(page, 'Kill the leader', cluster);
   await sees(store, /No quorum\s+1 of 3/u);

@@ -4,7 +4,7 @@ import { readdir, readFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { pageDirOf } from '@naru/bundler';
 import { eventually, ProcessCluster } from '@naru/testkit';
 import { portOffsets } from '../../packages/naru/src/spec/ports.ts';
@@ -18,7 +18,7 @@ const port = cluster.portBase + portOffsets.dashboard;
 const url = dashboardUrlIn(await cluster.naru('dashboard'));
 
 await t.test('the page follows a pod, rolls out the example and shows a failover', async (t) => {
-  t.match(url, `http://127.0.0.1:${port}/#token=`);
+  t.match(url, containing(`http://127.0.0.1:${port}/#token=`));
   await tourDashboard(t, { url });
   await eventually(async () => !(await cluster.kubectl('get', 'leases', '-n', 'kube-system')).includes('naru-watch'));
 });

@@ -1,7 +1,7 @@
 // `naru up --etcd-servers`: a cluster on an external store.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { freePort, ProcessCluster, startStore } from '@naru/testkit';
 import { processes, storeMembers } from './cluster-status.ts';
 
@@ -13,7 +13,8 @@ const uid = await cluster.kubectl('create', 'configmap', 'kept', '-o', 'jsonpath
 
 await t.test("status, leader and member list show the store's endpoints, one of which is down", async (t) => {
   const { host } = new URL(store.clientUrl);
-  t.match(await processes(cluster), [
+  const storeAndApi = (await processes(cluster)).slice(0, 3);
+  t.match(storeAndApi, [
     { name: new URL(closed).host, state: 'unavailable' },
     { name: host, state: 'running', store: /^leader/u },
     { name: 'apiserver-1' },
@@ -31,7 +32,7 @@ await t.test("the store's members cannot be replaced or killed", async (t) => {
 await t.test('the endpoints are saved for the next start, and reset leaves the objects in the store', async (t) => {
   await cluster.naru('down');
   await t.rejects(cluster.up(['--kv=3']), /--kv cannot be used with an external etcd/u);
-  t.match(await cluster.up(), `degraded: etcd endpoint ${closed}`);
+  t.match(await cluster.up(), containing(`degraded: etcd endpoint ${closed}`));
   t.equal(await cluster.kubectl('get', 'configmap', 'kept', '-o', 'jsonpath={.metadata.uid}'), uid);
   t.match(await cluster.naru('reset'), /objects remain in etcd/u);
 });

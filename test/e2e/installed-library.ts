@@ -1,7 +1,7 @@
 /** `startCluster()` as its users get it: the tarball, installed by a user without root into a copy of examples/operator. */
 import { copyFile, cp, mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import { delimiter, join } from 'node:path';
-import type { Test } from '@naru/testkit/tap';
+import { containing, type Test } from '@naru/testkit/tap';
 import { runProgram, type Result } from '@naru/testkit';
 import { testInstalledExplore } from './installed-explore.ts';
 import { codeOf } from './manual.ts';
@@ -130,7 +130,7 @@ export async function testInstalledLibrary(
   t.ok(count > 0, `the example has ${count} tests`);
   const passes = async (t: Test, file: string, tests: number): Promise<void> => {
     const { stdout } = await user.node(t, ['--test', '--test-reporter=tap', file]);
-    t.match(stdout, `# pass ${tests}\n# fail 0\n# cancelled 0\n# skipped 0\n`);
+    t.match(stdout, containing(`# pass ${tests}\n# fail 0\n# cancelled 0\n# skipped 0\n`));
   };
 
   await t.test('the first example of the guide passes with empty caches, and so does that of the README', async (t) => {
@@ -146,7 +146,7 @@ export async function testInstalledLibrary(
   for (const pool of ['forks', 'threads'])
     await t.test(`the same under vitest, with the ${pool} pool`, async (t) => {
       const { stdout } = await user.run(['npm', 'run', 'test:vitest', '--', `--pool=${pool}`, '.vitest.']);
-      t.match(stdout, `Tests  ${count + 3} passed (${count + 3})`);
+      t.match(stdout, containing(`Tests  ${count + 3} passed (${count + 3})`));
     });
 
   await t.test(
@@ -154,7 +154,7 @@ export async function testInstalledLibrary(
     async (t) => {
       const node = join('old-node', 'node_modules', OLD_NODE.name, 'bin', 'node');
       const vitest = ['node_modules/.bin/vitest', 'run', '--pool=vmThreads', 'values.vitest', 'readme.vitest'];
-      t.match((await user.run([node, ...vitest])).stdout, 'Tests  2 passed (2)');
+      t.match((await user.run([node, ...vitest])).stdout, containing('Tests  2 passed (2)'));
     },
   );
 
@@ -179,7 +179,7 @@ export async function testInstalledLibrary(
   await t.test('the code and its types resolve in every module mode of TypeScript', async (t) => {
     t.match(
       (await user.run(['node_modules/.bin/attw', '--no-definitely-typed', '../naru.tgz'])).stdout,
-      'No problems found',
+      /No problems found/u,
     );
   });
 
@@ -216,7 +216,10 @@ export async function testInstalledLibrary(
   await t.test('an older Node is refused with the required version', async (t) => {
     const script = `Object.defineProperty(process.versions, 'node', { value: '20.19.0' });
       require('naru').startCluster().catch(({ message }) => console.log(message));`;
-    t.match((await user.node(t, ['--eval', script])).stdout, 'requires Node 22.19 or later, but found 20.19.0');
+    t.match(
+      (await user.node(t, ['--eval', script])).stdout,
+      containing('requires Node 22.19 or later, but found 20.19.0'),
+    );
   });
 
   for (const platform of ['darwin', 'win32'] as const)

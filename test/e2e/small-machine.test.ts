@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { chmod, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { eventually, ProcessCluster, runProgram, type Result } from '@naru/testkit';
 import { ControlClient } from '../../packages/naru/src/supervisor/control-client.ts';
 import { rerunUnshared } from '../containers/private-namespaces.ts';
@@ -91,7 +91,7 @@ await t.test('a supervisor that has lost its socket keeps the directory, and is 
   const { supervisorPid } = await control.status();
   const socket = join(dataDir, 'naru.sock');
   execFileSync('mv', [socket, `${socket}.moved`]);
-  t.match(await naru('status'), { code: 1, stderr: `is locked by process ${supervisorPid},` });
+  t.match(await naru('status'), { code: 1, stderr: containing(`is locked by process ${supervisorPid},`) });
   execFileSync('mv', [`${socket}.moved`, socket]);
 });
 
@@ -132,7 +132,7 @@ await t.test('`down` works on a full disk, and `up` names it', async (t) => {
 
 await t.test('a change that a component rejects, or that makes data unreadable, is not saved', async (t) => {
   const saved = await readFile(join(dataDir, 'cluster.json'), 'utf8');
-  t.match(await up('--extra-config=kubelet.max-pod=50'), { code: 2, stderr: 'unknown flag: --max-pod' });
+  t.match(await up('--extra-config=kubelet.max-pod=50'), { code: 2, stderr: /unknown flag: --max-pod/u });
   for (const flag of [
     '--extra-config=',
     await encryptionFlag('b', ['b']),
@@ -157,9 +157,9 @@ await t.test('a later --extra-config keeps the others, and a key can be rotated'
     await encryptionFlag('ba', ['b', 'a']),
   );
   t.equal(code, 0);
-  t.match(stdout, 'changed --extra-config kubelet.max-pods: (not set) -> 50\n');
+  t.match(stdout, containing('changed --extra-config kubelet.max-pods: (not set) -> 50\n'));
   t.equal(await kubectl('get', 'secret', 'old', '-o=jsonpath={.data.k}'), btoa('v'));
-  t.match(await readFile(join(dataDir, 'cluster.json'), 'utf8'), 'audit-log-path');
+  t.match(await readFile(join(dataDir, 'cluster.json'), 'utf8'), /audit-log-path/u);
   await rm(join(dataDir, 'logs'), { recursive: true });
   t.match(await naru('restart', 'scheduler'), { code: 0 }, 'a process starts even if its log cannot be opened');
 });

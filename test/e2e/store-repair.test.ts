@@ -1,7 +1,7 @@
 // Store members of `naru up` whose data is damaged or lost: one case of each repair. packages/naru/test has the decision tables.
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { eventually, ProcessCluster } from '@naru/testkit';
 import { Agent, request } from 'undici';
 import { portOffsets } from '../../packages/naru/src/spec/ports.ts';
@@ -46,7 +46,11 @@ await t.test('with a damaged member the cluster starts degraded, and `member rep
   const { file, bytes } = damage('kv-1');
   const output = await cluster.up();
   t.match(output, /degraded: 2 of 3 store members are up; kv-1 is down[^]*member replace kv-1 --data-dir/u);
-  t.match(await storeMembers(cluster), [{ name: 'kv-1', id: oldId, state: 'down' }]);
+  t.match(await storeMembers(cluster), [
+    { name: 'kv-1', id: oldId, state: 'down' },
+    { name: 'kv-2', state: /revision/u },
+    { name: 'kv-3', state: /revision/u },
+  ]);
   await cluster.kubectl('create', 'configmap', 'while-degraded');
   t.match(await cluster.naru('backup', path('degraded.db')), /MiB/u);
   await t.rejects(cluster.naru('member', 'replace', 'kv-2'), /cannot replace kv-2: kv-1 is also down/u);
@@ -70,7 +74,7 @@ await t.test(
     await cluster.naru('down');
     // Earlier releases kept no store record.
     for (const name of ['kv-1', 'store']) rmSync(path(name), { recursive: true });
-    t.match(await cluster.up(), 'kv-1 has lost its data; replacing it');
+    t.match(await cluster.up(), containing('kv-1 has lost its data; replacing it'));
     t.equal(await cluster.kubectl('get', 'configmap', 'precious', '-o', 'jsonpath={.metadata.uid}'), uid);
     const replaced = (await wholeStore(cluster)).filter(({ id }) => !before.some((each) => each.id === id));
     t.strictSame(

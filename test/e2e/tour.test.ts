@@ -4,7 +4,7 @@ import { cp, lchown, mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'no
 import { tmpdir } from 'node:os';
 import { delimiter, dirname, join } from 'node:path';
 import { eventually, reservePortBase, runProgram } from '@naru/testkit';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { ensureJq, ensureKubectl, onPath } from '../../scripts/programs.ts';
 import { commandsOf, linesOf, stepsOf } from './manual.ts';
 import { nodePortOf } from './node-port.ts';
@@ -129,7 +129,10 @@ await t.test('every command of the tour works', async (t) => {
     const [, expected] = outputs.find(([each]) => each.test(command)) ?? [];
     if (expected !== undefined) t.match(await shows(command, expected), expected, command);
     else if (command.includes(' exec -it '))
-      t.match(await type(`echo 'echo "uid $(id -u)"' | ${command}`), `uid ${isRoot ? NOBODY : process.getuid?.()}`);
+      t.match(
+        await type(`echo 'echo "uid $(id -u)"' | ${command}`),
+        containing(`uid ${isRoot ? NOBODY : process.getuid?.()}`),
+      );
     else if (command.includes('KUBERNETES_SERVICE_HOST'))
       t.match(await type(command), /"APIVersions"/u, 'a pod reaches the API through its environment');
     else t.equal((await type(command)).includes('process runtime'), command.includes('volume.yaml'), command);

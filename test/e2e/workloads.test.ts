@@ -107,7 +107,7 @@ await t.test('the pods of a failed node are replaced on the other, and the node 
   const patch = JSON.stringify({ spec: { template: { spec: { tolerations } } } });
   await cluster.kubectl('patch', 'deployment', 'hello', '--type=merge', '-p', patch);
   await hello.rolledOut();
-  t.match(await cluster.naru('kill', 'node-2'), 'kubelet-2');
+  t.match(await cluster.naru('kill', 'node-2'), /kubelet-2/u);
   await eventually(
     async () => {
       const elsewhere = (await hello.pods()).filter((pod) => isReady(pod) && pod.spec?.nodeName === 'node-1');
@@ -125,7 +125,11 @@ await t.test('the pods of a failed node are replaced on the other, and the node 
 await t.test('the same pods run after a restart of the cluster', async (t) => {
   const before = await hello.readyPods(5);
   await cluster.naru('down');
-  await t.rejects(ask(hello.nodePortUrl), 'the NodePort is closed while the cluster is stopped');
+  await t.rejects(
+    ask(hello.nodePortUrl),
+    { code: 'ECONNREFUSED' },
+    'the NodePort is closed while the cluster is stopped',
+  );
   await cluster.up();
   const after = await hello.readyPods(5);
   t.same(new Set(after.map(({ metadata }) => metadata.uid)), new Set(before.map(({ metadata }) => metadata.uid)));
@@ -139,5 +143,5 @@ await t.test('deleting the Deployment and the Service deletes their dependents a
       const rest = await cluster.kubectl('get', 'pods,replicasets,endpointslices', '-l', selector, '-o', 'name');
       if (rest !== '') throw new Error(`not deleted: ${rest}`);
     });
-  await t.rejects(ask(hello.nodePortUrl));
+  await t.rejects(ask(hello.nodePortUrl), { code: 'ECONNREFUSED' });
 });

@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { eventually } from '@naru/testkit';
 import { containerNetwork } from '../../packages/naru/src/spec/container-network.ts';
 import { BUSYBOX_IMAGE as image, loadBusybox } from '../containers/busybox-image.ts';
@@ -83,7 +83,7 @@ const ask = async (from: string, url: string, answer: string): Promise<void> => 
 };
 
 await t.test('pods on the joined machine and on the first one reach each other', async (t) => {
-  for (const each of names) t.match(await loadBusybox(async (...args) => await naru(each, ...args)), image);
+  for (const each of names) t.match(await loadBusybox(async (...args) => await naru(each, ...args)), containing(image));
   await kubectl(...pod('here', 'node-1', serve));
   await kubectl(...pod('there', node, serve));
   await kubectl(

@@ -1,7 +1,7 @@
 // `naru up --load-balancer-pool`: a client on the LAN reaches a Service through whichever machine announces its address.
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import t, { type Test } from '@naru/testkit/tap';
+import t, { containing, type Test } from '@naru/testkit/tap';
 import { eventually } from '@naru/testkit';
 import { requireContainerd } from '../containers/container-cluster.ts';
 import { Agent } from '../containers/agent.ts';
@@ -42,7 +42,7 @@ async function isAnnouncedBy(t: Test, machine: string): Promise<void> {
   // The client sends nothing meanwhile, so only a gratuitous ARP can correct its cache.
   if ((await cached()) !== '') await eventually(async () => (await cached()).includes(mac), patience);
   t.equal(await eventually(async () => await fetchPage('client'), patience), 'web\n');
-  t.match(await cached(), mac);
+  t.match(await cached(), containing(mac));
 }
 
 async function exposesOnlyTheService(t: Test, machine: string): Promise<void> {
@@ -64,7 +64,7 @@ async function exposesOnlyTheService(t: Test, machine: string): Promise<void> {
   await t.rejects(nodePort, { code: 124 }, 'no NodePort');
   t.match(
     await machines.within(machine, 'ip', 'route', 'get', machines.addressOf('client')),
-    `src ${machines.addressOf(machine)} `,
+    containing(`src ${machines.addressOf(machine)} `),
   );
 }
 
@@ -173,7 +173,7 @@ await t.test('the address moves to a joined node when the first is excluded', as
   for (const machine of hosts) t.equal(await fetchPage(machine), 'web\n', `from the host ${machine}`);
   await kubectl('label', 'node', 'lan-iptables', `${EXCLUDE}-`);
   await restartUnderTraffic(t, 'nftables', 'kube-proxy');
-  t.match(await kubectl('events', '--for=service/web'), `announcing ${ADDRESS} from node "lan-nftables"`);
+  t.match(await kubectl('events', '--for=service/web'), containing(`announcing ${ADDRESS} from node "lan-nftables"`));
 });
 
 await t.test("a killed announcer's address expires before another node takes it", async (t) => {

@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { componentMain, eventually, runProgram } from '@naru/testkit';
 import { containerNetwork, namespaceFile } from '../../packages/naru/src/spec/container-network.ts';
 import { field, startContainerCluster } from '../containers/container-cluster.ts';
@@ -66,6 +66,6 @@ await t.test("upstream's kube-proxy and controller manager serve both families",
   await testIpFamilies(t, { families: ['IPv4', 'IPv6'], nodes: ['node-1', 'node-2'], kubectl });
   for (const { namespace } of network.nodes) {
     const { stdout } = await runProgram('nsenter', [`--net=${namespaceFile(namespace)}`, 'nft', 'list', 'tables']);
-    for (const family of ['ip', 'ip6']) t.match(stdout, `table ${family} kube-proxy\n`);
+    for (const family of ['ip', 'ip6']) t.match(stdout, containing(`table ${family} kube-proxy\n`));
   }
 });

@@ -4,7 +4,7 @@ import { readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { checkEndpoint, EtcdClient } from '@naru/etcd-client';
 import { componentMain, eventually, StoreCluster } from '@naru/testkit';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { ApiFixture } from '../../packages/apiserver/test/api-fixture.ts';
 
 const run = promisify(execFile);
@@ -53,7 +53,7 @@ for (const store of ['etcd', 'kv-raft'] as const)
     cluster.joinMember(learner);
     await eventually(async () => (await checkEndpoint(learner.clientUrl))?.cause === 'learner');
     if (store === 'kv-raft')
-      t.match(await (await fetch(`${learner.clientUrl}/readyz`)).text(), '[-]non_learner failed');
+      t.match(await (await fetch(`${learner.clientUrl}/readyz`)).text(), containing('[-]non_learner failed'));
     const options = { endpoints: [learner.clientUrl, voter.clientUrl], random: () => 0 };
     const key = Buffer.from('a');
     await using writer = new EtcdClient(options);

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import t, { type Test } from '@naru/testkit/tap';
+import t, { containing, type Test } from '@naru/testkit/tap';
 import { startCluster, type ExploreOptions, type ExploreReport, type Fault, type RunOperatorOptions } from '@naru/naru';
 import { runProgram } from '@naru/testkit';
 import { ensureClientGo } from '../../scripts/programs.ts';
@@ -93,10 +93,10 @@ await t.test('client-go understands what the proxy sends', { skip }, async (t) =
   const throttled = await scaleWith({ type: 'refuse', code: 429 });
   t.match(throttled, new RegExp(`${UPDATE} 429 .*Got a Retry-After 1s response .*${UPDATE} 200 ${PROTOBUF}`, 'su'));
   t.notMatch(throttled, 'failed: Too many requests', 'client-go retries a 429 itself');
-  t.match(await scaleWith({ type: 'refuse', code: 500 }), 'failed: Internal error occurred: injected fault');
+  t.match(await scaleWith({ type: 'refuse', code: 500 }), /failed: Internal error occurred: injected fault/u);
   t.match(
     await scaleWith({ type: 'refuse', code: 409 }),
-    'failed: Operation cannot be fulfilled on deployments.apps "one"',
+    containing('failed: Operation cannot be fulfilled on deployments.apps "one"'),
   );
   const lost = await scaleWith({ type: 'lose-response' });
   t.match(lost, /failed: Put "\S+\/deployments\/one": stream error: stream ID \d+; INTERNAL_ERROR/u);

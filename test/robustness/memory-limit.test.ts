@@ -205,7 +205,9 @@ if (only.test('no quota'))
     const api = new LimitedCluster(cluster, cgroup);
     const warnings = await api.up([...compact, '--extra-config=apiserver.object-quota-bytes=0']);
     t.match(warnings, /needs about \d+ MiB of memory under load, but its machine or cgroup has 320 MiB/u);
-    await t.rejects(api.createUntilRefused({ ...secrets, path: '/api/v1/namespaces/default/secrets' }));
+    await t.rejects(api.createUntilRefused({ ...secrets, path: '/api/v1/namespaces/default/secrets' }), {
+      code: /^(?:ECONNRESET|ECONNREFUSED|EPIPE)$/u,
+    });
     const { stderr } = await cluster.naruResult('status');
     t.match(stderr, /memory ran out: the kernel killed the compact process/u);
     t.notMatch(stderr, /max-old-space-size|check the network/u);

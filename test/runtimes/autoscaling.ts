@@ -1,6 +1,6 @@
 // `npm run test:autoscaling`: a HorizontalPodAutoscaler with all defaults follows what real pods use: up within two minutes or so, and
 // down once that was right for five minutes.
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { ProcessCluster } from '@naru/testkit';
 import { ensureContainerd } from '../../scripts/programs.ts';
 import { startContainerCluster } from '../containers/container-cluster.ts';
@@ -40,7 +40,10 @@ await t.test('the default behavior scales up at once, and down after the stabili
   await app.hasReplicas(3);
   t.comment(`three pods after ${Date.now() - busyMs} ms`);
   const describe = async (): Promise<string> => await cluster.kubectl('describe', 'hpa', app.name);
-  t.match(await describe(), 'New size: 3; reason: cpu resource utilization (percentage of request) above target');
+  t.match(
+    await describe(),
+    containing('New size: 3; reason: cpu resource utilization (percentage of request) above target'),
+  );
   // All three have been measured, and are enough.
   for (let i = 0; i < 3; i++) t.match(await app.says(() => true), { desiredReplicas: 3 });
 
@@ -52,12 +55,12 @@ await t.test('the default behavior scales up at once, and down after the stabili
   t.equal(ability, 'ScaleDownStabilized');
   t.match(
     await describe(),
-    'recent recommendations were higher than current one, applying the highest recent recommendation',
+    /recent recommendations were higher than current one, applying the highest recent recommendation/u,
   );
   await app.hasReplicas(1);
   const [first, last] = [app.changes[before]?.at ?? 0, app.changes.at(-1)?.at ?? 0];
   t.comment(`fewer pods ${first - idleMs} ms after the load's end, one after ${last - idleMs} ms`);
   t.ok(first - lowMs >= STABILIZATION_MS - SYNC_MS - LATE_MS, `not before: ${first - lowMs} ms`);
   t.ok(last - lowMs <= STABILIZATION_MS + 2 * SYNC_MS + WINDOW_MS, `soon after: ${last - lowMs} ms`);
-  t.match(await describe(), 'New size: 1; reason: All metrics below target');
+  t.match(await describe(), containing('New size: 1; reason: All metrics below target'));
 });

@@ -35,7 +35,7 @@ await t.test('an IPv6-only cluster needs new volumes', async (t) => {
   await type('docker compose down');
   t.match(
     await failure('NARU_IP_FAMILY=ipv6 docker compose run --rm -T preflight < /dev/null'),
-    'cannot change to ipv6',
+    /cannot change to ipv6/u,
   );
   await type('docker compose down --volumes');
   await up('NARU_IP_FAMILY=ipv6');

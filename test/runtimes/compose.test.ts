@@ -1,7 +1,7 @@
 // Docker Compose beyond the main path of test/containers/compose.test.ts. The README's commands create the cluster and its workloads.
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { eventually, ProcessCluster } from '@naru/testkit';
 import { ensureContainerd } from '../../scripts/programs.ts';
 import { dashboardUrlIn } from '../e2e/browser.ts';
@@ -132,7 +132,7 @@ await t.test('any service can be restarted', async (t) => {
 
 await t.test('the dashboard works through its published port', async (t) => {
   const url = dashboardUrlIn(await project.naru('dashboard'));
-  t.match(await terminal(), `dashboard: ${url}`, 'the terminal shows the same URL');
+  t.match(await terminal(), containing(`dashboard: ${url}`), 'the terminal shows the same URL');
   t.match(
     await type('docker compose port naru 6470'),
     new RegExp(`^127\\.0\\.0\\.1:${ports.dashboard}$`, 'mu'),

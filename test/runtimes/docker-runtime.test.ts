@@ -4,7 +4,7 @@ import { Resolver } from 'node:dns/promises';
 import { once } from 'node:events';
 import { appendFile, cp, mkdir, readdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { delimiter, dirname, join } from 'node:path';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { eventually, reservePortBase, runProgram } from '@naru/testkit';
 import { defaultNodePorts } from '../../packages/naru/src/backends/docker/container-spec.ts';
 import { ensureImage } from '../../packages/naru/src/backends/docker/image.ts';
@@ -154,7 +154,7 @@ await t.test('nginx from a local registry answers through a Service on port 80 a
   await type("kubectl wait --for=jsonpath='{.status.phase}'=Succeeded --timeout=5m pod/node-1 pod/node-2");
   for (const node of ['node-1', 'node-2']) t.match(await type(`kubectl logs ${node}`), NGINX, `Service, from ${node}`);
   const config = await type(`docker exec ${await nameOf('.naru')} cat /naru/cluster/containerd-1/config.toml`);
-  t.match(config, 'level = "warn"', '--containerd-config');
+  t.match(config, /level = "warn"/u, '--containerd-config');
 });
 
 await t.test('the credentials and the commands work on the host', async (t) => {
@@ -162,17 +162,17 @@ await t.test('the credentials and the commands work on the host', async (t) => {
   const { uid, mode } = await stat(join(home, '.naru', 'admin.pem'));
   t.strictSame([uid, mode & 0o777], [NOBODY, 0o600]);
   const nodes = `https://127.0.0.1:${portBase + 3}/api/v1/nodes`;
-  t.match(await answer(`--cacert .naru/admin.pem --cert .naru/admin.pem ${nodes}`), '"node-2"');
+  t.match(await answer(`--cacert .naru/admin.pem --cert .naru/admin.pem ${nodes}`), /"node-2"/u);
   t.match(await answer(dashboardUrlIn(await type('naru dashboard'))), /<html/u);
   t.equal(await type('naru kill scheduler'), 'killed scheduler\n');
   await type('rm .naru/admin.kubeconfig');
   t.match(await type(`${naruOn('win32')} status`), /^scheduler .*killed/mu);
-  t.match(await type('kubectl get nodes'), 'node-2', 'status copies the credentials again');
+  t.match(await type('kubectl get nodes'), /node-2/u, 'status copies the credentials again');
   await type('naru restart scheduler');
   t.match(await failure('naru kill nothing'), /^naru: .*nothing/u);
-  t.match(await type('naru logs kv-1'), 'listening');
-  t.match(await type('naru logs supervisor'), 'nodes ready');
-  t.match(await type('naru up --detach'), 'already running');
+  t.match(await type('naru logs kv-1'), /listening/u);
+  t.match(await type('naru logs supervisor'), /nodes ready/u);
+  t.match(await type('naru up --detach'), /already running/u);
 
   const watch = shell.open(`${AS_USER} naru watch`);
   await watch.sees(/kv-1 is the leader/u);
@@ -184,9 +184,9 @@ await t.test('the credentials and the commands work on the host', async (t) => {
   t.match(await type('docker save shell:latest | naru load -'), twice);
   t.match(await type(`docker save shell:latest | gzip > shell.tgz; ${naruOn('darwin')} load shell.tgz`), twice);
   t.notMatch(await type('naru load shell'), 'shell:1', 'a name without a tag is one image');
-  t.match(await failure('naru load absent:1'), 'no such file, and Docker has no image absent:1');
-  t.match(await failure('naru load ca.crt'), 'failed to load ca.crt: not a complete tar archive');
-  t.match(await failure('naru load - < /dev/null'), 'failed to load stdin');
+  t.match(await failure('naru load absent:1'), /no such file, and Docker has no image absent:1/u);
+  t.match(await failure('naru load ca.crt'), containing('failed to load ca.crt: not a complete tar archive'));
+  t.match(await failure('naru load - < /dev/null'), /failed to load stdin/u);
 });
 
 await t.test('a second cluster runs beside it, launched as on macOS and with --listen', async (t) => {
@@ -196,14 +196,14 @@ await t.test('a second cluster runs beside it, launched as on macOS and with --l
   await type(naru(`${up} --port-base ${secondPortBase} --listen ${LISTEN}`));
   for (const address of ['127.0.0.1', LISTEN]) {
     const server = `https://${address}:${secondPortBase + 3}`;
-    t.match(await type(`kubectl --kubeconfig second/admin.kubeconfig --server ${server} get nodes`), 'No resources');
+    t.match(await type(`kubectl --kubeconfig second/admin.kubeconfig --server ${server} get nodes`), /No resources/u);
   }
   await failure(`curl -s -m 5 http://${LISTEN}:${secondPortBase + 30}/`);
   await failure(`curl -sk -m 5 https://${LISTEN}:${portBase + 3}/`);
   t.match(await type(naru('backup second.db')), /second\.db: [\d.]+ MiB/u);
   t.match(await type(naru('down')), /stopped\n$/u);
-  t.match(await failure(naru('status')), `no cluster is running in ${home}/second`);
-  t.match(await type(naru('logs kv-1')), 'listening', 'logs of a stopped cluster');
+  t.match(await failure(naru('status')), containing(`no cluster is running in ${home}/second`));
+  t.match(await type(naru('logs kv-1')), /listening/u, 'logs of a stopped cluster');
 });
 
 await t.test('a restart of the engine restarts the running cluster, and not the stopped one', async (t) => {
@@ -214,7 +214,7 @@ await t.test('a restart of the engine restarts the running cluster, and not the 
   const name = await nameOf('second');
   t.match(
     await type(`${naruOn('darwin')} reset --data-dir second`),
-    `, including any scheduled backups\ndeleted ${home}/second\n`,
+    containing(`, including any scheduled backups\ndeleted ${home}/second\n`),
   );
   t.notMatch(await type('docker ps -a; docker volume ls; docker network ls'), name);
 });
@@ -225,11 +225,11 @@ await t.test('the cluster starts again after its container was killed', async (t
 });
 
 await t.test('a new version starts in the foreground on the restored volume', async (t) => {
-  t.match(await failure('naru restore cluster.db'), 'the cluster is running');
+  t.match(await failure('naru restore cluster.db'), /the cluster is running/u);
   await type('naru down --grace-period 0');
   t.match(await type('naru backup stopped.db'), /MiB/u);
   t.equal((await stat(join(home, 'stopped.db'))).mode & 0o777, 0o600);
-  t.match(await failure('naru restore ca.crt'), 'no data was changed');
+  t.match(await failure('naru restore ca.crt'), /no data was changed/u);
   t.match(await type('naru restore cluster.db'), /^restored/mu);
 
   const images = "docker images naru-cluster --format '{{.Tag}}'";
@@ -244,7 +244,7 @@ await t.test('a new version starts in the foreground on the restored volume', as
   t.ok(configMaps.includes('before-backup') && !configMaps.includes('after-backup'), configMaps);
   t.match(await answer(ingress), NGINX);
   await up.interrupt();
-  t.match(up.shown, 'stopping…');
+  t.match(up.shown, /stopping…/u);
   t.equal(
     await type(`docker inspect -f '{{.State.Status}} {{.State.ExitCode}}' ${await nameOf('moved')}`),
     'exited 0\n',
@@ -252,7 +252,7 @@ await t.test('a new version starts in the foreground on the restored volume', as
 });
 
 await t.test('a flag that only the cluster can check fails the start, and reset removes everything', async (t) => {
-  t.match(await failure('naru up --data-dir moved --detach --kv 3'), '--kv cannot be changed');
+  t.match(await failure('naru up --data-dir moved --detach --kv 3'), /--kv cannot be changed/u);
   t.equal(await type('docker ps -q'), '');
   await type('naru reset --data-dir moved');
   t.equal(await type('docker ps -aq; docker volume ls -q; docker network ls -q --filter driver=bridge'), '');

@@ -6,7 +6,7 @@ import { mkdir, mkdtemp, open, readdir, readFile, rename, rm, writeFile } from '
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import t, { type Test } from '@naru/testkit/tap';
+import t, { containing, type Test } from '@naru/testkit/tap';
 import { unmountBelow } from '@naru/node';
 import { eventually, reservePortBase } from '@naru/testkit';
 import { imageArchitecture } from '../../packages/naru/src/host/images/built-in-images.ts';
@@ -158,7 +158,7 @@ async function useCopy(t: Test): Promise<void> {
   const copy = join(folder, 'copy');
   const before = await footprint();
   await run('cp', ['-a', '--one-file-system', dataDir, copy]).catch(() => 'a file of the running cluster has vanished');
-  await t.rejects(naruIn(copy, 'up', '--detach'), { message: `in use by the cluster in ${dataDir}` });
+  await t.rejects(naruIn(copy, 'up', '--detach'), { message: containing(`in use by the cluster in ${dataDir}`) });
   await t.rejects(naruIn(copy, 'down'), { message: /no cluster is running/u });
   t.strictSame(await leftByReset(copy), ['containerd-1/certs.d/'], 'reset knows every file of a cluster that has run');
   await rm(copy, { recursive: true });

@@ -7,7 +7,7 @@ import { mkdtemp } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import type { Container } from '@naru/api';
 import { removeTree, unmountTree } from '@naru/node';
 import { eventually, reservePortBase } from '@naru/testkit';
@@ -284,7 +284,7 @@ await t.test('containerd: the CNI directory is detected, and naru imports images
   const hello = 'naru.dev/hello:2';
   await containerd.call('RemoveImage', { image: { image: hello } });
   await crio.naru(...joinCommand, `--container-runtime-endpoint=${containerd.socket}`, `--node-name=${node}`);
-  t.match(await crio.naru('load', archive), `${node}: ${image}`);
+  t.match(await crio.naru('load', archive), containing(`${node}: ${image}`));
   await create(pod('hello', node, { image: hello }));
   await ready('hello');
   await crio.naru('reset');

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { cidrContains, parseCidr, parseIp, type Node, type Pod } from '@naru/api';
 import { readMounts, removeTree, unmountTree } from '@naru/node';
 import { eventually, ProcessCluster, reservePortBase } from '@naru/testkit';
@@ -125,7 +125,7 @@ await t.test('without egress, dnsPolicy: Default leads to cluster-dns', async (t
   for (const name of ['default-dns', 'node-network']) {
     const lookUp = async (): Promise<string> =>
       await exec(name, 'nslookup -type=a kubernetes.default.svc.cluster.local');
-    t.match(await eventually(lookUp, deadline), network.kubernetesServiceIp, name);
+    t.match(await eventually(lookUp, deadline), containing(network.kubernetesServiceIp), name);
   }
 });
 

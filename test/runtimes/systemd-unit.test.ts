@@ -4,7 +4,7 @@ import { execFileSync, spawn } from 'node:child_process';
 import { chownSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { removeTree } from '@naru/node';
 import { eventually, runProgram } from '@naru/testkit';
 import { unitName, unitText } from '../../packages/naru/src/host/systemd/unit-file.ts';
@@ -96,13 +96,15 @@ await t.test('systemd accepts each kind of unit, and reads unusual paths unchang
     t.notMatch((await verify('info')).stderr, 'verified.service', `no warning for a ${kind} in a ${scope} unit`);
     // At this level it also prints the parsed unit.
     const { stdout: parsed } = await verify('debug');
-    t.match(parsed, `ConditionPathExists: ${odd}/${kind === 'cluster' ? 'cluster' : 'node'}.json `);
-    t.match(parsed, `Environment: PATH=/bin:${odd}\n`);
+    t.match(parsed, containing(`ConditionPathExists: ${odd}/${kind === 'cluster' ? 'cluster' : 'node'}.json `));
+    t.match(parsed, containing(`Environment: PATH=/bin:${odd}\n`));
     const [, command] = /Command Line: (.*)/u.exec(parsed) ?? [];
     const { stdout: words } = await runProgram('sh', ['-c', `printf '%s\\n' ${command}`]);
     t.equal(words.split('\n').at(-2), `--data-dir=${odd}`);
-    for (const setting of ['KillMode: process', 'Delegate: yes', 'TimeoutStartSec: infinity']) t.match(parsed, setting);
-    if (scope === 'system') for (const each of [odd, '/mnt/real']) t.match(parsed, `RequiresMountsFor: ${each} `);
+    for (const setting of ['KillMode: process', 'Delegate: yes', 'TimeoutStartSec: infinity'])
+      t.match(parsed, containing(setting));
+    if (scope === 'system')
+      for (const each of [odd, '/mnt/real']) t.match(parsed, containing(`RequiresMountsFor: ${each} `));
   }
 });
 

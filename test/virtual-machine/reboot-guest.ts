@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { cpSync, existsSync, globSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import t, { type Test } from '@naru/testkit/tap';
+import t, { containing, type Test } from '@naru/testkit/tap';
 import type { Pod } from '@naru/api';
 import { eventually, runProgram } from '@naru/testkit';
 import { unitName } from '../../packages/naru/src/host/systemd/unit-file.ts';
@@ -174,8 +174,8 @@ async function after(): Promise<void> {
     installation += '-new';
     naru('upgrade');
     t.strictSame([await show('MainPID'), await show('ActiveState'), await show('NRestarts')], [pid, 'active', '1']);
-    t.match(readFileSync(`/proc/${pid}/cmdline`, 'utf8'), installation);
-    t.match(await show('ExecStart'), installation);
+    t.match(readFileSync(`/proc/${pid}/cmdline`, 'utf8'), containing(installation));
+    t.match(await show('ExecStart'), containing(installation));
     await checkPod(t, 2);
   });
 

@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { cp } from 'node:fs/promises';
 import { join } from 'node:path';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { BUSYBOX_IMAGE, writeBusyboxImage } from '../containers/busybox-image.ts';
 import { requireContainerd } from '../containers/container-cluster.ts';
 import { runAcrossReboot } from './virtual-machine.ts';
@@ -28,8 +28,8 @@ const firstBoot = await runAcrossReboot({
 await t.test('the shutdown stops the cluster first, and finds no process or busy mount afterwards', async (t) => {
   const [, shutdown = ''] = firstBoot.split('System is rebooting');
   const [before = '', after = ''] = shutdown.split(/naru-\S+\.service: Deactivated successfully/u);
-  t.match(before, 'node-1: pods stopped');
+  t.match(before, /node-1: pods stopped/u);
   for (const step of ['Stopped target network-online.target', 'Unmounted srv.mount', 'reboot: Restarting system'])
-    t.match(after, step, step);
+    t.match(after, containing(step), step);
   t.strictSame(shutdown.match(/^.*(?:failed|timed out|killing|remains running).*$/gimu) ?? [], []);
 });

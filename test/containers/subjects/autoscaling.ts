@@ -2,7 +2,7 @@
 // `npm run test:autoscaling` covers the default behavior, which takes minutes longer.
 import { readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Test } from '@naru/testkit/tap';
+import { containing, type Test } from '@naru/testkit/tap';
 import { eventually, type ProcessCluster } from '@naru/testkit';
 import { ScaledApp } from '../scaled-app.ts';
 
@@ -77,7 +77,7 @@ export async function testAutoscaling(t: Test, cluster: ProcessCluster): Promise
     /AbleToScale +True +ReadyForNewScale +recommended size matches current size/u,
     /ScalingActive +True +ValidMetricFound +the HPA was able to successfully calculate a replica count from cpu container resource/u,
     /ScalingLimited +True +TooManyReplicas +the desired replica count is more than the maximum replica count/u,
-    'New size: 4; reason: cpu container resource utilization (percentage of request) above target',
+    /New size: 4; reason: cpu container resource utilization \(percentage of request\) above target/u,
   ])
     t.match(text, words);
   const row = await cluster.kubectl('get', 'hpa', app.name);
@@ -127,5 +127,5 @@ export async function testAutoscaling(t: Test, cluster: ProcessCluster): Promise
     Math.min(...pauses) >= POLICY_MS - SCALE_TIME_ERROR_MS,
     `the policy's period separates the steps: ${pauses.join(', ')} ms`,
   );
-  t.match(await describe(), 'New size: 1; reason: All metrics below target');
+  t.match(await describe(), containing('New size: 1; reason: All metrics below target'));
 }

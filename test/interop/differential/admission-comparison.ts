@@ -77,7 +77,11 @@ export const admissionComparison: Comparison<CorpusRequest, Json> = {
     for (const { request, ours, upstream } of exchanges) t.strictSame(ours, upstream, request.name);
     t.match(
       exchanges.find(({ request }) => request.name === 'patch a scale')?.ours,
-      { body: { spec: { replicas: 7 } }, warning: /replicas 7/u, reviews: { '/scale': {} } },
+      {
+        body: { spec: { replicas: 7 } },
+        warning: /replicas 7/u,
+        reviews: { '/scale': { operation: 'UPDATE', subResource: 'scale' } },
+      },
       'the webhooks and policies are in effect',
     );
   },
