@@ -63,7 +63,11 @@ for (const commit of commitsWith('.tar.gz'))
       join(import.meta.dirname, '29c474f-client.ts'),
       cluster.kubeconfig,
     ]);
-    t.equal(client.stdout, 'waiting\nlanded\ngone\nstopped\nnot found: true\n', 'a program of the first release works');
+    t.equal(
+      client.stdout,
+      'waiting\nlanded\ngone\nstopped\nnot found: true\n',
+      'a client written for the first release works',
+    );
   });
 
 t.ok(commitsWith('-backup.tar.gz').length > 0);
@@ -81,7 +85,7 @@ for (const commit of commitsWith('-backup.tar.gz'))
     unpack(name, dir);
     const read = (base: string, file: string): string => readFileSync(join(base, file), 'utf8');
     for (const file of ['ca.key', 'etcd/ca.key', 'front-proxy-ca.key', 'sa.key'])
-      t.ok(read(cluster.dataDir, `pki/${file}`) === read(dir, `pki/${file}`), `${file} is the backup's`);
+      t.ok(read(cluster.dataDir, `pki/${file}`) === read(dir, `pki/${file}`), `${file} is restored from the backup`);
     t.match(JSON.parse(read(cluster.dataDir, 'cluster.json')), { kv: 1, apiservers: 1, nodes: 1, runtime: 'hollow' });
   });
 
@@ -129,7 +133,7 @@ for (const commit of commitsWith('-zeros.tar.gz'))
     ];
     const hostNetwork = async (): Promise<string> =>
       await field('deployment/zero-deployment', '.spec.template.spec.hostNetwork');
-    t.equal(await hostNetwork(), 'false', 'the zeros are in the stored data');
+    t.equal(await hostNetwork(), 'false', 'the stored objects contain zero values');
 
     const { server, tls } = await loadKubeconfig(cluster.kubeconfig);
     for (const path of [

@@ -52,9 +52,9 @@ export async function followReadme(t: Test, { shell, type, lines, answer }: Comp
         });
         t.match(up?.shown, containing(`${killed} is the leader`), `${killed} was the leader`);
         t.strictSame(failures, [], 'no request failed during the election');
-        t.ok(served > 0, `${served} were served`);
+        t.ok(served > 0, `${served} requests were served`);
         t.match(await type('docker compose exec -T naru naru status'), new RegExp(`^${killed} +kv +unavailable`, 'mu'));
-        t.notOk((await lines('docker compose ps --services')).includes(killed), 'it stays down');
+        t.notOk((await lines('docker compose ps --services')).includes(killed), 'the killed member is not restarted');
       },
     ],
     [
@@ -102,7 +102,7 @@ export async function followReadme(t: Test, { shell, type, lines, answer }: Comp
       async (t, command) => {
         const before = up?.shown.length;
         await type(command);
-        t.equal((await type('docker compose ps --quiet')).trim(), '', 'the last one stops everything');
+        t.equal((await type('docker compose ps --quiet')).trim(), '', '`down` stops every container');
         await up?.interrupt();
         t.notMatch(up?.shown.slice(before), /are down|fail|exited with code [^0]/u, '`down` reports no error');
         t.notMatch(up?.shown, /"level"|^\S* *\| +at /mu, 'the terminal shows no component log and no stack trace');

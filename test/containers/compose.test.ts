@@ -13,7 +13,7 @@ await project.prepare();
 
 await t.test("the README's commands work", async (t) => await followReadme(t, project));
 
-await t.test('a port that is in use is reported with its variable, before anything starts', async (t) => {
+await t.test('a port conflict is reported with the variable to set, before anything starts', async (t) => {
   for (const [variable, port] of [['NARU_API_PORT', ports.api] as const, ['NARU_HTTP_PORT', ports.http] as const]) {
     await using taken = createServer().listen({ host: '127.0.0.1', port });
     await once(taken, 'listening');
@@ -23,7 +23,7 @@ await t.test('a port that is in use is reported with its variable, before anythi
       await failure(command),
       new RegExp(`Port ${port} is already in use.*${variable}=\\d+ docker compose up`, 'u'),
     );
-    t.equal((await type('docker compose ps --quiet')).trim(), '', 'nothing runs');
+    t.equal((await type('docker compose ps --quiet')).trim(), '', 'no container runs');
   }
 });
 
@@ -42,7 +42,7 @@ await t.test(
       async () => (await type('docker compose logs naru')).includes('waiting for 2 of 2 nodes'),
       patiently,
     );
-    t.notMatch(await type('docker compose logs naru'), /is ready/u, 'the stored Ready conditions do not count');
+    t.notMatch(await type('docker compose logs naru'), /is ready/u, 'stale Ready conditions are ignored');
     await type('docker compose up --detach --wait');
     await ready();
     t.match(await type('k $API/api/v1/namespaces/default/pods/ferry'), /"kind": ?"Pod"/u);
@@ -53,12 +53,12 @@ await t.test(
 );
 
 await t.test('the host reaches Ingresses, NodePorts, metrics and pods, as with `naru up`', async (t) => {
-  t.match(await answer(`--insecure https://127.0.0.1:${ports.https}/`), NGINX, 'an Ingress over HTTPS');
+  t.match(await answer(`--insecure https://127.0.0.1:${ports.https}/`), NGINX, 'an Ingress answers over HTTPS');
   for (const kind of ['NodePort', 'LoadBalancer']) {
     const name = kind.toLowerCase();
     await type(`kubectl expose deployment web --name=${name} --type=${kind} --port=80`);
     const nodePort = await type(`kubectl get service ${name} -o 'jsonpath={.spec.ports[0].nodePort}'`);
-    t.match(await answer(published(nodePort)), NGINX, `a ${kind} Service at its allocated port ${nodePort}`);
+    t.match(await answer(published(nodePort)), NGINX, `a ${kind} Service answers at its allocated port ${nodePort}`);
   }
   await type('kubectl create service nodeport unpublished --tcp=80 --node-port=32767');
   t.match(await eventually(async () => await type('kubectl top node node-2'), patiently), /^node-2 +\d+m/mu);
@@ -70,7 +70,10 @@ await t.test('the host reaches Ingresses, NodePorts, metrics and pods, as with `
   );
   t.match(await type('k $API/api/v1/namespaces/default/services/web:80/proxy/'), NGINX, 'the API server reaches pods');
   const roots = await type('docker compose exec -T node-1 cat /etc/ssl/certs/ca-certificates.crt');
-  t.ok(roots.includes(await type('docker compose exec -T node-1 cat /etc/ssl/certs/ISRG_Root_X1.pem')), 'public roots');
+  t.ok(
+    roots.includes(await type('docker compose exec -T node-1 cat /etc/ssl/certs/ISRG_Root_X1.pem')),
+    'the node trusts the public root CAs',
+  );
 });
 
 await t.test('without quorum, curl, kubectl and the terminal report the cause', async (t) => {

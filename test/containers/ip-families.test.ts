@@ -46,7 +46,7 @@ await t.test('an IPv4 cluster becomes dual-stack, and keeps its addresses', asyn
   t.notMatch(routes, `fd00:10:${block}:`, 'naru down removes the routes');
 });
 
-await t.test('an IPv6-only cluster', async (t) => {
+await t.test('pods, Services and policies work in an IPv6-only cluster', async (t) => {
   const cluster = await startContainerCluster(t, { flags: ['--ip-family=ipv6'] });
   await testIpFamilies(t, { ...accessTo(cluster), families: ['IPv6'] });
 });

@@ -168,7 +168,7 @@ export async function testIpFamilies(t: Test, cluster: FamilyCluster): Promise<v
     'pods and outside clients reach the Service in each family',
   );
   await apply(policy(''));
-  await t.resolves(expectOpen([]), 'a deny-all policy stops each family');
+  await t.resolves(expectOpen([]), 'a deny-all policy blocks traffic in each family');
   await apply(
     policy(
       '{ from: [{ namespaceSelector: {}, podSelector: { matchLabels: { app.kubernetes.io/name: naru-ingress } } }] }',

@@ -41,7 +41,7 @@ const cases = [
 ];
 
 for (const { mode, programs, rules } of cases)
-  await t.test(`with ${programs[0] ?? 'no program'}, auto serves in the ${mode} mode`, async (t) => {
+  await t.test(`with ${programs[0] ?? 'no program'}, the auto mode selects ${mode}`, async (t) => {
     const bin = await mkdtemp(join(tmpdir(), 'naru-proxy-fallback-'));
     t.teardown(async () => await rm(bin, { recursive: true }));
     for (const program of programs) {

@@ -50,7 +50,7 @@ const withIsolation = (cluster: Cluster): Cluster => ({
   ]),
 });
 
-await t.test('nft accepts the rules for odd objects, and updates have the result of a rewrite', async (t) => {
+await t.test('nft accepts the rules for unusual objects, and incremental updates equal a full rewrite', async (t) => {
   const odd = fc.sample(oddObjects().cluster, { seed: 1, numRuns: 40 }).map(withIsolation);
   for (const family of ['IPv4', 'IPv6'] as const) await checkUpdates(t, odd, family);
 });
@@ -79,7 +79,7 @@ await t.test('nft accepts 1,000 pods with 100 policies, and the removal of a pod
   t.notMatch(pods(), '10.244.0.2 : goto');
 });
 
-await t.test('the flows from and to a released address are deleted, and no others', async (t) => {
+await t.test('only the conntrack entries of a released address are deleted', async (t) => {
   const flows = [
     '-s 10.244.0.2 -d 192.0.2.1',
     '-s 192.0.2.1 -d 10.96.0.7 -r 10.244.0.2 -q 192.0.2.1 --reply-port-src 2 --reply-port-dst 1',

@@ -129,7 +129,7 @@ iptables -t nat -N KUBE-MARK-MASQ; iptables -t nat -N CNI-HOSTPORT; iptables -t 
 t.afterEach(async () => await node.do({ do: 'clear' }));
 
 for (const mode of modes)
-  await t.test(`${mode}: the chains of other programs stay`, async (t) => {
+  await t.test(`${mode}: the chains of other programs are preserved`, async (t) => {
     await launch(mode);
     if (isOurs) await node.do({ do: 'cleanup' });
     if (isOurs) await lacks('iptables-save', proxyRules);
@@ -193,20 +193,20 @@ for (const mode of modes) {
     await launch(mode);
     // A flow that has moved does not move back, so waiting tolerates only slow answers.
     await answers(flows, Array(12).fill('one').join());
-    t.pass('after a restart');
+    t.pass('the flows keep their endpoint after a proxy restart');
     // IPVS drops the UDP flows of a real server that gets no new ones.
     if (mode !== 'ipvs') {
       await apply(spec, [{ ...local, conditions: { ready: false, serving: true, terminating: true } }, remote]);
       await settled();
       await answers(flows, Array(12).fill('one').join());
-      t.pass('while the endpoint terminates');
+      t.pass('the flows keep a terminating endpoint');
     }
     await apply(spec, [local], { targetPort: 8081 });
     await answers(flows, Array(12).fill('one-b').join());
   });
 
   if (mode === 'iptables')
-    await t.test('iptables: source ranges hold while the filter table is flushed', async () => {
+    await t.test('iptables: source ranges are enforced while the filter table is flushed', async () => {
       await apply(restricted, [remote]);
       await isRestricted();
       await sh('iptables -F; iptables -X');
@@ -216,7 +216,7 @@ for (const mode of modes) {
   // Upstream ignores the annotation, and has none of the following protections.
   if (!isOurs) continue;
 
-  await t.test(`${mode}: flushed rules come back without a change`, async () => {
+  await t.test(`${mode}: flushed rules are restored without a Service change`, async () => {
     await launch(mode, [`--iptables-sync-period=${SLOWNESS}s`, `--ipvs-sync-period=${SLOWNESS}s`]);
     await apply(restricted, [remote]);
     await isRestricted();
@@ -264,7 +264,7 @@ for (const mode of modes) {
     await answers(who(client, balancerIP), 'two');
   });
 
-  await t.test(`${mode}: an external IP cannot take a cluster IP`, async () => {
+  await t.test(`${mode}: an external IP cannot override a cluster IP`, async () => {
     await apply({ clusterIP: '10.96.0.21', externalIPs: [clusterIP] }, [local], { name: 'a' });
     await answers(who(client, clusterIP), 'one');
     await apply({}, [remote]);
@@ -272,7 +272,7 @@ for (const mode of modes) {
     await hasEvent('AddressConflict a');
   });
 
-  await t.test(`${mode}: a Service with 500 UDP ports moves its flows`, async () => {
+  await t.test(`${mode}: the flows of a Service with 500 UDP ports follow an endpoint change`, async () => {
     const ports = Array.from({ length: 500 }, (_, i) => ({
       name: `p${i}`,
       protocol: 'UDP',
@@ -286,7 +286,7 @@ for (const mode of modes) {
     }
   });
 
-  await t.test(`${mode}: the kernel accepts the rules of any Service, and a neighbour is served`, async (t) => {
+  await t.test(`${mode}: the kernel accepts the rules of any Service, and other Services keep working`, async (t) => {
     await apply({}, [remote], { name: 'typo', targetPort: 80_800 });
     await hasEvent('InvalidValueIgnored typo');
     for (const { service, slices } of fc.sample(oddService(), { seed: 32, numRuns: 120 })) {
@@ -300,7 +300,7 @@ for (const mode of modes) {
 }
 
 if (isOurs && modes.includes('ipvs')) {
-  await t.test('ipvs: the virtual servers of other programs stay', async (t) => {
+  await t.test('ipvs: the virtual servers of other programs are preserved', async (t) => {
     const foreign = ['-A -t 192.0.2.1:81 -s rr', '-A -t 198.51.100.5:80 -s rr'];
     const flags = ['--ipvs-exclude-cidrs=198.51.100.0/24'];
     for (const server of foreign) await sh(`ipvsadm ${server}`);

@@ -112,23 +112,26 @@ for (const mode of modes) {
     },
   );
 
-  await t.test(`${mode}: NodePorts, external addresses and load balancers`, async () => {
-    const external = '203.0.113.7';
-    const balancer = '203.0.113.8';
-    const spec = {
-      type: 'LoadBalancer',
-      externalIPs: [external],
-      loadBalancerSourceRanges: ['10.0.0.0/8', '10.1.0.0/16'],
-    };
-    await apply(spec, [remote], balancer);
-    await answers(async () => await client.ask(nodeIP, NODE_PORT), 'two 10.244.2.1');
-    await answers(async () => await pod1.ask(nodeIP, NODE_PORT), 'two 10.244.2.1');
-    await answers(async () => await client.ask(external), 'two 10.244.2.1');
-    await answers(async () => await pod1.ask(balancer), 'two 10.244.2.1');
-    await answers(async () => await client.ask(balancer), 'silence');
-    await apply({ ...spec, loadBalancerSourceRanges: ['192.0.2.0/24'] }, [remote], balancer);
-    await answers(async () => await client.ask(balancer), 'two 10.244.2.1');
-  });
+  await t.test(
+    `${mode}: NodePorts, external IPs and load balancer IPs reach the endpoints, and source ranges are enforced`,
+    async () => {
+      const external = '203.0.113.7';
+      const balancer = '203.0.113.8';
+      const spec = {
+        type: 'LoadBalancer',
+        externalIPs: [external],
+        loadBalancerSourceRanges: ['10.0.0.0/8', '10.1.0.0/16'],
+      };
+      await apply(spec, [remote], balancer);
+      await answers(async () => await client.ask(nodeIP, NODE_PORT), 'two 10.244.2.1');
+      await answers(async () => await pod1.ask(nodeIP, NODE_PORT), 'two 10.244.2.1');
+      await answers(async () => await client.ask(external), 'two 10.244.2.1');
+      await answers(async () => await pod1.ask(balancer), 'two 10.244.2.1');
+      await answers(async () => await client.ask(balancer), 'silence');
+      await apply({ ...spec, loadBalancerSourceRanges: ['192.0.2.0/24'] }, [remote], balancer);
+      await answers(async () => await client.ask(balancer), 'two 10.244.2.1');
+    },
+  );
 
   await t.test(
     `${mode}: the traffic policy Local preserves the source address, and drops traffic without a local endpoint`,
@@ -175,8 +178,8 @@ for (const mode of modes) {
       await apply({ ...sticky, externalIPs: [first, next] }, [local, remote]);
       const atNext = await answerAt(next);
       // IPVS keeps a client's affinity separately for each address.
-      if (mode !== 'ipvs') t.equal(atNext, kept, 'at a new address');
-      t.equal(await answerAt(first), kept, 'after a restart');
+      if (mode !== 'ipvs') t.equal(atNext, kept, 'affinity applies at a new external IP');
+      t.equal(await answerAt(first), kept, 'affinity survives a proxy restart');
     }
     await apply({ ...sticky }, [remote]);
     await answers(async () => await client.ask(clusterIP), 'two 10.244.2.1');
@@ -319,6 +322,6 @@ if (isOurNftables)
       t.pass(name);
     }
     await startProxy('iptables');
-    t.notMatch(await reached(), 'out', 'they hold while another process takes over');
+    t.notMatch(await reached(), 'out', 'policies stay enforced while another proxy takes over');
     await answers(reached, 'client pod2 node');
   });

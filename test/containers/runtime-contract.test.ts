@@ -172,7 +172,7 @@ const cases: Cases = {
     running.stderr.resume();
     t.equal(await running.exited, 7);
     const [stats] = (await runtime.listContainerStats()).filter((each) => each.id === id);
-    t.ok((stats?.workingSetBytes ?? 0) > 0, 'it has memory stats');
+    t.ok((stats?.workingSetBytes ?? 0) > 0, 'the container has memory stats');
     await runtime.stopContainer(id, { timeoutSeconds: 0 });
     await t.rejects(
       runtime.execSync(id, ['true'], options),
@@ -198,7 +198,7 @@ const cases: Cases = {
     await runtime.reopenContainerLog(id);
     await eventually(() => pod.log().length > 0);
     await runtime.removeContainer(id);
-    t.ok(pod.log().includes('stdout tick'), 'it stays when the container is removed');
+    t.ok(pod.log().includes('stdout tick'), 'the log remains when the container is removed');
   },
   'a restarted kubelet finds the running sandboxes and containers': async (t, runtime, reopen) => {
     const pod = await new TestPod(runtime).start();
@@ -207,7 +207,7 @@ const cases: Cases = {
     t.match(await next.listPodSandbox(pod.filter), [{ id: pod.id, state: 'SANDBOX_READY' }]);
     t.match(await next.listContainers(pod.filter), [{ id, state: 'CONTAINER_RUNNING' }]);
     await next.stopPodSandbox(pod.id);
-    t.equal((await next.containerStatus(id)).state, 'CONTAINER_EXITED', 'it ends with its sandbox');
+    t.equal((await next.containerStatus(id)).state, 'CONTAINER_EXITED', 'the container stops with its sandbox');
   },
 };
 
@@ -243,19 +243,23 @@ async function imagesAreMounted(t: Test, runtime: RuntimeService): Promise<void>
       t.same(pod.log(), ['stdout /image/bin/busybox', 'stdout read-only']);
       t.ok(
         mounts.some((each) => each.image?.image === IMAGE),
-        'it is known to be in use',
+        'the container status lists the mounted image',
       );
     },
   );
   if (!mountsImages(runtime))
-    await t.rejects(pod.run(script, 'main', { mounts: [mount] }), /failed to mkdir ""/u, 'an older containerd fails the container');
+    await t.rejects(
+      pod.run(script, 'main', { mounts: [mount] }),
+      /failed to mkdir ""/u,
+      'an older containerd fails the container',
+    );
   const part = { ...mount, imageSubPath: 'bin' };
   await t.rejects(pod.run(script, 'part', { mounts: [part] }), { message: /^ImageVolumeMountFailed: subPath "bin"/u });
 }
 
 async function usersAreOfThePod(t: Test, runtime: RuntimeService, features: RuntimeFeatures): Promise<void> {
   const isSupported = handlerSupports(features, '', 'userNamespaces');
-  t.equal(isSupported, mountsImages(runtime), 'the runtime says whether it can');
+  t.equal(isSupported, mountsImages(runtime), 'the runtime reports its support for user namespaces');
   const skip = !isSupported && machineLimits.containerd2;
   await t.test('user IDs are mapped', { skip }, async (t) => await usersAreMapped(t, runtime));
 }
@@ -276,8 +280,8 @@ async function usersAreMapped(t: Test, runtime: RuntimeService): Promise<void> {
   await sandbox.exited(await sandbox.run(script, 'main', { linux, mounts }));
   const [map = '', ...owners] = sandbox.log();
   t.same(map.split(/\s+/u), ['stdout', '0', String(uids[0]?.hostId), '65536']);
-  t.same(owners, ['stdout 0', 'stdout 0'], 'volumes and the image are its root’s');
-  t.equal(statSync(join(data, 'x')).uid, 0, 'as other pods will see it');
+  t.same(owners, ['stdout 0', 'stdout 0'], "the pod's root user owns the volume and the image");
+  t.equal(statSync(join(data, 'x')).uid, 0, 'the file is owned by root on the host');
   await runtime.stopPodSandbox(sandbox.id);
   await runtime.removePodSandbox(sandbox.id);
   await limits.cgroups.remove(metadata.uid);
@@ -301,7 +305,7 @@ async function limitsHold(t: Test, runtime: RuntimeService): Promise<void> {
   const files = 'memory/memory.limit_in_bytes memory.max cpu/cpu.cfs_quota_us cpu.max';
   const read = `cd /sys/fs/cgroup; cat ${files} 2>/dev/null; true`;
   const { stdout } = await runtime.execSync(id, ['sh', '-c', read], { timeoutSeconds: 60 });
-  t.match(stdout.toString(), new RegExp(`^${32 * MIB}\\n20000\\b`, 'u'), 'the container');
+  t.match(stdout.toString(), new RegExp(`^${32 * MIB}\\n20000\\b`, 'u'), "the container's cgroup has its limits");
   const group = podCgroup(pod, cgroupRoot);
   const ofPod = ['memory/GROUP/memory.limit_in_bytes', 'GROUP/memory.max']
     .map((each) => join('/sys/fs/cgroup', each.replace('GROUP', group)))
@@ -309,7 +313,7 @@ async function limitsHold(t: Test, runtime: RuntimeService): Promise<void> {
   t.same(
     ofPod.map((path) => readFileSync(path, 'utf8').trim()),
     [String(48 * MIB)],
-    'the pod',
+    "the pod's cgroup has the sum of the memory limits",
   );
   const linux = limits.container(pod, hungry, { image });
   const eats = await sandbox.run('x=xxxx; while :; do x=$x$x; done', 'hungry', { linux });
@@ -348,7 +352,7 @@ const optionsOf = (name: string, endpoint: string) => ({
   logger: silentLogger(),
 });
 
-await t.test('process', async (t) => {
+await t.test('the process runtime meets the contract', async (t) => {
   await contract(t, async () => {
     const opened = openRuntime('process', optionsOf('process', ''));
     await opened.start();
@@ -359,7 +363,7 @@ await t.test('process', async (t) => {
 
 const plugins = findCniPluginDir();
 const skip = programs === undefined || plugins === undefined ? 'containerd needs root' : false;
-await t.test('containerd', { skip }, async (t) => {
+await t.test('containerd meets the contract', { skip }, async (t) => {
   const runFolder = `/run/naru-contract-${process.pid}`;
   const place = { containerdDir: join(folder, 'containerd'), runFolder, bridge: 'cni0' };
   const runtimes = await ContainerRuntimes.prepare([place], { plugins: plugins ?? '', print: console.log });
@@ -379,7 +383,7 @@ await t.test('containerd', { skip }, async (t) => {
       return opened;
     };
     await contract(t, open, {
-      'a container has its limits, and the pod the sum of them': limitsHold,
+      "a container's cgroup has its limits, and the pod's cgroup has their sum": limitsHold,
       'an image is mounted, or the container fails': imagesAreMounted,
       'a pod gets a user namespace if the runtime supports it': async (t, runtime) =>
         await usersAreOfThePod(t, runtime, features),

@@ -51,7 +51,7 @@ await t.test('a restore returns the cluster to the state of its backup', async (
   t.equal(statSync(file).mode & 0o777, 0o600);
   await cluster.naru('restart', 'kv-1');
   await cluster.naru('backup', '--format', 'etcd', forEtcd);
-  t.equal(readFileSync(forEtcd).toString('hex', 16, 20), 'edda0ced', "bbolt's magic number");
+  t.equal(readFileSync(forEtcd).toString('hex', 16, 20), 'edda0ced', "the backup has bbolt's magic number");
   t.ok(readFileSync(forEtcd).includes('/registry/configmaps/default/before'));
   await create('after');
   await t.rejects(
@@ -72,25 +72,28 @@ await t.test('a restore returns the cluster to the state of its backup', async (
   t.equal(await names(), 'again before');
 });
 
-await t.test('an interrupted restore blocks the start, and a second run keeps the data from before both', async (t) => {
-  await cluster.naru('down');
-  const before = members.map((name) => readFileSync(logOf(name)));
-  // The record cannot be written, so the restore ends after the swap.
-  const obstacle = inDataDir('store', 'kv-3.empty');
-  mkdirSync(obstacle);
-  t.not((await cluster.naruResult('restore', forEtcd)).code, 0);
-  rmSync(obstacle, { recursive: true });
-  // As if it had ended earlier, in the middle of the swap.
-  renameSync(inDataDir('kv-3'), inDataDir('kv-3.restoring'));
-  await t.rejects(cluster.up(), /a restore was interrupted; run it again/u);
-  await cluster.naru('restore', file);
-  for (const [i, log] of before.entries()) t.ok(log.equals(readFileSync(logOf(`kv-${i + 1}.before-restore`))));
-  await cluster.up();
-  t.equal(await names(), 'before');
-  const list = await cluster.kubectl('get', '--raw', '/api/v1/namespaces/default/configmaps');
-  const { metadata } = JSON.parse(list) as { readonly metadata: { readonly resourceVersion: string } };
-  t.ok(Number(metadata.resourceVersion) > lastSeen + 10_000, 'restoring one backup twice repeats no resourceVersion');
-});
+await t.test(
+  'an interrupted restore blocks the start, and repeating it keeps the original data as the safety copy',
+  async (t) => {
+    await cluster.naru('down');
+    const before = members.map((name) => readFileSync(logOf(name)));
+    // The record cannot be written, so the restore ends after the swap.
+    const obstacle = inDataDir('store', 'kv-3.empty');
+    mkdirSync(obstacle);
+    t.not((await cluster.naruResult('restore', forEtcd)).code, 0);
+    rmSync(obstacle, { recursive: true });
+    // As if it had ended earlier, in the middle of the swap.
+    renameSync(inDataDir('kv-3'), inDataDir('kv-3.restoring'));
+    await t.rejects(cluster.up(), /a restore was interrupted; run it again/u);
+    await cluster.naru('restore', file);
+    for (const [i, log] of before.entries()) t.ok(log.equals(readFileSync(logOf(`kv-${i + 1}.before-restore`))));
+    await cluster.up();
+    t.equal(await names(), 'before');
+    const list = await cluster.kubectl('get', '--raw', '/api/v1/namespaces/default/configmaps');
+    const { metadata } = JSON.parse(list) as { readonly metadata: { readonly resourceVersion: string } };
+    t.ok(Number(metadata.resourceVersion) > lastSeen + 10_000, 'restoring one backup twice repeats no resourceVersion');
+  },
+);
 
 await t.test('a stopped cluster is backed up from its most advanced member, and recovers from one', async (t) => {
   await cluster.naru('kill', 'kv-1');

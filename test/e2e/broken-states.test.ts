@@ -77,7 +77,7 @@ async function run(line: string): Promise<string> {
   return name === 'logs' ? stderr : stdout + stderr;
 }
 
-await t.test('the table has every command', async (t) => {
+await t.test('the list of tested commands covers every command in --help', async (t) => {
   const [program, main] = cluster.command('');
   const { stdout } = await runProgram(program, [main ?? '', '--help']);
   t.strictSame(
@@ -87,7 +87,7 @@ await t.test('the table has every command', async (t) => {
 });
 
 for (const [state, breakIt] of Object.entries(states))
-  await t.test(state, async (t) => {
+  await t.test(`no command crashes with ${state}`, async (t) => {
     for (const name of await readdir(disk)) await rm(join(disk, name), { recursive: true });
     await cp(cluster.dataDir, dataDir, { recursive: true });
     await using _state = (await breakIt()) ?? undefined;

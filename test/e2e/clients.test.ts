@@ -154,12 +154,12 @@ await t.test(
     );
     await t.resolves(served(`${address}:${port}`));
     await cluster.naru('restart', 'ingress');
-    await t.resolves(served(`${address}:${port}`), 'the address after the restart');
-    await t.resolves(served(`127.0.0.1:${nodePort}`), 'the node port');
+    await t.resolves(served(`${address}:${port}`), "the Gateway's address answers after the restart");
+    await t.resolves(served(`127.0.0.1:${nodePort}`), 'the node port answers');
 
     const patch = [{ op: 'replace', path: '/spec/listeners/0/port', value: newPort }];
     await kubectl(`patch gateway web --type=json -p '${JSON.stringify(patch)}'`);
-    await t.resolves(served(`${address}:${newPort}`), 'a new port');
+    await t.resolves(served(`${address}:${newPort}`), 'a changed listener port answers');
     await t.resolves(
       eventually(async () => equal(await ask(`${address}:${port}`).catch(() => 'closed'), 'closed')),
       'the removed port closes',

@@ -54,7 +54,7 @@ await t.test('an upgrade replaces the process, and the pod keeps running', async
   t.ok(await processStartTime(podPid));
 });
 
-await t.test('down ends the process and the pod', async (t) => {
+await t.test('down stops the shared process and the pod', async (t) => {
   const pid = await onlyPid();
   await cluster.naru('down');
   t.equal(await processStartTime(pid), undefined);

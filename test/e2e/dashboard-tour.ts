@@ -74,7 +74,7 @@ async function followPod(t: Test, page: Page): Promise<void> {
   t.strictSame(
     revisions,
     revisions.toSorted((a, b) => a - b),
-    "the pod's steps, in the store's order",
+    "the pod's timeline is in revision order",
   );
   await page.locator('[data-step=bound] summary').focus();
   await page.keyboard.press('Enter');
@@ -189,15 +189,15 @@ export async function tourDashboard(t: Test, cluster: TouredCluster): Promise<vo
     return statusCode;
   };
   t.equal(await statusOf({ authorization }), 404);
-  t.equal(await statusOf({}), 401, 'a request without the token is refused');
-  t.equal(await statusOf({ authorization, origin: 'http://127.0.0.1:30080' }), 403, 'so is one from another origin');
+  t.equal(await statusOf({}), 401, 'a request without the token gets 401');
+  t.equal(await statusOf({ authorization, origin: 'http://127.0.0.1:30080' }), 403, 'a cross-origin request gets 403');
 
   await using browser = await launchBrowser();
   const { page, errors } = await openPage(browser, origin);
   await sees(page.getByRole('alert'), /needs the token/u);
   await page.goto(cluster.url);
   await page.locator('.architecture').waitFor();
-  t.notMatch(page.url(), /token/u, 'the token leaves the address bar');
+  t.notMatch(page.url(), /token/u, 'the token is removed from the URL');
   await followPod(t, page);
   await readLog(t, page);
   await rollOut(t, page);

@@ -48,58 +48,64 @@ await t.test("the dashboard's identity reads no Secrets, and writes only the exa
   }
 });
 
-await t.test('the page explains a stuck pod, fits a phone in Korean, and works without an API server', async (t) => {
-  await using browser = await launchBrowser();
-  const { page, errors } = await openPage(browser, url);
-  await sees(page.locator('.nodes'), /node-2/u);
-  const overrides = { metadata: { annotations: { note: '<b>bold</b>' } }, spec: { nodeSelector: { disk: 'ssd' } } };
-  await cluster.kubectl('run', 'stuck', '--image=naru.dev/hello:1', `--overrides=${JSON.stringify(overrides)}`);
-  await button(page, /^default\/stuck/u).click();
-  await sees(page.getByRole('dialog'), /note: <b>bold<\/b>/u);
-  await button(page, "Show this pod's life").click();
-  await sees(page.locator('.waiting'), /Stopped here\. Waiting for the scheduler[^]*didn't match Pod's node affinity/u);
-  t.equal(await act(page, 'Delete this pod'), 'kubectl -n default delete pod stuck');
-  t.match(
-    await cluster.kubectl('get', 'pod', 'stuck'),
-    /Pending/u,
-    'outside the example, the page only shows the command',
-  );
+await t.test(
+  'the page explains a stuck pod, fits a phone screen in Korean, and works without an API server',
+  async (t) => {
+    await using browser = await launchBrowser();
+    const { page, errors } = await openPage(browser, url);
+    await sees(page.locator('.nodes'), /node-2/u);
+    const overrides = { metadata: { annotations: { note: '<b>bold</b>' } }, spec: { nodeSelector: { disk: 'ssd' } } };
+    await cluster.kubectl('run', 'stuck', '--image=naru.dev/hello:1', `--overrides=${JSON.stringify(overrides)}`);
+    await button(page, /^default\/stuck/u).click();
+    await sees(page.getByRole('dialog'), /note: <b>bold<\/b>/u);
+    await button(page, "Show this pod's life").click();
+    await sees(
+      page.locator('.waiting'),
+      /Stopped here\. Waiting for the scheduler[^]*didn't match Pod's node affinity/u,
+    );
+    t.equal(await act(page, 'Delete this pod'), 'kubectl -n default delete pod stuck');
+    t.match(
+      await cluster.kubectl('get', 'pod', 'stuck'),
+      /Pending/u,
+      'outside the example, the page only shows the command',
+    );
 
-  const phone = await openPage(browser, url, {
-    locale: 'ko-KR',
-    viewport: { width: 360, height: 700 },
-    colorScheme: 'dark',
-  });
-  for (const [view, content] of [
-    ['파드의 생애', '.step'],
-    ['워크로드', '.route'],
-    ['장애 조치', '.timeline'],
-    ['클러스터', '.node'],
-  ] as const) {
-    await goTo(phone.page, view);
-    await phone.page.locator(content).first().waitFor();
-    t.equal(await phone.page.evaluate('document.documentElement.scrollWidth'), 360, `${view} fits`);
-  }
-  await phone.page.close();
+    const phone = await openPage(browser, url, {
+      locale: 'ko-KR',
+      viewport: { width: 360, height: 700 },
+      colorScheme: 'dark',
+    });
+    for (const [view, content] of [
+      ['파드의 생애', '.step'],
+      ['워크로드', '.route'],
+      ['장애 조치', '.timeline'],
+      ['클러스터', '.node'],
+    ] as const) {
+      await goTo(phone.page, view);
+      await phone.page.locator(content).first().waitFor();
+      t.equal(await phone.page.evaluate('document.documentElement.scrollWidth'), 360, `${view} fits the screen`);
+    }
+    await phone.page.close();
 
-  await goTo(page, 'Cluster');
-  for (const name of ['apiserver-1', 'apiserver-2']) await cluster.naru('kill', name);
-  await sees(page.getByRole('alert'), /as of [^]*no API server is reachable/u);
-  const [, leader = ''] = await sees(page.locator('.store'), /(kv-\d)\s+Leader/u);
-  await act(page, 'Kill the leader');
-  await sees(page.locator('.incident'), new RegExp(`Failover from ${leader} to`, 'u'));
-  await page.locator('[data-process=apiserver-1]').click();
-  await act(page, 'Restart');
-  await sees(page.getByRole('alert'), /^$/u);
-  await cluster.kubectl('delete', 'pod', 'stuck');
-  await button(page, /^default\/stuck/u).waitFor({ state: 'detached' });
+    await goTo(page, 'Cluster');
+    for (const name of ['apiserver-1', 'apiserver-2']) await cluster.naru('kill', name);
+    await sees(page.getByRole('alert'), /as of [^]*no API server is reachable/u);
+    const [, leader = ''] = await sees(page.locator('.store'), /(kv-\d)\s+Leader/u);
+    await act(page, 'Kill the leader');
+    await sees(page.locator('.incident'), new RegExp(`Failover from ${leader} to`, 'u'));
+    await page.locator('[data-process=apiserver-1]').click();
+    await act(page, 'Restart');
+    await sees(page.getByRole('alert'), /^$/u);
+    await cluster.kubectl('delete', 'pod', 'stuck');
+    await button(page, /^default\/stuck/u).waitFor({ state: 'detached' });
 
-  await cluster.naru('down', '--grace-period=0');
-  await sees(page.getByRole('alert'), /server is not responding/u);
-  t.strictSame([...errors, ...phone.errors], []);
-});
+    await cluster.naru('down', '--grace-period=0');
+    await sees(page.getByRole('alert'), /server is not responding/u);
+    t.strictSame([...errors, ...phone.errors], []);
+  },
+);
 
-await t.test('a restarted cluster has a new token, and another port if its own is taken', async (t) => {
+await t.test('a restarted cluster has a new dashboard token, and another port if the default is in use', async (t) => {
   await using taken = createServer().listen(port, '127.0.0.1');
   await once(taken, 'listening');
   const printed = dashboardUrlIn(await cluster.up());

@@ -56,7 +56,7 @@ async function launch(t: Test, program: string, args: readonly string[], healthU
 async function stops(t: Test, child: ChildProcess): Promise<void> {
   child.kill('SIGTERM');
   t.strictSame(await once(child, 'exit'), [0, null], 'SIGTERM ends the program');
-  t.throws(() => process.kill(-Number(child.pid), 0), { code: 'ESRCH' }, 'and its process group is empty');
+  t.throws(() => process.kill(-Number(child.pid), 0), { code: 'ESRCH' }, 'the process group is empty');
 }
 
 /** Starts etcd, and writes envtest's files. `startApiserver` takes the flags that a user appends. */
@@ -113,15 +113,22 @@ async function startPlane(t: Test, assets: string) {
   };
 }
 
-await t.test('concurrent commands print the same directory, and other options get another', async (t) => {
-  const [first, ...others] = await Promise.all([assetsOf([]), assetsOf([]), assetsOf([])]);
-  t.equal(dirname(first), join(directory, 'cache', 'naru', 'envtest'));
-  t.strictSame(others, [first, first]);
-  t.strictSame(await readdir(first), ['etcd', 'kube-apiserver', 'kubectl']);
-  t.not(await assetsOf(['--controllers']), first);
-  t.equal(dirname(await assetsOf(['--bin-dir=bin/k8s'])), join(directory, 'bin', 'k8s'), 'the path is absolute');
-  t.equal(await assetsOf([], { PATH: `${first}${delimiter}${process.env['PATH']}` }), first, 'also on the PATH');
-});
+await t.test(
+  'concurrent `naru envtest` commands print the same directory, and different options get a different one',
+  async (t) => {
+    const [first, ...others] = await Promise.all([assetsOf([]), assetsOf([]), assetsOf([])]);
+    t.equal(dirname(first), join(directory, 'cache', 'naru', 'envtest'));
+    t.strictSame(others, [first, first]);
+    t.strictSame(await readdir(first), ['etcd', 'kube-apiserver', 'kubectl']);
+    t.not(await assetsOf(['--controllers']), first);
+    t.equal(dirname(await assetsOf(['--bin-dir=bin/k8s'])), join(directory, 'bin', 'k8s'), 'the path is absolute');
+    t.equal(
+      await assetsOf([], { PATH: `${first}${delimiter}${process.env['PATH']}` }),
+      first,
+      'the directory is the same when it is on the PATH',
+    );
+  },
+);
 
 await t.test('a failing command prints nothing on stdout', async (t) => {
   t.strictSame(await envtest(['--nodes=2']), { code: 2, stdout: '', stderr: 'naru: --nodes requires --controllers\n' });
@@ -130,7 +137,7 @@ await t.test('a failing command prints nothing on stdout', async (t) => {
   t.match(stderr, /^naru: cannot write the launchers to \/dev\/null\/naru\/envtest: ENOTDIR.*--bin-dir\n$/u);
 });
 
-await t.test('kubectl is the one on the PATH, or a message', async (t) => {
+await t.test('the kubectl launcher runs kubectl from the PATH, or reports that it is missing', async (t) => {
   const bin = join(directory, 'programs');
   await mkdir(bin);
   const kubectl = async (): Promise<Result> =>
@@ -141,7 +148,7 @@ await t.test('kubectl is the one on the PATH, or a message', async (t) => {
   t.strictSame(await kubectl(), { code: 0, stdout: 'got a b\n', stderr: '' });
 });
 
-await t.test("the launchers answer envtest's probes, and name a flag that they do not support", async (t) => {
+await t.test("the launchers answer envtest's probes, and report unsupported flags", async (t) => {
   const [plain, controllers] = [await assetsOf([]), await assetsOf(['--controllers'])];
   t.match((await runProgram(join(plain, 'etcd'), ['--help'])).stdout, /^\s*--unsafe-no-fsync\b/mu);
   t.match((await runProgram(join(plain, 'etcd'), ['--version'])).stdout, /^etcd Version: 3\.\d+\.\d+\n/u);
@@ -185,12 +192,19 @@ await t.test('with --controllers, the cluster is usable once it is healthy', asy
   await kubectl('create --filename=-', JSON.stringify({ apiVersion: 'v1', kind: 'Secret', ...secret }));
   await kubectl('wait secret/token --for=jsonpath={.data.token} --timeout=100s');
   const token = atob(await kubectl('get secret/token --output=jsonpath={.data.token}'));
-  t.match(await kubectl(`auth whoami --token=${token}`), /system:serviceaccount:default:default/u, "envtest's key");
+  t.match(
+    await kubectl(`auth whoami --token=${token}`),
+    /system:serviceaccount:default:default/u,
+    "a token signed with envtest's key authenticates",
+  );
   await stops(t, apiserver);
 
   const again = await startApiserver();
   await kubectl('run mounted --image=nginx');
-  await t.resolves(kubectl('wait pod/mounted --for=condition=Ready --timeout=100s'), 'with ServiceAccount admission');
+  await t.resolves(
+    kubectl('wait pod/mounted --for=condition=Ready --timeout=100s'),
+    'a pod becomes ready with ServiceAccount admission enabled',
+  );
   await stops(t, etcd);
   await stops(t, again);
 });

@@ -57,7 +57,7 @@ export async function failOver(t: Test, cluster: ProcessCluster): Promise<void> 
     t.strictSame(lost, [], 'no acknowledged write is lost');
     const [, former = ''] = /killed (kv-\d)/u.exec(output) ?? [];
     t.equal(former, leader, 'the leader was killed');
-    t.not(await leaderOf(cluster), former, 'another member leads');
+    t.not(await leaderOf(cluster), former, 'another member is the leader');
     await cluster.naru('restart', former);
     await allRunning(cluster);
     t.equal(await send('DELETE'), 200, 'a collection is deleted in one request');

@@ -5,7 +5,7 @@ import { ApiFixture } from '../../packages/apiserver/test/api-fixture.ts';
 
 const NS = '/api/v1/namespaces/default';
 
-await t.test('a full store can be emptied, across restarts, and then takes writes again', async (t) => {
+await t.test('objects can be deleted from a full store after a restart, and writes then succeed again', async (t) => {
   await using members = await StoreCluster.start({ size: 1, flags: ['--quota-backend-bytes=5000000'] });
   const member = await members.leader();
   const store = { clientUrl: member.clientUrl, [Symbol.asyncDispose]: async () => {} };
@@ -41,7 +41,11 @@ await t.test('a full store can be emptied, across restarts, and then takes write
 
     for (const path of ['pods/pending', 'services/web']) t.equal(await remove(path), 200, path);
     for (const path of ['pods/bound', 'configmaps/held'])
-      t.match(await api.request('DELETE', `${NS}/${path}`), full, `${path} must be marked first, which is a write`);
+      t.match(
+        await api.request('DELETE', `${NS}/${path}`),
+        full,
+        `deleting ${path} fails, because it must first write a deletionTimestamp`,
+      );
     t.equal(await remove('pods/bound?gracePeriodSeconds=0'), 200);
     const patch = { type: 'application/merge-patch+json', body: { metadata: { finalizers: null } } };
     t.equal((await api.request('PATCH', `${NS}/configmaps/terminating`, patch)).status, 200);
@@ -55,7 +59,7 @@ await t.test('a full store can be emptied, across restarts, and then takes write
   }
 });
 
-await t.test('an API server that cannot write its bootstrap objects serves deletes meanwhile', async (t) => {
+await t.test('an API server that cannot write its bootstrap objects still serves deletes', async (t) => {
   const port = await freePort();
   await using members = await StoreCluster.start({ size: 1, flags: ['--quota-backend-bytes=5000000'] });
   const store = { clientUrl: members.urls.join(), [Symbol.asyncDispose]: async () => {} };

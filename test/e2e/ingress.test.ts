@@ -77,7 +77,7 @@ await t.test(
   },
 );
 
-await t.test('a redirect to HTTPS names the port that belongs to the HTTP port', async (t) => {
+await t.test("a redirect to HTTPS uses the HTTPS port that is paired with the request's HTTP port", async (t) => {
   await cluster.kubectl('annotate', 'ingress', 'hello', 'nginx.ingress.kubernetes.io/force-ssl-redirect=true');
   await eventually(async () => (await askHello(base)).startsWith('308'), patiently);
   t.equal(await askHello(base), `308 https://${HELLO_HOST}:${ownHttpsPort}/`);

@@ -49,7 +49,7 @@ async function findsBug(t: Test, node: RunNode, project: string, bug: PlantedBug
     t.match(
       { ok: report?.ok, fault: failure?.replay, differences: failure?.differences.join('\n') },
       { ok: false, fault, differences: difference },
-      `the ${what} names the fault and the damage`,
+      `the ${what} reports the fault and the resulting difference`,
       { summary: report?.summary },
     );
   }

@@ -144,7 +144,7 @@ export async function testInstalledLibrary(
   });
 
   for (const pool of ['forks', 'threads'])
-    await t.test(`the same under vitest, with the ${pool} pool`, async (t) => {
+    await t.test(`the operator's tests pass under vitest with the ${pool} pool`, async (t) => {
       const { stdout } = await user.run(['npm', 'run', 'test:vitest', '--', `--pool=${pool}`, '.vitest.']);
       t.match(stdout, containing(`Tests  ${count + 3} passed (${count + 3})`));
     });
@@ -191,7 +191,7 @@ export async function testInstalledLibrary(
     await passes(t, 'explore.node.mjs', 3);
   });
 
-  await t.test('explore() tells the operator from variants with a bug', async (t) => {
+  await t.test('explore() passes the example operator, and finds the bugs in its variants', async (t) => {
     await testInstalledExplore(
       t,
       user.path('project'),

@@ -20,7 +20,7 @@ await t.test('a command reports the reason when the API refuses its request', as
   await t.rejects(cluster.naru('token', 'delete', 'abcdef'), /\nnaru: secrets "bootstrap-token-abcdef" not found\n$/u);
 });
 
-await t.test('pod shutdown', async (t) => await testPodShutdown(t, cluster));
+await t.test('pods terminate gracefully when the cluster stops', async (t) => await testPodShutdown(t, cluster));
 
 await t.test('a command reports that the cluster is stopped', async (t) => {
   await t.rejects(cluster.naru('token', 'list'), /\nnaru: the cluster did not respond \(connect ECONNREFUSED .*\n$/u);
@@ -34,7 +34,7 @@ await t.test('`naru up --detach` shows the log of a supervisor that fails', asyn
   await t.rejects(cluster.up(), /\nnaru: the supervisor exited \(exit status 1\); see .*\n[^]*EISDIR/u);
 });
 
-await t.test('Ctrl-C in `naru up | tee log` stops every process, although the reader ends first', async (t) => {
+await t.test('Ctrl-C in `naru up | tee log` stops every process, although the pipe closes first', async (t) => {
   const [program, ...args] = cluster.command('up', '--nodes=0');
   const up = spawn(program, args);
   const exited = once(up, 'exit');

@@ -69,7 +69,7 @@ export async function copyAndMove(t: Test, original: ProcessCluster, image: stri
   const processes = (): string => readFileSync(join(original.dataDir, 'processes.json'), 'utf8');
   const running = processes();
   t.match(await naru(copy, 'down'), { code: 1, stderr: /no cluster is running/u });
-  t.equal((await naru(copy, 'up', '--detach')).code, 1, 'the copy does not start beside the original');
+  t.equal((await naru(copy, 'up', '--detach')).code, 1, 'the copy does not start while the original runs');
   t.equal(await original.kubectl('exec', 'writer', '--', 'cat', 'd/log'), 'started\n');
   t.equal(processes(), running, "the original's processes are untouched");
 

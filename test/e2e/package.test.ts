@@ -80,19 +80,23 @@ const [{ filename }] = JSON.parse(packed.slice(packed.indexOf('[\n'))) as [{ rea
 const tarball = join(folder, filename);
 
 await t.test('the tarball, installed globally, runs a cluster', async (t) => {
-  t.ok((await stat(tarball)).size < PACKED_BYTES_MAX, 'a few megabytes');
+  t.ok((await stat(tarball)).size < PACKED_BYTES_MAX, 'the tarball is within its size limit');
   const prefix = await emptyFolder('global');
   await run(prefix, 'npm', 'install', '--global', `--prefix=${prefix}`, '--prefer-offline', tarball);
   const installed = join(prefix, 'lib', 'node_modules', 'naru');
   for (const entry of await readdir(installed, { recursive: true, withFileTypes: true }))
     if (entry.isFile() && (await readFile(join(entry.parentPath, entry.name))).includes(root))
-      t.fail(`${entry.name} names the folder it was made in`);
+      t.fail(`${entry.name} contains the path of the build directory`);
   t.equal(await run(prefix, join(prefix, 'bin', 'naru'), '--version'), `naru ${naruVersion} (${commit})\n`);
   const assets = (await run(prefix, join(prefix, 'bin', 'naru'), 'envtest', '--controllers', '--bin-dir=.')).trim();
   t.match(await run(prefix, join(assets, 'kube-apiserver'), '--help'), /hollow nodes/u);
   const notices = await readFile(join(installed, 'dist', 'THIRD-PARTY-NOTICES.txt'), 'utf8');
   for (const name of ['fastify', 'pino', 'undici', 'protobufjs', 'preact'])
-    t.match(notices, new RegExp(`^${name} \\d.*\\n\\n[^]{0,300}Copyright`, 'mu'), `the licence of ${name}`);
+    t.match(
+      notices,
+      new RegExp(`^${name} \\d.*\\n\\n[^]{0,300}Copyright`, 'mu'),
+      `the notices include the license of ${name}`,
+    );
   await useCluster(t, await emptyFolder('anywhere'), join(installed, 'examples'), join(prefix, 'bin', 'naru'));
 
   const pretend = async (property: string, value: string): Promise<unknown> => {

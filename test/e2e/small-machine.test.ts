@@ -51,35 +51,38 @@ async function encryptionFlag(name: string, keys: readonly string[]): Promise<st
   return `--extra-config=apiserver.encryption-provider-config=${file}`;
 }
 
-await t.test('of two concurrent starts one wins, and its commands can be pasted', async (t) => {
-  const audit = join(place.dataDir, 'audit.json');
-  await writeFile(
-    audit,
-    JSON.stringify({ apiVersion: 'audit.k8s.io/v1', kind: 'Policy', rules: [{ level: 'Metadata' }] }),
-  );
-  const flags = [
-    `--port-base=${place.portBase}`,
-    '--kv=1',
-    '--apiservers=1',
-    '--nodes=1',
-    await encryptionFlag('a', ['a']),
-  ];
-  flags.push(`--extra-config=apiserver.audit-policy-file=${audit},apiserver.audit-log-path=-`);
-  const results = await Promise.all([up(...flags), up(...flags)]);
-  t.match(results, [{ code: 0 }, { code: 0 }]);
-  const output = results.map((each) => each.output).join('');
-  t.notMatch(output, 'killed');
-  const lines = ['curl', 'export'].map((word) => new RegExp(`^  ${word} .*`, 'mu').exec(output)?.[0]);
-  const { stdout } = await runProgram('sh', ['-ec', [...lines, 'kubectl get nodes -o name'].join('\n')]);
-  t.match(stdout, /"NodeList"[^]*node\/node-1\n$/u);
-  t.match(await up('--nodes=2'), {
-    code: 0,
-    stdout: /already running/u,
-    stderr: /not applied.*\n {2}--nodes: 1 -> 2/u,
-  });
-});
+await t.test(
+  'two concurrent `naru up` commands start one cluster, and the printed commands work in a shell',
+  async (t) => {
+    const audit = join(place.dataDir, 'audit.json');
+    await writeFile(
+      audit,
+      JSON.stringify({ apiVersion: 'audit.k8s.io/v1', kind: 'Policy', rules: [{ level: 'Metadata' }] }),
+    );
+    const flags = [
+      `--port-base=${place.portBase}`,
+      '--kv=1',
+      '--apiservers=1',
+      '--nodes=1',
+      await encryptionFlag('a', ['a']),
+    ];
+    flags.push(`--extra-config=apiserver.audit-policy-file=${audit},apiserver.audit-log-path=-`);
+    const results = await Promise.all([up(...flags), up(...flags)]);
+    t.match(results, [{ code: 0 }, { code: 0 }]);
+    const output = results.map((each) => each.output).join('');
+    t.notMatch(output, 'killed');
+    const lines = ['curl', 'export'].map((word) => new RegExp(`^  ${word} .*`, 'mu').exec(output)?.[0]);
+    const { stdout } = await runProgram('sh', ['-ec', [...lines, 'kubectl get nodes -o name'].join('\n')]);
+    t.match(stdout, /"NodeList"[^]*node\/node-1\n$/u);
+    t.match(await up('--nodes=2'), {
+      code: 0,
+      stdout: /already running/u,
+      stderr: /not applied.*\n {2}--nodes: 1 -> 2/u,
+    });
+  },
+);
 
-await t.test('other users can read no file with a credential', async (t) => {
+await t.test('other users cannot read any file that contains a credential', async (t) => {
   await kubectl('create', 'secret', 'generic', 'old', '--from-literal=k=v');
   const nobody = ['--reuid=65534', '--regid=0', '--clear-groups'];
   const find = ['find', dataDir, '-type', 'f', '-readable', '-printf', '%P '];
@@ -87,15 +90,18 @@ await t.test('other users can read no file with a credential', async (t) => {
   t.strictSame(stdout.trim().split(' ').toSorted(), ['naru.reserve', 'ownership.json', 'processes.json']);
 });
 
-await t.test('a supervisor that has lost its socket keeps the directory, and is named', async (t) => {
-  const { supervisorPid } = await control.status();
-  const socket = join(dataDir, 'naru.sock');
-  execFileSync('mv', [socket, `${socket}.moved`]);
-  t.match(await naru('status'), { code: 1, stderr: containing(`is locked by process ${supervisorPid},`) });
-  execFileSync('mv', [`${socket}.moved`, socket]);
-});
+await t.test(
+  'a supervisor without its socket still locks the data directory, and status reports its PID',
+  async (t) => {
+    const { supervisorPid } = await control.status();
+    const socket = join(dataDir, 'naru.sock');
+    execFileSync('mv', [socket, `${socket}.moved`]);
+    t.match(await naru('status'), { code: 1, stderr: containing(`is locked by process ${supervisorPid},`) });
+    execFileSync('mv', [`${socket}.moved`, socket]);
+  },
+);
 
-await t.test('a full disk ends only the store, which returns when there is space', async (t) => {
+await t.test('a full disk stops only the store, which recovers when space is freed', async (t) => {
   const talk = 'while echo line; do sleep 0.05; done';
   await kubectl('run', 'talker', '--image=any', '--command', '--', 'sh', '-c', talk);
   await kubectl('wait', '--for=condition=Ready', 'pod/talker', '--timeout=90s');
@@ -121,7 +127,7 @@ await t.test('a full disk ends only the store, which returns when there is space
   t.equal(await kubectl('get', 'pod', 'talker', '-o=jsonpath={..restartCount}'), '0');
 });
 
-await t.test('`down` works on a full disk, and `up` names it', async (t) => {
+await t.test('`down` works on a full disk, and `up` reports the full disk', async (t) => {
   {
     await using _full = await fillDisk(disk);
     t.match(await naru('down'), { code: 0, stdout: /stopped\n$/u });
@@ -142,7 +148,7 @@ await t.test('a change that a component rejects, or that makes data unreadable, 
   t.equal(await readFile(join(dataDir, 'cluster.json'), 'utf8'), saved);
 });
 
-await t.test('a component that cannot start is named at once, with its error and the remedy', async (t) => {
+await t.test('a component that cannot start is reported immediately, with its error and the remedy', async (t) => {
   const { code, output } = await up('--timeout=10m', '--extra-config=scheduler.config=/absent');
   t.equal(code, 1);
   t.match(
@@ -151,7 +157,7 @@ await t.test('a component that cannot start is named at once, with its error and
   );
 });
 
-await t.test('a later --extra-config keeps the others, and a key can be rotated', async (t) => {
+await t.test('a later --extra-config keeps earlier settings, and an encryption key can be rotated', async (t) => {
   const { code, stdout } = await up(
     '--extra-config=kubelet.max-pods=50,scheduler.config-',
     await encryptionFlag('ba', ['b', 'a']),

@@ -56,7 +56,7 @@ await t.test('with a damaged member the cluster starts degraded, and `member rep
   await t.rejects(cluster.naru('member', 'replace', 'kv-2'), /cannot replace kv-2: kv-1 is also down/u);
 
   const [aside = ''] = /member\.replaced-\w+/u.exec(await cluster.naru('member', 'replace', 'kv-1')) ?? [];
-  t.ok(readFileSync(path('kv-1', aside, 'wal', file)).equals(bytes), 'the damaged log is kept as it was');
+  t.ok(readFileSync(path('kv-1', aside, 'wal', file)).equals(bytes), 'the damaged WAL is preserved');
   t.not((await wholeStore(cluster))[0]?.id, oldId);
   await allRunning(cluster);
   await cluster.naru('kill', 'kv-2');
@@ -109,7 +109,7 @@ await t.test('a member that was removed and added by hand joins under its new ID
 });
 
 await t.test(
-  'a cluster with the CORRUPT alarm starts and names the member; replacing it clears the alarm',
+  'a cluster with the CORRUPT alarm starts and reports the member; replacing it clears the alarm',
   async (t) => {
     const memberID = String(BigInt(`0x${await idOf('kv-3')}`));
     await askStore('maintenance/alarm', { action: 'ACTIVATE', alarm: 'CORRUPT', memberID });
@@ -136,10 +136,10 @@ await t.test('a member that is wiped in a running cluster is replaced, but only 
   await eventually(() => /replaced automatically only once[^]*member replace kv-2/u.test(supervisorLog()), patiently);
   t.equal(await idOf('kv-2'), id);
   t.equal((await processes(cluster))[1]?.state, 'waiting');
-  t.notOk(existsSync(path('kv-2')), 'it has not bootstrapped');
+  t.notOk(existsSync(path('kv-2')), 'the wiped member has not bootstrapped a new cluster');
 });
 
-await t.test('without a quorum, `up` changes nothing and prints the commands that recover', async (t) => {
+await t.test('without a quorum, `up` changes nothing and prints the recovery commands', async (t) => {
   await cluster.naru('down');
   damage('kv-3');
   await t.rejects(cluster.up(['--timeout=15s']), /no quorum[^]*backup cluster\.db.* && .*restore cluster\.db/u);

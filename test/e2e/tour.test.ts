@@ -102,7 +102,7 @@ await t.test('the banner names the runtime and its limits', async (t) => {
   t.equal(/Service ports below \d+ refuse connections[^]*sysctl -w/u.test(terminal.shown), lowestPort > 53);
 });
 
-await t.test('every step of the tutorial prints what the page shows', async (t) => {
+await t.test('the output of every tutorial step matches the page', async (t) => {
   await followTutorial(t, { run: type });
   t.ok(await shows('kubectl --kubeconfig .naru/admin.kubeconfig get namespaces', /^(?![^]*tutorial)[^]*default/u));
 });

@@ -73,7 +73,7 @@ await t.test('kubectl logs shows the output of a pod', async (t) => {
   t.match(await cluster.kubectl('get', 'pods'), /hello-\S+ +1\/1 +Running +0 /u);
 });
 
-await t.test('exec, cp and port-forward', async (t) => await testStreaming(t, cluster));
+await t.test('exec, cp and port-forward reach the pods', async (t) => await testStreaming(t, cluster));
 
 await t.test('new replicas receive requests', async () => {
   await everyPodAnswers(hello.nodePortUrl, await hello.scale(5));
@@ -100,7 +100,7 @@ await t.test('components restart after SIGKILL, and no pod is lost or started tw
   await crashWhileScaling(t, hello, scalingComponents);
 });
 
-await t.test('the pods of a failed node are replaced on the other, and the node recovers', async (t) => {
+await t.test('the pods of a failed node are replaced on the other node, and the failed node recovers', async (t) => {
   const tolerations = ['node.kubernetes.io/not-ready', 'node.kubernetes.io/unreachable'].map((key) => {
     return { key, operator: 'Exists', effect: 'NoExecute', tolerationSeconds: 1 };
   });

@@ -85,7 +85,7 @@ async function reboot(machine: string): Promise<void> {
 }
 
 await runScenario(t, cluster, {
-  'an abandoned join blocks no other, and repeating it continues it': async (t) => {
+  'an interrupted join does not block other joins, and can be resumed': async (t) => {
     const listen = `--listen=${machines.addressOf('first')}`;
     await machines.naru('first', 'up', '--detach', '--runtime=containerd', listen, '--nodes=1', '--apiservers=1');
     const command = await cluster.invite('first');
@@ -103,7 +103,7 @@ await runScenario(t, cluster, {
     for (const each of all) await cluster.checkOneVoterEach(t, each);
   },
 
-  'encryption on one machine is refused, and a differing setting is named': async (t) => {
+  'enabling encryption on only one machine is refused, and differing settings are reported': async (t) => {
     await configure('second', key1, identity);
     await machines.naru('second', 'down');
     await t.rejects(machines.naru('second', 'up', '--detach', encrypting('second')), {
@@ -114,7 +114,7 @@ await runScenario(t, cluster, {
     t.notMatch(await statusSays('first', /second \S+ differs in --tls-san/u), /survives/u);
   },
 
-  'if it is forced, the others say so, and their backups do not count': async (t) => {
+  'if encryption is forced on one machine, the others report it and refuse a full backup': async (t) => {
     await machines.naru('first', 'backup', archive, '--full');
     const good = await readFile(archive);
     await machines.naru('second', 'down');
@@ -156,7 +156,7 @@ await runScenario(t, cluster, {
     await machines.naru('first', 'backup', archive, '--full');
   },
 
-  'an emptied list of machines removes none': async (t) => {
+  'an emptied control-plane ConfigMap is restored, and no machine is removed': async (t) => {
     const list = ['configmap/naru-control-plane', '--namespace=kube-system'];
     const before = await cluster.get('first', '{.data}', ...list);
     await cluster.kubectl('first', 'patch', ...list, '--type=merge', '--patch={"data":null}');
@@ -164,7 +164,7 @@ await runScenario(t, cluster, {
     for (const each of all) await cluster.survives(each, '1 of 3');
   },
 
-  'a removed machine does not start, or stops': async (t) => {
+  'a removed machine refuses to start, and stops if it is running': async (t) => {
     await reboot('third');
     await machines.naru('first', 'member', 'remove', 'third');
     await cluster.kubectl('first', 'delete', 'node', 'third');
@@ -184,7 +184,7 @@ await runScenario(t, cluster, {
     await rejoin();
   },
 
-  'a restore is refused while others serve, and supersedes them when they return': async (t) => {
+  'a restore is refused while other machines serve, and supersedes their stores when they return': async (t) => {
     await machines.naru('first', 'down');
     await t.rejects(machines.naru('first', 'restore', archive), { message: /second \S+ and third \S+ still serve/u });
     for (const each of ['second', 'third']) await reboot(each);
@@ -198,9 +198,13 @@ await runScenario(t, cluster, {
     }
     await cluster.kubectl('first', 'create', 'configmap', 'in-restored-store');
     await machines.naru('first', 'down');
-    await t.rejects(machines.naru('second', 'up', '--detach'), { message: /store is superseded/u }, 'it remembers');
+    await t.rejects(
+      machines.naru('second', 'up', '--detach'),
+      { message: /store is superseded/u },
+      'the superseded state persists across restarts',
+    );
     await machines.naru('second', 'backup', 'superseded.db');
-    t.ok(existsSync(join(cluster.folder, 'superseded.db')), 'its data can be saved');
+    t.ok(existsSync(join(cluster.folder, 'superseded.db')), 'the superseded store can be backed up');
 
     await machines.naru('first', 'up', '--detach');
     await machines.naru('second', 'reset');

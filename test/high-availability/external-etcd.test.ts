@@ -58,7 +58,7 @@ await runScenario(t, cluster, {
     await awaitAllPods(cluster, 'second', application.loadBalancer);
   },
 
-  'the cluster survives the first machine': async (t) => {
+  'the cluster survives the loss of the first machine': async (t) => {
     const whileOff = async (): Promise<void> => {
       await cluster.kubectl('second', 'create', 'deployment', 'later', '--image=naru.dev/hello:1');
       await eventually(

@@ -115,7 +115,7 @@ await runScenario(t, cluster, {
     for (const line of describeFailures(writes.attempts, startMs)) t.comment(line);
   },
 
-  'the first machine is cut off, killed and brought back': async (t) => await fail(t, 'first'),
+  'the cluster survives a partition, a crash and a restart of the first machine': async (t) => await fail(t, 'first'),
 
   'the second machine fails, and no other can be removed meanwhile': async (t) =>
     await fail(t, 'second', async () => {

@@ -38,7 +38,8 @@ async function isAnnouncedBy(t: Test, machine: string): Promise<void> {
   const mac = machines.macAddressOf(machine);
   const cached = async (): Promise<string> => await machines.within('client', 'ip', 'neighbour', 'show', ADDRESS);
   await eventually(async () => await hasAddress(machine), patience);
-  for (const other of hosts) if (other !== machine) t.notOk(await hasAddress(other), `${other} does not have it`);
+  for (const other of hosts)
+    if (other !== machine) t.notOk(await hasAddress(other), `${other} does not have the address`);
   // The client sends nothing meanwhile, so only a gratuitous ARP can correct its cache.
   if ((await cached()) !== '') await eventually(async () => (await cached()).includes(mac), patience);
   t.equal(await eventually(async () => await fetchPage('client'), patience), 'web\n');
@@ -50,8 +51,12 @@ async function exposesOnlyTheService(t: Test, machine: string): Promise<void> {
     async () => (await client.ask(machines.addressOf(machine), HOST_PORT)).startsWith('host '),
     patience,
   );
-  t.equal(await client.ask(ADDRESS, HOST_PORT), 'silence', 'no TCP listener of the host');
-  t.equal(await client.ask(ADDRESS, HOST_PORT, { protocol: 'udp' }), 'silence', 'no UDP listener of the host');
+  t.equal(await client.ask(ADDRESS, HOST_PORT), 'silence', "the address does not expose the host's TCP listeners");
+  t.equal(
+    await client.ask(ADDRESS, HOST_PORT, { protocol: 'udp' }),
+    'silence',
+    "the address does not expose the host's UDP listeners",
+  );
   const nodePort = machines.within(
     'client',
     'timeout',
@@ -61,7 +66,7 @@ async function exposesOnlyTheService(t: Test, machine: string): Promise<void> {
     '-qO-',
     `${ADDRESS}:${NODE_PORT}`,
   );
-  await t.rejects(nodePort, { code: 124 }, 'no NodePort');
+  await t.rejects(nodePort, { code: 124 }, 'the address does not expose NodePorts');
   t.match(
     await machines.within(machine, 'ip', 'route', 'get', machines.addressOf('client')),
     containing(`src ${machines.addressOf(machine)} `),
@@ -138,14 +143,18 @@ await t.test('a cluster on one machine announces the address', async (t) => {
   );
   await isAnnouncedBy(t, 'first');
   await exposesOnlyTheService(t, 'first');
-  t.equal(await fetchPage('first'), 'web\n', 'from the host');
-  t.equal(await eventually(async () => await kubectl('exec', 'web', '--', ...wget), patience), 'web\n', 'from a pod');
+  t.equal(await fetchPage('first'), 'web\n', 'the address answers from the host');
+  t.equal(
+    await eventually(async () => await kubectl('exec', 'web', '--', ...wget), patience),
+    'web\n',
+    'the address answers from a pod',
+  );
   const inNode = ['netns', 'exec', `naru-${portBase}-node-1`, programs.busybox, ...wget];
-  t.equal(await machines.within('first', 'ip', ...inNode), 'web\n', 'from a node');
+  t.equal(await machines.within('first', 'ip', ...inNode), 'web\n', 'the address answers from a node');
   await restartUnderTraffic(t, 'first', 'kube-proxy-host');
 });
 
-await t.test("a Service port without a socket does not lead to the host's listener", async (t) => {
+await t.test("traffic to a Service port without a socket does not reach the host's listener", async (t) => {
   await kubectl('create', 'service', 'loadbalancer', 'empty', `--tcp=${HOST_PORT}`);
   await eventually(async () => (await client.ask('198.51.100.201', HOST_PORT)) === 'ECONNREFUSED', patience);
   await kubectl('delete', 'service', 'empty');
@@ -165,12 +174,13 @@ await t.test('the address moves to a joined node when the first is excluded', as
       '--detach',
     );
   await Promise.all([join('nftables'), join('iptables')]);
-  t.ok(await hasAddress('first'), 'a join moves nothing');
+  t.ok(await hasAddress('first'), 'a join does not move the address');
   await kubectl('label', 'node', 'lan-iptables', 'node-1', `${EXCLUDE}=`);
   await isAnnouncedBy(t, 'nftables');
   t.same(await eventually(async () => (await leftovers('first')).length === 0 && [], patience), []);
   await exposesOnlyTheService(t, 'nftables');
-  for (const machine of hosts) t.equal(await fetchPage(machine), 'web\n', `from the host ${machine}`);
+  for (const machine of hosts)
+    t.equal(await fetchPage(machine), 'web\n', `the address answers from the host ${machine}`);
   await kubectl('label', 'node', 'lan-iptables', `${EXCLUDE}-`);
   await restartUnderTraffic(t, 'nftables', 'kube-proxy');
   t.match(await kubectl('events', '--for=service/web'), containing(`announcing ${ADDRESS} from node "lan-nftables"`));

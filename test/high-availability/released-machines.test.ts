@@ -25,7 +25,7 @@ async function upgradeFrom(t: Test, release: string): Promise<void> {
   }
 
   await runScenario(t, cluster, {
-    'the release builds the cluster': async (t) => {
+    'the earlier release creates the cluster': async (t) => {
       for (const each of all) machines.install(each, release);
       const listen = `--listen=${machines.addressOf('first')}`;
       await machines.naru('first', 'up', '--detach', '--runtime=containerd', listen, '--nodes=1', '--apiservers=1');

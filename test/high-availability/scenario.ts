@@ -17,7 +17,7 @@ export async function runScenario(
   for (const [name, step] of Object.entries(steps)) {
     await t.test(name, async (t) => {
       await step(t).catch((error: Error) => errors.push(error));
-      t.error(errors[0], 'the step ran to its end');
+      t.error(errors[0], 'the step completed');
       if (t.passing()) return;
       for (const line of await cluster.saveLogs(logs)) t.comment(line);
       t.comment(`the whole logs are in ${logs}`);

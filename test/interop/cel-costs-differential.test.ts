@@ -7,7 +7,7 @@ await t.test('the cost of CRD rules is estimated as by kube-apiserver 1.34', { s
   await compareLive(t, celCostsComparison());
 });
 
-await t.test('so is the cost of 7,200 more expressions, which are not recorded', { skip }, async (t) => {
+await t.test('the cost of 7,200 unrecorded expressions is estimated as by kube-apiserver 1.34', { skip }, async (t) => {
   const comparison = celCostsComparison([2, 3], 100);
   await compareLive(t, comparison, comparison.requests);
 });

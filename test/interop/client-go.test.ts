@@ -52,7 +52,7 @@ async function podsAndRevisions(cluster: Cluster): Promise<string[]> {
     .filter((line) => !line.startsWith('Job '));
 }
 
-await t.test('client-go writes back what it read, and no pod is replaced', { skip }, async (t) => {
+await t.test('a read-and-update round trip through client-go replaces no pod', { skip }, async (t) => {
   const { go = '', env = {} } = toolchain ?? {};
   const program = join(t.testdir(), 'write-back');
   // Without optimizations, the compiler is faster.

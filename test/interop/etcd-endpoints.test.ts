@@ -15,27 +15,34 @@ async function refusedStart(...flags: readonly string[]): Promise<unknown> {
   return await run(process.execPath, argv, { timeout: 60_000 }).catch((error: unknown) => error);
 }
 
-await t.test('certificate users: the API server exits with the cause and the remedy', async (t) => {
-  await using etcd = await StoreCluster.start({ kind: 'etcd', size: 1, tlsUser: 'root' });
-  const url = etcd.urls.join();
-  const { ca, cert, key } = etcd.tls;
-  const tls = { ca: await readFile(ca, 'utf8'), cert: await readFile(cert, 'utf8'), key: await readFile(key, 'utf8') };
-  for (const line of ['user add root:secret', 'role add root', 'user grant-role root root', 'auth enable'])
-    await etcd.etcdctl(line.split(' '));
-  t.match(
-    await refusedStart(
-      `--etcd-servers=${url}`,
-      `--etcd-cafile=${ca}`,
-      `--etcd-certfile=${cert}`,
-      `--etcd-keyfile=${key}`,
-    ),
-    { code: 2, stderr: /rejects client certificates as users.*etcdctl auth disable/u },
-  );
-  await etcd.etcdctl(['auth', 'disable']);
-  t.equal(await checkEndpoint(url, { tls }), undefined, 'the remedy works');
-});
+await t.test(
+  'if etcd authenticates client certificates as users, the API server exits with the cause and the remedy',
+  async (t) => {
+    await using etcd = await StoreCluster.start({ kind: 'etcd', size: 1, tlsUser: 'root' });
+    const url = etcd.urls.join();
+    const { ca, cert, key } = etcd.tls;
+    const tls = {
+      ca: await readFile(ca, 'utf8'),
+      cert: await readFile(cert, 'utf8'),
+      key: await readFile(key, 'utf8'),
+    };
+    for (const line of ['user add root:secret', 'role add root', 'user grant-role root root', 'auth enable'])
+      await etcd.etcdctl(line.split(' '));
+    t.match(
+      await refusedStart(
+        `--etcd-servers=${url}`,
+        `--etcd-cafile=${ca}`,
+        `--etcd-certfile=${cert}`,
+        `--etcd-keyfile=${key}`,
+      ),
+      { code: 2, stderr: /rejects client certificates as users.*etcdctl auth disable/u },
+    );
+    await etcd.etcdctl(['auth', 'disable']);
+    t.equal(await checkEndpoint(url, { tls }), undefined, 'the remedy works');
+  },
+);
 
-await t.test('no gateway: the API server exits with the cause and the remedy', async (t) => {
+await t.test('if etcd has no JSON gateway, the API server exits with the cause and the remedy', async (t) => {
   await using etcd = await StoreCluster.prepare({ kind: 'etcd', size: 1, flags: ['--enable-grpc-gateway=false'] });
   // The API server checks again when etcd is up.
   const refused = refusedStart(`--etcd-servers=${etcd.urls.join()}`);
@@ -66,7 +73,7 @@ for (const store of ['etcd', 'kv-raft'] as const)
     }
   });
 
-await t.test('a full etcd is compacted; defragmenting and disarming bring writes back', async (t) => {
+await t.test('a full etcd is compacted, and accepts writes after defragmentation and `alarm disarm`', async (t) => {
   await using etcd = await StoreCluster.start({ kind: 'etcd', size: 1, flags: ['--quota-backend-bytes=8000000'] });
   const clientUrl = etcd.urls.join();
   await using client = new EtcdClient({ endpoints: [clientUrl] });

@@ -142,7 +142,7 @@ function withoutUnset(value: unknown): unknown {
   return JSON.parse(JSON.stringify(value ?? [], (_key, each: unknown) => (isUnset(each) ? undefined : each)) ?? '[]');
 }
 
-await t.test('a store that kube-apiserver has filled', { skip: withoutUpstream }, async (t) => {
+await t.test('the API server serves a store that kube-apiserver has filled', { skip: withoutUpstream }, async (t) => {
   await using store = await startStore('kv-raft');
   const { lists, stored } = await fill(store.clientUrl);
   t.equal(stored.length, samples.length, 'kube-apiserver accepts all samples');
@@ -159,7 +159,7 @@ await t.test('a store that kube-apiserver has filled', { skip: withoutUpstream }
 
   await using api = await ApiFixture.start(store, { encryption: parseEncryptionConfig(encryptionConfig, '/registry') });
 
-  await t.test('lists the same objects', async (t) => {
+  await t.test('lists return the same objects as on kube-apiserver', async (t) => {
     for (const [path, { items, metadata }] of lists) {
       const query = `?resourceVersionMatch=Exact&resourceVersion=${metadata.resourceVersion ?? ''}`;
       const { body } = await api.request('GET', path + query);
@@ -167,19 +167,19 @@ await t.test('a store that kube-apiserver has filled', { skip: withoutUpstream }
     }
   });
 
-  await t.test('watches them, one event per line', async (t) => {
+  await t.test('a watch sends the stored objects, one event per line', async (t) => {
     const watch = api.watch(`${pathOf(widget)}?watch=true`);
     t.match((await watch.next()).value, { type: 'ADDED', object: widget.object });
     await watch.return();
   });
 
-  await t.test('takes over the kubernetes Service', async (t) => {
+  await t.test('the API server takes over the kubernetes Service', async (t) => {
     const endpoints = async (): Promise<string> =>
       (await api.request('GET', '/api/v1/namespaces/default/endpoints/kubernetes')).text;
     await t.resolves(eventually(async () => (await endpoints()).includes(`"port":${api.server.port}`)));
   });
 
-  await t.test('updates and deletes them', async (t) => {
+  await t.test('the stored objects can be updated and deleted', async (t) => {
     for (const sample of stored) {
       const path = `${pathOf(sample)}/${nameOf(sample)}`;
       const body = { metadata: { labels: { moved: 'yes' } } };

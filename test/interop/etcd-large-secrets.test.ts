@@ -10,7 +10,7 @@ import { ApiFixture } from '../../packages/apiserver/test/api-fixture.ts';
 const COUNT = 410;
 const data = { value: Buffer.alloc(1_000_000).toString('base64') };
 
-await t.test(`${COUNT} Secrets of 1 MB on etcd`, async (t) => {
+await t.test(`etcd stores ${COUNT} Secrets of 1 MB`, async (t) => {
   await using store = await startStore('etcd');
   await using etcd = new EtcdClient({ endpoints: [store.clientUrl] });
   for (let i = 0; i < COUNT; i++) {
@@ -26,6 +26,6 @@ await t.test(`${COUNT} Secrets of 1 MB on etcd`, async (t) => {
   t.equal(
     items.filter((each) => each.data?.['value'] === data.value).length,
     COUNT,
-    'a new server starts and lists them',
+    'a new API server starts and lists the Secrets',
   );
 });

@@ -94,14 +94,14 @@ async function checkMoved(test: Test, etcdctl: Etcdctl): Promise<void> {
   const { items } = JSON.parse((await api(CONFIG_MAPS)).text) as { readonly items: readonly Metadata[] };
   const found = new Map(items.map(({ metadata }) => [metadata.name, metadata.uid]));
   const lost = [...acknowledged].filter(([name, uid]) => found.get(name) !== uid);
-  test.same(lost, [], `all ${acknowledged.size} acknowledged writes are there`);
+  test.same(lost, [], `all ${acknowledged.size} acknowledged writes are present`);
   for (const [event, lease] of leases) {
     test.match(lease, { ttl: /^\d+$/u, isAttached: true });
     test.same(await leaseOf(event, etcdctl), lease, `Event ${event} keeps its lease`);
   }
   const old = lastVersion;
   const watch = await api(`${CONFIG_MAPS}?watch=true&timeoutSeconds=5&resourceVersion=${old}`);
-  test.match(watch.text, /"code":410/u, 'a watch from before the move is told to relist');
+  test.match(watch.text, /"code":410/u, 'a watch from before the migration gets 410 Gone');
   await eventually(write);
   test.ok(lastVersion > old + 10_000, 'new resourceVersions are above all old ones');
 }
@@ -111,7 +111,7 @@ await cluster.naru('backup', '--format', 'etcd', inDataDir('for-etcd.db'));
 await using etcd = await RealEtcdCluster.restore(inDataDir('for-etcd.db'));
 const onEtcd: Etcdctl = async (...args) => await etcd.etcdctl(...args);
 
-await t.test('the cluster moves to etcd', async (t) => {
+await t.test('the cluster migrates to etcd', async (t) => {
   const { ca, cert, key } = etcd.tls;
   const tls = [`--etcd-cafile=${ca}`, `--etcd-certfile=${cert}`, `--etcd-keyfile=${key}`];
   await cluster.up([`--etcd-servers=${etcd.clientUrls.join()}`, ...tls]);
@@ -129,7 +129,7 @@ await t.test('the cluster moves to etcd', async (t) => {
   leases.set('on-etcd', await leaseOf('on-etcd', onEtcd));
 });
 
-await t.test("writes go on when etcd's leader is killed, and `naru watch` names it", async (t) => {
+await t.test("writes continue when etcd's leader is killed, and `naru watch` reports the member", async (t) => {
   const main = join(import.meta.dirname, '..', '..', 'packages', 'naru', 'src', 'main.ts');
   const watcher = spawn(process.execPath, [main, 'watch', '--output=json', `--data-dir=${cluster.dataDir}`]);
   t.teardown(() => void watcher.kill('SIGKILL'));
@@ -157,13 +157,17 @@ await t.test("writes go on when etcd's leader is killed, and `naru watch` names 
   }
 });
 
-await t.test('the cluster moves back with every acknowledged object', async (t) => {
+await t.test('the cluster migrates back to kv-raft with every acknowledged object', async (t) => {
   const file = inDataDir('back.db');
   await cluster.naru('down');
   await cluster.naru('backup', file);
   await t.rejects(cluster.naru('restore', file), /uses an external etcd.*--to-kv-raft/u);
   await etcd[Symbol.asyncDispose]();
-  await t.rejects(cluster.naru('backup', file), /etcd must be running/u, "kv-raft's old files are no backup of etcd");
+  await t.rejects(
+    cluster.naru('backup', file),
+    /etcd must be running/u,
+    'stale kv-raft files are not used as a backup of etcd',
+  );
   await cluster.naru('restore', file, '--to-kv-raft');
   await cluster.up();
   await checkMoved(t, ownStore);

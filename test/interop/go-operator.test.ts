@@ -68,7 +68,7 @@ function passes(t: Test, { ok, trials, ignored, summary }: ExploreReport): void 
   t.strictSame(ignored, ['Secret/default.one:data.key'], 'only the random key is ignored');
 }
 
-await t.test('client-go understands what the proxy sends', { skip }, async (t) => {
+await t.test('client-go handles the errors and lost responses that the fault proxy injects', { skip }, async (t) => {
   const snapshot = await cluster.snapshot();
   t.teardown(async () => await cluster.restore(snapshot));
   const { options, log } = operatorOf('single');
@@ -118,15 +118,15 @@ for (const type of ['refuse', 'lose-response', 'restart', 'lag-watch', 'expire-w
     t.ok(report.trials > report.notReached.length, `${report.notReached.length} faults are not reached`);
     const logged = await log();
     if (type === 'refuse') for (const code of [409, 429, 500]) t.ok(logged.includes(`${UPDATE} ${code}`), `${code}`);
-    if (type === 'stale-list') t.ok(logged.includes('the cached Ferry is stale'), 'the operator sees an old Ferry');
+    if (type === 'stale-list') t.ok(logged.includes('the cached Ferry is stale'), 'the operator sees a stale Ferry');
   });
 
 await t.test('the operator passes with streaming lists', { skip }, async (t) => {
   const { options, log } = operatorOf('streaming', { env: { KUBE_FEATURE_WatchListClient: 'true' } });
   passes(t, await explore({ ...options, budget: { trials: 15 } }));
   const logged = await log();
-  t.ok(logged.includes('sendInitialEvents=true'), 'it streams');
-  t.notOk(logged.includes('limit=500'), 'it never falls back to a list');
+  t.ok(logged.includes('sendInitialEvents=true'), 'the operator requests a streaming list');
+  t.notOk(logged.includes('limit=500'), 'the operator never falls back to a list');
 });
 
 await t.test('a wrong delete from a stale cache is found and replayed', { skip }, async (t) => {

@@ -125,7 +125,7 @@ await t.test(
       if (!String(error).includes('AlreadyExists')) throw error;
     });
     await sees('second');
-    t.equal(await kubectl('get', 'configmap', 'first', '-o=jsonpath={.data.a}'), '1', 'nothing is lost');
+    t.equal(await kubectl('get', 'configmap', 'first', '-o=jsonpath={.data.a}'), '1', 'no object is lost');
     await kubectl('patch', 'configmap', 'first', '-p', '{"data":{"a":"3"}}');
     t.equal(await kubectl('get', 'configmap', 'first', '-o=jsonpath={.data.a}'), '3');
 

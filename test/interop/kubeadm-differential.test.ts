@@ -85,7 +85,7 @@ async function credentials(root: string, tokens: Readonly<Record<string, string>
   };
 }
 
-await t.test("our components run from kubeadm's files", { skip }, async (t) => {
+await t.test("naru's components run from kubeadm's files", { skip }, async (t) => {
   await using stack = new AsyncDisposableStack();
   const root = await mkdtemp(join(tmpdir(), 'naru-kubeadm-'));
   stack.defer(async () => await removeTree(root));
@@ -163,7 +163,7 @@ await t.test("our components run from kubeadm's files", { skip }, async (t) => {
     const found = [...metrics.matchAll(/^prober_probe_total\{container="([^"]+)".*"Liveness",result="successful"/gmu)];
     return found.length === 4 && found.map(([, name = '']) => name).toSorted();
   }, waiting);
-  t.same(passed, Object.keys(packages), 'and its liveness probes');
+  t.same(passed, Object.keys(packages), 'the control plane passes its liveness probes');
   t.equal(await get('https://127.0.0.1:10250/pods'), '401', 'the kubelet rejects anonymous requests');
   t.equal(await get('http://127.0.0.1:10248/healthz'), '200');
   const podCIDR = await eventually(
@@ -208,7 +208,7 @@ await t.test("our components run from kubeadm's files", { skip }, async (t) => {
       throw error;
     });
     const ours = await answers(port);
-    t.strictSame(ours, await answers(port + 100), `${program} answers as Kubernetes' does`);
+    t.strictSame(ours, await answers(port + 100), `${program} responds like upstream's`);
     t.match(ours, {
       'anonymous /healthz': '200',
       'anonymous /metrics': '403',

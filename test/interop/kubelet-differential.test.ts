@@ -55,14 +55,18 @@ await t.test('pods behave the same on the naru kubelet and the upstream kubelet'
   try {
     await cluster.start(programs?.busybox ?? '');
     const { status } = await cluster.get<Node>(`/api/v1/nodes/${nodeNames.upstream}`);
-    t.match(status?.nodeInfo?.kubeletVersion, /^v1\.34\.\d+$/u, 'the real kubelet joins');
+    t.match(status?.nodeInfo?.kubeletVersion, /^v1\.34\.\d+$/u, 'the upstream kubelet joins');
     const thresholds = parseThresholds(Object.entries(upstreamReservation.evictionHard).map((each) => each.join('<')));
     const reservation = { reserved: upstreamReservation.systemReserved, thresholds };
-    t.same(allocatable(status?.capacity ?? {}, reservation), status?.allocatable, 'we compute the same allocatable');
+    t.same(
+      allocatable(status?.capacity ?? {}, reservation),
+      status?.allocatable,
+      'naru computes the same allocatable resources',
+    );
     const driver = { metadata: { name: CSI_DRIVER }, spec: { attachRequired: false } };
     await cluster.send('POST', '/apis/storage.k8s.io/v1/csidrivers', driver);
     for (const node of Object.values(nodeNames)) drivers.use(await startCsiDriver(cluster, node));
-    t.equal(await hostnameOnUpstream(cluster), 'pod', 'it serves logs and exec');
+    t.equal(await hostnameOnUpstream(cluster), 'pod', 'the upstream kubelet serves logs and exec');
   } catch (error) {
     t.comment(cluster.upstreamErrors.slice(-UPSTREAM_ERRORS_SHOWN).join('\n'));
     throw error;
@@ -92,9 +96,13 @@ await t.test('pods behave the same on the naru kubelet and the upstream kubelet'
   for (const { name, expected, ours, upstream } of results) {
     const observed = upstream ?? ours;
     const summary = observed.replaceAll(/\nstatus\..*/gu, '');
-    t.ok((expected.test(observed) || expected.test(summary)) && !observed.includes('FAILED'), `${name}: as expected`, {
-      observed,
-    });
+    t.ok(
+      (expected.test(observed) || expected.test(summary)) && !observed.includes('FAILED'),
+      `${name}: matches the expected result`,
+      {
+        observed,
+      },
+    );
     if (upstream !== undefined) t.equal(ours, upstream, `${name}: the same on both nodes`);
   }
 });

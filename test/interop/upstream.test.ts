@@ -37,7 +37,7 @@ async function runDeployment(t: Tap, parts: UpstreamParts): Promise<void> {
     },
     { deadlineMs: DEADLINE_MS },
   );
-  t.pass('the garbage collector has deleted what belonged to the Deployment');
+  t.pass("the garbage collector has deleted the Deployment's dependents");
 }
 
 type Tap = Pick<typeof t, 'ok' | 'pass' | 'match' | 'equal'>;

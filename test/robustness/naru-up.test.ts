@@ -29,7 +29,7 @@ await t.test(
     const [report] = reports;
     t.same(report?.problems, []);
     t.same(report?.faults, faults);
-    t.ok((report?.answers ?? 0) > 500, `${report?.answers} writes were answered`);
+    t.ok((report?.answers ?? 0) > 500, `${report?.answers} writes were acknowledged`);
     t.ok((report?.events ?? 0) > 2000, `${report?.events} events were delivered`);
     t.comment(JSON.stringify(report));
   },

@@ -60,7 +60,13 @@ await t.test('the default behavior scales up at once, and down after the stabili
   await app.hasReplicas(1);
   const [first, last] = [app.changes[before]?.at ?? 0, app.changes.at(-1)?.at ?? 0];
   t.comment(`fewer pods ${first - idleMs} ms after the load's end, one after ${last - idleMs} ms`);
-  t.ok(first - lowMs >= STABILIZATION_MS - SYNC_MS - LATE_MS, `not before: ${first - lowMs} ms`);
-  t.ok(last - lowMs <= STABILIZATION_MS + 2 * SYNC_MS + WINDOW_MS, `soon after: ${last - lowMs} ms`);
+  t.ok(
+    first - lowMs >= STABILIZATION_MS - SYNC_MS - LATE_MS,
+    `the scale-down waits for the window: ${first - lowMs} ms`,
+  );
+  t.ok(
+    last - lowMs <= STABILIZATION_MS + 2 * SYNC_MS + WINDOW_MS,
+    `the scale-down completes soon after the window: ${last - lowMs} ms`,
+  );
   t.match(await describe(), containing('New size: 1; reason: All metrics below target'));
 });

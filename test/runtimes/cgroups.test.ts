@@ -181,16 +181,40 @@ async function checkDriver(t: Test, driver: string): Promise<void> {
   if (hasSystemd) await run('systemctl', ['daemon-reload']);
   const allocatable = Math.floor((totalmem() - 300 * MIB) / PAGE_BYTES) * PAGE_BYTES;
   const allShares = Math.floor((cpus().length * 1000 - 100) * 1.024);
-  t.match(settingsOf(pathOf(driver)), { weight: weightOf(allShares), memory: allocatable }, 'kubepods');
-  t.equal(settingsOf(pathOf(driver, 'burstable')).weight, weightOf(768), 'the Burstable class');
-  t.equal(settingsOf(pathOf(driver, 'besteffort')).weight, weightOf(2), 'the BestEffort class');
-  t.same(settingsOf(burstable.pod), { weight: weightOf(768), quota: 100_000, memory: 64 * MIB, pids: 200 }, 'a pod');
-  t.match(settingsOf(bestEffort.pod), { weight: weightOf(2), quota: -1, pids: 200 }, 'a BestEffort pod');
+  t.match(
+    settingsOf(pathOf(driver)),
+    { weight: weightOf(allShares), memory: allocatable },
+    'kubepods is limited to the allocatable resources',
+  );
+  t.equal(
+    settingsOf(pathOf(driver, 'burstable')).weight,
+    weightOf(768),
+    'the Burstable cgroup has the CPU weight of its pods',
+  );
+  t.equal(
+    settingsOf(pathOf(driver, 'besteffort')).weight,
+    weightOf(2),
+    'the BestEffort cgroup has the minimum CPU weight',
+  );
+  t.same(
+    settingsOf(burstable.pod),
+    { weight: weightOf(768), quota: 100_000, memory: 64 * MIB, pids: 200 },
+    "a Burstable pod's cgroup has its requests and limits",
+  );
+  t.match(
+    settingsOf(bestEffort.pod),
+    { weight: weightOf(2), quota: -1, pids: 200 },
+    'a BestEffort pod has the minimum weight and no CPU quota',
+  );
   t.equal(started.get('pod-level')?.status?.qosClass, 'Guaranteed');
   for (const group of Object.values(podLevel))
-    t.match(settingsOf(group), { quota: 50_000, memory: 64 * MIB }, 'pod-level limits');
+    t.match(
+      settingsOf(group),
+      { quota: 50_000, memory: 64 * MIB },
+      'pod-level limits apply to the pod and its container',
+    );
   const [swapFile, noSwap] = isV2 ? ['memory.swap.max', 0] : ['memory.memsw.limit_in_bytes', 64 * MIB];
-  t.equal(Number(read(burstable.container, swapFile)), noSwap, 'no swap');
+  t.equal(Number(read(burstable.container, swapFile)), noSwap, 'swap is disabled');
   t.equal(statusOf('hungry')?.state?.terminated?.exitCode, isV2 ? 137 : 3, 'only cgroup v2 kills the whole container');
 
   if (canLoadAppArmorProfiles()) {
@@ -204,8 +228,12 @@ async function checkDriver(t: Test, driver: string): Promise<void> {
   });
   await client.patch(pods, 'burstable', 'merge', { spec: { containers } }, { namespace });
   await eventually(() => settingsOf(burstable.container).memory === 96 * MIB, patience);
-  t.match(settingsOf(burstable.pod), { weight: weightOf(1280), quota: 150_000, memory: 96 * MIB }, 'a resized pod');
-  t.equal(settingsOf(pathOf(driver, 'burstable')).weight, weightOf(1280), 'its class');
+  t.match(
+    settingsOf(burstable.pod),
+    { weight: weightOf(1280), quota: 150_000, memory: 96 * MIB },
+    "a resize updates the pod's cgroup",
+  );
+  t.equal(settingsOf(pathOf(driver, 'burstable')).weight, weightOf(1280), 'a resize updates the Burstable cgroup');
 
   for (const name of started.keys()) await client.delete(pods, name, { namespace });
   await eventually(async () => (await client.list(pods, { namespace })).items.length === 0, patience);
@@ -229,7 +257,10 @@ await t.test('reserved resources and the eviction threshold are not allocatable'
 });
 
 for (const driver of drivers)
-  await t.test(`the ${driver} driver with cgroup ${isV2 ? 'v2' : 'v1'}`, async (t) => await checkDriver(t, driver));
+  await t.test(
+    `the ${driver} driver applies requests and limits with cgroup ${isV2 ? 'v2' : 'v1'}`,
+    async (t) => await checkDriver(t, driver),
+  );
 
 await t.test("the node's cgroups and slices are removed", async (t) => {
   const own = new RegExp(NAME.replaceAll('-', '[-_]'), 'u');

@@ -136,13 +136,13 @@ await t.test('the dashboard works through its published port', async (t) => {
   t.match(
     await type('docker compose port naru 6470'),
     new RegExp(`^127\\.0\\.0\\.1:${ports.dashboard}$`, 'mu'),
-    'it is published only on loopback',
+    'the dashboard is published only on loopback',
   );
   await tourDashboard(t, { url, runCommand: type });
   await type('kubectl delete namespace naru-demo');
 });
 
-await t.test('the tutorial, with the changes that it lists for Compose', async (t) => {
+await t.test('the tutorial works with the changes that it lists for Compose', async (t) => {
   await followTutorial(t, {
     run: type,
     adapt: ({ script, output }) => {
@@ -170,8 +170,12 @@ await t.test('an application from loaded images survives a lost node, a restore 
   );
   // Docker does not keep the order between stdout and stderr.
   const printed = await type('gzip < registry/image.tar | docker compose exec -T node-1 naru load - 2>&1');
-  t.match(printed, /^node-1: docker.io\/library\/nginx:latest$/mu, 'one node can be loaded alone, and from gzip');
-  t.match(printed, /imagePullPolicy/u, 'with a hint about the tag');
+  t.match(
+    printed,
+    /^node-1: docker.io\/library\/nginx:latest$/mu,
+    'a gzipped archive can be loaded into a single node',
+  );
+  t.match(printed, /imagePullPolicy/u, 'the output has a hint about imagePullPolicy');
   const tickets = new Tickets(published(30_081).slice(0, -1), async (args) => await type(`kubectl -n tickets ${args}`));
   await type('kubectl create namespace tickets');
   await tickets.start();
@@ -180,7 +184,7 @@ await t.test('an application from loaded images survives a lost node, a restore 
   await type('kubectl create service nodeport web-fixed --tcp=80 --node-port=30080');
   await type('kubectl set selector service web-fixed app=web');
   await type(`docker compose kill ${node}`);
-  t.match(await answer(published(30_080)), NGINX, 'without one of the nodes');
+  t.match(await answer(published(30_080)), NGINX, 'the NodePort answers while a node is down');
   t.match(
     await failure('docker compose exec -T naru naru load - < registry/image.tar'),
     new RegExp(`${node}: the node is not running`, 'u'),
@@ -188,7 +192,7 @@ await t.test('an application from loaded images survives a lost node, a restore 
   await type(`docker compose start ${node}`);
   await tickets.hasAll(t, 'after its node was killed');
   await type('docker compose kill kube-proxy');
-  t.match(await answer(published(30_080)), NGINX, 'without the service kube-proxy');
+  t.match(await answer(published(30_080)), NGINX, 'the NodePort answers while the kube-proxy service is down');
 
   await type('docker compose exec -T naru naru backup - > cluster.db');
   t.match(await type('docker compose exec -T naru node dist/naru.mjs backup /tmp/c.db --data-dir /naru'), /MiB/u);
@@ -204,7 +208,7 @@ await t.test('an application from loaded images survives a lost node, a restore 
   t.match(await failure('kubectl get configmap after-backup'), /NotFound/u);
 
   const skip = engine === undefined && "the machine's own Docker engine is not restarted";
-  await t.test('the engine restarts', { skip }, async (t) => {
+  await t.test('the cluster recovers from a restart of the Docker engine', { skip }, async (t) => {
     const before = (await lines('docker compose ps --quiet')).toSorted();
     await engine?.restart();
     await ready();

@@ -128,20 +128,24 @@ await t.test('nginx from a local registry answers through a Service on port 80 a
   t.match(banner, new RegExp(`^Runtime: docker, .*\\n.*NodePorts ${nodePort - 9}-${nodePort} `, 'mu'));
   const image = await type(`docker inspect -f '{{.Config.Image}}' ${await nameOf('.naru')}`);
   t.equal(await ensureImage(docker, () => undefined), image.trim(), 'a checkout runs the same image');
-  t.notMatch(banner, /\/naru\/cluster|\/opt\/naru/u, "it names none of the container's paths");
+  t.notMatch(banner, /\/naru\/cluster|\/opt\/naru/u, 'the banner shows no path inside the container');
   await startRegistry();
   await type('kubectl create deployment web --image=nginx');
   await type('kubectl expose deployment web --port=80 --type=NodePort');
   await type("kubectl create ingress web --rule='/*=web:80'");
-  t.match(await answer(ingress), NGINX, 'Ingress');
-  t.match(await answer(`-k https://127.0.0.1:${portBase + 9}/`), NGINX, 'Ingress with TLS');
-  t.match(await answer(`http://127.0.0.1:${nodePort}/`), NGINX, 'a new NodePort is a published one');
+  t.match(await answer(ingress), NGINX, 'the Ingress answers');
+  t.match(await answer(`-k https://127.0.0.1:${portBase + 9}/`), NGINX, 'the Ingress answers over TLS');
+  t.match(await answer(`http://127.0.0.1:${nodePort}/`), NGINX, 'a new NodePort is in the published range');
   await type(`kubectl patch service kube-dns -n kube-system -p '{"spec":{"type":"NodePort"}}'`);
   const udpPort = `kubectl get service kube-dns -n kube-system -o 'jsonpath={.spec.ports[?(@.protocol=="UDP")].nodePort}'`;
   const resolver = new Resolver();
   resolver.setServers([`127.0.0.1:${await type(udpPort)}`]);
   const addresses = await eventually(async () => await resolver.resolve4('web.default.svc.cluster.local'), patiently);
-  t.strictSame(addresses, [await type("kubectl get service web -o 'jsonpath={.spec.clusterIP}'")], 'UDP NodePort');
+  t.strictSame(
+    addresses,
+    [await type("kubectl get service web -o 'jsonpath={.spec.clusterIP}'")],
+    'a UDP NodePort answers',
+  );
 
   t.match(await type('naru load shell:1'), /^node-1: \S*shell:1\nnode-2: \S*shell:1\n$/u);
   const get =
@@ -152,9 +156,10 @@ await t.test('nginx from a local registry answers through a Service on port 80 a
     await type(`kubectl run ${node} ${flags} --command -- /bin/bash -c ${quote(get)}`);
   }
   await type("kubectl wait --for=jsonpath='{.status.phase}'=Succeeded --timeout=5m pod/node-1 pod/node-2");
-  for (const node of ['node-1', 'node-2']) t.match(await type(`kubectl logs ${node}`), NGINX, `Service, from ${node}`);
+  for (const node of ['node-1', 'node-2'])
+    t.match(await type(`kubectl logs ${node}`), NGINX, `the Service answers from ${node}`);
   const config = await type(`docker exec ${await nameOf('.naru')} cat /naru/cluster/containerd-1/config.toml`);
-  t.match(config, /level = "warn"/u, '--containerd-config');
+  t.match(config, /level = "warn"/u, '--containerd-config is applied');
 });
 
 await t.test('the credentials and the commands work on the host', async (t) => {
@@ -177,7 +182,11 @@ await t.test('the credentials and the commands work on the host', async (t) => {
   const watch = shell.open(`${AS_USER} naru watch`);
   await watch.sees(/kv-1 is the leader/u);
   await watch.interrupt();
-  t.notMatch(await type(`docker top ${await nameOf('.naru')}`), /naru watch/u, 'Ctrl-C ends it in the container too');
+  t.notMatch(
+    await type(`docker top ${await nameOf('.naru')}`),
+    /naru watch/u,
+    'Ctrl-C also stops the command in the container',
+  );
 
   // Docker does not keep the order of stdout and stderr, so the remark about the tag may come between the lines.
   const twice = /^node-1: \S*shell:latest\n(?:.*imagePullPolicy.*\n)?node-2: \S*shell:latest$/mu;
@@ -189,7 +198,7 @@ await t.test('the credentials and the commands work on the host', async (t) => {
   t.match(await failure('naru load - < /dev/null'), /failed to load stdin/u);
 });
 
-await t.test('a second cluster runs beside it, launched as on macOS and with --listen', async (t) => {
+await t.test('a second cluster runs concurrently, launched as on macOS and with --listen', async (t) => {
   const naru = (command: string): string => `${naruOn('darwin')} ${command} --data-dir second`;
   const up = `up --runtime docker --detach --nodes 0 ${SMALL}`;
   t.match(await failure(naru(`${up} --port-base ${portBase}`)), /port \d+ is already in use; .*--port-base/u);
@@ -203,7 +212,7 @@ await t.test('a second cluster runs beside it, launched as on macOS and with --l
   t.match(await type(naru('backup second.db')), /second\.db: [\d.]+ MiB/u);
   t.match(await type(naru('down')), /stopped\n$/u);
   t.match(await failure(naru('status')), containing(`no cluster is running in ${home}/second`));
-  t.match(await type(naru('logs kv-1')), /listening/u, 'logs of a stopped cluster');
+  t.match(await type(naru('logs kv-1')), /listening/u, 'the logs of a stopped cluster are readable');
 });
 
 await t.test('a restart of the engine restarts the running cluster, and not the stopped one', async (t) => {
@@ -239,7 +248,7 @@ await t.test('a new version starts in the foreground on the restored volume', as
   const up = shell.open(`${AS_USER} naru up --data-dir moved --timeout=5m`);
   await up.sees(/Ctrl-C stops the cluster/u);
   const after = await type(images);
-  t.ok(after !== before && after.length === before.length, 'its image has replaced the old one');
+  t.ok(after !== before && after.length === before.length, 'the new image has replaced the old one');
   const configMaps = await type('kubectl --kubeconfig moved/admin.kubeconfig get configmaps');
   t.ok(configMaps.includes('before-backup') && !configMaps.includes('after-backup'), configMaps);
   t.match(await answer(ingress), NGINX);

@@ -160,7 +160,11 @@ async function useCopy(t: Test): Promise<void> {
   await run('cp', ['-a', '--one-file-system', dataDir, copy]).catch(() => 'a file of the running cluster has vanished');
   await t.rejects(naruIn(copy, 'up', '--detach'), { message: containing(`in use by the cluster in ${dataDir}`) });
   await t.rejects(naruIn(copy, 'down'), { message: /no cluster is running/u });
-  t.strictSame(await leftByReset(copy), ['containerd-1/certs.d/'], 'reset knows every file of a cluster that has run');
+  t.strictSame(
+    await leftByReset(copy),
+    ['containerd-1/certs.d/'],
+    'reset recognizes every file of a cluster that has run',
+  );
   await rm(copy, { recursive: true });
   t.strictSame(await footprint(), before);
 }

@@ -13,7 +13,7 @@ const { machines, folder, portBase } = await startMachines(t, ['first', 'second'
 const archive = join(folder, 'busybox.tar');
 await writeBusyboxImage(archive, { name: BUSYBOX_IMAGE, busybox });
 
-await t.test('--container-runtime-endpoint with --ip-family dual', async (t) => {
+await t.test('--ip-family dual works with --container-runtime-endpoint', async (t) => {
   await using stack = new AsyncDisposableStack();
   /** Returns the flags that select the machine's runtime. */
   async function prepare(machine: string, address: string): Promise<readonly string[]> {

@@ -200,18 +200,21 @@ for (const [name, other, localPort] of [
     await until(async () => await logs(name), /^attached$/mu);
   });
 
-await t.test('CRI-O: slices, signature policies, missing programs and probe timeouts', async (t) => {
-  const uid = (await field('pod/crio', '.metadata.uid')).replaceAll('-', '_');
-  const slices = globSync(`/sys/fs/cgroup/{,*/}naru_crio_${portBase}.slice/*/*/*-besteffort-pod${uid}.slice`);
-  t.not(slices.length, 0);
-  const waiting = '.status.containerStatuses[0].state.waiting';
-  await until(async () => await field('pod/unsigned', waiting, '-n', SIGNED_NAMESPACE), /SignatureValidationFailed/u);
-  await until(async () => await field('pod/missing', waiting), /not found.*CreateContainerError/u);
-  await until(
-    async () => await kubectl('events', '--for=pod/slow-probe'),
-    /Readiness probe failed: command timed out/u,
-  );
-});
+await t.test(
+  'CRI-O: pods run in systemd slices, and signature failures, missing programs and probe timeouts are reported',
+  async (t) => {
+    const uid = (await field('pod/crio', '.metadata.uid')).replaceAll('-', '_');
+    const slices = globSync(`/sys/fs/cgroup/{,*/}naru_crio_${portBase}.slice/*/*/*-besteffort-pod${uid}.slice`);
+    t.not(slices.length, 0);
+    const waiting = '.status.containerStatuses[0].state.waiting';
+    await until(async () => await field('pod/unsigned', waiting, '-n', SIGNED_NAMESPACE), /SignatureValidationFailed/u);
+    await until(async () => await field('pod/missing', waiting), /not found.*CreateContainerError/u);
+    await until(
+      async () => await kubectl('events', '--for=pod/slow-probe'),
+      /Readiness probe failed: command timed out/u,
+    );
+  },
+);
 
 await t.test('a large log is rotated by the kubelet on CRI-O, and stays readable on Docker', async (t) => {
   const filesOf = (root: string): readonly string[] =>
@@ -248,7 +251,7 @@ await t.test("an upgrade keeps the containers of the host's runtime", async (t) 
   t.equal(await fetchOn('docker', `http://${await field('service/docker-web', '.spec.clusterIP')}/`), 'docker\n');
 });
 
-await t.test('a kubelet leaves the images and pods of others alone', async (t) => {
+await t.test('a kubelet does not remove images and pods that it does not own', async (t) => {
   const { containerd } = docker;
   await containerd.runForeignPod('running');
   const before = await containerd.images();

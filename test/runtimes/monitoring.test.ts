@@ -115,7 +115,7 @@ await t.test('Prometheus finds every process, and every metric that an alert nam
   ]);
 });
 
-await t.test("promtool objects only to names that are etcd's or prom-client's", async (t) => {
+await t.test("promtool's only lint findings are metric names from etcd and prom-client", async (t) => {
   const inherited =
     /^(?:etcd_(?:debugging_mvcc_\w+_total|server_(?:proposals_\w+_total|health_\w+))|nodejs_active_\w+_total) /u;
   const paths = processes.map(({ machine, name }) => `${machine}/metrics/${name}`);
@@ -128,7 +128,7 @@ await t.test("promtool objects only to names that are etcd's or prom-client's", 
   }
 });
 
-await t.test('the counters of each API server only grow', async (t) => {
+await t.test('the counters of each API server are monotonic', async (t) => {
   const servers = ['apiserver-1', 'apiserver-2'];
   await untilLabels('process', 'sum_over_time(up{job="apiserver"}[10m]) >= 5', servers);
   t.strictSame(await labelsOf('process', 'resets(apiserver_request_total[10m]) > 0'), []);
@@ -147,7 +147,11 @@ let token = '';
 await t.test('another machine reaches the ingress, but metrics only with credentials', async (t) => {
   const address = machines.addressOf('first');
   t.equal(await statusOf(`http://${address}:${portBase + 8}/`), '404', 'no Ingress matches');
-  await t.rejects(statusOf(`http://${address}:${portBase + 32}/metrics`), /connect/u, "an API server's own port");
+  await t.rejects(
+    statusOf(`http://${address}:${portBase + 32}/metrics`),
+    /connect/u,
+    "an API server's own port is unreachable",
+  );
   t.equal(await statusOf(`https://${address}:${portBase + 3}/api/v1/secrets`, '--cert', pem), '403');
 
   await kubectl('create', 'serviceaccount', 'prometheus');
@@ -173,7 +177,7 @@ await t.test('scraping continues without the API and without a quorum', async (t
   await untilLabels('process', 'ALERTS{alertname="NaruStoreMemberDown"}', ['kv-2', 'kv-3']);
   await untilLabels('job', 'sum by (job) (rest_client_requests_total{code="<error>", job="ingress"})', ['ingress']);
   for (const url of [`https://${first}/metrics/kv-1`, `https://${worker}/metrics/kubelet`]) {
-    t.equal(await statusOf(url, ...bearer(token)), '200', 'a token that was accepted before');
+    t.equal(await statusOf(url, ...bearer(token)), '200', 'a previously accepted token still works');
     t.equal(await statusOf(url, ...bearer('unknown')), '503');
   }
 });

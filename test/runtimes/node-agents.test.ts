@@ -99,7 +99,7 @@ async function start(...items: readonly object[]): Promise<void> {
   });
 }
 
-await t.test('a user other than root reads its files, binds port 80 and pings', async (t) => {
+await t.test('a non-root container reads its files, binds port 80 and pings', async (t) => {
   const securityContext = { runAsUser: 1000, runAsGroup: 1000 };
   const volumes = [{ name: 'c', configMap: { name: 'c', items: [{ key: 'a', path: 'sub/a' }] } }];
   await start(
@@ -121,7 +121,7 @@ await t.test('a user other than root reads its files, binds port 80 and pings', 
     t.equal(statSync(join(cluster.dataDir, each)).mode & 0o027, 0, `${each} is private`);
 });
 
-await t.test('without egress, dnsPolicy: Default leads to cluster-dns', async (t) => {
+await t.test('without egress, dnsPolicy: Default resolves through cluster-dns', async (t) => {
   for (const name of ['default-dns', 'node-network']) {
     const lookUp = async (): Promise<string> =>
       await exec(name, 'nslookup -type=a kubernetes.default.svc.cluster.local');
@@ -153,7 +153,7 @@ await t.test("a log collector finds its own node's logs", async (t) => {
 });
 
 await t.test('mounts propagate in both directions', async (t) => {
-  t.strictSame(sharedByNaru(), [], 'nothing changes until a pod needs it');
+  t.strictSame(sharedByNaru(), [], 'mount propagation is unchanged until a pod needs it');
   const path = join(scratch, 'host');
   await start(
     agent('follows', [{ mountPath: '/d', path, mountPropagation: 'HostToContainer' }], {

@@ -23,7 +23,7 @@ for (const [ipFamily, families] of [
   ['dual', ['IPv4', 'IPv6']],
   ['ipv6', ['IPv6']],
 ] as const)
-  await t.test(ipFamily, async (t) => {
+  await t.test(`a rootless cluster works with --ip-family=${ipFamily}`, async (t) => {
     await host.naru('up', '--detach', ...flags, `--ip-family=${ipFamily}`);
     await host.naru('load', 'busybox.tar');
     // Only the cluster's own network namespace has routes to the nodes.

@@ -71,7 +71,7 @@ const apply = async (object: object): Promise<void> => {
   await kubectl('apply', '-f', 'object.json');
 };
 
-await t.test('what cannot work is refused before anything is created', async (t) => {
+await t.test('unsupported options and missing requirements are reported before anything is created', async (t) => {
   await t.rejects(naru('up', ...flags, '--listen=0.0.0.0'), { code: 2, stderr: /--listen .* requires root/u });
   await t.rejects(naru('up', ...flags, `--data-dir=${'x'.repeat(70)}`), { code: 2, stderr: /too long/u });
   await host.runAsRoot('chmod', '600', '/dev/net/tun');
@@ -121,7 +121,7 @@ await t.test('nginx from a local registry answers through a Service on port 80 a
   );
 });
 
-await t.test('without cgroups, an event says that limits are not enforced, and no usage is reported', async (t) => {
+await t.test('without cgroups, an event reports that limits are not enforced, and no usage is reported', async (t) => {
   const events = [
     'get',
     'events',

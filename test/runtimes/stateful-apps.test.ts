@@ -100,7 +100,7 @@ class User {
     const names = new Set(found);
     const lost = acknowledged.filter((name) => !names.has(name));
     t.same(lost, [], `${acknowledged.length} ${this.#name} were acknowledged, ${this.#failed.size} failed`);
-    t.equal(found.length, names.size, 'nothing is there twice');
+    t.equal(found.length, names.size, 'no entry is duplicated');
   }
 }
 

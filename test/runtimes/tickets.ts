@@ -84,7 +84,7 @@ export class Tickets {
     await this.#kubectl('rollout status deployment/web --timeout=120s');
     done.abort();
     await selling;
-    t.ok(this.#sold > 100, `${this.#sold} tickets sold during the rollout, and nobody was turned away`);
+    t.ok(this.#sold > 100, `${this.#sold} tickets were sold during the rollout, and no request failed`);
     await this.#kubectl('delete pod database-0');
     await eventually(async () => await this.#buy(), { deadlineMs: DEADLINE_MS });
     await this.hasAll(t, 'after the database was replaced');
@@ -101,6 +101,6 @@ export class Tickets {
       },
       { deadlineMs: DEADLINE_MS },
     );
-    t.equal(boarded, this.#sold, `tickets ${when}`);
+    t.equal(boarded, this.#sold, `all tickets are stored ${when}`);
   }
 }

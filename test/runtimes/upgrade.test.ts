@@ -81,7 +81,7 @@ async function upgradeAll(test: Test, targets: readonly string[], from: RegExp):
       test.strictSame(
         [now.length, now.filter((pid) => old.includes(pid))],
         [old.length, []],
-        `${machine}: all are new`,
+        `${machine}: every process has a new PID`,
       );
       const { supervisorPid } = await new ControlClient(machines.dataDirOf(machine)).status();
       test.strictSame(await zombiesOf(supervisorPid), [], `${machine}: no zombies`);
@@ -90,7 +90,7 @@ async function upgradeAll(test: Test, targets: readonly string[], from: RegExp):
   const inWorker = ['nsenter', `--net=/run/netns/${machines.namespaceOf('worker')}`];
   for (const { target, failures } of await underTraffic(targets, upgrade, inWorker))
     test.strictSame(failures, [], target);
-  test.equal(await podState(), before, 'the pods stay as they are', { events: await kubectl('get', 'events') });
+  test.equal(await podState(), before, 'the pods are unchanged', { events: await kubectl('get', 'events') });
   test.equal(await kubectl('exec', 'on-worker', '--', 'cat', '/www/index.html'), 'on-worker\n');
 }
 
@@ -113,7 +113,7 @@ await t.test('machines that run under release 3c4077a are taken over, and their 
   await upgradeAll(t, throughKernel, /upgrading from an earlier release to /u);
 });
 
-await t.test('an upgrade from this version fails no request, whichever process carries it', async (t) => {
+await t.test('an upgrade from this version fails no request through the kernel or a userspace proxy', async (t) => {
   await upgradeAll(t, [...throughKernel, ...throughUserspace], /upgrading from \d/u);
 });
 

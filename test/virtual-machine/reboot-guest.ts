@@ -104,13 +104,17 @@ async function checkPod(t: Test, restartCount: number): Promise<void> {
   const [group = ''] = globSync(join(CGROUPS, 'naru-6440', '**', status?.containerID?.split('//')[1] ?? 'none'));
   t.not(read(group, 'cgroup.procs'), '', 'the container is in its cgroup');
   for (const each of [group, dirname(group)])
-    t.strictSame([read(each, 'cpu.max'), read(each, 'memory.max')], ['50000 100000', String(64 << 20)], 'limits');
+    t.strictSame(
+      [read(each, 'cpu.max'), read(each, 'memory.max')],
+      ['50000 100000', String(64 << 20)],
+      "the cgroup has the pod's limits",
+    );
 }
 
 function checkStopped(t: Test, runs: number): void {
   t.equal(recorded(), RUN.repeat(runs).trim());
-  t.notOk(existsSync('/run/naru-6440'), 'no run directory');
-  t.notOk(existsSync(join(CGROUPS, 'naru-6440')), 'no cgroup');
+  t.notOk(existsSync('/run/naru-6440'), 'the run directory is removed');
+  t.notOk(existsSync(join(CGROUPS, 'naru-6440')), 'the cgroup is removed');
 }
 
 async function before(): Promise<void> {

@@ -192,7 +192,7 @@ async function checkResult(name: string, result: BootOutput['results'][number] |
   const outcome = await t.test(name, async (t) => {
     assert.ok(result !== undefined, 'the virtual machine ended before the test did');
     const { passed, failureLines, skips } = result.report;
-    t.equal(result.status, 0, 'exit status');
+    t.equal(result.status, 0, 'the exit status is 0');
     t.strictSame(failureLines, [], 'no test has failed');
     t.ok(passed > 0, 'a test has passed');
     for (const { path, reason } of skips)

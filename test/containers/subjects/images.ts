@@ -38,7 +38,7 @@ export async function testImages(t: Test, cluster: ProcessCluster): Promise<void
     t.ok((await statfs(await images.imageFolder())).blocks > 0);
     for (let i = 0; i < 2; i++) await images.removeImage(found?.id ?? '');
     t.equal(await find(spare), undefined);
-    t.ok(await find(BUSYBOX_IMAGE), 'the others stay');
+    t.ok(await find(BUSYBOX_IMAGE), 'other images remain');
   });
 
   await t.test('a missing image leads to ImagePullBackOff', async (t) => {

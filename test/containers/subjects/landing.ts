@@ -40,15 +40,23 @@ export async function testLandingExample(
   resolver.setServers([await field(cluster, 'service/kube-dns -n=kube-system', '.spec.clusterIP')]);
   for (const { host, port, pod } of names) {
     const [address] = await eventually(async () => await resolver.resolve4(host));
-    t.match(await eventually(async () => await get(`http://${address}:${port}/`)), pod, `${host} on the host`);
+    t.match(await eventually(async () => await get(`http://${address}:${port}/`)), pod, `${host} answers on the host`);
     const inPod = async (): Promise<string> =>
       await cluster.kubectl('exec', 'client', '--', ...fetch, host, String(port));
-    t.match(await eventually(inPod), pod, `${host} in a pod`);
+    t.match(await eventually(inPod), pod, `${host} answers in a pod`);
   }
   const ingress = `http://127.0.0.1:${cluster.portBase + INGRESS_HTTP_PORT}/`;
-  t.match(await eventually(async () => await get(ingress, 'landing.example')), /^hello from web-/u, 'the Ingress');
+  t.match(
+    await eventually(async () => await get(ingress, 'landing.example')),
+    /^hello from web-/u,
+    'the Ingress answers',
+  );
   const address = await eventually(
     async () => (await field(cluster, 'service/web', '.status.loadBalancer.ingress[0].ip')) || false,
   );
-  t.match(await eventually(async () => await get(`http://${address}:8080/`)), /^hello from web-/u, 'the load balancer');
+  t.match(
+    await eventually(async () => await get(`http://${address}:8080/`)),
+    /^hello from web-/u,
+    'the load balancer answers',
+  );
 }

@@ -50,7 +50,7 @@ export async function testNetworkPolicies(t: Test, cluster: ProcessCluster): Pro
     (await inPod(name, probe(host))) === 'reached';
   await eventually(async () => await reaches('free', service), patient);
 
-  await t.test("a pod cannot send with another pod's IP or MAC address", async (t) => {
+  await t.test("a pod cannot spoof another pod's IP or MAC address", async (t) => {
     // NET_ADMIN lets ordinary programs send the frames that NET_RAW allows.
     const securityContext = { capabilities: { add: ['NET_ADMIN'] } };
     await apply(cluster, pod('forger', 'free', '', { containers: [container('c', 'sleep 600', { securityContext })] }));
@@ -70,15 +70,18 @@ export async function testNetworkPolicies(t: Test, cluster: ProcessCluster): Pro
     };
     const mac = await inPod('locked', 'cat /sys/class/net/eth0/address');
     const own = await inPod('forger', 'cat /sys/class/net/eth0/address');
-    t.ok(await arrives('true'), 'its own address');
-    t.notOk(await arrives(`ip addr add ${locked}/32 dev eth0`, `-I ${locked}`), 'another IP address');
+    t.ok(await arrives('true'), "packets from the pod's own address arrive");
+    t.notOk(
+      await arrives(`ip addr add ${locked}/32 dev eth0`, `-I ${locked}`),
+      'packets with a spoofed IP address are dropped',
+    );
     await inPod('forger', `arping -c 1 -w 1 -I eth0 -s ${locked} ${target} || true`);
-    t.notMatch(await inPod('free', `grep '^${locked} ' /proc/net/arp || true`), own, 'ARP');
-    t.notOk(await arrives(`ip link set eth0 address ${mac}`), 'another MAC address');
+    t.notMatch(await inPod('free', `grep '^${locked} ' /proc/net/arp || true`), own, 'spoofed ARP packets are dropped');
+    t.notOk(await arrives(`ip link set eth0 address ${mac}`), 'packets with a spoofed MAC address are dropped');
     await cluster.kubectl('delete', 'pod', 'forger');
   });
 
-  await t.test('a pod that denies everything is not reachable at its link-local address either', async (t) => {
+  await t.test('a pod with a deny-all policy is unreachable at its link-local address', async (t) => {
     const [, address] = /inet6 (fe80[^/]+)/u.exec(await inPod('locked', 'ip -6 addr show dev eth0')) ?? [];
     const linkLocal = `[${address}%eth0]`;
     await eventually(async () => await reaches('free', linkLocal), patient);

@@ -137,27 +137,31 @@ export async function testPods(t: Test, cluster: ProcessCluster): Promise<void> 
         await cluster.kubectl('get', 'pod', name, '-o', `jsonpath={.status.${path}}`);
       const handlers = 'jsonpath={.status.runtimeHandlers[?(@.name=="")].features.userNamespaces}';
       const isSupported = (await cluster.kubectl('get', 'node', 'node-1', '-o', handlers)) === 'true';
-      await t.test('the pods run', { skip: !isSupported && machineLimits.containerd2 }, async (t) => {
-        for (const name of names)
-          await cluster.kubectl('wait', '--for=jsonpath={.status.phase}=Succeeded', `pod/${name}`, '--timeout=90s');
-        t.match(await cluster.kubectl('logs', 'own-image'), /^bin$/mu);
-        t.same((await cluster.kubectl('logs', 'own-users')).trim().split('\n'), [
-          '0 65536',
-          '0 1236',
-          'of it',
-          '0:1236',
-          '0:1236',
-          '0:1236',
-          '/image/bin/busybox',
-          'read-only',
-        ]);
-        t.equal((await status('own-users', 'containerStatuses[0].state.terminated.message')).trim(), 'said');
-        t.equal((await cluster.kubectl('logs', 'all-read-only')).trim(), 'read-only');
-        const isRecursive = 'containerStatuses[0].volumeMounts[?(@.name=="scratch")].recursiveReadOnly';
-        t.equal(await status('all-read-only', isRecursive), 'Enabled');
-        t.equal((await cluster.kubectl('logs', 'strict-groups')).trim(), '0 7');
-        t.equal(await status('strict-groups', 'containerStatuses[0].user.linux.supplementalGroups'), '[0,7]');
-      });
+      await t.test(
+        'the pods that use these features succeed',
+        { skip: !isSupported && machineLimits.containerd2 },
+        async (t) => {
+          for (const name of names)
+            await cluster.kubectl('wait', '--for=jsonpath={.status.phase}=Succeeded', `pod/${name}`, '--timeout=90s');
+          t.match(await cluster.kubectl('logs', 'own-image'), /^bin$/mu);
+          t.same((await cluster.kubectl('logs', 'own-users')).trim().split('\n'), [
+            '0 65536',
+            '0 1236',
+            'of it',
+            '0:1236',
+            '0:1236',
+            '0:1236',
+            '/image/bin/busybox',
+            'read-only',
+          ]);
+          t.equal((await status('own-users', 'containerStatuses[0].state.terminated.message')).trim(), 'said');
+          t.equal((await cluster.kubectl('logs', 'all-read-only')).trim(), 'read-only');
+          const isRecursive = 'containerStatuses[0].volumeMounts[?(@.name=="scratch")].recursiveReadOnly';
+          t.equal(await status('all-read-only', isRecursive), 'Enabled');
+          t.equal((await cluster.kubectl('logs', 'strict-groups')).trim(), '0 7');
+          t.equal(await status('strict-groups', 'containerStatuses[0].user.linux.supplementalGroups'), '[0,7]');
+        },
+      );
       if (!isSupported) {
         const says = async (expected: string, ask: () => Promise<string>): Promise<void> => {
           await eventually(async () => {

@@ -132,7 +132,7 @@ export async function testServices(t: Test, cluster: ProcessCluster): Promise<vo
   await t.test('exec passes stdin through and returns the exit code', async (t) => {
     const input = 'line\n'.repeat(100_000);
     const { stdout } = await cluster.kubectlResult(['exec', '-i', 'deploy/web', '--', 'cat'], { input });
-    t.ok(stdout === input, 'all of it comes back');
+    t.ok(stdout === input, 'the whole input is echoed');
     const failed = await cluster.kubectlResult(['exec', 'deploy/web', '--', 'sh', '-c', 'exit 42'], {
       allowFailure: true,
     });

@@ -58,7 +58,7 @@ export async function testShutdown(t: Test, cluster: ProcessCluster): Promise<vo
   const busy = await open(mounts.find((each) => each.includes(uid) && each.endsWith('/cache')) ?? '');
   await t.rejects(cluster.naru('down'), { message: /failed to stop the cluster completely[^]*cache: target is busy/u });
   await busy.close();
-  t.match(await cluster.naru('down'), /^stopped$/mu, 'the next `down` completes it');
+  t.match(await cluster.naru('down'), /^stopped$/mu, 'the next `down` completes the shutdown');
   t.same(await leftoversOf(cluster), []);
   const left = (await run('ip', ['netns'])).stdout + (await readFile('/proc/self/mountinfo', 'utf8'));
   t.same(

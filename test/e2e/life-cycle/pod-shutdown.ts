@@ -122,7 +122,7 @@ export async function testPodShutdown(t: Test, cluster: ProcessCluster): Promise
     },
   );
 
-  await t.test('Ctrl-C stops pods in the same way, and a second one shortens the stop', async (t) => {
+  await t.test('Ctrl-C stops pods gracefully, and a second Ctrl-C shortens the shutdown', async (t) => {
     const [program, ...args] = cluster.command('up');
     const up = spawn(program, args, { stdio: ['ignore', 'pipe', 2] });
     const exited = once(up, 'exit');

@@ -20,7 +20,7 @@ export async function testStreaming(t: Test, cluster: ProcessCluster): Promise<v
   await cluster.kubectlResult(['apply', '-f', '-'], { input: JSON.stringify(pod) });
   await cluster.kubectl('wait', '--for=condition=Ready', 'pod/web', '--timeout=60s');
 
-  await t.test('exec relays stdin, both outputs and the exit code', async (t) => {
+  await t.test('exec relays stdin, stdout, stderr and the exit code', async (t) => {
     const failed = await cluster.kubectlResult(['exec', 'web', '--', 'sh', '-c', 'echo out; echo err >&2; exit 42'], {
       allowFailure: true,
     });

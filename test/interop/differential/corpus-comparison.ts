@@ -63,7 +63,7 @@ function checkEncoding(
   const sent = new Set(exchanges.map(({ request }) => request.name));
   const wasSent = (place: string): boolean => isComplete || sent.has(place.slice(0, place.lastIndexOf(' @ ')));
   const vanished = [...listed.difference(new Set(single.map(placeOf)))].filter(wasSent);
-  t.same(vanished, [], `${encoding}: every single difference still occurs`);
+  t.same(vanished, [], `${encoding}: every individually listed difference still occurs`);
   // Only the whole corpus in JSON exercises every rule.
   if (isComplete && encoding === 'json') {
     const unused = knownDifferences
