@@ -1,5 +1,5 @@
 #!/bin/bash
-# make-data.sh COMMIT [PART…]: records a release for the tests in this folder. Default: all parts but zeros.
+# make-data.sh COMMIT [PART…]: records a release for the tests in this directory. Default: all parts but zeros.
 #   interface  COMMIT-interface.json  its exports, commands, flags, routes and startCluster() API
 #   data       COMMIT.tar.gz          the data directory of a used cluster: a snapshot of the store and the log after it
 #   backup     COMMIT-backup.tar.gz   a full backup of a cluster that encrypts its Secrets
@@ -11,20 +11,20 @@ set -euo pipefail
 commit=$1
 shift
 [ $# -gt 0 ] || set -- interface data backup volume groups
-folder=$(cd "$(dirname "$0")" && pwd)
+dir=$(cd "$(dirname "$0")" && pwd)
 
 if [ -z "${RELEASE_CHECKOUT:-}" ]; then
   RELEASE_CHECKOUT=$(mktemp -d)
   export RELEASE_CHECKOUT
   trap 'rm -rf "$RELEASE_CHECKOUT"' EXIT
-  git -C "$folder/../.." archive "$commit" | tar -x -C "$RELEASE_CHECKOUT"
+  git -C "$dir/../.." archive "$commit" | tar -x -C "$RELEASE_CHECKOUT"
   cd "$RELEASE_CHECKOUT"
   npm ci --ignore-scripts --no-audit --no-fund
   PATH=$PWD/node_modules/node-linux-$(node -p process.arch)/bin:$PATH
   node scripts/generate.ts
   # The namespaces keep this machine's name, ID, addresses and paths out of the data, and end the clusters with the script.
-  unshare --map-root-user --uts --net --pid --fork --mount-proc "$folder/make-data.sh" "$commit" "$@"
-  ls -l "$folder/$commit"*
+  unshare --map-root-user --uts --net --pid --fork --mount-proc "$dir/make-data.sh" "$commit" "$@"
+  ls -l "$dir/$commit"*
   exit
 fi
 
@@ -39,18 +39,18 @@ done
 naru() { node packages/naru/src/main.ts "$@" --data-dir="$data"; }
 up() { naru up --detach --kv=1 --apiservers=1 --nodes=1 --port-base=27300 "$@"; }
 kubectl() { command kubectl --kubeconfig="$data/admin.kubeconfig" --cache-dir=/mnt/kubectl "$@"; }
-pack() { tar -czf "$folder/$commit$1.tar.gz" --owner=0 --group=0 -C "$data" cluster.json kv-1 "${@:2}"; }
+pack() { tar -czf "$dir/$commit$1.tar.gz" --owner=0 --group=0 -C "$data" cluster.json kv-1 "${@:2}"; }
 
 apply_objects() {
   # The first attempt fails, because the last object's kind is not served yet.
-  kubectl apply -f "$folder/objects.yaml" || true
+  kubectl apply -f "$dir/objects.yaml" || true
   kubectl wait --for=condition=Established crd/ferries.example.com
-  kubectl apply -f "$folder/objects.yaml"
+  kubectl apply -f "$dir/objects.yaml"
   kubectl rollout status deployment/web
 }
 
 record_interface() {
-  node "$folder/public-interface.ts" "$PWD" | node_modules/.bin/oxfmt --stdin-filepath=interface.json > "$folder/$commit-interface.json"
+  node "$dir/public-interface.ts" "$PWD" | node_modules/.bin/oxfmt --stdin-filepath=interface.json > "$dir/$commit-interface.json"
 }
 
 record_data() {
@@ -84,13 +84,13 @@ resources: [{ resources: [secrets], providers: [{ aesgcm: { keys: [{ name: one, 
 END
   up --runtime=hollow --extra-config=apiserver.encryption-provider-config=/mnt/encryption.yaml
   apply_objects
-  naru backup - --full | gzip -9 > "$folder/$commit-backup.tar.gz"
+  naru backup - --full | gzip -9 > "$dir/$commit-backup.tar.gz"
   naru down
 }
 
 record_volume() {
   up --runtime=process
-  kubectl apply -f "$folder/volume-writer.yaml"
+  kubectl apply -f "$dir/volume-writer.yaml"
   kubectl wait --for=jsonpath='{.status.phase}'=Succeeded pod/writer --timeout=60s
   naru down
   pack -volume node-1/local-volumes
@@ -98,17 +98,17 @@ record_volume() {
 
 record_groups() {
   up --runtime=hollow --ip-family=dual --node-group=count=2,name=edge,zone=north,taint=edge=true:NoSchedule
-  kubectl apply -f "$folder/../../examples/gpus.yaml"
+  kubectl apply -f "$dir/../../examples/gpus.yaml"
   kubectl expose deployment/trainer --port=80 --overrides='{"spec":{"ipFamilyPolicy":"RequireDualStack"}}'
   kubectl wait --for=jsonpath='{.status.availableReplicas}'=2 deployment/trainer --timeout=60s
-  kubectl get nodes,services,resourceclaims,pods --output=custom-columns-file="$folder/allocation-columns.txt" > "$data/allocations"
+  kubectl get nodes,services,resourceclaims,pods --output=custom-columns-file="$dir/allocation-columns.txt" > "$data/allocations"
   naru down
   pack -groups allocations
 }
 
 record_zeros() {
   up --runtime=hollow
-  kubectl apply -f "$folder/zero-values.yaml"
+  kubectl apply -f "$dir/zero-values.yaml"
   kubectl rollout status deployment/zero-twice
   # Releases that store zeros roll this out, so two ReplicaSets differ in nothing else.
   kubectl patch deployment/zero-twice --patch='{"spec":{"template":{"spec":{"hostIPC":false}}}}'

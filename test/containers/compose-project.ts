@@ -77,7 +77,7 @@ export class ComposeProject implements AsyncDisposable {
       t.plan(0, 'no Docker engine with Compose answers, and none can be started: that needs Debian and root');
       process.exit(0);
     }
-    const project = new ComposeProject(engine, await mkdtemp(join(engine?.folder ?? tmpdir(), 'naru-compose-')));
+    const project = new ComposeProject(engine, await mkdtemp(join(engine?.dir ?? tmpdir(), 'naru-compose-')));
     t.teardown(async () => await project[Symbol.asyncDispose]());
     return project;
   }

@@ -21,7 +21,7 @@ const START_TIMEOUT_MS = 60_000;
 const RESTART_TIMEOUT_MS = 180_000;
 
 /**
- * Runs the engine in FOLDER, and removes all that it leaves on this machine when it ends, or when who started it has ended, by
+ * Runs the engine in ENGINE_DIR, and removes all that it leaves on this machine when it ends, or when who started it has ended, by
  * whatever way. Its first process takes care of orphans.
  */
 const GUARDIAN = `
@@ -32,13 +32,13 @@ engine=$!
 wait $engine
 wait $engine
 ip link delete "$BRIDGE" 2> /dev/null
-cgroups() { find /sys/fs/cgroup -depth -type d -path "*/$(basename "$FOLDER")*" "$@" 2> /dev/null; }
+cgroups() { find /sys/fs/cgroup -depth -type d -path "*/$(basename "$ENGINE_DIR")*" "$@" 2> /dev/null; }
 for _ in $(seq 100); do
   cgroups -delete
   [ -z "$(cgroups)" ] && break
   sleep 0.1
 done
-rm -rf --one-file-system "$FOLDER" || { sleep 2; rm -rf --one-file-system "$FOLDER"; }
+rm -rf --one-file-system "$ENGINE_DIR" || { sleep 2; rm -rf --one-file-system "$ENGINE_DIR"; }
 `;
 
 export class DockerEngine implements AsyncDisposable {
@@ -47,21 +47,21 @@ export class DockerEngine implements AsyncDisposable {
   /** What compose's network must be called, so that it is deleted with the engine: `com.docker.network.bridge.name`. */
   readonly bridge: string;
   /** Is deleted with the engine. */
-  readonly folder: string;
+  readonly dir: string;
   readonly #programs: string;
   readonly #stop = new AbortController();
   #process: ChildProcess | undefined;
 
-  private constructor(folder: string, programs: string) {
-    this.folder = folder;
+  private constructor(dir: string, programs: string) {
+    this.dir = dir;
     this.#programs = programs;
     this.bridge = `naru-dk${process.pid}`;
     this.env = {
       ...process.env,
       PATH: [join(programs, 'usr', 'bin'), join(programs, 'usr', 'sbin'), process.env['PATH']].join(delimiter),
-      DOCKER_HOST: `unix://${join(folder, 'docker.sock')}`,
-      DOCKER_CONFIG: join(folder, 'config'),
-      TMPDIR: folder,
+      DOCKER_HOST: `unix://${join(dir, 'docker.sock')}`,
+      DOCKER_CONFIG: join(dir, 'config'),
+      TMPDIR: dir,
     };
   }
 
@@ -80,18 +80,15 @@ export class DockerEngine implements AsyncDisposable {
   }
 
   async #start(group: number | undefined): Promise<void> {
-    const folder = this.folder;
-    if (group !== undefined) await chmod(folder, 0o711);
-    await mkdir(join(folder, 'config'));
-    await symlink(
-      join(this.#programs, 'usr', 'libexec', 'docker', 'cli-plugins'),
-      join(folder, 'config', 'cli-plugins'),
-    );
+    const dir = this.dir;
+    if (group !== undefined) await chmod(dir, 0o711);
+    await mkdir(join(dir, 'config'));
+    await symlink(join(this.#programs, 'usr', 'libexec', 'docker', 'cli-plugins'), join(dir, 'config', 'cli-plugins'));
     const flags = [
       `--host=${this.env['DOCKER_HOST']}`,
-      ...['data-root', 'exec-root'].map((name) => `--${name}=${join(folder, name)}`),
-      `--pidfile=${join(folder, 'docker.pid')}`,
-      `--cgroup-parent=/${basename(folder)}`,
+      ...['data-root', 'exec-root'].map((name) => `--${name}=${join(dir, name)}`),
+      `--pidfile=${join(dir, 'docker.pid')}`,
+      `--cgroup-parent=/${basename(dir)}`,
       '--bridge=none',
       '--iptables=false',
       '--ip6tables=false',
@@ -99,7 +96,7 @@ export class DockerEngine implements AsyncDisposable {
       ...(group === undefined ? [] : [`--group=${group}`]),
     ];
     this.#process = spawn('setpriv', ['--pdeathsig=TERM', 'sh', '-c', GUARDIAN, 'sh', ...flags], {
-      env: { ...this.env, FOLDER: folder, BRIDGE: this.bridge },
+      env: { ...this.env, ENGINE_DIR: dir, BRIDGE: this.bridge },
       stdio: ['ignore', 'pipe', 'pipe'],
     });
     let log = '';
@@ -138,7 +135,7 @@ export class DockerEngine implements AsyncDisposable {
   }
 
   async #writeNodeImage(archive: string): Promise<void> {
-    const layer = join(this.folder, 'layer');
+    const layer = join(this.dir, 'layer');
     const local = join(layer, 'usr', 'local');
     const npm = dirname(dirname(await realpath((await onPath('npm')) ?? '')));
     await mkdir(join(local, 'bin'), { recursive: true });

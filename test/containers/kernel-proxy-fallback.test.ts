@@ -45,7 +45,7 @@ for (const { mode, programs, rules } of cases)
     const bin = await mkdtemp(join(tmpdir(), 'naru-proxy-fallback-'));
     t.teardown(async () => await rm(bin, { recursive: true }));
     for (const program of programs) {
-      const paths = (process.env['PATH'] ?? '').split(delimiter).map((folder) => join(folder, program));
+      const paths = (process.env['PATH'] ?? '').split(delimiter).map((dir) => join(dir, program));
       await symlink(paths.find((path) => existsSync(path)) ?? program, join(bin, program));
     }
     const options = { env: { PATH: bin } };

@@ -16,23 +16,23 @@ async function ip(...args: readonly string[]): Promise<void> {
 }
 
 /**
- * Network namespaces that stand for machines, on a switch that leads nowhere else. The data dir of each is a folder of its name. They
+ * Network namespaces that stand for machines, on a switch that leads nowhere else. The data dir of each is a directory of its name. They
  * share the host's processes, /run, cgroups and hostname, unless they are booted.
  */
 export class Machines implements AsyncDisposable {
-  readonly #folder: string;
+  readonly #dir: string;
   readonly #names: readonly string[];
   readonly #systems = new Map<string, MachineSystem>();
   readonly #wereBooted = new Set<string>();
   readonly #releases = new Map<string, string>();
 
-  private constructor(folder: string, names: readonly string[]) {
-    this.#folder = folder;
+  private constructor(dir: string, names: readonly string[]) {
+    this.#dir = dir;
     this.#names = names;
   }
 
-  static async start(folder: string, names: readonly string[]): Promise<Machines> {
-    const machines = new Machines(folder, names);
+  static async start(dir: string, names: readonly string[]): Promise<Machines> {
+    const machines = new Machines(dir, names);
     const middle = machines.namespaceOf('switch');
     await ip('netns', 'add', middle);
     await ip('-n', middle, 'link', 'add', 'br0', 'type', 'bridge');
@@ -65,7 +65,7 @@ export class Machines implements AsyncDisposable {
   }
 
   dataDirOf(machine: string): string {
-    return join(this.#folder, machine);
+    return join(this.#dir, machine);
   }
 
   /** Pulls a machine's cable, or puts it back. */
@@ -114,13 +114,13 @@ export class Machines implements AsyncDisposable {
   #nsenterArguments(machine: string, command: readonly string[]): readonly string[] {
     const system = this.#systems.get(machine);
     // Entering a mount namespace resets the working directory.
-    if (system !== undefined) return [...system.nsenterFlags, 'env', `--chdir=${this.#folder}`, ...command];
+    if (system !== undefined) return [...system.nsenterFlags, 'env', `--chdir=${this.#dir}`, ...command];
     if (this.#wereBooted.has(machine)) throw new Error(`${machine} is powered off`);
     return [`--net=/run/netns/${this.namespaceOf(machine)}`, ...command];
   }
 
   async #run(machine: string, command: readonly string[]): Promise<{ stdout: string; stderr: string }> {
-    return await run('nsenter', this.#nsenterArguments(machine, command), { cwd: this.#folder, maxBuffer: 64 << 20 });
+    return await run('nsenter', this.#nsenterArguments(machine, command), { cwd: this.#dir, maxBuffer: 64 << 20 });
   }
 
   #naruCommand(machine: string, dataDir: string, args: readonly string[]): readonly string[] {
@@ -129,7 +129,7 @@ export class Machines implements AsyncDisposable {
 
   spawn(machine: string, ...command: readonly string[]): ChildProcessByStdio<Writable, Readable, null> {
     const args = this.#nsenterArguments(machine, command);
-    return spawn('nsenter', args, { cwd: this.#folder, stdio: ['pipe', 'pipe', 'inherit'] });
+    return spawn('nsenter', args, { cwd: this.#dir, stdio: ['pipe', 'pipe', 'inherit'] });
   }
 
   async within(machine: string, program: string, ...args: readonly string[]): Promise<string> {
@@ -177,11 +177,11 @@ export class Machines implements AsyncDisposable {
 export async function startMachines(
   t: TAP,
   names: readonly string[],
-): Promise<{ readonly machines: Machines; readonly folder: string; readonly portBase: number }> {
+): Promise<{ readonly machines: Machines; readonly dir: string; readonly portBase: number }> {
   const { portBase } = await reservePortBase();
-  const folder = await mkdtemp(join(tmpdir(), 'naru-machines-'));
-  t.teardown(async () => await rm(folder, { recursive: true, force: true }));
-  const machines = await Machines.start(folder, names);
+  const dir = await mkdtemp(join(tmpdir(), 'naru-machines-'));
+  t.teardown(async () => await rm(dir, { recursive: true, force: true }));
+  const machines = await Machines.start(dir, names);
   t.teardown(async () => await machines[Symbol.asyncDispose]());
-  return { machines, folder, portBase };
+  return { machines, dir, portBase };
 }

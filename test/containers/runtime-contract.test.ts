@@ -33,8 +33,8 @@ import { enterPrivateNetwork } from './private-namespaces.ts';
 const programs = await ensureContainerd();
 // The CNI plugins add a bridge, and turn on IP forwarding.
 if (programs !== undefined) enterPrivateNetwork();
-const folder = mkdtempSync(join(tmpdir(), 'naru-contract-'));
-t.teardown(() => rmSync(folder, { recursive: true, force: true, maxRetries: 20, retryDelay: 50 }));
+const dir = mkdtempSync(join(tmpdir(), 'naru-contract-'));
+t.teardown(() => rmSync(dir, { recursive: true, force: true, maxRetries: 20, retryDelay: 50 }));
 
 let pods = 0;
 
@@ -50,7 +50,7 @@ class TestPod {
     this.config = {
       metadata: { name: uid, uid, namespace: 'default', attempt: 0 },
       hostname: uid,
-      logDirectory: join(folder, 'logs', uid),
+      logDirectory: join(dir, 'logs', uid),
       labels: { 'io.kubernetes.pod.uid': uid },
       annotations: { note: 'kept' },
       hostNetwork: false,
@@ -214,16 +214,16 @@ const cases: Cases = {
 const MIB = 1024 * 1024;
 
 function linuxPods(cgroupRoot: string): LinuxPods {
-  const options = { cgroupRoot, resolvConf: '', seccompProfileRoot: folder, clusterDomain: '', clusterDNS: [] };
-  const podsFolder = join(folder, 'pods');
-  mkdirSync(podsFolder, { recursive: true });
+  const options = { cgroupRoot, resolvConf: '', seccompProfileRoot: dir, clusterDomain: '', clusterDNS: [] };
+  const podsDir = join(dir, 'pods');
+  mkdirSync(podsDir, { recursive: true });
   const cgroups = new PodCgroups({
     root: cgroupRoot,
     runtimeDriver: () => undefined,
     pods: () => [],
     logger: silentLogger(),
   });
-  return new LinuxPods(options, podsFolder, cgroups);
+  return new LinuxPods(options, podsDir, cgroups);
 }
 
 /** Whether it is containerd 2.1 or later: CRI does not tell who can mount images. */
@@ -273,7 +273,7 @@ async function usersAreMapped(t: Test, runtime: RuntimeService): Promise<void> {
   const sandbox = await new TestPod(runtime, limits.sandbox(pod)).start();
   const linux = limits.container(pod, main, { image: { id: '' } });
   const { uids = [], gids = [] } = linux.securityContext.namespaceOptions.usernsOptions ?? {};
-  const data = join(folder, 'data');
+  const data = join(dir, 'data');
   mkdirSync(data);
   const mounts = [{ hostPath: data, containerPath: '/data', readonly: false, uidMappings: uids, gidMappings: gids }];
   const script = 'cat /proc/self/uid_map; touch /data/x; stat -c %u /data/x /bin/busybox';
@@ -342,7 +342,7 @@ async function contract(t: Test, open: () => Promise<OpenedRuntime>, more: Cases
 }
 
 const optionsOf = (name: string, endpoint: string) => ({
-  rootDir: join(folder, name),
+  rootDir: join(dir, name),
   nodeName: 'node-1',
   nodeIP: '127.0.0.1',
   path: '/usr/local/bin:/usr/bin:/bin',
@@ -365,11 +365,11 @@ const plugins = findCniPluginDir();
 const skip = programs === undefined || plugins === undefined ? 'containerd needs root' : false;
 await t.test('containerd meets the contract', { skip }, async (t) => {
   const runFolder = `/run/naru-contract-${process.pid}`;
-  const place = { containerdDir: join(folder, 'containerd'), runFolder, bridge: 'cni0' };
+  const place = { containerdDir: join(dir, 'containerd'), runFolder, bridge: 'cni0' };
   const runtimes = await ContainerRuntimes.prepare([place], { plugins: plugins ?? '', print: console.log });
   const containerd = spawn('containerd', ['--config', join(place.containerdDir, 'config.toml')], { stdio: 'ignore' });
   try {
-    const archive = join(folder, 'busybox.tar');
+    const archive = join(dir, 'busybox.tar');
     await writeBusyboxImage(archive, { name: IMAGE, busybox: programs?.busybox ?? '' });
     await eventually(async () => await importImages(runFolder, archive));
     let features: RuntimeFeatures = { handlers: [] };

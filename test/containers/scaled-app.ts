@@ -61,14 +61,14 @@ export interface Observation {
 export class ScaledApp implements AsyncDisposable {
   readonly name: string;
   readonly #cluster: ProcessCluster;
-  readonly #folder: string;
+  readonly #dir: string;
   readonly #observations: Observation[] = [];
   #watch: ChildProcess | undefined;
 
-  private constructor(cluster: ProcessCluster, name: string, folder: string) {
+  private constructor(cluster: ProcessCluster, name: string, dir: string) {
     this.#cluster = cluster;
     this.name = name;
-    this.#folder = folder;
+    this.#dir = dir;
   }
 
   /** `request`: of each pod's worker, in thousandths of a core; `spec`: of the autoscaler, without its target. */
@@ -78,7 +78,7 @@ export class ScaledApp implements AsyncDisposable {
     options: { readonly request: number; readonly load: number; readonly spec: object },
   ): Promise<ScaledApp> {
     const app = new ScaledApp(cluster, name, await mkdtemp(join(tmpdir(), 'naru-load-')));
-    await mkdir(join(app.#folder, 'pods'), { recursive: true });
+    await mkdir(join(app.#dir, 'pods'), { recursive: true });
     await app.setLoad(options.load);
     const labels = { app: name };
     const container = (called: string, cpu: number, command: readonly string[]): object => ({
@@ -104,7 +104,7 @@ export class ScaledApp implements AsyncDisposable {
                 },
                 container('idle', 1, ['sleep', '100000']),
               ],
-              volumes: [{ name: 'load', hostPath: { path: app.#folder } }],
+              volumes: [{ name: 'load', hostPath: { path: app.#dir } }],
               terminationGracePeriodSeconds: 5,
             },
           },
@@ -124,7 +124,7 @@ export class ScaledApp implements AsyncDisposable {
 
   /** Thousandths of a core that all pods together are to use. */
   async setLoad(cpu: number): Promise<void> {
-    await writeFile(join(this.#folder, 'cpu'), `${cpu}\n`);
+    await writeFile(join(this.#dir, 'cpu'), `${cpu}\n`);
   }
 
   #observe(): void {
@@ -195,6 +195,6 @@ export class ScaledApp implements AsyncDisposable {
         watch.once('close', resolve);
         watch.kill();
       });
-    await rm(this.#folder, { recursive: true, maxRetries: 3 });
+    await rm(this.#dir, { recursive: true, maxRetries: 3 });
   }
 }

@@ -1,7 +1,7 @@
 // The manifests of examples/apps on hollow nodes. test/e2e/kubectl.test.ts applies them with kubectl.
 import t from '@naru/testkit/tap';
 import { startCluster } from '@naru/naru';
-import { appsFolder, checkAppsReady } from './example-apps.ts';
+import { appsDir, checkAppsReady } from './example-apps.ts';
 import { clientPrograms } from '../integration/client-programs.ts';
 
 const DAY_MS = 86_400_000;
@@ -12,7 +12,7 @@ const { kubectl, env } = clientPrograms(cluster.kubeconfigPath, t.testdir());
 await t.test('the example applications apply and become ready', async (t) => {
   // Start at a time of day at which none of their CronJobs is due.
   await cluster.advance(DAY_MS - (cluster.clock.now() % DAY_MS));
-  await cluster.apply(appsFolder);
+  await cluster.apply(appsDir);
   await cluster.advance('3m');
   await t.resolves(checkAppsReady(cluster.kubeconfigPath, env));
 });

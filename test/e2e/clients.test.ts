@@ -21,7 +21,7 @@ import {
 import { clientPrograms } from '../integration/client-programs.ts';
 
 const namespace = 'default';
-const folder = t.testdir();
+const dir = t.testdir();
 using nodePorts = await reservePortBase();
 await using cluster = await ProcessCluster.start({
   flags: [
@@ -33,7 +33,7 @@ await using cluster = await ProcessCluster.start({
     '--extra-config=controller-manager.horizontal-pod-autoscaler-sync-period=2s',
   ],
 });
-const { kubectl, helm, env } = clientPrograms(cluster.kubeconfig, folder);
+const { kubectl, helm, env } = clientPrograms(cluster.kubeconfig, dir);
 const output = async (line: string): Promise<string> => (await kubectl(line)).stdout;
 const create = async (...items: readonly object[]): Promise<unknown> =>
   await kubectl('create -f -', { input: JSON.stringify({ apiVersion: 'v1', kind: 'List', items }) });
@@ -63,10 +63,10 @@ await t.test('kubectl logs, exec, run, debug and cp reach containers', async (t)
   const debug = await kubectl(`debug busy -i --image=x -c looker -- ${look}`, { input: 'it\n' });
   t.match(debug.stdout, /saw it/u);
   t.equal(await output('logs busy -c looker'), 'saw it\n');
-  await writeFile(join(folder, 'file'), 'content');
-  await kubectl(`cp '${folder}/file' busy:copied`);
-  await kubectl(`cp busy:copied '${folder}/back'`);
-  t.equal(await readFile(join(folder, 'back'), 'utf8'), 'content');
+  await writeFile(join(dir, 'file'), 'content');
+  await kubectl(`cp '${dir}/file' busy:copied`);
+  await kubectl(`cp busy:copied '${dir}/back'`);
+  t.equal(await readFile(join(dir, 'back'), 'utf8'), 'content');
 });
 
 await t.test('kubectl proxy and the proxy subresource reach a Service and a node', async (t) => {
@@ -124,7 +124,7 @@ await t.test("helm test runs a pod that reaches the release's Service, and print
     },
   };
   await helm('create demo');
-  await writeFile(join(folder, 'demo', 'templates', 'tests', 'test-connection.yaml'), JSON.stringify(testPod));
+  await writeFile(join(dir, 'demo', 'templates', 'tests', 'test-connection.yaml'), JSON.stringify(testPod));
   await helm('install site demo --set=image.repository=naru.dev/hello,image.tag=1,service.port=8080 --wait');
   const clusterIP = await output('get service site-demo -o jsonpath={.spec.clusterIP}');
   await eventually(async () => equal((await ask(`${clusterIP}:8080`)).outcome, 200));

@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { eventually, runProgram } from '@naru/testkit';
 
-export const appsFolder = join(import.meta.dirname, '..', '..', 'examples', 'apps');
+export const appsDir = join(import.meta.dirname, '..', '..', 'examples', 'apps');
 
 interface Workload {
   readonly kind: string;
@@ -47,8 +47,6 @@ export async function checkAppsReady(kubeconfigPath: string, env = process.env):
 
 /** Applies the manifests until the kinds that they define are served, then waits until their workloads are ready. */
 export async function deployApps(kubeconfigPath: string): Promise<void> {
-  await eventually(
-    async () => await runProgram('kubectl', [`--kubeconfig=${kubeconfigPath}`, 'apply', '-f', appsFolder]),
-  );
+  await eventually(async () => await runProgram('kubectl', [`--kubeconfig=${kubeconfigPath}`, 'apply', '-f', appsDir]));
   await eventually(async () => await checkAppsReady(kubeconfigPath), { deadlineMs: 120_000 });
 }

@@ -5,11 +5,11 @@ import t, { type Test } from '@naru/testkit/tap';
 import { startCluster, type ClusterObject } from '@naru/naru';
 import { newSigningRequest } from '@naru/testkit';
 import { clientPrograms } from '../integration/client-programs.ts';
-import { appsFolder } from './example-apps.ts';
+import { appsDir } from './example-apps.ts';
 
-const folder = t.testdir();
+const dir = t.testdir();
 await using cluster = await startCluster({ nodes: 2 });
-const { kubectl } = clientPrograms(cluster.kubeconfigPath, folder);
+const { kubectl } = clientPrograms(cluster.kubeconfigPath, dir);
 
 interface Step {
   /** kubectl's arguments. */
@@ -188,7 +188,7 @@ await tour('updates, rollouts, authorization checks and node maintenance', [
 ]);
 
 await t.test('edit applies the edited file', async (t) => {
-  const editor = join(folder, 'editor.sh');
+  const editor = join(dir, 'editor.sh');
   await writeFile(editor, '#!/bin/sh\nsed -i "s/a: \\"9\\"/a: \\"10\\"/" "$1"\n', { mode: 0o755 });
   await kubectl('edit configmap settings', { env: { KUBE_EDITOR: editor } });
   t.equal((await kubectl('get configmap settings -o jsonpath={.data.a}')).stdout, '10');
@@ -196,7 +196,7 @@ await t.test('edit applies the edited file', async (t) => {
 
 await t.test('certificate approves and denies requests, and a signed certificate authenticates', async (t) => {
   const jane = await newSigningRequest([{ CN: ['jane'] }, { O: ['devs'] }]);
-  await writeFile(join(folder, 'k'), jane.key);
+  await writeFile(join(dir, 'k'), jane.key);
   const csr = (name: string): object => ({
     apiVersion: 'certificates.k8s.io/v1',
     kind: 'CertificateSigningRequest',
@@ -213,8 +213,8 @@ await t.test('certificate approves and denies requests, and a signed certificate
   t.match((await kubectl('get csr')).stdout, /jane .*Approved[\s\S]*joe .*Denied/u);
   await kubectl('wait csr/jane --for=jsonpath={.status.certificate} --timeout=60s');
   const { stdout: certificate } = await kubectl('get csr jane -o jsonpath={.status.certificate}');
-  await writeFile(join(folder, 'jane.crt'), Buffer.from(certificate, 'base64'));
-  await kubectl(`config set-credentials jane --client-certificate='${folder}/jane.crt' --client-key='${folder}/k'`);
+  await writeFile(join(dir, 'jane.crt'), Buffer.from(certificate, 'base64'));
+  await kubectl(`config set-credentials jane --client-certificate='${dir}/jane.crt' --client-key='${dir}/k'`);
   const { stdout: whoami } = await kubectl('auth whoami --user=jane');
   t.match(whoami, /Username +jane\nGroups +\[devs system:authenticated\]/u);
 });
@@ -236,7 +236,7 @@ await tour('delete', [
 await t.test('apply creates the objects of examples/apps, and changes none of them the second time', async (t) => {
   await using frozen = await startCluster({ time: 'frozen' });
   const { kubectl } = clientPrograms(frozen.kubeconfigPath, t.testdir());
-  const { stderr } = await kubectl(`apply -f '${appsFolder}'`, { allowFailure: true });
+  const { stderr } = await kubectl(`apply -f '${appsDir}'`, { allowFailure: true });
   // As on any cluster, custom resources need a second apply. Fields that naru ignores get a warning.
   const expected = /ensure CRDs are installed first|^resource mapping not found|^Warning: \S+ has no effect: /u;
   t.strictSame(
@@ -249,13 +249,13 @@ await t.test('apply creates the objects of examples/apps, and changes none of th
   // kubectl prints `configured` for some unchanged objects, because it compares lists without their defaults.
   const versions = async (): Promise<readonly string[]> => {
     await frozen.settle();
-    const { items } = JSON.parse((await kubectl(`get -f '${appsFolder}' -o json`)).stdout) as {
+    const { items } = JSON.parse((await kubectl(`get -f '${appsDir}' -o json`)).stdout) as {
       readonly items: readonly ClusterObject[];
     };
     return items.map(({ kind, metadata }) => `${kind} ${metadata.name} ${metadata.resourceVersion}`);
   };
   const before = await versions();
   t.ok(before.length > 150, `${before.length} objects`);
-  await kubectl(`apply -f '${appsFolder}'`);
+  await kubectl(`apply -f '${appsDir}'`);
   t.strictSame(await versions(), before);
 });

@@ -1,4 +1,4 @@
-/** naru as a package: installed from its tarball and from its git URL into empty folders, far from any checkout. */
+/** naru as a package: installed from its tarball and from its git URL into empty directories, far from any checkout. */
 import { chmod, mkdir, mkdtemp, readFile, readdir, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { delimiter, dirname, join, resolve } from 'node:path';
@@ -14,8 +14,8 @@ const { portBase } = await reservePortBase();
 const PACKED_BYTES_MAX = 12e6;
 const INSTALL_TIMEOUT_MS = 600_000;
 
-const folder = await mkdtemp(join(tmpdir(), 'naru-package-'));
-t.teardown(async () => await rm(folder, { recursive: true, force: true }));
+const dir = await mkdtemp(join(tmpdir(), 'naru-package-'));
+t.teardown(async () => await rm(dir, { recursive: true, force: true }));
 
 /** Without the variables that npm sets for this checkout's scripts. */
 const env: NodeJS.ProcessEnv = {
@@ -27,8 +27,8 @@ async function run(cwd: string, program: string, ...args: readonly string[]): Pr
   return (await runProgram(program, args, { cwd, env, timeoutMs: INSTALL_TIMEOUT_MS })).stdout;
 }
 
-async function emptyFolder(name: string): Promise<string> {
-  const path = join(folder, name);
+async function emptyDir(name: string): Promise<string> {
+  const path = join(dir, name);
   await mkdir(path);
   return path;
 }
@@ -75,13 +75,13 @@ async function useCluster(
 }
 
 const commit = (await commitOf(root)).replace(/(?<=^\w{8})\w+/u, '');
-const packed = await run(root, 'npm', 'pack', '--json', `--pack-destination=${folder}`);
+const packed = await run(root, 'npm', 'pack', '--json', `--pack-destination=${dir}`);
 const [{ filename }] = JSON.parse(packed.slice(packed.indexOf('[\n'))) as [{ readonly filename: string }];
-const tarball = join(folder, filename);
+const tarball = join(dir, filename);
 
 await t.test('the tarball, installed globally, runs a cluster', async (t) => {
   t.ok((await stat(tarball)).size < PACKED_BYTES_MAX, 'the tarball is within its size limit');
-  const prefix = await emptyFolder('global');
+  const prefix = await emptyDir('global');
   await run(prefix, 'npm', 'install', '--global', `--prefix=${prefix}`, '--prefer-offline', tarball);
   const installed = join(prefix, 'lib', 'node_modules', 'naru');
   for (const entry of await readdir(installed, { recursive: true, withFileTypes: true }))
@@ -97,13 +97,13 @@ await t.test('the tarball, installed globally, runs a cluster', async (t) => {
       new RegExp(`^${name} \\d.*\\n\\n[^]{0,300}Copyright`, 'mu'),
       `the notices include the license of ${name}`,
     );
-  await useCluster(t, await emptyFolder('anywhere'), join(installed, 'examples'), join(prefix, 'bin', 'naru'));
+  await useCluster(t, await emptyDir('anywhere'), join(installed, 'examples'), join(prefix, 'bin', 'naru'));
 
   const pretend = async (property: string, value: string): Promise<unknown> => {
     const preload = `Object.defineProperty(process, '${property}', { value: ${value} })`;
     const node = ['--import', `data:text/javascript,${preload}`];
     const args = [...node, join(prefix, 'bin', 'naru'), 'up'];
-    const { code, stdout, stderr } = await runProgram(process.execPath, args, { cwd: folder, env, allowFailure: true });
+    const { code, stdout, stderr } = await runProgram(process.execPath, args, { cwd: dir, env, allowFailure: true });
     return [code, stdout + stderr];
   };
   t.strictSame(await pretend('versions', "{ node: '20.20.2' }"), [
@@ -117,14 +117,14 @@ await t.test('the tarball, installed globally, runs a cluster', async (t) => {
 });
 
 await t.test('the tarball, installed into a project without root, tests an operator', async (t) => {
-  await chmod(folder, 0o711);
-  await testInstalledLibrary(t, await emptyFolder('user'), tarball, env);
+  await chmod(dir, 0o711);
+  await testInstalledLibrary(t, await emptyDir('user'), tarball, env);
 });
 
 await t.test('the git URL, installed into a project, runs a cluster and has types', async (t) => {
-  const repository = join(folder, 'naru.git');
-  await run(folder, 'git', 'clone', '--quiet', '--bare', root, repository);
-  const project = await emptyFolder('project');
+  const repository = join(dir, 'naru.git');
+  await run(dir, 'git', 'clone', '--quiet', '--bare', root, repository);
+  const project = await emptyDir('project');
   await writeFile(join(project, 'package.json'), JSON.stringify({ type: 'module' }));
   await run(project, 'npm', 'install', '--prefer-offline', `git+file://${repository}`);
   await useCluster(t, project, join('node_modules', 'naru', 'examples'), 'npx', '--offline', 'naru');

@@ -15,17 +15,17 @@ const commits = {
   '65c707a0': '65c707a0231904016dc1a0a75667d557c6c97dcb',
 } as const;
 
-/** Writes the files of a commit to `folder`. A shallow clone lacks the commit, which is then fetched from its origin. */
-async function checkOut(commit: string, folder: string): Promise<void> {
+/** Writes the files of a commit to `dir`. A shallow clone lacks the commit, which is then fetched from its origin. */
+async function checkOut(commit: string, dir: string): Promise<void> {
   const git = async (cwd: string, ...args: readonly string[]): Promise<string> =>
     (await run('git', args, { cwd })).stdout.trim();
   const source = await git(root, 'cat-file', '-e', commit).then(
     () => root,
     async () => await git(root, 'remote', 'get-url', 'origin'),
   );
-  await git(folder, 'init', '--quiet');
-  await git(folder, 'fetch', '--quiet', '--depth=1', source, commit);
-  await git(folder, 'checkout', '--quiet', commit);
+  await git(dir, 'init', '--quiet');
+  await git(dir, 'fetch', '--quiet', '--depth=1', source, commit);
+  await git(dir, 'checkout', '--quiet', commit);
 }
 
 /**
@@ -38,16 +38,16 @@ export async function ensureRelease(release: keyof typeof commits): Promise<stri
   const main = join(target, 'packages', 'naru', 'src', 'main.ts');
   if (existsSync(main)) return main;
   await mkdir(cache, { recursive: true });
-  const folder = await mkdtemp(`${target}-`);
+  const dir = await mkdtemp(`${target}-`);
   try {
-    await checkOut(commits[release], folder);
-    await run(process.execPath, ['scripts/bootstrap.mjs', 'scripts/bundle.ts'], { cwd: folder });
-    await rename(folder, target).catch((error: unknown) => {
+    await checkOut(commits[release], dir);
+    await run(process.execPath, ['scripts/bootstrap.mjs', 'scripts/bundle.ts'], { cwd: dir });
+    await rename(dir, target).catch((error: unknown) => {
       // Another test may have installed it meanwhile.
       if (!existsSync(main)) throw error;
     });
   } finally {
-    await rm(folder, { recursive: true, force: true });
+    await rm(dir, { recursive: true, force: true });
   }
   return main;
 }

@@ -27,7 +27,7 @@ const patiently = { deadlineMs: 120_000 };
 
 const withOwnPorts = (text: string): string => text.replaceAll(/\b\d{4,5}\b/gu, (each) => String(ports[each] ?? each));
 
-/** A home folder with a fresh checkout, kubectl, jq and etcdctl: the user may be unable to read this checkout. */
+/** A home directory with a fresh checkout, kubectl, jq and etcdctl: the user may be unable to read this checkout. */
 async function makeHome(home: string, etcdctl: string): Promise<void> {
   const checkout = join(home, 'naru');
   const { stdout } = await runProgram('git', ['ls-files', '-z', '--cached', '--others', '--exclude-standard'], {

@@ -23,9 +23,9 @@ const SECURITY_PAGE = 'docs/guides/security.md';
 const identity = { identity: {} };
 const keyNamed = (name: string) => ({ secretbox: { keys: [{ name, secret: randomBytes(32).toString('base64') }] } });
 const [key1, key2] = [keyNamed('key1'), keyNamed('key2')];
-const archive = join(cluster.folder, 'cluster.tar');
+const archive = join(cluster.dir, 'cluster.tar');
 
-const configOf = (machine: string): string => join(cluster.folder, `${machine}-encryption.json`);
+const configOf = (machine: string): string => join(cluster.dir, `${machine}-encryption.json`);
 const encrypting = (machine: string): string =>
   `--extra-config=apiserver.encryption-provider-config=${configOf(machine)}`;
 
@@ -204,7 +204,7 @@ await runScenario(t, cluster, {
       'the superseded state persists across restarts',
     );
     await machines.naru('second', 'backup', 'superseded.db');
-    t.ok(existsSync(join(cluster.folder, 'superseded.db')), 'the superseded store can be backed up');
+    t.ok(existsSync(join(cluster.dir, 'superseded.db')), 'the superseded store can be backed up');
 
     await machines.naru('first', 'up', '--detach');
     await machines.naru('second', 'reset');

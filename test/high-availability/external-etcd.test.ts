@@ -53,7 +53,7 @@ await runScenario(t, cluster, {
       'metrics-server',
       'scheduler',
     ]);
-    t.same(globSync('*/kv-*', { cwd: cluster.folder }), []);
+    t.same(globSync('*/kv-*', { cwd: cluster.dir }), []);
     t.equal((await cluster.members('second')).length, 1, 'etcd has no new member');
     await awaitAllPods(cluster, 'second', application.loadBalancer);
   },

@@ -183,9 +183,9 @@ await runScenario(t, cluster, {
   },
 
   'a backup restores on an empty machine': async (t) => {
-    const file = join(cluster.folder, 'cluster.tar');
+    const file = join(cluster.dir, 'cluster.tar');
     await machines.naru('second', ...(await documented('backup cluster.tar', { 'cluster.tar': file }, BACKUP_PAGE)));
-    const oldKubeconfig = join(cluster.folder, 'old.kubeconfig');
+    const oldKubeconfig = join(cluster.dir, 'old.kubeconfig');
     await copyFile(cluster.kubeconfigOf('second'), oldKubeconfig);
     for (const each of [...controlPlane, ...workers]) await machines.powerOff(each);
     const restore = await documented('restore cluster.tar', { 'cluster.tar': file }, BACKUP_PAGE);

@@ -12,7 +12,7 @@ import { startMachines } from '../containers/machines.ts';
 await requireContainerd(t);
 
 const names = ['first', 'second'] as const;
-const { machines, folder, portBase } = await startMachines(t, names);
+const { machines, dir, portBase } = await startMachines(t, names);
 const naru = async (machine: string, ...args: readonly string[]): Promise<string> =>
   await machines.naru(machine, ...args);
 const kubectl = async (...args: readonly string[]): Promise<string> => await machines.kubectl('first', ...args);
@@ -107,7 +107,7 @@ await t.test('pods on the joined machine and on the first one reach each other',
 });
 
 await t.test('a NetworkPolicy isolates a new pod on the joined machine before it starts', async (t) => {
-  const file = join(folder, 'policy.json');
+  const file = join(dir, 'policy.json');
   const spec = { podSelector: { matchLabels: { app: 'locked' } }, policyTypes: ['Egress'] };
   const policy = { apiVersion: 'networking.k8s.io/v1', kind: 'NetworkPolicy', metadata: { name: 'locked' }, spec };
   await writeFile(file, JSON.stringify(policy));
@@ -144,7 +144,7 @@ await t.test(
     const [token = ''] = (await naru('first', 'token', 'list')).split('\n').at(1)?.split(' ') ?? [];
     await naru('first', 'token', 'delete', token);
     await naru('second', 'down');
-    const [dataDir, moved] = [join(folder, 'second'), join(folder, 'moved')];
+    const [dataDir, moved] = [join(dir, 'second'), join(dir, 'moved')];
     await rename(dataDir, moved);
     try {
       t.match(await machines.naruIn('second', moved, 'join', '--detach'), /second-machine has joined/u);
@@ -156,7 +156,7 @@ await t.test(
       await rename(moved, dataDir);
     }
     t.equal(await machines.networkStateOf('second'), before);
-    t.equal(await readFile(join(folder, 'second', 'node.json'), 'utf8').then((text) => text.includes(token)), false);
+    t.equal(await readFile(join(dir, 'second', 'node.json'), 'utf8').then((text) => text.includes(token)), false);
     t.equal(await naru('second', 'reset'), `deleted ${dataDir}\n`);
   },
 );

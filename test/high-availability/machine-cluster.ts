@@ -26,20 +26,20 @@ function parseTable(text: string): readonly Row[] {
 /** Booted machines that an operator turns into a cluster, and a machine `client` that is no part of it. */
 export class MachineCluster implements AsyncDisposable {
   readonly machines: Machines;
-  readonly folder: string;
+  readonly dir: string;
   readonly #acknowledged = new Set<string>();
 
-  private constructor(machines: Machines, folder: string) {
+  private constructor(machines: Machines, dir: string) {
     this.machines = machines;
-    this.folder = folder;
+    this.dir = dir;
   }
 
   static async boot(names: readonly string[]): Promise<MachineCluster> {
-    const folder = await mkdtemp(join(tmpdir(), 'naru-ha-'));
+    const dir = await mkdtemp(join(tmpdir(), 'naru-ha-'));
     const all = [...names, 'client'];
-    const machines = await Machines.start(folder, all);
+    const machines = await Machines.start(dir, all);
     for (const each of all) await machines.boot(each);
-    return new MachineCluster(machines, folder);
+    return new MachineCluster(machines, dir);
   }
 
   kubeconfigOf(machine: string): string {
@@ -117,7 +117,7 @@ export class MachineCluster implements AsyncDisposable {
     machines: readonly string[],
     kind: 'write' | 'secret' = 'write',
   ): Promise<Readonly<Record<string, Target>>> {
-    const kubeconfig = join(this.folder, 'client.kubeconfig');
+    const kubeconfig = join(this.dir, 'client.kubeconfig');
     await copyFile(this.kubeconfigOf(machines[0] ?? ''), kubeconfig);
     const target = { kind, kubeconfig, namespace: WRITES_NAMESPACE };
     return Object.fromEntries(machines.map((each) => [`API on ${each}`, { ...target, context: `naru-${each}` }]));
@@ -139,8 +139,8 @@ export class MachineCluster implements AsyncDisposable {
   async saveLogs(destination: string): Promise<readonly string[]> {
     await rm(destination, { recursive: true, force: true });
     const report: string[] = [];
-    for (const file of (await Array.fromAsync(glob('*/logs/*', { cwd: this.folder }))).toSorted()) {
-      await cp(join(this.folder, file), join(destination, file));
+    for (const file of (await Array.fromAsync(glob('*/logs/*', { cwd: this.dir }))).toSorted()) {
+      await cp(join(this.dir, file), join(destination, file));
       const lines = (await readFile(join(destination, file), 'utf8')).split('\n');
       const notable = lines.filter((line) => !/^$|^\{"level":[123]0,|level=info/u.test(line)).slice(-LOG_LINES);
       report.push(...notable.map((line) => `${file}: ${line.slice(0, LOG_LINE_LENGTH)}`));
@@ -150,6 +150,6 @@ export class MachineCluster implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.machines[Symbol.asyncDispose]();
-    await rm(this.folder, { recursive: true, force: true });
+    await rm(this.dir, { recursive: true, force: true });
   }
 }

@@ -7,9 +7,9 @@ export function apiserverFlags(options: {
   /** As `Node,RBAC`. */
   readonly authorizationMode: string;
   /** Contains `ca.crt`, `apiserver.crt`, `apiserver.key`, `sa.key` and `tokens.csv`. Default: the working directory. */
-  readonly folder?: string;
+  readonly dir?: string;
 }): readonly string[] {
-  const file = (name: string): string => join(options.folder ?? '', name);
+  const file = (name: string): string => join(options.dir ?? '', name);
   return [
     `--etcd-servers=${options.etcdServers}`,
     `--secure-port=${options.port}`,

@@ -4,7 +4,7 @@ import t from '@naru/testkit/tap';
 import { startCluster, type Cluster } from '@naru/naru';
 import { eventually, runProgram } from '@naru/testkit';
 import { ensureClientGo } from '../../scripts/programs.ts';
-import { appsFolder, deployApps } from '../e2e/example-apps.ts';
+import { appsDir, deployApps } from '../e2e/example-apps.ts';
 
 const root = join(import.meta.dirname, '..', '..');
 const zeroValues = join(root, 'test', 'compat', 'zero-values.yaml');
@@ -69,7 +69,7 @@ await t.test('a read-and-update round trip through client-go replaces no pod', {
 
   const outcomes: Outcome[] = [];
   for (const selection of [
-    ['-f', appsFolder, '-f', zeroValues],
+    ['-f', appsDir, '-f', zeroValues],
     ['pods,rs,controllerrevisions,pvc,endpointslices,nodes', '--all-namespaces'],
   ]) {
     const input = await kubectl(cluster, 'get', ...selection, '--output=json');

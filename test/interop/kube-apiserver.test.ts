@@ -16,12 +16,12 @@ const port = await freePort();
 
 /** kube-apiserver with a token for an admin, and kubectl on it. */
 class KubeApiserver implements AsyncDisposable {
-  readonly #folder: string;
+  readonly #dir: string;
   readonly #child: ChildProcess;
   output = '';
 
-  private constructor(folder: string, child: ChildProcess) {
-    this.#folder = folder;
+  private constructor(dir: string, child: ChildProcess) {
+    this.#dir = dir;
     this.#child = child;
     const note = (chunk: Buffer): void => {
       this.output = (this.output + chunk.toString()).slice(-4000);
@@ -31,10 +31,10 @@ class KubeApiserver implements AsyncDisposable {
   }
 
   static async start(etcdServers: readonly string[]): Promise<KubeApiserver> {
-    const folder = await mkdtemp(join(tmpdir(), 'naru-kube-apiserver-'));
+    const dir = await mkdtemp(join(tmpdir(), 'naru-kube-apiserver-'));
     const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
-    await writeFile(join(folder, 'sa.key'), privateKey.export({ type: 'pkcs1', format: 'pem' }));
-    await writeFile(join(folder, 'tokens.csv'), 'secret,admin,admin,system:masters\n');
+    await writeFile(join(dir, 'sa.key'), privateKey.export({ type: 'pkcs1', format: 'pem' }));
+    await writeFile(join(dir, 'tokens.csv'), 'secret,admin,admin,system:masters\n');
     const child = spawn(
       program,
       [
@@ -49,10 +49,10 @@ class KubeApiserver implements AsyncDisposable {
         '--authorization-mode=RBAC',
         '--service-cluster-ip-range=10.0.0.0/16',
       ],
-      { cwd: folder, stdio: ['ignore', 'pipe', 'pipe'] },
+      { cwd: dir, stdio: ['ignore', 'pipe', 'pipe'] },
     );
     process.once('exit', () => child.kill('SIGKILL'));
-    return new KubeApiserver(folder, child);
+    return new KubeApiserver(dir, child);
   }
 
   /** What kubectl prints. @throws Error with its complaint */
@@ -78,7 +78,7 @@ class KubeApiserver implements AsyncDisposable {
       this.#child.kill('SIGKILL');
       await exited;
     }
-    await rm(this.#folder, { recursive: true, force: true });
+    await rm(this.#dir, { recursive: true, force: true });
   }
 }
 

@@ -46,7 +46,7 @@ function runScheduler(...flags: readonly string[]) {
   };
 }
 
-const written = join(parts.folder, 'written.yaml');
+const written = join(parts.dir, 'written.yaml');
 
 await t.test('the file that kube-scheduler writes gives the default configuration', async (t) => {
   t.equal(await runScheduler(`--write-config-to=${written}`).exited, 0);
@@ -67,7 +67,7 @@ await t.test('the file that kube-scheduler writes gives the default configuratio
 });
 
 await t.test('kube-scheduler accepts the valid files and refuses the invalid ones', async (t) => {
-  const path = join(parts.folder, 'config.yaml');
+  const path = join(parts.dir, 'config.yaml');
   const exitCode = async (text: string) => {
     await writeFile(path, text);
     return await runScheduler(`--config=${path}`, `--write-config-to=${written}`).exited;
@@ -79,7 +79,7 @@ await t.test('kube-scheduler accepts the valid files and refuses the invalid one
 
 /** The names of the plugins that kube-scheduler runs with this file, by extension point. */
 async function upstreamPlugins(text: string): Promise<Record<string, string[]>> {
-  const path = join(parts.folder, 'config.yaml');
+  const path = join(parts.dir, 'config.yaml');
   await writeFile(path, text);
   const log = await runScheduler(`--config=${path}`, `--write-config-to=${written}`, '-v=2').log;
   const [, json = '{}'] = / Plugins=(\{.*\})$/mu.exec(log) ?? [];

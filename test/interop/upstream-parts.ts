@@ -31,14 +31,14 @@ async function kill(child: ChildProcess): Promise<void> {
 }
 
 export class UpstreamParts implements AsyncDisposable {
-  readonly folder: string;
+  readonly dir: string;
   readonly port: number;
   readonly #etcd: Store;
   readonly #children: ChildProcess[] = [];
   readonly #agent = new Agent({ connect: { rejectUnauthorized: false } });
 
-  private constructor(folder: string, etcd: Store, port: number) {
-    this.folder = folder;
+  private constructor(dir: string, etcd: Store, port: number) {
+    this.dir = dir;
     this.#etcd = etcd;
     this.port = port;
     process.once('exit', () => {
@@ -48,8 +48,8 @@ export class UpstreamParts implements AsyncDisposable {
 
   /** Starts etcd, and writes certificates and a kubeconfig. Starts no component. */
   static async prepare(): Promise<UpstreamParts> {
-    const folder = await mkdtemp(join(tmpdir(), 'naru-upstream-'));
-    const parts = new UpstreamParts(folder, await startStore('etcd'), await freePort());
+    const dir = await mkdtemp(join(tmpdir(), 'naru-upstream-'));
+    const parts = new UpstreamParts(dir, await startStore('etcd'), await freePort());
     await parts.#writeCertificates();
     return parts;
   }
@@ -64,12 +64,12 @@ export class UpstreamParts implements AsyncDisposable {
       'front-proxy': await authority.issue({ commonName: 'front-proxy', usages: ['client'] }),
     };
     for (const [name, { cert, key }] of Object.entries(pairs)) {
-      await writeFile(join(this.folder, `${name}.crt`), cert);
-      await writeFile(join(this.folder, `${name}.key`), key);
+      await writeFile(join(this.dir, `${name}.crt`), cert);
+      await writeFile(join(this.dir, `${name}.key`), key);
     }
     const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
-    await writeFile(join(this.folder, 'sa.key'), privateKey.export({ type: 'pkcs1', format: 'pem' }));
-    await writeFile(join(this.folder, 'tokens.csv'), 'secret,bench,bench,system:masters\n');
+    await writeFile(join(this.dir, 'sa.key'), privateKey.export({ type: 'pkcs1', format: 'pem' }));
+    await writeFile(join(this.dir, 'tokens.csv'), 'secret,bench,bench,system:masters\n');
     const base64 = (text: string): string => Buffer.from(text).toString('base64');
     const kubeconfig = {
       apiVersion: 'v1',
@@ -99,15 +99,15 @@ export class UpstreamParts implements AsyncDisposable {
   }
 
   get kubeconfig(): string {
-    return join(this.folder, 'admin.kubeconfig');
+    return join(this.dir, 'admin.kubeconfig');
   }
 
   /** Disposing of the result stops the part early. */
   start(part: Part, by: 'upstream' | 'ours', flags: readonly string[]): AsyncDisposable {
-    const log = openSync(join(this.folder, `${part}.log`), 'a');
+    const log = openSync(join(this.dir, `${part}.log`), 'a');
     const [command, ...first] =
       by === 'upstream' ? [upstreamProgram(part)] : [process.execPath, componentMain(oursOf[part])];
-    const child = spawn(command, [...first, ...flags], { cwd: this.folder, stdio: ['ignore', log, log] });
+    const child = spawn(command, [...first, ...flags], { cwd: this.dir, stdio: ['ignore', log, log] });
     closeSync(log);
     this.#children.push(child);
     return { [Symbol.asyncDispose]: async () => await kill(child) };
@@ -141,7 +141,7 @@ export class UpstreamParts implements AsyncDisposable {
       `--hostname-override=${name}`,
       `--node-ip=${address}`,
       `--address=${address}`,
-      `--root-dir=${join(this.folder, name)}`,
+      `--root-dir=${join(this.dir, name)}`,
       '--container-runtime=hollow',
       '--port=0',
       `--healthz-bind-address=${address}:0`,
@@ -172,7 +172,7 @@ export class UpstreamParts implements AsyncDisposable {
   async logs(): Promise<string> {
     const texts = await Promise.all(
       parts.map(async (name) => {
-        const text = await readFile(join(this.folder, `${name}.log`), 'utf8').catch(() => '');
+        const text = await readFile(join(this.dir, `${name}.log`), 'utf8').catch(() => '');
         return `--- ${name}\n${text.slice(-2000)}`;
       }),
     );
@@ -183,6 +183,6 @@ export class UpstreamParts implements AsyncDisposable {
     await Promise.all(this.#children.map(kill));
     await this.#agent.destroy();
     await this.#etcd[Symbol.asyncDispose]();
-    await rm(this.folder, { recursive: true, force: true });
+    await rm(this.dir, { recursive: true, force: true });
   }
 }

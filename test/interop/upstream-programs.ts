@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { ensureKubernetes } from '../../scripts/programs.ts';
 
-/** The folder of Kubernetes' own control plane and node programs; undefined: they cannot be had here. */
+/** The directory of Kubernetes' own control plane and node programs; undefined: they cannot be had here. */
 const programs = await ensureKubernetes();
 
 /** Why a test that needs Kubernetes' own programs cannot run here; false: it can. */

@@ -68,7 +68,7 @@ await t.test('upstream controllers and scheduler run a Deployment on the naru AP
   await t.test('identity headers are trusted only from the front proxy', async (t) => {
     const ask = async (name: string): Promise<unknown> => {
       const [ca, cert, key] = await Promise.all(
-        ['ca.crt', `${name}.crt`, `${name}.key`].map(async (file) => await readFile(join(parts.folder, file), 'utf8')),
+        ['ca.crt', `${name}.crt`, `${name}.key`].map(async (file) => await readFile(join(parts.dir, file), 'utf8')),
       );
       // Over HTTP/2, undici would join the repeated group headers into one value.
       const agent = new Agent({ allowH2: false, connect: { ca, cert, key } as object });

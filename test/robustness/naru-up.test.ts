@@ -10,7 +10,7 @@ await t.test(
   'a cluster keeps its guarantees under process, disk and node faults',
   { skip: noIsolation ?? false },
   async (t) => {
-    const folder = join(import.meta.dirname, '..', '..', '.cache', 'robustness', 'test');
+    const dir = join(import.meta.dirname, '..', '..', '.cache', 'robustness', 'test');
     const faults = [
       'restartMember',
       'restartApiserver',
@@ -20,7 +20,7 @@ await t.test(
       'hangApiserver',
       'loseNode',
     ];
-    const options: ScenarioOptions = { seed: 1, members: 5, nodes: 3, faults, roundSeconds: 0, logs: folder };
+    const options: ScenarioOptions = { seed: 1, members: 5, nodes: 3, faults, roundSeconds: 0, logs: dir };
     const reports: RoundReport[] = [];
     const code = await runIsolated('rounds.ts', [JSON.stringify(options)], (line) => {
       reports.push(JSON.parse(line) as RoundReport);

@@ -143,9 +143,9 @@ export async function wipeMember(context: Pick<NemesisContext, 'cluster' | 'rand
   await cluster.replace(wiped);
 }
 
-/** Fills the file system of a folder to the last byte. */
-export async function fillDisk(folder: string): Promise<void> {
-  const file = await open(join(folder, 'ballast'), 'a');
+/** Fills the file system of a directory to the last byte. */
+export async function fillDisk(dir: string): Promise<void> {
+  const file = await open(join(dir, 'ballast'), 'a');
   try {
     for (let block = Buffer.alloc(1 << 20); block.length > 0;)
       try {

@@ -31,7 +31,7 @@ export interface ScenarioOptions {
   /** How long a fault lasts: at least, at most. */
   readonly faultMs?: readonly [number, number];
   readonly namespaces?: boolean;
-  /** Each member's data folder is a file system of this size. */
+  /** Each member's data directory is a file system of this size. */
   readonly diskBytes?: number;
   readonly plant?: string;
   readonly clients?: number;
@@ -61,7 +61,7 @@ const PROGRESS_DEADLINE_MS = 60_000;
 const PROGRESS = 30;
 const STEPS_MAX = 2_000_000;
 
-/** Why file systems for data folders cannot be made here; undefined if they can. */
+/** Why file systems for data directories cannot be made here; undefined if they can. */
 export function whyNoMounts(): string | undefined {
   if (process.getuid?.() !== 0) return 'mounting needs root';
   try {

@@ -48,7 +48,7 @@ async function volumes(): Promise<readonly Volume[]> {
 }
 
 /** The volume directories of all nodes. */
-const folders = (): string[] =>
+const volumeDirs = (): string[] =>
   ['node-1', 'node-2'].flatMap((node) => {
     const path = join(cluster.dataDir, node, 'local-volumes');
     return readdirSync(path).map((name) => join(path, name));
@@ -80,7 +80,7 @@ await t.test('each claim gets exactly one volume with the complete data', async 
   await allRun();
   // A file is missing until all of it is written.
   t.same(await eventually(sizes), whole);
-  t.equal(folders().length, COUNT, 'no volume directory was created twice');
+  t.equal(volumeDirs().length, COUNT, 'no volume directory was created twice');
 });
 
 await t.test('the data survives the deletion of its pods', async (t) => {
@@ -103,5 +103,5 @@ await t.test('deleting claims deletes their volumes and no others', async (t) =>
   }
   await eventually(async () => (await volumes()).length === 1, { deadlineMs: 120_000 });
   t.same(await sizes(), { 'disk-0': BYTES });
-  t.equal(folders().length, 1);
+  t.equal(volumeDirs().length, 1);
 });

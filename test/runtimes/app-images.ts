@@ -1,6 +1,6 @@
 /**
  * Images of what Debian packages, for manifests that name public ones: as Docker Hub's of these names, they take the same variables
- * and keep their data in the same folders. All are one layer, each with a start of its own.
+ * and keep their data in the same directories. All are one layer, each with a start of its own.
  */
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -36,7 +36,7 @@ defined('ABSPATH') || define('ABSPATH', __DIR__ . '/');
 require_once ABSPATH . 'wp-settings.php';
 `;
 
-/** By image; each begins as root in a folder that may be empty. A start that was cut off is made up for by the next. */
+/** By image; each begins as root in a directory that may be empty. A start that was cut off is made up for by the next. */
 const starts: Readonly<Record<string, string>> = {
   'wordpress:6-apache': `cd /var/www/html
 if [ ! -e wp-config.php ]; then
@@ -77,11 +77,11 @@ async function digestOf(file: string): Promise<string> {
   return hash.digest('hex');
 }
 
-/** Writes an OCI archive of them for `naru load` into a folder of the caller's. @returns undefined where they cannot be made */
-export async function writeAppImages(folder: string): Promise<string | undefined> {
+/** Writes an OCI archive of them for `naru load` into a directory of the caller's. @returns undefined where they cannot be made */
+export async function writeAppImages(dir: string): Promise<string | undefined> {
   const programs = await ensureDocker();
   if (programs === undefined) return undefined;
-  const [extra, base] = [join(folder, 'extra'), join(folder, 'base.tar')];
+  const [extra, base] = [join(dir, 'extra'), join(dir, 'base.tar')];
   await mkdir(join(extra, 'start'), { recursive: true });
   await writeFile(join(extra, 'start', 'wp-config.php'), wpConfig);
   for (const [i, start] of Object.values(starts).entries())
@@ -96,15 +96,15 @@ export async function writeAppImages(folder: string): Promise<string | undefined
     env: {
       ...process.env,
       PATH: [join(programs, 'usr', 'bin'), join(programs, 'usr', 'sbin'), process.env['PATH']].join(delimiter),
-      TMPDIR: folder,
+      TMPDIR: dir,
     },
   });
-  return await archiveOf(base, folder);
+  return await archiveOf(base, dir);
 }
 
 /** Three images of one layer. */
-async function archiveOf(base: string, folder: string): Promise<string> {
-  const layout = join(folder, 'layout');
+async function archiveOf(base: string, dir: string): Promise<string> {
+  const layout = join(dir, 'layout');
   const blobs = join(layout, 'blobs', 'sha256');
   await mkdir(blobs, { recursive: true });
   const type = (what: string): string => `application/vnd.oci.image.${what}`;
@@ -132,7 +132,7 @@ async function archiveOf(base: string, folder: string): Promise<string> {
   }
   await writeFile(join(layout, 'index.json'), JSON.stringify({ schemaVersion: 2, manifests }));
   await writeFile(join(layout, 'oci-layout'), JSON.stringify({ imageLayoutVersion: '1.0.0' }));
-  const archive = join(folder, 'images.tar');
+  const archive = join(dir, 'images.tar');
   await run('tar', ['-cf', archive, '-C', layout, '.']);
   return archive;
 }

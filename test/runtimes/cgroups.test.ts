@@ -36,15 +36,15 @@ const PAGE_BYTES = 4096;
 const isV2 = existsSync('/sys/fs/cgroup/cgroup.controllers');
 const hasSystemd = existsSync('/run/systemd/system');
 
-const folder = mkdtempSync(join(tmpdir(), 'naru-cgroups-'));
-const place = { containerdDir: join(folder, 'containerd'), runFolder: `/run/${NAME}`, bridge: 'cni0' };
+const dir = mkdtempSync(join(tmpdir(), 'naru-cgroups-'));
+const place = { containerdDir: join(dir, 'containerd'), runFolder: `/run/${NAME}`, bridge: 'cni0' };
 const configFile = join(place.containerdDir, 'config.toml');
 const stack = new AsyncDisposableStack();
 t.teardown(async () => await stack.disposeAsync());
 stack.defer(async () => {
   await killStrayContainers({ runFolder: place.runFolder, cgroup: `/${NAME}` });
   await removeCgroupOrSlice(`/${NAME}`);
-  for (const each of [folder, place.runFolder]) {
+  for (const each of [dir, place.runFolder]) {
     await unmountTree(each);
     await removeTree(each);
   }
@@ -65,7 +65,7 @@ function startContainerd(driver = ''): () => Promise<void> {
 stack.use(await ContainerRuntimes.prepare([place], { plugins: findCniPluginDir() ?? '', print: console.log }));
 let stopContainerd = startContainerd(drivers[0]);
 stack.defer(async () => await stopContainerd());
-const archive = join(folder, 'busybox.tar');
+const archive = join(dir, 'busybox.tar');
 await writeBusyboxImage(archive, { name: IMAGE, busybox: programs.busybox });
 await eventually(
   async () => existsSync(containerdSocket(place.runFolder)) && (await importImages(place.runFolder, archive)),
@@ -81,7 +81,7 @@ const values = parseFlags(flags, [
   '--hostname-override=node-1',
   '--port=0',
   '--healthz-bind-address=',
-  `--root-dir=${join(folder, 'kubelet')}`,
+  `--root-dir=${join(dir, 'kubelet')}`,
   `--container-runtime-endpoint=${containerdSocket(place.runFolder)}`,
   `--cgroup-root=/${NAME}/node-1`,
   '--pod-cidr=10.243.8.0/24',

@@ -160,7 +160,7 @@ await t.test('the tutorial works with the changes that it lists for Compose', as
 });
 
 await t.test('an application from loaded images survives a lost node, a restore and an engine restart', async (t) => {
-  await buildImages(project.build, { folder: dir, flags: project.buildFlags });
+  await buildImages(project.build, { dir, flags: project.buildFlags });
   const loaded = await lines('docker save tickets:1 postgres:17 | docker compose exec -T naru naru load -');
   t.strictSame(
     loaded.toSorted(),

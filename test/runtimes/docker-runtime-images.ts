@@ -14,21 +14,21 @@ const BASH = 'tar -ch /bin/bash $(ldd /bin/bash | grep -o "/[^ ]*") --hard-deref
 /** Gives the engine the cluster's base image, and `shell:1` and `shell:latest` with only bash. @returns an OCI archive of nginx */
 export async function prepareImages(engine: DockerEngine): Promise<string> {
   const docker = new DockerCli(engine.env);
-  const shell = new ShellSession({ cwd: engine.folder, env: engine.env });
+  const shell = new ShellSession({ cwd: engine.dir, env: engine.env });
   const base = baseRecipe();
   let imported: Promise<void> | undefined;
   const importNode = async (): Promise<void> => await (imported ??= engine.importNodeImage('node:24-bookworm-slim'));
   const [baseArchive, nginx] = await Promise.all([
     cachedArchive(base.tag.replace(':', '-'), async (file) => {
       await importNode();
-      const context = join(engine.folder, 'base-context.tar');
+      const context = join(engine.dir, 'base-context.tar');
       await writeFile(context, base.context);
       await runBuild(`docker build --network=host --force-rm --tag=${base.tag} - < ${context}`, { env: engine.env });
       await docker.output(['save', `--output=${file}`, base.tag]);
     }),
     cachedArchive('nginx', async (file) => {
       await importNode();
-      const dir = join(engine.folder, 'registry');
+      const dir = join(engine.dir, 'registry');
       await prepareRegistry(async (command) => await runBuild(command, { env: engine.env }), {
         dir,
         flags: '--network=host',

@@ -39,9 +39,9 @@ if (started === undefined) {
 }
 const engine = started;
 const docker = new DockerCli(engine.env);
-const home = join(engine.folder, 'home');
+const home = join(engine.dir, 'home');
 const installed = join(home, 'lib', 'node_modules', 'naru');
-const asRoot = new ShellSession({ cwd: engine.folder, env: engine.env });
+const asRoot = new ShellSession({ cwd: engine.dir, env: engine.env });
 t.teardown(async () => {
   // The bridges of its networks would outlive the engine.
   await asRoot.type('docker ps -aq | xargs -r docker rm -f; docker network prune -f').catch(() => undefined);
@@ -89,7 +89,7 @@ async function install(): Promise<void> {
   };
   for (const [name, path = ''] of Object.entries(programs))
     await cp(path.trim(), join(home, 'bin', name), { dereference: true });
-  await cp(join(engine.folder, 'config'), join(home, '.docker'), { recursive: true, dereference: true });
+  await cp(join(engine.dir, 'config'), join(home, '.docker'), { recursive: true, dereference: true });
 }
 
 const [nginx] = await Promise.all([prepareImages(engine), install()]);
@@ -104,7 +104,7 @@ const nameOf = async (dataDir: string): Promise<string> =>
 
 /** Serves nginx over TLS on the host's address in the cluster's Docker network. */
 async function startRegistry(): Promise<void> {
-  const dir = join(engine.folder, 'layout');
+  const dir = join(engine.dir, 'layout');
   await asRoot.type(`mkdir ${dir} && tar -xf ${nginx} -C ${dir}`);
   const { cert, key } = await ca.issue(
     { commonName: 'localhost', hosts: ['localhost'], usages: ['server'] },

@@ -22,12 +22,12 @@ const [world, machine] = ['198.51.100.1', '198.51.100.2'] as const;
 const programs = await requireContainerd(t);
 const { portBase } = await reservePortBase();
 
-const folder = await mkdtemp(join(tmpdir(), 'naru-egress-'));
-const dataDir = join(folder, 'data');
+const scratch = await mkdtemp(join(tmpdir(), 'naru-egress-'));
+const dataDir = join(scratch, 'data');
 const name = (what: string): string => `naru-test-${process.pid}-${what}`;
 const ip = async (...args: readonly string[]): Promise<unknown> => await run('ip', args);
 const within = async (what: string, program: string, ...args: readonly string[]): Promise<string> =>
-  (await run('nsenter', [`--net=/run/netns/${name(what)}`, program, ...args], { cwd: folder })).stdout;
+  (await run('nsenter', [`--net=/run/netns/${name(what)}`, program, ...args], { cwd: scratch })).stdout;
 const naruIn = async (dir: string, ...args: readonly string[]): Promise<string> => {
   const main = join(root, 'packages', 'naru', 'src', 'main.ts');
   return await within('machine', process.execPath, main, ...args, `--data-dir=${dir}`);
@@ -35,7 +35,7 @@ const naruIn = async (dir: string, ...args: readonly string[]): Promise<string> 
 const naru = async (...args: readonly string[]): Promise<string> => await naruIn(dataDir, ...args);
 const kubectl = async (...args: readonly string[]): Promise<string> =>
   await within('machine', 'kubectl', `--kubeconfig=${join(dataDir, 'admin.kubeconfig')}`, ...args);
-const moved = join(folder, 'moved');
+const moved = join(scratch, 'moved');
 const forwarding = await readFile('/proc/sys/net/ipv4/ip_forward', 'utf8');
 
 for (const what of ['world', 'machine']) {
@@ -44,10 +44,10 @@ for (const what of ['world', 'machine']) {
 }
 t.teardown(async () => {
   for (const dir of [dataDir, moved]) await naruIn(dir, 'reset').catch(() => undefined);
-  unmountBelow(folder);
+  unmountBelow(scratch);
   internet.kill();
   for (const what of ['world', 'machine']) await ip('netns', 'del', name(what));
-  await rm(folder, { recursive: true, force: true });
+  await rm(scratch, { recursive: true, force: true });
 });
 await ip('-n', name('world'), 'link', 'add', 'eth0', 'type', 'veth', 'peer', 'name', 'eth0', 'netns', name('machine'));
 for (const [what, address] of [['world', world] as const, ['machine', machine] as const]) {
@@ -61,10 +61,10 @@ const toResolver = ['-p', 'udp', '--dport', '53', '-j', 'DNAT', '--to-destinatio
 await within('world', 'iptables', '-t', 'nat', '-A', 'PREROUTING', ...toResolver);
 
 const image = 'registry.example/busybox:1';
-const layout = join(folder, 'layout');
+const layout = join(scratch, 'layout');
 await mkdir(layout);
-await writeBusyboxImage(join(folder, 'image.tar'), { name: image, busybox: programs.busybox });
-await run('tar', ['-xf', join(folder, 'image.tar'), '-C', layout]);
+await writeBusyboxImage(join(scratch, 'image.tar'), { name: image, busybox: programs.busybox });
+await run('tar', ['-xf', join(scratch, 'image.tar'), '-C', layout]);
 const internet = spawn(
   'nsenter',
   [
@@ -126,8 +126,8 @@ await t.test('on a full disk a pulled image is removed, and loaded and built-in 
   const loaded = ['naru.test/loaded:1', byDigest];
   const architecture = imageArchitecture();
   const sources = loaded.map((name, i) => ({ name, architecture, config: {}, files: [{ name: `file-${i}` }] }));
-  await writeFile(join(folder, 'loaded.tar'), imageArchive(...sources));
-  await naru('load', join(folder, 'loaded.tar'));
+  await writeFile(join(scratch, 'loaded.tar'), imageArchive(...sources));
+  await naru('load', join(scratch, 'loaded.tar'));
   await kubectl('delete', 'pod', 'pod');
   await eventually(async () => (await ctr('containers', 'list', '--quiet')) === '', { deadlineMs: 60_000 });
   const log = async (): Promise<string> => await readFile(join(dataDir, 'logs', 'kubelet-1.log'), 'utf8');
@@ -155,7 +155,7 @@ const leftByReset = async (dir: string): Promise<readonly string[]> =>
 
 /** Runs `up`, `down` and `reset` on a copy of the data directory. */
 async function useCopy(t: Test): Promise<void> {
-  const copy = join(folder, 'copy');
+  const copy = join(scratch, 'copy');
   const before = await footprint();
   await run('cp', ['-a', '--one-file-system', dataDir, copy]).catch(() => 'a file of the running cluster has vanished');
   await t.rejects(naruIn(copy, 'up', '--detach'), { message: containing(`in use by the cluster in ${dataDir}`) });
@@ -207,7 +207,7 @@ await t.test('a cluster that was killed is reset from its moved directory, and n
   await useCopy(t);
   await rename(dataDir, moved);
 
-  const disk = join(folder, 'disk');
+  const disk = join(scratch, 'disk');
   await mkdir(disk);
   await writeFile(join(disk, 'file'), 'x');
   const mounts = ['kv-2', 'node-1/local-volumes/own', 'node-1/pods/uid/volumes/csi/mount', 'own'];

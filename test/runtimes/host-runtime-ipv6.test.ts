@@ -9,8 +9,8 @@ import { startMachines } from '../containers/machines.ts';
 import { HostContainerd } from './cri-proxy/host-containerd.ts';
 
 const { busybox } = await requireContainerd(t);
-const { machines, folder, portBase } = await startMachines(t, ['first', 'second']);
-const archive = join(folder, 'busybox.tar');
+const { machines, dir, portBase } = await startMachines(t, ['first', 'second']);
+const archive = join(dir, 'busybox.tar');
 await writeBusyboxImage(archive, { name: BUSYBOX_IMAGE, busybox });
 
 await t.test('--ip-family dual works with --container-runtime-endpoint', async (t) => {
@@ -18,8 +18,10 @@ await t.test('--ip-family dual works with --container-runtime-endpoint', async (
   /** Returns the flags that select the machine's runtime. */
   async function prepare(machine: string, address: string): Promise<readonly string[]> {
     await machines.within(machine, 'ip', 'address', 'add', address, 'dev', 'eth0', 'nodad');
-    const dir = join(folder, `${machine}-containerd`);
-    const { socket, cniConfDir } = stack.use(await HostContainerd.start(dir, machines.namespaceOf(machine), []));
+    const containerdDir = join(dir, `${machine}-containerd`);
+    const { socket, cniConfDir } = stack.use(
+      await HostContainerd.start(containerdDir, machines.namespaceOf(machine), []),
+    );
     stack.defer(async () => {
       await machines.naru(machine, 'reset');
     });

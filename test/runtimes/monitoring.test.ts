@@ -15,12 +15,12 @@ if (programs === undefined) {
   process.exit(0);
 }
 
-const { machines, folder, portBase } = await startMachines(t, ['first', 'worker', 'monitor']);
+const { machines, dir, portBase } = await startMachines(t, ['first', 'worker', 'monitor']);
 const cleanup = new AsyncDisposableStack();
 t.teardown(async () => await cleanup.disposeAsync());
 
 const promtool = join(programs, 'promtool');
-const config = join(folder, 'prometheus');
+const config = join(dir, 'prometheus');
 const pem = join(config, 'monitoring.pem');
 const [first, worker] = ['first', 'worker'].map((each) => `${machines.addressOf(each)}:${portBase + 31}`);
 const kubectl = async (...args: readonly string[]): Promise<string> => await machines.kubectl('first', ...args);
@@ -67,7 +67,7 @@ await t.test('promtool accepts the example, and its alerts pass their tests', as
   await machines.naru('worker', 'join', ...invitation, '--node-name=monitored', '--timeout=5m', '--detach');
 
   await cp(join(import.meta.dirname, '..', '..', 'examples', 'monitoring'), config, { recursive: true });
-  await cp(join(folder, 'first', 'monitoring.pem'), pem);
+  await cp(join(dir, 'first', 'monitoring.pem'), pem);
   for (const [args, expected] of [
     [['check', 'config', 'prometheus.yml'], /valid prometheus config/u],
     [['check', 'rules', 'alerts.yml'], /SUCCESS: 10 rules found/u],

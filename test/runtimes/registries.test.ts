@@ -21,23 +21,23 @@ const DROP_IN = `[plugins."io.containerd.grpc.v1.cri".containerd.runtimes.other]
 runtime_type = "io.containerd.runc.v2"
 `;
 
-const { machines, folder: directory, portBase } = await startMachines(t, ['control', 'joined']);
+const { machines, dir, portBase } = await startMachines(t, ['control', 'joined']);
 
 await t.test('nodes pull from mirrors, insecure registries and private CAs', async (t) => {
   await using stack = new AsyncDisposableStack();
   const control = machines.addressOf('control');
   const kubectl = async (...args: readonly string[]): Promise<string> => await machines.kubectl('control', ...args);
 
-  await mkdir(join(directory, 'layout'));
-  await writeBusyboxImage(join(directory, 'image.tar'), { name: 'any:1', busybox: programs.busybox });
-  await run('tar', ['-xf', 'image.tar', '-C', 'layout'], { cwd: directory });
+  await mkdir(join(dir, 'layout'));
+  await writeBusyboxImage(join(dir, 'image.tar'), { name: 'any:1', busybox: programs.busybox });
+  await run('tar', ['-xf', 'image.tar', '-C', 'layout'], { cwd: dir });
   const ca = await CertificateAuthority.create('registry-ca', Date.now());
   const { cert, key } = await ca.issue(
     { commonName: 'r', hosts: ['localhost', control], usages: ['server'] },
     Date.now(),
   );
   const files = { 'ca.crt': ca.pem.cert, 'tls.crt': cert, 'tls.key': key, 'drop-in.toml': DROP_IN };
-  for (const [name, text] of Object.entries(files)) await writeFile(join(directory, name), text);
+  for (const [name, text] of Object.entries(files)) await writeFile(join(dir, name), text);
   const serve = async (address: string, ...tls: readonly string[]): Promise<void> => {
     const program = [
       process.execPath,
@@ -47,7 +47,7 @@ await t.test('nodes pull from mirrors, insecure registries and private CAs', asy
       ...tls,
     ];
     const child = spawn('nsenter', [`--net=/run/netns/${machines.namespaceOf('control')}`, ...program], {
-      cwd: directory,
+      cwd: dir,
     });
     stack.defer(() => void child.kill());
     await once(child.stdout, 'data');
@@ -64,7 +64,7 @@ await t.test('nodes pull from mirrors, insecure registries and private CAs', asy
     '--containerd-config=drop-in.toml',
   ];
   const cluster = ['--kv=1', '--apiservers=1', '--nodes=1', '--runtime=containerd', `--port-base=${portBase}`];
-  const own = join(directory, 'control', 'containerd-1', 'certs.d');
+  const own = join(dir, 'control', 'containerd-1', 'certs.d');
   await mkdir(join(own, 'own.example'), { recursive: true });
   await writeFile(join(own, 'own.example', 'hosts.toml'), '[host."http://localhost:5000"]\n');
   await mkdir(join(own, 'docker.io'));
@@ -75,7 +75,7 @@ await t.test('nodes pull from mirrors, insecure registries and private CAs', asy
   t.notMatch((await readdir('/run/netns')).join(), `naru-${portBase}-`, 'the refused start leaves no namespaces');
   await removeTree(join(own, 'docker.io'));
   // The options are saved with the contents of their files.
-  for (const name of ['ca.crt', 'drop-in.toml']) await rm(join(directory, name));
+  for (const name of ['ca.crt', 'drop-in.toml']) await rm(join(dir, name));
   await machines.naru('control', 'up', '--detach');
   const [, , ...words] = (await machines.naru('control', 'token', 'create')).trim().split(' ');
   await machines.naru('joined', 'join', ...words, '--detach', '--node-name=joined');
@@ -99,7 +99,7 @@ await t.test('nodes pull from mirrors, insecure registries and private CAs', asy
       return { apiVersion: 'v1', kind: 'Pod', metadata: { name }, spec };
     }),
   ];
-  await writeFile(join(directory, 'pods.json'), JSON.stringify({ apiVersion: 'v1', kind: 'List', items }));
+  await writeFile(join(dir, 'pods.json'), JSON.stringify({ apiVersion: 'v1', kind: 'List', items }));
   await eventually(async () => await kubectl('apply', '-f', 'pods.json'), { deadlineMs: DEADLINE_MS });
   const outcomes = await eventually(
     async () => {

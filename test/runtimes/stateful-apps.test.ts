@@ -20,14 +20,14 @@ const PERIOD_MS = 250;
 const author = { user: 'ada', password: 'ferry-landing' };
 
 await requireContainerd(t);
-const folder = await mkdtemp(join(tmpdir(), 'naru-apps-'));
-const archive = await writeAppImages(folder);
+const dir = await mkdtemp(join(tmpdir(), 'naru-apps-'));
+const archive = await writeAppImages(dir);
 if (archive === undefined) {
-  await rm(folder, { recursive: true });
+  await rm(dir, { recursive: true });
   t.plan(0, 'the images are made of Debian packages, which cannot be had');
   process.exit(0);
 }
-t.teardown(async () => await rm(folder, { recursive: true, force: true }));
+t.teardown(async () => await rm(dir, { recursive: true, force: true }));
 const cluster = await startContainerCluster(t, { nodes: NODES });
 
 const kubectl = async (args: string): Promise<string> => await cluster.kubectl(...args.split(' '));

@@ -37,9 +37,9 @@ exec postgres -c 'listen_addresses=*' -c unix_socket_directories=/tmp
 /** Builds the example's images as its manifest says. `type` runs a command, and `flags` are for `docker build`. */
 export async function buildImages(
   type: (command: string) => Promise<unknown>,
-  options: { readonly folder: string; readonly flags: string },
+  options: { readonly dir: string; readonly flags: string },
 ): Promise<void> {
-  const context = join(options.folder, 'postgres');
+  const context = join(options.dir, 'postgres');
   await mkdir(context);
   for (const [name, text] of Object.entries(postgres)) await writeFile(join(context, name), text);
   await type(`docker build ${options.flags} --tag postgres:17 ${context}`);

@@ -15,7 +15,7 @@ await requireContainerd(t);
 const release = await ensureRelease('3c4077a');
 
 const names = ['first', 'worker'] as const;
-const { machines, folder, portBase } = await startMachines(t, names);
+const { machines, dir, portBase } = await startMachines(t, names);
 const kubectl = async (...args: readonly string[]): Promise<string> => await machines.kubectl('first', ...args);
 const routesOf = async (machine: string): Promise<string> =>
   await machines.within(machine, 'ip', '-4', 'route', 'show', 'table', 'all');
@@ -101,7 +101,7 @@ await t.test('machines that run under release 3c4077a are taken over, and their 
   const [, ...words] = (await machines.naru('first', 'token', 'create')).trim().split(' ');
   await machines.naru('worker', ...words, '--detach', '--node-name=worker');
   for (const each of names) await loadBusybox(async (...args) => await machines.naru(each, ...args));
-  const manifest = join(folder, 'web.json');
+  const manifest = join(dir, 'web.json');
   await writeFile(
     manifest,
     JSON.stringify({ apiVersion: 'v1', kind: 'List', items: [pod('node-1'), pod('worker'), service] }),

@@ -32,11 +32,11 @@ export const DISK = '/disk';
  * survive a reboot. @returns its path
  */
 async function makeInitramfs(
-  folder: string,
+  dir: string,
   machine: VirtualMachine,
   { script, hasDisk }: { readonly script: string; readonly hasDisk: boolean },
 ): Promise<string> {
-  const files = join(folder, 'initial');
+  const files = join(dir, 'initial');
   await rm(files, { recursive: true, force: true });
   for (const each of ['bin', 'dev', 'proc', 'lower', 'upper', 'root', 'modules'])
     await mkdir(join(files, each), { recursive: true });
@@ -76,7 +76,7 @@ exec busybox switch_root /root /bin/sh /script
     maxBuffer: 64 << 20,
     stdio: ['pipe', 'pipe', 'ignore'],
   });
-  const file = join(folder, 'initial.cpio');
+  const file = join(dir, 'initial.cpio');
   await writeFile(file, archive);
   return file;
 }
@@ -135,7 +135,7 @@ async function follow(input: Readable): Promise<readonly string[]> {
 }
 
 /** Boots the machine once, and prints its output. */
-async function boot(machine: VirtualMachine, folder: string, { init, disk }: Boot): Promise<BootOutput> {
+async function boot(machine: VirtualMachine, dir: string, { init, disk }: Boot): Promise<BootOutput> {
   const modules = join('/lib/modules', machine.release);
   const script = `mount -t proc proc /proc
 mount -t sysfs sys /sys
@@ -148,7 +148,7 @@ mount --bind ${join(machine.folder, modules)} ${modules}
 ip link set lo up
 ${init}
 `;
-  const initial = await makeInitramfs(folder, machine, { script, hasDisk: disk !== undefined });
+  const initial = await makeInitramfs(dir, machine, { script, hasDisk: disk !== undefined });
   const options = {
     ...(disk === undefined
       ? { accel: 'tcg,thread=multi', smp: '2' }
@@ -209,12 +209,12 @@ function sourceOf(name: string): string {
 }
 
 /** Bundles tests with their imports, so that they start quickly. */
-async function bundleTests(folder: string, names: readonly string[]): Promise<void> {
+async function bundleTests(dir: string, names: readonly string[]): Promise<void> {
   await build({
     absWorkingDir: root,
     entryPoints: names.map(sourceOf),
     entryNames: '[name]',
-    outdir: folder,
+    outdir: dir,
     outExtension: { '.js': '.mjs' },
     bundle: true,
     platform: 'node',
@@ -229,18 +229,18 @@ async function bundleTests(folder: string, names: readonly string[]): Promise<vo
 }
 
 /** Calls `run` with a temporary directory. */
-async function withMachine<T>(run: (machine: VirtualMachine, folder: string) => Promise<T>): Promise<T> {
+async function withMachine<T>(run: (machine: VirtualMachine, dir: string) => Promise<T>): Promise<T> {
   // Each boot has its own limit.
   t.setTimeout(0);
   const machine = await ensureVirtualMachine();
   // Otherwise `naru up` would build them in the emulator.
   await makeBundles(root);
   await mkdir(join(root, '.cache'), { recursive: true });
-  const folder = await mkdtemp(join(root, '.cache', 'machine-'));
+  const dir = await mkdtemp(join(root, '.cache', 'machine-'));
   try {
-    return await run(machine, folder);
+    return await run(machine, dir);
   } finally {
-    await rm(folder, { recursive: true });
+    await rm(dir, { recursive: true });
   }
 }
 
@@ -265,14 +265,14 @@ interface TestRun {
  * multiply their deadlines and those of their clusters by `SLOWNESS`.
  */
 export async function runTests({ tests, programs = [], args = [], prepare = '', init }: TestRun): Promise<void> {
-  await withMachine(async (machine, folder) => {
+  await withMachine(async (machine, dir) => {
     if (init === 'systemd') await ensureSystemd();
-    await bundleTests(folder, [...tests, ...programs]);
+    await bundleTests(dir, [...tests, ...programs]);
     const commands = tests.map((each) =>
-      testCommand([process.execPath, '--enable-source-maps', join(folder, bundleName(each)), ...args]),
+      testCommand([process.execPath, '--enable-source-maps', join(dir, bundleName(each)), ...args]),
     );
     const script = [guestEnvironment(), prepare, ...commands, `${machine.busybox} poweroff -f`].join('\n');
-    const { results } = await boot(machine, folder, { init: init === 'systemd' ? underSystemd(script) : script });
+    const { results } = await boot(machine, dir, { init: init === 'systemd' ? underSystemd(script) : script });
     for (const [i, name] of tests.entries()) await checkResult(name, results[i]);
   });
 }
@@ -290,19 +290,19 @@ interface RebootRun {
  * @returns the console of the first boot
  */
 export async function runAcrossReboot({ test, fillDisk }: RebootRun): Promise<string> {
-  return await withMachine(async (machine, folder) => {
+  return await withMachine(async (machine, dir) => {
     await ensureSystemd();
-    const [contents, disk] = [join(folder, 'disk'), join(folder, 'disk.img')];
-    await bundleTests(folder, [test]);
+    const [contents, disk] = [join(dir, 'disk'), join(dir, 'disk.img')];
+    await bundleTests(dir, [test]);
     await mkdir(contents);
     // Reading from the disk is faster than reading the host's files.
     await copyFile(process.execPath, join(contents, 'node'));
     await fillDisk(contents);
     execFileSync(await ensureMke2fs(), ['-q', '-t', 'ext4', '-d', contents, disk, '4G']);
     const run = async (phase: string, end: string): Promise<BootOutput> => {
-      const command = testCommand([`${DISK}/node`, join(folder, bundleName(test)), phase]);
+      const command = testCommand([`${DISK}/node`, join(dir, bundleName(test)), phase]);
       const script = [guestEnvironment(), command, `systemctl ${end}`].join('\n');
-      return await boot(machine, folder, { init: underSystemd(script), disk });
+      return await boot(machine, dir, { init: underSystemd(script), disk });
     };
     const first = await run('before', 'reboot');
     if (await checkResult(`${test} before the reboot`, first.results[0]))

@@ -71,8 +71,8 @@ export async function testStreaming(t: Test, cluster: ProcessCluster): Promise<v
   });
 
   await t.test('cp copies a file into a pod and back', async (t) => {
-    const folder = t.testdir();
-    const [up, down] = [join(folder, 'up'), join(folder, 'down')];
+    const dir = t.testdir();
+    const [up, down] = [join(dir, 'up'), join(dir, 'down')];
     const content = Buffer.alloc(5_000_000, 'naru ferries ');
     await writeFile(up, content);
     await cluster.kubectl('cp', up, 'web:inside');

@@ -198,13 +198,11 @@ async function create(
 }
 
 async function startController(side: Side, server: ApiserverUnderTest): Promise<AsyncDisposable> {
-  const path = join(server.folder, 'kubeconfig');
+  const path = join(server.dir, 'kubeconfig');
   const kubeconfig = {
     apiVersion: 'v1',
     kind: 'Config',
-    clusters: [
-      { name: 'test', cluster: { server: server.url, 'certificate-authority': join(server.folder, 'ca.crt') } },
-    ],
+    clusters: [{ name: 'test', cluster: { server: server.url, 'certificate-authority': join(server.dir, 'ca.crt') } }],
     users: [{ name: 'admin', user: { token: 'secret' } }],
     contexts: [{ name: 'test', context: { cluster: 'test', user: 'admin' } }],
     'current-context': 'test',

@@ -36,7 +36,7 @@ const withMutations = [
 const upstreamDefaults = ['--feature-gates=ContainerStopSignals=false'];
 const mutationVersions: Readonly<Record<Side, string>> = { ours: 'v1', upstream: 'v1beta1' };
 
-function flagsOf(side: Side, place: { port: number; etcdServers: string; folder: string }): string[] {
+function flagsOf(side: Side, place: { port: number; etcdServers: string; dir: string }): string[] {
   return [
     ...apiserverFlags({ ...place, authorizationMode: 'RBAC' }),
     '--allow-privileged',
@@ -47,7 +47,7 @@ function flagsOf(side: Side, place: { port: number; etcdServers: string; folder:
 }
 
 /** The configuration that kube-apiserver's recorded answers depend on. */
-export const upstreamSetup = { tokens, flags: flagsOf('upstream', { port: 0, etcdServers: '', folder: '' }) };
+export const upstreamSetup = { tokens, flags: flagsOf('upstream', { port: 0, etcdServers: '', dir: '' }) };
 
 /** Generated once, because an RSA key takes a while. */
 let files: Promise<Readonly<Record<string, string>>> | undefined;
@@ -100,7 +100,7 @@ async function startUpstream(flags: readonly string[], isReady: () => Promise<bo
 /** naru's API server in this process on the in-memory store, or kube-apiserver on etcd, with the same flags. */
 export class ApiserverUnderTest implements AsyncDisposable {
   /** Contains `ca.crt`, `sa.key`, and the `client.crt` and `client.key` of a user. It is deleted on disposal. */
-  readonly folder: string;
+  readonly dir: string;
   readonly storeUrl: string;
   /** The values of the `{{…}}` placeholders in requests. */
   readonly memory = new Memory();
@@ -109,23 +109,23 @@ export class ApiserverUnderTest implements AsyncDisposable {
   #port = 0;
   #resources: AsyncDisposable | undefined;
 
-  private constructor(side: Side, { folder, storeUrl }: { folder: string; storeUrl: string }) {
-    this.folder = folder;
+  private constructor(side: Side, { dir, storeUrl }: { dir: string; storeUrl: string }) {
+    this.dir = dir;
     this.#mutationVersion = mutationVersions[side];
     this.storeUrl = storeUrl;
   }
 
   static async start(side: Side, moreFlags: readonly string[] = []): Promise<ApiserverUnderTest> {
     await using stack = new AsyncDisposableStack();
-    const folder = await mkdtemp(join(tmpdir(), 'naru-differential-'));
-    stack.defer(async () => await rm(folder, { recursive: true, force: true }));
+    const dir = await mkdtemp(join(tmpdir(), 'naru-differential-'));
+    stack.defer(async () => await rm(dir, { recursive: true, force: true }));
     for (const [name, content] of Object.entries(await (files ??= newFiles())))
-      await writeFile(join(folder, name), content);
+      await writeFile(join(dir, name), content);
     const { clientUrl } = stack.use(await startStore(side === 'ours' ? 'in-memory' : 'etcd'));
-    const server = new ApiserverUnderTest(side, { folder, storeUrl: clientUrl });
+    const server = new ApiserverUnderTest(side, { dir, storeUrl: clientUrl });
     const hasOwnAuthorizers = moreFlags.some((flag) => /^--authorization-(?:mode|config)=/u.test(flag));
     const flagsWith = (port: number): string[] => [
-      ...flagsOf(side, { port, etcdServers: clientUrl, folder }).filter(
+      ...flagsOf(side, { port, etcdServers: clientUrl, dir }).filter(
         (flag) => !hasOwnAuthorizers || !flag.startsWith('--authorization-mode='),
       ),
       ...moreFlags,

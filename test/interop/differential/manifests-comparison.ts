@@ -161,8 +161,8 @@ async function askKubectl(cases: readonly Case[], log: (line: string) => void): 
     '--kubeconfig=/dev/null',
     `--server=${server.url}`,
     '--token=secret',
-    `--certificate-authority=${join(server.folder, 'ca.crt')}`,
-    `--cache-dir=${server.folder}`,
+    `--certificate-authority=${join(server.dir, 'ca.crt')}`,
+    `--cache-dir=${server.dir}`,
   ];
   const answers: Answer[] = [];
   for (const { name, text, namespace } of cases) {

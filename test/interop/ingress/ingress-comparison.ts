@@ -121,8 +121,8 @@ class Backend {
   }
 }
 
-function configOf(rival: Rival, place: Ports & { readonly backendPort: number; readonly folder: string }): string {
-  const { port, http2Port, backendPort, folder } = place;
+function configOf(rival: Rival, place: Ports & { readonly backendPort: number; readonly dir: string }): string {
+  const { port, http2Port, backendPort, dir } = place;
   if (rival === 'haproxy')
     return `global
         nbthread 1
@@ -136,10 +136,10 @@ function configOf(rival: Rival, place: Ports & { readonly backendPort: number; r
         bind 127.0.0.1:${http2Port} proto h2
         server pod 127.0.0.1:${backendPort}\n`;
   const temporaryPaths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map(
-    (name) => `${name}_temp_path ${folder}/${name};`,
+    (name) => `${name}_temp_path ${dir}/${name};`,
   );
   // The proxy settings are those of ingress-nginx.
-  return `daemon off; master_process off; pid ${folder}/nginx.pid; events {}
+  return `daemon off; master_process off; pid ${dir}/nginx.pid; events {}
       http { access_log off; ${temporaryPaths.join(' ')}
         map $http_upgrade $connection_upgrade { default upgrade; '' ''; }
         server { listen 127.0.0.1:${port}; listen 127.0.0.1:${http2Port} http2;
@@ -151,13 +151,13 @@ async function startRival(
   rival: Rival,
   backendPort: number,
 ): Promise<Ports & AsyncDisposable & { readonly output: () => string }> {
-  const folder = await mkdtemp(join(tmpdir(), 'naru-ingress-differential-'));
+  const dir = await mkdtemp(join(tmpdir(), 'naru-ingress-differential-'));
   const [port = 0, http2Port = 0] = await freePorts(2);
-  const config = join(folder, 'proxy.conf');
-  await writeFile(config, configOf(rival, { port, http2Port, backendPort, folder }));
+  const config = join(dir, 'proxy.conf');
+  await writeFile(config, configOf(rival, { port, http2Port, backendPort, dir }));
   const program = startProgram(
     rival === 'nginx'
-      ? [await ensureNginx(), '-p', folder, '-e', 'stderr', '-c', config]
+      ? [await ensureNginx(), '-p', dir, '-e', 'stderr', '-c', config]
       : [await ensureHaproxy(), '-f', config],
   );
   return {
@@ -166,7 +166,7 @@ async function startRival(
     output: program.output,
     [Symbol.asyncDispose]: async () => {
       await endProgram(program, 'SIGKILL');
-      await rm(folder, { recursive: true, force: true });
+      await rm(dir, { recursive: true, force: true });
     },
   };
 }
@@ -200,7 +200,7 @@ async function observe(side: Side, cases: readonly Case[]): Promise<Answers[]> {
 
 export const ingressComparison: Comparison<Case, Answers> = {
   name: 'ingress',
-  setup: rivals.map((rival) => configOf(rival, { port: 0, http2Port: 0, backendPort: 0, folder: '' })),
+  setup: rivals.map((rival) => configOf(rival, { port: 0, http2Port: 0, backendPort: 0, dir: '' })),
   requests: corpus,
   observe,
   check(t, exchanges) {

@@ -98,7 +98,7 @@ async function serviceAccountCases(context: Context): Promise<Results> {
     'service-account.name': 'a',
     'service-account.uid': 'u',
   };
-  const legacy = jwt(createPrivateKey(await readFile(join(server.folder, 'sa.key'))), {
+  const legacy = jwt(createPrivateKey(await readFile(join(server.dir, 'sa.key'))), {
     iss: 'kubernetes/serviceaccount',
     sub: 'system:serviceaccount:default:a',
     ...Object.fromEntries(

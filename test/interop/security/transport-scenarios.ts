@@ -103,7 +103,7 @@ async function connectionCases(context: Context): Promise<Results> {
     atLimit.add(summary(await full.request(head('GET', '/version', admin)).ended));
   }
   const [cert = '', key] = await Promise.all(
-    ['crt', 'key'].map(async (each) => await readFile(join(context.server.folder, `client.${each}`), 'utf8')),
+    ['crt', 'key'].map(async (each) => await readFile(join(context.server.dir, `client.${each}`), 'utf8')),
   );
   using certified = await openHttp2(context, { cert, key });
   const digest = new X509Certificate(cert).fingerprint256.replaceAll(':', '').toLowerCase();

@@ -94,14 +94,14 @@ async function fullDisk(context: FaultContext, role: 'leader' | 'follower'): Pro
   const { cluster } = context;
   isolationOf(context);
   const name = await storeMember(context, role);
-  const folder = join(cluster.dataDir, name);
+  const dir = join(cluster.dataDir, name);
   cluster.mayEnd.add(name);
   cluster.note(name);
   cluster.logOf(name);
   const status = async () => (await cluster.status()).processes.find((each) => each.name === name);
   const before = await status();
-  await fillDisk(folder);
-  if (statSync(join(folder, 'ballast')).size === 0) throw new Error('nothing was filled');
+  await fillDisk(dir);
+  if (statSync(join(dir, 'ballast')).size === 0) throw new Error('nothing was filled');
   try {
     await eventually(
       async () => {
@@ -114,7 +114,7 @@ async function fullDisk(context: FaultContext, role: 'leader' | 'follower'): Pro
     );
     await delay(context.durationMs());
   } finally {
-    rmSync(join(folder, 'ballast'));
+    rmSync(join(dir, 'ballast'));
   }
   const said = cluster.logOf(name).map(({ msg, err }) => `${msg}: ${err?.message}`);
   if (!said.some((each) => each.includes('ENOSPC')))

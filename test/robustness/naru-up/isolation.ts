@@ -27,7 +27,7 @@ export function whyNoIsolation(): string | undefined {
 }
 
 /**
- * Runs a script of this folder to its end, in namespaces of its own where that is possible: no packet leaves them, and their
+ * Runs a script of this directory to its end, in namespaces of its own where that is possible: no packet leaves them, and their
  * processes and mounts end with them, however they end. `onLine` hears its output. @returns its exit status
  */
 export async function runIsolated(
@@ -36,8 +36,8 @@ export async function runIsolated(
   onLine: (line: string) => void,
 ): Promise<number> {
   const undo = new Undo();
-  const folder = mkdtempSync(join(tmpdir(), 'naru-rob-'));
-  undo.add(() => rmSync(folder, { recursive: true, force: true }));
+  const dir = mkdtempSync(join(tmpdir(), 'naru-rob-'));
+  undo.add(() => rmSync(dir, { recursive: true, force: true }));
   const command = [process.execPath, join(import.meta.dirname, script), ...args];
   const isolated = whyNoIsolation() === undefined;
   // The shell is the namespace's first process, which takes care of orphans.
@@ -45,7 +45,7 @@ export async function runIsolated(
   const [program = '', ...programArgs] = isolated ? ['unshare', ...UNSHARE, 'sh', '-c', setUp, ...command] : command;
   const child = spawn(program, programArgs, {
     stdio: ['ignore', 'pipe', 'inherit'],
-    env: { ...process.env, TMPDIR: folder, ...(isolated ? { [MARK]: '1' } : {}) },
+    env: { ...process.env, TMPDIR: dir, ...(isolated ? { [MARK]: '1' } : {}) },
   });
   // What is not isolated cleans up after itself.
   undo.add(() => child.kill(isolated ? 'SIGKILL' : 'SIGTERM'));
@@ -73,14 +73,14 @@ export class Isolation {
     return process.env[MARK] === undefined ? undefined : new Isolation();
   }
 
-  /** Makes the folder a file system of its own. */
-  mount(folder: string, bytes: number): void {
-    mkdirSync(folder, { recursive: true, mode: 0o700 });
-    execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${bytes},mode=700`, 'naru-rob', folder]);
+  /** Makes the directory a file system of its own. */
+  mount(dir: string, bytes: number): void {
+    mkdirSync(dir, { recursive: true, mode: 0o700 });
+    execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${bytes},mode=700`, 'naru-rob', dir]);
   }
 
-  unmount(folder: string): void {
-    execFileSync('umount', ['--lazy', folder]);
+  unmount(dir: string): void {
+    execFileSync('umount', ['--lazy', dir]);
   }
 
   /**
