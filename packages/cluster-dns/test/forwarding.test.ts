@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import packet from 'dns-packet';
 import { Registry } from 'prom-client';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { parseFlags, silentLogger, systemClock, type Clock, type HostPort } from '@naru/component';
 import { testEnvironment, VirtualClock } from '@naru/testkit';
 import { flags, toOptions } from '../src/flags.ts';
@@ -151,7 +151,7 @@ await t.test('the cache ignores the case of a name, but not the type, EDNS, DO, 
     answers: [{ data: '192.0.2.1' }],
   });
   t.equal(upstream.queries, queries.length);
-  t.match(await registry.metrics(), `coredns_cache_hits_total{type="success"} ${queries.length + 1}`);
+  t.match(await registry.metrics(), containing(`coredns_cache_hits_total{type="success"} ${queries.length + 1}\n`));
 });
 
 await t.test("a cached response has no other client's cookie, rotates its addresses and fits the client", async (t) => {

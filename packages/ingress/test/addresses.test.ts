@@ -57,7 +57,7 @@ await t.test('a wildcard bind address covers the extra addresses, and may be beh
   await listeners.openStandardPorts();
   t.same([...redirectPorts.keys()].slice(2), [`${OWN}:80`, `${OWN}:443`]);
   t.same(redirectPorts.get('0.0.0.0:6448')?.(), { http: 6448, https: 16_449 });
-  t.match(status('127.0.0.1'), { ports: { 1: { port: 16_449 } } });
+  t.match(status('127.0.0.1'), { ports: tcp(80, 16_449) });
 });
 
 await t.test('only connections to pods come from the pod network address', async (t) => {

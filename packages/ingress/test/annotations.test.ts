@@ -4,7 +4,7 @@ import { createSecureServer, createServer as createH2cServer } from 'node:http2'
 import { createServer as createTlsServer } from 'node:https';
 import { newSelfSignedCertificate } from '@naru/component/self-signed-certificate';
 import { settle } from '@naru/testkit';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { IngressFixture, nginx, rule, type RequestOptions } from './ingress-fixture.ts';
 
 const fixture = await IngressFixture.start();
@@ -58,7 +58,7 @@ await t.test('use-regex tries the longest path first, and a path that is not RE2
   t.equal((await fixture.get('regex', '/u/12')).seen?.service, 'v2');
   t.match((await fixture.get('regex', '/u/12x')).seen, { service: 'v1', url: '/u/12x' });
   t.equal((await fixture.get('regex', `/${'a'.repeat(10_000)}b`)).status, 404, 'no backtracking');
-  t.match(await fixture.warning('regex', 'InvalidPath'), '"/(?!u)" is not served');
+  t.match(await fixture.warning('regex', 'InvalidPath'), containing('"/(?!u)" is not served'));
 });
 
 await t.test('the work of regular expressions is bounded', async (t) => {
@@ -69,7 +69,7 @@ await t.test('the work of regular expressions is bounded', async (t) => {
   t.equal((await fixture.get('costly', '/b)')).seen?.service, 'v2', 'an alternative with another prefix');
   const many = Object.fromEntries(Array.from({ length: 60 }, (_, i) => [`/${i}/x{1000}`, 'v1']));
   await expose('many', { 'use-regex': 'true' }, many);
-  t.match(await fixture.warning('many', 'InvalidPath'), 'too complex together');
+  t.match(await fixture.warning('many', 'InvalidPath'), /too complex together$/u);
   await expose('huge', { 'use-regex': 'true' }, { '/(xyz){1000}': 'v1' });
   t.match(await fixture.warning('huge', 'InvalidPath'), /: too complex$/u);
 });
@@ -163,7 +163,7 @@ await t.test('CORS answers preflights and marks responses for allowed origins on
       origin,
     );
   }
-  t.match(await fixture.warning('cors', 'InvalidAnnotation'), '"app.test" is not SCHEME://HOST');
+  t.match(await fixture.warning('cors', 'InvalidAnnotation'), containing('"app.test" is not SCHEME://HOST'));
 });
 
 /** Starts a session, and returns its first answer and the options that continue it. */
@@ -251,7 +251,7 @@ await t.test('a canary needs a main Ingress in its namespace', async (t) => {
   await fixture.apply('other/stray', { rules }, nginx({ canary: 'true', 'canary-weight': '100' }));
   t.equal((await fixture.get('mine')).seen?.service, 'v1');
   t.equal((await fixture.get('alone')).status, 404);
-  t.match(await fixture.warning('stray', 'CanaryIgnored'), 'needs an Ingress in its namespace');
+  t.match(await fixture.warning('stray', 'CanaryIgnored'), /needs an Ingress in its namespace/u);
 });
 
 await t.test('other annotations of controllers and invalid values get events, and the Ingress is served', async (t) => {
@@ -283,7 +283,7 @@ await t.test('other annotations of controllers and invalid values get events, an
     },
   );
   t.equal((await fixture.get('noisy')).status, 200);
-  t.match(await fixture.warning('noisy', 'UnsupportedAnnotation'), unknown.join(', '));
+  t.same((await fixture.warning('noisy', 'UnsupportedAnnotation')).split(': ').at(-1)?.split(', '), unknown);
   t.match(await fixture.warning('noisy', 'InvalidAnnotation'), /proxy-body-size: must be a size .*, not "8 MB"/u);
   t.same(await fixture.warnings('quiet'), []);
   await expose('later', { canary: 'perhaps' });

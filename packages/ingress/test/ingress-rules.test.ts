@@ -2,7 +2,7 @@
 import { customResourceDefinitions, endpointSlices, ingressClasses, services, type IngressClass } from '@naru/api';
 import { newSelfSignedCertificate } from '@naru/component/self-signed-certificate';
 import { eventually, settle } from '@naru/testkit';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { gatewayClasses, gateways, httpRoutes, referenceGrants } from '../src/plan/gateway/objects.ts';
 import { IngressFixture, rule, to } from './ingress-fixture.ts';
 
@@ -130,7 +130,7 @@ await t.test('hosts, paths, classes and balancing', async (t) => {
     const bucket = { host: 'bucket', http: { paths: [{ path: '/icons', pathType: 'Prefix', backend }] } };
     await fixture.apply('bucket', { rules: [rule('bucket', { '/': 'prefix' }), bucket] });
     t.same([await served(fixture, 'bucket', '/icons/a'), await served(fixture, 'bucket')], [503, 'prefix']);
-    t.match(await fixture.warning('bucket', 'UnsupportedBackend'), 'spec.rules[1].http.paths[0].backend');
+    t.match(await fixture.warning('bucket', 'UnsupportedBackend'), containing('spec.rules[1].http.paths[0].backend'));
   });
 
   await t.test('the Ingress that loses a path conflict gets an event', async (t) => {
@@ -141,7 +141,7 @@ await t.test('hosts, paths, classes and balancing', async (t) => {
       { 'nginx.ingress.kubernetes.io/use-regex': 'true' },
     );
     t.equal(await served(fixture, 'taken'), 'exact');
-    t.match(await fixture.warning('second', 'PathConflict'), 'default/first');
+    t.match(await fixture.warning('second', 'PathConflict'), /is served by the older Ingress default\/first,/u);
     t.same(await fixture.warnings('first'), []);
   });
 
@@ -163,7 +163,10 @@ await t.test('hosts, paths, classes and balancing', async (t) => {
       });
     await fixture.apply('typo', { rules: [rule('typo', { '/': 'typo' })] });
     for (let i = 0; i < 4; i++) t.equal(await served(fixture, 'typo'), 'typo');
-    t.match(await fixture.warning('typo', 'InvalidEndpoints'), 'EndpointSlice bad-0 has the invalid port 80800');
+    t.match(
+      await fixture.warning('typo', 'InvalidEndpoints'),
+      containing('EndpointSlice bad-0 has the invalid port 80800'),
+    );
   });
 });
 
@@ -240,7 +243,7 @@ await t.test('ExternalName and FQDN backends', async (t) => {
     await using fixture = await IngressFixture.start();
     await expose(fixture, 'outside', 'localhost', await fixture.echo('outside'));
     t.equal(await served(fixture, 'outside'), 503);
-    t.match(await fixture.warning('outside', 'InvalidEndpoints'), '--enable-external-name-services');
+    t.match(await fixture.warning('outside', 'InvalidEndpoints'), /--enable-external-name-services$/u);
     t.same(await podsBesideFqdn(fixture), [0, 0]);
   });
 

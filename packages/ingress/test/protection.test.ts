@@ -2,7 +2,7 @@
 import { secrets } from '@naru/api';
 import { systemClock } from '@naru/component';
 import { settle } from '@naru/testkit';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { verifyPassword } from '../src/basic-auth/password-hashes.ts';
 import { PasswordVerifier, QUEUED_CHECKS_MAX } from '../src/basic-auth/password-verifier.ts';
 import { parsePasswordHash } from '../src/plan/request/htpasswd.ts';
@@ -80,7 +80,7 @@ await t.test('the Secret is followed as it appears, changes and disappears', asy
     t.equal(await status('map', '/', login('ann')), expected);
   };
   t.equal(await status('map', '/', login('ann')), 503);
-  t.match(await fixture.warning('map', 'InvalidAuthSecret'), 'Secret default/map does not exist');
+  t.match(await fixture.warning('map', 'InvalidAuthSecret'), containing('Secret default/map does not exist'));
   await fixture.secret('map', { ann: `${hashes.apr1}\n` });
   await becomes(200);
   const options = { namespace: 'default' };
@@ -178,7 +178,10 @@ await t.test('protection that cannot be applied means 503 and an event', async (
     await fixture.apply(`closed-${i}`, { rules: [rule(`closed-${i}`, { '/': 'app' })] }, annotations);
   for (const [i, annotations] of cases.entries()) {
     t.equal(await status(`closed-${i}`, '/', login('sha')), 503, JSON.stringify(annotations));
-    t.match(await fixture.warning(`closed-${i}`, ''), 'Requests get 503 because');
+    t.match(
+      await fixture.warning(`closed-${i}`, ''),
+      /^(?:UnsupportedProtection|InvalidAnnotation): Requests get 503 because /u,
+    );
   }
   await expose('off', { 'enable-modsecurity': 'false', 'auth-tls-verify-client': 'off', 'configuration-snippet': '' });
   t.equal(await status('off'), 200, 'protection that is switched off');

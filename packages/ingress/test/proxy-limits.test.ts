@@ -84,7 +84,7 @@ await t.test('a stalled upload gets 408, and a slow one goes on', async (t) => {
   stream.resume().write('ab');
   await (await accept(backend)).until(/ab$/u);
   await clock.advance(limits.CLIENT_STALL_TIMEOUT_MS);
-  t.match(await response, [{ ':status': 408 }]);
+  t.match((await response)[0], { ':status': 408 });
   await ended;
   await clock.advance(limits.TIMED_OUT_CLOSE_MS);
   await closed;

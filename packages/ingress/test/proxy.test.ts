@@ -9,7 +9,7 @@ import type { TLSSocket } from 'node:tls';
 import * as grpc from '@grpc/grpc-js';
 import { newSelfSignedCertificate } from '@naru/component/self-signed-certificate';
 import { eventually, RawHttp2Client } from '@naru/testkit';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { accept, cannedBackend, http2Request, Peer, TestProxy, toBytes } from './proxy-fixture.ts';
 
 const proxy = await TestProxy.start();
@@ -47,7 +47,10 @@ await t.test('repeated headers and trailers reach an HTTP/2 client', async (t) =
   const twice = `${'x-content-type-options: nosniff|'.repeat(2)}set-cookie: a=1|set-cookie: b=2|`;
   const { status, headers } = await overHttp2(`${ok}${twice}content-length: 2||ok`);
   t.equal(status, 200);
-  t.match(headers.join(' '), 'nosniff x-content-type-options nosniff set-cookie a=1 set-cookie b=2 server naru');
+  t.match(
+    headers.join(' '),
+    containing('nosniff x-content-type-options nosniff set-cookie a=1 set-cookie b=2 server naru'),
+  );
   t.match(await overHttp2(`${chunked}0|etag: a|etag: b||`), { body: 'ok', trailers: { etag: 'a' }, code: 0 });
 });
 
@@ -90,7 +93,7 @@ await t.test('bytes beyond ASCII in reason phrases and headers pass unchanged', 
     '9|content-disposition: NAME||',
   ]) {
     const response = `${ok}content-length: ${body.replace('NAME', korean)}`;
-    t.match(await proxy.http1(await canned(response)), `|content-disposition: ${korean}|`);
+    t.match(await proxy.http1(await canned(response)), containing(`|content-disposition: ${korean}|`));
     t.ok((await overHttp2(response)).headers.includes(korean));
   }
   t.match(echoed(await proxy.http1(echo, 'GET /app', `x-name: ${korean}||`)), { headers: { 'x-name': [korean] } });
@@ -119,7 +122,7 @@ await t.test('unusual responses are forwarded, and ambiguous ones get 502', asyn
     t.same([result.status, result.body, result.code], [status, body ?? result.body, 0], name);
   }
   const tidied = await proxy.http1(await canned(`${ok}x-a : 1|\t2|connection: x-b|x-b: 1|content-length: 0||`));
-  t.match(tidied, `${ok}x-a: 1 2|server: naru|content-length: 0|`);
+  t.match(tidied, containing(`${ok}x-a: 1 2|server: naru|content-length: 0|`));
   t.match(await overHttp2('HTTP/1.1 799 Odd|content-length: 0||'), { status: 799 });
   const head = await overHttp2(`${ok}content-length: 7||`, 'HEAD');
   t.match(head.headers.join(' '), /^:status 200 .*content-length 7/u);
@@ -127,9 +130,8 @@ await t.test('unusual responses are forwarded, and ambiguous ones get 502', asyn
 
 await t.test('Early Hints reach HTTP/2 clients only', async (t) => {
   const host = await canned(`HTTP/1.1 103 Early Hints|link: </a.css>||${ok}content-length: 0||`);
-  t.match(await once(session.request({ ':authority': host }).resume(), 'headers'), [
-    { ':status': 103, link: '</a.css>' },
-  ]);
+  const [hints]: unknown[] = await once(session.request({ ':authority': host }).resume(), 'headers');
+  t.match(hints, { ':status': 103, link: '</a.css>' });
   t.match(await proxy.http1(host), /^HTTP\/1.1 200 /u);
 });
 
@@ -189,13 +191,8 @@ await t.test('an upload that the client aborts does not look complete', async (t
 await t.test('the headers of an event stream are sent before the first event', async (t) => {
   const host = await proxy.serve(createServer((_request, response) => response.flushHeaders()));
   t.match(await proxy.open(`GET / HTTP/1.1|host: ${host}||`).until(/\|\|/u), /^HTTP\/1.1 200 /u);
-  t.match(
-    await once(
-      session.request({ ':authority': host }).on('error', () => undefined),
-      'response',
-    ),
-    [{ ':status': 200 }],
-  );
+  const stream = session.request({ ':authority': host }).on('error', () => undefined);
+  t.match((await once(stream, 'response'))[0], { ':status': 200 });
 });
 
 await t.test('the backend sees the path and host that were matched', async (t) => {
@@ -267,7 +264,7 @@ await t.test('an upgrade offer that is not accepted opens no tunnel', async (t) 
     const refused = proxy.open(`${head}GET /smuggled HTTP/1.1||`);
     const pod = await accept(backend);
     pod.send(`HTTP/1.1 ${response}||`);
-    t.match(await refused.closed, `HTTP/1.1 ${status} `);
+    t.equal((await refused.closed).split(' ', 2).join(' '), `HTTP/1.1 ${status}`);
     t.notMatch(await pod.closed, /smuggled/u);
   }
 });

@@ -202,7 +202,7 @@ await t.test('responses are streamed, and an aborted response is an error', asyn
   upload.push('go');
   t.equal(String((await chunks.next()).value), ' last');
   upload.push(null);
-  await t.rejects(get(host, '/broken'));
+  await t.rejects(get(host, '/broken'), { code: 'UND_ERR_SOCKET' });
 });
 
 await t.test('WebSockets', async (t) => {

@@ -1,6 +1,6 @@
 // Several announcers on one API server and a virtual clock. Their hosts are simulated, including the lifetimes of addresses.
 import assert from 'node:assert/strict';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import {
   endpointSlices,
   keyOf,
@@ -213,8 +213,12 @@ await t.test(
     t.equal(lan.host(holder).addresses.length, 100);
     t.equal(lan.server.revision - before, 10);
     t.equal(lan.host(holder).arps.filter((each) => each === ADDRESS).length, 3);
-    t.match(lan.events, [`NodeAssigned: announcing ${ADDRESS} from node "${holder}"`]);
-    t.equal(lan.events.length, 100);
+    t.match(
+      lan.events,
+      Array.from({ length: 100 }, (_, i) =>
+        containing(`NodeAssigned: announcing 192.0.2.${100 + i} from node "${holder}"`),
+      ),
+    );
   },
 );
 
@@ -294,10 +298,11 @@ await t.test('a node that cannot assign the address leaves it to another', async
   lan.host('a').isBroken = true;
   await lan.pass(3000);
   await lan.assertHeldBy('b');
-  t.match(
-    lan.events.join('\n'),
+  t.match(lan.events, [
+    /^NodeAssigned: .* from node "a"/u,
     'FailedToAnnounce: node "a" cannot announce the address: Error: Operation not permitted',
-  );
+    /^NodeAssigned: .* from node "b"/u,
+  ]);
 });
 
 await t.test('with externalTrafficPolicy Local, the address follows the ready endpoint', async (t) => {

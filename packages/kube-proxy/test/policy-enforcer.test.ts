@@ -7,7 +7,7 @@ import { parseFlags } from '@naru/component';
 import { readNetworkPolicyState, recordSandboxAddress, writeNetworkPolicyState } from '@naru/node';
 import { eventually, FakeApiServer, testEnvironment, VirtualClock } from '@naru/testkit';
 import { Registry } from 'prom-client';
-import t, { type Test } from '@naru/testkit/tap';
+import t, { containing, type Test } from '@naru/testkit/tap';
 import { flags, toOptions } from '../src/flags.ts';
 import { start } from '../src/index.ts';
 import { ProxyMetrics } from '../src/metrics.ts';
@@ -96,7 +96,7 @@ await t.test('the whole table is rewritten within the sync period', async (t) =>
   await sync();
   t.ok(health.isReady);
   const [first] = kernel.transactions.splice(0);
-  t.match(first, 'ip daddr 10.244.0.0/24 drop');
+  t.match(first, containing('ip daddr 10.244.0.0/24 drop'));
   await clock.advance(31_000);
   t.equal(kernel.transactions[0], first);
 });
@@ -135,11 +135,11 @@ await t.test("a reused address is listed once its former pod and that pod's flow
   t.equal(await owner(), undefined);
   await client.delete(pods, 'old', { namespace });
   await sync();
-  t.match(kernel.transactions.join(), `${ADDRESS} : goto`);
+  t.match(kernel.transactions.join(), containing(`${ADDRESS} : goto`));
   // The next write starts after this one has published.
   await createPod(pod('other', '10.244.0.9'));
   await sync();
-  t.match(kernel.transactions.join(), '10.244.0.9');
+  t.match(kernel.transactions.join(), /\b10\.244\.0\.9\b/u);
   t.same(kernel.deleted, [ADDRESS]);
   t.equal(await owner(), undefined);
   deletion.resolve();
@@ -186,9 +186,9 @@ await t.test('a pod is covered at the address that the kubelet records, until it
     return (await owner()) === uid;
   });
   t.ok(clock.monotonic() - startMs < 10_000, 'the change of the file causes the sync, before the periodic one');
-  t.match(kernel.transactions.join(), `ingress-pods { ${ADDRESS} : goto`);
+  t.match(kernel.transactions.join(), containing(`ingress-pods { ${ADDRESS} : goto`));
   await update({ metadata: { labels: { app: 'b' } } });
-  t.match(kernel.transactions.join(), `ingress-pods { ${ADDRESS} : accept`, 'its labels are followed');
+  t.match(kernel.transactions.join(), containing(`ingress-pods { ${ADDRESS} : accept`), 'its labels are followed');
   await update({ status: { podIP: ADDRESS } });
   t.same([kernel.transactions, kernel.deleted], [[], []], 'the same address in the status changes nothing');
   await update({ status: { podIP: '10.244.0.3' } });
@@ -227,7 +227,7 @@ await t.test('an invalid policy gets a warning event, and the rules of other pol
   t.ok(health.isReady);
   const message = 'spec.ingress[0] is invalid and allows no traffic: port 65536 is not between 1 and 65535';
   t.same(events, [{ name: 'high-ports', type: 'Warning', reason: 'InvalidNetworkPolicy', message }]);
-  t.match(kernel.transactions[0], 'tcp dport 443 accept');
+  t.match(kernel.transactions[0], containing('tcp dport 443 accept'));
   t.notMatch(kernel.transactions[0], '1024');
 });
 

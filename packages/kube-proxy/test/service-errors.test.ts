@@ -88,8 +88,14 @@ await t.test('ports above 65535 are reported and skipped', async (t) => {
   const local = { type: 'LoadBalancer', externalTrafficPolicy: 'Local' };
   await cluster.add('health', { ...local, clusterIP, healthCheckNodePort: 320_000 }, port);
   await cluster.add('slice', { clusterIP: otherIP }, 80_800);
-  t.match(await cluster.warning('health', 'InvalidValueIgnored'), 'spec.healthCheckNodePort 320000 must be between');
-  t.match(await cluster.warning('slice', 'InvalidValueIgnored'), 'EndpointSlice slice-1: port 80800 must be between');
+  t.equal(
+    await cluster.warning('health', 'InvalidValueIgnored'),
+    'ignoring invalid values: spec.healthCheckNodePort 320000 must be between 1 and 65535',
+  );
+  t.equal(
+    await cluster.warning('slice', 'InvalidValueIgnored'),
+    'ignoring invalid values: EndpointSlice slice-1: port 80800 must be between 1 and 65535',
+  );
   t.equal(await ask(otherIP), 'ECONNREFUSED');
   await assertAnswers(clusterIP, 'a');
 });
@@ -102,7 +108,7 @@ await t.test('a cluster IP stays with its Service while others claim it, and aft
   await cluster.add('b', { clusterIP: otherIP, externalIPs: [clusterIP] }, b);
   await cluster.add('c', { clusterIP: `${prefix}102`, type: 'LoadBalancer' }, b, { balancerIP: clusterIP });
   for (const name of ['b', 'c'])
-    t.match(await cluster.warning(name, 'AddressConflict'), 'is the cluster IP of another Service');
+    t.match(await cluster.warning(name, 'AddressConflict'), /is the cluster IP of another Service$/u);
   t.equal(await ask(clusterIP), 'a');
   for (const name of ['c', 'b']) await cluster.client.delete(services, name, { namespace: 'default' });
   await assertAnswers(otherIP, 'ECONNREFUSED');
@@ -130,7 +136,8 @@ await t.test('no Service takes a port of the control plane on the host’s addre
     balancerIP: `${prefix}111`,
   });
   await cluster.add('balancer', { ...spec, clusterIP: otherIP }, target, { balancerIP: '127.0.0.1' });
-  for (const name of ['external', 'balancer']) t.match(await cluster.warning(name, 'AddressConflict'), 'is reserved');
+  for (const name of ['external', 'balancer'])
+    t.match(await cluster.warning(name, 'AddressConflict'), /is reserved for the cluster's components$/u);
   for (const own of [clusterIP, otherIP, `${prefix}111`]) await assertAnswers(own, 'pod', port);
   t.same(
     new Set(await Promise.all(Array.from({ length: 30 }, async () => await ask('127.0.0.1', port)))),

@@ -149,8 +149,10 @@ await t.test('unknown pods, unsupported selectors and unauthenticated clients ar
   t.match(await ask('/namespaces/other/pods'), { status: 200, body: { items: [] } });
   t.match(await ask('/pods/web-1'), { status: 404 });
   t.match(await ask('/pods?fieldSelector=spec.nodeName%3Dx'), { status: 400 });
-  await t.rejects(ask('/pods', {}), 'without a certificate');
-  await t.rejects(ask('/pods', kubeletIdentity), 'with an untrusted certificate');
+  // In TLS 1.3 the client's handshake ends first, so it may see the closed connection instead of the alert.
+  const refused = { code: /^(?:ERR_SSL_\w+_ALERT_\w+|ECONNRESET|EPIPE|UND_ERR_SOCKET)$/u };
+  await t.rejects(ask('/pods', {}), refused, 'without a certificate');
+  await t.rejects(ask('/pods', kubeletIdentity), refused, 'with an untrusted certificate');
 });
 
 await t.test('instances on several machines share the APIService', async (t) => {

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseFlags } from '@naru/component';
 import { testEnvironment } from '@naru/testkit';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { defaultConfig, parseConfig } from '../src/config/config.ts';
 import { flags, toOptions } from '../src/flags.ts';
 import type { Profile } from '../src/framework/framework.ts';
@@ -123,9 +123,8 @@ await t.test('arguments of plugins take effect', (t) => {
   const enforced = profileWith('NodeAffinity', `{ addedAffinity: { ${required} } }`);
   t.match(place(enforced, {}), { kind: 'fits', nodeName: 'a' });
   const away = newFramework(enforced).schedule(infoOf(), cacheOf([{ name: 'b' }]));
-  t.match(away, {
-    diagnosis: { rejections: new Map([['b', { reasons: [/didn't match scheduler-enforced node affinity/u] }]]) },
-  });
+  const reasons = ["node(s) didn't match scheduler-enforced node affinity"];
+  t.match(away, { diagnosis: { rejections: new Map([['b', { code: 'UnschedulableAndUnresolvable', reasons }]]) } });
 
   const gpu = { 'example.com/gpu': '2' };
   t.match(place(profileWith('NodeResourcesFit', '{}'), gpu), { kind: 'unschedulable' });
@@ -152,8 +151,8 @@ await t.test('arguments of plugins take effect', (t) => {
 
 await t.test('files are accepted and refused as by kube-scheduler', (t) => {
   for (const [name, text] of Object.entries(validConfigs)) t.doesNotThrow(() => parseConfig(text), name);
-  for (const [name, [text, message]] of Object.entries(invalidConfigs))
-    t.throws(() => parseConfig(text), { name: 'UsageError', message }, name);
+  for (const [name, [text, field]] of Object.entries(invalidConfigs))
+    t.throws(() => parseConfig(text), { name: 'UsageError', message: containing(field) }, name);
   t.end();
 });
 

@@ -1,6 +1,6 @@
 // Device allocation beyond what kube-scheduler 1.34 can confirm: limits, failures, and the features that are beta in 1.36.
 import { deviceClasses, nodes, pods, resourceClaims, resourceSlices } from '@naru/api';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { defaultConfig } from '../src/config/config.ts';
 import { SimulatedCluster } from './simulated-cluster.ts';
 
@@ -8,6 +8,8 @@ const driver = 'gpu.example.com';
 const times = <T>(count: number, make: (i: number) => T): T[] => Array.from({ length: count }, (_, i) => make(i));
 const exactly = (fields: object = {}) => ({ exactly: { deviceClassName: 'gpu', ...fields } });
 const numa = (int: number) => ({ attributes: { numa: { int } } });
+const cannotAllocate = /^0\/1 nodes are available: 1 cannot allocate all claims\. /u;
+const timedOut = /^0\/1 nodes are available: 1 timed out trying to allocate devices\. /u;
 
 class GpuCluster extends SimulatedCluster implements AsyncDisposable {
   readonly #cleanup = new AsyncDisposableStack();
@@ -57,7 +59,7 @@ await t.test('a burst of pods gets each device once, also if a write fails', asy
   await cluster.settle();
   const outcomes = [];
   for (const name of names) outcomes.push(await cluster.outcome(name));
-  const placed = outcomes.filter((each) => each?.includes('cannot allocate all claims') === false);
+  const placed = outcomes.filter((each) => each !== undefined && !cannotAllocate.test(each));
   t.same(new Set(placed), new Set(['a d0', 'a d1', 'b d0', 'b d1']));
   t.equal(placed.length, 4);
 });
@@ -81,7 +83,7 @@ await t.test('asking for one device too many does not try every permutation', as
     times(32, () => exactly()),
     [{ matchAttribute: `${driver}/numa` }],
   );
-  t.match(await cluster.outcome('p'), '1 cannot allocate all claims');
+  t.match(await cluster.outcome('p'), cannotAllocate);
 });
 
 await t.test('a search without a shortcut gives up on that node, and goes on to the next', async (t) => {
@@ -92,7 +94,7 @@ await t.test('a search without a shortcut gives up on that node, and goes on to 
     times(16, () => exactly()),
     [{ distinctAttribute: `${driver}/numa` }],
   );
-  t.match(await cluster.outcome('p'), '1 timed out trying to allocate devices');
+  t.match(await cluster.outcome('p'), timedOut);
   cluster.addDevices('b', times(16, numa));
   t.match(await cluster.outcome('p'), /^b d0 /u);
 });
@@ -110,7 +112,7 @@ await t.test('a claim holds at most 32 devices', async (t) => {
   cluster.addPod('fallback', [{ firstAvailable }]);
   t.equal(await cluster.outcome('fallback'), 'a d0');
   cluster.addPod('all', [exactly({ allocationMode: 'All' })]);
-  t.match(await cluster.outcome('all'), 'number of requested devices 40 exceeds the claim limit of 32');
+  t.match(await cluster.outcome('all'), containing('number of requested devices 40 exceeds the claim limit of 32'));
 });
 
 await t.test('a pool is used only while it is complete and its names are unique', async (t) => {
@@ -119,11 +121,11 @@ await t.test('a pool is used only while it is complete and its names are unique'
   cluster.addDevices('a', [{}], { pool });
   cluster.addPod('one', [exactly()]);
   cluster.addPod('all', [exactly({ allocationMode: 'All', adminAccess: true })]);
-  t.match(await cluster.outcome('one'), 'cannot allocate all claims');
-  t.match(await cluster.outcome('all'), `resource pool ${driver}/a is currently being updated`);
+  t.match(await cluster.outcome('one'), cannotAllocate);
+  t.match(await cluster.outcome('all'), containing(`resource pool ${driver}/a is currently being updated`));
   cluster.addDevices('a', [{}], { slice: 'second', pool });
-  t.match(await cluster.outcome('one'), 'cannot allocate all claims');
-  t.match(await cluster.outcome('all'), `resource pool ${driver}/a is currently invalid`);
+  t.match(await cluster.outcome('one'), cannotAllocate);
+  t.match(await cluster.outcome('all'), containing(`resource pool ${driver}/a is currently invalid`));
   cluster.addDevices('a', [{ name: 'd1' }], { slice: 'second', pool });
   t.equal(await cluster.outcome('one'), 'a d0');
   t.equal(await cluster.outcome('all'), 'a d0 d1');
@@ -147,7 +149,7 @@ await t.test('partitions share counters, which the search gives back when it bac
   );
   t.equal(await cluster.outcome('pair'), 'a d0 d3');
   cluster.addPod('next', [exactly()]);
-  t.match(await cluster.outcome('next'), 'cannot allocate all claims');
+  t.match(await cluster.outcome('next'), cannotAllocate);
   cluster.delete(resourceClaims, 'pair');
   t.equal(await cluster.outcome('next'), 'a d0');
 });
@@ -168,7 +170,7 @@ await t.test('claims share a device until its capacity is used up', async (t) =>
     { shareID: String, consumedCapacity: { memory: '4Gi' } },
   ]);
   cluster.addPod('r', needing('2Gi'));
-  t.match(await cluster.outcome('r'), 'cannot allocate all claims');
+  t.match(await cluster.outcome('r'), cannotAllocate);
 });
 
 await t.test('binding waits for the binding conditions, and takes another device if they fail', async (t) => {
@@ -214,7 +216,7 @@ await t.test('identical shared devices are not tried in every order', async (t) 
     'p',
     times(13, () => exactly()),
   );
-  t.match(await cluster.outcome('p'), '1 cannot allocate all claims');
+  t.match(await cluster.outcome('p'), cannotAllocate);
 });
 
 await t.test('listing the candidates of a huge claim counts toward the limit of the search', async (t) => {
@@ -229,5 +231,5 @@ await t.test('listing the candidates of a huge claim counts toward the limit of 
     times(32, () => ({ firstAvailable })),
     times(32, (i) => ({ matchAttribute: `${driver}/a${i}` })),
   );
-  t.match(await cluster.outcome('p'), '1 timed out trying to allocate devices');
+  t.match(await cluster.outcome('p'), timedOut);
 });

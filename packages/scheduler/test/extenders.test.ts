@@ -98,7 +98,7 @@ await t.test('a pod that an extender rejects reports the reasons, and is retried
   await cluster.createPod({ name: 'plain' });
   t.match(await boundNode(cluster, 'plain'), /[ab]/u, 'it is not asked about other pods');
   await cluster.createPod({ name: 'learner', requests: { 'example.com/gpu': '1' } });
-  t.match(await firstFailure(cluster), '0/2 nodes are available: 1 has no GPU, 1 no GPU is free.');
+  t.match(await firstFailure(cluster), /^0\/2 nodes are available: 1 has no GPU, 1 no GPU is free\. preemption: /u);
   await cluster.createNode({ name: 'new' });
   t.equal(await boundNode(cluster, 'learner'), 'new');
 });

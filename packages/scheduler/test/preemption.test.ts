@@ -80,7 +80,7 @@ await t.test('preemption looks at the cluster once, however many victims there a
   const before = cache.nodes.map((node) => [node.requested.milliCpu, node.pods.size]);
   const preemption = preempt(framework, pod, result.diagnosis, cache, []);
   t.equal(prepared, 1);
-  t.match(preemption, { kind: 'nominated', victims: { length: 5 } });
+  t.equal(preemption.kind === 'nominated' && preemption.victims.length, 5);
   t.same(
     cache.nodes.map((node) => [node.requested.milliCpu, node.pods.size]),
     before,

@@ -58,7 +58,11 @@ for (const resource of ['services', 'endpointslices', 'nodes'])
     isDown = false;
     // The rules of other modes are looked up after the first write.
     await eventually(async () => (await node.read('calls')).includes('iptables-save'));
-    t.match(await node.read('rules'), 'delete table ip kube-proxy', 'stale rules are removed even without any Service');
+    t.match(
+      await node.read('rules'),
+      /^delete table ip kube-proxy$/mu,
+      'stale rules are removed even without any Service',
+    );
     await t.resolves(eventually(async () => (await node.status('/readyz')) === 200));
   });
 
