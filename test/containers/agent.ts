@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { extname, join } from 'node:path';
 import type { Request } from './namespace-agent.ts';
 
-/** A process in a network namespace, which does what it is asked. */
+/** Controls a process in a network namespace: see namespace-agent.ts. */
 export class Agent implements AsyncDisposable {
   readonly #child: ChildProcess;
   readonly #waiting = new Map<number, { resolve: (text: string) => void; reject: (error: Error) => void }>();

@@ -92,7 +92,7 @@ export class ComposeProject implements AsyncDisposable {
     await eventually(async () => await this.type(`curl -sf -m 5 ${args}`), patiently);
   readonly naru = async (...args: readonly string[]): Promise<string> =>
     await this.type(`docker compose exec -T naru naru ${args.join(' ')} < /dev/null`);
-  /** What `docker compose up` would have shown. */
+  /** The output that an attached `docker compose up` would have shown. */
   readonly terminal = async (): Promise<string> => await this.type('docker compose logs naru');
   readonly build = async (command: string): Promise<void> => await runBuild(command, { cwd: this.dir, env: this.#env });
 

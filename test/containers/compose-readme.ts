@@ -28,7 +28,7 @@ async function underTraffic(during: () => Promise<void>): Promise<{ served: numb
  */
 export async function followReadme(t: Test, { shell, type, lines, answer }: ComposeProject): Promise<void> {
   let up: Terminal | undefined;
-  /** What each command must show; all others must succeed. */
+  /** Checks for specific commands. All other commands only have to succeed. */
   const expected: readonly (readonly [RegExp, (t: Test, command: string) => Promise<unknown>])[] = [
     [
       /^docker compose up$/u,

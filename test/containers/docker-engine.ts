@@ -21,8 +21,8 @@ const START_TIMEOUT_MS = 60_000;
 const RESTART_TIMEOUT_MS = 180_000;
 
 /**
- * Runs the engine in ENGINE_DIR, and removes all that it leaves on this machine when it ends, or when who started it has ended, by
- * whatever way. Its first process takes care of orphans.
+ * Runs the engine in ENGINE_DIR, and cleans up the machine when the engine or the test process exits for any reason. Its PID 1 reaps
+ * orphans.
  */
 const GUARDIAN = `
 trap 'exec > /dev/null 2>&1; kill -KILL $engine' TERM
@@ -44,7 +44,7 @@ rm -rf --one-file-system "$ENGINE_DIR" || { sleep 2; rm -rf --one-file-system "$
 export class DockerEngine implements AsyncDisposable {
   /** With these, `docker` and `docker compose` use this engine. */
   readonly env: NodeJS.ProcessEnv;
-  /** What compose's network must be called, so that it is deleted with the engine: `com.docker.network.bridge.name`. */
+  /** The `com.docker.network.bridge.name` for Compose's network. A bridge with this name is deleted with the engine. */
   readonly bridge: string;
   /** Is deleted with the engine. */
   readonly dir: string;
@@ -65,7 +65,7 @@ export class DockerEngine implements AsyncDisposable {
     };
   }
 
-  /** `group` is the ID of a group that may use the engine. @returns undefined where there can be none */
+  /** `group` is the ID of a group that may use the engine. @returns undefined if this machine cannot run one */
   static async start({ group }: { readonly group?: number } = {}): Promise<DockerEngine | undefined> {
     const programs = await ensureDocker();
     if (programs === undefined) return undefined;

@@ -1,4 +1,4 @@
-// What depends on the IP families of the host, in a network namespace without a route out.
+// Behavior that depends on the host's IP families, in a network namespace without a route out.
 import { join } from 'node:path';
 import t from '@naru/testkit/tap';
 import { parseFlags } from '@naru/component';

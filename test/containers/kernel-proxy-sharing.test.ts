@@ -69,8 +69,8 @@ async function apply(spec: Spec, endpoints: Endpoints, extras: Extras = {}): Pro
   await put('services', service);
 }
 
-/** Who answers, without the client address that the server saw. */
-const who =
+/** The name of the endpoint that answers, without the client address that it saw. */
+const responder =
   (agent: Agent, ...target: Parameters<Agent['ask']>) =>
   async (): Promise<string> =>
     (await agent.ask(...target)).split(' ')[0] ?? '';
@@ -80,7 +80,7 @@ let markers = 0;
 async function settled(): Promise<void> {
   const address = `10.96.1.${++markers}`;
   await apply({ clusterIP: address }, [remote], { name: `marker-${markers}` });
-  await answers(who(pod1, address), 'two');
+  await answers(responder(pod1, address), 'two');
 }
 
 async function launch(mode: ProxyMode, flags: readonly string[] = [], binary = program): Promise<void> {
@@ -99,8 +99,8 @@ const restricted: Spec = {
 
 /** Checks that the load balancer serves pod1 and not the external client. */
 async function isRestricted(): Promise<void> {
-  await answers(who(pod1, balancerIP), 'two');
-  await answers(who(client, balancerIP), 'silence');
+  await answers(responder(pod1, balancerIP), 'two');
+  await answers(responder(client, balancerIP), 'silence');
 }
 
 /** Waits until the output of a command has no line that matches. */
@@ -168,20 +168,20 @@ for (const mode of modes) {
 
   await t.test(`${mode}: NodePorts answer on the mode's default addresses`, async (t) => {
     await apply({ type: 'NodePort', ports: [{ port: 80, protocol: 'TCP', nodePort: 30_030 }] }, [remote]);
-    await answers(who(client, nodeIP, 30_030), 'two');
-    await answers(who(client, secondIP, 30_030), mode === 'nftables' ? 'ECONNREFUSED' : 'two');
-    await answers(who(node, '127.0.0.1', 30_030), mode === 'iptables' ? 'two' : 'ECONNREFUSED');
+    await answers(responder(client, nodeIP, 30_030), 'two');
+    await answers(responder(client, secondIP, 30_030), mode === 'nftables' ? 'ECONNREFUSED' : 'two');
+    await answers(responder(node, '127.0.0.1', 30_030), mode === 'iptables' ? 'two' : 'ECONNREFUSED');
     if (mode !== 'iptables') return;
     t.match(await sh('iptables-save'), /-A INPUT -j KUBE-FIREWALL\n.*-A KUBE-FIREWALL ! -s 127\S+ -d 127.* -j DROP/su);
     await launch(mode, ['--iptables-localhost-nodeports=false']);
-    await answers(who(node, '127.0.0.1', 30_030), 'ECONNREFUSED');
+    await answers(responder(node, '127.0.0.1', 30_030), 'ECONNREFUSED');
   });
 
   await t.test(`${mode}: UDP flows keep an endpoint that still serves, and follow its port`, async (t) => {
     const spec = { ports: [{ port: 53, protocol: 'UDP' }] };
     const flows = async (): Promise<string> => {
       const asks = Array.from({ length: 12 }, (_, i) =>
-        who(client, clusterIP, 53, { protocol: 'udp', from: 5300 + i }),
+        responder(client, clusterIP, 53, { protocol: 'udp', from: 5300 + i }),
       );
       return (await Promise.all(asks.map(async (ask) => await ask()))).join();
     };
@@ -259,16 +259,16 @@ for (const mode of modes) {
     await annotated('203.0.113.0/24, 10.244.1.0/24');
     await isRestricted();
     await annotated('10.244.1.0/33');
-    await answers(who(pod1, balancerIP), 'silence');
+    await answers(responder(pod1, balancerIP), 'silence');
     await annotated('');
-    await answers(who(client, balancerIP), 'two');
+    await answers(responder(client, balancerIP), 'two');
   });
 
   await t.test(`${mode}: an external IP cannot override a cluster IP`, async () => {
     await apply({ clusterIP: '10.96.0.21', externalIPs: [clusterIP] }, [local], { name: 'a' });
-    await answers(who(client, clusterIP), 'one');
+    await answers(responder(client, clusterIP), 'one');
     await apply({}, [remote]);
-    await answers(who(client, clusterIP), 'two');
+    await answers(responder(client, clusterIP), 'two');
     await hasEvent('AddressConflict a');
   });
 
@@ -281,8 +281,8 @@ for (const mode of modes) {
     }));
     for (const [endpoint, name] of [[local, 'one'] as const, [remote, 'two'] as const]) {
       await apply({ type: 'LoadBalancer', ports }, [endpoint]);
-      await answers(who(client, balancerIP, 10_499, { protocol: 'udp', from: 5400 }), name);
-      await answers(who(client, nodeIP, 31_250, { protocol: 'udp', from: 5401 }), name);
+      await answers(responder(client, balancerIP, 10_499, { protocol: 'udp', from: 5400 }), name);
+      await answers(responder(client, nodeIP, 31_250, { protocol: 'udp', from: 5401 }), name);
     }
   });
 
@@ -318,7 +318,7 @@ if (isOurs && modes.includes('ipvs')) {
     for (let i = 0; i < 3; i++) {
       await settled();
       t.match(await sh('ip address show dev kube-ipvs0'), containing(`${clusterIP}/32`));
-      t.equal(await who(client, clusterIP)(), 'two');
+      t.equal(await responder(client, clusterIP)(), 'two');
     }
   });
 
@@ -326,6 +326,6 @@ if (isOurs && modes.includes('ipvs')) {
     await apply({}, [{ address: '10.244.1.255' }, remote], { name: 'broadcast' });
     await hasEvent('FailedToSyncRules broadcast');
     await settled();
-    await answers(who(client, clusterIP), 'two');
+    await answers(responder(client, clusterIP), 'two');
   });
 }

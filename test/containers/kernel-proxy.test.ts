@@ -7,7 +7,7 @@ import type { ProxyMode } from './proxied-node.ts';
 
 const modes = await kernelModes(t);
 
-/** Another kube-proxy, which the cases are to hold for, too. */
+/** An alternative kube-proxy binary to run the same cases against. */
 const program = process.env['KUBE_PROXY'];
 /** Some cases are about features that Kubernetes' kube-proxy does not have, such as NetworkPolicies. */
 const isOurs = program === undefined;
@@ -24,7 +24,7 @@ const sticky = { sessionAffinity: 'ClientIP', sessionAffinityConfig: { clientIP:
 
 type Endpoint = Partial<NonNullable<EndpointSlice['endpoints']>[number]> & { readonly address: string };
 
-/** Makes this the Service `web`, with a port for TCP and one for UDP. */
+/** Creates or replaces the Service `web`, with a TCP and a UDP port. */
 async function apply(
   spec: NonNullable<Service['spec']>,
   endpoints: readonly Endpoint[],
@@ -72,7 +72,7 @@ const namespace = (name: string, team: string): Namespace => ({
   metadata: { name, labels: { team } },
 });
 
-/** The only policy there is: of pod1. */
+/** The test's only policy, which selects pod1. */
 const policyOf = (spec: object): NetworkPolicy => ({
   apiVersion: 'networking.k8s.io/v1',
   kind: 'NetworkPolicy',
@@ -82,10 +82,10 @@ const policyOf = (spec: object): NetworkPolicy => ({
 
 for (const mode of modes) {
   await t.test(`${mode}: a ClusterIP reaches all endpoints, and preserves a pod's source address`, async () => {
-    // What the mode before has left goes.
+    // Starting the proxy removes the previous mode's rules.
     await startProxy(mode);
     await apply({}, [local, remote]);
-    // A pod that reaches itself sees the node, or it would not take the answer.
+    // Hairpin traffic is masqueraded to the node's address; otherwise the pod would reject the reply.
     await answers(async () => await pod1.ask(clusterIP), 'one 10.244.1.1', 'two 10.244.1.2');
     await answers(async () => await pod1.ask(clusterIP, 80, { protocol: 'udp' }), 'one 10.244.1.1', 'two 10.244.1.2');
     await answers(async () => await node.ask(clusterIP), 'one 10.244.1.1', 'two 10.244.2.1');
@@ -137,7 +137,7 @@ for (const mode of modes) {
     `${mode}: the traffic policy Local preserves the source address, and drops traffic without a local endpoint`,
     async () => {
       const spec = { type: 'LoadBalancer', externalTrafficPolicy: 'Local', healthCheckNodePort: 30_081 };
-      // What a load balancer outside asks each node.
+      // The health check that an external load balancer sends to each node.
       const health = `http://${nodeIP}:30081/`;
       const status = ['-s', '-o', '/dev/null', '-w', '%{http_code}', '--retry', '5', '--retry-connrefused', health];
       await apply(spec, [local, remote]);
@@ -146,10 +146,10 @@ for (const mode of modes) {
       await apply(spec, [remote]);
       await answers(async () => await client.ask(nodeIP, NODE_PORT), 'silence');
       await answers(async () => await client.do({ do: 'run', program: 'curl', args: status.toSpliced(5, 3) }), '503');
-      // Pods and the node are inside.
+      // The policy does not apply to traffic from pods and the node.
       await answers(async () => await pod1.ask(nodeIP, NODE_PORT), 'two 10.244.1.2');
       await answers(async () => await node.ask(nodeIP, NODE_PORT), 'two 10.244.2.1');
-      // It is on another node, and its own endpoint.
+      // pod2 is on another node, and is itself the endpoint.
       if (isOurs) await answers(async () => await pod2.ask(nodeIP, NODE_PORT), 'two 10.244.2.1');
       await apply({ internalTrafficPolicy: 'Local' }, [remote]);
       await answers(async () => await pod1.ask(clusterIP), 'silence');
@@ -214,7 +214,7 @@ for (const mode of modes) {
     await apply({ ...spec, sessionAffinity: 'None' }, endpoints);
     await answers(async () => await pod1.ask(service), 'one fd00:244:1::1', 'two fd00:244:1::2');
     await answers(async () => await client.ask('fd00:113::7'), 'one fd00:244:1::1', 'two fd00:244:2::1');
-    // Kubernetes' own refuses by ICMP, not by TCP: that does not arrive here by IPv6.
+    // Upstream's kube-proxy rejects with ICMP instead of a TCP reset, and ICMPv6 errors do not arrive in this network.
     if (isOurs) {
       await apply(spec, []);
       await answers(async () => await pod1.ask(service), 'ECONNREFUSED');
@@ -249,7 +249,7 @@ if (modes.includes('ipvs'))
 
 const isOurNftables = isOurs && modes.includes('nftables');
 
-// Iptables tells nobody; there it is noticed after half a minute.
+// iptables has no change notifications, so that mode notices a flush only after 30 seconds.
 if (isOurNftables)
   await t.test('nftables: flushed rules are restored with the next change', async () => {
     await node.do({ do: 'run', program: 'nft', args: ['flush', 'ruleset'] });
@@ -257,7 +257,7 @@ if (isOurNftables)
     await answers(async () => await pod1.ask(clusterIP), 'one 10.244.1.1', 'two 10.244.1.2');
   });
 
-/** What a policy of pod1 lets through: `client`, `pod2` and `node` are who asks it, `out` is pod2 asked by it. */
+/** The connections that pod1's policy allows: `client`, `pod2` and `node` are ingress sources, and `out` is egress to pod2. */
 const everybody = 'client pod2 node out';
 const policies: readonly (readonly [string, object, string])[] = [
   ['deny all ingress except from the node', { policyTypes: ['Ingress'] }, 'node out'],

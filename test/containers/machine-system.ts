@@ -29,7 +29,7 @@ cat > /dev/null
 exit 0
 `;
 
-/** What a machine has from one boot to the next: its own processes, mounts, /run, cgroups, hostname and boot ID. */
+/** The state of a machine during one boot: its own processes, mounts, /run, cgroups, hostname and boot ID. */
 export class MachineSystem implements AsyncDisposable {
   readonly #unshare: ChildProcess;
   readonly #exited: Promise<unknown>;

@@ -16,8 +16,8 @@ async function ip(...args: readonly string[]): Promise<void> {
 }
 
 /**
- * Network namespaces that stand for machines, on a switch that leads nowhere else. The data dir of each is a directory of its name. They
- * share the host's processes, /run, cgroups and hostname, unless they are booted.
+ * Network namespaces that act as machines, on an isolated switch. Each has a data directory named after it. They share the host's
+ * processes, /run, cgroups and hostname, unless they are booted.
  */
 export class Machines implements AsyncDisposable {
   readonly #dir: string;
@@ -163,7 +163,7 @@ export class Machines implements AsyncDisposable {
     return await this.#run(machine, this.#naruCommand(machine, this.dataDirOf(machine), args));
   }
 
-  /** With all that runs on them. */
+  /** Removes the machines and stops their processes. */
   async [Symbol.asyncDispose](): Promise<void> {
     for (const each of this.#names.toReversed()) {
       if (this.#wereBooted.has(each)) await this.powerOff(each);

@@ -1,4 +1,4 @@
-// A process in a network namespace that a test asks things of: to serve, to ask others, and on a node to run a kube-proxy.
+// A process in a network namespace that runs a test's commands: it serves, sends requests, and on a node runs a kube-proxy.
 import { createSocket } from 'node:dgram';
 import { connect, createServer, type Socket } from 'node:net';
 import { execFile } from 'node:child_process';
@@ -12,10 +12,10 @@ export type Request =
       readonly protocol: 'tcp' | 'udp';
       readonly address: string;
       readonly port: number;
-      /** Of a client by UDP that goes on; default: a free one. */
+      /** A fixed UDP source port, to continue a flow. Default: a free port. */
       readonly from?: number;
     }
-  /** Opens a connection by TCP that stays; then asks by it. */
+  /** Opens a persistent TCP connection, which later requests use. */
   | { readonly do: 'connect'; readonly address: string; readonly port: number }
   | { readonly do: 'go on' }
   | NodeRequest
@@ -91,7 +91,7 @@ async function answer(request: Request): Promise<string> {
     case 'events':
     case 'apply':
     case 'put': {
-      // Only one of them is a node, and it takes long to load.
+      // Imported lazily, because it loads slowly and only the node's agent needs it.
       const { answerAsNode } = await import('./proxied-node.ts');
       return await answerAsNode(request);
     }

@@ -1,4 +1,4 @@
-// A node in a network namespace: a kube-proxy, and the API server that tells it of Services.
+// A node in a network namespace: a kube-proxy and its API server.
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import {
@@ -30,7 +30,7 @@ export type NodeRequest =
       readonly nodeName: string;
       readonly nodeIP: string;
       readonly clusterCIDR: string;
-      /** Another kube-proxy than ours. */
+      /** An alternative kube-proxy binary. */
       readonly program?: string | undefined;
     }
   /** Starts our kube-proxy, or `program`, with these flags, in place of the running one. */
@@ -48,12 +48,12 @@ let server: string | undefined;
 let api: RestClient | undefined;
 let proxy: AsyncDisposable | undefined;
 
-/** Makes the Service and its slices what they are here; without slices it has none. */
+/** Creates or replaces the Service and its EndpointSlices, and deletes its other slices. */
 async function apply(client: RestClient, service: Service, slices: readonly EndpointSlice[]): Promise<string> {
   const namespace = 'default';
   const put = async (): Promise<void> => {
     const { items: known } = await client.list(endpointSlices, { namespace });
-    // In their place: without any for a moment, the Service would have no endpoints.
+    // Slices are updated in place, so that the Service never lacks endpoints.
     for (const slice of slices) {
       const present = known.find(({ metadata }) => metadata.name === slice.metadata.name);
       if (present === undefined) await client.create(endpointSlices, slice, { namespace });
@@ -70,7 +70,7 @@ async function apply(client: RestClient, service: Service, slices: readonly Endp
   return 'applied';
 }
 
-/** Kubernetes' own, which leaves alone what the machine's namespaces share. */
+/** Starts upstream's kube-proxy, with flags that keep it from changing machine-wide settings. */
 function startProgram(program: string, given: readonly string[]): AsyncDisposable {
   const flags = {
     master: server ?? '',
@@ -96,7 +96,7 @@ function startProgram(program: string, given: readonly string[]): AsyncDisposabl
 
 const resources = { pods, namespaces, networkPolicies, nodes, services, endpointSlices } as const;
 
-/** Makes the object what it is here. */
+/** Creates or replaces the object. */
 async function put(client: RestClient, resource: Resource, object: KubeObject): Promise<string> {
   const { name = '', namespace = '' } = object.metadata;
   const old = await client.get(resource, name, { namespace }).catch(() => undefined);

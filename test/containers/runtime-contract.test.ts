@@ -138,7 +138,7 @@ const cases: Cases = {
     const id = await pod.run('echo "$GREETING"; echo bad >&2; exit 3');
     const status = await pod.exited(id);
     t.match(status, { exitCode: 3, reason: 'Error', podSandboxId: pod.id, metadata: { name: 'main', attempt: 0 } });
-    // The runtime may note the start of what is over at once after its end.
+    // For a container that exits immediately, the runtime may record the start after the exit.
     t.ok(status.startedAt > 0 && status.finishedAt > status.startedAt - 1000);
     t.same(await eventually(() => pod.log().length === 2 && pod.log().toSorted()), ['stderr bad', 'stdout a "b" $C']);
     await eventually(() => seen.includes('CONTAINER_STOPPED_EVENT'));
@@ -226,7 +226,7 @@ function linuxPods(cgroupRoot: string): LinuxPods {
   return new LinuxPods(options, podsDir, cgroups);
 }
 
-/** Whether it is containerd 2.1 or later: CRI does not tell who can mount images. */
+/** Whether the runtime is containerd 2.1 or later. CRI does not report support for image volumes. */
 const mountsImages = ({ version }: RuntimeService): boolean => /^v?(?:2\.[1-9]|[3-9])/u.test(version.runtimeVersion);
 
 async function imagesAreMounted(t: Test, runtime: RuntimeService): Promise<void> {
@@ -288,7 +288,7 @@ async function usersAreMapped(t: Test, runtime: RuntimeService): Promise<void> {
   removeCgroup(cgroupRoot);
 }
 
-/** What the kernel allows a container's processes, and the whole pod's, by the files of either version of cgroups. */
+/** Checks the limits in the container's and the pod's cgroup files, for cgroup v1 or v2. */
 async function limitsHold(t: Test, runtime: RuntimeService): Promise<void> {
   const cgroupRoot = `/naru-contract-${process.pid}`;
   const limits = linuxPods(cgroupRoot);
@@ -324,7 +324,7 @@ async function limitsHold(t: Test, runtime: RuntimeService): Promise<void> {
   removeCgroup(cgroupRoot);
 }
 
-/** Tries every case on what `open` gives, which may be called again; and `more`, which not every runtime can. */
+/** Runs the common cases, and the runtime-specific ones in `more`. `open` may be called repeatedly. */
 async function contract(t: Test, open: () => Promise<OpenedRuntime>, more: Cases = {}): Promise<void> {
   let opened = await open();
   const reopen = async (): Promise<RuntimeService> => {

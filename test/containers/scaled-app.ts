@@ -11,9 +11,8 @@ import { apply } from './container-cluster.ts';
 const DEADLINE_MS = 15 * 60_000;
 
 /**
- * Uses as much CPU as $load/cpu says, in thousandths of a core, shared with all who are in $load/pods. What it and its children have used
- * it reads from the kernel, in hundredths of a second, so that it is right on a busy machine too; each second it says so. What it could not
- * get on a machine that is too busy for long is forgotten.
+ * Uses its share of the millicores in $load/cpu, which are divided among the pods in $load/pods. It reads its own and its children's CPU
+ * time from the kernel, so it stays accurate on a busy machine, and reports it every second. It does not make up for a long shortfall.
  */
 const worker = `
 load=\${NARU_ROOT:-}/load
@@ -44,7 +43,7 @@ while last=$now; do
   echo $used
 done`;
 
-/** What the autoscaler said at one time. */
+/** The autoscaler's status at one time. */
 export interface Observation {
   readonly at: number;
   /** `status.lastScaleTime`; NaN before the first scaling. */
@@ -71,7 +70,7 @@ export class ScaledApp implements AsyncDisposable {
     this.#dir = dir;
   }
 
-  /** `request`: of each pod's worker, in thousandths of a core; `spec`: of the autoscaler, without its target. */
+  /** `request` is each worker's CPU request in millicores. `spec` is the autoscaler's, without its target. */
   static async start(
     cluster: ProcessCluster,
     name: string,
@@ -122,7 +121,7 @@ export class ScaledApp implements AsyncDisposable {
     return app;
   }
 
-  /** Thousandths of a core that all pods together are to use. */
+  /** Sets the total CPU load of all pods, in millicores. */
   async setLoad(cpu: number): Promise<void> {
     await writeFile(join(this.#dir, 'cpu'), `${cpu}\n`);
   }
@@ -147,7 +146,7 @@ export class ScaledApp implements AsyncDisposable {
     });
   }
 
-  /** Thousandths of a core that all its pods have used over the last seconds, by their own account. */
+  /** The total millicores that the pods report having used over the last seconds. */
   async used(seconds: number): Promise<number> {
     const which = ['-l', `app=${this.name}`, '-c', 'worker', `--tail=${seconds + 1}`];
     const lines = (await this.#cluster.kubectl('logs', ...which, '--prefix', '--timestamps')).trim().split('\n');
@@ -163,14 +162,14 @@ export class ScaledApp implements AsyncDisposable {
     return rates.reduce((sum, rate) => sum + rate, 0);
   }
 
-  /** When the number of pods that are wanted changed, and to what. */
+  /** The observations in which the desired replica count changed. */
   get changes(): readonly Observation[] {
     return this.#observations.filter(
       ({ desiredReplicas }, i, all) => i > 0 && desiredReplicas !== all[i - 1]?.desiredReplicas,
     );
   }
 
-  /** Resolves with the first thing that the autoscaler says from now on of which `isIt` is true. */
+  /** Resolves with the next observation that satisfies `isIt`. */
   async says(isIt: (observation: Observation) => boolean): Promise<Observation> {
     const from = this.#observations.length;
     const find = (): Observation | false => this.#observations.slice(from).find(isIt) ?? false;
@@ -181,7 +180,7 @@ export class ScaledApp implements AsyncDisposable {
     }
   }
 
-  /** Resolves once that many pods are wanted and ready. */
+  /** Resolves once that many pods are desired and ready. */
   async hasReplicas(replicas: number): Promise<void> {
     if (this.#observations.at(-1)?.desiredReplicas !== replicas)
       await this.says(({ desiredReplicas }) => desiredReplicas === replicas);

@@ -1,4 +1,4 @@
-/** What a user does on the dashboard, in headless Chromium. It runs on `naru up` and on Compose. */
+/** A user's tour of the dashboard, in headless Chromium. It runs on `naru up` and on Compose. */
 import { eventually } from '@naru/testkit';
 import type { Locator, Page } from 'playwright-core';
 import { containing, type Test } from '@naru/testkit/tap';

@@ -7,7 +7,7 @@ export type Edit = readonly [file: string, before: string, after: string];
 export interface PlantedBug {
   readonly name: string;
   readonly edits: readonly Edit[];
-  /** The scenario: what happens to the Ferry. */
+  /** The scenario's operations on the Ferry. */
   readonly steps: readonly ('create' | 'delete')[];
   /** The fault that exposes the bug, and the damage that the report must show. */
   readonly fault: Fault;

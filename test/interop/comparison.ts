@@ -14,7 +14,7 @@ export interface Exchange<Request, Answer> extends Readonly<Record<Side, Answer>
 export interface Comparison<Request extends NamedRequest, Answer> {
   /** Names `recordings/NAME.jsonl`, and the test that writes it: `NAME-differential.test.ts`. */
   readonly name: string;
-  /** What determines upstream's answers besides the requests, such as its flags. A change outdates the recording. */
+  /** The inputs besides the requests that determine upstream's answers, such as its flags. A change outdates the recording. */
   readonly setup: unknown;
   readonly requests: readonly Request[];
   /** One answer for each request, as JSON data without anything that varies between runs. `log` reports progress. */

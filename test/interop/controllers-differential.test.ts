@@ -1,5 +1,5 @@
-// One scenario on two clusters, of which one has Kubernetes' own controller-manager and scheduler and the other has ours, leads
-// to the same objects, but for what controllers/known-differences.ts lists with its reason.
+// Runs one scenario on two clusters, one with upstream's controller manager and scheduler and one with naru's. The resulting objects must
+// be equal, except for the differences in controllers/known-differences.ts.
 import { writeFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import t from '@naru/testkit/tap';
@@ -31,7 +31,7 @@ function differencesOf(phase: string, ours: Observed, upstream: Observed): Diffe
 
 const isKnown = (difference: Difference): boolean => knownDifferences.some((rule) => explains(rule, difference));
 
-/** Waits until both clusters stand still and agree, or it takes too long. */
+/** Waits until both clusters are stable and agree, or the deadline passes. */
 async function settle(phase: string, planes: readonly [ControlPlane, ControlPlane]): Promise<readonly Difference[]> {
   const startedMs = performance.now();
   let before = '';
@@ -46,7 +46,7 @@ async function settle(phase: string, planes: readonly [ControlPlane, ControlPlan
   }
 }
 
-/** What is different in one run of the scenario, on two new clusters. */
+/** Runs the scenario on two new clusters. @returns the differences */
 async function allDifferences(log: (line: string) => void): Promise<readonly Difference[]> {
   await using stack = new AsyncDisposableStack();
   const start = async (side: 'ours' | 'upstream'): Promise<ControlPlane> => stack.use(await ControlPlane.start(side));
@@ -55,7 +55,7 @@ async function allDifferences(log: (line: string) => void): Promise<readonly Dif
   for (const { name, changes } of await newPhases()) {
     await Promise.all(
       planes.map(async (plane) => {
-        // What belongs to a namespace comes after it.
+        // Namespaces are created before their objects.
         for (const some of Map.groupBy(
           changes,
           ({ method, path }) => `${method} ${path.endsWith('/namespaces')}`,

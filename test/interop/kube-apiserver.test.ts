@@ -55,7 +55,7 @@ class KubeApiserver implements AsyncDisposable {
     return new KubeApiserver(dir, child);
   }
 
-  /** What kubectl prints. @throws Error with its complaint */
+  /** @returns kubectl's output @throws Error with its error message */
   async kubectl(argv: readonly string[]): Promise<string> {
     const child = this.spawnKubectl(argv);
     let output = '';
@@ -117,11 +117,11 @@ await t.test(
 
     const leader = await members.leader();
     await members.stopMember(leader, 'SIGKILL');
-    // What is sent while nobody leads may be refused: kubectl is asked again, as its users do.
+    // A request may fail while the store has no leader, so kubectl is retried.
     await eventually(async () => await kubectl('create', 'configmap', 'second', '--from-literal=a=2'), {
       deadlineMs: DEADLINE_MS,
     }).catch((error: unknown) => {
-      // It was refused after it was done.
+      // An earlier attempt failed after it was applied.
       if (!String(error).includes('AlreadyExists')) throw error;
     });
     await sees('second');

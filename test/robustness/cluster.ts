@@ -9,7 +9,7 @@ import type { Undo } from './undo.ts';
 /** The source, because bugs are planted in it as it loads. */
 const MAIN = join(import.meta.dirname, '..', '..', 'packages', 'kv-raft', 'src', 'main.ts');
 const HOOK = join(import.meta.dirname, 'member-hook.ts');
-/** A member that takes longer to report its status is taken for unreachable. */
+/** A member that takes longer to report its status counts as unreachable. */
 const STATUS_TIMEOUT_MS = 2000;
 
 export interface ClusterOptions {

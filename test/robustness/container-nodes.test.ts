@@ -27,7 +27,7 @@ interface Failure extends Span {
   readonly message: string;
 }
 
-/** Asks for the page again and again, each time over a new connection. */
+/** Requests the page repeatedly, each time over a new connection. */
 class Visitor {
   readonly failures: Failure[] = [];
   answers = 0;
@@ -62,7 +62,7 @@ class Visitor {
   }
 }
 
-/** What the runtimes of the nodes run of the Deployment, by container. */
+/** The Deployment's containers, according to the nodes' runtimes. */
 async function running(): Promise<readonly string[]> {
   const all = await Promise.all(
     ['node-1', 'node-2'].map(async (node) => {
@@ -100,7 +100,7 @@ const template = {
         image,
         command: ['sh', '-c', serve],
         readinessProbe: { httpGet: { path: '/', port: 8080 }, periodSeconds: 1 },
-        // Who still has its address finds it there.
+        // The pod keeps serving clients that still have its address.
         lifecycle: { preStop: { sleep: { seconds: 3 } } },
       },
     ],
@@ -122,7 +122,7 @@ await t.test('only requests in flight to a dying pod fail, and no container is l
   await eventually(() => visitors.every((each) => each.answers > 0));
   for (const visitor of visitors) visitor.failures.length = 0;
 
-  // While a pod dies, it cuts off those whom it is answering.
+  // A dying pod aborts its in-flight requests.
   const deaths: Span[] = [];
   const dies = async (kill: () => Promise<unknown>): Promise<void> => {
     const from = performance.now();
@@ -142,7 +142,7 @@ await t.test('only requests in flight to a dying pod fail, and no container is l
   const unexcused = visitors
     .flatMap((visitor) => visitor.failures)
     .filter((failure) => !deaths.some((death) => cutOff(death, failure)));
-  // Whoever fails again asked anew, and another pod could have answered.
+  // Only one request per client is in flight. A second failure would be a new request, which another pod could have served.
   for (const death of deaths)
     for (const { failures } of visitors) t.ok(failures.filter((failure) => cutOff(death, failure)).length <= 1);
   t.same(unexcused, [], `${visitors.map((visitor) => visitor.answers).join(' + ')} answers`);

@@ -23,7 +23,7 @@ interface WireRange {
   readonly count: string;
 }
 
-/** The same requests over gRPC: the npm client, which is told not to try anything twice. Single keys only. */
+/** The same requests over gRPC, through the npm client with retries disabled. Single keys only. */
 export class Etcd3Store implements KvStore {
   readonly #client: Etcd3;
 
@@ -84,7 +84,7 @@ export class Etcd3Store implements KvStore {
   }
 }
 
-/** A channel that is not there: nothing was sent. Any other failure leaves the fate open. */
+/** Without a connection, nothing was sent. After any other failure the outcome is unknown. */
 function isNotConnected(error: unknown): boolean {
   return error instanceof Error && /ECONNREFUSED|No connection established/u.test(error.message);
 }

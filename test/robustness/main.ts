@@ -1,6 +1,5 @@
-// `npm run robustness -- [--seed N] [--minutes M]`: real processes under faults that the seed draws, in rounds of a minute or
-// two, until the time is over. Without a seed a fresh one is drawn and printed. They are members of the store alone; with `cluster`
-// first, a whole `naru up`.
+// `npm run robustness -- [--seed N] [--minutes M]`: runs store members under seeded random faults, in rounds of a minute or two, until the
+// time is up. Without a seed, a random one is chosen and printed. With `cluster` as the first argument, it runs a whole `naru up`.
 import { parseFlags } from '@naru/component';
 import { main as runCluster } from './naru-up/main.ts';
 import { whyNoNamespaces } from './network.ts';

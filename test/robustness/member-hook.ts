@@ -1,9 +1,8 @@
-// Loaded into a member before anything of its own: makes its disk slow or broken when the test says so, and plants a bug
-// when the test wants to see whether it is found.
+// Preloaded into a member. It injects disk delays and errors on the test's request, and can plant a bug that the test must find.
 import fs from 'node:fs';
 import { plantOf, sow } from '../../packages/kv-raft/test/simulation/planting.ts';
 
-/** What the test sends. */
+/** The message from the test. */
 export interface DiskFault {
   readonly syncDelayMs: number;
   /** Fails writes and syncs. */
@@ -16,7 +15,7 @@ let fault: DiskFault = { syncDelayMs: 0, errorCode: undefined };
 process.on('message', (message: DiskFault) => {
   fault = message;
 });
-// It must not keep the member from ending, nor end it with the test.
+// The IPC channel must neither keep the member alive, nor stop it when the test exits.
 process.channel?.unref();
 
 /** Whether each write to the descriptor is a sync, too. */
@@ -31,7 +30,7 @@ function wrap(name: 'write' | 'fdatasync' | 'fsync'): void {
   const replacement = (...args: readonly unknown[]): void => {
     const [fd] = args;
     const callback = args.at(-1) as Callback;
-    // Not what goes to stdout.
+    // Writes to stdout and stderr never fail.
     if (typeof fd === 'number' && fd > 2 && fault.errorCode !== undefined) {
       const { errorCode } = fault;
       const error = Object.assign(new Error(`${errorCode}: made by the test, ${name}`), { code: errorCode });

@@ -3,7 +3,7 @@ import t from '@naru/testkit/tap';
 import { runIsolated, whyNoIsolation } from './naru-up/isolation.ts';
 import type { RoundReport, ScenarioOptions } from './naru-up/scenario.ts';
 
-// A share of `npm run robustness -- cluster`: a whole `naru up` with five members under the faults that operators live through.
+// A short run of `npm run robustness -- cluster`: a whole `naru up` with five members under common operational faults.
 
 const noIsolation = whyNoIsolation();
 await t.test(

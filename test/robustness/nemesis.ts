@@ -16,14 +16,14 @@ export interface NemesisContext {
   readonly watchers: Watchers;
   /** How long a fault lasts. */
   readonly durationMs: () => number;
-  /** The greatest revision that was asked to be compacted. */
+  /** The highest revision for which a compaction was requested. */
   compactRevision: number;
 }
 
-/** Does harm, and for a while lets it work. What it does not heal itself, `Cluster.heal` does. */
+/** Injects a fault and keeps it for a while. `Cluster.heal` removes any effects that remain. */
 export type Fault = (context: NemesisContext) => Promise<void>;
 
-/** Kept when compacting, so that late watchers find something. */
+/** The revisions that a compaction keeps, so that late watchers have history to read. */
 const HISTORY_KEPT = 60;
 
 async function leaderOrAny({ cluster, random }: NemesisContext): Promise<StoreMember> {
@@ -65,7 +65,7 @@ async function failDisk(context: NemesisContext, member: StoreMember): Promise<v
   cluster.startMember(member);
 }
 
-/** Stops all members in order, and starts them again in a random one. */
+/** Stops all members gracefully, and restarts them in a random order. */
 async function restartAll({ cluster, random, durationMs }: NemesisContext): Promise<void> {
   await cluster.stopAll('SIGTERM');
   for (const stopped = [...cluster.members]; stopped.length > 0;) {
@@ -74,7 +74,7 @@ async function restartAll({ cluster, random, durationMs }: NemesisContext): Prom
   }
 }
 
-/** Starts a member whose files were damaged or deleted. It is expected to end. */
+/** Starts a member whose files were damaged or deleted. It is expected to exit. */
 function startDamaged(cluster: Cluster, member: StoreMember): void {
   cluster.startMember(member);
   cluster.expectExit(member);
@@ -92,7 +92,7 @@ async function corruptLog(context: NemesisContext): Promise<void> {
   const segment = join(directory, (await readdir(directory)).toSorted()[0] ?? '');
   const bytes = await readFile(segment);
   const record = recordAt(bytes, 0);
-  // The second record, which is never the last one: damage to the last one is taken for a torn write.
+  // The second record, which is never the last one: damage to the last one is treated as a torn write.
   const offset = random.integer(record?.end ?? 0, (recordAt(bytes, record?.end ?? 0)?.end ?? 0) - 1);
   bytes.writeUInt8(bytes.readUInt8(offset) ^ 1, offset);
   await writeFile(segment, bytes);
@@ -194,7 +194,7 @@ async function compact(context: NemesisContext): Promise<void> {
   const { cluster, watchers, random } = context;
   const revision = Math.min(watchers.nextOfAll - 1, context.traffic.revision - HISTORY_KEPT);
   if (revision <= context.compactRevision) return;
-  // Before the answer, which may be lost.
+  // Recorded before the request, because the response may be lost.
   context.compactRevision = revision;
   await cluster
     .post(random.pick(cluster.members), '/v3/kv/compaction', { revision: `${revision}` })
@@ -271,14 +271,14 @@ export const processFaults: Readonly<Record<string, Fault>> = {
   },
 };
 
-/** Those that need a network namespace for each member. */
+/** Faults that need a network namespace for each member. */
 export const networkFaults: Readonly<Record<string, Fault>> = {
   isolateLeader: async (context) => await cut(context, [await leaderOrAny(context)], 'both'),
   isolateFollower: async (context) => await cut(context, [await followerOf(context)], 'both'),
   leaderHearsNothing: async (context) => await cut(context, [await leaderOrAny(context)], 'in'),
   leaderIsNotHeard: async (context) => await cut(context, [await leaderOrAny(context)], 'out'),
   followerHearsNothing: async (context) => await cut(context, [await followerOf(context)], 'in'),
-  // Each hears all but one.
+  // Each member receives packets from all but one of its peers.
   ring: async (context) => {
     const { cluster } = context;
     const hosts = cluster.members.map((each) => cluster.hostOf(each));
@@ -306,7 +306,7 @@ export const networkFaults: Readonly<Record<string, Fault>> = {
   slowLinks: async (context) => await everyLink(context, { bytesPerSecond: context.random.integer(8, 60) * 1000 }),
 };
 
-/** Those that need a small file system for each member. */
+/** Faults that need a small file system for each member. */
 export const diskFaults: Readonly<Record<string, Fault>> = {
   diskFullLeader: async (context) => await diskFull(context, await leaderOrAny(context)),
   diskFullFollower: async (context) => await diskFull(context, await followerOf(context)),

@@ -6,7 +6,7 @@ const ip = (...args: readonly string[]): void => {
   execFileSync('ip', args, { stdio: ['ignore', 'ignore', 'pipe'] });
 };
 
-/** Why members cannot have networks of their own here; undefined if they can. */
+/** The reason why this machine cannot give members their own network namespaces; undefined if it can. */
 export function whyNoNamespaces(): string | undefined {
   if (process.platform !== 'linux') return 'network namespaces are of Linux';
   if (process.getuid?.() !== 0) return 'network namespaces need root';
@@ -29,13 +29,13 @@ export interface Host {
 
 export type Direction = 'both' | 'in' | 'out';
 
-/** What a host's packets suffer. */
+/** The faults on a host's link. */
 export interface LinkFault {
-  /** Hosts whose packets do not come in, or to whom none go out. */
+  /** Peers whose incoming or outgoing packets are dropped. */
   readonly cut?: readonly { readonly address: string; readonly direction: Direction }[];
-  /** How many of 100 packets from other members are lost. */
+  /** The percentage of packets from other members that are lost. */
   readonly lossPercent?: number;
-  /** Bytes a second that it can send. */
+  /** The outgoing bandwidth limit. */
   readonly bytesPerSecond?: number;
 }
 
@@ -52,14 +52,14 @@ export class Network {
   constructor(undo: Undo) {
     this.#undo = undo;
     sweep();
-    // 198.18.0.0/15 is for tests of networks (RFC 2544).
+    // 198.18.0.0/15 is reserved for network tests (RFC 2544).
     const free = Array.from({ length: 250 }, (_, i) => `198.18.${(process.pid + i) % 250}`).find(
       (each) => !addressesInUse().includes(`${each}.254/`),
     );
     if (free === undefined) throw new Error('no free network');
     this.#subnet = free;
     this.gateway = `${free}.254`;
-    // The bridge has a namespace of its own too: the machine's firewall has no say in what crosses it.
+    // The bridge has its own namespace too, so that the machine's firewall does not filter its traffic.
     this.#addNamespace(this.#hub);
     const link = `naru-rob-${process.pid.toString(36).slice(-6)}`;
     ip('link', 'add', link, 'type', 'veth', 'peer', 'name', 'outside', 'netns', this.#hub);
@@ -74,7 +74,7 @@ export class Network {
     return `naru-rob-${process.pid}-0`;
   }
 
-  /** Interfaces go with their namespace. */
+  /** Interfaces are deleted with their namespace. */
   #addNamespace(name: string): void {
     this.#undo.add(() => {
       if (existsSync(`/run/netns/${name}`)) ip('netns', 'del', name);
@@ -127,7 +127,7 @@ function addressesInUse(): string {
   return execFileSync('ip', ['-o', 'addr'], { encoding: 'utf8' });
 }
 
-/** Removes what a run left behind that was killed with SIGKILL. */
+/** Removes the leftovers of a run that was killed with SIGKILL. */
 function sweep(): void {
   const text = execFileSync('ip', ['netns', 'list'], { encoding: 'utf8' });
   for (const [namespace, pid] of text.matchAll(/naru-rob-(\d+)-\d+/gu))

@@ -6,13 +6,12 @@ import { runScenario } from './scenario.ts';
 import { Traffic } from './traffic.ts';
 import { Undo } from './undo.ts';
 
-// Bugs that are planted in the members on purpose: were one not found, the robustness tests would prove nothing. Others:
-// `npm run robustness -- --plant NAME`.
+// The robustness tests must find these deliberately planted bugs. To try others: `npm run robustness -- --plant NAME`.
 
 interface Hunt {
   readonly finds: RegExp;
   readonly faults: readonly string[];
-  /** Seeds within which it must be found. */
+  /** The number of seeds within which the bug must be found. */
   readonly budget: number;
 }
 

@@ -1,8 +1,8 @@
 import t from '@naru/testkit/tap';
 import { survive } from './survive.ts';
 
-// Real members, clients and watchers under real faults. What everybody saw is checked: linearizable, all guarantees of
-// watches, equal stores in the end. Longer, and with faults that a seed draws: `npm run robustness`.
+// Real members, clients and watchers under real faults. The checks cover linearizability, the watch guarantees, and equal stores at the
+// end. For longer runs with seeded random faults: `npm run robustness`.
 
 await t.test(
   'the guarantees hold under kills, pauses, restarts, disk faults, leader transfers and replacement',

@@ -25,10 +25,10 @@ import { Watchers } from './watchers.ts';
 export interface ScenarioOptions {
   readonly seed: number;
   readonly size?: number;
-  /** Their names, one after the other; with `durationMs` they are drawn from these until the time is over. */
+  /** The names of the faults, in order. With `durationMs`, they are picked at random until the time is up. */
   readonly faults: readonly string[];
   readonly durationMs?: number;
-  /** How long a fault lasts: at least, at most. */
+  /** The minimum and maximum duration of a fault. */
   readonly faultMs?: readonly [number, number];
   readonly namespaces?: boolean;
   /** Each member's data directory is a file system of this size. */
@@ -57,11 +57,11 @@ export interface ScenarioReport {
 
 const all: Readonly<Record<string, Fault>> = { ...processFaults, ...networkFaults, ...diskFaults };
 const PROGRESS_DEADLINE_MS = 60_000;
-/** Answers that each scenario must get before, between and after faults. */
+/** The number of responses that a scenario must get before, between and after faults. */
 const PROGRESS = 30;
 const STEPS_MAX = 2_000_000;
 
-/** Why file systems for data directories cannot be made here; undefined if they can. */
+/** The reason why this machine cannot mount file systems for data directories; undefined if it can. */
 export function whyNoMounts(): string | undefined {
   if (process.getuid?.() !== 0) return 'mounting needs root';
   try {
@@ -78,7 +78,7 @@ export function whyNoMounts(): string | undefined {
   }
 }
 
-/** Runs clients and watchers under faults, heals, demands progress, and checks all that they saw. */
+/** Runs clients and watchers under faults, heals the cluster, waits for progress, and checks the recorded history. */
 export async function runScenario(options: ScenarioOptions): Promise<ScenarioReport> {
   const started = performance.now();
   const undo = new Undo();
@@ -172,7 +172,7 @@ class Scenario {
       this.#problems.push(`${name}: ${String(error)}`);
     }
     this.#cluster.heal();
-    // Sometimes the next fault comes before the cluster has got over this one.
+    // Sometimes the next fault comes before the cluster has recovered from this one.
     if (context.random.chance(0.7)) await this.#progress(context.traffic, `after ${name}`);
   }
 
@@ -195,7 +195,7 @@ class Scenario {
     return this.#cluster.members.map(({ name, output }) => `${name}: ${output.slice(-800)}`).join('\n');
   }
 
-  /** Waits until nothing changes any more and all watchers have been told. @returns the last revision */
+  /** Waits until the store is idle and all watchers have caught up. @returns the last revision */
   async #settle(watchers: Watchers): Promise<number> {
     return await eventually(
       async () => {
@@ -272,7 +272,7 @@ function byKey(history: readonly KvOperation[]): CheckResult<KvInput, KvOutput> 
   });
 }
 
-/** Reads of the past and of single members are checked by their revisions. */
+/** Historical and serializable reads are checked by their revisions. */
 function wholeOf(history: readonly KvOperation[]): CheckResult<KvInput, KvOutput> {
   const current = history.filter(
     ({ input }) =>

@@ -21,7 +21,7 @@ const REQUEST_TIMEOUT_MS = 8000;
 const SHORT_TTL = 3;
 const LONG_TTL = 600;
 
-/** Answers that say that nothing was done. */
+/** Errors that guarantee that the request was not applied. */
 const refusals: ReadonlySet<EtcdErrorCode> = new Set([
   'unavailable',
   'noLeader',
@@ -31,7 +31,7 @@ const refusals: ReadonlySet<EtcdErrorCode> = new Set([
   'futureRevision',
 ]);
 
-/** Answers to reads that could not be given in time. */
+/** Errors of reads that could not be served in time. */
 const lateReads: ReadonlySet<EtcdErrorCode> = new Set([
   'timeout',
   'timeoutDueToLeaderFail',
@@ -57,9 +57,9 @@ function txn(...success: readonly KvOp[]): TxnInput {
   return { type: 'txn', compare: [], success, failure: [] };
 }
 
-/** What clients do a request with: over JSON or gRPC. */
+/** A client's transport: JSON or gRPC. */
 export interface KvStore extends AsyncDisposable {
-  /** The error of a request that was not done has one of the codes above, any other leaves it open. */
+  /** A request that was not applied fails with one of the codes above. After any other error the outcome is unknown. */
   send(input: TxnInput): Promise<KvOutput>;
 }
 
@@ -139,19 +139,19 @@ function rangeResult(response: RangeResponse): KvOpResult {
 
 export interface TrafficOptions {
   readonly seed: number;
-  /** Asked anew for each client when the cluster's members change. */
+  /** Called again for each client when the cluster's membership changes. */
   readonly urls: () => readonly string[];
   readonly clients: number;
-  /** Of them, over gRPC. */
+  /** How many of the clients use gRPC. */
   readonly grpcClients: number;
-  /** More clients that only read, each at one member: they do not wait for writes where none can be done. */
+  /** Additional read-only clients, each pinned to one member. They keep reading while writes are blocked. */
   readonly readers: number;
   readonly keys: number;
   /** Mean pause of a client between two requests. */
   readonly pauseMs: number;
 }
 
-/** Clients that ask at random, and write down what they see. */
+/** Clients that send random requests and record the history. */
 export class Traffic {
   readonly history: KvOperation[] = [];
   /** Requests that were refused, by the reason. */
@@ -160,10 +160,10 @@ export class Traffic {
   readonly #options: TrafficOptions;
   readonly #stop = new AbortController();
   readonly #done: Promise<unknown>;
-  /** What anybody read last, for comparisons. */
+  /** The last revision that any client read of each key, for compare-and-swap. */
   readonly #modRevisions = new Map<string, number>();
   #leases: string[] = [];
-  /** Until when a lease must not expire. */
+  /** The earliest time at which each lease may expire. */
   readonly #aliveUntil = new Map<string, number>();
   #revision = 1;
   #answered = 0;
@@ -180,7 +180,7 @@ export class Traffic {
     return this.#answered;
   }
 
-  /** The greatest revision that an answer told. */
+  /** The highest revision in any response. */
   get revision(): number {
     return this.#revision;
   }
@@ -188,7 +188,7 @@ export class Traffic {
   async stop(): Promise<void> {
     this.#stop.abort();
     await this.#done;
-    // From then on the store may do so.
+    // The store may expire each lease from that time on.
     for (const [lease, call] of this.#aliveUntil)
       this.history.push({
         client: 'store',
@@ -210,7 +210,7 @@ export class Traffic {
       if (store === undefined || members !== endpoints.join()) {
         await store?.[Symbol.asyncDispose]();
         members = endpoints.join();
-        // Each has another member that it asks first.
+        // Each client prefers a different member.
         const first = (index % endpoints.length) / endpoints.length;
         const own = endpoints[index % endpoints.length] ?? '';
         store =
@@ -233,7 +233,7 @@ export class Traffic {
               store,
               isReader ? this.#drawRead(random) : this.#draw(`${name}.${n}`, random, client !== undefined),
             );
-      // Whoever is refused asks no faster.
+      // A client backs off after a failure.
       await delay(asked ? random.next() * 2 * pauseMs : 100 + pauseMs);
     }
     await store?.[Symbol.asyncDispose]();
@@ -271,7 +271,7 @@ export class Traffic {
     return txn({ type: 'range', key: 'k', rangeEnd: 'l', revision });
   }
 
-  /** @returns whether it was answered */
+  /** @returns whether the request got a response */
   async #request(client: string, store: KvStore, input: TxnInput): Promise<boolean> {
     const call = performance.now();
     try {

@@ -1,4 +1,4 @@
-/** What a run has made outside of its process, and how to remove it. Also when the process is interrupted. */
+/** Cleanup actions for the resources that a run creates outside its process. They also run when the process is interrupted. */
 export class Undo {
   readonly #deeds: (() => void)[] = [];
   readonly #onExit = (): void => this.run();
@@ -14,7 +14,7 @@ export class Undo {
     this.#deeds.push(deed);
   }
 
-  /** The newest first; what fails does not keep the others. */
+  /** Runs the actions in reverse order. A failure does not stop the others. */
   run(): void {
     for (let deed = this.#deeds.pop(); deed !== undefined; deed = this.#deeds.pop())
       try {

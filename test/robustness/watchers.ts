@@ -4,15 +4,15 @@ import { EtcdClient } from '@naru/etcd-client';
 import type { KvEvent, WatchEventRecord, WatchRecord, WatchRequestRecord, WatchResponseRecord } from '@naru/testkit';
 import { recordOf } from './traffic.ts';
 
-/** How often a watcher asks how far it has come. */
+/** The interval of a watcher's progress requests. */
 const PROGRESS_MS = 700;
 const KEEP_ALIVE_MS = 2000;
-/** Every key, as etcd has it. */
+/** etcd's range of all keys. */
 const ALL = { key: '\0', rangeEnd: '\0' } as const;
 
 type Wish = Partial<Omit<WatchRequestRecord, 'startRevision'>> & { readonly key: string };
 
-/** One that goes on elsewhere whenever its stream is lost, and writes down what it is told. */
+/** A watcher that resumes at another member whenever its stream is lost, and records the responses. */
 class Watcher {
   readonly name: string;
   readonly wish: Wish;
@@ -29,7 +29,7 @@ class Watcher {
     readonly name: string;
     readonly wish: Wish;
     readonly startRevision: number;
-    /** Where it watches for the nth time. */
+    /** The member of its nth watch. */
     readonly url: (n: number) => string;
     readonly signal: AbortSignal;
   }) {
@@ -40,7 +40,7 @@ class Watcher {
     this.done = this.#run(options.url);
   }
 
-  /** All its events before this revision were told, as far as it knows. */
+  /** The watcher has received all its events before this revision. */
   get next(): number {
     return this.#next;
   }
@@ -113,7 +113,7 @@ function responseRecord(response: WatchResponse): WatchResponseRecord {
     kind: created ? 'created' : canceled ? 'canceled' : events.length > 0 ? 'events' : 'progress',
     events: events.map(({ type, kv, prevKv }): WatchEventRecord => {
       const told = recordOf(kv);
-      // Of a DELETE the rest says nothing.
+      // The other fields of a DELETE event are meaningless.
       const event: KvEvent = {
         type,
         kv: type === 'PUT' ? told : { ...told, value: '', createRevision: 0, version: 0, lease: '' },
@@ -125,7 +125,7 @@ function responseRecord(response: WatchResponse): WatchResponseRecord {
   };
 }
 
-/** What is watched: everything at each member, and parts with filters. */
+/** The set of watchers: one for all keys at each member, and some for key ranges with filters. */
 export class Watchers {
   readonly #all: Watcher[] = [];
   readonly #late: Watcher[] = [];
@@ -152,7 +152,7 @@ export class Watchers {
     return new Watcher({ name, wish, startRevision, url, signal: this.#stop.signal });
   }
 
-  /** One more, that begins in the past. */
+  /** Adds a watcher that starts at a past revision. */
   add(startRevision: number): void {
     const n = this.#late.length;
     this.#late.push(this.#start(`late ${n}`, { ...ALL, prevKv: n % 2 === 0 }, n, startRevision));
@@ -162,12 +162,12 @@ export class Watchers {
     return [...this.#all, ...this.#late];
   }
 
-  /** All have been told everything before this revision. */
+  /** All watchers have received their events before this revision. */
   get next(): number {
     return Math.min(...this.#watchers.map((each) => each.next));
   }
 
-  /** Those of everything. */
+  /** Like `next`, for the watchers of all keys. */
   get nextOfAll(): number {
     return Math.min(...this.#all.map((each) => each.next));
   }
@@ -185,7 +185,7 @@ export class Watchers {
     await Promise.all(this.#watchers.map(async (each) => await each.done));
   }
 
-  /** What was told of revisions up to `lastRevision`. */
+  /** The recorded responses up to `lastRevision`. */
   records(lastRevision: number): readonly WatchRecord[] {
     return this.#watchers.flatMap((each) =>
       each.watches.map((watch) => {
@@ -197,7 +197,7 @@ export class Watchers {
     );
   }
 
-  /** The events of each revision, as those who watch everything were told. */
+  /** The events of each revision, as the watchers of all keys received them. */
   *tellings(lastRevision: number): Generator<readonly [number, readonly KvEvent[]]> {
     const records = this.records(lastRevision).filter((each) => each.name.startsWith('all '));
     for (const { responses } of records)

@@ -1,6 +1,6 @@
 /**
- * Images of what Debian packages, for manifests that name public ones: as Docker Hub's of these names, they take the same variables
- * and keep their data in the same directories. All are one layer, each with a start of its own.
+ * Stand-ins for Docker Hub images, built from Debian's packages. They take the same variables and keep their data in the same directories.
+ * They share one layer, and each has its own entrypoint.
  */
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -16,7 +16,7 @@ import { quote } from '../e2e/shell-session.ts';
 const run = promisify(execFile);
 const DEBIAN = 'trixie';
 const packages = 'wordpress,libapache2-mod-php,php-mysql,mariadb-server-core,mariadb-client-core,rabbitmq-server';
-/** A third of it all, which nobody here runs: most of the database's programs, and what only the installation needs. */
+/** Unused files that make up a third of the size: most of the database's programs, and installation files. */
 const clients = 'binlog check conv dump import plugin show slap tzinfo* upgrade waitpid'
   .split(' ')
   .map((each) => `bin/mariadb-${each}`);
@@ -36,7 +36,7 @@ defined('ABSPATH') || define('ABSPATH', __DIR__ . '/');
 require_once ABSPATH . 'wp-settings.php';
 `;
 
-/** By image; each begins as root in a directory that may be empty. A start that was cut off is made up for by the next. */
+/** The entrypoint of each image. It starts as root in a directory that may be empty, and completes an interrupted initialization. */
 const starts: Readonly<Record<string, string>> = {
   'wordpress:6-apache': `cd /var/www/html
 if [ ! -e wp-config.php ]; then
@@ -77,7 +77,7 @@ async function digestOf(file: string): Promise<string> {
   return hash.digest('hex');
 }
 
-/** Writes an OCI archive of them for `naru load` into a directory of the caller's. @returns undefined where they cannot be made */
+/** Writes the images to `dir` as an OCI archive for `naru load`. @returns undefined if this machine cannot build them */
 export async function writeAppImages(dir: string): Promise<string | undefined> {
   const programs = await ensureDocker();
   if (programs === undefined) return undefined;

@@ -1,20 +1,20 @@
-// `npm run test:autoscaling`: a HorizontalPodAutoscaler with all defaults follows what real pods use: up within two minutes or so, and
-// down once that was right for five minutes.
+// `npm run test:autoscaling`: a HorizontalPodAutoscaler with default settings follows the CPU usage of real pods. It scales up within about
+// two minutes, and down after the five-minute stabilization window.
 import t, { containing } from '@naru/testkit/tap';
 import { ProcessCluster } from '@naru/testkit';
 import { ensureContainerd } from '../../scripts/programs.ts';
 import { startContainerCluster } from '../containers/container-cluster.ts';
 import { ScaledApp, type Observation } from '../containers/scaled-app.ts';
 
-/** Of each pod, and what all are to use: as much as three should. */
+/** Each pod's CPU request in millicores, and a total load that needs three pods. */
 const REQUEST = 20;
 const LOAD = 58;
-/** Percent of their requests at which fewer than three pods would do. */
+/** The utilization in percent at which fewer than three pods suffice. */
 const LOW = 66;
 const SYNC_MS = 15_000;
 const WINDOW_MS = 15_000;
 const STABILIZATION_MS = 300_000;
-/** Times are those at which kubectl tells of them. */
+/** Observations are timed when kubectl reports them, which can be this late. */
 const LATE_MS = 2000;
 t.setTimeout(20 * 60_000);
 
@@ -50,7 +50,7 @@ await t.test('the default behavior scales up at once, and down after the stabili
   const before = app.changes.length;
   const idleMs = Date.now();
   await app.setLoad(0);
-  // The time before, the autoscaler still wanted three.
+  // Until this observation, the autoscaler still recommended three replicas.
   const { at: lowMs, ability } = await app.says(isLow);
   t.equal(ability, 'ScaleDownStabilized');
   t.match(

@@ -140,7 +140,7 @@ await t.test('on a full disk a pulled image is removed, and loaded and built-in 
   for (const each of [...loaded, 'naru.dev/hello:1', 'naru.dev/pause:1']) t.ok(images.includes(each), each);
 });
 
-/** What the cluster has on the machine. */
+/** The cluster's resources on the machine. */
 const footprint = async (): Promise<readonly string[]> => [
   await routes(),
   ...(await within('machine', 'iptables-save')).split('\n').filter((line) => line.includes('naru-')),

@@ -33,7 +33,7 @@ const cluster = await startContainerCluster(t, { nodes: NODES });
 const kubectl = async (args: string): Promise<string> => await cluster.kubectl(...args.split(' '));
 
 async function ask(url: string, options: NonNullable<Parameters<typeof request>[1]> = {}): Promise<string> {
-  // Over a connection of its own, so that a Service may choose anew.
+  // A new connection, so that the Service picks an endpoint again.
   const answer = await request(url, { ...options, reset: true, headersTimeout: TIMEOUT_MS, bodyTimeout: TIMEOUT_MS });
   const text = await answer.body.text();
   if (answer.statusCode >= 300) throw new Error(`${answer.statusCode}: ${text.slice(0, 500)}`);
@@ -41,20 +41,20 @@ async function ask(url: string, options: NonNullable<Parameters<typeof request>[
 }
 
 interface App {
-  /** Writes an entry of that name. @throws Error when it is not known whether it is there */
+  /** Writes an entry with that name. @throws Error if the outcome is unknown */
   readonly write: (name: string) => Promise<void>;
   /** The names of all entries. */
   readonly read: () => Promise<readonly string[]>;
-  /** Whether reading leaves everything as it was, so that it can be done again and again. */
+  /** Whether reading has no side effects, so that it can be repeated. */
   readonly isReadOften: boolean;
 }
 
-/** Writes to an application all the time, each entry once, and knows what must be there. */
+/** Continuously writes unique entries to an application, and records the acknowledged ones. */
 class User {
   readonly #name: string;
   readonly #app: App;
   readonly #acknowledged = new Set<string>();
-  /** With what was said of it. */
+  /** The error of each failed write. */
   readonly #failed = new Map<string, string>();
   readonly #done = new AbortController();
   readonly #writing: Promise<void>;
@@ -76,7 +76,7 @@ class User {
     }
   }
 
-  /** Waits until writes succeed again; then what was acknowledged is there, as far as that can be seen now. */
+  /** Waits until writes succeed again, and then checks the acknowledged ones if reading has no side effects. */
   async goesOn(t: Test): Promise<void> {
     const before = this.#acknowledged.size;
     const hasWritten = (): void => {
@@ -86,14 +86,14 @@ class User {
     if (this.#app.isReadOften) await this.#check(t);
   }
 
-  /** Stops writing, and looks at everything. */
+  /** Stops writing, and checks all entries. */
   async finish(t: Test): Promise<void> {
     this.#done.abort();
     await this.#writing;
     await this.#check(t);
   }
 
-  /** All that was acknowledged is there, and nothing twice. */
+  /** Checks that every acknowledged entry is stored exactly once. */
   async #check(t: Test): Promise<void> {
     const acknowledged = [...this.#acknowledged];
     const found = await eventually(this.#app.read, { deadlineMs: DEADLINE_MS });
@@ -193,7 +193,7 @@ async function startBroker(): Promise<App> {
       }[];
       return messages.map(({ payload }) => payload);
     },
-    // Whoever puts messages back changes their order, on which replicas before RabbitMQ 4.1 do not agree.
+    // Requeuing messages changes their order, on which replicas before RabbitMQ 4.1 do not agree.
     isReadOften: false,
   };
 }

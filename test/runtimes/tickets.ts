@@ -1,4 +1,4 @@
-/** examples/tickets: its images, and what an application of three tiers must do, whatever kind of nodes it runs on. */
+/** examples/tickets: builds its images, and checks the three-tier application on any kind of node. */
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -9,7 +9,7 @@ import { request } from 'undici';
 const example = join(import.meta.dirname, '..', '..', 'examples', 'tickets');
 const DEADLINE_MS = 120_000;
 
-/** What Docker Hub's image of that name does with these variables, with Debian's packages. */
+/** A stand-in for Docker Hub's postgres image, built from Debian's packages. It takes the same variables. */
 const postgres = {
   Dockerfile: `FROM node:24-bookworm-slim
 RUN groupadd --gid 999 postgres && useradd --uid 999 --gid 999 --home-dir /var/lib/postgresql postgres
@@ -51,7 +51,7 @@ export class Tickets {
   readonly #kubectl: (args: string) => Promise<string>;
   #sold = 0;
 
-  /** `url` leads to the NodePort of its front. */
+  /** `url` is the frontend's NodePort. */
   constructor(url: string, kubectl: (args: string) => Promise<string>) {
     this.#url = url;
     this.#kubectl = kubectl;
@@ -68,13 +68,13 @@ export class Tickets {
     await this.#kubectl(`apply -f ${join(example, 'tickets.yaml')}`);
     await this.#kubectl('rollout status statefulset/database --timeout=120s');
     await this.#kubectl('rollout status deployment/web --timeout=120s');
-    // Proxies hear of ready pods a moment after kubectl.
+    // Proxies learn of ready pods slightly later than kubectl.
     await eventually(async () => await (await request(`${this.#url}/healthz`)).body.text(), {
       deadlineMs: DEADLINE_MS,
     });
   }
 
-  /** Sells while the front is replaced, and once more when the database was. */
+  /** Sells tickets during a rollout of the frontend, and again after the database pod was replaced. */
   async survivesChange(t: Test): Promise<void> {
     const done = new AbortController();
     const selling = (async () => {
@@ -90,7 +90,7 @@ export class Tickets {
     await this.hasAll(t, 'after the database was replaced');
   }
 
-  /** Every ticket is there, once, and somebody has boarded its passenger. */
+  /** Checks that every ticket is stored once and has been boarded. */
   async hasAll(t: Test, when: string): Promise<void> {
     const boarded = await eventually(
       async () => {

@@ -63,7 +63,7 @@ const read = (...path: readonly string[]): string => readFileSync(join(...path),
 const recorded = (): string => read(events).replaceAll('\n', ' ');
 const containerStatus = async () => (await api<Pod>('pods/recorder')).status?.containerStatuses?.[0];
 
-/** What the pod records in a run that ends gracefully. */
+/** The events that the pod records in a run that ends gracefully. */
 const RUN = 'started preStop terminated ';
 
 /** Records its life on the disk, and takes a while to terminate. It has started once the cluster's DNS Service answers it. */

@@ -75,7 +75,7 @@ const nodeItems = Object.entries(zones).map(([name, zone]): Item => [
   { metadata: { labels: { 'kubernetes.io/hostname': name, zone } }, status: { allocatable: { pods: '1000' } } },
 ]);
 
-/** The allocation without what varies. 1.34 repeats a class's configuration for each request, so it is listed by request. */
+/** The deterministic parts of an allocation. 1.34 repeats a class's configuration for each request, so it is listed by request. */
 function summaryOf({ status }: ResourceClaim): object {
   const { devices: { results = [], config = [] } = {}, nodeSelector } = status?.allocation ?? {};
   return {

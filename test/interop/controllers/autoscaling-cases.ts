@@ -1,12 +1,12 @@
-/** What autoscalers find: pods with what they use, and what is asked of them. Amounts of CPU are thousandths of a core. */
+/** Autoscaler inputs: pods with their usage, and metric targets. CPU amounts are in millicores. */
 
 export interface PodFact {
-  /** What its container `app` uses; undefined: there are no metrics of the pod. */
+  /** The usage of the container `app`. Undefined if the pod has no metrics. */
   readonly cpu?: number;
   readonly memory?: string;
-  /** What its container `side` uses: without it there is none. */
+  /** The usage of the container `side`. Undefined if the pod has no such container. */
   readonly side?: number;
-  /** What a custom metric says of it. */
+  /** The pod's value of a custom metric. */
   readonly value?: string;
   readonly phase?: 'Pending' | 'Running' | 'Failed' | 'Succeeded';
   readonly ready?: boolean;
@@ -16,7 +16,7 @@ export interface PodFact {
   readonly isDeleted?: true;
   /** False: its containers request nothing. */
   readonly requests?: false;
-  /** What the pod requests as a whole. */
+  /** Pod-level requests. */
   readonly whole?: Readonly<Record<string, string>>;
   /** It has a sidecar that requests half a core, and an init container that requests two. */
   readonly hasInit?: true;
@@ -26,9 +26,9 @@ type Spec = Readonly<Record<string, unknown>>;
 
 export interface Case {
   readonly pods: readonly PodFact[];
-  /** Of the target, where there are not as many as pods. */
+  /** The target's replica count, if it differs from the number of pods. */
   readonly replicas?: number;
-  /** What a metric of an object or of something outside says: several are summed up. */
+  /** The values of an object or external metric. Several values are summed. */
   readonly values?: readonly string[];
   readonly spec: Spec;
 }

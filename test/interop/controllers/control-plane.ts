@@ -5,9 +5,9 @@ export type Side = 'ours' | 'upstream';
 
 export interface Change {
   readonly method: 'POST' | 'PUT' | 'PATCH' | 'DELETE';
-  /** From `/api` or `/apis` on. */
+  /** Starts with `/api` or `/apis`. */
   readonly path: string;
-  /** Of a PATCH it is a merge patch. */
+  /** A merge patch if the method is PATCH. */
   readonly body?: unknown;
 }
 
@@ -19,7 +19,7 @@ export interface StoredObject {
   readonly [field: string]: unknown;
 }
 
-/** What both controller-managers are told alike. */
+/** The flags that both controller managers get. */
 const managerFlags = [
   '--service-account-private-key-file=sa.key',
   '--root-ca-file=ca.crt',
@@ -31,7 +31,7 @@ const managerFlags = [
   '--controllers=*,bootstrapsigner,tokencleaner',
   '--horizontal-pod-autoscaler-sync-period=2s',
 ];
-/** The second is for pods that tolerate its taint, so that chance has no part in which pod is where. */
+/** The second node takes only pods that tolerate its taint, so placement is deterministic. */
 const nodes = [
   { name: 'node-1', address: '127.0.0.1', taints: '' },
   { name: 'node-2', address: '127.0.0.2', taints: 'reserved=yes:NoSchedule' },
@@ -76,7 +76,7 @@ export class ControlPlane implements AsyncDisposable {
     if (status >= 300) throw new Error(`${method} ${path}: ${text}`);
   }
 
-  /** Resolves when the controllers and the nodes are at work. */
+  /** Resolves when the controllers and the nodes are running. */
   async #working(): Promise<void> {
     await eventually(async () => {
       const accounts = await this.list('/api/v1/namespaces/default/serviceaccounts');

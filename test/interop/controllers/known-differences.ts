@@ -2,7 +2,7 @@ import type { KnownDifference } from '../differential/known-difference.ts';
 
 export const knownDifferences: readonly KnownDifference[] = [
   {
-    reason: 'Since 1.35 Deployments and ReplicaSets count pods that are about to end.',
+    reason: 'Since 1.35 Deployments and ReplicaSets count terminating pods.',
     why: 'newer',
     at: /\.status\.terminatingReplicas$/u,
   },
@@ -13,13 +13,13 @@ export const knownDifferences: readonly KnownDifference[] = [
     at: /startTime$/u,
   },
   {
-    reason: 'Upstream applies these where we update them: who owns the fields is called otherwise.',
+    reason: 'Upstream uses server-side apply where naru updates, so the field managers differ.',
     why: 'choice',
     request: /: (?:ClusterRole|ServiceCIDR) /u,
     at: /\.managedFields/u,
   },
   {
-    reason: 'Go prints the selector as the struct that it is.',
+    reason: 'Go prints the selector as a struct.',
     why: 'go',
     request: /: Event PodDisruptionBudget \S+ UnmanagedPods/u,
     at: /^told$/u,
@@ -31,15 +31,14 @@ export const knownDifferences: readonly KnownDifference[] = [
     at: /^told$/u,
   },
   {
-    reason:
-      'Upstream says that it cannot get "hits: Service on lab web/" and the cause: it has the words in another order than its text.',
+    reason: 'Upstream formats the error with its arguments in the wrong order: "hits: Service on lab web/".',
     why: 'go',
     request: /(?:Event )?HorizontalPodAutoscaler lab\/object/u,
     at: /^told$|conditions\[\d\]\.message$/u,
   },
   {
     reason:
-      'What several pods change at once is one write or more; the last one tells of a change that has a time, or not.',
+      'Concurrent pod changes may be batched into one write, and the last write may or may not have a trigger time.',
     why: 'choice',
     request: /: Endpoint(?:s|Slice) /u,
     at: /\.metadata\.(?:generation|annotations)/u,
@@ -53,36 +52,35 @@ export const knownDifferences: readonly KnownDifference[] = [
     sometimes: true,
   },
   {
-    reason: 'Whether a claim or a pod waits for the other depends on which of them is looked at first.',
+    reason: 'Whether a claim or a pod waits for the other depends on which of them is reconciled first.',
     why: 'choice',
     request: /^[\w ]+: (?:Event PersistentVolumeClaim \S+ WaitFor|Event Pod \S+ FailedScheduling|Pod )/u,
     at: /^told$|managedFields/u,
     sometimes: true,
   },
   {
-    reason:
-      'What a quota counts is written by its controller, and by the API server where it admits something meanwhile.',
+    reason: 'Quota usage is written by the controller, and also by the API server when it admits an object meanwhile.',
     why: 'choice',
     request: /: ResourceQuota /u,
     at: /managedFields/u,
     sometimes: true,
   },
   {
-    reason: 'Upstream goes on counting a pod whose labels have left the budget, until something else changes.',
+    reason: 'Upstream keeps counting a pod that no longer matches the budget, until something else changes.',
     why: 'choice',
     request: /PodDisruptionBudget lab\/alone/u,
     at: /^told$|currentHealthy$/u,
     sometimes: true,
   },
   {
-    reason: 'Upstream says that it spares a pod whose time has run out, when it sees the pod go.',
+    reason: 'Upstream reports a canceled eviction when it sees the deletion of an evicted pod.',
     why: 'choice',
     request: /: Event Pod \S+ TaintManagerEviction: Cancelling/u,
     at: /^told$/u,
     sometimes: true,
   },
   {
-    reason: 'Upstream gives a node that has just come a second range, before it sees the first, and is refused.',
+    reason: 'Upstream assigns a new node a second CIDR before it observes the first, and the update is rejected.',
     why: 'choice',
     request: /: Event Node \S+ CIDRAssignmentFailed/u,
     at: /^told$/u,

@@ -1,4 +1,4 @@
-/** What a cluster's objects say, without what no two clusters have alike: times, uids, generated names and addresses. */
+/** A cluster's objects, without the values that differ between any two clusters: times, UIDs, generated names and addresses. */
 import type { ControlPlane, StoredObject } from './control-plane.ts';
 
 /** By kind, namespace and name; objects whose names are generated share one. */
@@ -19,17 +19,17 @@ const resources: Readonly<Record<string, string>> = {
 const words = (text: string): readonly string[] => text.split(/\s+/u);
 const paths = Object.entries(resources).flatMap(([group, names]) => words(names).map((name) => `${group}/${name}`));
 
-/** Counts of writes, what chance gives, and what kubelets say, who are ours on both sides. */
+/** Write counters, random values, and fields that kubelets report: both sides run naru's kubelet. */
 const leftOut: ReadonlySet<string> = new Set(
   words(`resourceVersion containerID hostIP hostIPs nodePort healthCheckNodePort daemonEndpoints nodeInfo podCIDR podCIDRs
     capacity allocatable`),
 );
-/** Lists whose order means nothing. */
+/** Lists whose order is insignificant. */
 const unordered: ReadonlySet<string> = new Set(
   words('conditions endpoints subsets addresses ports ownerReferences finalizers tolerations'),
 );
 
-/** What names are generated from. */
+/** The alphabet of generated names. */
 const letter = '[bcdfghjklmnpqrstvwxz2456789]';
 const masks: readonly (readonly [RegExp, string])[] = [
   [/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?Z/gu, 'TIME'],
@@ -40,7 +40,7 @@ const masks: readonly (readonly [RegExp, string])[] = [
   [/\b10\.244\.\d+\.\d+/gu, 'POD-IP'],
   [/\b10\.0\.\d+\.\d+/gu, 'CLUSTER-IP'],
   [/\bnode-[12]\b/gu, 'NODE'],
-  // Which of volumes that are alike a claim gets is chance.
+  // A claim may bind to any of several identical volumes.
   [/\bdisk-[123]\b/gu, 'DISK'],
   // A CronJob's jobs are named after the minute.
   [/(?<=yearly-)\d{8}/gu, 'MINUTE'],
@@ -88,8 +88,8 @@ interface EventFields {
 }
 
 /**
- * What of an event counts: not how often it happened, nor in which fields its reporter says who it is. Upstream's scheduler has
- * those of events.k8s.io, ours those of core.
+ * The compared part of an event, without its count and reporter fields. Upstream's scheduler sets those of events.k8s.io, and naru's those
+ * of the core API.
  */
 function observeEvent(event: StoredObject): readonly [string, unknown] | undefined {
   const { involvedObject, reason, type, message, source, reportingComponent } = event as unknown as EventFields;
@@ -101,7 +101,7 @@ function observeEvent(event: StoredObject): readonly [string, unknown] | undefin
 
 function observe(object: StoredObject): readonly [string, unknown] | undefined {
   const { kind = '', metadata } = object;
-  // What API servers make for themselves.
+  // Objects that the API server creates for itself.
   if (metadata.namespace === 'kube-system' && kind !== 'ServiceAccount') return undefined;
   if (metadata.namespace === 'default' && metadata.name.startsWith('kubernetes')) return undefined;
   if (kind === 'Event') return observeEvent(object);

@@ -1,4 +1,4 @@
-/** What happens to a cluster: objects of every kind that a controller looks after, and how users change them. */
+/** The scenario: objects of every kind that a controller manages, and the changes that users make to them. */
 import { signingRequestFor } from '@naru/testkit';
 import type { Change } from './control-plane.ts';
 
@@ -346,7 +346,7 @@ const created: readonly Change[] = [
       jobTemplate: { spec: { template: template('yearly', { spec: { restartPolicy: 'Never' } }) } },
     },
   }),
-  // Its last time is long ago: one job is due at once.
+  // With an old lastScheduleTime, one Job is due immediately.
   patch('CronJob', 'yearly', { status: { lastScheduleTime: longAgo } }, '/status'),
 
   create('Pod', 'alone', template('alone')),
@@ -584,7 +584,7 @@ function approve(name: string): Change {
   return patch('CertificateSigningRequest', name, { status: { conditions: [approved] } }, '/approval');
 }
 
-/** In this order; each begins when what the one before has led to stands still. */
+/** The phases in order. Each begins once the previous one has settled. */
 export async function newPhases(): Promise<readonly Phase[]> {
   const request = await signingRequestFor([{ O: ['devs'] }, { CN: ['jane'] }]);
   const requested = Object.entries(certificateRequests).map(([name, spec]) =>

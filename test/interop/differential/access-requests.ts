@@ -1,4 +1,4 @@
-/** Who may do what: reviews, what is refused, and those who would give themselves more than they have. */
+/** Authorization: access reviews, denied requests, and attempts at privilege escalation. */
 import { NAMESPACE } from './kind-samples.ts';
 import type { CorpusRequest, Json } from './request.ts';
 
@@ -119,7 +119,7 @@ const [joe, eve, ann] = [
 const account = { user: `system:serviceaccount:${NAMESPACE}:default`, groups: [`system:serviceaccounts:${NAMESPACE}`] };
 
 const reviews: readonly CorpusRequest[] = [
-  // The last one that was bound is in force when all are.
+  // Once the last binding is in effect, all are.
   review('the ServiceAccount list services', { ...account, ...resource('list', 'services') }, isAllowed),
   review('joe get pods', { ...joe, ...resource('get', 'pods') }, isAllowed),
   review('joe get logs', { ...joe, ...resource('get', 'pods', { subresource: 'log' }) }),

@@ -7,7 +7,7 @@ const core = '/api/v1/namespaces/admission';
 const widgets = '/apis/example.com/v1/namespaces/admission/widgets';
 const merge = { method: 'PATCH', type: 'application/merge-patch+json' } as const;
 
-/** What the mutating webhooks answer. */
+/** The patches that the mutating webhooks return. */
 export const patchesByPath: Readonly<Record<string, readonly Json[]>> = {
   '/mutate/scale': [{ op: 'add', path: '/spec/replicas', value: 7 }],
   '/mutate/autoscaler': [{ op: 'add', path: '/spec/targetCPUUtilizationPercentage', value: 33 }],

@@ -1,4 +1,4 @@
-/** Server-side apply and managedFields of built-in kinds: who owns what, who is in whose way, and what goes away. */
+/** Server-side apply and managedFields of built-in kinds: field ownership, conflicts and pruning. */
 import type { CorpusRequest, Json } from './request.ts';
 
 /** Where the objects are; Pods need its ServiceAccount. */
@@ -41,7 +41,7 @@ function request(name: string, step: Omit<CorpusRequest, 'name'>): CorpusRequest
   return { name: `apply: ${name}`, ...step };
 }
 
-/** `query` is who applies, and what else is asked for. */
+/** `query` is the field manager, followed by any other query parameters. */
 function apply(name: string, query: string, body: Applied, more: Partial<CorpusRequest> = {}): CorpusRequest {
   const path = `${pathOf(String(body['kind']))}/${body.metadata.name}`;
   return request(name, {
@@ -449,7 +449,7 @@ function ingress(path: string): Applied {
   return object('Ingress', 'i', { spec: { rules: [{ http: { paths: [{ path, pathType: 'Prefix', backend }] } }] } });
 }
 
-/** kubectl apply on the client, and then on the server. */
+/** Client-side apply, followed by server-side apply. */
 function lastApplied(config: Applied): Json {
   const { annotations: _annotations, ...metadata } = config.metadata as Meta & { annotations?: unknown };
   const text = `${JSON.stringify({ ...config, metadata })}\n`;
@@ -476,7 +476,7 @@ const kubectl: readonly CorpusRequest[] = [
   get('what kubectl made', configMapAt('k')),
 ];
 
-/** What the server has made by itself, by now. */
+/** Objects that the server has created by itself. */
 const ofServer: readonly CorpusRequest[] = [
   '/api/v1/namespaces/default',
   '/api/v1/namespaces/kube-system',

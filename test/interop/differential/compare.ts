@@ -42,7 +42,7 @@ function isStatus(body: unknown): boolean {
 
 function* compare(ours: Answer, upstream: Answer): Generator<Place> {
   const [code, message] = [messageOf(ours), messageOf(upstream)];
-  // Another outcome is one difference; what else follows from it says nothing.
+  // A different outcome counts as one difference; the bodies are then not compared.
   if (ours.status !== upstream.status || isStatus(ours.body) !== isStatus(upstream.body))
     yield { at: 'outcome', ours: code, upstream: message };
   else {

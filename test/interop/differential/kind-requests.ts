@@ -1,4 +1,4 @@
-/** The same list of requests for each kind: every verb, good and bad. */
+/** The same list of requests for each kind: every verb, with valid and invalid input. */
 import { NAMESPACE, type KindSample } from './kind-samples.ts';
 import type { CorpusRequest, Json } from './request.ts';
 
@@ -41,7 +41,7 @@ class KindRequests {
 
   creates(): void {
     const [method, path] = ['POST', this.#list] as const;
-    // What is refused by one side only leaves nothing behind.
+    // A dry run, so that a request that only one side accepts leaves no object behind.
     const dry = `${path}?dryRun=All`;
     const { kind, apiVersion, bad = {} } = this.#sample;
     this.#add('create, dry run', { method, path: dry, body: this.#object() });
@@ -248,7 +248,7 @@ class KindRequests {
   }
 }
 
-/** What is asked about one kind, in this order. */
+/** The requests for one kind, in order. */
 export function requestsOf(sample: KindSample): readonly CorpusRequest[] {
   const requests = new KindRequests(sample);
   requests.creates();

@@ -1,4 +1,4 @@
-/** A good object of each kind with pods and of the core group, and bad ones. */
+/** A valid object and invalid variants for each workload kind and each kind of the core group. */
 import type { Json } from './request.ts';
 
 export const NAMESPACE = 'corpus';
@@ -11,7 +11,7 @@ export interface KindSample {
   readonly namespace?: string;
   /** The object without apiVersion, kind, metadata. */
   readonly object: Json;
-  /** What an update changes, by merge patch. */
+  /** The merge patch of an update. */
   readonly change?: Json;
   readonly subresources?: readonly ('status' | 'scale')[];
   /** A merge patch of status. */

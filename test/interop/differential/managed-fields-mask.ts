@@ -19,7 +19,7 @@ function marked(fields: Fields): unknown {
   return Object.fromEntries(entries.map(([element, below]) => [element, element === '.' ? 'owned' : marked(below)]));
 }
 
-/** Entries by who writes what in which version: their order is that of times, which are not compared. */
+/** Keys the entries by manager, operation and version. Their order depends on timestamps, which are not compared. */
 export function maskManagedFields(entries: unknown): unknown {
   if (!Array.isArray(entries)) return entries;
   return Object.fromEntries(

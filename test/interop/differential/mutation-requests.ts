@@ -1,4 +1,4 @@
-/** MutatingAdmissionPolicies at work. Upstream has them in v1beta1 yet: MUTATION_VERSION stands for what each server has. */
+/** MutatingAdmissionPolicies. Upstream still serves them in v1beta1, so MUTATION_VERSION stands for each server's version. */
 import { NAMESPACE } from './kind-samples.ts';
 import { MUTATION_VERSION, type CorpusRequest, type Json } from './request.ts';
 
@@ -21,7 +21,7 @@ const configuration = (expression: string): Json => ({
 });
 const jsonPatch = (expression: string): Json => ({ patchType: 'JSONPatch', jsonPatch: { expression } });
 
-/** Of what is called `changed-NAME`. */
+/** A policy for the objects named `changed-NAME`. */
 function policy(name: string, mutations: readonly Json[], more: Json = {}): Json {
   return {
     apiVersion: group,

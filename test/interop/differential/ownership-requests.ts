@@ -1,4 +1,4 @@
-/** Who owns what in lists by key, atomic lists and deep structs of kinds beyond those of apply-requests.ts. */
+/** Field ownership in keyed lists, atomic lists and nested structs, for kinds that apply-requests.ts does not cover. */
 import { APPLY_NAMESPACE } from './apply-requests.ts';
 import type { CorpusRequest, Json } from './request.ts';
 
@@ -12,7 +12,7 @@ interface Place {
 const jsonPatch = 'application/json-patch+json';
 const strategic = 'application/strategic-merge-patch+json';
 
-/** One object: who applies and patches it, in turn. */
+/** A sequence of applies and patches of one object by several field managers. */
 class ObjectRequests {
   readonly requests: CorpusRequest[] = [];
   readonly #place: Place;
@@ -65,7 +65,7 @@ const webhooks = new ObjectRequests({
   resource: 'validatingwebhookconfigurations',
   isClusterScoped: true,
 })
-  // In the end there are none: they would be called for pods, at an address where nobody is.
+  // The webhooks are removed at the end; otherwise pod requests would call an address without a listener.
   .apply('one applies a webhook', 'one', { webhooks: [hook('a.example.com')] })
   .apply('two applies another', 'two', { webhooks: [hook('b.example.com', { rules: [rule] })] })
   .apply('two is in the way of one', 'two', { webhooks: [hook('a.example.com', { sideEffects: 'NoneOnDryRun' })] })

@@ -1,4 +1,4 @@
-/** Samples of the kinds that say who may do what and how the cluster behaves; see kind-samples.ts. */
+/** Samples of the authorization and policy kinds; see kind-samples.ts. */
 import type { KindSample } from './kind-samples.ts';
 
 const backend = { service: { name: 'web', port: { number: 80 } } };

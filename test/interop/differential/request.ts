@@ -1,6 +1,6 @@
 export type Encoding = 'json' | 'protobuf';
 
-/** One request of the corpus. It is sent to both servers; what it needs of earlier answers, each gets from its own. */
+/** One request of the corpus. It is sent to both servers, and references to earlier responses resolve separately for each. */
 export interface CorpusRequest {
   /** Unique; rules about differences refer to it. */
   readonly name: string;
@@ -9,18 +9,18 @@ export interface CorpusRequest {
   readonly path: string;
   /** Strings are sent as they are, after `{{…}}` has been replaced; a function makes the body out of kept answers. */
   readonly body?: unknown;
-  /** Of the body; default application/json. */
+  /** The body's content type. Default: application/json. */
   readonly type?: string;
   /** With `protobuf`, a JSON body is sent as protobuf if its kind has a message, and the response is asked for in protobuf. */
   readonly encoding?: Encoding;
   readonly headers?: Readonly<Record<string, string>>;
-  /** Who asks, a token of tokens.csv; default the admin, '' is nobody. */
+  /** A token of tokens.csv. Default: the admin's. An empty string is anonymous. */
   readonly token?: string;
   /** The answer is kept by this name. */
   readonly keep?: string;
   /** A watch: it ends after so many events, or with the deletion of an object of this name. */
   readonly events?: number | { readonly deleted: string };
-  /** Asked again until this is so, for a while: what one of the servers does a moment later than it answers. */
+  /** The request is retried until this holds, for effects that a server applies asynchronously. */
   readonly until?: (answer: Answer) => boolean;
   /** The path to the only part of the response body that is compared. */
   readonly part?: readonly string[];
@@ -29,14 +29,14 @@ export interface CorpusRequest {
 export interface Answer {
   readonly status: number;
   readonly headers: Readonly<Record<string, string>>;
-  /** JSON where it is JSON; the events of a watch; text. */
+  /** Parsed JSON, the events of a watch, or text. */
   readonly body: unknown;
 }
 
 /** Stands for the version in which a server has MutatingAdmissionPolicies: 1.34 has them in v1beta1. */
 export const MUTATION_VERSION = 'mutation-version';
 
-/** Loosely typed: samples say what they hold. */
+/** Loosely typed, because samples have any shape. */
 export interface Json {
   readonly [field: string]: unknown;
 }
@@ -54,7 +54,7 @@ export class Memory {
     return structuredClone((this.#kept.get(name) ?? {}) as Record<string, unknown>);
   }
 
-  /** `{{name.field.field}}` replaced by what was kept. */
+  /** Replaces each `{{name.field.field}}` with that field of a kept response. */
   fill(text: string): string {
     return text.replaceAll(/\{\{([^}]+)\}\}/gu, (_, path: string) => {
       const [name = '', ...fields] = path.split('.');

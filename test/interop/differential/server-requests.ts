@@ -1,4 +1,4 @@
-/** What belongs to no kind: discovery, paging, versions of lists and watches, paths and bodies that are wrong. */
+/** Requests that are not specific to a kind: discovery, pagination, resourceVersions of lists and watches, and invalid paths and bodies. */
 import { NAMESPACE } from './kind-samples.ts';
 import type { CorpusRequest, Json } from './request.ts';
 

@@ -1,4 +1,4 @@
-// What a case of the kubelet differential test is made of.
+// The structure of a case of the kubelet differential test.
 import type { ConfigMap, PersistentVolume, Pod, PodSpec, Secret } from '@naru/api';
 import type { KubeletCluster } from './kubelet-cluster.ts';
 

@@ -5,7 +5,7 @@ import { container, STAY_UNTIL_TERM } from './lifecycle-cases.ts';
 
 type Handler = NonNullable<NonNullable<Container['lifecycle']>['postStart']>;
 
-/** What the server answers, by the path below /cgi-bin. */
+/** The server's responses, by the path below /cgi-bin. */
 const answers = {
   away: String.raw`printf 'Status: 302 Found\r\nLocation: http://127.0.0.2:1/\r\n\r\nmoved'`,
   nowhere: String.raw`printf 'Status: 300 Multiple Choices\r\n\r\nchoose'`,

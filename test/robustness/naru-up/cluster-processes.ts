@@ -14,10 +14,10 @@ import type { Isolation } from './isolation.ts';
 
 const NARU = join(import.meta.dirname, '..', '..', '..', 'packages', 'naru', 'src', 'main.ts');
 const RUNNING_DEADLINE_MS = 90_000;
-/** Of a member's file system. */
+/** The size of a member's file system. */
 const DISK_BYTES = 512 << 20;
 
-/** Harm that was done to a process on purpose. */
+/** A fault that was injected into a process. */
 export interface Deed {
   readonly process: string;
   readonly at: number;
@@ -32,19 +32,19 @@ export interface LogLine {
 
 export type Action = 'kill' | 'pause' | 'resume' | 'restart';
 
-/** A whole `naru up` of hollow nodes, and what was done to its processes. */
+/** A whole `naru up` of hollow nodes, and the faults that were injected into its processes. */
 export class ClusterProcesses implements AsyncDisposable {
   readonly api: RestClientOptions;
   readonly topology: Topology;
   readonly isolation: Isolation | undefined;
   readonly deeds: Deed[] = [];
-  /** Those that may end by themselves. */
+  /** The processes that are allowed to exit on their own. */
   readonly mayEnd = new Set<string>();
   readonly #cluster: ProcessCluster;
   readonly #control: ControlClient;
   readonly #probe: HealthProbe;
   readonly #restarts = new Map<string, number>();
-  /** How far each log was read. */
+  /** The read offset of each log. */
   readonly #logs = new Map<string, number>();
 
   private constructor(
@@ -73,7 +73,7 @@ export class ClusterProcesses implements AsyncDisposable {
         '--apiservers=2',
         `--nodes=${nodes}`,
         '--runtime=hollow',
-        // A lost node is noticed soon. It renews its Lease every 10 s, and tries again after the other of these times.
+        // A lost node is detected quickly. Its kubelet renews the Lease every 10 s, and retries after node-status-update-frequency.
         '--extra-config=controller-manager.node-monitor-grace-period=25s',
         '--extra-config=kubelet.node-status-update-frequency=4s',
         '--extra-config=controller-manager.node-monitor-period=1s',
@@ -109,14 +109,14 @@ export class ClusterProcesses implements AsyncDisposable {
     return pid;
   }
 
-  /** Writes down that a process is hurt by other means than `act`. */
+  /** Records a fault that was injected by other means than `act`. */
   note(process: string): void {
     this.deeds.push({ process, at: Date.now() });
   }
 
   /** @returns the names of the processes */
   async act(action: Action, name: string): Promise<readonly string[]> {
-    // Before and after: what happens between the two is its doing.
+    // Recorded before and after, so that everything in between is attributed to this fault.
     if (!name.startsWith('kv-leader')) this.note(name);
     const names = await this.#control.act(action, name);
     for (const each of names) this.note(each);
@@ -128,7 +128,7 @@ export class ClusterProcesses implements AsyncDisposable {
     return (await this.#probe.storeStatus()).find(({ leader }) => leader)?.member;
   }
 
-  /** Everything runs and serves. */
+  /** Removes all faults, and waits until every process runs and serves. */
   async recover(): Promise<void> {
     this.isolation?.heal();
     const { processes } = await this.status();
@@ -149,7 +149,7 @@ export class ClusterProcesses implements AsyncDisposable {
     );
   }
 
-  /** Processes that ended and were started again without anybody's doing, since the last call. */
+  /** The processes that have exited and restarted without an injected fault since the last call. */
   async endedByThemselves(): Promise<string[]> {
     const problems: string[] = [];
     for (const { name, restarts, exit } of (await this.status()).processes) {

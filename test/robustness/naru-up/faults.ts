@@ -17,9 +17,9 @@ export interface FaultContext {
 
 export interface Fault {
   readonly run: (context: FaultContext) => Promise<void>;
-  /** Whether clients must notice nothing at all. */
+  /** Whether the fault must be invisible to clients. */
   readonly unnoticed?: boolean;
-  /** What it cannot be done without. */
+  /** A prerequisite of the fault. */
   readonly needs?: 'isolation';
 }
 
@@ -27,7 +27,7 @@ export interface Fault {
 const HUNG_MS = 20_000;
 const EVICTION_DEADLINE_MS = 60_000;
 const END_DEADLINE_MS = 30_000;
-/** What starts again after a clean stop serves by then. */
+/** The deadline for a process to serve again after a clean stop. */
 const START_DEADLINE_MS = 30_000;
 
 async function kill({ cluster, durationMs }: FaultContext, ...names: readonly string[]): Promise<void> {
@@ -42,7 +42,7 @@ async function pause({ cluster }: FaultContext, name: string, ms: number): Promi
   await Promise.all(paused.map(async (each) => await cluster.act('resume', each)));
 }
 
-/** Stops a process in order and starts it; resolves when it serves. */
+/** Restarts a process gracefully, and resolves when it serves. */
 async function restart({ cluster }: FaultContext, name: string): Promise<void> {
   await cluster.act('restart', name);
   await eventually(
@@ -60,7 +60,7 @@ function isolationOf({ cluster }: FaultContext): Isolation {
   return isolation;
 }
 
-/** Ports of the store's members: for clients, and for each other. */
+/** The client and peer ports of the store's members. */
 function storePorts({ cluster }: FaultContext): {
   readonly client: readonly number[];
   readonly peer: readonly number[];
@@ -89,7 +89,7 @@ async function cutMember(context: FaultContext, role: 'leader' | 'follower'): Pr
   isolation.heal();
 }
 
-/** A full disk ends a member, which says why; it goes on when there is room. */
+/** A member exits on a full disk and logs the reason. It recovers when space is freed. */
 async function fullDisk(context: FaultContext, role: 'leader' | 'follower'): Promise<void> {
   const { cluster } = context;
   isolationOf(context);
@@ -121,7 +121,7 @@ async function fullDisk(context: FaultContext, role: 'leader' | 'follower'): Pro
     throw new Error(`${name} did not say that its disk is full: ${said.slice(-5).join('; ')}`);
 }
 
-/** Waits until a node's pods were taken from it. */
+/** Waits until a node's pods have been evicted. */
 async function awaitEviction(context: FaultContext, node: string, hasPods: () => Promise<boolean>): Promise<void> {
   context.lostNodes.add(node);
   await eventually(
@@ -138,7 +138,7 @@ export interface NodeView {
   readonly hasPods: (node: string) => Promise<boolean>;
 }
 
-/** The first one is never ended: a slow leak shows only in a long life. */
+/** The first API server is never stopped, because a slow leak shows only in a long-lived process. */
 function mortalApiserver({ cluster, random }: FaultContext): string {
   return random.pick(cluster.namesOf('apiserver').slice(1));
 }
@@ -230,7 +230,7 @@ export function faultsOf(view: NodeView): Readonly<Record<string, Fault>> {
   };
 }
 
-/** Names of those that are possible, with or without namespaces. */
+/** The names of the faults that are available, with or without namespaces. */
 export function faultNames({ isolated }: { readonly isolated: boolean }): readonly string[] {
   const all = faultsOf({ hasPods: async () => false });
   return Object.keys(all).filter((name) => isolated || all[name]?.needs === undefined);

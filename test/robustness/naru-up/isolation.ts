@@ -15,10 +15,10 @@ import { Undo } from '../undo.ts';
 
 const UNSHARE = ['--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc'] as const;
 const CGROUPS = '/sys/fs/cgroup';
-/** Says to whoever runs inside that it does. */
+/** The environment variable that tells a process that it is isolated. */
 const MARK = 'NARU_ROBUSTNESS_ISOLATED';
 
-/** Why a cluster cannot have a network, mounts and processes of its own here; undefined if it can. */
+/** The reason why this machine cannot give a cluster its own network, mount and PID namespaces; undefined if it can. */
 export function whyNoIsolation(): string | undefined {
   if (process.platform !== 'linux' || process.getuid?.() !== 0) return 'namespaces need Linux and root';
   const script = `ip link set lo up && mount -t cgroup2 none ${CGROUPS} && nft list ruleset`;
@@ -27,8 +27,8 @@ export function whyNoIsolation(): string | undefined {
 }
 
 /**
- * Runs a script of this directory to its end, in namespaces of its own where that is possible: no packet leaves them, and their
- * processes and mounts end with them, however they end. `onLine` hears its output. @returns its exit status
+ * Runs a script of this directory to completion, in its own namespaces if possible: no packet leaves them, and their processes and mounts
+ * are removed with them. `onLine` receives its output. @returns its exit status
  */
 export async function runIsolated(
   script: string,
@@ -40,14 +40,14 @@ export async function runIsolated(
   undo.add(() => rmSync(dir, { recursive: true, force: true }));
   const command = [process.execPath, join(import.meta.dirname, script), ...args];
   const isolated = whyNoIsolation() === undefined;
-  // The shell is the namespace's first process, which takes care of orphans.
+  // The shell is the namespace's PID 1, which reaps orphans.
   const setUp = `ip link set lo up && mount -t cgroup2 none ${CGROUPS} && "$0" "$@"`;
   const [program = '', ...programArgs] = isolated ? ['unshare', ...UNSHARE, 'sh', '-c', setUp, ...command] : command;
   const child = spawn(program, programArgs, {
     stdio: ['ignore', 'pipe', 'inherit'],
     env: { ...process.env, TMPDIR: dir, ...(isolated ? { [MARK]: '1' } : {}) },
   });
-  // What is not isolated cleans up after itself.
+  // Without isolation, the child gets SIGTERM so that it can clean up.
   undo.add(() => child.kill(isolated ? 'SIGKILL' : 'SIGTERM'));
   let rest = '';
   child.stdout.setEncoding('utf8').on('data', (text: string) => {
@@ -84,8 +84,8 @@ export class Isolation {
   }
 
   /**
-   * Drops what a process sends to and gets from `remotePorts`, and what comes to its `ownPorts`. Connections that it has are known by
-   * their ports, new ones by its cgroup.
+   * Drops a process's traffic to and from `remotePorts`, and traffic to its `ownPorts`. Existing connections are matched by port, and new
+   * ones by cgroup.
    */
   cut(
     pid: number,

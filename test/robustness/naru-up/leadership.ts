@@ -1,19 +1,19 @@
 import type { Deed } from './cluster-processes.ts';
 
-/** What was seen of a process: who holds its Lease, or how its node is. */
+/** An observed change of a Lease's holder or of a node's readiness. */
 export interface Change {
   readonly process: string;
   readonly value: string;
   readonly at: number;
 }
 
-/** A deed works as long as its process was down or paused, and until others have noticed. */
+/** A fault's effect lasts while its process is down or paused, and until the other processes have noticed. */
 const LATE_MS = 90_000;
 
 const excuses = (deeds: readonly Deed[], process: string, from: number, to: number): boolean =>
   deeds.some((each) => each.process === process && each.at > from && each.at <= to);
 
-/** A Lease changes its holder, and a leader loses its Lease, only when that process was ended, paused or cut off. */
+/** A Lease changes its holder, and a leader loses its Lease, only if that process was stopped, paused or partitioned. */
 export function checkHolders(holders: readonly Change[], lost: readonly Change[], deeds: readonly Deed[]): string[] {
   const problems: string[] = [];
   const current = new Map<string, Change>();
@@ -28,7 +28,7 @@ export function checkHolders(holders: readonly Change[], lost: readonly Change[]
   return problems;
 }
 
-/** A node that was ready is so until its kubelet is ended, paused or cut off. */
+/** A ready node stays ready until its kubelet is stopped, paused or partitioned. */
 export function checkNodes(changes: readonly Change[], deeds: readonly Deed[]): string[] {
   const last = new Map<string, string>();
   return changes.flatMap(({ process, value, at }) => {

@@ -1,4 +1,4 @@
-// `npm run robustness -- cluster [--seed N] [--minutes M]`: a whole `naru up` of hollow nodes under faults that the seed draws.
+// `npm run robustness -- cluster [--seed N] [--minutes M]`: a whole `naru up` of hollow nodes under seeded random faults.
 import { join } from 'node:path';
 import { parseFlags } from '@naru/component';
 import { faultNames } from './faults.ts';

@@ -5,8 +5,8 @@ const GROWTH = 1.2;
 const GROWTH_MIB = 24;
 
 /**
- * Processes that hold ever more memory after rounds of the same work: in the last third of their rounds always clearly more than
- * ever in the first, once they are warm. Keys stand for one life of a process.
+ * Finds memory leaks: processes that, after the warm-up, use clearly more memory in every round of the last third than in any round of the
+ * first. Each key identifies one lifetime of a process.
  */
 export function growing(rounds: readonly ReadonlyMap<string, number>[]): string[] {
   return [...(rounds.at(-1)?.keys() ?? [])].flatMap((name) => {

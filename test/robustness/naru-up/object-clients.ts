@@ -9,7 +9,7 @@ const TIMEOUT_MS = 8000;
 const OBJECTS_PER_CLIENT = 12;
 const PAUSE_MS = 40;
 
-/** Contents that an object may have, as far as its writer was told; undefined: it is not there. */
+/** The possible contents of an object, given the responses to its writes. Undefined stands for absence. */
 type Possible = ReadonlySet<string | undefined>;
 
 export interface FailedWrite {
@@ -18,8 +18,8 @@ export interface FailedWrite {
 }
 
 /**
- * Clients that create, change, read and delete ConfigMaps, each its own, and remember what they were told. An object whose write
- * was not answered is left alone from then on: that write may be done at any later time.
+ * Clients that create, update, read and delete their own ConfigMaps, and record the responses. After a write without a response the object
+ * is not touched again, because that write may still be applied at any time.
  */
 export class ObjectClients {
   readonly answered: AnsweredWrite[] = [];
@@ -63,13 +63,13 @@ export class ObjectClients {
     }
   }
 
-  /** @returns whether the object is there for certain */
+  /** @returns whether the object certainly exists */
   async #create(client: RestClient, name: string): Promise<boolean> {
     const { error, object } = await this.#try(name, [undefined, 'new'], async () => {
       const metadata = { name, namespace: this.#namespace };
       return await client.create(configMaps, { apiVersion: 'v1', kind: 'ConfigMap', metadata, data: { text: 'new' } });
     });
-    if (isAlreadyExists(error)) this.problems.push(`${name} was there before it was created`);
+    if (isAlreadyExists(error)) this.problems.push(`${name} existed before it was created`);
     if (object !== undefined) this.#know(name, 'new');
     return object !== undefined;
   }
@@ -80,7 +80,7 @@ export class ObjectClients {
     const kind = random.next();
     if (kind < 0.3) {
       const read = await client.get(configMaps, name, at).catch((error: unknown) => error);
-      if (isNotFound(read)) this.problems.push(`${name} is gone, which nobody deleted`);
+      if (isNotFound(read)) this.problems.push(`${name} is missing, but was never deleted`);
       else if (!(read instanceof Error) && (read as ConfigMap).data?.['text'] !== before)
         this.problems.push(`${name} is read as ${(read as ConfigMap).data?.['text']}, it was written as ${before}`);
       return true;
@@ -91,7 +91,7 @@ export class ObjectClients {
         [before, text],
         async () => await client.patch(configMaps, name, 'merge', { data: { text } }, at),
       );
-      if (isNotFound(error)) this.problems.push(`${name} is gone, which nobody deleted`);
+      if (isNotFound(error)) this.problems.push(`${name} is missing, but was never deleted`);
       if (object !== undefined) this.#know(name, text);
       return object !== undefined;
     }
@@ -99,7 +99,7 @@ export class ObjectClients {
       await client.delete(configMaps, name, at);
       return undefined;
     });
-    if (isNotFound(error)) this.problems.push(`${name} is gone, which nobody deleted`);
+    if (isNotFound(error)) this.problems.push(`${name} is missing, but was never deleted`);
     if (error === undefined) this.#know(name, undefined);
     return false;
   }
@@ -129,7 +129,7 @@ export class ObjectClients {
     }
   }
 
-  /** Compares what is there with what the clients were told. */
+  /** Compares the stored objects with the acknowledged writes. */
   check(items: readonly ConfigMap[]): string[] {
     const problems: string[] = [];
     const there = new Map(items.map((each) => [each.metadata.name ?? '', each.data?.['text']]));

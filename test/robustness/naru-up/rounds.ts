@@ -1,4 +1,4 @@
-// What `runIsolated` starts: one cluster, its rounds, each as a line of JSON.
+// The script that `runIsolated` starts. It runs one cluster, and prints each round's report as a line of JSON.
 import { runScenario, type ScenarioOptions } from './scenario.ts';
 
 const log = (line: string): void => void process.stderr.write(`${line}\n`);

@@ -33,11 +33,11 @@ export interface ScenarioOptions {
   readonly seed: number;
   readonly members: number;
   readonly nodes: number;
-  /** One after the other in a single round; with `minutes` they are drawn from these, round after round. */
+  /** Injected in order in a single round. With `minutes`, each round picks from them at random. */
   readonly faults: readonly string[];
   readonly minutes?: number | undefined;
   readonly roundSeconds: number;
-  /** Where the processes' logs are kept when something is wrong. */
+  /** The directory that keeps the processes' logs after a failure. */
   readonly logs: string;
 }
 
@@ -51,7 +51,7 @@ export interface RoundReport {
   readonly steps: number;
   readonly events: number;
   readonly resumed: number;
-  /** Lines of logs that call for somebody. */
+  /** Log lines at the error level. */
   readonly errors: readonly string[];
   readonly memoryMiB: Readonly<Record<string, number>>;
   readonly seconds: number;
@@ -61,13 +61,13 @@ const OBJECT_CLIENTS = 5;
 const FAULT_MS = [1500, 5000] as const;
 const SETTLE_DEADLINE_MS = 120_000;
 const PROGRESS_DEADLINE_MS = 60_000;
-/** Answers without a failure between, before a fault that nobody may notice. */
+/** The number of consecutive successful requests before a fault that must be invisible to clients. */
 const CALM_ANSWERS = 60;
 const CALM_MS = 2000;
-/** Garbage is collected by then. */
+/** The time allowed for garbage collection. */
 const REST_MS = 3000;
 const PROBLEMS_MAX = 20;
-/** What processes of leaders are called, by the name of their Lease. */
+/** The name of the processes that compete for each Lease. */
 const electedBy = { 'kube-controller-manager': 'controller-manager', 'kube-scheduler': 'scheduler' } as const;
 
 /** Runs rounds of clients, watchers and faults on one cluster; each ends with everything healed, settled and checked. */
@@ -109,7 +109,7 @@ class Scenario {
   readonly #pods: readonly Watcher<Pod>[];
   readonly #jobs: readonly Watcher<Job>[];
   readonly #others: readonly (Watcher<Lease> | Watcher<Node>)[];
-  /** Lines of logs that call for somebody. */
+  /** Log lines at the error level. */
   readonly #errors: string[] = [];
   #holders: Change[] = [];
   #unready: Change[] = [];
@@ -256,7 +256,7 @@ class Scenario {
     return objects.failed.slice(failures).map(({ what }) => `${name} was noticed: ${what}`);
   }
 
-  /** Waits until clients are answered as if nothing had been. */
+  /** Waits until client requests succeed steadily again. */
   async #calm(objects: ObjectClients): Promise<void> {
     await eventually(
       async () => {
@@ -290,7 +290,7 @@ class Scenario {
     );
   }
 
-  /** Waits until nothing is wrong any more. @throws Error with what still is */
+  /** Waits until the check finds no problem. @throws Error with the remaining problems */
   async #settle(check: () => Promise<readonly string[]>): Promise<void> {
     await eventually(
       async () => {
@@ -343,7 +343,7 @@ class Scenario {
       }
     const holders = checkHolders(this.#holders, lost, cluster.deeds);
     const unready = checkNodes(this.#unready, cluster.deeds);
-    // The last of each is what the next is compared with.
+    // The latest change of each process is the baseline for the next round.
     const latest = (changes: readonly Change[]): Change[] => [
       ...new Map(changes.map((each) => [each.process, each])).values(),
     ];

@@ -1,4 +1,4 @@
-/** What a watcher was told of one change. */
+/** A watch event that a watcher received. */
 export interface ToldEvent {
   readonly revision: number;
   readonly type: 'ADDED' | 'MODIFIED' | 'DELETED';
@@ -6,18 +6,18 @@ export interface ToldEvent {
   readonly key: string;
 }
 
-/** What a watcher was told after it had listed everything, or after the last check. */
+/** The events that a watcher received since its last list or the last check. */
 export interface Telling {
   readonly watcher: string;
-  /** Keys that were there at the start. */
+  /** The keys that existed at the start. */
   readonly initial: ReadonlySet<string>;
-  /** All events after `from` and up to `to` must be there. */
+  /** All events after `from` and up to `to` must be present. */
   readonly from: number;
   readonly to: number;
   readonly events: readonly ToldEvent[];
 }
 
-/** A write that was answered. */
+/** An acknowledged write. */
 export interface AnsweredWrite {
   readonly key: string;
   readonly revision: number;
@@ -25,7 +25,7 @@ export interface AnsweredWrite {
 
 const describe = ({ revision, type, key }: ToldEvent): string => `${type} ${key} at ${revision}`;
 
-/** Each event once, in order, fitting what was there before. */
+/** Checks that events arrive once, in order, and consistent with the previous state. */
 function checkOrder({ watcher, initial, from, events }: Telling): string[] {
   const problems: string[] = [];
   const there = new Set(initial);
@@ -42,8 +42,8 @@ function checkOrder({ watcher, initial, from, events }: Telling): string[] {
 }
 
 /**
- * Checks what several watchers of the same resource were told: nothing twice, nothing left out that another was told or that
- * the writer was answered.
+ * Checks the events of several watchers of one resource: none is duplicated, and none is missing that another watcher received or whose
+ * write was acknowledged.
  */
 export function checkTellings(tellings: readonly Telling[], writes: readonly AnsweredWrite[] = []): string[] {
   const problems = tellings.flatMap(checkOrder);

@@ -19,21 +19,21 @@ export interface WatcherOptions<T extends KubeObject> {
   readonly onEvent?: (object: T) => void;
 }
 
-/** Watches everything of a resource, goes on wherever its watch was lost, and writes down what it is told. */
+/** Watches all objects of a resource, resumes a lost watch, and records the events. */
 export class Watcher<T extends KubeObject> {
   readonly name: string;
   readonly resource: Resource<T>;
   readonly done: Promise<void>;
-  /** How often it went on, and how often it had to list again since its revision was too old. */
+  /** The number of resumed watches, and of relists after a revision expired. */
   resumed = 0;
   expired = 0;
   readonly problems: string[] = [];
   readonly #options: WatcherOptions<T>;
-  /** Revision of each object that is there. */
+  /** The revision of each existing object. */
   #objects = new Map<string, string>();
   #initial: ReadonlySet<string> = new Set();
   #from = 0;
-  /** Undefined: it must list. */
+  /** Undefined if a list is needed. */
   #revision: string | undefined;
   #events: ToldEvent[] = [];
   #tellings: Telling[] = [];
@@ -48,7 +48,7 @@ export class Watcher<T extends KubeObject> {
   async #run(): Promise<void> {
     const { signal, api } = this.#options;
     while (!signal.aborted) {
-      // Each time over a new connection: to any API server.
+      // Each attempt uses a new connection, so it may reach any API server.
       await using client = new RestClient(api);
       try {
         if (this.#revision === undefined) await this.#list(client);
@@ -120,7 +120,7 @@ export class Watcher<T extends KubeObject> {
     this.#from = to;
   }
 
-  /** What it was told since the last time; it must know everything up to `revision`. */
+  /** The events since the last call. The watcher must have reached `revision`. */
   take(revision: number): readonly Telling[] {
     this.#cut(Math.max(revision, this.#events.at(-1)?.revision ?? 0));
     return this.#tellings.splice(0);

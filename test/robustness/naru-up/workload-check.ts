@@ -39,7 +39,7 @@ function checkDeployment(deployment: Deployment, { replicaSets, pods }: Workload
   return problems;
 }
 
-/** `mayRepeat`: a lost node may have done work whose end was heard of only after another pod had done it again. */
+/** With `mayRepeat`, a lost node may report a completion only after another pod has repeated the work. */
 function checkJob(job: Job, { pods }: Workloads, mayRepeat: boolean): string[] {
   const name = `Job ${nameOf(job)}`;
   const { completions = 1 } = job.spec ?? {};
@@ -77,7 +77,7 @@ function checkService(service: Service, { pods, endpointSlices }: Workloads): st
     : [`Service ${nameOf(service)} leads to ${told.join()}, its ready pods are ${wanted.join()}`];
 }
 
-/** What is not as it should be once nothing changes any more. */
+/** The problems of a settled namespace. */
 export function checkWorkloads(workloads: Workloads, { mayRepeat }: { readonly mayRepeat: boolean }): string[] {
   const { deployments, replicaSets, jobs, pods, services } = workloads;
   const owners = new Set([...replicaSets, ...jobs].map(({ metadata }) => metadata.uid));

@@ -23,7 +23,7 @@ const RETRY_MS = 250;
 const PAUSE_MS = 600;
 const DEPLOYMENTS_MAX = 6;
 const JOBS_MAX = 30;
-/** How long pods stay bound to a node that is not heard of. */
+/** How long pods stay bound to an unreachable node. */
 const TOLERATION_SECONDS = 2;
 
 function templateOf(app: string, annotations: Readonly<Record<string, string>>): PodTemplateSpec {
@@ -39,16 +39,16 @@ function templateOf(app: string, annotations: Readonly<Record<string, string>>):
   };
 }
 
-/** Users who deploy, scale, roll and delete, and start Jobs; each asks again until it is answered. */
+/** Clients that deploy, scale, roll out and delete workloads, and start Jobs. Each retries until it gets a response. */
 export class WorkloadClients {
   readonly problems: string[] = [];
-  /** What was asked for and answered. */
+  /** The number of completed requests. */
   steps = 0;
   readonly #api: RestClientOptions;
   readonly #namespace: string;
   readonly #stop = new AbortController();
   readonly #done: Promise<unknown>;
-  /** Names by kind; `false`: deleted. One whose creation was once not answered may come back. */
+  /** Names by kind; `false` means deleted. A workload may reappear if one of its creation attempts got no response. */
   readonly #wanted = new Map<string, boolean>();
   readonly #uncertain = new Set<string>();
 
@@ -129,7 +129,7 @@ export class WorkloadClients {
     });
   }
 
-  /** Asks until it is answered, also after `stop`: what was begun is known in the end. @returns whether it was done at once */
+  /** Retries until there is a response, even after `stop`, so that every outcome is known. @returns whether the first attempt succeeded */
   async #persist(what: string, ask: () => Promise<unknown>, isDone: (error: unknown) => boolean): Promise<boolean> {
     for (let tries = 0; ; tries++)
       try {
@@ -176,7 +176,7 @@ export class WorkloadClients {
     this.#wanted.set(`${resource.resource}/${name}`, false);
   }
 
-  /** Everything that is there now. */
+  /** Lists the current workloads. */
   async read(client: RestClient): Promise<Workloads> {
     const all = async <T extends KubeObject>(resource: Resource<T>): Promise<readonly T[]> =>
       (await listAll(client, resource, { namespace: this.#namespace })).items;
@@ -190,7 +190,7 @@ export class WorkloadClients {
     };
   }
 
-  /** Compares which workloads are there with what was answered. */
+  /** Compares the existing workloads with the acknowledged requests. */
   check(workloads: Workloads): string[] {
     const there = new Set(
       (['deployments', 'jobs', 'services'] as const).flatMap((kind) =>
@@ -199,7 +199,7 @@ export class WorkloadClients {
     );
     return [...this.#wanted].flatMap(([id, isWanted]) => {
       if (isWanted === there.has(id) || (!isWanted && this.#uncertain.has(id))) return [];
-      return [isWanted ? `${id} is gone, which nobody deleted` : `${id} is there, which was deleted`];
+      return [isWanted ? `${id} is missing, but was never deleted` : `${id} exists, but was deleted`];
     });
   }
 }

@@ -20,7 +20,7 @@ import { applicationSamples, nodeSample, runningStatus, type Sample } from './ap
 
 /** The attempts to find a change that the API accepts. */
 const ATTEMPTS = 3;
-/** What limits a workload with two billion replicas. */
+/** A quota that bounds a workload with two billion replicas. */
 const LIMITS = { pods: '30', persistentvolumeclaims: '10' };
 
 /**
