@@ -32,14 +32,14 @@ import {
 } from '@naru/component';
 import { readSigningOptions, signingFlags } from './certificates/signing-flags.ts';
 import { selectControllers } from './controllers.ts';
-import { nodeCidrMaskSizes, type ControllerManagerOptions } from './options.ts';
+import { defaultOptions as defaults, nodeCidrMaskSizes, type ControllerManagerOptions } from './options.ts';
 import type { ServerOptions } from './server.ts';
 
-/** The subset of upstream's flags that applies here, plus naru's own. */
 export const legacyTokenGate = 'LegacyServiceAccountTokenNoAutoGeneration';
 
 const IPV4_MASK_SIZE_MAX = 30;
 
+/** The subset of upstream's flags that applies here, plus naru's own. */
 export const controllerManagerFlags = {
   kubeconfig: { type: 'string', required: true, description: 'Kubeconfig file for connecting to the API server.' },
   ...apiServersFlag,
@@ -52,10 +52,14 @@ export const controllerManagerFlags = {
   ...leaderElectionFlags,
   'allocate-node-cidrs': {
     type: 'boolean',
-    default: false,
+    default: defaults.allocateNodeCidrs,
     description: 'Allocate a pod CIDR to each node from --cluster-cidr.',
   },
-  'cluster-cidr': { type: 'string', default: '', description: 'CIDR for pod IPs; for dual-stack, one per IP family.' },
+  'cluster-cidr': {
+    type: 'string',
+    default: defaults.clusterCidr,
+    description: 'CIDR for pod IPs; for dual-stack, one per IP family.',
+  },
   'service-cluster-ip-range': {
     type: 'list',
     description: 'CIDRs of ClusterIPs. Nodes get no pod CIDR that overlaps them.',
@@ -96,77 +100,77 @@ export const controllerManagerFlags = {
   },
   'local-storage-class': {
     type: 'string',
-    default: '',
+    default: defaults.localStorageClass,
     description:
       'StorageClass whose volumes are provisioned as directories on nodes. If missing, it is created as the default class. Empty disables the provisioner.',
   },
   'horizontal-pod-autoscaler-sync-period': {
     type: 'duration',
-    default: 15_000,
+    default: defaults.podAutoscaler.syncPeriodMs,
     description: 'Interval between evaluations of each HorizontalPodAutoscaler.',
   },
   'horizontal-pod-autoscaler-downscale-stabilization': {
     type: 'duration',
-    default: 300_000,
+    default: defaults.podAutoscaler.downscaleStabilizationMs,
     description: 'Stabilization window for scaling down: the highest recommendation within it applies.',
   },
   'horizontal-pod-autoscaler-tolerance': {
     type: 'string',
-    default: '0.1',
+    default: String(defaults.podAutoscaler.tolerance),
     description: 'Fraction by which a metric may deviate from its target without causing scaling.',
   },
   'horizontal-pod-autoscaler-cpu-initialization-period': {
     type: 'duration',
-    default: 300_000,
+    default: defaults.podAutoscaler.cpuInitializationPeriodMs,
     description: 'Period after a pod starts in which only CPU samples taken while it was ready count.',
   },
   'horizontal-pod-autoscaler-initial-readiness-delay': {
     type: 'duration',
-    default: 30_000,
+    default: defaults.podAutoscaler.initialReadinessDelayMs,
     description: 'Period after a pod starts in which a change to unready counts as never having been ready.',
   },
   'node-monitor-period': {
     type: 'duration',
-    default: 5000,
+    default: defaults.nodeMonitorPeriodMs,
     description: 'Interval between checks of node heartbeats.',
   },
   'node-monitor-grace-period': {
     type: 'duration',
-    default: 50_000,
+    default: defaults.nodeMonitorGracePeriodMs,
     description: 'How long a node may miss heartbeats before it is marked unreachable.',
   },
   'node-startup-grace-period': {
     type: 'duration',
-    default: 60_000,
+    default: defaults.nodeStartupGracePeriodMs,
     description: 'How long a new node may go without a heartbeat before it is marked unreachable.',
   },
   'node-eviction-rate': {
     type: 'string',
-    default: '0.1',
+    default: String(defaults.nodeEvictionRatePerSecond),
     description: 'Nodes per second that are tainted for eviction while a zone is healthy.',
   },
   'terminated-pod-gc-threshold': {
     type: 'integer',
-    default: 12_500,
+    default: defaults.terminatedPodGcThreshold,
     description: 'Number of terminated pods above which the oldest are deleted; 0 or less disables this.',
   },
   'max-endpoints-per-slice': {
     type: 'integer',
-    default: 100,
+    default: defaults.maxEndpointsPerSlice,
     min: 1,
     max: 1000,
     description: 'Maximum number of endpoints in an EndpointSlice.',
   },
   'mirroring-concurrent-service-endpoint-syncs': {
     type: 'integer',
-    default: 5,
+    default: defaults.concurrentSyncs.mirroringServiceEndpoint,
     min: 1,
     max: 50,
     description: 'Number of workers that mirror custom Endpoints to EndpointSlices.',
   },
   'mirroring-max-endpoints-per-subset': {
     type: 'integer',
-    default: 1000,
+    default: defaults.mirroringMaxEndpointsPerSubset,
     min: 1,
     max: 1000,
     description: 'Maximum number of addresses mirrored per Endpoints subset.',
@@ -199,32 +203,33 @@ export const controllerManagerFlags = {
     description: 'HOST:PORT for /healthz, /livez, /readyz and /metrics over plain HTTP; empty disables them.',
   },
   ...secureServingFlags,
-  'concurrent-cron-job-syncs': syncs(5, 'CronJobs'),
-  'concurrent-daemonset-syncs': syncs(2, 'DaemonSets'),
-  'concurrent-deployment-syncs': syncs(5, 'Deployments'),
-  'concurrent-endpoint-syncs': syncs(5, 'Endpoints'),
-  'concurrent-ephemeralvolume-syncs': syncs(5, 'ephemeral volumes'),
-  'concurrent-gc-syncs': syncs(20, 'garbage collection'),
-  'concurrent-horizontal-pod-autoscaler-syncs': syncs(5, 'HorizontalPodAutoscalers'),
-  'concurrent-job-syncs': syncs(5, 'Jobs'),
-  'concurrent-namespace-syncs': syncs(10, 'namespaces'),
-  'concurrent-rc-syncs': syncs(5, 'ReplicationControllers'),
-  'concurrent-replicaset-syncs': syncs(5, 'ReplicaSets'),
+  'concurrent-cron-job-syncs': syncs('cronJob', 'CronJobs'),
+  'concurrent-daemonset-syncs': syncs('daemonSet', 'DaemonSets'),
+  'concurrent-deployment-syncs': syncs('deployment', 'Deployments'),
+  'concurrent-endpoint-syncs': syncs('endpoint', 'Endpoints'),
+  'concurrent-ephemeralvolume-syncs': syncs('ephemeralVolume', 'ephemeral volumes'),
+  'concurrent-gc-syncs': syncs('garbageCollector', 'garbage collection'),
+  'concurrent-horizontal-pod-autoscaler-syncs': syncs('horizontalPodAutoscaler', 'HorizontalPodAutoscalers'),
+  'concurrent-job-syncs': syncs('job', 'Jobs'),
+  'concurrent-namespace-syncs': syncs('namespace', 'namespaces'),
+  'concurrent-rc-syncs': syncs('replicationController', 'ReplicationControllers'),
+  'concurrent-replicaset-syncs': syncs('replicaSet', 'ReplicaSets'),
   'resource-quota-sync-period': {
     type: 'duration',
-    default: 300_000,
+    default: defaults.resourceQuotaSyncPeriodMs,
     description: 'Interval between full recalculations of ResourceQuota usage.',
   },
-  'concurrent-resource-quota-syncs': syncs(5, 'ResourceQuotas'),
-  'concurrent-resourceclaim-syncs': syncs(50, 'ResourceClaims'),
-  'concurrent-service-endpoint-syncs': syncs(5, 'EndpointSlices'),
-  'concurrent-serviceaccount-token-syncs': syncs(5, 'ServiceAccount tokens'),
-  'concurrent-statefulset-syncs': syncs(5, 'StatefulSets'),
-  'concurrent-ttl-after-finished-syncs': syncs(5, 'finished Jobs'),
+  'concurrent-resource-quota-syncs': syncs('resourceQuota', 'ResourceQuotas'),
+  'concurrent-resourceclaim-syncs': syncs('resourceClaim', 'ResourceClaims'),
+  'concurrent-service-endpoint-syncs': syncs('service', 'EndpointSlices'),
+  'concurrent-serviceaccount-token-syncs': syncs('serviceAccount', 'ServiceAccount tokens'),
+  'concurrent-statefulset-syncs': syncs('statefulSet', 'StatefulSets'),
+  'concurrent-ttl-after-finished-syncs': syncs('ttlAfterFinished', 'finished Jobs'),
 } as const satisfies FlagTable;
 
-function syncs(count: number, what: string): { type: 'integer'; default: number; min: 1; description: string } {
-  return { type: 'integer', default: count, min: 1, description: `Number of concurrent workers for ${what}.` };
+function syncs(controller: keyof typeof defaults.concurrentSyncs, subject: string) {
+  const description = `Number of concurrent workers for ${subject}.`;
+  return { type: 'integer', default: defaults.concurrentSyncs[controller], min: 1, description } as const;
 }
 
 type Values = FlagValues<typeof controllerManagerFlags>;

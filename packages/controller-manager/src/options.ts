@@ -6,28 +6,31 @@ import type { SigningOptions } from './certificates/signing-flags.ts';
 /** The default prefix lengths of a node's pod CIDRs. */
 export const nodeCidrMaskSizes = { IPv4: 24, IPv6: 64 } as const;
 
+/** The default number of workers of each controller. */
+const concurrentSyncs = {
+  cronJob: 5,
+  daemonSet: 2,
+  deployment: 5,
+  endpoint: 5,
+  ephemeralVolume: 5,
+  garbageCollector: 20,
+  horizontalPodAutoscaler: 5,
+  job: 5,
+  mirroringServiceEndpoint: 5,
+  namespace: 10,
+  replicationController: 5,
+  replicaSet: 5,
+  resourceClaim: 50,
+  resourceQuota: 5,
+  service: 5,
+  serviceAccount: 5,
+  statefulSet: 5,
+  ttlAfterFinished: 5,
+};
+
 /** Controller settings, corresponding to the flags. Durations are in milliseconds. */
 export interface ControllerManagerOptions {
-  readonly concurrentSyncs: {
-    readonly cronJob: number;
-    readonly daemonSet: number;
-    readonly deployment: number;
-    readonly endpoint: number;
-    readonly ephemeralVolume: number;
-    readonly garbageCollector: number;
-    readonly horizontalPodAutoscaler: number;
-    readonly job: number;
-    readonly mirroringServiceEndpoint: number;
-    readonly namespace: number;
-    readonly replicationController: number;
-    readonly replicaSet: number;
-    readonly resourceClaim: number;
-    readonly resourceQuota: number;
-    readonly service: number;
-    readonly serviceAccount: number;
-    readonly statefulSet: number;
-    readonly ttlAfterFinished: number;
-  };
+  readonly concurrentSyncs: Readonly<typeof concurrentSyncs>;
   readonly maxEndpointsPerSlice: number;
   readonly mirroringMaxEndpointsPerSubset: number;
   readonly allocateNodeCidrs: boolean;
@@ -69,28 +72,9 @@ export interface ControllerManagerOptions {
   readonly legacyServiceAccountTokens: boolean;
 }
 
-/** Upstream's defaults. */
+/** Upstream's defaults, which are also those of the flags. */
 export const defaultOptions: ControllerManagerOptions = {
-  concurrentSyncs: {
-    cronJob: 5,
-    daemonSet: 2,
-    deployment: 5,
-    endpoint: 5,
-    ephemeralVolume: 5,
-    garbageCollector: 20,
-    horizontalPodAutoscaler: 5,
-    job: 5,
-    mirroringServiceEndpoint: 5,
-    namespace: 10,
-    replicationController: 5,
-    replicaSet: 5,
-    resourceClaim: 50,
-    resourceQuota: 5,
-    service: 5,
-    serviceAccount: 5,
-    statefulSet: 5,
-    ttlAfterFinished: 5,
-  },
+  concurrentSyncs,
   maxEndpointsPerSlice: 100,
   mirroringMaxEndpointsPerSubset: 1000,
   allocateNodeCidrs: false,
