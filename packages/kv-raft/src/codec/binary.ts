@@ -1,31 +1,23 @@
 import { Buffer } from 'node:buffer';
+import { GrowingBuffer } from './growing-buffer.ts';
 
 const SCRATCH_BYTES = 4096;
 const noBytes = Buffer.alloc(0);
 
 /** Writes the primitives of the store's binary formats into one growing buffer. */
-export class BinaryWriter {
-  #buffer = Buffer.allocUnsafeSlow(SCRATCH_BYTES);
-  #length = 0;
-
-  get length(): number {
-    return this.#length;
-  }
-
-  u8(value: number): void {
-    this.#reserve(1);
-    this.#buffer[this.#length++] = value;
+export class BinaryWriter extends GrowingBuffer {
+  constructor() {
+    super(SCRATCH_BYTES);
   }
 
   /** Writes a non-negative safe integer in LEB128: 7 bits per byte, least significant first; the high bit marks continuation. */
   uvarint(value: number): void {
-    this.#reserve(8);
     let rest = value;
     while (rest >= 0x80) {
-      this.#buffer[this.#length++] = (rest % 0x80) | 0x80;
+      this.u8((rest % 0x80) | 0x80);
       rest = Math.floor(rest / 0x80);
     }
-    this.#buffer[this.#length++] = rest;
+    this.u8(rest);
   }
 
   /** Writes a signed safe integer: a sign byte (1 for negative), then the absolute value as a uvarint. */
@@ -35,13 +27,13 @@ export class BinaryWriter {
   }
 
   i64(value: bigint): void {
-    this.#reserve(8);
-    this.#length = this.#buffer.writeBigInt64LE(value, this.#length);
+    const at = this.reserve(8);
+    this.buffer.writeBigInt64LE(value, at);
   }
 
   u64(value: bigint): void {
-    this.#reserve(8);
-    this.#length = this.#buffer.writeBigUInt64LE(value, this.#length);
+    const at = this.reserve(8);
+    this.buffer.writeBigUInt64LE(value, at);
   }
 
   bytes(value: Buffer): void {
@@ -49,43 +41,18 @@ export class BinaryWriter {
     this.raw(value);
   }
 
-  /** Writes bytes without a length prefix. */
-  raw(value: Buffer): void {
-    this.#reserve(value.length);
-    value.copy(this.#buffer, this.#length);
-    this.#length += value.length;
-  }
-
   latin1(value: string): void {
     this.uvarint(value.length);
-    this.#reserve(value.length);
-    this.#buffer.write(value, this.#length, 'latin1');
-    this.#length += value.length;
-  }
-
-  /** Discards the written bytes, such as those left by a caller that failed midway. */
-  reset(): void {
-    this.#length = 0;
-  }
-
-  /** Returns a view of the written bytes, valid until the next call. */
-  view(): Buffer {
-    return this.#buffer.subarray(0, this.#length);
+    const at = this.reserve(value.length);
+    this.buffer.write(value, at, 'latin1');
   }
 
   /** Returns an unpooled copy of the written bytes and resets the writer. */
   take(): Buffer {
-    const taken = Buffer.allocUnsafeSlow(this.#length);
-    this.#buffer.copy(taken, 0, 0, this.#length);
-    this.#length = 0;
+    const taken = Buffer.allocUnsafeSlow(this.length);
+    this.buffer.copy(taken, 0, 0, this.length);
+    this.reset();
     return taken;
-  }
-
-  #reserve(bytes: number): void {
-    if (this.#length + bytes <= this.#buffer.length) return;
-    const larger = Buffer.allocUnsafeSlow(Math.max(this.#buffer.length * 2, this.#length + bytes));
-    this.#buffer.copy(larger, 0, 0, this.#length);
-    this.#buffer = larger;
   }
 }
 

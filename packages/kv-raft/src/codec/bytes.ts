@@ -1,61 +1,26 @@
 import assert from 'node:assert/strict';
+import { GrowingBuffer } from './growing-buffer.ts';
 
 /** Writes big-endian fields into a buffer that grows. */
-export class ByteWriter {
-  #bytes: Buffer;
-  #length = 0;
-
-  constructor(capacity = 256) {
-    this.#bytes = Buffer.allocUnsafe(capacity);
-  }
-
-  get length(): number {
-    return this.#length;
-  }
-
-  #reserve(count: number): number {
-    const at = this.#length;
-    this.#length += count;
-    if (this.#length > this.#bytes.length) {
-      const grown = Buffer.allocUnsafe(Math.max(this.#length, this.#bytes.length * 2));
-      this.#bytes.copy(grown, 0, 0, at);
-      this.#bytes = grown;
-    }
-    return at;
-  }
-
-  u8(value: number): this {
-    // Reserve first, because that may reallocate `#bytes`.
-    const at = this.#reserve(1);
-    this.#bytes[at] = value;
-    return this;
-  }
-
+export class ByteWriter extends GrowingBuffer {
   u32(value: number): this {
-    const at = this.#reserve(4);
-    this.#bytes.writeUInt32BE(value, at);
+    const at = this.reserve(4);
+    this.buffer.writeUInt32BE(value, at);
     return this;
   }
 
   /** Writes a non-negative safe integer as 64 bits. */
   u53(value: number): this {
     assert(Number.isSafeInteger(value) && value >= 0, 'value must be a non-negative safe integer');
-    const at = this.#reserve(8);
-    this.#bytes.writeUInt32BE(Math.floor(value / 0x1_0000_0000), at);
-    this.#bytes.writeUInt32BE(value % 0x1_0000_0000, at + 4);
+    const at = this.reserve(8);
+    this.buffer.writeUInt32BE(Math.floor(value / 0x1_0000_0000), at);
+    this.buffer.writeUInt32BE(value % 0x1_0000_0000, at + 4);
     return this;
   }
 
   u64(value: bigint): this {
-    const at = this.#reserve(8);
-    this.#bytes.writeBigUInt64BE(value, at);
-    return this;
-  }
-
-  /** Writes bytes without a length prefix. */
-  raw(value: Uint8Array): this {
-    const at = this.#reserve(value.length);
-    this.#bytes.set(value, at);
+    const at = this.reserve(8);
+    this.buffer.writeBigUInt64BE(value, at);
     return this;
   }
 
@@ -70,18 +35,8 @@ export class ByteWriter {
 
   /** Overwrites a u32 that was written at `at`. */
   patchU32(at: number, value: number): this {
-    this.#bytes.writeUInt32BE(value, at);
+    this.buffer.writeUInt32BE(value, at);
     return this;
-  }
-
-  /** Returns a view of the written bytes, valid until the next write. */
-  view(): Buffer {
-    return this.#bytes.subarray(0, this.#length);
-  }
-
-  /** Resets the length to zero and reuses the buffer. */
-  clear(): void {
-    this.#length = 0;
   }
 }
 

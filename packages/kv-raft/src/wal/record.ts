@@ -52,7 +52,7 @@ const entryTypes = ['normal', 'conf-change'] as const;
 
 /** Clears the writer and reserves space for a record header. */
 export function beginRecord(writer: ByteWriter): void {
-  writer.clear();
+  writer.reset();
   writer.u32(MAGIC).u32(0).u53(0).u32(0);
 }
 
