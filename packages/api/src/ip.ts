@@ -131,7 +131,7 @@ export const allAddresses = { IPv4: '0.0.0.0/0', IPv6: '::/0' } as const satisfi
 /** Splits a dual-stack list, which has one address or CIDR for each family, separated by a comma. The primary family comes first. */
 export const splitDualStack = (text = ''): string[] => (text === '' ? [] : text.split(',').map((each) => each.trim()));
 
-/** What is wrong with the elements of a dual-stack list; undefined if they are valid. */
+/** The error in the elements of a dual-stack list; undefined if they are valid. */
 export function dualStackProblem(texts: readonly string[], kind: 'IP address' | 'CIDR'): string | undefined {
   if (texts.some((each) => (kind === 'CIDR' ? parseCidr(each) : parseIp(each)) === undefined))
     return kind === 'CIDR' ? 'must be a CIDR' : 'must be an IP address';

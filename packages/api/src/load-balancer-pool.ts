@@ -20,7 +20,7 @@ export function parsePoolRange(text: string): IpRange | undefined {
   return { family: 4, first: first.number, last: last.number };
 }
 
-/** What `parsePoolRange` accepts, for error messages. */
+/** The syntax that `parsePoolRange` accepts, for error messages. */
 export const POOL_RANGE_RULE = 'must be an IPv4 CIDR without host bits, an ascending range FIRST-LAST, or one address';
 
 export const formatIpRange = ({ family, first, last }: IpRange): string =>

@@ -109,7 +109,7 @@ export const NODE_GROUP_SYNTAX =
 /** Separates the groups in one flag value. */
 export const NODE_GROUP_SEPARATOR = ';';
 
-/** Parses a group in `NODE_GROUP_SYNTAX`. @returns the group, or what is wrong with the text */
+/** Parses a group in `NODE_GROUP_SYNTAX`. @returns the group, or an error message */
 export function parseNodeGroup(text: string): NodeGroup | string {
   const fields = Map.groupBy(text.split(','), (item) => item.split('=', 1)[0] ?? '');
   const take = (field: string): readonly string[] => {

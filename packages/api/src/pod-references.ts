@@ -58,8 +58,8 @@ type ClaimStatus = Model<'V1PodResourceClaimStatus'>;
 const claimStatuses = new WeakMap<readonly ClaimStatus[], ReadonlyMap<string, ClaimStatus>>();
 
 /**
- * What names the ResourceClaim of an entry of `spec.resourceClaims`: the entry itself, or its status. Undefined until the claim of
- * a template has been created. A status without a name means that the entry needs no claim.
+ * The field that names the ResourceClaim of an entry of `spec.resourceClaims`: the entry itself, or its status.
+ * Undefined until the claim of a template has been created. A status without a name means that the entry needs no claim.
  */
 export function resolveResourceClaim(
   { status }: Pod,

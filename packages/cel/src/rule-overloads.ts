@@ -81,7 +81,7 @@ export interface TypedCall {
   readonly operands: readonly RuleType[];
 }
 
-/** Caches what it asks cel-js, so one instance should serve all rules of a schema. */
+/** Caches the answers of cel-js, so one instance should serve all rules of a schema. */
 export class RuleOverloads {
   readonly #results = new Map<string, RuleType | undefined>();
 

@@ -21,7 +21,7 @@ export interface Instance<T> {
   readonly address: string;
   /** Higher than the rank of every instance that was registered when this one started. */
   readonly rank: number;
-  /** What the instance tells the others about itself. */
+  /** The details that the instance publishes to its peers. */
   readonly details: T;
 }
 

@@ -1,4 +1,4 @@
-/** What the dashboard needs from the process that hosts it. */
+/** The dashboard's interface to the process that hosts it. */
 import type { Durability, Interval, ProcessAction, ProcessView } from './protocol.ts';
 
 /** One status poll of a store member. */

@@ -10,7 +10,7 @@ import { UsageError } from '@naru/component';
 import { selectedControllerNames } from '@naru/controller-manager';
 import { defaultControllers, ipFamilyModes, type IpFamilyMode } from './cluster-defaults.ts';
 
-/** What a cluster consists of, besides its store, API server and scheduler. */
+/** The components of a cluster, besides its store, API server and scheduler. */
 export interface ClusterShape {
   /** The number of `hollowNodes`. */
   readonly nodes: number;

@@ -1,4 +1,4 @@
-/** What the CLI needs to know about encryption at rest. It uses the API server's and the store's own code, but starts neither. */
+/** Inspects encryption at rest for the CLI. It uses the API server's and the store's own code, but starts neither. */
 import {
   isEncrypted,
   isReadable,

@@ -29,7 +29,7 @@ interface IngressEventsOptions {
   readonly clock: Clock;
 }
 
-/** Reports what is wrong with each Ingress as Warning events. */
+/** Reports the errors of each Ingress as Warning events. */
 export class IngressEvents implements AsyncDisposable {
   readonly #options: IngressEventsOptions;
   readonly #controller: Controller;

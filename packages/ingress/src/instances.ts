@@ -2,7 +2,7 @@ import { isJsonObject } from '@naru/api';
 import { InstanceRegistry, type InstanceRegistryOptions } from '@naru/client';
 import { ingressService, type PublishedAddress } from './plan/published-addresses.ts';
 
-/** What a proxy tells the others about itself. */
+/** The details that a proxy publishes to its peers. */
 export interface ProxyDetails {
   /** Its addresses in the status of Ingresses; the first is also that of Gateways. Empty if it writes no status. */
   readonly published: readonly PublishedAddress[];

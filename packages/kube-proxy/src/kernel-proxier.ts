@@ -42,7 +42,7 @@ interface KernelProxierOptions {
   readonly logger: Logger;
 }
 
-/** What the kernel modes have in common: writes and their retries, periodic repair, and the cleanup of UDP flows. */
+/** The logic that the kernel modes share: writes and their retries, periodic repair, and the cleanup of UDP flows. */
 export class KernelProxier implements ProxyMode, AsyncDisposable {
   readonly #options: KernelProxierOptions;
   readonly #services = new Map<string, Ports>();

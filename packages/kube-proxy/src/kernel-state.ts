@@ -14,7 +14,7 @@ interface RemovalOptions {
   readonly logger: Logger;
 }
 
-/** Removes what would still affect traffic beside the rules of `mode`. Failures are logged. */
+/** Removes the leftovers that would still affect traffic beside the rules of `mode`. Failures are logged. */
 export async function removeOtherModes(
   mode: 'nftables' | 'iptables' | 'ipvs',
   { iptables, excludeCIDRs, logger }: RemovalOptions,

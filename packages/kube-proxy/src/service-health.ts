@@ -14,7 +14,7 @@ interface ServiceHealthOptions {
   readonly logger: Logger;
 }
 
-/** What one health check node port reports. */
+/** The state that one health check node port reports. */
 interface Check extends HostPort {
   /** `namespace/name`. */
   readonly owner: string;

@@ -63,7 +63,7 @@ const WORKERS_TIMEOUT_MS = 5000;
 /** How often the node's images are listed, as upstream. */
 const IMAGES_MS = 30_000;
 
-/** What the hollow kubelets of one process share. */
+/** The parts that the hollow kubelets of one process share. */
 export interface SharedParts {
   readonly pods: (nodeName: string) => Informer<Pod>;
   readonly object: SharedObjects;

@@ -87,7 +87,7 @@ export function isMountPoint(path: string): boolean {
 }
 
 /**
- * The commands that unmount what `list` returns. A bind mount of a shared host directory receives the host's later mounts, and
+ * The commands that unmount the paths from `list`. A bind mount of a shared host directory receives the host's later mounts, and
  * unmounting such a copy would unmount the original too. So a mount with children is made private first.
  */
 function* unmountCommands(list: () => readonly MountEntry[]): Generator<readonly [string, ...string[]]> {

@@ -53,12 +53,12 @@ async function removeDirectory(found: Buffer, top: Buffer): Promise<void> {
 }
 
 /**
- * Unmounts what is below a directory, then deletes it, synchronously.
+ * Unmounts everything below a directory, then deletes it, synchronously.
  * @deprecated Use `unmountTree` and `removeTree`, which also handle read-only directories.
  * @throws Error, before deleting anything, if a mount remains
  */
-export function removeFolder(folder: string): void {
-  unmountBelow(folder);
-  refuseMounted(folder);
-  rmSync(folder, { recursive: true, force: true });
+export function removeFolder(dir: string): void {
+  unmountBelow(dir);
+  refuseMounted(dir);
+  rmSync(dir, { recursive: true, force: true });
 }

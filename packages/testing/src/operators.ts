@@ -91,7 +91,7 @@ export interface ExploreOptions extends RunOperatorOptions {
   readonly invariant?: (() => unknown) | undefined;
   /** Default: all. */
   readonly faults?: readonly FaultType[] | undefined;
-  /** What is not compared: `KIND` or `KIND/NAME`, optionally followed by `:PATH`, as in `Ferry:status.attempts`. */
+  /** Excluded from the comparison: `KIND` or `KIND/NAME`, optionally followed by `:PATH`, as in `Ferry:status.attempts`. */
   readonly ignore?: readonly string[] | undefined;
   /** No further trial starts after this many trials, this much real time, or this many failures. Default: 3 failures. */
   readonly budget?:

@@ -5,7 +5,7 @@
 import { newForbidden, type GroupResource, type UnstructuredObject } from '@naru/api';
 import type { WatchCache } from '../cache/watch-cache.ts';
 
-/** What the store, the caches and the garbage collector need to index an object. */
+/** The memory that the store, the caches and the garbage collector need to index an object. */
 const OBJECT_OVERHEAD_BYTES = 1024;
 /** A CRD also has a cache, registries, an informer and OpenAPI paths. */
 const DEFINITION_OVERHEAD_BYTES = 64 * 1024;
@@ -35,7 +35,7 @@ export interface QuotaWrite {
   readonly oldBytes: number | undefined;
 }
 
-/** What `count` objects with `bytes` of JSON count toward the quota. Parsed objects take several times their size. */
+/** The quota usage of `count` objects with `bytes` of JSON. Parsed objects take several times their size. */
 function costOf({ resource, schema }: Counted['resource'], count: number, bytes: number): number {
   if (schema !== undefined || opaque.has(resource)) return count * OBJECT_OVERHEAD_BYTES + bytes;
   if (resource === 'customresourcedefinitions') return count * DEFINITION_OVERHEAD_BYTES + 4 * bytes;

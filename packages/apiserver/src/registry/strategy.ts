@@ -22,8 +22,8 @@ export interface SubresourceStrategy {
 
 /**
  * The per-kind logic: defaulting, validation and update rules. PURE: no I/O, no clock.
- * The generic registry has already checked the body against the schema (types, required and unknown fields), and handles
- * ObjectMeta (name, generateName, uid, timestamps, resourceVersion, generation, finalizers, owner references).
+ * The generic registry has already checked the body's types and unknown fields, and handles ObjectMeta (name, generateName, uid,
+ * timestamps, resourceVersion, generation, finalizers, owner references). It does not check required fields: `validate` must.
  * `applyDefaults` and `prepare*` may mutate the new object; `validate*` must not.
  */
 export interface Strategy {

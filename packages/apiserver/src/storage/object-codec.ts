@@ -23,7 +23,7 @@ export function encodeObject(object: UnstructuredObject): Buffer {
 /** Returns the offset for inserting the resourceVersion, just after the opening brace of metadata, or -1 for another layout. */
 function spliceOffset(stored: Buffer): number {
   const at = stored.indexOf(metadataStart);
-  // What precedes metadata must be no more than kind and apiVersion: two short strings without nested objects.
+  // Only kind and apiVersion may precede metadata: two short strings without nested objects.
   if (at === -1 || at > 512 || stored.subarray(1, at).includes(openBrace)) return -1;
   return at + metadataStart.length;
 }

@@ -30,7 +30,7 @@ export function decodeDocument(
   text: string,
   { flag, kind, apiVersions = [] }: ConfigurationType,
 ): Record<string, unknown> {
-  const { value, duplicates } = naming(flag, () => decodeYaml(text));
+  const { value, duplicates } = wrapDecodeErrors(flag, () => decodeYaml(text));
   const [duplicate] = duplicates;
   if (duplicate !== undefined) throw new UsageError(`--${flag}: strict decoding error: yaml: ${duplicate}`);
   if (value === undefined || value === null) throw new UsageError(`--${flag}: the file is empty`);
@@ -85,7 +85,7 @@ export async function readText(path: string): Promise<string> {
   }
 }
 
-function naming<T>(flag: string, decode: () => T): T {
+function wrapDecodeErrors<T>(flag: string, decode: () => T): T {
   try {
     return decode();
   } catch (error) {

@@ -8,7 +8,7 @@ import type { Http2Request, HttpRequest } from './http2-request.ts';
 import type { Http2Stream } from './http2-stream.ts';
 import { connectionHeaders } from './request-head.ts';
 
-/** What a response needs of its connection. */
+/** The part of a connection that a response uses. */
 export interface ResponseConnection {
   readonly isDraining: boolean;
   /** The value of the Date header. */

@@ -18,7 +18,7 @@ export function collectGarbage(): void {
   gc({ type: 'major', execution: 'sync', flavor: 'last-resort' });
 }
 
-/** Schedules the collection of what a long-running process allocated during its start. */
+/** Schedules the collection of a long-running process's startup garbage. */
 export function collectStartupGarbage(): void {
   setTimeout(() => {
     if (process.memoryUsage().heapUsed <= STARTED_HEAP_BYTES_MAX) collectGarbage();

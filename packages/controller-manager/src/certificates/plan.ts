@@ -177,8 +177,8 @@ const DECIDED_MS = HOUR_MS;
 export function deletionMs(request: CertificateSigningRequest, certificateExpiryMs: number | undefined): number {
   const { conditions = [], certificate = '' } = request.status ?? {};
   const ends = conditions.flatMap(({ type, lastUpdateTime }) => {
-    const isOver = type === 'Denied' || type === 'Failed' || (type === 'Approved' && certificate !== '');
-    return isOver ? [parseTime(lastUpdateTime ?? request.metadata.creationTimestamp) + DECIDED_MS] : [];
+    const isDecided = type === 'Denied' || type === 'Failed' || (type === 'Approved' && certificate !== '');
+    return isDecided ? [parseTime(lastUpdateTime ?? request.metadata.creationTimestamp) + DECIDED_MS] : [];
   });
   if (conditions.length === 0) ends.push(parseTime(request.metadata.creationTimestamp) + PENDING_MS);
   if (certificateExpiryMs !== undefined) ends.push(certificateExpiryMs);

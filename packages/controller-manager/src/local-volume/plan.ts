@@ -88,11 +88,11 @@ export const isLocalVolume = ({ metadata }: PersistentVolume): boolean =>
 /** Decides whether to delete a local volume along with its directory, or only to remove its finalizer. */
 export function planDeletion(volume: PersistentVolume): 'none' | 'delete' | 'remove-finalizer' {
   const { metadata, spec, status } = volume;
-  const isOver = metadata.deletionTimestamp !== undefined;
+  const isDeleted = metadata.deletionTimestamp !== undefined;
   if (!isLocalVolume(volume) || status?.phase === 'Bound') return 'none';
-  if (isOver && metadata.finalizers?.includes(PROVISIONER_FINALIZER) !== true) return 'none';
-  if (spec?.persistentVolumeReclaimPolicy !== 'Delete') return isOver ? 'remove-finalizer' : 'none';
-  return isOver || status?.phase === 'Released' || status?.phase === 'Failed' ? 'delete' : 'none';
+  if (isDeleted && metadata.finalizers?.includes(PROVISIONER_FINALIZER) !== true) return 'none';
+  if (spec?.persistentVolumeReclaimPolicy !== 'Delete') return isDeleted ? 'remove-finalizer' : 'none';
+  return isDeleted || status?.phase === 'Released' || status?.phase === 'Failed' ? 'delete' : 'none';
 }
 
 /** The new size of a bound volume, or undefined if it already satisfies the claim's request. */

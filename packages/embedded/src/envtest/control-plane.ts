@@ -10,7 +10,7 @@ import { kubeletClient } from '../component-options.ts';
 import { InProcessNetwork } from '../in-process-network.ts';
 import { untilUsable } from '../readiness.ts';
 
-/** Adds what the components need to the user's options: their tokens, the Node authorizer, and the cluster's CA. */
+/** Adds the components' requirements to the user's options: their tokens, the Node authorizer, and the cluster's CA. */
 function admitting(credentials: ClusterCredentials, config: ApiserverConfig): ApiserverStartOptions {
   const { tls, tokens = '', authorizationModes: modes, authorizationConfig } = config;
   if (authorizationConfig !== undefined && !authorizationConfig.authorizers.includes('Node'))

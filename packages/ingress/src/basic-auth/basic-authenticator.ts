@@ -65,7 +65,7 @@ export class BasicAuthenticator implements AsyncDisposable {
     }
   }
 
-  /** What is wrong with a rule's Secret, as an event message; undefined if nothing is, or the Secret has not been listed yet. */
+  /** The error in a rule's Secret, as an event message; undefined if the Secret is valid or has not been listed yet. */
   problemOf(rule: BasicAuth): string | undefined {
     if (this.#informers.get(keyOf(rule))?.hasSynced !== true) return undefined;
     const { users, problem } = this.#usersOf(rule) ?? { problem: 'does not exist' };

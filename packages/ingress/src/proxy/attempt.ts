@@ -55,7 +55,7 @@ interface RunOptions {
   readonly deadlineMs: number;
 }
 
-/** What an attempt is waiting for. Each has its own timeout. */
+/** The waiting states of an attempt. Each has its own timeout. */
 type Wait = 'client-read' | 'backend-read' | 'request-body' | 'response';
 
 export class Attempt implements ResponseHandler {

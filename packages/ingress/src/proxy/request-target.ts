@@ -1,4 +1,4 @@
-/** Checks a client's request line and framing, and determines what it asks for. */
+/** Checks a client's request line and framing, and determines its target. */
 import type { IncomingMessage } from 'node:http';
 import { Http2Request } from '@naru/component/http2';
 import { forwardedPath } from '../plan/model/normal-url.ts';

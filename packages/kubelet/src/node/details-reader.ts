@@ -22,7 +22,7 @@ interface DetailsReaderOptions {
   readonly signal: AbortSignal;
 }
 
-/** Reads the network, file system and process statistics of /stats/summary. What cannot be read is left out. */
+/** Reads the network, file system and process statistics of /stats/summary. Unreadable values are omitted. */
 export class DetailsReader {
   readonly #options: DetailsReaderOptions;
   readonly #scanner: DiskUsageScanner;

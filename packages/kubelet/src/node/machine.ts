@@ -27,8 +27,8 @@ export function readMachine(rootDir: string): Machine {
   };
 }
 
-/** Measures the eviction signals. `imageFolder` is the runtime's image directory. */
-export function observeMachine(rootDir: string, imageFolder: string | undefined): Observations {
+/** Measures the eviction signals. `imageDir` is the runtime's image directory. */
+export function observeMachine(rootDir: string, imageDir: string | undefined): Observations {
   const available = /^MemAvailable:\s+(\d+) kB/mu.exec(readText('/proc/meminfo'))?.[1];
   const pids = Number(readText('/proc/sys/kernel/pid_max') || 32_768);
   const running = Number(readText('/proc/loadavg').split(' ')[3]?.split('/')[1] ?? 0);
@@ -41,7 +41,7 @@ export function observeMachine(rootDir: string, imageFolder: string | undefined)
     ];
   };
   const [node, inodes] = disk(rootDir);
-  const [images, imageInodes] = imageFolder === undefined ? [] : disk(imageFolder);
+  const [images, imageInodes] = imageDir === undefined ? [] : disk(imageDir);
   const all = {
     'memory.available': {
       available: available === undefined ? freemem() : Number(available) * 1024,

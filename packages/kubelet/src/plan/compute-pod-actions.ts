@@ -166,15 +166,15 @@ class PodPlan {
     const spec = specOf(this.#pod);
     const initContainers = spec.initContainers ?? [];
     // Once a regular container exists, initialization is complete and only sidecars are still managed.
-    const isOver = spec.containers.some(({ name }) => newestContainer(this.#current, name) !== undefined);
+    const isInitialized = spec.containers.some(({ name }) => newestContainer(this.#current, name) !== undefined);
     for (const container of initContainers) {
       const status = newestContainer(this.#current, container.name);
       if (isSidecar(container)) {
         const isStarted = this.#planSidecar(container, status);
-        if (!isStarted && !isOver) return 'pending';
+        if (!isStarted && !isInitialized) return 'pending';
         continue;
       }
-      if (isOver || (hasExited(status) && status?.exitCode === 0)) continue;
+      if (isInitialized || (hasExited(status) && status?.exitCode === 0)) continue;
       if (isRunning(status)) {
         this.#planRunning(container, status);
         return 'pending';

@@ -35,7 +35,7 @@ function fail(message: string): StartError {
 
 /** The size limit of a CRI message. Linux starts no program whose arguments and environment exceed 6 MiB. */
 const EXPANDED_BYTES_MAX = 16 * 1024 * 1024;
-/** What each string counts beyond its length, which bounds the number of strings too. */
+/** The overhead that is counted for each string, which bounds the number of strings too. */
 const STRING_BYTES = 32;
 
 /** Returns a function that counts strings. References multiply, so a small pod can describe gigabytes. @throws StartError */

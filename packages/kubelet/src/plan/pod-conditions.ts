@@ -76,8 +76,10 @@ function initializedVerdict({ pod, phase, statuses, initStatuses }: ConditionFac
   const initContainers = specOf(pod).initContainers ?? [];
   if (phase === 'Succeeded') return { status: 'True', reason: 'PodCompleted' };
   // Once a regular container has run, the pod stays initialized, regardless of its containers' current state.
-  const isOver = statuses.some(({ state, containerID }) => containerID !== undefined || state?.running !== undefined);
-  const incomplete = isOver
+  const hasStartedContainer = statuses.some(
+    ({ state, containerID }) => containerID !== undefined || state?.running !== undefined,
+  );
+  const incomplete = hasStartedContainer
     ? []
     : initContainers
         .filter((container) => {

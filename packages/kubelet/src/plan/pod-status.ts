@@ -245,8 +245,8 @@ export function withProbeResults(
 
 /** Without a ready sandbox, a pod keeps its last IPs while containers still use them, and once it is deleted or has ended. */
 function retainedIPs(pod: Pod, phase: PodPhase, { containers }: RuntimePod): readonly string[] {
-  const isOver = isTerminalPhase(phase) || pod.metadata.deletionTimestamp !== undefined;
-  return isOver || containers.some(isRunning) ? podIPsOf(pod) : [];
+  const isEndedOrDeleted = isTerminalPhase(phase) || pod.metadata.deletionTimestamp !== undefined;
+  return isEndedOrDeleted || containers.some(isRunning) ? podIPsOf(pod) : [];
 }
 
 /**
@@ -273,7 +273,7 @@ export function statusPatch(pod: Pod, before: PodStatus, desired: PodStatus): ob
 }
 
 /**
- * Keeps what the API does not allow to change, since it would refuse the whole update: the QoS class, and the state of a container
+ * Keeps the immutable fields, since the API would refuse the whole update: the QoS class, and the state of a container
  * that has terminated for good, such as an init container that runs again in a new sandbox.
  */
 function withImmutableParts(pod: Pod, before: PodStatus, desired: PodStatus): PodStatus {

@@ -1,4 +1,4 @@
-/** Builds the response of /stats/summary (stats/v1alpha1). What is not measured is undefined, and so absent from the JSON. */
+/** Builds the response of /stats/summary (stats/v1alpha1). An unmeasured value is undefined, and so absent from the JSON. */
 import { formatTime } from '@naru/api';
 import type { DiskUse, InterfaceStats, SandboxStats } from '../runtime-service.ts';
 import { sumOf, sumOfKnown, type Amounts, type ContainerUsage, type PodUsage, type Usage } from './usage.ts';
@@ -35,7 +35,7 @@ export interface NodeDetails {
   readonly swap: { readonly swapAvailableBytes: number; readonly swapUsageBytes: number };
 }
 
-/** What the summary has besides CPU, memory and claims. */
+/** The summary's statistics besides CPU, memory and claims. */
 export interface Details {
   readonly node: NodeDetails;
   /** By pod uid. */

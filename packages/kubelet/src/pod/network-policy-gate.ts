@@ -16,7 +16,7 @@ const WAIT_WITHOUT_POLICIES_MS = 2000;
 
 /** The kubelet's exchange with its node's kube-proxy. */
 export interface PolicyChannel {
-  /** Reads what kube-proxy last published; undefined if it has not synced since the node started. */
+  /** Reads the state that kube-proxy last published; undefined if it has not synced since the node started. */
   readState(): Promise<NetworkPolicyState | undefined>;
   /** Tells kube-proxy a pod's addresses. @returns false on failure */
   recordAddress(podUid: string, podIPs: readonly string[]): boolean;

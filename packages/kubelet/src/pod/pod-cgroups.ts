@@ -43,7 +43,7 @@ export interface CgroupPolicy {
   readonly driver?: CgroupDriver | undefined;
   /** Whether to create cgroups for QoS classes and pods. Default: true. */
   readonly perQos?: boolean;
-  /** What the `kubepods` cgroup must leave of the machine's capacity. Default: nothing. */
+  /** The reserved resources, which the `kubepods` cgroup may not use. Default: none. */
   readonly enforcedReserved?: Reserved;
   /** The maximum number of processes and threads in a pod; no limit unless it is positive. */
   readonly podPidsMax?: number;

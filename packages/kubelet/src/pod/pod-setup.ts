@@ -47,7 +47,7 @@ export interface SandboxSetup {
   selectHandler?(pod: Stored<Pod>): Promise<Pick<PodSandboxConfig, 'runtimeHandler'>>;
   /** Overrides fields of the sandbox's config. */
   sandboxConfig?(pod: Stored<Pod>): Partial<PodSandboxConfig>;
-  /** Creates what the sandbox's config refers to. */
+  /** Creates the resources that the sandbox's config refers to. */
   prepareSandbox?(pod: Stored<Pod>): Promise<void>;
   sandboxCreated?(pod: Stored<Pod>): void;
   /** Runs after the pod's last sandbox has been removed. */

@@ -193,7 +193,7 @@ export class PodWorkers implements AsyncDisposable {
         this.#workers.get(metadata.uid)?.sandboxStopped();
   }
 
-  /** Gracefully terminates the pods that were deleted while the kubelet was down, and releases what unknown pods left behind. */
+  /** Gracefully terminates the pods that were deleted while the kubelet was down, and releases the resources of unknown pods. */
   async #terminateOrphans(): Promise<void> {
     const { runtime, storage, dra, logger } = this.#options;
     for (const sandbox of await runtime.listPodSandbox()) {

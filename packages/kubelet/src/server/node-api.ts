@@ -8,7 +8,7 @@ import type { StreamTargets } from '../streaming/stream-targets.ts';
 import type { LocalVolumes } from '../volume/local-volumes.ts';
 import type { KubeletAuthorizer } from './kubelet-authorizer.ts';
 
-/** What the kubelet API serves of one node. */
+/** The backend of the kubelet API for one node. */
 export interface NodeApi {
   /** Without an authorizer, every authenticated request is allowed. */
   readonly authorizer?: Pick<KubeletAuthorizer, 'allows'> | undefined;

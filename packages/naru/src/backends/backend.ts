@@ -1,4 +1,4 @@
-/** What the commands ask of a cluster, whether `naru up`, `--runtime docker` or Compose runs it. */
+/** The commands' interface to a cluster, whether `naru up`, `--runtime docker` or Compose runs it. */
 import { UsageError } from '@naru/component';
 import type { WatchOptions } from '../daemon/follow-cluster.ts';
 import type { HostRuntimeRequest } from '../host/remote-runtime/runtime-checks.ts';

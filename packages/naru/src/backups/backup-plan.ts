@@ -1,4 +1,4 @@
-/** When a scheduled backup is due, what it is called, and which ones are pruned. Pure. */
+/** The schedule, file names and retention of scheduled backups. Pure. */
 import { dirname } from 'node:path';
 import type { BackupSettings } from '../spec/options.ts';
 import type { BackupRecord } from './backup-record.ts';

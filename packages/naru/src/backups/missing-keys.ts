@@ -19,7 +19,7 @@ async function mayHaveEncrypted(snapshot: string): Promise<boolean> {
   return false;
 }
 
-/** @returns what the backup lacks; undefined if its files decrypt every object */
+/** @returns a description of the missing encryption keys; undefined if its files decrypt every object */
 export async function describeMissingKeys(
   snapshot: string,
   topology: Topology,

@@ -1,4 +1,4 @@
-/** Decides what a full backup changes in a data directory, apart from the store. */
+/** Plans the restore of a full backup into a data directory, apart from the store. */
 import { existsSync } from 'node:fs';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -23,7 +23,7 @@ export interface RestorePlan {
   readonly options: ClusterOptions;
   /** Whether the options come from the backup, rather than from the data directory. */
   readonly adoptsOptions: boolean;
-  /** What the user must know afterwards. */
+  /** Messages for the user after the restore. */
   readonly notes: readonly string[];
   /** Writes the keys and the files, but not the options. It is safe to repeat. */
   readonly install: () => Promise<void>;

@@ -1,4 +1,4 @@
-/** What the launcher on the user's host tells naru inside the cluster's container. Pure. */
+/** The settings that the launcher on the user's host passes to naru inside the cluster's container. Pure. */
 
 export interface LauncherSettings {
   /** The NodePorts that are published on the host, as FIRST-LAST. */

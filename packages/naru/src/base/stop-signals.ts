@@ -1,4 +1,4 @@
-/** What the first and the second SIGINT or SIGTERM mean for a command that stops pods. */
+/** The handling of the first and the second SIGINT or SIGTERM in a command that stops pods. */
 import { UsageError } from '@naru/component';
 import type { CommandContext } from './terminal.ts';
 

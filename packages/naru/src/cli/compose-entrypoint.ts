@@ -18,7 +18,7 @@ import { importImages } from '../host/containerd/container-runtimes.ts';
 import { addressesOf, ipv6Beside } from '../host/host-addresses.ts';
 import { describeCompose, FRONT_SERVICE } from '../spec/compose-cluster.ts';
 import { files } from '../spec/data-dir-layout.ts';
-import { runFolderOf } from '../spec/host-node.ts';
+import { runDirOf } from '../spec/host-node.ts';
 import { ANY_ADDRESS, KUBELET_HEALTH_PORT } from '../spec/ports.ts';
 import { toArgs } from '../spec/process-spec.ts';
 import { EVICTION_HARD, nodeLabels, type Topology } from '../spec/topology.ts';
@@ -115,7 +115,7 @@ async function runNode({ flags, context, naru }: Service): Promise<number> {
   await using _images = await serveImageSocket(
     SOCKET_DIR,
     name,
-    async (archive) => await importImages(runFolderOf(name), archive),
+    async (archive) => await importImages(runDirOf(name), archive),
   );
   // The empty value drops the saved flags, so that FLAGS alone decides.
   return await naru(['join', ...credentials, '--extra-config=', ...defaults, ...flags]);

@@ -104,7 +104,7 @@ export interface WatchOptions {
 interface FollowOptions extends WatchOptions {
   /** The readiness conditions to wait for first. By default the cluster is assumed to be running. */
   readonly waitFor?: Readiness;
-  /** Starts what shares the observer, before the cluster is reported as ready. */
+  /** Starts the services that share the observer, before the cluster is reported as ready. */
   readonly onObserver?: (observer: StoreObserver) => Promise<AsyncDisposable>;
 }
 

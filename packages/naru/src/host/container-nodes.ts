@@ -9,7 +9,7 @@ import { serviceRanges } from './network/addresses.ts';
 import { setSysctl } from './network/kernel-settings.ts';
 import { createNetwork, removeNetwork } from './network/machine-network.ts';
 import { markRoutes } from './network/unmarked-routes.ts';
-import { containerdTarget, releasedAtExit, releaseResources, removeRunFolder, type NodeHost } from './node-host.ts';
+import { containerdTarget, releasedAtExit, releaseResources, removeRunDir, type NodeHost } from './node-host.ts';
 import { relayLoopback } from './registries/loopback-relay.ts';
 import { loopbackPorts } from './registries/registry-hosts.ts';
 import { missingRequirements, refuseMissing } from './requirements.ts';
@@ -18,16 +18,16 @@ import { clusterRoot } from './rootless/namespace-processes.ts';
 /** The host resources of container nodes. */
 export function containerNodesHost({ network, options }: ContainerNodes, { env, print }: HostContext): NodeHost {
   const { dataDir, portBase, listen, rootless, registries = {} } = options;
-  const claimant = { runFolder: network.runFolder, dataDir };
+  const claimant = { runDir: network.runFolder, dataDir };
   const markRoutesOfEarlierRelease = async (): Promise<void> => {
-    if (isFromEarlierRelease(network))
+    if (isFromEarlierRelease(network.runFolder))
       await markRoutes({ localCidrs: serviceRanges(network), podCidr: network.podCidr, address: listen });
   };
   const removeAll = async (): Promise<void> => {
     await killStrayContainers(network);
     await markRoutesOfEarlierRelease();
     await removeNetwork(network);
-    await removeRunFolder(claimant, network.cgroup);
+    await removeRunDir(claimant, network.cgroup);
   };
   return {
     check() {

@@ -18,7 +18,7 @@ import { addHostAddresses, serviceRanges, withAddressOfFamily } from './network/
 import { addRules, iptablesOf, removeRules, rulesIn, type Rule } from './network/firewall.ts';
 import { enableForwarding, restoreSysctls, setSysctl } from './network/kernel-settings.ts';
 import { markRoutes } from './network/unmarked-routes.ts';
-import { containerdTarget, releasedAtExit, releaseResources, removeRunFolder, type NodeHost } from './node-host.ts';
+import { containerdTarget, releasedAtExit, releaseResources, removeRunDir, type NodeHost } from './node-host.ts';
 import { importerOf, prepareHostRuntime } from './remote-runtime/node-resources.ts';
 
 const run = promisify(execFile);
@@ -58,7 +58,7 @@ async function prepareNetwork(node: HostNode): Promise<void> {
 export function hostNodeHost(node: HostNode, { env, print }: HostContext): NodeHost {
   const { name, runFolder } = node;
   const { dataDir, hostRuntime, registries } = node.options;
-  const claimant = { runFolder, dataDir };
+  const claimant = { runDir: runFolder, dataDir };
   const remover = async (): Promise<() => Promise<void>> => {
     const kubeProxy = (await componentCommand(print))('kube-proxy');
     return async () => await removeAll(node, kubeProxy);
@@ -99,7 +99,8 @@ async function createInterface({ name, links }: NonNullable<HostNode['localInter
 
 async function markRoutesOfEarlierRelease(node: HostNode): Promise<void> {
   const { network, nodeIp } = node.options;
-  if (isFromEarlierRelease(node)) await markRoutes({ ...network, localCidrs: serviceRanges(network), address: nodeIp });
+  if (isFromEarlierRelease(node.runFolder))
+    await markRoutes({ ...network, localCidrs: serviceRanges(network), address: nodeIp });
 }
 
 async function removeAll(node: HostNode, kubeProxy: readonly string[]): Promise<void> {
@@ -119,7 +120,7 @@ async function removeAll(node: HostNode, kubeProxy: readonly string[]): Promise<
   if (node.localInterface !== undefined) await run('ip', ['link', 'del', node.localInterface.name]).catch(ignore);
   for (const cidr of podCidrs) await removeHostPortChains(iptablesOf[familyOf(cidr)]);
   await restoreSysctls(runFolder);
-  await removeRunFolder({ runFolder, dataDir: options.dataDir }, cgroup);
+  await removeRunDir({ runDir: runFolder, dataDir: options.dataDir }, cgroup);
 }
 
 /** Removes the iptables chains that the CNI portmap plugin leaves behind after the last hostPort is gone. */

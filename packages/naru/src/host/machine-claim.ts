@@ -10,7 +10,7 @@ import { RefusedError } from '../base/errors.ts';
 import { shellWord } from '../base/shell.ts';
 import { containerNetwork } from '../spec/container-network.ts';
 import { files } from '../spec/data-dir-layout.ts';
-import { runFolderOf } from '../spec/host-node.ts';
+import { runDirOf } from '../spec/host-node.ts';
 import type { JoinOptions } from '../spec/joined-node.ts';
 import type { ClusterOptions } from '../spec/options.ts';
 
@@ -18,7 +18,7 @@ import type { ClusterOptions } from '../spec/options.ts';
 const OWNER_FILE = 'owner.json';
 
 export interface Claimant {
-  readonly runFolder: string;
+  readonly runDir: string;
   readonly dataDir: string;
 }
 
@@ -53,9 +53,9 @@ const idOf = (path: string): string | undefined =>
 
 const readJson = (path: string): unknown => JSON.parse(readFileSync(path, 'utf8'));
 
-function runFolderOfDataDir(dataDir: string): string | undefined {
+function runDirOfDataDir(dataDir: string): string | undefined {
   const node = attempt(() => readJson(join(dataDir, files.joinedNode)) as JoinOptions | null);
-  if (node?.nodeName !== undefined) return runFolderOf(node.nodeName);
+  if (node?.nodeName !== undefined) return runDirOf(node.nodeName);
   const cluster = attempt(() => readJson(join(dataDir, files.cluster)) as ClusterOptions | null);
   const hasContainers = cluster?.runtime === 'containerd' || cluster?.runtime === 'remote';
   return hasContainers ? containerNetwork({ ...cluster, nodes: 0 }).runFolder : undefined;
@@ -65,7 +65,7 @@ function runFolderOfDataDir(dataDir: string): string | undefined {
  * Finds the data directory whose running processes use the run directory. In every release, the data directory is the working
  * directory of a supervised process.
  */
-function findRunning(runFolder: string): Directory | undefined {
+function findRunning(runDir: string): Directory | undefined {
   for (const pid of readdirSync('/proc').filter((each) => /^\d+$/u.test(each))) {
     const cwd = `/proc/${pid}/cwd`;
     const args = attempt(() => readFileSync(`/proc/${pid}/cmdline`, 'utf8')) ?? '';
@@ -73,7 +73,7 @@ function findRunning(runFolder: string): Directory | undefined {
     const table = (): readonly { pid: number }[] => readJson(join(cwd, files.processes)) as { pid: number }[];
     if (attempt(() => table().some((each) => each.pid === Number(pid))) !== true) continue;
     // Compare inodes too: a process in a container on this host can have a run directory with the same path.
-    if (runFolderOfDataDir(cwd) === runFolder && idOf(`/proc/${pid}/root${runFolder}`) === idOf(runFolder))
+    if (runDirOfDataDir(cwd) === runDir && idOf(`/proc/${pid}/root${runDir}`) === idOf(runDir))
       return { path: attempt(() => readlinkSync(cwd)) ?? cwd, id: idOf(cwd) };
   }
   return undefined;
@@ -83,9 +83,9 @@ function findRunning(runFolder: string): Directory | undefined {
  * Finds the data directory from the containers left by a killed cluster of an earlier release. Each container's state has a
  * symbolic link into containerd's root directory.
  */
-function findByContainers(runFolder: string): Directory | undefined {
-  for (const link of globSync('{,*/}state/io.containerd.runtime.v2.task/*/*/work', { cwd: runFolder })) {
-    const target = attempt(() => readlinkSync(join(runFolder, link))) ?? '';
+function findByContainers(runDir: string): Directory | undefined {
+  for (const link of globSync('{,*/}state/io.containerd.runtime.v2.task/*/*/work', { cwd: runDir })) {
+    const target = attempt(() => readlinkSync(join(runDir, link))) ?? '';
     const [, path] = /^(.*)\/containerd(?:-\d+)?\/root\//u.exec(target) ?? [];
     if (path !== undefined) return { path, id: idOf(path) };
   }
@@ -105,11 +105,11 @@ function wasStartedAt(dataDir: string, path: string): boolean {
 const holdsOptions = (dataDir: string): boolean =>
   [files.cluster, files.joinedNode].some((each) => existsSync(join(dataDir, each)));
 
-function findOwner({ runFolder, dataDir }: Claimant): Owner {
-  if (!existsSync(runFolder)) return { is: 'absent' };
-  const recorded = attempt(() => readJson(join(runFolder, OWNER_FILE)) as Directory);
-  const running = findRunning(runFolder);
-  const owner = running ?? recorded ?? findByContainers(runFolder);
+function findOwner({ runDir, dataDir }: Claimant): Owner {
+  if (!existsSync(runDir)) return { is: 'absent' };
+  const recorded = attempt(() => readJson(join(runDir, OWNER_FILE)) as Directory);
+  const running = findRunning(runDir);
+  const owner = running ?? recorded ?? findByContainers(runDir);
   // With no owner, processes or containers, it is safe to take over the resources.
   if (owner === undefined) return { is: 'self', hasMoved: false };
   const { path, id } = owner;
@@ -123,15 +123,15 @@ function findOwner({ runFolder, dataDir }: Claimant): Owner {
 export const ownsMachine = (claimant: Claimant): boolean => findOwner(claimant).is === 'self';
 
 /** Whether the host resources were set up by an earlier release, which did not tag its routes. */
-export const isFromEarlierRelease = ({ runFolder }: Pick<Claimant, 'runFolder'>): boolean =>
-  existsSync(runFolder) && !existsSync(join(runFolder, OWNER_FILE));
+export const isFromEarlierRelease = (runDir: string): boolean =>
+  existsSync(runDir) && !existsSync(join(runDir, OWNER_FILE));
 
 /** @throws RefusedError if another data directory owns the host resources */
 export function refuseOtherOwner(claimant: Claimant): void {
   const owner = findOwner(claimant);
   if (owner.is === 'other')
     throw new RefusedError(
-      `${claimant.runFolder} and its network are in use by the cluster in ${owner.path}; ` +
+      `${claimant.runDir} and its network are in use by the cluster in ${owner.path}; ` +
         `run \`naru down --data-dir ${shellWord(owner.path)}\` first, or use another --port-base for a new cluster`,
     );
 }
@@ -141,13 +141,13 @@ export function refuseOtherOwner(claimant: Claimant): void {
  * @throws RefusedError if another data directory owns the host resources
  */
 export async function claimMachine(claimant: Claimant, release: () => Promise<void>): Promise<void> {
-  const { runFolder, dataDir } = claimant;
+  const { runDir, dataDir } = claimant;
   refuseOtherOwner(claimant);
   const owner = findOwner(claimant);
   if (owner.is === 'gone' || (owner.is === 'self' && owner.hasMoved)) await release();
-  await mkdir(runFolder, { recursive: true, mode: 0o711 });
-  await chmod(runFolder, 0o711);
+  await mkdir(runDir, { recursive: true, mode: 0o711 });
+  await chmod(runDir, 0o711);
   const record: Directory = { path: dataDir, id: idOf(dataDir) };
   // The exclusive create makes one of two concurrently starting clusters fail.
-  await writeFile(join(runFolder, OWNER_FILE), JSON.stringify(record), { flag: owner.is === 'absent' ? 'wx' : 'w' });
+  await writeFile(join(runDir, OWNER_FILE), JSON.stringify(record), { flag: owner.is === 'absent' ? 'wx' : 'w' });
 }

@@ -1,4 +1,4 @@
-/** What the nodes of a data directory need from this host. */
+/** The host resources that the nodes of a data directory need. */
 import type { Readable } from 'node:stream';
 import { removeCgroupOrSlice, removeTree, restorePropagation, unmountTree } from '@naru/node';
 import { findLeftovers } from '../process/process-table.ts';
@@ -25,9 +25,9 @@ export interface NodeHost {
   imageTargets(): Promise<readonly ImageTarget[]>;
 }
 
-export const containerdTarget = (name: string, runFolder: string): ImageTarget => ({
+export const containerdTarget = (name: string, runDir: string): ImageTarget => ({
   name,
-  load: async (archive) => await importImages(runFolder, archive),
+  load: async (archive) => await importImages(runDir, archive),
 });
 
 /** A stack whose disposal releases the resources, unless a supervised process is left. */
@@ -46,9 +46,9 @@ export async function releaseResources(claimant: Claimant, removeAll: () => Prom
 }
 
 /** The last step of a release. */
-export async function removeRunFolder({ runFolder, dataDir }: Claimant, cgroup: string): Promise<void> {
+export async function removeRunDir({ runDir, dataDir }: Claimant, cgroup: string): Promise<void> {
   await removeCgroupOrSlice(cgroup);
   await restorePropagation(dataDir);
-  await unmountTree(runFolder);
-  await removeTree(runFolder);
+  await unmountTree(runDir);
+  await removeTree(runDir);
 }

@@ -1,4 +1,4 @@
-/** What a host needs for container nodes. Each unmet requirement is one line that names the problem and its remedy. */
+/** The host requirements of container nodes. Each unmet requirement is one line that names the problem and its remedy. */
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';

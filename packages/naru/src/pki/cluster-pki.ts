@@ -116,7 +116,7 @@ export async function keepRenewed(
 }
 
 /**
- * Creates what is missing, and reissues certificates and kubeconfigs that are damaged, expire soon or no longer match the options.
+ * Creates missing files, and reissues certificates and kubeconfigs that are damaged, expire soon or no longer match the options.
  * @throws RefusedError if a certificate authority or the service account key is damaged
  */
 export async function ensureClusterPki(options: ClusterPkiOptions): Promise<void> {

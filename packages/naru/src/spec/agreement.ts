@@ -1,5 +1,5 @@
 /**
- * Whether a control-plane machine may serve, from what it has saved and what its peers report. Pure: `learn` updates the saved
+ * Whether a control-plane machine may serve, from its saved record and its peers' reports. Pure: `learn` updates the saved
  * record with one observation, and `decide` derives the verdict from both.
  */
 import { compareEncryption, type EncryptionKeys } from './encryption-keys.ts';
@@ -18,7 +18,7 @@ export interface ListMark {
   readonly addresses: readonly string[];
 }
 
-/** What a machine publishes. Of a machine that publishes nothing, only `store` may be known. */
+/** The report that a machine publishes. For a machine without a report, only `store` may be known. */
 export interface MachineReport {
   readonly store?: StoreMark | undefined;
   readonly list?: ListMark | undefined;
@@ -251,5 +251,5 @@ export function withServed(
   return { ...record, served };
 }
 
-/** `naru up --force` forgets what the machine has learned from others, and accepts its encryption configuration. */
+/** `naru up --force` discards the state that the machine has learned from its peers, and accepts its encryption configuration. */
 export const forced = ({ store, former }: AgreementRecord): AgreementRecord => ({ store, former });

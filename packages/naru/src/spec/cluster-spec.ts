@@ -46,7 +46,7 @@ export interface ClusterSpec {
   readonly store: Store;
 }
 
-/** What runs on this machine from one data directory: a cluster's processes, or those of a node that has joined. */
+/** The processes of one data directory on this machine: those of a cluster, or of a node that has joined. */
 export interface MachineSpec {
   readonly options: Pick<ClusterOptions, 'dataDir' | 'extraConfig'>;
   readonly nodes: Nodes;

@@ -100,5 +100,5 @@ export const files = {
 
 export const optionsFiles = { cluster: files.cluster, 'joined-node': files.joinedNode } as const;
 
-/** The command that starts what a data directory holds. */
+/** The start command for each kind of data directory. */
 export const startCommands = { cluster: ['up', '--existing'], 'joined-node': ['join'] } as const;

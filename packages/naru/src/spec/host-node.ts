@@ -42,13 +42,13 @@ export const nodeIpsOf = ({
 }: Pick<HostNode['options'], 'nodeIp' | 'nodeIpv6' | 'network'>): string =>
   inClusterFamilies(network, [nodeIp, nodeIpv6]) || nodeIp;
 
-export const runFolderOf = (nodeName: string): string => `/run/naru-${nodeName}`;
+export const runDirOf = (nodeName: string): string => `/run/naru-${nodeName}`;
 
 /** The host resources of a node that has joined from this host. */
 export const resourcesOf = (name: string): Pick<HostNode, 'name' | 'bridge' | 'runFolder' | 'cgroup'> => ({
   name,
   bridge: POD_BRIDGE,
-  runFolder: runFolderOf(name),
+  runFolder: runDirOf(name),
   cgroup: `/naru-${name}`,
 });
 

@@ -11,24 +11,24 @@ export interface HostRuntime {
 }
 
 /** Marks a node's pods in the runtime. Like the run directory, it is unique among the host's running nodes. */
-export const ownerOf = (runFolder: string): string => basename(runFolder);
+export const ownerOf = (runDir: string): string => basename(runDir);
 
-export const cniConfigOf = ({ cniConfDir }: Pick<HostRuntime, 'cniConfDir'>, runFolder: string): string =>
-  join(cniConfDir, `10-${ownerOf(runFolder)}.conflist`);
+export const cniConfigOf = ({ cniConfDir }: Pick<HostRuntime, 'cniConfDir'>, runDir: string): string =>
+  join(cniConfDir, `10-${ownerOf(runDir)}.conflist`);
 
 /** @param dir the run directory for a runtime of the host; otherwise containerd's own directory */
 export const cniTemplateOf = (dir: string): string => join(dir, 'cni.template');
 
 /** An archive of the built-in images, for the user to load. */
-export const builtInImagesOf = (runFolder: string): string => join(runFolder, 'built-in-images.tar');
+export const builtInImagesOf = (runDir: string): string => join(runDir, 'built-in-images.tar');
 
 /** The kubelet flags that replace those for naru's own containerd. */
-export function hostRuntimeKubeletFlags(runtime: HostRuntime, runFolder: string): Readonly<Record<string, string>> {
+export function hostRuntimeKubeletFlags(runtime: HostRuntime, runDir: string): Readonly<Record<string, string>> {
   return {
     'container-runtime-endpoint': `unix://${runtime.socket}`,
-    'runtime-owner': ownerOf(runFolder),
-    'cni-config-template': cniTemplateOf(runFolder),
-    'cni-config-file': cniConfigOf(runtime, runFolder),
+    'runtime-owner': ownerOf(runDir),
+    'cni-config-template': cniTemplateOf(runDir),
+    'cni-config-file': cniConfigOf(runtime, runDir),
   };
 }
 
@@ -46,7 +46,7 @@ export function loadCommandOf({ name }: HostRuntime, file: string): string | und
 /** The pod sandbox image. It is built locally, so that nodes need no registry. */
 export const pauseImageName = 'naru.dev/pause:1';
 
-export const containerdSocket = (runFolder: string): string => join(runFolder, 'containerd.sock');
+export const containerdSocket = (runDir: string): string => join(runDir, 'containerd.sock');
 
 /** The CNI configuration that the kubelet generates from the template. */
 export const cniConfigFile = (containerdDir: string): string =>

@@ -4,7 +4,7 @@ import { flagValue, toArgs, type ProcessSpec, type Role } from './process-spec.t
 type Process = Pick<ProcessSpec, 'role' | 'args' | 'compact'>;
 
 const MIB = 2 ** 20;
-/** What processes need under load in an empty cluster. `test/robustness/memory-limit.test.ts` checks these estimates. */
+/** The memory that processes need under load in an empty cluster. `test/robustness/memory-limit.test.ts` checks these estimates. */
 const SUPERVISOR_MIB = 60;
 const COMPACT_MIB = 250;
 const OTHER_MIB = 30;
@@ -43,7 +43,7 @@ export function budgetArgs({ role, args }: Process, quotaBytes: number): readonl
   return role === 'kv' && logBytes < LOG_CACHE_BYTES_MAX ? unlessSet('log-cache-bytes', logBytes) : [];
 }
 
-/** What a user can do about too little memory. */
+/** The advice for a host with too little memory. */
 export function memoryAdvice(processes: readonly { readonly role: string; readonly compact?: true }[]): string {
   return processes.some(({ role, compact }) => role === 'apiserver' && compact !== true)
     ? 'Add memory, or create the cluster with --compact, which runs its components in one process.'

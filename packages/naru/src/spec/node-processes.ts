@@ -71,7 +71,7 @@ export const containerdDirOf = (dataDir: string, i: number): string => join(data
 
 type Flags = Readonly<Record<string, string>>;
 
-/** What a node's runtime adds to its processes. */
+/** The settings that a node's runtime adds to its processes. */
 export interface RuntimeSettings {
   readonly kubelet: Flags;
   readonly kubeProxy: Flags;

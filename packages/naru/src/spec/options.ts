@@ -48,7 +48,7 @@ export interface BackupOptions {
   readonly dir?: string | undefined;
 }
 
-/** What a control-plane machine that has joined records about itself. Such a machine is also a node, in the host's network. */
+/** The saved options of a control-plane machine that has joined. Such a machine is also a node, in the host's network. */
 export interface JoinedMachineOptions {
   /** The name of the machine and of its Node. */
   readonly name: string;
@@ -146,13 +146,13 @@ const isCertificateName = (value: string): boolean =>
 
 interface OptionFlag {
   readonly option: keyof ChosenOptions;
-  /** What separates the saved elements of a list. Default: a comma. */
+  /** The separator of the saved elements of a list. Default: a comma. */
   readonly savedSeparator?: string;
   /** The option cannot be changed after the cluster is created. */
   readonly isFixed?: true;
   /** A machine that joins the control plane copies the option. */
   readonly isShared?: true;
-  /** @returns what is wrong with a text, or with an element of a list */
+  /** @returns the error message for an invalid value or list element */
   readonly check?: (value: string) => string | undefined;
 }
 

@@ -17,7 +17,7 @@ export function sharesProcess(options: NodeOptions & Partial<Pick<ClusterOptions
   return nodeGroups !== undefined || nodes > SEPARATE_NODES_MAX || (runtime === 'hollow' && ipFamily !== 'ipv4');
 }
 
-/** The saved values of `--node-group`: each a group, or what is wrong with it. */
+/** The saved values of `--node-group`: each a group, or an error message. */
 export function savedGroups({ nodeGroups }: NodeOptions): readonly (NodeGroup | string)[] {
   return nodeGroups?.split(NODE_GROUP_SEPARATOR).map(parseNodeGroup) ?? [];
 }

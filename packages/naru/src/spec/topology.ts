@@ -350,7 +350,7 @@ function ingressProcess(base: Placement): ProcessSpec {
   return { name, role: name, package: name, args: toArgs(flags), healthUrl: `http://${health}/readyz` };
 }
 
-/** What the runtime of node `i` adds to its processes. */
+/** The settings that the runtime of node `i` adds to its processes. */
 function runtimeSettings(base: Placement, i: number, address: string): RuntimeSettings {
   const { nodes, place, options } = base;
   // The first node's kube-proxy also serves the host's addresses, so that localhost:NODEPORT works.

@@ -9,7 +9,7 @@ import { nodeCount, savedGroups, SEPARATE_NODES_MAX } from './shared-nodes.ts';
 /** A socket's path has at most 107 bytes. RootlessKit's and the kubelets' sockets are in the data directory. */
 const ROOTLESS_DATA_DIR_BYTES_MAX = 70;
 
-/** What the command line has said, beyond the options. */
+/** Which flags were given, since the options alone do not show it. */
 interface Given {
   readonly kv: boolean;
   /** Whether --container-runtime-endpoint is given or saved. */

@@ -1,4 +1,4 @@
-/** agreement.json: what a control-plane machine knows about its store and its peers. */
+/** agreement.json: a control-plane machine's record of its store and its peers. */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { writeDurably } from '@naru/component';

@@ -89,7 +89,7 @@ function merge(dataDir: string, chosen: ChosenOptions, made: ChosenOptions = {})
 export const savedCluster = async (dataDir: string): Promise<Topology> =>
   describeCluster(await resolveOptions(dataDir, {}));
 
-/** What runs from a data directory, even if its options are damaged; undefined if it has none. */
+/** The MachineSpec of a data directory, even if its options are damaged; undefined if it has none. */
 export async function lastGoodMachine(dataDir: string): Promise<MachineSpec | undefined> {
   const joined = await lastGoodJoinOptions(dataDir);
   if (joined !== undefined) return describeJoinedNode(joined);
@@ -99,7 +99,7 @@ export async function lastGoodMachine(dataDir: string): Promise<MachineSpec | un
   return kindOf(dataDir) && { options: { dataDir }, nodes: { kind: 'process' }, processes: [] };
 }
 
-/** What a data directory holds, judging by the name of its options file. */
+/** The kind of a data directory, judging by the name of its options file. */
 export const kindOf = (dataDir: string): DataDirKind | undefined =>
   (['joined-node', 'cluster'] as const).find((kind) => existsSync(join(dataDir, optionsFiles[kind])));
 

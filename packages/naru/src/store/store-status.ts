@@ -1,4 +1,4 @@
-/** What a member of the store reports about itself. Pure. */
+/** The status that a store member reports. Pure. */
 import type { StatusResponse } from '@naru/etcd';
 
 export interface StoreStatus {

@@ -34,7 +34,7 @@ async function followStop(supervisor: Supervisor, response: ServerResponse): Pro
   await finished(response).catch(() => undefined);
 }
 
-/** What runs in the supervisor's own process once the cluster is ready. */
+/** The services that run in the supervisor's own process once the cluster is ready. */
 export interface ReadyServices extends AsyncDisposable {
   readonly dashboardUrl: string;
 }

@@ -6,7 +6,7 @@ import { memoryAdvice } from '../spec/memory-budget.ts';
 import { listNames } from '../store/store-advice.ts';
 import { quorumOf } from '../store/store-status.ts';
 
-/** What the supervisor knows about a process that is not ready. */
+/** The diagnosis of a process that is not ready. */
 export interface Finding {
   readonly name: string;
   /** Why its health check fails, or its node is not Ready. */
@@ -64,7 +64,7 @@ export function describeOomKills(all: readonly ProcessStatus[], limitBytes: numb
   ];
 }
 
-/** One line for each failing process, the first causes first, and what to do about the first one. */
+/** One line for each failing process, root causes first, and a remedy for the first one. */
 export function explain(all: readonly ProcessStatus[], findings: readonly Finding[], now: Date): readonly string[] {
   const failing = new Set(findings.map(({ name }) => name));
   const rootOf = (own: ProcessStatus): ProcessStatus => {

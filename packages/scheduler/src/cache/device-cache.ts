@@ -24,7 +24,7 @@ const BY_NODE = 'node';
 
 const poolOf = ({ spec }: ResourceSlice): string => poolId(spec.driver, spec.pool.name);
 
-/** The objects of dynamic resource allocation, overlaid with the scheduler's own allocations, and who uses each device. */
+/** The objects of dynamic resource allocation, overlaid with the scheduler's own allocations, and the consumers of each device. */
 export class DeviceCache implements DeviceSnapshot {
   readonly #claims: Informer<ResourceClaim>;
   readonly #slices: Informer<ResourceSlice>;

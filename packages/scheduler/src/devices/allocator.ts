@@ -16,7 +16,7 @@ const CLAIM_DEVICES_MAX = 32;
  */
 const NODE_STEPS = 1000;
 const RESERVE_STEPS = 2_000_000;
-/** What it takes to pass over a device, or to look up a selector's cached verdict. */
+/** The cost of skipping a device, or of looking up a selector's cached verdict. */
 const LOOKUP_STEPS = 0.1;
 
 /** The choices for each claim, or why there are none. */

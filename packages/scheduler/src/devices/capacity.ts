@@ -35,7 +35,7 @@ function roundedUp(requested: string | undefined, capacity: Model<'V1DeviceCapac
 type RequestPolicy = Model<'V1CapacityRequestPolicy'> & { readonly default?: string };
 
 /**
- * What a request would consume of each of the device's capacities; undefined if the device cannot satisfy it even when idle. A
+ * A request's consumption of each of the device's capacities; undefined if the device cannot satisfy it even when idle. A
  * capacity that the request does not name is consumed whole, unless it has a default.
  */
 export function consumptionOf(requests: Amounts = {}, { device, pool }: PoolDevice): Amounts | undefined {

@@ -11,7 +11,7 @@ export interface PoolDevice {
   readonly device: Device;
   /** The nodes that can reach the device. Without a name or a selector, all can. */
   readonly nodes: NodeSelection;
-  /** What the device takes from the pool's counters while it is allocated. */
+  /** The amounts that the device takes from the pool's counters while it is allocated. */
   readonly counters: ReadonlyMap<string, bigint>;
 }
 

@@ -3,7 +3,7 @@ import type { PoolDevice } from './pool.ts';
 
 const SELECTORS_MAX = 128;
 
-/** Whether a selector matches a device, or why it failed, and what finding that out has cost. */
+/** Whether a selector matches a device, or why it failed, and the cost of the evaluation. */
 export interface SelectorResult {
   readonly verdict: boolean | Error;
   readonly cost: number;

@@ -29,7 +29,7 @@ const isDefinition = ({ apiVersion, kind }: KubeObject): boolean =>
 const isNamespace = ({ apiVersion, kind }: KubeObject): boolean => kind === 'Namespace' && apiVersion === 'v1';
 
 /** Adds the file and the object to an error. */
-async function naming<T>({ file, object }: Manifest, action: () => Promise<T>): Promise<T> {
+async function wrapApplyErrors<T>({ file, object }: Manifest, action: () => Promise<T>): Promise<T> {
   try {
     return await action();
   } catch (error) {
@@ -96,7 +96,7 @@ export async function apply(
     return await write(context, resource, object, options);
   };
   const run = async (selected: readonly Manifest[], action: (manifest: Manifest) => Promise<object>): Promise<void> => {
-    for (const each of selected) results.set(each, await naming(each, async () => await action(each)));
+    for (const each of selected) results.set(each, await wrapApplyErrors(each, async () => await action(each)));
   };
 
   const definitions = manifests.filter(({ object }) => isDefinition(object));

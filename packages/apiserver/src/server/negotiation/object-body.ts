@@ -45,7 +45,7 @@ export function decodeObjectBody(body: RequestBody, kind: BodyKind, options: Dec
  * @throws StatusError BadRequest or UnsupportedMediaType.
  */
 export function parseBody({ bytes: body, mediaType: type, yaml }: RequestBody, kind: string): ObjectBody {
-  const { value, strictErrors } = naming(kind, body, () => {
+  const { value, strictErrors } = wrapDecodeErrors(kind, body, () => {
     if (yaml !== undefined) return parseConverted(yaml);
     if (jsonTypes.has(type)) {
       const parsed = parseJsonObject(body);
@@ -70,7 +70,7 @@ export function parseConfiguration(body: RequestBody, kind: string): ObjectBody 
   return parseBody({ ...body, mediaType: 'application/json' }, kind);
 }
 
-function naming<T>(kind: string, body: Buffer, parse: () => T): T {
+function wrapDecodeErrors<T>(kind: string, body: Buffer, parse: () => T): T {
   try {
     return parse();
   } catch (error) {

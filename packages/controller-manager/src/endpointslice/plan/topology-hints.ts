@@ -12,7 +12,7 @@ export function isTopologyAware({ metadata: { annotations = {} } }: Service): bo
   return mode === 'Auto' || mode === 'auto';
 }
 
-/** What a node adds to a zone; undefined if it is not ready or belongs to the control plane. */
+/** A node's contribution to its zone's capacity; undefined if it is not ready or belongs to the control plane. */
 export function zoneCapacityOf({
   metadata: { labels = {} },
   status,

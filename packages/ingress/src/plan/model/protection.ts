@@ -9,7 +9,7 @@ export interface BasicAuth {
   readonly realm: string;
 }
 
-/** What one Ingress requires of a request. */
+/** The access rules that one Ingress applies to a request. */
 export interface Protection {
   /** Set if the Ingress cannot be served as written. Every request then gets 503. */
   readonly isUnavailable?: boolean | undefined;

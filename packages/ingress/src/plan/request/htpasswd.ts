@@ -23,7 +23,7 @@ export type PasswordHash =
 
 export interface Htpasswd {
   readonly users: ReadonlyMap<string, PasswordHash>;
-  /** What is wrong with the Secret. It contains nothing of the Secret's data. */
+  /** The error message for an invalid Secret. It contains none of the Secret's data. */
   readonly problem: string | undefined;
 }
 

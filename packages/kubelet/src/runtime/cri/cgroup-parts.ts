@@ -2,7 +2,7 @@ import type { Clock } from '@naru/component';
 import type { PodCgroups } from '../../pod/pod-cgroups.ts';
 import type { RuntimeParts } from '../runtime-parts.ts';
 
-/** Adds what depends on the node's cgroups to a CRI runtime's parts. */
+/** Adds the features that depend on the node's cgroups to a CRI runtime's parts. */
 export function withCgroups(parts: RuntimeParts, cgroups: PodCgroups, clock: Clock): RuntimeParts {
   const { usage, eviction } = parts;
   // Without cgroups, a runtime reports the usage of its own cgroup for every container.

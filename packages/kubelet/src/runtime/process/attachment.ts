@@ -59,7 +59,7 @@ export async function* readOutput(
     while (!signal.aborted) {
       // Checked before reading, so that output written just before the exit is not missed. The output ends only once the
       // status shows the exit, which a client reads next.
-      const isOver = !isRunning();
+      const hasExited = !isRunning();
       fd ??= openSegment(pathOf(segment));
       const buffer = Buffer.allocUnsafe(READ_BYTES);
       const length = fd === undefined ? 0 : readSync(fd, buffer, 0, READ_BYTES, offset);
@@ -77,7 +77,7 @@ export async function* readOutput(
         offset = 0;
         continue;
       }
-      if (isOver) return;
+      if (hasExited) return;
       await changed();
     }
   } finally {

@@ -12,13 +12,13 @@ const WAIT_MS = 30_000;
 /** Resizes a program's TTY. The TTY is created after the program is spawned, and its path is then written to a file. */
 export class TerminalResizer {
   readonly #ttyFile: string;
-  readonly #isOver: () => boolean;
+  readonly #hasExited: () => boolean;
   #wanted: TerminalSize | undefined;
   #isResizing = false;
 
-  constructor(ttyFile: string, isOver: () => boolean) {
+  constructor(ttyFile: string, hasExited: () => boolean) {
     this.#ttyFile = ttyFile;
-    this.#isOver = isOver;
+    this.#hasExited = hasExited;
   }
 
   /** Requests a resize. Only the latest pending size is applied. */
@@ -31,7 +31,7 @@ export class TerminalResizer {
     this.#isResizing = true;
     const path = await this.#terminal();
     if (path !== undefined)
-      while (this.#wanted !== undefined && !this.#isOver()) {
+      while (this.#wanted !== undefined && !this.#hasExited()) {
         const { width, height } = this.#wanted;
         this.#wanted = undefined;
         const args = ['-F', path, 'rows', String(height), 'cols', String(width)];
@@ -42,7 +42,7 @@ export class TerminalResizer {
   }
 
   async #terminal(): Promise<string | undefined> {
-    for (const endMs = performance.now() + WAIT_MS; !this.#isOver() && performance.now() < endMs;) {
+    for (const endMs = performance.now() + WAIT_MS; !this.#hasExited() && performance.now() < endMs;) {
       try {
         const path = readFileSync(this.#ttyFile, 'utf8').trim();
         if (path.startsWith('/dev/')) return path;

@@ -29,7 +29,7 @@ import { addressOf, sourceAddressFor } from '../../membership/joining/source-add
 import { readPem } from '../../pki/pem-files.ts';
 import { files } from '../../spec/data-dir-layout.ts';
 import { mergeExtraConfig } from '../../spec/extra-config.ts';
-import { nodeIpsOf, runFolderOf } from '../../spec/host-node.ts';
+import { nodeIpsOf, runDirOf } from '../../spec/host-node.ts';
 import { describeJoinedNode, type JoinOptions } from '../../spec/joined-node.ts';
 import { optionChanges } from '../../spec/option-changes.ts';
 import type { ClusterOptions } from '../../spec/options.ts';
@@ -116,8 +116,8 @@ async function resolveStart(
   context: CommandContext,
 ): Promise<JoinOptions> {
   const again = request.server === undefined ? before : undefined;
-  const runFolder = runFolderOf(again?.nodeName ?? nodeNameOf(request, before));
-  const hostRuntime = choice && (await checkHostRuntime(choice, runFolder, context));
+  const runDir = runDirOf(again?.nodeName ?? nodeNameOf(request, before));
+  const hostRuntime = choice && (await checkHostRuntime(choice, runDir, context));
   if (again !== undefined) await checkIdentityFiles(again);
   const options = { ...withChosen(again ?? (await bootstrap(request, before, context)), request), hostRuntime };
   // The host's address may have changed since the last start.
@@ -190,11 +190,11 @@ async function enterControlPlane(request: JoinRequest, context: CommandContext):
   const choice = chooseRuntime(request, undefined, context);
   await using _lock = await lockStopped(dataDir);
   const name = nodeNameOf(request);
-  refuseOtherOwner({ runFolder: runFolderOf(name), dataDir });
+  refuseOtherOwner({ runDir: runDirOf(name), dataDir });
   await awaitServer(server, request.timeoutMs, context);
   const machine = { name, address: nodeIp ?? (await sourceAddressFor(await addressOf(server))), labels };
   requireChosenIpv6(nodeIpv6, ipv6Beside(machine.address, nodeIpv6), machine.address);
-  const hostRuntime = choice && (await checkHostRuntime(choice, runFolderOf(name), context));
+  const hostRuntime = choice && (await checkHostRuntime(choice, runDirOf(name), context));
   await joinControlPlane({
     dataDir,
     server,

@@ -62,7 +62,7 @@ export async function clearForStart(
   return taken === undefined;
 }
 
-/** Saves the options, unless a component rejects a new --extra-config value or `check` fails, and prints what has changed. */
+/** Saves the options, unless a component rejects a new --extra-config value or `check` fails, and prints the changes. */
 export async function commitOptions<T extends MachineSpec['options'] & Parameters<typeof optionChanges>[0]>(
   { options, processes }: MachineSpec & { readonly options: T },
   {

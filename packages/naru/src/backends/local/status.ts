@@ -68,7 +68,7 @@ async function supervisedRows(
   return [header, ...external, ...(await Promise.all(processes.map(row)))];
 }
 
-/** @throws NotRunningError, with what is known about the cause, unless the supervisor answers */
+/** @throws NotRunningError, with the cause if it is known, unless the supervisor answers */
 async function askSupervisor(context: CommandContext): Promise<ClusterStatus> {
   const { dataDir } = context;
   try {

@@ -59,7 +59,7 @@ async function refuseOtherUnits(manager: ServiceManager, dataDir: string, name?:
   }
 }
 
-/** What the user has to add for the unit to behave like a command in this shell. */
+/** The manual steps that remain for the unit to behave like a command in this shell. */
 function remainingSteps(manager: ServiceManager, name: string, env: NodeJS.ProcessEnv): readonly string[] {
   const steps: string[] = [];
   const lingers = env['USER'] !== undefined && existsSync(join('/var/lib/systemd/linger', env['USER']));

@@ -62,9 +62,9 @@ async function withHostRuntime(
 ): Promise<ClusterOptions> {
   const choice = chooseHostRuntime(request.hostRuntime, options.hostRuntime);
   if (choice === undefined) return options;
-  const { runFolder } = describeHostNode(options);
-  refuseOtherOwner({ runFolder, dataDir: context.dataDir });
-  return { ...options, hostRuntime: await checkHostRuntime(choice, runFolder, context) };
+  const runDir = describeHostNode(options).runFolder;
+  refuseOtherOwner({ runDir, dataDir: context.dataDir });
+  return { ...options, hostRuntime: await checkHostRuntime(choice, runDir, context) };
 }
 
 /**

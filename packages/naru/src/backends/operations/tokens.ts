@@ -17,7 +17,7 @@ import {
   tokenSecret,
   type ClusterSettings,
   type JoinToken,
-  type Kept,
+  type ManagedObject,
 } from '../../membership/joining/cluster-objects.ts';
 import { caCertHash } from '../../membership/joining/discovery.ts';
 import { damagedCredentials, parses, readPem } from '../../pki/pem-files.ts';
@@ -77,7 +77,7 @@ async function untilProxyToken(client: RestClient): Promise<void> {
   throw new Error('timed out waiting for the controller-manager to create the kube-proxy token; check `naru status`');
 }
 
-async function apply(client: RestClient, objects: readonly Kept[]): Promise<void> {
+async function apply(client: RestClient, objects: readonly ManagedObject[]): Promise<void> {
   for (const { resource, object } of objects) {
     const { name, namespace } = object.metadata;
     await client.patch(resource, name, 'apply', object, { namespace, fieldManager: FIELD_MANAGER, force: true });

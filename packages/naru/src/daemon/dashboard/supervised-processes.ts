@@ -22,7 +22,7 @@ export const actionsIn = {
   down: ['restart'],
 } as const satisfies Record<ProcessState, readonly ProcessAction[]>;
 
-/** @param commandLine turns the arguments of a `naru` command into what the user would type */
+/** @param commandLine turns the arguments of a `naru` command into a complete command line */
 export function supervisedProcesses(
   supervisor: Supervisor,
   commandLine: (command: string) => string,

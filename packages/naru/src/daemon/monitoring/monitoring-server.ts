@@ -29,7 +29,7 @@ interface MonitoringOptions {
   readonly machine: MonitoredMachine;
   /** The supervised processes. A process of `machine` that is missing here has been removed. */
   readonly statuses: () => readonly ProcessStatus[];
-  /** What a control-plane machine tells its peers. */
+  /** The report that a control-plane machine serves to its peers. */
   readonly report?: (() => object) | undefined;
   readonly logger: Logger;
 }

@@ -25,7 +25,7 @@ export const REVIEW_WAIT_MS = 2000;
 export const GRANTS_MAX = 256;
 
 /**
- * Decides who may scrape: users who may `get` the path /metrics. Client certificates of the built-in groups are checked without
+ * Authorizes scrapes: the user must be allowed to `get` /metrics. Client certificates of the built-in groups are checked without
  * the API, so they work during any outage.
  */
 export class ScrapeAccess {

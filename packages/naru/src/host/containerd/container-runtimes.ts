@@ -27,8 +27,8 @@ const SOCKET_POLL_MS = 50;
  * Imports a `docker save` or OCI layout archive, from a file or a stream, into a node. Rejects with ctr's error message.
  * @returns the fully qualified image names that CRI uses; an OCI layout may contain short names such as `busybox:1`
  */
-export async function importImages(runFolder: string, archive: string | Readable): Promise<readonly string[]> {
-  return await importImagesAt(containerdSocket(runFolder), archive);
+export async function importImages(runDir: string, archive: string | Readable): Promise<readonly string[]> {
+  return await importImagesAt(containerdSocket(runDir), archive);
 }
 
 /** Like `importImages`, for the containerd that listens on `socket`. */
@@ -122,11 +122,11 @@ export class ContainerRuntimes implements AsyncDisposable {
   }
 
   /** Imports the built-in images into a node, retrying until its containerd is up. */
-  async #import(runFolder: string, archive: Buffer): Promise<void> {
+  async #import(runDir: string, archive: Buffer): Promise<void> {
     while (!this.#stop.signal.aborted) {
-      const isThere = existsSync(containerdSocket(runFolder));
+      const isThere = existsSync(containerdSocket(runDir));
       const done =
-        isThere && (await importImages(runFolder, Readable.from([archive])).catch(() => undefined)) !== undefined;
+        isThere && (await importImages(runDir, Readable.from([archive])).catch(() => undefined)) !== undefined;
       if (done) return;
       await delay(SOCKET_POLL_MS, undefined, { signal: this.#stop.signal }).catch(() => undefined);
     }

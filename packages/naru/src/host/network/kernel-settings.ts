@@ -15,42 +15,42 @@ export const forwardingOf = { IPv4: 'net.ipv4.ip_forward', IPv6: 'net.ipv6.conf.
 const fileOf = (name: string): string => join('/proc/sys', name.replaceAll('.', '/').replaceAll('%', '.'));
 
 /** The original value of a setting, if another cluster on this host still depends on the setting. */
-async function savedByOthers(record: string, runFolder: string): Promise<string | undefined> {
-  const parent = dirname(runFolder);
-  const others = (await readdir(parent)).filter((each) => each.startsWith('naru-') && join(parent, each) !== runFolder);
+async function savedByOthers(record: string, runDir: string): Promise<string | undefined> {
+  const parent = dirname(runDir);
+  const others = (await readdir(parent)).filter((each) => each.startsWith('naru-') && join(parent, each) !== runDir);
   return others.map((each) => readOrEmpty(join(parent, each, FORMER, record))).find((value) => value !== '');
 }
 
 /** Sets a host sysctl, and saves its original value in the run directory. */
-export async function setSysctl(name: string, runFolder: string, value = '1'): Promise<void> {
+export async function setSysctl(name: string, runDir: string, value = '1'): Promise<void> {
   const record = `${name}@${(await stat('/proc/self/ns/net')).ino}`;
   const current = (await readFile(fileOf(name), 'utf8')).trim();
-  const former = current === value ? await savedByOthers(record, runFolder) : current;
+  const former = current === value ? await savedByOthers(record, runDir) : current;
   if (former === undefined) return;
-  const dir = join(runFolder, FORMER);
+  const dir = join(runDir, FORMER);
   await mkdir(dir, { recursive: true, mode: 0o711 });
   await writeFile(join(dir, record), former);
   await writeFile(fileOf(name), value);
 }
 
 /** Makes the host a router. */
-export async function enableForwarding(family: IpFamilyName, runFolder: string): Promise<void> {
+export async function enableForwarding(family: IpFamilyName, runDir: string): Promise<void> {
   // A router ignores router advertisements unless accept_ra is 2, so the host would lose its default route.
   const defaultRoutes = family === 'IPv6' ? readOrEmpty('/proc/net/ipv6_route').matchAll(/^0{32} 00 .* (\S+)$/gmu) : [];
   for (const [, device = ''] of defaultRoutes) {
     const name = `net.ipv6.conf.${device.replaceAll('.', '%')}.accept_ra`;
-    if (device !== 'lo' && readOrEmpty(fileOf(name)).trim() !== '0') await setSysctl(name, runFolder, '2');
+    if (device !== 'lo' && readOrEmpty(fileOf(name)).trim() !== '0') await setSysctl(name, runDir, '2');
   }
-  await setSysctl(forwardingOf[family], runFolder);
+  await setSysctl(forwardingOf[family], runDir);
 }
 
 /** Restores the sysctls that `setSysctl` changed, except those that another cluster still depends on. */
-export async function restoreSysctls(runFolder: string): Promise<void> {
-  const dir = join(runFolder, FORMER);
+export async function restoreSysctls(runDir: string): Promise<void> {
+  const dir = join(runDir, FORMER);
   for (const record of await readdir(dir).catch(() => [])) {
     const file = fileOf(record.replace(/@\d+$/u, ''));
     // The settings of an interface disappear with it.
-    if (readOrEmpty(file) !== '' && (await savedByOthers(record, runFolder)) === undefined)
+    if (readOrEmpty(file) !== '' && (await savedByOthers(record, runDir)) === undefined)
       await writeFile(file, await readFile(join(dir, record)));
   }
 }

@@ -1,4 +1,4 @@
-/** What a node adds to the host's runtime, and how `naru reset` removes it. */
+/** The resources that a node adds to the host's runtime, and their removal by `naru reset`. */
 import { existsSync } from 'node:fs';
 import { rm, writeFile } from 'node:fs/promises';
 import { Readable } from 'node:stream';
@@ -71,24 +71,24 @@ export async function removeFromHostRuntime(
   const runtime = hostNode?.options.hostRuntime;
   const kubelet = processes.find(({ role }) => role === 'kubelet');
   if (hostNode === undefined || runtime === undefined || kubelet === undefined) return [];
-  const { runFolder } = hostNode;
-  const claimant = { runFolder, dataDir: hostNode.options.dataDir };
+  const runDir = hostNode.runFolder;
+  const claimant = { runDir, dataDir: hostNode.options.dataDir };
   // A running node with the same name, such as the original of a copied data directory, owns the pods.
   if (hasOtherOwner(claimant)) return [];
   const removePods = async (): Promise<readonly string[]> => {
-    await readRuntimeReport({ socket: runtime.socket, runFolder }, context);
+    await readRuntimeReport({ socket: runtime.socket, runDir }, context);
     const command = await componentCommand(context.print);
     const cleanup = new NodeCleanup({ command, env: componentEnvironment(context.env), print: () => undefined });
     cleanup.shorten(0);
     return await cleanup.run({ ...kubelet, args: [...kubelet.args, '--cleanup-remove-pods'] });
   };
   // The CNI plugins recreate their state in the run directory. One that exists is released with the host's other resources.
-  const isTemporary = !existsSync(runFolder);
+  const isTemporary = !existsSync(runDir);
   if (isTemporary) await claimMachine(claimant, async () => await Promise.resolve());
   const errors = await removePods().catch(({ message }: Error) => [message]);
-  if (isTemporary) await removeTree(runFolder);
-  await rm(cniConfigOf(runtime, runFolder), { force: true });
+  if (isTemporary) await removeTree(runDir);
+  await rm(cniConfigOf(runtime, runDir), { force: true });
   return errors.map(
-    (each) => `the pods with the label naru.dev/owner=${ownerOf(runFolder)} remain in ${runtime.name}: ${each}`,
+    (each) => `the pods with the label naru.dev/owner=${ownerOf(runDir)} remain in ${runtime.name}: ${each}`,
   );
 }

@@ -12,7 +12,7 @@ import { readRuntimeReport, type RuntimeReport } from './runtime-report.ts';
 export const DEFAULT_CNI_CONF_DIR = '/etc/cni/net.d';
 const NAMED_PODS_MAX = 3;
 
-/** What the flags say about the runtime. */
+/** The runtime settings from the flags. */
 export interface HostRuntimeRequest {
   readonly endpoint?: string | undefined;
   /** An absolute path. */
@@ -92,11 +92,11 @@ async function refuseForeignNetwork(dir: string, own: string): Promise<void> {
  */
 export async function checkHostRuntime(
   { socket, cniConfDir: given, before }: HostRuntimeChoice,
-  runFolder: string,
+  runDir: string,
   context: HostContext,
 ): Promise<HostRuntime> {
   refuseMissing('--container-runtime-endpoint', missingForHostRuntime(context.env));
-  const report = await readRuntimeReport({ socket, runFolder }, context);
+  const report = await readRuntimeReport({ socket, runDir }, context);
   const { runtimeName: name } = report;
   refuseForeignPods(report);
   checkPlugins(report);
@@ -104,8 +104,8 @@ export async function checkHostRuntime(
   if (given !== undefined && reported !== undefined && given !== reported)
     throw new UsageError(`--cni-conf-dir: ${name} reads its CNI configuration from ${reported}, not from ${given}`);
   const runtime = { socket, name, cniConfDir: given ?? reported ?? before?.cniConfDir ?? DEFAULT_CNI_CONF_DIR };
-  await refuseForeignNetwork(runtime.cniConfDir, cniConfigOf(runtime, runFolder));
+  await refuseForeignNetwork(runtime.cniConfDir, cniConfigOf(runtime, runDir));
   if (before !== undefined && before.cniConfDir !== runtime.cniConfDir)
-    await rm(cniConfigOf(before, runFolder), { force: true });
+    await rm(cniConfigOf(before, runDir), { force: true });
   return runtime;
 }

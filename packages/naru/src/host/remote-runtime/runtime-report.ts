@@ -16,15 +16,11 @@ export interface RuntimeReport {
 
 /** Asks the runtime through the kubelet, which has the CRI client. @throws UsageError if the runtime cannot be used */
 export async function readRuntimeReport(
-  { socket, runFolder }: { readonly socket: string; readonly runFolder: string },
+  { socket, runDir }: { readonly socket: string; readonly runDir: string },
   { env, print }: HostContext,
 ): Promise<RuntimeReport> {
   const [program, ...first] = (await componentCommand(print))('kubelet');
-  const flags = [
-    '--inspect-runtime',
-    `--container-runtime-endpoint=${socket}`,
-    `--runtime-owner=${ownerOf(runFolder)}`,
-  ];
+  const flags = ['--inspect-runtime', `--container-runtime-endpoint=${socket}`, `--runtime-owner=${ownerOf(runDir)}`];
   try {
     const { stdout } = await promisify(execFile)(program, [...first, ...flags], { env: componentEnvironment(env) });
     return JSON.parse(stdout) as RuntimeReport;

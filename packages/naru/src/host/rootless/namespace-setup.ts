@@ -1,4 +1,4 @@
-/** Prepares the namespaces that RootlessKit has created, so that the supervisor can do in them what it does as root. */
+/** Prepares the namespaces that RootlessKit has created, so that the supervisor can work in them as it does as root. */
 import { execFile } from 'node:child_process';
 import { lstat, mkdir, readFile, unlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';

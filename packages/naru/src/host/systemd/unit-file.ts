@@ -8,7 +8,7 @@ import { files, type DataDirKind } from '../../spec/data-dir-layout.ts';
 /** The systemd instance that runs a unit: the host's, or the current user's. */
 export type Scope = 'system' | 'user';
 
-/** What `naru service install` records in the unit, and what stays when another version rewrites it. */
+/** The settings that `naru service install` records in the unit. They are kept when another version rewrites it. */
 export interface UnitSettings {
   readonly dataDir: string;
   /** The supervisor's PATH. */

@@ -10,7 +10,7 @@ import { optionTable } from '../../spec/options.ts';
 import { apiserverFlag, type Topology } from '../../spec/topology.ts';
 
 /**
- * A file counts by its content, wherever it is. The fingerprints are keyed with the CA's key, so that nobody can test guesses of a
+ * A file is hashed by content, not by path. The fingerprints are keyed with the CA's key, which prevents offline guessing of a
  * value, such as a token.
  */
 export async function fingerprintSettings({ options, pki }: Topology): Promise<MachineReport['settings']> {

@@ -1,6 +1,6 @@
 /**
- * What a machine needs to join the control plane: the cluster's keys and options. They travel in a Secret, encrypted with a key
- * that only the printed command contains, and expire with the token.
+ * The data that a machine needs to join the control plane: the cluster's keys and options. They travel in a Secret, encrypted with a
+ * key that only the printed command contains, and expire with the token.
  */
 import { createCipheriv, createDecipheriv, createHash, randomBytes } from 'node:crypto';
 import { readFile } from 'node:fs/promises';

@@ -1,4 +1,4 @@
-/** Asks the other control-plane machines, and the store's members, what `decide` needs to know. */
+/** Collects the inputs of `decide` from the other control-plane machines and the store's members. */
 import type { Member } from '@naru/etcd';
 import type { MachineReport, Observation, StoreMark } from '../../spec/agreement.ts';
 import type { Machine } from '../../spec/machines.ts';

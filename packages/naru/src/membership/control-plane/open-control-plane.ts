@@ -12,7 +12,7 @@ import { loopbackServerOf } from '../../spec/validate-options.ts';
 import { saveMachineList } from '../../state/saved-options.ts';
 import { listNames } from '../../store/store-advice.ts';
 import { HealthProbe } from '../../supervisor/health.ts';
-import { grant, group, TOKEN_NAMESPACE, user, type Kept } from '../joining/cluster-objects.ts';
+import { grant, group, TOKEN_NAMESPACE, user, type ManagedObject } from '../joining/cluster-objects.ts';
 import { collectInvitation, INVITATION_FIELD, invitationName, seal } from './invitation.ts';
 import { isExposed } from './machine-follower.ts';
 import { MachineRegistry } from './machine-registry.ts';
@@ -68,7 +68,7 @@ export async function invitationObjects(
     secret,
     certificateKey,
   }: { readonly id: string; readonly secret: Stored<Secret>; readonly certificateKey: string },
-): Promise<readonly Kept[]> {
+): Promise<readonly ManagedObject[]> {
   const name = invitationName(id);
   const ownerReferences = [{ apiVersion: 'v1', kind: 'Secret', name: secret.metadata.name, uid: secret.metadata.uid }];
   const metadata = { name, namespace: TOKEN_NAMESPACE, ownerReferences };

@@ -1,4 +1,4 @@
-/** Decides how the control plane's membership changes, and what it survives. Pure. */
+/** Decides how the control plane's membership changes, and which failures it tolerates. Pure. */
 import type { Member } from '@naru/etcd';
 import { RefusedError } from '../../base/errors.ts';
 import type { Machine, MachineList } from '../../spec/machines.ts';

@@ -1,4 +1,4 @@
-/** What a restore owes to the other machines of the control plane whose store it replaces. */
+/** Handles the other control-plane machines when a restore replaces their store. */
 import { once } from 'node:events';
 import { connect } from 'node:tls';
 import { timeoutSignal } from '@naru/component';

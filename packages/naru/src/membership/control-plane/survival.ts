@@ -51,7 +51,7 @@ const POLL_MS = 500;
 
 /**
  * Waits until the first machine has given up the member that a joined machine replaces, since until then its failure could cost
- * the quorum. @returns what the control plane survives
+ * the quorum. @returns a description of the control plane's fault tolerance
  */
 export async function awaitMembership(dataDir: string, signal: AbortSignal): Promise<readonly string[]> {
   for (const deadline = performance.now() + TIMEOUT_MS; ; await delay(POLL_MS)) {

@@ -24,7 +24,7 @@ export const TOKEN_NAMESPACE = 'kube-system';
 const BOOTSTRAPPERS = 'system:bootstrappers';
 const PROXY_ACCOUNT = 'kube-proxy';
 
-/** What a node takes from the cluster when it joins. */
+/** The settings that a node reads from the cluster when it joins. */
 export interface ClusterSettings {
   readonly network: ClusterNetwork;
   readonly registries?: RegistryOptions | undefined;
@@ -47,12 +47,15 @@ export interface JoinToken {
 
 type Named = { readonly metadata: { readonly name: string } };
 
-export interface Kept<T extends KubeObject = KubeObject> {
+export interface ManagedObject<T extends KubeObject = KubeObject> {
   readonly resource: Resource<T>;
   readonly object: T & Named;
 }
 
-const kept = <T extends KubeObject>(resource: Resource<T>, object: Omit<T, 'apiVersion' | 'kind'> & Named): Kept => ({
+const managed = <T extends KubeObject>(
+  resource: Resource<T>,
+  object: Omit<T, 'apiVersion' | 'kind'> & Named,
+): ManagedObject => ({
   resource,
   object: { apiVersion: apiVersionOf(resource), kind: resource.kind, ...object },
 });
@@ -66,7 +69,7 @@ export function grant(
   metadata: { readonly namespace: string; readonly name: string },
   subject: ReturnType<typeof group>,
   resources: Readonly<Record<string, string>>,
-): readonly Kept[] {
+): readonly ManagedObject[] {
   const rules = Object.entries(resources).map(([resource, only]) => ({
     apiGroups: [''],
     resources: [resource],
@@ -74,26 +77,26 @@ export function grant(
     verbs: ['get'],
   }));
   return [
-    kept(roles, { metadata, rules }),
-    kept(roleBindings, { metadata, roleRef: roleRef('Role', metadata.name), subjects: [subject] }),
+    managed(roles, { metadata, rules }),
+    managed(roleBindings, { metadata, roleRef: roleRef('Role', metadata.name), subjects: [subject] }),
   ];
 }
 
-const grantToAll = (name: string, role: string, subject: ReturnType<typeof group> | object): Kept =>
-  kept(clusterRoleBindings, {
+const grantToAll = (name: string, role: string, subject: ReturnType<typeof group> | object): ManagedObject =>
+  managed(clusterRoleBindings, {
     metadata: { name: `naru:${name}` },
     roleRef: roleRef('ClusterRole', role),
     subjects: [subject as ReturnType<typeof group>],
   });
 
 /** All objects except the token Secrets. `kubeconfig` holds the server URL and CA, and no credentials. */
-export function clusterObjects(settings: ClusterSettings, kubeconfig: string): readonly Kept[] {
+export function clusterObjects(settings: ClusterSettings, kubeconfig: string): readonly ManagedObject[] {
   const proxy = { kind: 'ServiceAccount', name: PROXY_ACCOUNT, namespace: PROXY_TOKEN.namespace };
   const requests = 'system:certificates.k8s.io:certificatesigningrequests';
   return [
-    kept(configMaps, { metadata: INFO, data: { kubeconfig } }),
+    managed(configMaps, { metadata: INFO, data: { kubeconfig } }),
     ...grant({ ...INFO, name: 'naru:cluster-info' }, group('system:unauthenticated'), { configmaps: INFO.name }),
-    kept(configMaps, { metadata: NETWORK, data: encodeSettings(settings) }),
+    managed(configMaps, { metadata: NETWORK, data: encodeSettings(settings) }),
     ...grant({ ...NETWORK, name: 'naru:join' }, group(BOOTSTRAPPERS), {
       configmaps: NETWORK.name,
       secrets: PROXY_TOKEN.name,
@@ -102,7 +105,7 @@ export function clusterObjects(settings: ClusterSettings, kubeconfig: string): r
     grantToAll('node-bootstrapper', 'system:node-bootstrapper', group(BOOTSTRAPPERS)),
     grantToAll('node-client', `${requests}:nodeclient`, group(BOOTSTRAPPERS)),
     grantToAll('node-client-renewal', `${requests}:selfnodeclient`, group('system:nodes')),
-    kept(clusterRoles, {
+    managed(clusterRoles, {
       metadata: { name: 'naru:node-server' },
       rules: [
         {
@@ -114,8 +117,8 @@ export function clusterObjects(settings: ClusterSettings, kubeconfig: string): r
     }),
     grantToAll('node-server', 'naru:node-server', group('system:nodes')),
     // The kube-proxies of all joined nodes share one ServiceAccount.
-    kept(serviceAccounts, { metadata: { name: PROXY_ACCOUNT, namespace: PROXY_TOKEN.namespace } }),
-    kept(secrets, {
+    managed(serviceAccounts, { metadata: { name: PROXY_ACCOUNT, namespace: PROXY_TOKEN.namespace } }),
+    managed(secrets, {
       metadata: { ...PROXY_TOKEN, annotations: { [wellKnownAnnotations.serviceAccountName]: PROXY_ACCOUNT } },
       type: secretTypes.serviceAccountToken,
     }),

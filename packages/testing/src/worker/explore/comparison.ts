@@ -1,4 +1,4 @@
-/** Compares the objects of two runs, apart from what may differ without a fault. */
+/** Compares the objects of two runs, except for the fields that may differ without a fault. */
 import { isJsonObject, type Stored } from '@naru/api';
 import { isIncidental, TOUCH_LABEL } from '../faults/fault.ts';
 
@@ -39,7 +39,7 @@ const VALUE_CHARACTERS_MAX = 200;
 const GENERATED_PREFIX_MAX = 58;
 /** Like all objects that a controller owns, these follow from others, and count only if the operator writes their kind. */
 const derivedKinds: ReadonlySet<string> = new Set(['Endpoints', 'IPAddress', 'Node']);
-/** Counters, and what the cluster allocates. Two fault-free runs can agree on them by chance. */
+/** Counters, and values that the cluster allocates. Two fault-free runs can agree on them by chance. */
 const arbitraryPaths: readonly RegExp[] = [
   /^metadata\.(?:managedFields|generation|name)$|\.resourceVersion$/u,
   /^spec\.(?:ports\[\d+\]\.nodePort|healthCheckNodePort)$|^status\..*Statuses\[[^[]*\.containerID$/u,

@@ -1,4 +1,4 @@
-/** What follows a trial's fault: the operator gets time to act on it, and then a held watch is released. */
+/** The recovery after a trial's fault: the operator gets time to act on it, and then a held watch is released. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { isEvent, isIncidental, isWrite, targetOf, type Call } from '../faults/fault.ts';
 import type { ArmedFault } from '../faults/injector.ts';
@@ -13,7 +13,7 @@ const CLUSTER_PAUSE_MS_MAX = 1000;
 /** An operator that makes one write this often while its watch is held back is in a loop. */
 const REPEATED_WRITES_MAX = 20;
 
-/** What the fault-free run has shown of the operator. */
+/** The operator's behavior in the fault-free run. */
 export interface Pace {
   readonly patienceMs: number;
   /** An operator that has been silent for this long has reacted. */
@@ -50,9 +50,9 @@ async function untilMissed({ injector }: Operator, { step, kind }: Call, pace: P
     calls.filter((each) => isEvent(each) && each.step === step && each.kind === kind).length;
   const expected = countIn(pace.calls);
   // Some events never come, since they follow from the operator's reaction.
-  const isOver = (): boolean =>
+  const hasMissedAll = (): boolean =>
     countIn(injector.calls) >= expected || performance.now() >= injector.activeMs + CLUSTER_PAUSE_MS_MAX;
-  await until(isOver, pace.patienceMs);
+  await until(hasMissedAll, pace.patienceMs);
 }
 
 /** Call it once, when the cluster is idle after the fault. @param callsAtFault the number of calls when the fault happened */

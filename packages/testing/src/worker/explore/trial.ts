@@ -100,7 +100,7 @@ class Trial {
     exploration.checkpoint = undefined;
     await this.#attempt('', async () => await this.#endStep({ isLast: true }));
     await this.#runUsers('the invariant', invariant);
-    // What the operator does while it stops is no part of the run.
+    // The operator's actions during its shutdown are not part of the run.
     const calls = [...injector.calls];
     this.#armed?.release();
     await this.#operator[Symbol.asyncDispose]().catch((error: unknown) =>

@@ -1,4 +1,4 @@
-/** What triggers a fault, and how it is described. */
+/** The triggers and descriptions of faults. */
 import { ClusterError } from '../../cluster-error.ts';
 import type { Fault, FaultType } from '../../operators.ts';
 import { checkOptions, checkValue, integer, oneOf } from '../../option-rules.ts';
@@ -16,7 +16,7 @@ export interface Call {
   readonly isConditional: boolean;
   /** Whether it is a list that any state satisfies, however old. */
   readonly acceptsStale: boolean;
-  /** The status code, or what a fault did to it. */
+  /** The status code, or the effect of a fault. */
   outcome?: string;
 }
 

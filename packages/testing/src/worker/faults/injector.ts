@@ -246,7 +246,7 @@ export class Injector {
     }
   }
 
-  /** What the operator receives of a watch. */
+  /** The watch events that the operator receives. */
   async *#events(response: IncomingMessage, kind: string, signal: AbortSignal): AsyncGenerator<Buffer> {
     const format = watchFormatOf(response.headers['content-type']);
     const closed = new Promise((resolve) => signal.addEventListener('abort', resolve));

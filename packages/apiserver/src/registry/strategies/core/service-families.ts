@@ -18,7 +18,7 @@ type ServiceSpec = NonNullable<Service['spec']>;
 
 const policies = ['PreferDualStack', 'RequireDualStack', 'SingleStack'];
 const IMMUTABLE = 'may not change once set';
-/** The lists with one element for each family, and what messages call an element. */
+/** The lists with one element for each family, and an element's name in messages. */
 const lists = [
   ['clusterIPs', 'cluster IP'],
   ['ipFamilies', 'IP family'],
