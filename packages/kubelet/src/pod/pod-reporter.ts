@@ -1,13 +1,16 @@
 import { allContainers, type Pod, type PodStatus, type Stored } from '@naru/api';
-import type { Clock } from '@naru/component';
+import type { Cancel, Clock } from '@naru/component';
 import { specOf } from '../plan/pod-spec.ts';
 import { podStatus, withProbeResults } from '../plan/pod-status.ts';
 import { handlerSupports } from '../plan/runtime-features.ts';
-import type { RuntimePod } from '../plan/runtime-pod.ts';
+import { isRunning, type RuntimePod } from '../plan/runtime-pod.ts';
 import type { Probes } from '../probe/probe-manager.ts';
 import type { RuntimeFeatures } from '../runtime-service.ts';
 import type { PodStorage } from './pod-storage.ts';
 import type { StatusManager } from './status-manager.ts';
+
+/** How long the status with a new pod's address waits for the one with its containers, which makes it unnecessary. */
+const ADDRESS_REPORT_DELAY_MS = 2000;
 
 interface PodReporterOptions {
   readonly statuses: Pick<StatusManager, 'get' | 'set'>;
@@ -27,6 +30,9 @@ export class PodReporter {
   readonly #options: PodReporterOptions;
   /** Termination messages by container id. They are cached because their files are deleted before the pod is. */
   readonly #messages = new Map<string, string>();
+  /** Whether the status after the pod's end was reported. As upstream, a later deletion does not change it. */
+  #hasFinalStatus = false;
+  #cancelAddressReport: Cancel | undefined;
 
   constructor(options: PodReporterOptions) {
     this.#options = options;
@@ -47,7 +53,19 @@ export class PodReporter {
     return { ...pod, status: { ...written, conditions: [...own, ...ofOthers] } };
   }
 
+  get isAddressDeferred(): boolean {
+    return this.#cancelAddressReport !== undefined;
+  }
+
+  /** Calls `report` after a delay, unless another status is reported first. */
+  deferAddress(report: () => void): void {
+    this.#cancelAddressReport = this.#options.clock.after(ADDRESS_REPORT_DELAY_MS, report);
+  }
+
   report(pod: Stored<Pod>, runtime: RuntimePod, state: WorkerState): void {
+    this.#cancelAddressReport?.();
+    this.#cancelAddressReport = undefined;
+    if (this.#hasFinalStatus) return;
     const { statuses, runtimeName, features, hostIPs } = this.#options;
     const handler = runtime.sandboxes[0]?.runtimeHandler ?? '';
     const status = podStatus({
@@ -61,6 +79,7 @@ export class PodReporter {
       hostIPs,
     });
     statuses.set(pod, status);
+    this.#hasFinalStatus = state.isTerminated === true && !runtime.containers.some(isRunning);
   }
 
   /** Applies the current probe results to the last reported status, without asking the runtime. */

@@ -45,6 +45,7 @@ export class PodResizer {
   #error: string | undefined;
   /** The generation whose resources are allocated but not yet applied. */
   #underWay: Pick<Verdict, 'observedGeneration'> | undefined;
+  #retryAt: number | undefined;
 
   constructor(options: PodResizerOptions, pod: Stored<Pod>) {
     this.#options = options;
@@ -59,6 +60,15 @@ export class PodResizer {
       pending: this.#pending,
       inProgress: this.#underWay === undefined ? undefined : { status: 'True', ...this.#underWay, ...error },
     };
+  }
+
+  /** When a failed `update` may be repeated. Its error message, and so the status, can change with every attempt. */
+  get retryAt(): number | undefined {
+    return this.#retryAt;
+  }
+
+  allowRetry(): void {
+    this.#retryAt = undefined;
   }
 
   /** The pod with its allocated resources in place of the desired ones. */
@@ -114,6 +124,11 @@ export class PodResizer {
 
   /** Applies the allocated resources to running containers and the pod. Returns the time of the next retry, if any. */
   async update(pod: Stored<Pod>, containers: readonly ContainerToUpdate[]): Promise<number | undefined> {
+    this.#retryAt = await this.#apply(pod, containers);
+    return this.#retryAt;
+  }
+
+  async #apply(pod: Stored<Pod>, containers: readonly ContainerToUpdate[]): Promise<number | undefined> {
     const { limits, runtime } = this.#options;
     try {
       const updates = containers.map((each) => ({ ...each, resources: limits?.resources(pod, each.container) }));
