@@ -3,7 +3,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from '@naru/testkit/tap';
 import { parseApiVersion } from '@naru/api';
-import { hasOwnStrategy } from '../src/registry/strategies/strategies.ts';
+import { strategies } from '../src/registry/strategies/strategies.ts';
 import { ApiFixture, startVirtualStore } from './api-fixture.ts';
 
 interface DiscoveredResource {
@@ -41,7 +41,8 @@ async function servedRows(): Promise<string[]> {
         .map((each) => each.name.slice(name.length + 1))
         .toSorted();
       const all = stored.every((verb) => verbs.includes(verb));
-      const rules = hasOwnStrategy({ group: parseApiVersion(version).group, resource: name }) ? 'own' : 'schema';
+      const { group } = parseApiVersion(version);
+      const rules = Object.hasOwn(strategies, group === '' ? name : `${name}.${group}`) ? 'own' : 'schema';
       const scope = namespaced ? 'namespaced' : 'cluster';
       const served = all ? 'all' : verbs.toSorted().join(', ');
       rows.push(`| ${[version, name, kind, scope, served, subresources.join(', ') || '-', rules].join(' | ')} |`);

@@ -126,11 +126,6 @@ export class CommandEncoder {
   }
 }
 
-/** @throws RangeError if the bytes are not a valid command */
-export function decodeCommand(data: Uint8Array): Command {
-  return decodeProposal(data).command;
-}
-
 /** Decodes a command and its origin. @throws RangeError if the bytes are not a valid command */
 export function decodeProposal(data: Uint8Array): { readonly command: Command; readonly origin: Origin } {
   const reader = new BinaryReader(data);

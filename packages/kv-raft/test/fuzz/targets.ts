@@ -8,7 +8,7 @@ import type { Messages } from '../../src/grpc/messages.ts';
 import { FrameDecoder, writeFrame } from '../../src/peer/message-codec.ts';
 import type { Message } from '../../src/raft/message.ts';
 import { SnapshotLoader } from '../../src/state-machine/snapshot.ts';
-import { CommandEncoder, decodeCommand } from '../../src/state-machine/command.ts';
+import { CommandEncoder, decodeProposal } from '../../src/state-machine/command.ts';
 import { readSnapshot } from '../../src/state-machine/snapshot-stream.ts';
 import { Wal } from '../../src/wal/wal.ts';
 import { WalCorruptError } from '../../src/wal/replay.ts';
@@ -364,7 +364,7 @@ export class DiskTarget implements Target {
       case 0:
         return await this.#openLog(mutator.bytes(this.#segment.bytes, [this.#segment.bytes]));
       case 1:
-        return accepts(RangeError, () => decodeCommand(mutator.bytes(this.#command, [this.#command])));
+        return accepts(RangeError, () => decodeProposal(mutator.bytes(this.#command, [this.#command])));
       default:
         return await this.#readSnapshot(random, mutator);
     }

@@ -2,7 +2,7 @@ import { inspect, isDeepStrictEqual } from 'node:util';
 import fc from 'fast-check';
 import t from '@naru/testkit/tap';
 import { LeaseStore } from '../../src/lease/lease-store.ts';
-import { CommandEncoder, decodeCommand, type Command } from '../../src/state-machine/command.ts';
+import { CommandEncoder, decodeProposal, type Command } from '../../src/state-machine/command.ts';
 import type { Operation, OperationResult, RangeOperation, Refusal } from '../../src/mvcc/operation.ts';
 import { executeRange } from '../../src/mvcc/range.ts';
 import { checkRequest } from '../../src/mvcc/request.ts';
@@ -301,7 +301,7 @@ await t.test('a store that is replaced keeps its archive for the snapshot that s
 await t.test('commands survive their encoding', async (t) => {
   const encoder = new CommandEncoder();
   const roundTrip = (command: Command): void => {
-    t.same(decodeCommand(encoder.encode(command)), command);
+    t.same(decodeProposal(encoder.encode(command)).command, command);
   };
   roundTrip({ type: 'compaction', revision: Number.MAX_SAFE_INTEGER });
   roundTrip({ type: 'compaction', revision: -1 });
@@ -313,7 +313,7 @@ await t.test('commands survive their encoding', async (t) => {
   roundTrip({ type: 'alarm', activate: false, memberId: 0n, alarm: 'CORRUPT' });
   fc.assert(
     fc.property(validTxn, (txn) => {
-      strict.same(decodeCommand(encoder.encode(txn)), txn, 'txn');
+      strict.same(decodeProposal(encoder.encode(txn)).command, txn, 'txn');
     }),
     { seed: 1, numRuns: 300 },
   );
@@ -322,7 +322,7 @@ await t.test('commands survive their encoding', async (t) => {
 await t.test('a command that cannot be encoded leaves nothing behind in the next one', async (t) => {
   const encoder = new CommandEncoder();
   t.throws(() => encoder.encode({ type: 'leaseRevoke', id: 2n ** 64n }), RangeError);
-  t.same(decodeCommand(encoder.encode({ type: 'leaseRevoke', id: 3n })), { type: 'leaseRevoke', id: 3n });
+  t.same(decodeProposal(encoder.encode({ type: 'leaseRevoke', id: 3n })).command, { type: 'leaseRevoke', id: 3n });
 });
 
 await t.test('bytes that are no command are refused, and never taken for one in part', async (t) => {
@@ -334,12 +334,12 @@ await t.test('bytes that are no command are refused, and never taken for one in 
     failure: [everything],
   });
   for (let length = 0; length < whole.length; length++)
-    t.throws(() => decodeCommand(whole.subarray(0, length)), RangeError, `${length} bytes`);
-  t.throws(() => decodeCommand(Buffer.concat([whole, Buffer.from([0])])), RangeError);
+    t.throws(() => decodeProposal(whole.subarray(0, length)), RangeError, `${length} bytes`);
+  t.throws(() => decodeProposal(Buffer.concat([whole, Buffer.from([0])])), RangeError);
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 60 }), (noise) => {
       try {
-        decodeCommand(noise);
+        decodeProposal(noise);
       } catch (error) {
         if (!(error instanceof RangeError)) throw error;
       }

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual, inspect } from 'node:util';
 import { crc32 } from 'node:zlib';
 import type { CommandEntry } from '../../src/consensus.ts';
-import { decodeCommand, type Command } from '../../src/state-machine/command.ts';
+import { decodeProposal, type Command } from '../../src/state-machine/command.ts';
 import { NO_END, type Operation, type TxnOperation } from '../../src/mvcc/operation.ts';
 import { recordPayloads } from '../../src/state-machine/snapshot.ts';
 import { wholePayloads } from '../whole-payloads.ts';
@@ -117,7 +117,7 @@ export class Oracle {
       return known;
     }
     if (entry.index <= before) this.fail(`${name} applies index ${entry.index}, which nobody else has`);
-    const command = decodeCommand(entry.data);
+    const { command } = decodeProposal(entry.data);
     const applied: AppliedCommand = {
       index: entry.index,
       content,

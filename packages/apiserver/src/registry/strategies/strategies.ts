@@ -42,7 +42,7 @@ import * as workloads from './apps/workloads.ts';
 import { serviceAccountStrategy } from './core/service-account.ts';
 
 /** Keyed by `resource.group`, or by the resource alone for the core group. */
-const strategies: Readonly<Record<string, Strategy>> = {
+export const strategies: Readonly<Record<string, Strategy>> = {
   configmaps: configMapStrategy,
   endpoints: endpointsStrategy,
   events: eventStrategy,
@@ -102,11 +102,6 @@ const strategies: Readonly<Record<string, Strategy>> = {
   'volumeattributesclasses.storage.k8s.io': volumeAttributesClassStrategy,
   'volumeattachments.storage.k8s.io': csi.volumeAttachmentStrategy,
 };
-
-/** Whether a resource has a dedicated strategy rather than only schema validation. */
-export function hasOwnStrategy({ group, resource }: Pick<Resource, 'group' | 'resource'>): boolean {
-  return Object.hasOwn(strategies, group === '' ? resource : `${resource}.${group}`);
-}
 
 /** The strategy of a resource. The fallback strategy checks only the fields that the schema requires. */
 export function strategyFor({ group, resource, model }: Pick<Resource, 'group' | 'resource' | 'model'>): Strategy {
