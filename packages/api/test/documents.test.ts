@@ -127,7 +127,7 @@ await t.test('aggregated discovery', (t) => {
         freshness: 'Current',
         resources: [
           { resource: 'controllerrevisions', scope: 'Namespaced' },
-          {},
+          { resource: 'daemonsets' },
           {
             resource: 'deployments',
             responseKind: { group: '', version: '', kind: 'Deployment' },
@@ -139,6 +139,8 @@ await t.test('aggregated discovery', (t) => {
               { subresource: 'status', responseKind: { group: '', version: '', kind: 'Deployment' } },
             ],
           },
+          { resource: 'replicasets' },
+          { resource: 'statefulsets' },
         ],
       },
     ],
@@ -283,7 +285,10 @@ await t.test('OpenAPI of custom resources', (t) => {
   t.strictSame(openText, { ...text, ...open }, 'v2 has no defaults');
   t.strictSame(openPod, { 'x-kubernetes-embedded-resource': true, ...open });
   t.match(others['metadata'], { description: /^Standard/u, $ref: /ObjectMeta$/u });
-  t.match(pod, { required: ['apiVersion', 'kind'], properties: { spec: {}, apiVersion: text, kind: text } });
+  t.match(pod, {
+    required: ['apiVersion', 'kind'],
+    properties: { spec: { type: 'object' }, apiVersion: text, kind: text },
+  });
   t.strictSame(v3?.required, ['maybe', 'name']);
   t.match(v3?.properties?.['openPod'], { ...open, required: ['kind', 'apiVersion'], properties: objectFields });
   t.end();

@@ -20,7 +20,7 @@ import {
   type Resource,
 } from '@naru/api';
 import { signingRequestFor } from '@naru/testkit';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { readAdmissionConfig } from '../src/admission/admission-config.ts';
 import type { UserInfo } from '../src/authentication/authenticator.ts';
 import { bootstrapPolicy } from '../src/authorization/bootstrap-policy.ts';
@@ -391,9 +391,12 @@ await t.test('PodSecurity: versions, and what a configuration says where namespa
     [`${prefix}/enforce-version`]: version,
   });
   await admit(plugins(), inNamespace(versioned('baseline', 'v1.32')), { resource: pods, object: newPod(sysctl) });
-  t.match(await problem(versioned('baseline', 'v1.31'), sysctl), 'violates PodSecurity "baseline:v1.31": forbidden');
+  t.match(
+    await problem(versioned('baseline', 'v1.31'), sysctl),
+    containing('violates PodSecurity "baseline:v1.31": forbidden'),
+  );
   const engine = { securityContext: { seLinuxOptions: { type: 'container_engine_t' } } };
-  t.match(await problem(versioned('baseline', 'v1.30'), engine), 'seLinuxOptions');
+  t.match(await problem(versioned('baseline', 'v1.30'), engine), /seLinuxOptions/u);
   await admit(plugins(), inNamespace(versioned('baseline', 'v1.99')), { resource: pods, object: newPod(engine) });
   const old = await problem(versioned('restricted', 'v1.18'), {});
   t.match(old, /"restricted:v1\.18": allowPrivilegeEscalation != false .*, runAsNonRoot != true/u);
@@ -401,7 +404,7 @@ await t.test('PodSecurity: versions, and what a configuration says where namespa
   const added = { containers: [{ name: 'c', image: 'i', securityContext: { capabilities: { add: ['SYS_ADMIN'] } } }] };
   t.match(
     await problem(versioned('restricted', 'v1.18'), added),
-    'non-default capabilities',
+    /non-default capabilities/u,
     "the baseline's check stays",
   );
   const seccompOf = async (version: string, spec: Record<string, unknown>, annotations = {}): Promise<string> => {
@@ -421,7 +424,7 @@ await t.test('PodSecurity: versions, and what a configuration says where namespa
   t.equal(await seccompOf('v1.19', {}, unconfined), 'admitted', 'the field replaced the annotations in 1.19');
   t.equal(await seccompOf('v1.18', { securityContext: { seccompProfile: { type: 'Unconfined' } } }), 'admitted');
   const windows = { os: { name: 'windows' } };
-  t.match(await problem(versioned('restricted', 'v1.24'), windows), 'allowPrivilegeEscalation != false');
+  t.match(await problem(versioned('restricted', 'v1.24'), windows), /allowPrivilegeEscalation != false/u);
   t.notMatch(await problem(versioned('restricted', 'v1.25'), windows), 'allowPrivilegeEscalation');
 
   const folder = t.testdir({
@@ -581,8 +584,8 @@ await t.test('PodSecurity: hosts of probes and hooks since 1.34, user namespaces
     ],
   };
   const detail = 'probe or lifecycle host (containers "a", "b" use probe or lifecycle hosts "169.254.169.254", "db")';
-  t.match(await admitAt('baseline', 'latest', probing), detail);
-  t.match(await admitAt('restricted', 'v1.34', probing), detail);
+  t.match(await admitAt('baseline', 'latest', probing), containing(detail));
+  t.match(await admitAt('restricted', 'v1.34', probing), containing(detail));
   t.equal(await admitAt('baseline', 'v1.33', probing), '');
   const safe = {
     allowPrivilegeEscalation: false,

@@ -8,7 +8,7 @@ import { connect, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TLSSocket } from 'node:tls';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { alternativeNames, CertificateSigner, DynamicTls, selfSign } from '@naru/component';
 import { eventually, runProgram, selfSignedCertificate } from '@naru/testkit';
 import { ApiFixture, startStore, type Answer } from './api-fixture.ts';
@@ -289,17 +289,17 @@ await t.test("APIService validation uses upstream's messages", async (t) => {
   };
   t.match(
     await refused({ ...apiService(), metadata: { name: 'zoo' } }),
-    'must be `spec.version+"."+spec.group`: "v1.zoo.example.com"',
+    containing('must be `spec.version+"."+spec.group`: "v1.zoo.example.com"'),
   );
   t.match(
     await refused(apiService({ groupPriorityMinimum: 0 })),
-    'spec.groupPriorityMinimum: Invalid value: 0: must be positive and less than 20000',
+    containing('spec.groupPriorityMinimum: Invalid value: 0: must be positive and less than 20000'),
   );
   t.match(
     await refused(apiService({ insecureSkipTLSVerify: true })),
-    'spec.insecureSkipTLSVerify: Invalid value: true: may not be true if caBundle is present',
+    containing('spec.insecureSkipTLSVerify: Invalid value: true: may not be true if caBundle is present'),
   );
-  t.match(await refused(apiService({ service: undefined })), 'local APIServices may not have a caBundle');
+  t.match(await refused(apiService({ service: undefined })), /local APIServices may not have a caBundle/u);
 });
 
 await t.test('the Available condition gives the reason for an outage', async (t) => {
@@ -310,7 +310,7 @@ await t.test('the Available condition gives the reason for an outage', async (t)
   });
   const down = await ok(503, 'GET', animals);
   t.equal(down.text, 'service unavailable\n');
-  t.match(down.headers.get('content-type'), 'text/plain');
+  t.equal(down.headers.get('content-type'), 'text/plain; charset=utf-8');
   const stale = await ok(200, 'GET', '/apis', aggregated);
   t.match(
     (stale.body.items ?? []).find(({ metadata }) => metadata.name === group),
@@ -466,7 +466,7 @@ await t.test('discovery and OpenAPI include the extension API', async (t) => {
   const index = await ok(200, 'GET', '/openapi/v3');
   t.match((JSON.parse(index.text) as { paths: unknown }).paths, {
     [`apis/${group}/v1`]: { serverRelativeURL: `/openapi/v3/apis/${group}/v1?hash=ABC` },
-    'apis/apps/v1': {},
+    'apis/apps/v1': { serverRelativeURL: /^\/openapi\/v3\/apis\/apps\/v1\?hash=\w+$/u },
   });
   t.strictSame((await ok(200, 'GET', `/openapi/v3/apis/${group}/v1`)).body, openApiV3);
   const v2 = (await ok(200, 'GET', '/openapi/v2')).body as unknown as typeof openApiV2;

@@ -170,7 +170,11 @@ async function lists(t: Test, api: ApiFixture): Promise<void> {
   const table = await api.request('GET', configMaps, {
     headers: { accept: 'application/json;as=Table;v=v1;g=meta.k8s.io,application/json' },
   });
-  t.match(table.body, { kind: 'Table', apiVersion: 'meta.k8s.io/v1', columnDefinitions: [{ name: 'Name' }] });
+  t.match(table.body, {
+    kind: 'Table',
+    apiVersion: 'meta.k8s.io/v1',
+    columnDefinitions: [{ name: 'Name' }, { name: 'Data' }, { name: 'Age' }],
+  });
   const [row] = table.body['rows'] as { cells: unknown[]; object: Body }[];
   t.equal(row?.cells[0], 'l0');
   t.match(row?.object, { kind: 'PartialObjectMetadata', metadata: { name: 'l0' } });
@@ -242,7 +246,7 @@ async function watches(t: Test, api: ApiFixture): Promise<void> {
     api.watch(`${configMaps}?watch=true&resourceVersion=0`, { accept: 'application/json;as=Table;v=v1;g=meta.k8s.io' }),
     1,
   );
-  t.match(table[0], { type: 'ADDED', object: { kind: 'Table', rows: [{ cells: ['b'] }] } });
+  t.match(table[0], { type: 'ADDED', object: { kind: 'Table', rows: [{ cells: ['b', 0, /^\d+[ms]/u] }] } });
   await api.request('DELETE', configMaps);
 }
 

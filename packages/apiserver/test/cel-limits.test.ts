@@ -1,6 +1,6 @@
 /** CEL cost limits through the API: the estimate when an expression is defined, and the actual cost when it runs. */
 import { mock } from 'node:test';
-import t, { type Test } from '@naru/testkit/tap';
+import t, { containing, type Test } from '@naru/testkit/tap';
 import type { UnstructuredObject } from '@naru/api';
 import { formatFieldError } from '@naru/api';
 import { CostBudget, MATCH_CONDITIONS_COST_MAX, PER_CALL_COST_MAX, REQUEST_COST_MAX } from '@naru/cel';
@@ -49,11 +49,14 @@ await t.test('a CRD whose estimated rule cost exceeds the budget is rejected', a
     `${place}.properties[list].x-kubernetes-validations[0].rule: Forbidden: contributed to estimated rule cost total exceeding cost limit for entire OpenAPIv3 schema`,
     `${place}: Forbidden: x-kubernetes-validations estimated rule cost total for entire OpenAPIv3 schema exceeds budget by factor of more than 100x ${advice}`,
   ])
-    t.match(unbounded.body.message, message);
+    t.match(unbounded.body.message, containing(message));
   const large = await api.request('POST', definitions, {
     body: definition('as', { maxItems: 2000, ...rule(eachPair) }),
   });
-  t.match(large.body.message, `rule: Forbidden: estimated rule cost exceeds budget by factor of 2.8x ${advice}`);
+  t.match(
+    large.body.message,
+    containing(`rule: Forbidden: estimated rule cost exceeds budget by factor of 2.8x ${advice}`),
+  );
   t.notMatch(large.body.message, 'contributed', 'one such rule is not too much for all');
   const bounded = await api.request('POST', definitions, {
     body: definition('as', { maxItems: 100, ...rule(eachPair) }),
@@ -212,7 +215,7 @@ await t.test(
     );
     const mutations = [{ patchType: 'JSONPatch', jsonPatch: { expression: `${costly} ? [] : []` } }];
     const mutated = await underPolicy(t, 'Mutating', { mutations, reinvocationPolicy: 'Never' });
-    t.match(mutated.body.message, limit);
+    t.match(mutated.body.message, containing(limit));
     t.equal(
       (await underPolicy(t, 'Mutating', { mutations, reinvocationPolicy: 'Never', failurePolicy: 'Ignore' })).status,
       201,
@@ -248,6 +251,6 @@ await t.test('match conditions of webhooks stop at the cost limit', async (t) =>
   };
   const refused = await configure('Fail');
   t.equal(refused.status, 403);
-  t.match(refused.body.message, 'actual cost limit exceeded');
+  t.match(refused.body.message, /actual cost limit exceeded/u);
   t.equal((await configure('Ignore')).status, 201, 'the unreachable webhook is not called');
 });

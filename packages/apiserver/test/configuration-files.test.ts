@@ -72,7 +72,7 @@ await t.test('null means the default, and a field that is not read may hold anyt
   const { admissionConfig } = await load('admission-control-config-file', join(t.testdir({ config: text }), 'config'));
   t.match(admissionConfig?.podSecurity, {
     defaults: { enforce: { level: 'baseline' }, warn: { level: 'privileged' } },
-    exemptions: { usernames: { length: 0 } },
+    exemptions: { usernames: [] },
   });
 });
 

@@ -1,5 +1,5 @@
 /** CustomResourceDefinitions with several versions and a webhook that converts between them. */
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { eventually, settle } from '@naru/testkit';
 import { ApiFixture, startStore, type Answer, type Body, type Event } from './api-fixture.ts';
 import { convert, convertAll, ConversionHook, type Gadget, type Respond } from './conversion-hook.ts';
@@ -102,11 +102,11 @@ await t.test('the conversion settings of a CRD are validated and defaulted', asy
   };
   t.match(
     await refused({ strategy: 'Magic' }),
-    'spec.conversion.strategy: Unsupported value: "Magic": supported values: "None", "Webhook"',
+    containing('spec.conversion.strategy: Unsupported value: "Magic": supported values: "None", "Webhook"'),
   );
   t.match(
     await refused({ strategy: 'Webhook' }),
-    'spec.conversion.webhookClientConfig: Required value: required when strategy is set to Webhook',
+    containing('spec.conversion.webhookClientConfig: Required value: required when strategy is set to Webhook'),
   );
   t.match(
     await refused({ strategy: 'Webhook', webhook: { clientConfig: {}, conversionReviewVersions: ['v3', 'v3'] } }),
@@ -204,10 +204,19 @@ await t.test('lists, tables, selectors and pages use the requested version', asy
   t.equal((await api.request('GET', `${path('v1')}?fieldSelector=spec.host%3Dodd`)).status, 400);
   const accept = (as: string) => ({ headers: { accept: `application/json;as=${as};v=v1;g=meta.k8s.io` } });
   const table = await ok(200, 'GET', path('v2'), accept('Table'));
-  t.match(table.body['rows'], [{ cells: ['a', 'one', '12'] }, { cells: ['l1', 'odd', '1'] }]);
+  t.match(table.body['rows'], [
+    { cells: ['a', 'one', '12'] },
+    { cells: ['l1', 'odd', '1'] },
+    { cells: ['l2', 'even', '2'] },
+    { cells: ['l3', 'odd', '3'] },
+    { cells: ['l4', 'even', '4'] },
+  ]);
   t.match((await ok(200, 'GET', path('v2', 'l2'), accept('Table'))).body['rows'], [{ cells: ['l2', 'even', '2'] }]);
   const metadata = await ok(200, 'GET', path('v2'), accept('PartialObjectMetadataList'));
-  t.match(metadata.body.items, [{ kind: 'PartialObjectMetadata', metadata: { name: 'a' } }]);
+  t.match(
+    metadata.body.items,
+    ['a', 'l1', 'l2', 'l3', 'l4'].map((name) => ({ kind: 'PartialObjectMetadata', metadata: { name } })),
+  );
 });
 
 await t.test('watches use the requested version', async (t) => {

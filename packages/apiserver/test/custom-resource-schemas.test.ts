@@ -1,5 +1,5 @@
 /** The schema of a custom resource over its life: writes, reads after a schema change, and data stored under laxer rules. */
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { settle } from '@naru/testkit';
 import { ApiFixture, etcdClientOf, startVirtualStore, type Answer } from './api-fixture.ts';
 
@@ -80,12 +80,14 @@ await t.test('reads apply the current schema without changing the generation', a
     await merge(`${definitions}/shelves.example.com`, { spec: { versions } });
   await define('shelves', versionsOf({ old: string }));
   await apply('shelves', { old: 'kept in the store' });
-  t.match((await getSettled(one)).text, 'kept in the store');
+  t.match((await getSettled(one)).body, { old: 'kept in the store' });
   await revise(versionsOf({ size: string }));
   t.notMatch((await getSettled(one)).text, 'kept in the store');
   t.notMatch((await api.request('GET', pathOf('shelves'))).text, 'kept in the store');
   await revise(versionsOf({ size: { ...string, default: 'M' } }, { selectableFields: [{ jsonPath: '.size' }] }));
-  t.match((await getSettled(`${pathOf('shelves')}?fieldSelector=size%3DM`)).text, '"name":"one"');
+  t.match((await getSettled(`${pathOf('shelves')}?fieldSelector=size%3DM`)).body.items, [
+    { metadata: { name: 'one' } },
+  ]);
   t.match((await merge(one, { metadata: { labels: { a: 'b' } } })).body, { size: 'M', metadata: { generation: 1 } });
   t.match((await getSettled(`${definitions}/shelves.example.com`)).body.status, { observedGeneration: 3 });
 });
@@ -118,11 +120,11 @@ await t.test('a rule with a type error is refused, but a CRD that was stored wit
   const ratio = { type: 'number', 'x-kubernetes-validations': [{ rule: 'self != 0' }] };
   t.match(await api.request('POST', definitions, { body: definitionOf('ratios', versionsOf({ ratio })) }), {
     status: 422,
-    text: "compilation failed: found no matching overload for '_!=_' applied to '(double, int)'",
+    text: containing("compilation failed: found no matching overload for '_!=_' applied to '(double, int)'"),
   });
   await plantDefinition('ratios', versionsOf({ ratio }));
   t.equal((await getSettled(pathOf('ratios'))).status, 200);
-  t.match(await apply('ratios', { ratio: 0 }), { status: 422, text: 'failed rule' });
+  t.match(await apply('ratios', { ratio: 0 }), { status: 422, text: /failed rule/u });
   t.equal((await apply('ratios', { ratio: 0.5 })).status, 201);
   const versions = versionsOf({ ratio, a: string });
   t.equal((await merge(`${definitions}/ratios.example.com`, { spec: { versions } })).status, 200);
@@ -138,7 +140,7 @@ await t.test('a CRD that was stored with a schema that is now invalid is served,
     const refused = await api.request('POST', definitions, { body: definitionOf(plural, versionsOf(properties)) });
     t.equal(refused.status, plural === 'described' ? 422 : 400, refused.text);
     await plantDefinition(plural, versionsOf(properties));
-    t.match((await getSettled(self)).text, 'NonStructuralSchema');
+    t.match((await getSettled(self)).text, /NonStructuralSchema/u);
     t.equal((await apply(plural, {})).status, 201);
     t.equal((await merge(self, { spec: { names: { categories: ['all'] } } })).status, 200);
     await api.request('DELETE', self);
@@ -158,7 +160,7 @@ await t.test('a CRD is not established until its caBundle is valid', async (t) =
   const setBundle = async (caBundle: string | null): Promise<Answer> =>
     await merge(self, { spec: { conversion: { webhook: { clientConfig: { caBundle } } } } });
   await define('bundles', versionsOf({}), { conversion: { strategy: 'Webhook', webhook } });
-  t.match((await getSettled(self)).text, 'InvalidCABundle');
+  t.match((await getSettled(self)).text, /InvalidCABundle/u);
   t.equal((await api.request('GET', pathOf('bundles'))).status, 404);
   await setBundle(null);
   t.equal((await getSettled(pathOf('bundles'))).status, 200);
@@ -171,7 +173,7 @@ await t.test('apply cannot create an object while its CRD is terminating', async
   await merge(self, { metadata: { finalizers: ['example.com/hold'] } });
   t.equal((await getSettled(pathOf('embers'))).status, 200);
   await api.request('DELETE', self);
-  t.match((await getSettled(self)).text, 'InstanceDeletionCompleted');
+  t.match((await getSettled(self)).text, /InstanceDeletionCompleted/u);
   t.equal((await apply('embers', {})).status, 403);
 });
 
@@ -181,7 +183,7 @@ await t.test('a CRD whose names are all taken can be deleted', async (t) => {
   t.equal((await getSettled(pathOf('originals'))).status, 200);
   const names = { plural: 'copies', singular: 'a-originals', kind: 'originals', listKind: 'originalsList' };
   await define('copies', versionsOf({}), { names });
-  t.match((await getSettled(self)).text, 'ListKindConflict');
+  t.match((await getSettled(self)).text, /ListKindConflict/u);
   t.equal((await api.request('DELETE', self)).status, 200);
   t.equal((await getSettled(self)).status, 404);
 });

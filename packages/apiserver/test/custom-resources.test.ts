@@ -3,7 +3,7 @@ import assert from 'node:assert';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { runProgram, settle } from '@naru/testkit';
 import { ApiFixture, startStore, startVirtualStore, type Answer } from './api-fixture.ts';
 import { startProxy } from './kubectl-proxy.ts';
@@ -118,21 +118,21 @@ await t.test('custom resources are served like built-in ones', async (t) => {
     t.match(await refused({}), 'Widget.example.com "bad" is invalid: spec.size: Required value');
     t.match(
       await refused({ size: 'x' }),
-      'spec.size: Invalid value: "string": spec.size in body must be of type integer: "string"',
+      containing('spec.size: Invalid value: "string": spec.size in body must be of type integer: "string"'),
     );
     t.match(
       await refused({ size: 11 }),
-      'spec.size: Invalid value: 11: spec.size in body should be less than or equal to 10',
+      containing('spec.size: Invalid value: 11: spec.size in body should be less than or equal to 10'),
     );
     t.match(
       await refused({ size: 1, color: 'green' }),
-      'spec.color: Unsupported value: "green": supported values: "red", "blue"',
+      containing('spec.color: Unsupported value: "green": supported values: "red", "blue"'),
     );
     const strict = await api.request('POST', `${widgets}?fieldValidation=Strict`, {
       body: widget('bad', { size: 1, bogus: 1 }),
     });
     t.equal(strict.status, 400);
-    t.match(strict.body.message, 'strict decoding error: unknown field "spec.bogus"');
+    t.match(strict.body.message, containing('strict decoding error: unknown field "spec.bogus"'));
   });
 
   await t.test('patches, status and scale', async (t) => {
@@ -251,15 +251,20 @@ await t.test('custom resources are served like built-in ones', async (t) => {
       t.equal(answer.status, 422, answer.text);
       return answer.body.message ?? '';
     };
-    t.match(await refused(definition({ group: 'example.org' })), 'must be spec.names.plural+"."+spec.group');
+    t.match(
+      await refused(definition({ group: 'example.org' })),
+      containing('must be spec.names.plural+"."+spec.group'),
+    );
     t.match(
       await refused(definition({}, { storage: false })),
-      'must have exactly one version marked as storage version',
+      /must have exactly one version marked as storage version/u,
     );
-    t.match(await refused(definition({}, { schema: undefined })), 'schema.openAPIV3Schema: Required value');
+    t.match(await refused(definition({}, { schema: undefined })), containing('schema.openAPIV3Schema: Required value'));
     t.match(
       await refused(definition({}, { schema: { openAPIV3Schema: { type: 'object', properties: { spec: {} } } } })),
-      'openAPIV3Schema.properties[spec].type: Required value: must not be empty for specified object fields',
+      containing(
+        'openAPIV3Schema.properties[spec].type: Required value: must not be empty for specified object fields',
+      ),
     );
   });
 
@@ -274,16 +279,18 @@ await t.test('custom resources are served like built-in ones', async (t) => {
     });
     t.match(
       (await api.request('POST', definitions, { body: body() })).body.message,
-      'metadata.annotations[api-approved.kubernetes.io]: Required value: protected groups must have approval annotation "api-approved.kubernetes.io", see',
+      containing(
+        'metadata.annotations[api-approved.kubernetes.io]: Required value: protected groups must have approval annotation "api-approved.kubernetes.io", see',
+      ),
     );
     t.match(
       (await api.request('POST', definitions, { body: body('sure') })).body.message,
-      'Invalid value: "sure": protected groups must have approval annotation',
+      /Invalid value: "sure": protected groups must have approval annotation/u,
     );
     t.equal((await api.request('POST', definitions, { body: body('unapproved, a test') })).status, 201);
     const has = async (wanted: string): Promise<void> => {
       await settle();
-      t.match((await api.request('GET', `${definitions}/${name}`)).text, wanted);
+      t.match((await api.request('GET', `${definitions}/${name}`)).text, containing(wanted));
     };
     await has(
       '"type":"KubernetesAPIApprovalPolicyConformant","status":"False","reason":"UnapprovedAnnotation","message":"not approved: \\"unapproved, a test\\""',
@@ -308,7 +315,7 @@ await t.test('custom resources are served like built-in ones', async (t) => {
     t.equal((await patch({ replicas: 2 })).status, 200, 'its size was no better before');
     t.match(
       (await patch({ size: 8 })).body.message,
-      'spec.size: Invalid value: 8: spec.size in body should be less than or equal to 5',
+      containing('spec.size: Invalid value: 8: spec.size in body should be less than or equal to 5'),
     );
     t.equal((await patch({ size: 5 })).status, 200);
     await api.request('DELETE', `${definitions}/widgets.example.com`);
@@ -325,7 +332,7 @@ await t.test('custom resources are served like built-in ones', async (t) => {
     await settle();
     t.match(
       (await api.request('GET', `${definitions}/gadgets.example.com`)).text,
-      '"reason":"KindConflict","message":"\\"Widget\\" is already in use"',
+      containing('"reason":"KindConflict","message":"\\"Widget\\" is already in use"'),
     );
     t.equal((await api.request('GET', widgets.replace('widgets', 'gadgets'))).status, 404);
     await api.request('DELETE', `${definitions}/widgets.example.com`);

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { selfSignedCertificate, settle } from '@naru/testkit';
 import { ApiFixture, startStore, type Answer } from './api-fixture.ts';
 
@@ -221,9 +221,9 @@ await t.test('webhooks behind a Service are reached at its endpoints, by the nam
     await failure('lonely', { path: '/x' }),
     `${said} "https://lonely.default.svc:443/x?timeout=10s": no endpoints available for service "lonely"`,
   );
-  t.match(await failure('hook', { port: 445 }), 'no service port 445 found for service "hook"');
+  t.match(await failure('hook', { port: 445 }), /no service port 445 found for service "hook"/u);
   t.match(await failure('hook', { port: 444 }), /:444\/\?timeout=10s": .*ECONNREFUSED/u);
-  t.match(await failure('stranger'), ', not stranger.default.svc', 'the certificate is of another name');
+  t.match(await failure('stranger'), containing(', not stranger.default.svc'), 'the certificate is of another name');
 
   answers.set('/deny', ({ request }) =>
     request.object?.metadata['name'] === 'bad'
@@ -452,9 +452,9 @@ await t.test('type errors of a validating policy are reported in its status', as
         },
         {
           fieldRef: 'spec.validations[0].messageExpression',
-          warning: "found no matching overload for '_+_' applied to '(string, int)'",
+          warning: containing("found no matching overload for '_+_' applied to '(string, int)'"),
         },
-        { fieldRef: 'spec.validations[1].expression', warning: "undefined field 'imge'" },
+        { fieldRef: 'spec.validations[1].expression', warning: /undefined field 'imge'/u },
       ],
     },
   );

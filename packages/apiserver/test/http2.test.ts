@@ -99,10 +99,12 @@ await t.test("ALPN prefers HTTP/2, with upstream's settings", async (t) => {
 await t.test('client certificates and repeated impersonation headers identify the user', async (t) => {
   const session = await open(t);
   const path = '/apis/authentication.k8s.io/v1/selfsubjectreviews';
-  t.match((await post(session, path, {})).text, '"username":"ann"');
+  t.match(JSON.parse((await post(session, path, {})).text), { status: { userInfo: { username: 'ann' } } });
   const groups = Array.from({ length: 300 }, (_, i) => `a, ${i}`);
   const answer = await post(session, path, {}, { 'impersonate-user': 'bob', 'impersonate-group': groups });
-  t.match(JSON.parse(answer.text), { status: { userInfo: { username: 'bob', groups } } });
+  t.match(JSON.parse(answer.text), {
+    status: { userInfo: { username: 'bob', groups: [...groups, 'system:authenticated'] } },
+  });
 });
 
 await t.test(
@@ -123,7 +125,7 @@ await t.test('a body needs no length or type, and warnings are UTF-8', async (t)
   const body = { metadata: { name: 'bare' }, 나루: 1 };
   const answer = await post(await open(t), MAPS, body, { 'content-type': undefined });
   t.equal(answer.status, 201);
-  t.match(Buffer.from(String(answer.headers.warning), 'latin1').toString(), '나루');
+  t.equal(Buffer.from(String(answer.headers.warning), 'latin1').toString(), String.raw`299 - "unknown field \"나루\""`);
 });
 
 await t.test('an oversized or stalled upload fails alone, and its stream is closed', async (t) => {

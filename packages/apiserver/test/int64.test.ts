@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { text as textOf } from 'node:stream/consumers';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { patchTypes } from '@naru/api';
 import { settle, TestAuthority } from '@naru/testkit';
 import { ApiFixture, startStore, type RequestOptions } from './api-fixture.ts';
@@ -64,19 +64,19 @@ await settle();
 
 await t.test('a custom resource is read back exactly in every form', async (t) => {
   const fields = `"count":${MAX},"free":["한",${MIN},{"a":${ODD}}]`;
-  t.match(await send(201, 'POST', counters, counter('read', fields)), fields);
+  t.match(await send(201, 'POST', counters, counter('read', fields)), containing(fields));
   for (const path of [`${counters}/read`, counters, `${countersIn('v2')}/read`, countersIn('v2')])
-    t.match(await send(200, 'GET', path), fields, path);
+    t.match(await send(200, 'GET', path), containing(fields), path);
   const watch = await api.stream('GET', `${counters}?watch=1`);
-  t.match(String(await once(watch, 'data')), fields, 'watch');
+  t.match(String(await once(watch, 'data')), containing(fields), 'watch');
   watch.destroy();
-  t.match(await send(200, 'GET', `${counters}?fieldSelector=count%3D${MAX}`), fields, 'field selector');
-  t.match(await send(200, 'GET', `${counters}/read?pretty=true`), `"count": ${MAX}`);
-  t.match(await send(200, 'GET', `${counters}/read`), `"odd":${ODD}`, 'default');
+  t.match(await send(200, 'GET', `${counters}?fieldSelector=count%3D${MAX}`), containing(fields), 'field selector');
+  t.match(await send(200, 'GET', `${counters}/read?pretty=true`), containing(`"count": ${MAX}`));
+  t.match(await send(200, 'GET', `${counters}/read`), containing(`"odd":${ODD}`), 'default');
   for (const path of [`${counters}/read`, counters]) {
     const accepting = async (accept: string): Promise<string> => await send(200, 'GET', path, { headers: { accept } });
-    t.match(await accepting('application/yaml'), `count: ${MAX}\n`);
-    t.match(await accepting('application/json;as=Table;v=v1;g=meta.k8s.io'), `"cells":["read",${MAX}]`);
+    t.match(await accepting('application/yaml'), containing(`count: ${MAX}\n`));
+    t.match(await accepting('application/json;as=Table;v=v1;g=meta.k8s.io'), containing(`"cells":["read",${MAX}]`));
   }
 });
 
@@ -100,7 +100,8 @@ await t.test('every write can change the last digit, and keeps the other fields'
     const value = `922337203685477580${i + 1}`;
     const query = type === patchTypes.apply ? '?fieldManager=a&force=true' : '';
     const text = await send(200, 'PATCH', path + query, { type, raw: patchOf(value) });
-    for (const part of [`"count":${value}`, `"free":${MIN}`, `"generation":${i + 2}`]) t.match(text, part, type);
+    for (const part of [`"count":${value}`, `"free":${MIN}`, `"generation":${i + 2}`])
+      t.match(text, containing(part), type);
   }
   const stored = await send(200, 'GET', path);
   t.equal(await send(200, 'PUT', path, { raw: stored }), stored, 'writing it back changes nothing');
@@ -123,10 +124,10 @@ await t.test('schemas and CEL rules see the exact value', async (t) => {
 
 await t.test('a built-in kind keeps it through protobuf, a strategic merge patch and deletion', async (t) => {
   const field = `"terminationGracePeriodSeconds":${MAX}`;
-  t.match(await send(201, 'POST', pods, { raw: pod('a', MAX) }), field);
+  t.match(await send(201, 'POST', pods, { raw: pod('a', MAX) }), containing(field));
   const { bytes: raw } = await api.request('GET', `${pods}/a`, { headers: { accept: protobuf } });
   t.ok(raw.includes(Buffer.from('ffffffffffffffff7f', 'hex')), 'the varint');
-  t.match(await send(200, 'PUT', `${pods}/a`, { type: protobuf, raw }), field);
+  t.match(await send(200, 'PUT', `${pods}/a`, { type: protobuf, raw }), containing(field));
   const toleration = `{"spec":{"tolerations":[{"operator":"Exists","effect":"NoExecute","tolerationSeconds":${MIN}}]}}`;
   await send(201, 'POST', '/api/v1/namespaces/default/podtemplates', {
     raw: `{"metadata":{"name":"a"},"template":{"spec":{"containers":[{"name":"c","image":"i"}],${field}}}}`,
@@ -135,12 +136,12 @@ await t.test('a built-in kind keeps it through protobuf, a strategic merge patch
     type: patchTypes.strategicMerge,
     raw: `{"template":${toleration}}`,
   });
-  t.match(patched, `"tolerationSeconds":${MIN}`);
-  t.match(patched, field);
+  t.match(patched, containing(`"tolerationSeconds":${MIN}`));
+  t.match(patched, containing(field));
   for (const query of ['', `?gracePeriodSeconds=${MAX}`])
-    t.match(await send(200, 'DELETE', `${pods}/a${query}`), `"deletionGracePeriodSeconds":${MAX}`);
+    t.match(await send(200, 'DELETE', `${pods}/a${query}`), containing(`"deletionGracePeriodSeconds":${MAX}`));
   for (const outside of ['9223372036854775808', '-9223372036854775809'])
-    t.match(await send(400, 'POST', pods, { raw: pod('b', outside) }), 'of type int64');
+    t.match(await send(400, 'POST', pods, { raw: pod('b', outside) }), /of type int64/u);
 });
 
 await t.test('mutating webhooks and policies read and write it', async (t) => {
@@ -181,7 +182,7 @@ await t.test('mutating webhooks and policies read and write it', async (t) => {
   });
   await settle();
   const text = await send(201, 'POST', `${counters}?dryRun=All`, counter('m', '"count":9223372036854775806'));
-  t.match(text, `"count":${MAX}`);
-  t.match(text, `"free":${MIN}`);
-  t.match(review, `"count":${MAX}`);
+  t.match(text, containing(`"count":${MAX}`));
+  t.match(text, containing(`"free":${MIN}`));
+  t.match(review, containing(`"count":${MAX}`));
 });

@@ -134,7 +134,7 @@ await t.test('during the shutdown delay, readiness fails and requests are still 
   await stopping;
   await watching;
   t.equal(watchEnded, true);
-  await t.rejects(fetch(api.url));
+  await t.rejects(fetch(api.url), { cause: { code: 'ECONNREFUSED' } });
 });
 
 await t.test('a flat list of more wrong items than a call can have arguments is reported as invalid', async (t) => {

@@ -13,7 +13,7 @@ import {
   type Resource,
 } from '@naru/api';
 import { signingRequestFor } from '@naru/testkit';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import type { UserInfo } from '../src/authentication/authenticator.ts';
 import { createAuthorizer } from '../src/authorization/cluster-authorizer.ts';
 import { admit, cluster, newPod, plugins, type AdmissionRequest } from './admission-fixture.ts';
@@ -112,13 +112,13 @@ await t.test('a kubelet writes objects of its own name only', async (t) => {
     const objects = store();
     for (const name of ['kube-node-lease', 'kube-system'])
       objects.set({ ...nodes, resource: 'namespaces' }, { metadata: { name } });
-    t.match(await messageOf({ resource, object }, objects), why);
+    t.match(await messageOf({ resource, object }, objects), containing(why));
   }
   await admit(plugins(), store(), { resource: csiNodes, object: named('n1'), user: n1 });
   const owned = { metadata: { name: 'n1', ownerReferences: [owner] } };
   t.match(
     await messageOf({ resource: nodes, operation: 'UPDATE', object: owned, oldObject: named('n1') }),
-    'node "n1" is not allowed to modify ownerReferences',
+    /node "n1" is not allowed to modify ownerReferences/u,
   );
 });
 
@@ -194,7 +194,7 @@ await t.test('a kubelet gets tokens for its pods, and for whom they speak to', a
     [ask([], 'p', { kind: 'Secret' }), 'node requested token not bound to a pod'],
     [ask([], 'gone'), 'pods "gone" not found'],
   ] as const)
-    t.match((await refusalOf(asked)).message, why);
+    t.match((await refusalOf(asked)).message, containing(why));
 });
 
 await t.test('a kubelet asks for certificates of its own name', async (t) => {
@@ -206,7 +206,7 @@ await t.test('a kubelet asks for certificates of its own name', async (t) => {
   for (const signer of ['kubernetes.io/kube-apiserver-client-kubelet', 'kubernetes.io/kubelet-serving']) {
     await ask(['system:node:n1'], signer);
     for (const names of [['system:node:n2'], ['system:node:n1', 'system:node:n2'], []])
-      t.match((await refusalOf(ask(names, signer))).message, 'can only create a node CSR with CN=system:node:n1');
+      t.match((await refusalOf(ask(names, signer))).message, /can only create a node CSR with CN=system:node:n1/u);
   }
   await ask(['anything'], 'example.com/other');
 });

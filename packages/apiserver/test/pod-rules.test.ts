@@ -1,6 +1,6 @@
 /** Pod validation through the API: rules across fields, status updates, features of 1.36, and pods that were stored earlier. */
 import { setPodSpecDefaults, type Pod } from '@naru/api';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { ApiFixture, etcdClientOf, startVirtualStore, type Answer } from './api-fixture.ts';
 import { podCases, podUpdateCases } from './strategies/pod-cases-data.ts';
 
@@ -117,7 +117,7 @@ await t.test('the field of a disabled feature is dropped with a warning, unless 
   await using disabled = await ApiFixture.start(store, { enabledGates: [] });
   const dropped = await disabled.request('POST', pods, { body: { metadata: { name: 'dropped' }, spec } });
   t.equal(podOf(dropped).spec?.containers[0]?.lifecycle, undefined);
-  t.match(dropped.headers.get('warning'), 'spec.containers[0].lifecycle.stopSignal: has no effect');
+  t.match(dropped.headers.get('warning'), containing('spec.containers[0].lifecycle.stopSignal: has no effect'));
   const stored = podOf(await disabled.request('GET', `${pods}/kept`));
   const body = { ...stored, metadata: { ...stored.metadata, labels: { a: 'b' } } };
   t.equal(signalOf(await disabled.request('PUT', `${pods}/kept`, { body })), 'SIGINT');
@@ -174,10 +174,10 @@ await t.test('the keys of fieldsV1 are sorted at every level, and numbers by val
       },
     },
   };
-  t.match(applied.text, JSON.stringify(fields));
+  t.match(applied.text, containing(JSON.stringify(fields)));
   await patch('sorted', { metadata: { labels: { d: '' } } });
   await patch('sorted', { metadata: { labels: { c: '' } } });
-  t.match((await api.request('GET', `${pods}/sorted`)).text, '"f:labels":{"f:c":{},"f:d":{}}');
+  t.match((await api.request('GET', `${pods}/sorted`)).text, containing('"f:labels":{"f:c":{},"f:d":{}}'));
 });
 
 await t.test(

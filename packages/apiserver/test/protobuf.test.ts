@@ -1,7 +1,7 @@
 /** Kubernetes protobuf: every built-in kind there and back, and what the server says in it. */
 import { isDeepStrictEqual } from 'node:util';
 import fc from 'fast-check';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import {
   apiVersionOf,
   builtInResources,
@@ -173,7 +173,7 @@ await t.test('a server speaks protobuf', async (t) => {
     await api.request('POST', path, { body: { metadata: { name: 'r' }, revision: 1, data: { a: '<&>\u2028' } } });
     for (const accept of ['application/json', protobufType]) {
       const { bytes } = await api.request('GET', path, { headers: { accept } });
-      t.match(bytes.toString(), String.raw`{"a":"\u003c\u0026\u003e\u2028"}`, accept);
+      t.match(bytes.toString(), containing(String.raw`{"a":"\u003c\u0026\u003e\u2028"}`), accept);
     }
   });
 

@@ -2,10 +2,11 @@
 import { createPublicKey, generateKeyPairSync, verify, type JsonWebKey } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { apiVersionOf, builtInResources, namespaces, type Resource } from '@naru/api';
 import { DynamicTls } from '@naru/component';
 import { eventually, freePort } from '@naru/testkit';
+import { registrationFor } from '../src/registry/resource-stack.ts';
 import { ApiFixture, etcdClientOf, startStore, type Answer, type Body } from './api-fixture.ts';
 
 async function succeeded(request: Promise<Answer>): Promise<Answer> {
@@ -45,8 +46,8 @@ await t.test('several servers can bootstrap an empty store at the same time', as
   );
   t.equal((await first.request('GET', '/metrics', { token: '' })).status, 401);
   const slis = (await first.request('GET', '/metrics/slis')).text;
-  t.match(slis, 'kubernetes_healthcheck{name="etcd",type="readyz"} 1\n');
-  t.match(slis, 'kubernetes_healthchecks_total{name="etcd",status="success",type="healthz"} 1\n');
+  t.match(slis, containing('kubernetes_healthcheck{name="etcd",type="readyz"} 1\n'));
+  t.match(slis, containing('kubernetes_healthchecks_total{name="etcd",status="success",type="healthz"} 1\n'));
   t.notMatch(slis, 'apiserver_request_total');
   t.equal((await first.request('GET', '/metrics/slis', { token: 'joe' })).status, 403);
 
@@ -54,7 +55,7 @@ await t.test('several servers can bootstrap an empty store at the same time', as
   for (let i = 0; i < 4; i++) t.match((await watch.next()).value, { type: 'ADDED' });
   for (const server of servers) await server[Symbol.asyncDispose]();
   t.ok((await watch.next()).done, 'watches end cleanly when a server stops');
-  await t.rejects(fetch(`${first.url}/version`));
+  await t.rejects(fetch(`${first.url}/version`), { cause: { code: 'ECONNREFUSED' } });
 });
 
 await t.test('one server', async (t) => {
@@ -120,10 +121,11 @@ await t.test('one server', async (t) => {
     const table = { kind: 'Table', metadata: { resourceVersion: /^\d+$/u }, rows: [{ object: { metadata } }] };
     for (const resource of builtInResources.filter(({ verbs }) => verbs.includes('watch'))) {
       const [first] = await watch(resource, 'Table', 'none', 1);
-      t.match(first, { type: 'BOOKMARK', object: { ...table, columnDefinitions: [{}] } }, resource.resource);
+      const columnDefinitions = registrationFor(resource).table.columns.map(({ name }) => ({ name }));
+      t.match(first, { type: 'BOOKMARK', object: { ...table, columnDefinitions } }, resource.resource);
     }
     t.match(await watch(namespaces, 'Table', 'default', 2), [
-      { type: 'ADDED', object: { columnDefinitions: [{ name: 'Name' }] } },
+      { type: 'ADDED', object: { columnDefinitions: [{ name: 'Name' }, { name: 'Status' }, { name: 'Age' }] } },
       { type: 'BOOKMARK', object: { ...table, columnDefinitions: null } },
     ]);
     t.match(await watch(namespaces, 'PartialObjectMetadata', 'none', 1), [
@@ -156,7 +158,11 @@ await t.test('one server', async (t) => {
     const table = await api.request('GET', '/api/v1/componentstatuses', {
       headers: { accept: 'application/json;as=Table;g=meta.k8s.io;v=v1' },
     });
-    t.match(table.body['rows'], [{}, {}, { cells: ['etcd-0', 'Healthy', 'ok', ''] }]);
+    t.match(table.body['rows'], [
+      { cells: ['controller-manager', 'Unhealthy', /has no holder$/u, ''] },
+      { cells: ['scheduler', 'Unhealthy', /has no holder$/u, ''] },
+      { cells: ['etcd-0', 'Healthy', 'ok', ''] },
+    ]);
   });
 
   await t.test('an Event and an autoscaler are the same object in both of their versions', async (t) => {

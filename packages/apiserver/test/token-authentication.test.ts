@@ -346,6 +346,9 @@ await t.test('ExpiringCache loads a value once until it expires', async (t) => {
   await get('c');
   t.equal(await get('a'), 5, 'the oldest had to go');
   const failing = async (): Promise<number> => Promise.reject(new Error('x'));
-  await t.rejects(cache.get('d', failing, () => 100));
+  await t.rejects(
+    cache.get('d', failing, () => 100),
+    { message: 'x' },
+  );
   t.equal(await get('d'), 6, 'failures are not kept');
 });

@@ -1,5 +1,5 @@
 /** Stored values that cannot be decrypted or decoded. */
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { configMaps } from '@naru/api';
 import { RestClient, SharedInformer } from '@naru/client';
 import { silentLogger, systemClock } from '@naru/component';
@@ -46,7 +46,7 @@ await t.test('an unreadable value fails alone, is named, and can be deleted', as
     const answer = await get(path);
     t.match(
       answer.body,
-      { code: 500, reason: 'InternalError', message: `corrupt object, Code: 7, Key: ${key},` },
+      { code: 500, reason: 'InternalError', message: containing(`corrupt object, Code: 7, Key: ${key},`) },
       name,
     );
     t.notMatch(answer.text, /top-secret/u);
@@ -61,7 +61,7 @@ await t.test('an unreadable value fails alone, is named, and can be deleted', as
     ])
       t.equal((await get(other)).status, 200, other);
     t.equal((await api.request('POST', `${inDefault}/configmaps`, { body: { metadata: { name } } })).status, 409);
-    t.match((await api.request('DELETE', path)).body, { code: 500, message: key });
+    t.match((await api.request('DELETE', path)).body, { code: 500, message: containing(key) });
     t.match((await api.request('DELETE', path, { body: unsafe })).body, { status: 'Success' });
     t.equal((await get(path)).status, 404);
     t.equal((await get(`${inDefault}/configmaps`)).status, 200);
@@ -83,15 +83,15 @@ await t.test('the unsafe option needs its own verb, and is for one unreadable ob
     await api.request('DELETE', `${inDefault}/configmaps${path}`, { body, token });
   t.match((await remove('/bad', unsafe, 'joe')).body, {
     code: 403,
-    message: 'cannot unsafe-delete-ignore-read-errors',
+    message: /cannot unsafe-delete-ignore-read-errors/u,
   });
-  t.match((await remove('/good')).body, { code: 422, message: 'exclusively used to delete corrupt object' });
-  t.match((await remove('')).body, { code: 422, message: 'DELETECOLLECTION' });
+  t.match((await remove('/good')).body, { code: 422, message: /exclusively used to delete corrupt object/u });
+  t.match((await remove('')).body, { code: 422, message: /DELETECOLLECTION/u });
   t.match((await remove('/bad', { ...unsafe, gracePeriodSeconds: 0 })).body, {
     code: 422,
-    message: '.gracePeriodSeconds',
+    message: containing('.gracePeriodSeconds'),
   });
-  t.match((await remove('/bad?dryRun=All')).body, { code: 422, message: '.dryRun' });
+  t.match((await remove('/bad?dryRun=All')).body, { code: 422, message: containing('.dryRun') });
   t.equal((await api.request('DELETE', `${inDefault}/configmaps/bad?${Object.keys(unsafe).join()}=true`)).status, 200);
 });
 
@@ -139,11 +139,15 @@ await t.test('a server starts on unreadable objects, even on those that it maint
   t.equal((await second.request('GET', `${inDefault}/configmaps`)).status, 200);
   t.match((await second.request('GET', `${inDefault}/secrets/sealed`)).body, {
     code: 500,
-    message: 'not transformable',
+    message: /not transformable/u,
   });
   const pod = { metadata: { name: 'p' }, spec: { containers: [{ name: 'c', image: 'i' }] } };
   const refused = await second.request('POST', '/api/v1/namespaces/kube-system/pods', { body: pod });
-  t.match(refused.body, { message: '/registry/limitranges/kube-system/l' }, 'an unreadable policy is not overlooked');
+  t.match(
+    refused.body,
+    { message: containing('/registry/limitranges/kube-system/l') },
+    'an unreadable policy is not overlooked',
+  );
   t.equal(
     (await api.request('DELETE', `${inDefault}/secrets/sealed`)).status,
     200,

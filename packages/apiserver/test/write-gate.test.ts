@@ -25,7 +25,10 @@ await t.test('held writes run in order after their release, unless the client ha
 await t.test('drained waits for a write in flight, even one that fails', async (t) => {
   const gate = new WriteGate();
   const write = Promise.withResolvers<void>();
-  const failed = t.rejects(gate.reconcile(async () => await write.promise));
+  const failed = t.rejects(
+    gate.reconcile(async () => await write.promise),
+    { message: 'conflict' },
+  );
   const drained = gate.drained().then(() => 'drained');
   t.equal(await Promise.race([drained, setImmediate('waiting')]), 'waiting');
   write.reject(new Error('conflict'));

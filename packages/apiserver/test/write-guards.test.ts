@@ -89,7 +89,9 @@ await t.test('Services send traffic only to loopback addresses of the cluster', 
   );
   const label = { metadata: { labels: { a: 'b' } } };
   t.equal(await outcome(patch(`${core()}/endpoints/of-node`, label)), 'ok', 'stored addresses stay valid');
-  t.match((await api.request('GET', `${core()}/endpoints/kubernetes`)).text, '127.0.0.1');
+  t.match((await api.request('GET', `${core()}/endpoints/kubernetes`)).body, {
+    subsets: [{ addresses: [{ ip: '127.0.0.1' }] }],
+  });
 });
 
 await t.test('an object that is stored with values that are now invalid can be updated and deleted', async (t) => {
@@ -134,7 +136,7 @@ await t.test('a Job cannot be both Complete and Failed', async (t) => {
     const status = { startTime, completionTime: startTime, conditions };
     return await outcome(patch(`${group('batch')}/jobs/j/status`, { status }));
   };
-  t.match(await finish('SuccessCriteriaMet', 'Complete', 'Failed'), 'cannot set Complete=True and Failed=true');
+  t.match(await finish('SuccessCriteriaMet', 'Complete', 'Failed'), /cannot set Complete=True and Failed=true/u);
   t.equal(await finish('SuccessCriteriaMet', 'Complete'), 'ok');
 });
 
@@ -176,13 +178,13 @@ await t.test('the health check node port is in range, allocated, and fixed', asy
   const port = (await must(post(services, '1st-balancer', { spec }))).spec?.['healthCheckNodePort'];
   t.type(port, 'number');
   const taken = { type: 'NodePort', ports: [{ port: 80, nodePort: port }] };
-  t.match(await outcome(post(services, 'other', { spec: taken })), 'already allocated');
+  t.match(await outcome(post(services, 'other', { spec: taken })), /already allocated/u);
   t.match(await outcome(post(services, 'other', { spec: { ...spec, healthCheckNodePort: 70_000 } })), /^422/u);
   t.match(
     await outcome(post(services, 'other', { spec: { ports: spec.ports, healthCheckNodePort: 31_000 } })),
     /^422/u,
   );
-  t.match(await outcome(patch(`${services}/1st-balancer`, { spec: { healthCheckNodePort: 30_001 } })), 'immutable');
+  t.match(await outcome(patch(`${services}/1st-balancer`, { spec: { healthCheckNodePort: 30_001 } })), /immutable/u);
   await must(patch(`${services}/1st-balancer`, { spec: { externalTrafficPolicy: 'Cluster' } }));
   t.equal(await outcome(post(services, 'other', { spec: taken })), 'ok', 'the port is released');
 });
@@ -257,11 +259,11 @@ await t.test('only an approver of the signer can approve a certificate request',
   await must(post(`${rbac}/clusterrolebindings`, 'joe', binding));
   const approved = { status: { conditions: [{ type: 'Approved', status: 'True' }] } };
   const approve = async (): Promise<Answer> => await patch(`${requests}/r/approval`, approved, 'joe');
-  t.match(await settledOutcome(approve), 'user not permitted to approve');
-  t.match(await outcome(patch(`${requests}/r/status`, approved, 'joe')), 'may not add a condition of type "Approved"');
+  t.match(await settledOutcome(approve), /user not permitted to approve/u);
+  t.match(await outcome(patch(`${requests}/r/status`, approved, 'joe')), /may not add a condition of type "Approved"/u);
   await must(patch(`${rbac}/clusterroles/joe`, { rules: [...rules, rule('approve', 'signers')] }));
   t.equal(await settledOutcome(approve), 'ok');
-  t.match(await outcome(patch(`${requests}/r/approval`, { status: { conditions: null } })), 'may not remove');
+  t.match(await outcome(patch(`${requests}/r/approval`, { status: { conditions: null } })), /may not remove/u);
 });
 
 await t.test('a static token is not valid for the audience of another service', async (t) => {

@@ -278,7 +278,11 @@ await t.test('a CRD rule is refused only if upstream estimates too high a cost',
     "self.text.split('/')[0].contains(self.text)",
   ])
     t.strictSame(errorsOf(rule), [], rule);
-  t.match(errorsOf('self.text.contains(self.text)'), [/exceeds budget by factor of more than 100x/u]);
+  t.match(errorsOf('self.text.contains(self.text)'), [
+    /^estimated rule cost exceeds budget by factor of more than 100x/u,
+    /^contributed to estimated rule cost total/u,
+    /cost total for entire OpenAPIv3 schema exceeds budget/u,
+  ]);
   t.end();
 });
 
