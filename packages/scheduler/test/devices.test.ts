@@ -15,7 +15,8 @@ class GpuCluster extends SimulatedCluster implements AsyncDisposable {
   readonly #cleanup = new AsyncDisposableStack();
 
   constructor() {
-    super(defaultConfig());
+    // A pod whose claim causes an error is retried after each backoff.
+    super(defaultConfig(), 100);
     this.write(deviceClasses, 'gpu', { spec: {} });
     this.startScheduler(this.#cleanup);
   }
@@ -59,7 +60,7 @@ await t.test('a burst of pods gets each device once, also if a write fails', asy
   await cluster.settle();
   const outcomes = [];
   for (const name of names) outcomes.push(await cluster.outcome(name));
-  const placed = outcomes.filter((each) => each !== undefined && !cannotAllocate.test(each));
+  const placed = outcomes.filter((each) => each?.includes('cannot allocate all claims') === false);
   t.same(new Set(placed), new Set(['a d0', 'a d1', 'b d0', 'b d1']));
   t.equal(placed.length, 4);
 });

@@ -78,8 +78,8 @@ export class SimulatedCluster {
   /** Whether the scheduler's next binding, volume update or eviction fails. */
   failsNextWrite = false;
 
-  constructor(config: SchedulerConfig) {
-    this.#config = { ...config, podInitialBackoffMs: 1, podMaxBackoffMs: 1 };
+  constructor(config: SchedulerConfig, backoffMs = 1) {
+    this.#config = { ...config, podInitialBackoffMs: backoffMs, podMaxBackoffMs: backoffMs };
   }
 
   get<T extends KubeObject>(resource: Resource<T>, name: string): Stored<T> | undefined {
