@@ -164,6 +164,9 @@ export function hasFreshBundles(root: string): boolean {
   );
 }
 
+/** Whether the user has asked a checkout to run its TypeScript sources instead of the bundles, for a debugger or for coverage. */
+export const isSourceRequested = (): boolean => process.env['NARU_FROM_SOURCE'] === '1';
+
 /** The commit checked out at `root`, with `-dirty` if a tracked file is modified; '' unless `root` is the top of a git checkout. */
 export async function commitOf(root: string): Promise<string> {
   // Git must not take another repository from a parent directory or from a hook's environment.

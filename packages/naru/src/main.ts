@@ -3,9 +3,10 @@
 import { enableCompileCache } from 'node:module';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { bundleOf, hasFreshBundles } from '@naru/bundler';
+import { bundleOf, hasFreshBundles, isSourceRequested } from '@naru/bundler';
 
 const root = join(import.meta.dirname, '..', '..', '..');
 process.env['NODE_COMPILE_CACHE'] ??= join(root, '.cache', 'compile');
 enableCompileCache(process.env['NODE_COMPILE_CACHE']);
-await import(hasFreshBundles(root) ? pathToFileURL(bundleOf(root, 'naru')).href : './cli.ts');
+const isBundled = !isSourceRequested() && hasFreshBundles(root);
+await import(isBundled ? pathToFileURL(bundleOf(root, 'naru')).href : './cli.ts');

@@ -1,5 +1,5 @@
 /** The command lines and environment of component processes. */
-import { bundleOf, entryOf, makeBundles } from '@naru/bundler';
+import { bundleOf, entryOf, isSourceRequested, makeBundles } from '@naru/bundler';
 import { messageOf } from '@naru/component/message-of';
 import { isSource, root } from '../base/installation.ts';
 import { compileCache } from '../base/user-cache.ts';
@@ -22,17 +22,19 @@ const withDefaultUmask = ['sh', '-c', 'umask 022 && exec "$@"', 'sh'] as const;
 export type ComponentCommand = (component: string) => readonly [string, ...string[]];
 
 /**
- * Returns the command that runs components from their bundles, or from source if a checkout cannot build the bundles. `print`
- * reports the start and the failure of a build.
+ * Returns the command that runs components from their bundles, or from source if a checkout is asked to or cannot build the
+ * bundles. `print` reports the start and the failure of a build.
  */
 export async function componentCommand(print: (message: string) => void): Promise<ComponentCommand> {
   const node = [process.execPath, ...nodeFlags] as const;
+  const fromSource: ComponentCommand = (component) => [...node, entryOf(root, component)];
+  if (isSource && isSourceRequested()) return fromSource;
   try {
     if (isSource) await makeBundles(root, () => print('bundling the components'));
     return (component) => [...node, bundleOf(root, component)];
   } catch (error) {
     print(`failed to bundle the components; running them from source: ${messageOf(error)}`);
-    return (component) => [...node, entryOf(root, component)];
+    return fromSource;
   }
 }
 
