@@ -3,7 +3,8 @@ import { existsSync, mkdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os';
 import { join, relative, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
-import { makeBundles } from '@naru/bundler';
+import { isSourceRequested, makeBundles } from '@naru/bundler';
+import { reportCoverage, startCoverage } from './coverage.ts';
 import { ensurePrograms, ensureSystemPrograms } from './programs.ts';
 import { runAlone, runTogether, type FileOutput } from './test-process.ts';
 import { allTestFiles, stagesOf, suites, testFileAt, type Suite, type TestFile } from './test-suites.ts';
@@ -18,6 +19,7 @@ directory in test/) runs its files in the chosen suites, or all of them if it ha
   --long             the long suite instead, as npm run test:long
   --all              the default and system suites, as CI
   --resume           leave out the files that passed when they last ran
+  --coverage         report which lines of the sources ran, also as HTML in .cache/coverage
   --list             print the files instead of running them
   --jobs N           processes at a time (default: the number of cores, at most 8)
   --timeout SECONDS  end a file that prints nothing for this long (default: 180 in the default suite, else 420)
@@ -63,6 +65,7 @@ const options = {
   long: flag,
   all: flag,
   resume: flag,
+  coverage: flag,
   list: flag,
   help: flag,
   jobs: text,
@@ -126,8 +129,9 @@ const [path] = await Promise.all([
   hasCheck && runAlone('scripts/check.ts', silenceSecondsOf.system).then((output) => tally.addCheck(output)),
 ]);
 process.env['PATH'] = path;
-process.env['NARU_TEST_BUNDLES'] = join(root, 'dist');
 process.env['NODE_COMPILE_CACHE'] ??= join(root, '.cache', 'compile');
+if (values.coverage) startCoverage();
+if (!isSourceRequested()) process.env['NARU_TEST_BUNDLES'] = join(root, 'dist');
 // By default, kubectl spends a good part of its short life collecting garbage.
 process.env['GOGC'] ??= '400';
 process.env['GOMEMLIMIT'] ??= '2GiB';
@@ -137,4 +141,5 @@ for (const suite of suites.filter((name) => files.some((each) => each.suite === 
   tally.endSuite(suite, (performance.now() - startedMs) / 1000);
   startedMs = performance.now();
 }
+if (values.coverage) reportCoverage(files.map(({ area }) => area));
 process.exitCode = tally.summarize() ? 0 : 1;
