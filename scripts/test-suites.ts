@@ -9,10 +9,9 @@ const CLUSTER_WEIGHT = 100_000;
 export const suites = ['default', 'system', 'long'] as const;
 export type Suite = (typeof suites)[number];
 
-/** The suite of each directory in `test/`. */
+/** The suite of each directory in `test/` whose files run in their own processes. */
 const suiteOfArea: Readonly<Record<string, Suite>> = {
   docs: 'default',
-  integration: 'default',
   compat: 'system',
   containers: 'system',
   e2e: 'system',
@@ -35,19 +34,20 @@ export interface TestFile {
 }
 
 /**
- * Classifies a file by its path from the root. A package's tests belong to the default suite and share a process, except those in
- * its `isolated/`, `system/` and `long/` directories. @throws Error for a directory in `test/` that has no suite
+ * Classifies a file by its path from the root. The tests of a package, or of `test/integration`, belong to the default suite and share
+ * a process, except those in its `isolated/`, `system/` and `long/` directories. @throws Error for a directory in `test/` that has no suite
  */
 export function testFileAt(path: string): TestFile {
   const [, area] = /^test\/([^/]+)/u.exec(path) ?? [];
-  if (area !== undefined) {
+  if (area !== undefined && area !== 'integration') {
     const suite = suiteOfArea[area];
     if (suite === undefined)
       throw new Error(`${path} belongs to no suite: move it, or add test/${area} to scripts/test-suites.ts`);
     return { path, suite, area, processKey: path };
   }
   // A file outside the repository's test directories runs alone.
-  const [, owner = path, directory] = /^(packages\/[^/]+|scripts)\/test\/([^/]+)/u.exec(path) ?? [];
+  const [, owner = path, directory] =
+    /^(packages\/[^/]+|scripts)\/test\/([^/]+)/u.exec(path) ?? /^(test\/integration)\/([^/]+)/u.exec(path) ?? [];
   const suite = directory === 'system' || directory === 'long' ? directory : 'default';
   const processKey = suite === 'default' && directory !== 'isolated' ? owner : path;
   return { path, suite, area: basename(owner), processKey };

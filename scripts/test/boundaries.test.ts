@@ -29,7 +29,7 @@ async function check(t: Test, table: readonly Case[]): Promise<void> {
   }
 }
 
-await t.test('who may import whom, and what names and pure code may be', async (t) => {
+await t.test('forbidden imports, generic file names and impure code are refused', async (t) => {
   const table: readonly Case[] = [
     ['packages/scheduler/src/a.ts', "import { x } from '@naru/client';"],
     [
@@ -43,7 +43,7 @@ await t.test('who may import whom, and what names and pure code may be', async (
     ['packages/scheduler/src/a.ts', "import { x } from '../../api/src/x.ts';", /leaves the package/u],
     ['packages/scheduler/src/a.ts', 'const here = import.meta.dirname;', /import\.meta\.resolve/u],
     ['packages/scheduler/src/utils.ts', '', /generic name/u],
-    ['packages/api/src/a.ts', 'export const now = () => Date.now();', /pure code may not use "Date.now"/u],
+    ['packages/api/src/a.ts', 'export const read = async () => 1;', /pure code may not use "async"/u],
     ['packages/api/src/a.ts', '// Date.now() would be wrong here.'],
   ];
   await check(t, table);
@@ -108,7 +108,7 @@ await t.test("the files of a package's src have no import cycle", async (t) => {
   t.same(
     await problemsOf({ [`${src}/a.ts`]: importing('b', 'c'), [`${src}/b.ts`]: importing('c'), [`${src}/c.ts`]: '' }),
     [],
-    'two paths to one file are no cycle',
+    'two import paths to one file are not a cycle',
   );
   t.same(
     await problemsOf({
@@ -122,7 +122,7 @@ await t.test("the files of a package's src have no import cycle", async (t) => {
   );
 });
 
-await t.test('only the guard deletes recursively or unmounts', async (t) => {
+await t.test('only removeTree and unmountTree may delete recursively or unmount', async (t) => {
   const path = 'packages/naru/src/a.ts';
   const problem = /delete directories with removeTree/u;
   const table: readonly Case[] = [

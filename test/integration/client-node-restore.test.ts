@@ -110,7 +110,7 @@ await t.test('informers follow restores by ordinary events', async (t) => {
 
   await cluster.restore(empty);
   await eventually(() => all.every(({ informer }) => informer.list().length === 0));
-  await t.rejects(cluster.list('Ferry'), 'the CRD is gone, after its objects');
+  await t.rejects(cluster.list('Ferry'), /doesn't have a resource type/u, 'the CRD is deleted after its objects');
   await cluster.restore(a);
   t.equal((await cluster.list('Ferry')).length, 2);
 });

@@ -67,7 +67,9 @@ async function update(spec: object): Promise<Deployment> {
 
 await t.test('a namespace gets its ServiceAccount and the root CA, and each node a pod CIDR', async (t) => {
   await t.resolves(client.get(serviceAccounts, 'default', { namespace }));
-  t.match((await client.get(configMaps, 'kube-root-ca.crt', { namespace })).data, { 'ca.crt': 'BEGIN CERTIFICATE' });
+  t.match((await client.get(configMaps, 'kube-root-ca.crt', { namespace })).data, {
+    'ca.crt': /^-----BEGIN CERTIFICATE-----/u,
+  });
   const cidrs = (await listAll(client, nodes)).items.flatMap(({ spec }) => spec?.podCIDR ?? []);
   t.equal(new Set(cidrs).size, 2);
 });

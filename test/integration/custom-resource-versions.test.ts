@@ -1,5 +1,5 @@
 // Controllers that find resources by discovery, when a CRD changes what it serves.
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import {
   configMaps,
   customResourceDefinitions,
@@ -87,7 +87,7 @@ await t.test('deleting a CRD whose version has changed deletes the dependents of
   await client.delete(customResourceDefinitions, 'widgets.live.example.com');
   t.same(await names(configMaps, 'live'), []);
   await create(configMaps, { name: 'live-late', ownerReferences: [unreferenced] });
-  t.same(await names(configMaps, 'live'), [], 'and a dependent that is seen only afterwards');
+  t.same(await names(configMaps, 'live'), [], 'a dependent that is seen only after the deletion is deleted too');
 });
 
 await t.test('a quota counts the objects of the new version, and of a CRD that is created again', async (t) => {
@@ -120,7 +120,7 @@ await t.test('an autoscaler finds a scale subresource that is added later, and i
   await create(horizontalPodAutoscalers, { name }, { spec });
   await cluster.advance('60s');
   t.match((await client.get(horizontalPodAutoscalers, name, { namespace })).status?.conditions, [
-    { reason: 'FailedGetScale', message: `widgets.${group} does not implement the scale subresource` },
+    { reason: 'FailedGetScale', message: containing(`widgets.${group} does not implement the scale subresource`) },
   ]);
   for (const version of ['v1', 'v2'] as const) {
     const widgets = await serve(group, version, { scale });

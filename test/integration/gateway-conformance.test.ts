@@ -357,7 +357,7 @@ await conforms('GatewayModifyListeners', async (s, t) => {
   await s.answers([[{ host: 'shop.test', ca: certificate.cert }, 'a']], 'web', HTTPS_PORT);
   await s.patch(gateways, 'web', { listeners: [https({ name: 'tls' })] });
   await s.listenersAre([{ name: 'https', ...state }]);
-  t.equal(await s.endpoint(), undefined, 'the removed port leads nowhere');
+  t.equal(await s.endpoint(), undefined, 'the removed port has no endpoint');
 });
 
 /** Changes the spec, and asserts that every condition reports the new generation. */

@@ -104,7 +104,7 @@ await t.test('a wait moves frozen time only as far as it must, and at most by it
   await cluster.waitFor('Job/longer', hasSucceeded, { timeout: '1h' });
 });
 
-await t.test('a wait stops for periodic work, but leaves the time to a program that may still act', async (t) => {
+await t.test('a wait advances frozen time to periodic work, but not past a program that may still act', async (t) => {
   const awaitDevice = async (name: string, timeout: string): Promise<number> => {
     await cluster.advance('10m');
     const startMs = cluster.clock.now();

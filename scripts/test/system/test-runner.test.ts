@@ -4,18 +4,18 @@ import { once } from 'node:events';
 import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { runProgram } from '@naru/testkit';
 import { machineLimits } from '../../machine-limits.ts';
 import { readTap } from '../../tap-report.ts';
 import { endHung, runTogether, type FileOutput } from '../../test-process.ts';
 import { stagesOf, testFileAt } from '../../test-suites.ts';
 
-const folder = await mkdtemp(join(tmpdir(), 'naru-runner-'));
+const dir = await mkdtemp(join(tmpdir(), 'naru-runner-'));
 t.teardown(async () => {
-  await rm(folder, { recursive: true });
+  await rm(dir, { recursive: true });
   const markers = join(import.meta.dirname, '..', '..', '..', '.cache', 'passed-tests');
-  for (const name of await readdir(markers)) if (name.includes(basename(folder))) await rm(join(markers, name));
+  for (const name of await readdir(markers)) if (name.includes(basename(dir))) await rm(join(markers, name));
 });
 
 const sources = {
@@ -49,13 +49,10 @@ const sources = {
   throws: `throw new Error('thrown on import');`,
 };
 for (const [name, source] of Object.entries(sources))
-  await writeFile(
-    join(folder, `${name}.mjs`),
-    `import t from '${import.meta.resolve('@naru/testkit/tap')}';\n${source}`,
-  );
+  await writeFile(join(dir, `${name}.mjs`), `import t from '${import.meta.resolve('@naru/testkit/tap')}';\n${source}`);
 
 type Name = keyof typeof sources;
-const pathOf = (name: Name): string => join(folder, `${name}.mjs`);
+const pathOf = (name: Name): string => join(dir, `${name}.mjs`);
 
 async function run(
   names: readonly Name[],
@@ -66,7 +63,7 @@ async function run(
     env: { ...process.env, CI },
     allowFailure: true,
   });
-  return { code, lines: stdout.replaceAll(`${folder}/`, '').trimEnd().split('\n') };
+  return { code, lines: stdout.replaceAll(`${dir}/`, '').trimEnd().split('\n') };
 }
 
 await t.test('skips at any depth are listed with their reasons, and do not count as passed', async (t) => {
@@ -116,6 +113,14 @@ await t.test('--resume leaves out the files that passed, but not those that fail
   t.strictSame(lines, ['fails.mjs', 'file.mjs']);
 });
 
+await t.test('--coverage reports the lines that ran, for the package of the test only', async (t) => {
+  const runner = join(import.meta.dirname, '..', '..', 'test.ts');
+  const { stdout } = await runProgram(process.execPath, [runner, '--coverage', 'packages/api/test/ip.test.ts']);
+  t.match(stdout, /^ +ip\.ts +\| +[1-9]/mu);
+  t.match(stdout, /^ +pod-spec\.ts +\| +0 \|/mu, 'a file that was never loaded is listed');
+  t.notMatch(stdout, /testkit|apiserver/u);
+});
+
 await t.test('an unknown flag or area exits 2', async (t) => {
   for (const flags of [['--slow'], ['--long', 'no-such-area']])
     t.equal((await run([], { CI: '', flags })).code, 2, flags.join(' '));
@@ -135,7 +140,7 @@ await t.test('a hung file prints its current test, its pending condition and its
   while (!output.includes('is waiting')) await once(child.stdout, 'data');
   await endHung(child, (line) => (output += line));
   for (const part of ['Subtest: the stuck test', 'last failure: Error: the pod is Pending', 'sleep 600'])
-    t.match(output, part);
+    t.match(output, containing(part));
 });
 
 await t.test('files that share a process get their own results, and the rest still run after a crash', async (t) => {
@@ -146,8 +151,13 @@ await t.test('files that share a process get their own results, and the rest sti
     outputs.map(({ file, ok }) => [file, ok]),
     names.map((name) => [pathOf(name), !['fails', 'throws', 'crashes'].includes(name)]),
   );
-  t.match(outputs[3]?.lines.join('\n'), 'thrown on import');
-  t.match(readTap(outputs[5]?.lines ?? []), { passed: 1, failed: 0, skips: { length: 4 }, isComplete: true });
+  t.match(outputs[3]?.lines.join('\n'), /thrown on import/u);
+  t.match(readTap(outputs[5]?.lines ?? []), {
+    passed: 1,
+    failed: 0,
+    skips: [Object, Object, Object, Object],
+    isComplete: true,
+  });
 });
 
 await t.test('the directory decides the suite and the process', async (t) => {
@@ -159,7 +169,9 @@ await t.test('the directory decides the suite and the process', async (t) => {
     ['packages/api/test/long/a.test.ts', 'long'],
     ['scripts/test/a.test.ts', 'default', 'scripts'],
     ['scripts/test/system/a.test.ts', 'system'],
-    ['test/integration/a.test.ts', 'default'],
+    ['test/integration/a.test.ts', 'default', 'test/integration'],
+    ['test/integration/system/a.test.ts', 'system'],
+    ['test/docs/a.test.ts', 'default'],
     ['test/e2e/a.test.ts', 'system'],
     ['test/interop/a.test.ts', 'long'],
   ] as const)

@@ -1,7 +1,7 @@
 // A sample of the faults that test/robustness/controller-faults.test.ts tries on naru's own controllers.
 import t from '@naru/testkit/tap';
-import { startExplorer } from './controller-faults/explore-controller.ts';
-import { mainScenarios } from './controller-faults/scenarios.ts';
+import { startExplorer } from '../controller-faults/explore-controller.ts';
+import { mainScenarios } from '../controller-faults/scenarios.ts';
 
 /** For each scenario. A trial takes about a second of CPU time. */
 const TRIALS = 3;
