@@ -1,6 +1,6 @@
 #!/bin/bash
 # make-data.sh COMMIT [PART…]: records a release for the tests in this directory. Default: all parts but zeros.
-#   interface  COMMIT-interface.json  its exports, commands, flags, routes and startCluster() API
+#   interface  COMMIT-interface.json  the package's exports, and its commands, flags, routes and startCluster() API
 #   data       COMMIT.tar.gz          the data directory of a used cluster: a snapshot of the store and the log after it
 #   backup     COMMIT-backup.tar.gz   a full backup of a cluster that encrypts its Secrets
 #   volume     COMMIT-volume.tar.gz   a data directory with a PersistentVolume that a pod has written to

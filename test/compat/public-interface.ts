@@ -130,7 +130,7 @@ export async function publicInterfaceOf(root: string): Promise<PublicInterface> 
 
 if (process.argv[1] === import.meta.filename) {
   const { exports, ...rest } = await publicInterfaceOf(process.argv[2] ?? '.');
-  // The testkit is for development only.
-  const { '@naru/testkit': _, ...released } = exports;
+  // The workspace packages are internal. Only the records up to 65c707a0 include them, and those stay as they are.
+  const released = { '@naru/naru': exports['@naru/naru'] };
   process.stdout.write(`${JSON.stringify({ exports: released, ...rest }, undefined, 2)}\n`);
 }
