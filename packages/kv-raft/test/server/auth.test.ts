@@ -120,7 +120,7 @@ await t.test('each txn of a batch is authorized separately', async (t) => {
     txns: ['b', 'a/1'].map((key) => ({ success: [{ request_put: { key: base64(key) } }] })),
   });
   const batch = async (headers: Record<string, string>): Promise<string[]> =>
-    (await (await fetch(server.url + BATCH_PATH, { method: 'POST', body, headers })).text()).split('\n');
+    (await (await fetch(server.url + BATCH_PATH, { method: 'POST', body, headers })).text()).trimEnd().split('\n');
   t.match(await batch({}), [/user name is empty/u, /user name is empty/u]);
   t.match(await batch({ authorization: await signIn(server, 'alice', 'a') }), [
     /permission denied/u,

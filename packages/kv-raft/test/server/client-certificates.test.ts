@@ -98,8 +98,12 @@ await t.test('a trusted CA alone requires client certificates on the client, met
   for (const [purpose, path] of Object.entries({ client: '/livez', metrics: '/livez', peer: '/members' })) {
     const url = `${ports.get(purpose)}${path}`;
     t.match(await ask(url, root), /^200 /u, purpose);
-    await t.rejects(ask(url, { ca }), `${purpose}: no certificate`);
-    await t.rejects(ask(url, forged), `${purpose}: another CA`);
+    await t.rejects(
+      ask(url, { ca }),
+      { code: 'ERR_SSL_TLSV13_ALERT_CERTIFICATE_REQUIRED' },
+      `${purpose}: no certificate`,
+    );
+    await t.rejects(ask(url, forged), { code: 'ECONNRESET' }, `${purpose}: another CA`);
   }
   const client = ports.get('client') ?? '';
   t.same([await grpcRange(client, root), await grpcRange(client, { ca })], ['0', 'none']);
@@ -144,7 +148,7 @@ await t.test('with --client-cert-auth the common name is the user on the gateway
     await ask(`${url}/v3/kv/range`, tls, { key: key.toString('base64') }, headers);
   t.match(await range(stranger), /^403 /u, 'a name that is no user');
   t.same([await grpcRange(url, reader), await grpcRange(url, stranger)], ['0', '7']);
-  await t.rejects(range(forged), 'the name of a user, signed by another CA');
+  await t.rejects(range(forged), { code: 'ECONNRESET' }, 'the name of a user, signed by another CA');
   t.match(await range(root, { authorization: 'wrong' }), /^401 /u, 'a token takes precedence');
   t.match(await range(root, { origin: 'https://example.org' }), /user name is empty/u, 'a web page is no user');
   t.match(await ask(`${url}/readyz`, stranger), /^200 /u, 'probes need no user');

@@ -74,16 +74,16 @@ for (const port of ['client', 'metrics'])
       '/readyz?exclude=data_corruption': '200 ok\n',
     });
     const metrics = await get(`${base}/metrics`);
-    t.match(metrics, 'etcd_server_healthcheck{type="readyz",name="data_corruption"} 0');
-    t.match(metrics, 'etcd_server_healthchecks_total{type="readyz",name="data_corruption",status="error"} 1');
-    t.match(metrics, 'etcd_server_health_failures 4');
+    t.match(metrics, /^etcd_server_healthcheck\{type="readyz",name="data_corruption"\} 0$/mu);
+    t.match(metrics, /^etcd_server_healthchecks_total\{type="readyz",name="data_corruption",status="error"\} 1$/mu);
+    t.match(metrics, /^etcd_server_health_failures 4$/mu);
   });
 
 await t.test('an empty store reports a size above zero', async (t) => {
   await using server = await startTestServer();
   await using client = new EtcdClient({ endpoints: [server.url] });
   t.match(await client.status(), { dbSize: 4096, dbSizeInUse: 4096 });
-  t.match(await get(`${server.url}/metrics`), 'etcd_mvcc_db_total_size_in_bytes 4096');
+  t.match(await get(`${server.url}/metrics`), /^etcd_mvcc_db_total_size_in_bytes 4096$/mu);
   await client.put({ key: Buffer.from('a'), value: Buffer.alloc(10_000) });
   t.equal((await client.status()).dbSize, server.machine.store.sizeBytes);
 });

@@ -1,4 +1,4 @@
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { isEtcdError, type KeyValue } from '@naru/etcd';
 import { EtcdClient } from '@naru/etcd-client';
 import { componentMain, eventually, runProgram, StoreCluster } from '@naru/testkit';
@@ -191,6 +191,6 @@ await t.test('two of three members accept writes, and one does not', async (t) =
 await t.test('a bad flag exits with status 2 and the flag’s name', async (t) => {
   for (const flag of ['--no-such-flag', '--initial-cluster-state']) {
     const argv = [componentMain('kv-raft'), `${flag}=else`];
-    t.match(await runProgram(process.execPath, argv, { allowFailure: true }), { code: 2, stderr: flag });
+    t.match(await runProgram(process.execPath, argv, { allowFailure: true }), { code: 2, stderr: containing(flag) });
   }
 });

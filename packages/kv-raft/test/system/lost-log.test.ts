@@ -2,7 +2,7 @@
 import { readdir, rm, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { eventually, StoreCluster, type StoreMember } from '@naru/testkit';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { readWhole } from '../../src/disk/disk.ts';
 import { nodeDisk } from '../../src/disk/node-disk.ts';
 import type { Entry } from '../../src/raft/message.ts';
@@ -63,7 +63,7 @@ await t.test('founders may start at any time', async (t) => {
     for (const [path, status] of Object.entries(probes))
       t.equal((await fetch(`http://127.0.0.1:${port}${path}`, { method: 'HEAD' })).status, status, path);
     t.match(a.output, /2 members must confirm that the cluster is new/u);
-    t.match(a.output, b.peerUrl);
+    t.match(a.output, containing(b.peerUrl));
     t.equal(await cluster.stopMember(a, 'SIGTERM'), 0);
   });
 

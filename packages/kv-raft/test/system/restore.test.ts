@@ -30,7 +30,7 @@ await t.test('the gateway streams the snapshot that etcdctl saves', async (t) =>
   await client.compact({ revision: 10 });
   const { id } = await client.leaseGrant({ ttl: 1000 });
   await client.put({ key: bytes('leased'), value: bytes('x'), lease: id });
-  t.match((await old.etcdctl(['snapshot', 'save', file])).stdout, 'Snapshot saved at');
+  t.match((await old.etcdctl(['snapshot', 'save', file])).stdout, /Snapshot saved at/u);
   const response = await fetch(`${old.urls.join()}/v3/maintenance/snapshot`, { method: 'POST', body: '{}' });
   const lines = (await response.text()).trimEnd().split('\n');
   const blobs = lines.map((line) => (JSON.parse(line) as { readonly result: { readonly blob: string } }).result.blob);

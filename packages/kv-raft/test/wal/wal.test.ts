@@ -296,11 +296,13 @@ await t.test('on a simulated disk', async (t) => {
       const wal = await run(clock, Wal.create(options, metadata));
       await run(clock, wal.append({ entries: [entry(1)] }));
       disk.fault = fault;
-      await t.rejects(run(clock, wal.append({ entries: [entry(2)] })));
+      const error = { code: fault === 'full' ? 'ENOSPC' : 'EIO' };
+      await t.rejects(run(clock, wal.append({ entries: [entry(2)] })), error);
       disk.fault = undefined;
       await t.rejects(
         run(clock, wal.append({ entries: [entry(3)] })),
-        'the disk works again, but what it holds is unknown',
+        error,
+        'the disk works again, but its contents are unknown',
       );
       disk.kill();
       const { replay } = await run(clock, reopen(options));
@@ -312,7 +314,7 @@ await t.test('on a simulated disk', async (t) => {
     const wal = await run(clock, Wal.create(options, metadata));
     await run(clock, wal.append({ entries: [entry(1)] }));
     disk.fault = 'sync';
-    await t.rejects(run(clock, wal.append({ entries: [entry(2)] })));
+    await t.rejects(run(clock, wal.append({ entries: [entry(2)] })), { code: 'EIO' });
     disk.fault = undefined;
     disk.kill();
     const again = await run(clock, reopen(options));
