@@ -6,6 +6,7 @@ import { newService, newSlice } from '../fixtures.ts';
 import { scriptedProxy } from './scripted-proxy.ts';
 
 const namespace = 'default';
+const HOUR_MS = 3_600_000;
 
 /** nft refuses input that matches the file `refused`; conntrack waits while `blocked` exists. */
 const scripts = {
@@ -44,9 +45,12 @@ for (const resource of ['services', 'endpointslices', 'nodes'])
       response.writeHead(503).end();
       return true;
     };
-    // Several sync periods pass between the refusals.
-    await node.start('--iptables-sync-period=10ms');
+    // The periodic sync fires several times between the refusals. With a period of 10 ms, a sync that takes 20 ms would fail /readyz.
+    const after = node.clock.after.bind(node.clock);
+    node.clock.after = (ms, fn) => after(ms === HOUR_MS ? 10 : ms, fn);
+    await node.start('--iptables-sync-period=1h');
     await eventually(() => refusals >= 5);
+    node.clock.skip(3 * HOUR_MS);
     t.same(
       [
         /kube-proxy|iptables/u.test((await node.read('rules')) + (await node.read('calls'))),
