@@ -7,9 +7,9 @@ import fc from 'fast-check';
 import t, { type Test } from '@naru/testkit/tap';
 import { endpointSlices, services } from '@naru/api';
 import { loadKubeconfig, RestClient } from '@naru/client';
-import { silentLogger, systemClock } from '@naru/component';
+import { silentLogger, systemClock, type Clock } from '@naru/component';
 import { startCluster } from '@naru/naru';
-import { eventually, freePort, testEnvironment } from '@naru/testkit';
+import { eventually, FastForwardClock, freePort, testEnvironment } from '@naru/testkit';
 import { Registry } from 'prom-client';
 import { DnsServer } from '../src/dns-server.ts';
 import { Forwarder } from '../src/forwarder.ts';
@@ -153,9 +153,10 @@ await t.test('many queries in one connection are all answered', async (t) => {
   t.teardown(() => socket.destroy());
   await once(socket, 'connect');
   const ids: number[] = [];
+  const counts = new Set<number>();
   const done = Promise.withResolvers<void>();
   readFrames(socket, (answer) => {
-    t.equal(readAnswer(answer).answers.length, many.length);
+    counts.add(readAnswer(answer).answers.length);
     ids.push(answer.readUInt16BE(0));
     if (ids.length === 500) done.resolve();
   });
@@ -165,6 +166,7 @@ await t.test('many queries in one connection are all answered', async (t) => {
     writeFrame(socket, query);
   }
   await done.promise;
+  t.same([...counts], [many.length]);
   t.same(
     ids,
     Array.from({ length: 500 }, (_, id) => id),
@@ -217,7 +219,7 @@ await using cluster = await startCluster({ nodes: 0, controllers: [] });
 const api = await loadKubeconfig(cluster.kubeconfigPath);
 await using client = new RestClient(api);
 
-async function startServer(options: Partial<DnsOptions> = {}) {
+async function startServer(options: Partial<DnsOptions> = {}, clock: Clock = systemClock) {
   const defaults = {
     zone: { domain: ['cluster', 'local'], ttl: 5 },
     addresses: [{ host: '127.0.0.1', port: 0 }],
@@ -225,7 +227,7 @@ async function startServer(options: Partial<DnsOptions> = {}) {
     service: { clusterIP: '127.1.0.10', address: '127.0.0.1' },
     healthz: undefined,
   };
-  return await start({ ...defaults, api, ...options }, testEnvironment());
+  return await start({ ...defaults, api, ...options }, testEnvironment({ clock }));
 }
 
 await t.test('a successor takes over the port and the slice, and no query fails', async (t) => {
@@ -275,7 +277,10 @@ await t.test(
       const { ports } = await client.get(endpointSlices, 'kube-dns-127-0-0-1', { namespace: 'kube-system' });
       assert.equal(ports?.[0]?.port, running.ports[0]);
     });
-    await using _ipv6 = await startServer({ service: { clusterIP: '127.1.0.10', address: '::1' } });
+    await using _ipv6 = await startServer(
+      { service: { clusterIP: '127.1.0.10', address: '::1' } },
+      new FastForwardClock(),
+    );
     await eventually(async () =>
       (await client.list(endpointSlices, { namespace: 'kube-system' })).items.some(
         ({ addressType }) => addressType === 'IPv6',

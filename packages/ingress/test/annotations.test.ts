@@ -1,4 +1,5 @@
 // The annotations of ingress-nginx that shape traffic, through a running ingress.
+import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { createSecureServer, createServer as createH2cServer } from 'node:http2';
 import { createServer as createTlsServer } from 'node:https';
@@ -109,9 +110,13 @@ await t.test('proxy-body-size and proxy-read-timeout are enforced', async (t) =>
   const post = async (bytes: number) =>
     (await fixture.get('small', '/', { method: 'POST', body: 'x'.repeat(bytes) })).status;
   t.same([await post(1024), await post(1025)], [200, 413]);
-  await fixture.service('silent', [await fixture.listen(createServer(() => undefined))]);
+  const silent = createServer(() => undefined);
+  await fixture.service('silent', [await fixture.listen(silent)]);
   await expose('silent', { 'proxy-read-timeout': '1' }, { '/': 'silent' });
-  t.equal((await fixture.get('silent')).status, 504);
+  const answer = fixture.get('silent');
+  await once(silent, 'request');
+  await fixture.clock.advance(1000);
+  t.equal((await answer).status, 504);
 });
 
 await t.test('upstream-vhost and x-forwarded-prefix set request headers', async (t) => {

@@ -1,4 +1,4 @@
-// An ingress with an in-memory API server, and backends on loopback that describe the request they received.
+// An ingress on a virtual clock, with an in-memory API server, and backends on loopback that describe the request they received.
 import { once } from 'node:events';
 import { createServer, request, type IncomingHttpHeaders, type IncomingMessage } from 'node:http';
 import { request as requestTls } from 'node:https';
@@ -6,7 +6,7 @@ import type { AddressInfo, Server } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { endpointSlices, events, ingressClasses, ingresses, secrets, services, type Ingress } from '@naru/api';
 import { RestClient } from '@naru/client';
-import { eventually, FakeApiServer, settle, testEnvironment } from '@naru/testkit';
+import { eventually, FakeApiServer, settle, testEnvironment, VirtualClock } from '@naru/testkit';
 import { newIngressClass } from '../src/plan/ingress/ingress-class.ts';
 import { start, type IngressOptions, type RunningIngress } from '../src/server.ts';
 
@@ -56,11 +56,13 @@ export const nginx = (values: Readonly<Record<string, string>>): Record<string, 
 
 export class IngressFixture implements AsyncDisposable {
   readonly api: FakeApiServer;
+  readonly clock: VirtualClock;
   readonly client: RestClient;
   readonly ingress: RunningIngress;
   readonly #stack = new AsyncDisposableStack();
 
-  private constructor(api: FakeApiServer, ingress: RunningIngress) {
+  private constructor(api: FakeApiServer, clock: VirtualClock, ingress: RunningIngress) {
+    this.clock = clock;
     this.api = this.#stack.use(api);
     this.client = this.#stack.use(new RestClient(api.access));
     this.ingress = this.#stack.use(ingress);
@@ -68,6 +70,7 @@ export class IngressFixture implements AsyncDisposable {
 
   static async start(options: Partial<IngressOptions> = {}): Promise<IngressFixture> {
     const api = new FakeApiServer();
+    const clock = new VirtualClock();
     const loopback = { host: '127.0.0.1', port: 0 };
     const defaults = { http: loopback, https: loopback, timeoutMs: 60_000, accessLog: false, healthz: undefined };
     const ingress = await start(
@@ -78,9 +81,9 @@ export class IngressFixture implements AsyncDisposable {
         ...defaults,
         ...options,
       },
-      testEnvironment(),
+      testEnvironment({ clock }),
     );
-    const fixture = new IngressFixture(api, ingress);
+    const fixture = new IngressFixture(api, clock, ingress);
     if (options.ingressClass === undefined) await fixture.client.create(ingressClasses, newIngressClass('naru'));
     return fixture;
   }
@@ -184,8 +187,19 @@ export class IngressFixture implements AsyncDisposable {
       .map(({ reason, message }) => `${reason}: ${message}`);
   }
 
-  /** Waits for a Warning event with this reason. Events are batched on the system clock. */
+  /** Waits for a Warning event with this reason. Advances the clock, because events are batched. */
   async warning(name: string, reason: string): Promise<string> {
-    return await eventually(async () => (await this.warnings(name)).find((each) => each.startsWith(reason)) ?? false);
+    return await this.advanceUntil(
+      async () => (await this.warnings(name)).find((each) => each.startsWith(reason)) ?? false,
+    );
+  }
+
+  /** Like `eventually`, but advances the clock by 250 ms after each attempt that returns false. */
+  async advanceUntil<T>(attempt: () => T | Promise<T>): Promise<Exclude<T, false>> {
+    return await eventually(async () => {
+      const result = await attempt();
+      if (result === false) await this.clock.advance(250);
+      return result;
+    });
   }
 }

@@ -1,7 +1,7 @@
 // Hosts, paths, default backends and classes. These cover the scenarios of Kubernetes' Ingress conformance suite.
 import { customResourceDefinitions, endpointSlices, ingressClasses, services, type IngressClass } from '@naru/api';
 import { newSelfSignedCertificate } from '@naru/component/self-signed-certificate';
-import { eventually, settle } from '@naru/testkit';
+import { settle } from '@naru/testkit';
 import t, { containing } from '@naru/testkit/tap';
 import { gatewayClasses, gateways, httpRoutes, referenceGrants } from '../src/plan/gateway/objects.ts';
 import { IngressFixture, rule, to } from './ingress-fixture.ts';
@@ -200,7 +200,7 @@ await t.test('between an Ingress and an HTTPRoute, the more specific host wins',
     },
   });
   // The GatewayClass is created after a batching delay.
-  await eventually(async () => (await served(fixture, 'app.x.test')) === 'route');
+  await fixture.advanceUntil(async () => (await served(fixture, 'app.x.test')) === 'route');
   const rules = [rule('*.x.test', { '/only': 'ingress' }), rule('tie.x.test', { '/': 'ingress' })];
   await fixture.apply('web', { rules: [...rules, rule(undefined, { '/': 'ingress' })] });
   for (const [host, path, expected] of [

@@ -62,6 +62,8 @@ await t.test('a healthy neighbour is served beside odd objects, whose requests a
     await create(services, service);
     await create(endpointSlices, slice);
     await create(ingresses, ingress);
+    // Lets the controller compute the warning events.
+    await fixture.clock.advance(500);
     await fixture.apply(`later-${run}`, { rules: [rule(`later-${run}.test`, { '/': 'healthy' })] });
     const headers = { origin: 'https://a.odd.invalid', authorization: 'Basic YTph', cookie: 'route=x' };
     for (const host of hosts)

@@ -21,7 +21,7 @@ const hashes = {
     '$6$rounds=1234$saltsaltsaltsalt$Fcc1oaQp.t3pKsS1u.vp93Yor6oR3nHDPe3rhozif16pnujPg1xlqQQNyoZLFlT8Ssjt2EphTOWS05pNIEKPr1',
   plain: '{PLAIN}pässword',
 };
-const slowBcrypt = '$2b$12$abcdefghijklmnopqrstuuP4l9H.cfzlico9QqRA.ZoiahlzkHm8K';
+const slowBcrypt = '$2b$11$abcdefghijklmnopqrstuuTdmpp/uLqThXSUFi7lU3u.GvT4X5A4m';
 
 const fixture = await IngressFixture.start();
 t.teardown(async () => await fixture[Symbol.asyncDispose]());
@@ -92,7 +92,7 @@ await t.test('the Secret is followed as it appears, changes and disappears', asy
 });
 
 await t.test('unusable entries are reported without their contents', async (t) => {
-  await fixture.secret('weak', { auth: `des:abRy4/6THFs9U\nslow:${slowBcrypt.replace('12', '31')}\nclear:hunter2` });
+  await fixture.secret('weak', { auth: `des:abRy4/6THFs9U\nslow:${slowBcrypt.replace('11', '31')}\nclear:hunter2` });
   await expose('weak', basic('weak'));
   t.equal(await status('weak', '/', login('clear', 'hunter2')), 503);
   const warning = await fixture.warning('weak', 'InvalidAuthSecret');

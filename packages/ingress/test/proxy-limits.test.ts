@@ -178,15 +178,21 @@ await t.test('an idle tunnel is closed', async (t) => {
     const { client, pod } = await begin('GET', upgrade);
     pod.send('HTTP/1.1 101 Switching Protocols|upgrade: websocket||');
     await client.until(/\|\|/u);
+    // In one step, since `advance` would run the pool's sweep every 2 s for an hour.
+    const pass = async (ms: number): Promise<void> => {
+      await clock.settle();
+      clock.stall(ms);
+      await clock.advance(0);
+    };
     for (const [from, to] of [
       [client, pod],
       [pod, client],
     ] as const) {
-      await clock.advance(timeoutMs - 1);
+      await pass(timeoutMs - 1);
       from.send('ping');
       await to.until(/ping/u);
     }
-    await clock.advance(timeoutMs);
+    await pass(timeoutMs);
     t.match(await Promise.all([client.closed, pod.closed]), [/ping$/u, /ping$/u]);
   }
 });

@@ -3,7 +3,15 @@ import { Agent, get } from 'node:http';
 import { customResourceDefinitions, endpointSlices, ingresses, services, type Resource } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { isPortInUse, systemClock, type Clock } from '@naru/component';
-import { eventually, FakeApiServer, freePort, settle, testEnvironment, VirtualClock } from '@naru/testkit';
+import {
+  eventually,
+  FakeApiServer,
+  FastForwardClock,
+  freePort,
+  settle,
+  testEnvironment,
+  VirtualClock,
+} from '@naru/testkit';
 import t from '@naru/testkit/tap';
 import { gateways } from '../src/plan/gateway/objects.ts';
 import { start, type IngressOptions } from '../src/server.ts';
@@ -117,7 +125,7 @@ await t.test('a successor takes over the ports and the slices, and no request fa
       outcomes.add(await statusOf(`http://${await gatewayEndpoint()}/`, agent));
     }
   })();
-  await using _successor = await startProxy(host, systemClock, shared);
+  await using _successor = await startProxy(host, new FastForwardClock(), shared);
   await eventually(async () => (await gatewayEndpoint()) !== before);
   await old[Symbol.asyncDispose]();
   state.isDone = true;
@@ -125,7 +133,7 @@ await t.test('a successor takes over the ports and the slices, and no request fa
   t.same([...outcomes], [404]);
   t.same(await endpointsOf('naru-ingress'), [`${host}:${port}`]);
 
-  await using _replica = await startProxy('127.0.0.5', systemClock);
+  await using _replica = await startProxy('127.0.0.5', new FastForwardClock());
   await eventually(async () => (await endpointsOf('own-naru')).length === 2);
   for (const endpoint of await endpointsOf('own-naru'))
     t.equal(await statusOf(`http://${endpoint}/`), 404, 'each replica publishes a port that answers');

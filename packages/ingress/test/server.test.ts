@@ -8,7 +8,7 @@ import { checkServerIdentity, connect as connectTls } from 'node:tls';
 import { endpointSlices, ingressClasses, ingresses, secrets, services, type Ingress } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { newSelfSignedCertificate } from '@naru/component/self-signed-certificate';
-import { eventually, FakeApiServer, settle, testEnvironment } from '@naru/testkit';
+import { FakeApiServer, settle, testEnvironment, VirtualClock } from '@naru/testkit';
 import t from '@naru/testkit/tap';
 import { Agent, request } from 'undici';
 import { WebSocket, WebSocketServer } from 'ws';
@@ -27,7 +27,8 @@ const proxyOptions = {
   accessLog: true,
   healthz: undefined,
 };
-const ingress = await start(proxyOptions, testEnvironment());
+const clock = new VirtualClock();
+const ingress = await start(proxyOptions, testEnvironment({ clock }));
 const stack = new AsyncDisposableStack();
 stack.use(api);
 stack.use(client);
@@ -324,11 +325,10 @@ await t.test('the IngressClass is created once, and only its own Ingresses get a
     },
   });
   await expose('later', []);
-  // Statuses are written after a delay, on the system clock.
-  await eventually(async () => {
-    const { status } = await client.get(ingresses, 'later', { namespace });
-    return status?.loadBalancer?.ingress?.[0]?.ip === '192.0.2.1';
-  });
+  // Statuses are written after a quiet period.
+  await clock.advance(5000);
+  const { status } = await client.get(ingresses, 'later', { namespace });
+  t.match(status?.loadBalancer?.ingress, [{ ip: '192.0.2.1' }]);
   t.equal((await client.get(ingresses, 'foreign', { namespace })).status, foreign.status);
   t.match(await get('foreign.example.org'), { status: 404 });
 });

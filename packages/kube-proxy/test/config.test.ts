@@ -1,5 +1,6 @@
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
+import { componentMain } from '@naru/testkit';
 import t from '@naru/testkit/tap';
 import { parseConfig, readConfig } from '../src/config.ts';
 
@@ -84,7 +85,7 @@ await t.test('what has no meaning here is named, what nobody knows is refused', 
 });
 
 await t.test('--config replaces the flags that say the same', (t) => {
-  const main = join(import.meta.dirname, '..', 'src', 'main.ts');
+  const main = componentMain('kube-proxy');
   const config = join(t.testdir({ 'config.yaml': `${head}bindAddress: nowhere\n` }), 'config.yaml');
   const args = [main, `--config=${config}`, '--master=http://127.0.0.1:1', '--bind-address=127.0.0.1'];
   const { status, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8' });

@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process';
-import { join } from 'node:path';
+import { componentMain } from '@naru/testkit';
 import t from '@naru/testkit/tap';
 import { parseNodePortAddresses, selectNodePortAddresses } from '../src/node-addresses.ts';
 
@@ -19,7 +19,7 @@ await t.test('NodePort addresses: the node’s own, or those of the machine in t
 });
 
 await t.test('a bad flag exits with 2 and is named', (t) => {
-  const main = join(import.meta.dirname, '..', 'src', 'main.ts');
+  const main = componentMain('kube-proxy');
   const cases: readonly [string[], RegExp][] = [
     [[], /required flag: --kubeconfig/u],
     [['--master=http://127.0.0.1:1', '--node-ip=nowhere'], /--node-ip/u],

@@ -150,9 +150,12 @@ await t.test('the rules allow exactly the connections that the policies allow', 
     for (const packet of pairs.flatMap((pair) => ports.map((each) => ({ ...pair, ...each })))) {
       const expected = isAllowed(cluster, packet);
       counts[expected ? 'allowed' : 'denied']++;
-      assert.equal(accepts(table, packet), expected, JSON.stringify(packet));
+      if (accepts(table, packet) !== expected)
+        assert.fail(`${JSON.stringify(packet)} must be ${expected ? 'allowed' : 'denied'}`);
     }
   });
-  fc.assert(property, { seed: 1, numRuns: 300 });
-  t.ok(counts.allowed > 10_000 && counts.denied > 10_000, JSON.stringify(counts));
+  // system/network-policy-model.test.ts runs more.
+  const numRuns = Number(process.env['RUNS'] ?? 100);
+  fc.assert(property, { seed: 1, numRuns });
+  t.ok(counts.allowed > 35 * numRuns && counts.denied > 35 * numRuns, JSON.stringify(counts));
 });

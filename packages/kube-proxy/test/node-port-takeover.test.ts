@@ -3,7 +3,7 @@ import { connect, createServer, type AddressInfo, type Server } from 'node:net';
 import { text } from 'node:stream/consumers';
 import t from '@naru/testkit/tap';
 import { silentLogger, systemClock } from '@naru/component';
-import { eventually } from '@naru/testkit';
+import { eventually, VirtualClock } from '@naru/testkit';
 import type { ListenerPlan } from '../src/plan/listener-plan.ts';
 import { portsOf } from '../src/userspace/node-port-claim.ts';
 import { UserspaceProxier } from '../src/userspace/userspace-proxier.ts';
@@ -54,10 +54,16 @@ await t.test('a NodePort is shared with the successor of its kube-proxy, and wit
   await eventually(async () => await answers('first'));
   await using _second = await proxy('second', port, { isInherited: await portsOf(process.pid) });
   for (const name of ['second', 'first']) await eventually(async () => await answers(name));
-  const refused = Promise.withResolvers<Error>();
+  const clock = new VirtualClock();
+  const failures: Error[] = [];
   await using _other = await proxy('other cluster', port, {
+    clock,
     isInherited: await portsOf(process.ppid),
-    onBindFailure: (_owner, _plan, error) => refused.resolve(error),
+    onBindFailure: (_owner, _plan, error) => void failures.push(error),
   });
-  t.match(await refused.promise, { code: 'EADDRINUSE' });
+  await eventually(async () => {
+    await clock.advance(1000);
+    return failures.length > 0;
+  });
+  t.match(failures, [{ code: 'EADDRINUSE' }]);
 });

@@ -1,12 +1,12 @@
-// The userspace mode with real sockets, on the system clock.
+// The userspace mode with real sockets.
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { createServer as createHttpServer, get } from 'node:http';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { endpointSlices, events, nodes, services } from '@naru/api';
 import { RestClient } from '@naru/client';
-import { silentLogger, systemClock, type Component } from '@naru/component';
-import { eventually, FakeApiServer, freePort, settle, testEnvironment } from '@naru/testkit';
+import { silentLogger, systemClock, type Clock, type Component } from '@naru/component';
+import { eventually, FakeApiServer, freePort, settle, testEnvironment, VirtualClock } from '@naru/testkit';
 import t from '@naru/testkit/tap';
 import { start } from '../src/server.ts';
 import { TcpService } from '../src/userspace/tcp-service.ts';
@@ -22,7 +22,7 @@ class Cluster implements AsyncDisposable {
   readonly client = this.stack.use(new RestClient(this.server.access));
   readonly clusterIP = `127.241.0.${++tests}`;
 
-  async proxy(nodeName = 'node-1', nodeIP?: string): Promise<Component> {
+  async proxy(nodeName = 'node-1', nodeIP?: string, clock: Clock = systemClock): Promise<Component> {
     const options = {
       api: this.server.access,
       nodeName,
@@ -30,7 +30,7 @@ class Cluster implements AsyncDisposable {
       nodePortAddresses: { kind: 'primary' },
       healthz: undefined,
     } as const;
-    const proxy = this.stack.use(await start(options, testEnvironment()));
+    const proxy = this.stack.use(await start(options, testEnvironment({ clock })));
     await settle();
     return proxy;
   }
@@ -224,9 +224,13 @@ await t.test('a port in use is reported, and bound once it is free', async (t) =
   const a = await echoServer(cluster, 'a');
   await cluster.service({ type: 'NodePort', ports: [{ port: servicePort, nodePort }] });
   await cluster.endpoints([a.port]);
-  await cluster.proxy('node-1', '127.0.0.1');
+  const clock = new VirtualClock();
+  await cluster.proxy('node-1', '127.0.0.1', clock);
   t.equal(nameOf(await ask(cluster.clusterIP, servicePort)), 'a', 'the ClusterIP is served');
-  const event = await eventually(async () => (await cluster.client.list(events)).items[0] ?? false);
+  const event = await eventually(async () => {
+    await clock.advance(1000);
+    return (await cluster.client.list(events)).items[0] ?? false;
+  });
   t.match(event, {
     type: 'Warning',
     reason: 'FailedToOpenPort',
@@ -236,7 +240,10 @@ await t.test('a port in use is reported, and bound once it is free', async (t) =
     ),
   });
   squatter.close();
-  await eventually(async () => nameOf(await ask('127.0.0.1', nodePort)) === 'a');
+  await eventually(async () => {
+    await clock.advance(1000);
+    return nameOf(await ask('127.0.0.1', nodePort)) === 'a';
+  });
 });
 
 await t.test('UDP: replies reach their clients, and a session moves when its endpoint is removed', async (t) => {

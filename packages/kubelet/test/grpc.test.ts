@@ -104,8 +104,8 @@ await t.test('a probe of a hung server times out and closes its socket', async (
     socket.on('error', closed.resolve);
   });
   t.teardown(() => server.close());
-  t.match(await probe(server, 2000), {
-    output: /^timeout: failed to connect service "127\.0\.0\.1:\d+" within 2s: context deadline exceeded$/u,
+  t.match(await probe(server, 1000), {
+    output: /^timeout: failed to connect service "127\.0\.0\.1:\d+" within 1s: context deadline exceeded$/u,
   });
   await closed.promise;
 });

@@ -1,4 +1,5 @@
-// SPDY, by bytes that nobody sent: a session reads them or ends, and what is cut anywhere arrives whole.
+// SPDY, with generated input: a session accepts the bytes or ends, and streams survive any fragmentation.
+import { deepStrictEqual } from 'node:assert';
 import { once } from 'node:events';
 import fc from 'fast-check';
 import t from '@naru/testkit/tap';
@@ -6,7 +7,8 @@ import { SpdyHeaders } from '../src/streaming/spdy-headers.ts';
 import { SpdySession, type SpdyStream } from '../src/streaming/spdy-session.ts';
 import { SpdyFrames } from './support/spdy-client.ts';
 
-const run = { seed: 1, numRuns: 500 } as const;
+/** system/spdy.test.ts runs more. */
+const run = { seed: 1, numRuns: Number(process.env['RUNS'] ?? 30) } as const;
 const bytes = (maxLength: number): fc.Arbitrary<Buffer> =>
   fc.uint8Array({ maxLength }).map((each) => Buffer.from(each));
 
@@ -34,29 +36,31 @@ await t.test('any bytes are taken, or end the session', async (t) => {
         },
       );
     }),
-    { ...run, timeout: 2000 },
+    { ...run, numRuns: 5 * run.numRuns, timeout: 2000 },
   );
   t.notOk(found.failed, `${found.counterexample?.[0].map((each) => each.toString('hex')).join(' ')}`);
-  t.ok(taken > 50, `${taken} are taken`);
+  t.ok(taken > run.numRuns / 2, `${taken} are taken`);
 });
 
-await t.test('headers are read as they were written, block after block', async () => {
+await t.test('headers are read as they were written, block after block', async (t) => {
   const name = fc.stringMatching(/^[a-z][a-z0-9-]{0,20}$/u);
   const value = fc.oneof(
     fc.string({ unit: 'grapheme' }),
     fc.nat({ max: 60_000 }).map((length) => 'x'.repeat(length)),
   );
   const blocks = fc.array(fc.array(fc.tuple(name, value), { maxLength: 6 }), { minLength: 1, maxLength: 4 });
-  await fc.assert(
-    fc.asyncProperty(blocks, async (sent) => {
-      using writer = new SpdyHeaders();
-      using reader = new SpdyHeaders();
-      for (const block of sent) {
-        const headers = new Map(block);
-        t.strictSame(await reader.decode(await writer.encode(headers)), headers);
-      }
-    }),
-    { ...run, numRuns: 100, timeout: 2000 },
+  await t.resolves(
+    fc.assert(
+      fc.asyncProperty(blocks, async (sent) => {
+        using writer = new SpdyHeaders();
+        using reader = new SpdyHeaders();
+        for (const block of sent) {
+          const headers = new Map(block);
+          deepStrictEqual(await reader.decode(await writer.encode(headers)), headers);
+        }
+      }),
+      { ...run, timeout: 2000 },
+    ),
   );
 });
 
@@ -68,37 +72,39 @@ await t.test('a small block that becomes large headers ends the session', async 
   await t.rejects(reader.decode(block), /more than 1048576 bytes of headers/u);
 });
 
-await t.test('streams arrive whole and in order, wherever their bytes are cut', async () => {
+await t.test('streams arrive whole and in order, wherever their bytes are cut', async (t) => {
   const pieces = fc.array(fc.tuple(fc.constantFrom(1, 3, 5), bytes(100)), { maxLength: 12 });
-  await fc.assert(
-    fc.asyncProperty(pieces, fc.array(fc.nat({ max: 90 }), { minLength: 1 }), async (sent, cuts) => {
-      const frames = new SpdyFrames();
-      const received = new Map<number, string>();
-      const ends: Promise<number>[] = [];
-      using session = open((stream) => {
-        received.set(stream.id, stream.headers.get('streamtype') ?? '');
-        stream.incoming.on('data', (chunk: Buffer) =>
-          received.set(stream.id, `${received.get(stream.id)} ${chunk.toString('hex')}`),
-        );
-        ends.push(once(stream.incoming, 'end').then(() => stream.id));
-      });
-      const expected = new Map([1, 3, 5].map((id) => [id, `type-${id}`]));
-      const all: Buffer[] = [];
-      for (const [id, streamtype] of expected) all.push(await frames.synStream(id, { streamtype }));
-      for (const [id, payload] of sent) {
-        all.push(frames.data(id, payload));
-        if (payload.length > 0) expected.set(id, `${expected.get(id)} ${payload.toString('hex')}`);
-      }
-      for (const id of expected.keys()) all.push(frames.data(id, Buffer.alloc(0), true));
-      const whole = Buffer.concat(all);
-      for (let at = 0, i = 0; at < whole.length; i++) {
-        const length = 1 + (cuts[i % cuts.length] ?? 0);
-        await session.receive(whole.subarray(at, at + length));
-        at += length;
-      }
-      t.strictSame(await Promise.all(ends), [1, 3, 5]);
-      t.strictSame(received, expected);
-    }),
-    { ...run, numRuns: 100 },
+  await t.resolves(
+    fc.assert(
+      fc.asyncProperty(pieces, fc.array(fc.nat({ max: 90 }), { minLength: 1 }), async (sent, cuts) => {
+        const frames = new SpdyFrames();
+        const received = new Map<number, string>();
+        const ends: Promise<number>[] = [];
+        using session = open((stream) => {
+          received.set(stream.id, stream.headers.get('streamtype') ?? '');
+          stream.incoming.on('data', (chunk: Buffer) =>
+            received.set(stream.id, `${received.get(stream.id)} ${chunk.toString('hex')}`),
+          );
+          ends.push(once(stream.incoming, 'end').then(() => stream.id));
+        });
+        const expected = new Map([1, 3, 5].map((id) => [id, `type-${id}`]));
+        const all: Buffer[] = [];
+        for (const [id, streamtype] of expected) all.push(await frames.synStream(id, { streamtype }));
+        for (const [id, payload] of sent) {
+          all.push(frames.data(id, payload));
+          if (payload.length > 0) expected.set(id, `${expected.get(id)} ${payload.toString('hex')}`);
+        }
+        for (const id of expected.keys()) all.push(frames.data(id, Buffer.alloc(0), true));
+        const whole = Buffer.concat(all);
+        for (let at = 0, i = 0; at < whole.length; i++) {
+          const length = 1 + (cuts[i % cuts.length] ?? 0);
+          await session.receive(whole.subarray(at, at + length));
+          at += length;
+        }
+        deepStrictEqual(await Promise.all(ends), [1, 3, 5]);
+        deepStrictEqual(received, expected);
+      }),
+      run,
+    ),
   );
 });

@@ -7,7 +7,8 @@ import type { EventKind } from '../src/framework/cluster-event.ts';
 import { features, randomChanges } from './random-changes.ts';
 import { SimulatedCluster } from './simulated-cluster.ts';
 
-const SEEDS = Number(process.env['NARU_TEST_SEEDS'] ?? 16);
+/** system/requeue.test.ts runs more. */
+const SEEDS = Number(process.env['NARU_TEST_SEEDS'] ?? 5);
 const CHANGES = 50;
 
 const config = parseConfig(`
