@@ -58,7 +58,7 @@ function text(data: RecordData): string {
   }
 }
 
-/** What a name has of a type; or the word for why there is nothing. */
+/** The records of a name and type, or the reason why there are none. */
 function ask(type: keyof typeof recordTypes, name: string): string {
   const finding = lookUp({ name: parseName(name), type: recordTypes[type] }, view, zone);
   switch (finding.kind) {
@@ -71,7 +71,7 @@ function ask(type: keyof typeof recordTypes, name: string): string {
   }
 }
 
-await t.test('names have the records that the specification says', async (t) => {
+await t.test('names resolve as in the Kubernetes DNS specification', async (t) => {
   const table: readonly (readonly [keyof typeof recordTypes, string, string])[] = [
     ['TXT', 'dns-version.cluster.local', '1.1.0'],
     ['SOA', 'cluster.local', 'ns.dns.cluster.local'],
@@ -115,7 +115,7 @@ await t.test('names have the records that the specification says', async (t) => 
     ['AAAA', 'fd00--9.default.pod.cluster.local', 'fd00::9'],
     ['A', '10-244-9-9.nowhere.pod.cluster.local', 'nxDomain'],
     ['A', '10-244-9-999.default.pod.cluster.local', 'nxDomain'],
-    // What is above a name is there, too, with nothing of its own.
+    // The ancestors of a name exist too, as empty non-terminals.
     ['A', 'svc.cluster.local', ''],
     ['A', 'default.svc.cluster.local', ''],
     ['A', 'nowhere.svc.cluster.local', 'nxDomain'],
@@ -133,7 +133,7 @@ await t.test('names have the records that the specification says', async (t) => 
   for (const [type, name, expected] of table) t.equal(ask(type, name), expected, `${name} ${type}`);
 });
 
-await t.test('an answer about ports brings the addresses of who has them', async (t) => {
+await t.test("an SRV response has its targets' addresses as additional records", async (t) => {
   const name = parseName('_sql._tcp.db.default.svc.cluster.local');
   const finding = lookUp({ name, type: recordTypes.SRV }, view, zone);
   const { additionals = [] } = finding.kind === 'found' ? finding : {};

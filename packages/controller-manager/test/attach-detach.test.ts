@@ -62,7 +62,7 @@ const pod = (name: string, nodeName: string, metadata: Pod['metadata'] = {}): Po
   spec: { nodeName, containers: [], volumes: [{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }] },
 });
 
-await t.test('which nodes get the volume, and which give it back', (t) => {
+await t.test('a volume is attached to the nodes that need it, and detached once it is unmounted', (t) => {
   const plan = (
     wanted: readonly string[],
     has: readonly string[],
@@ -83,14 +83,30 @@ await t.test('which nodes get the volume, and which give it back', (t) => {
   const away = { all: [node('n1', { inUse: true, ready: false })] };
   t.strictSame(plan(['n1'], []), { ...nothing, attach: ['n1'] });
   t.strictSame(plan(['n1'], ['n1']), nothing);
-  t.strictSame(plan(['n1', 'n2'], []), { ...nothing, attach: ['n1'], blocked: ['n2'] }, 'one node only');
+  t.strictSame(
+    plan(['n1', 'n2'], []),
+    { ...nothing, attach: ['n1'], blocked: ['n2'] },
+    'a ReadWriteOnce volume is attached to one node only',
+  );
   t.strictSame(plan(['n1', 'n2'], ['n1'], { modes: ['ReadWriteMany'] }), { ...nothing, attach: ['n2'] });
   t.strictSame(plan([], ['n1'], { all: [node('n1')] }), { ...nothing, detach: ['n1'] });
-  t.strictSame(plan(['n2'], ['n1'], inUse), { ...nothing, blocked: ['n2'] }, 'it has not let go');
-  t.strictSame(plan([], ['n1'], away), { ...nothing, requeueAfterMs: MAX_WAIT_FOR_UNMOUNT_MS }, 'it may come back');
+  t.strictSame(
+    plan(['n2'], ['n1'], inUse),
+    { ...nothing, blocked: ['n2'] },
+    'the old node still has the volume in use',
+  );
+  t.strictSame(
+    plan([], ['n1'], away),
+    { ...nothing, requeueAfterMs: MAX_WAIT_FOR_UNMOUNT_MS },
+    'an unready node gets time to unmount',
+  );
   t.strictSame(plan([], ['n1'], { ...away, unwantedMs: MAX_WAIT_FOR_UNMOUNT_MS }), { ...nothing, detach: ['n1'] });
   const lost = node('n1', { inUse: true, ready: false, taints: ['node.kubernetes.io/out-of-service'] });
-  t.strictSame(plan([], ['n1'], { all: [lost] }), { ...nothing, detach: ['n1'] }, 'somebody says that it will not');
+  t.strictSame(
+    plan([], ['n1'], { all: [lost] }),
+    { ...nothing, detach: ['n1'] },
+    'the out-of-service taint forces the detach',
+  );
   t.end();
 });
 
@@ -145,14 +161,14 @@ await t.test('a volume follows its pod from node to node', async (t) => {
   t.ok((await running.reasons('b')).includes('FailedAttachVolume'));
   await client.delete(pods, 'a', { namespace });
   await running.clock.advance(60_000);
-  t.equal(await attachedTo(), 'n1', 'the node has not let go');
+  t.equal(await attachedTo(), 'n1', 'the old node still has the volume in use');
   await client.patch(nodes, 'n1', 'merge', { status: { volumesInUse: [] } }, { subresource: 'status' });
   await settle();
   t.equal(await attachedTo(), 'n2');
   t.equal((await client.get(nodes, 'n1')).status?.volumesAttached?.length, 0);
 });
 
-await t.test('drivers that do not attach are left alone', async (t) => {
+await t.test('drivers that need no attachment get no VolumeAttachment', async (t) => {
   await using running = await Running.start((context) => [new AttachDetachController(context)]);
   const { client } = running;
   await client.create(csiDrivers, {

@@ -26,7 +26,7 @@ const clusterInfo = (data: Record<string, string>): ConfigMap => ({
   data,
 });
 
-await t.test('tokens that are good sign the kubeconfig, others do not', async (t) => {
+await t.test('only valid signing tokens sign the cluster-info kubeconfig', async (t) => {
   const now = Date.UTC(2026, 0, 1);
   const tokens = [
     tokenSecret('aaaaaa'),

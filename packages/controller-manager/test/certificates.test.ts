@@ -68,7 +68,7 @@ function signingRequest(
 const approved = (request: CertificateSigningRequest): CertificateSigningRequest =>
   withCondition(request, { type: 'Approved', reason: 'Test', message: 'x' }, '2026-01-01T00:00:00Z');
 
-await t.test('signers sign what upstream lets them', async (t) => {
+await t.test('each signer accepts the same requests as upstream', async (t) => {
   const nothing = { dnsNames: [], ipAddresses: [], emailAddresses: [], uris: [] };
   const node = { commonName: 'system:node:a', organizations: ['system:nodes'], ...nothing };
   const client = ['digital signature', 'client auth'];
@@ -108,7 +108,7 @@ await t.test('signers sign what upstream lets them', async (t) => {
   t.same(recognize({ ...own, spec: { ...own.spec, signerName: signerNames.client } }, node, []), []);
 });
 
-await t.test('a serving certificate is for the node’s own names', (t) => {
+await t.test("a serving certificate is approved only for the node's own names and addresses", (t) => {
   const nodeOf = (name: string, address: string): Stored<Node> => ({
     apiVersion: 'v1',
     kind: 'Node',
@@ -130,14 +130,14 @@ await t.test('a serving certificate is for the node’s own names', (t) => {
   };
   const [a, b] = [nodeOf('a', '10.0.0.1'), nodeOf('b', '10.0.0.2')];
   t.ok(isApproved(['a', '10.0.0.1'], 'system:node:a', a, b));
-  t.notOk(isApproved(['a', '10.0.0.1'], 'system:node:a', b), 'it is not known yet');
-  t.notOk(isApproved(['a', '10.0.0.1'], 'system:node:b', a, b), 'another asks');
-  t.notOk(isApproved(['a', '10.0.0.2'], 'system:node:a', a, b), 'another’s address');
-  t.notOk(isApproved(['a', '10.0.0.2'], 'system:node:a', nodeOf('a', '10.0.0.2'), b), 'both say that it is theirs');
+  t.notOk(isApproved(['a', '10.0.0.1'], 'system:node:a', b), 'the Node does not exist yet');
+  t.notOk(isApproved(['a', '10.0.0.1'], 'system:node:b', a, b), 'another node is the requester');
+  t.notOk(isApproved(['a', '10.0.0.2'], 'system:node:a', a, b), 'the address belongs to another node');
+  t.notOk(isApproved(['a', '10.0.0.2'], 'system:node:a', nodeOf('a', '10.0.0.2'), b), 'two nodes claim the address');
   t.end();
 });
 
-await t.test('certificates last as long as is asked for, as far as that is given', async (t) => {
+await t.test("a certificate lasts for the requested duration, within the signer's limits", async (t) => {
   const request = (expirationSeconds?: number): CertificateSigningRequest =>
     signingRequest('a', '', signerNames.client, expirationSeconds === undefined ? {} : { expirationSeconds });
   t.equal(durationMs(request(), 24 * HOUR), 24 * HOUR);
@@ -151,7 +151,7 @@ await t.test('certificates last as long as is asked for, as far as that is given
   t.same(validity(24 * HOUR, now, now + 5), { notBeforeMs: early, notAfterMs: now + 5 });
 });
 
-await t.test('requests that are over are deleted', async (t) => {
+await t.test('finished and stale CertificateSigningRequests are deleted', async (t) => {
   const made = Date.UTC(2026, 0, 1);
   const base = signingRequest('a', '', signerNames.client);
   const request = { ...base, metadata: { ...base.metadata, creationTimestamp: formatTime(made) } };
@@ -160,7 +160,7 @@ await t.test('requests that are over are deleted', async (t) => {
   t.equal(deletionMs(yes, undefined), Infinity, 'approved, but not issued');
   const issued = { ...yes, status: { ...yes.status, certificate: 'x' } };
   t.equal(deletionMs(issued, undefined), made + HOUR);
-  t.equal(deletionMs(issued, made + 5), made + 5, 'a certificate that is over is nobody’s');
+  t.equal(deletionMs(issued, made + 5), made + 5, 'a request is deleted when its certificate expires');
   t.equal(
     deletionMs(withCondition(yes, { type: 'Failed', reason: 'x', message: '' }, formatTime(made)), undefined),
     made + HOUR,
@@ -187,7 +187,7 @@ await t.test('approved requests are signed with ECDSA and RSA keys', async (t) =
     );
     const text = Buffer.from((await stateOf('joe')).status?.certificate ?? '', 'base64').toString();
     const certificate = new X509Certificate(text);
-    t.ok(certificate.verify(createPublicKey(ca.cert)), 'by the authority');
+    t.ok(certificate.verify(createPublicKey(ca.cert)), 'the certificate is signed by the CA');
     t.ok(certificate.checkIssued(new X509Certificate(ca.cert)));
     t.match(certificate.subject, /O=devs\nO=ops\nCN=joe/u);
     t.equal(certificate.ca, false);

@@ -7,7 +7,7 @@ import { Running } from './running.ts';
 
 const NOW_MS = Date.UTC(2026, 0, 1, 12);
 
-await t.test('CronJob', async (t) => {
+await t.test('the CronJob plan', async (t) => {
   const cronJob = (
     spec: Partial<NonNullable<CronJob['spec']>> = {},
     status: CronJob['status'] = {},
@@ -30,7 +30,7 @@ await t.test('CronJob', async (t) => {
     },
   });
 
-  await t.test('starts the Job of the last due time, once', (t) => {
+  await t.test('creates one Job for the most recent scheduled time', (t) => {
     const due = plan(cronJob());
     t.match(due, {
       create: { metadata: { name: `c-${NOW_MS / 60_000}`, ownerReferences: [{ kind: 'CronJob', uid: 'c' }] } },
@@ -42,7 +42,7 @@ await t.test('CronJob', async (t) => {
     t.end();
   });
 
-  await t.test('keeps to its policy when the last Job still runs', (t) => {
+  await t.test('follows concurrencyPolicy while the previous Job runs', (t) => {
     const running = { active: [{ uid: 'r', name: 'r' }], lastScheduleTime: '2026-01-01T11:59:00Z' };
     t.not(plan(cronJob({}, running), [job('r')]).create, undefined);
     const forbid = plan(cronJob({ concurrencyPolicy: 'Forbid' }, running), [job('r')]);
@@ -57,7 +57,7 @@ await t.test('CronJob', async (t) => {
     t.end();
   });
 
-  await t.test('does not start what is too late, and says so when it missed much', (t) => {
+  await t.test('skips runs past startingDeadlineSeconds, and reports too many missed times', (t) => {
     const late = plan(
       cronJob({ schedule: '0 11 * * *', startingDeadlineSeconds: 600 }, { lastScheduleTime: '2025-12-31T11:00:00Z' }),
     );
@@ -70,7 +70,7 @@ await t.test('CronJob', async (t) => {
     t.end();
   });
 
-  await t.test('notices the end of its Jobs and keeps a few', (t) => {
+  await t.test('removes finished Jobs from the active list, and applies the history limits', (t) => {
     const status = {
       active: [
         { uid: 'b', name: 'b' },
@@ -92,7 +92,7 @@ await t.test('CronJob', async (t) => {
     t.end();
   });
 
-  await t.test('starts one Job after a stop of days', (t) => {
+  await t.test('creates one Job after days of downtime', (t) => {
     const stopped = cronJob({ schedule: '0/5 * * * *' }, { lastScheduleTime: '2025-12-28T00:00:00Z' });
     const caughtUp = plan(stopped);
     t.match(caughtUp, { status: { lastScheduleTime: '2026-01-01T12:00:00Z' } });

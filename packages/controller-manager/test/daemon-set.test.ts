@@ -11,7 +11,7 @@ import { Running } from './running.ts';
 const NOW_MS = Date.UTC(2026, 0, 1, 12);
 const HASH = 'controller-revision-hash';
 
-await t.test('DaemonSet', async (t) => {
+await t.test('the DaemonSet plan', async (t) => {
   const daemonSet: Stored<DaemonSet> = {
     apiVersion: 'apps/v1',
     kind: 'DaemonSet',
@@ -46,7 +46,7 @@ await t.test('DaemonSet', async (t) => {
   const daemon = (name: string, on: string, facts: Parameters<typeof pod>[1] = {}): Stored<Pod> =>
     pod(name, { node: on, labels: { [HASH]: 'new' }, ...facts });
 
-  await t.test('runs on each node that it is for', (t) => {
+  await t.test('creates a pod on each eligible node', (t) => {
     const cordoned = {
       unschedulable: true,
       taints: [{ key: 'node.kubernetes.io/unschedulable', effect: 'NoSchedule' }],
@@ -76,12 +76,12 @@ await t.test('DaemonSet', async (t) => {
     t.same(
       plan([node('a')], [daemon('p', 'a', { deleting: true })]),
       { create: [], remove: [] },
-      'not before the last is gone',
+      'no replacement while the old pod terminates',
     );
     t.end();
   });
 
-  await t.test('is updated a few nodes at a time, broken pods at once', (t) => {
+  await t.test('a rolling update respects maxUnavailable, but replaces unavailable pods at once', (t) => {
     const nodes = [node('a'), node('b'), node('c')];
     const old = { labels: { [HASH]: 'old' } };
     t.equal(plan(nodes, [daemon('p', 'a', old), daemon('q', 'b', old), daemon('r', 'c', old)]).remove.length, 1);
@@ -91,12 +91,12 @@ await t.test('DaemonSet', async (t) => {
     t.same(
       plan(nodes, [daemon('p', 'a', { ready: false }), daemon('q', 'b', old), daemon('r', 'c', old)]).remove,
       [],
-      'waits for the new one',
+      'the update waits until the new pod is ready',
     );
     t.end();
   });
 
-  await t.test('surges: the new pod is there before the old one goes', (t) => {
+  await t.test('with maxSurge, the new pod is ready before the old one is deleted', (t) => {
     const surging: Stored<DaemonSet> = {
       ...daemonSet,
       spec: {
@@ -115,15 +115,19 @@ await t.test('DaemonSet', async (t) => {
     t.same(
       planned([p, q, daemon('p2', 'a', { ready: false })]),
       { create: [], remove: [] },
-      'it waits for the new one',
+      'the old pod stays until the new one is ready',
     );
     t.same(planned([p, q, daemon('p2', 'a')]), { create: ['b'], remove: ['p'] });
-    t.same(planned([daemon('p', 'a', { ...old, ready: false }), q]).create, ['a', 'b'], 'nobody misses a broken one');
+    t.same(
+      planned([daemon('p', 'a', { ...old, ready: false }), q]).create,
+      ['a', 'b'],
+      'an unavailable pod does not count toward maxSurge',
+    );
     t.same(planned([daemon('p2', 'a'), daemon('q', 'b', { ...old, deleting: true })]).create, ['b']);
     t.end();
   });
 
-  await t.test('tells of it', (t) => {
+  await t.test('counts scheduled, misscheduled, ready and available pods in the status', (t) => {
     t.match(
       planStatus(observe([node('a'), node('b'), node('w', {}, 'windows')], [daemon('p', 'a'), daemon('q', 'w')])),
       {
@@ -139,7 +143,7 @@ await t.test('DaemonSet', async (t) => {
     t.end();
   });
 
-  await t.test('binds its pods by affinity', (t) => {
+  await t.test('pins its pods to their nodes by node affinity', (t) => {
     const template = templateForNode(daemonSet, 'a', 'h');
     t.equal(targetNodeOf({ ...pod('x'), ...(template.spec === undefined ? {} : { spec: template.spec }) }), 'a');
     t.ok(template.spec?.tolerations?.some(({ key }) => key === 'node.kubernetes.io/unreachable'));
@@ -161,7 +165,7 @@ await t.test('DaemonSet', async (t) => {
     t.strictSame(
       spec?.tolerations?.filter((each) => each.key === key),
       [{ key, operator: 'Exists', effect: 'NoExecute' }],
-      'it stays for good on a node that is not ready',
+      'the pod tolerates an unready node without a time limit',
     );
     t.strictSame(spec?.affinity?.nodeAffinity?.requiredDuringSchedulingIgnoredDuringExecution?.nodeSelectorTerms, [
       { matchFields: [{ key: 'metadata.name', operator: 'In', values: ['a'] }] },
@@ -170,7 +174,7 @@ await t.test('DaemonSet', async (t) => {
   });
 });
 
-await t.test('a kubelet that refuses its pods is asked less and less often', async (t) => {
+await t.test('pods that a kubelet rejects are recreated with backoff', async (t) => {
   await using running = await Running.start((context) => [new DaemonSetController(context)]);
   const { client, clock } = running;
   await client.create(nodes, { apiVersion: 'v1', kind: 'Node', metadata: { name: 'n' } });

@@ -175,11 +175,11 @@ await t.test('a change of the template is rolled out step by step, and back unde
   world.settle();
   world.change({ template: template('v2') });
   world.sync();
-  t.same(world.sizes, { v1: 3, v2: 1 }, 'one more, one less');
+  t.same(world.sizes, { v1: 3, v2: 1 }, 'one new pod is added and one old pod removed');
   world.sync();
   t.same(world.sizes, { v1: 3, v2: 2 });
   world.sync();
-  t.same(world.sizes, { v1: 3, v2: 2 }, 'new pods are not available yet: no old one goes');
+  t.same(world.sizes, { v1: 3, v2: 2 }, 'no old pod is removed until the new pods are available');
   world.settle();
   t.same(world.sizes, { v1: 0, v2: 4 });
   t.equal(world.revisionOf('v2'), '2');
@@ -190,13 +190,13 @@ await t.test('a change of the template is rolled out step by step, and back unde
   t.equal(
     world.replicaSets[0]?.metadata.annotations?.['deployment.kubernetes.io/revision-history'],
     '1',
-    'what it was before is noted',
+    'the earlier revision is recorded in revision-history',
   );
   t.equal(world.deployment.metadata.annotations?.['deployment.kubernetes.io/revision'], '3');
   t.end();
 });
 
-await t.test('a revision has 64 bits', (t) => {
+await t.test('revision numbers are 64-bit integers', (t) => {
   const REVISION = 'deployment.kubernetes.io/revision';
   const world = new World();
   const withRevision = (revision: string): void => {
@@ -215,12 +215,12 @@ await t.test('a revision has 64 bits', (t) => {
     withRevision(nonsense);
     world.change({ template: template(nonsense) });
     world.settle();
-    t.equal(world.revisionOf(nonsense), '1', 'what is no such number counts as none');
+    t.equal(world.revisionOf(nonsense), '1', 'an invalid revision counts as none');
   }
   t.end();
 });
 
-await t.test('a rollout keeps its limits at every step, whatever the pods do, and ends', (t) => {
+await t.test('a rollout respects maxSurge and maxUnavailable at every step, and completes', (t) => {
   const limit = fc.oneof(
     fc.integer({ min: 0, max: 4 }),
     fc.integer({ min: 0, max: 100 }).map((n) => `${n}%`),
@@ -276,7 +276,7 @@ await t.test('a rollout keeps its limits at every step, whatever the pods do, an
   t.end();
 });
 
-await t.test('unhealthy old pods go first: a broken rollout can be replaced', (t) => {
+await t.test('unhealthy old pods are removed first, so a broken rollout can be replaced', (t) => {
   const world = new World({
     replicas: 10,
     strategy: { type: 'RollingUpdate', rollingUpdate: { maxSurge: 3, maxUnavailable: 2 } },
@@ -299,7 +299,7 @@ await t.test('a rollout without progress exceeds its deadline', (t) => {
   world.run(() => 0);
   world.settle(() => 0);
   const { requeueAfterMs = 0 } = world.sync();
-  t.ok(requeueAfterMs > 50_000 && requeueAfterMs <= 61_000, `looks again in ${requeueAfterMs} ms`);
+  t.ok(requeueAfterMs > 50_000 && requeueAfterMs <= 61_000, `requeued after ${requeueAfterMs} ms`);
   world.nowMs += requeueAfterMs;
   t.equal(world.sync().requeueAfterMs, undefined);
   t.match(world.progressing(), {
@@ -334,13 +334,13 @@ await t.test('a paused Deployment is scaled but not rolled out', (t) => {
   t.match(world.progressing(), { status: 'Unknown', reason: 'DeploymentPaused' });
   world.change({ paused: false });
   const { requeueAfterMs } = world.sync();
-  t.not(requeueAfterMs, undefined, 'the deadline counts again');
+  t.not(requeueAfterMs, undefined, 'the progress deadline applies again after resuming');
   world.settle();
   t.same(world.sizes, { v1: 0, v2: 5 });
   t.end();
 });
 
-await t.test('scaling in the middle of a rollout is spread in proportion', (t) => {
+await t.test('scaling during a rollout is proportional', (t) => {
   const sized = (image: string, replicas: number): Stored<ReplicaSet> => ({
     apiVersion: 'apps/v1',
     kind: 'ReplicaSet',
@@ -367,7 +367,7 @@ await t.test('scaling in the middle of a rollout is spread in proportion', (t) =
   t.same(plan(15, 5, 8), { v1: 11, v2: 7 });
   t.same(plan(5, 5, 8), { v1: 5, v2: 3 });
   t.same(plan(0, 5, 8), { v1: 0, v2: 0 });
-  t.same(plan(15, 0, 8), { v1: 15 }, 'the only active one takes all');
+  t.same(plan(15, 0, 8), { v1: 15 }, 'the only active ReplicaSet gets all replicas');
   t.end();
 });
 
@@ -395,7 +395,7 @@ await t.test('a complete Deployment stays complete while a pod restarts, and wri
   t.end();
 });
 
-await t.test('a ReplicaSet that cannot create pods is told of', (t) => {
+await t.test("a ReplicaSet's ReplicaFailure condition is copied to its Deployment", (t) => {
   const world = new World();
   world.sync();
   const failing = { type: 'ReplicaFailure', status: 'True', reason: 'FailedCreate', message: 'quota' };
@@ -412,7 +412,7 @@ await t.test('a ReplicaSet that cannot create pods is told of', (t) => {
   t.end();
 });
 
-await t.test('templates are compared as the API means them', (t) => {
+await t.test('pod templates are compared semantically', (t) => {
   const one = template('v1');
   const other = { spec: { containers: [{ image: 'v1', name: 'c', env: [] }] }, metadata: { labels: { app: 'web' } } };
   t.ok(equalIgnoreHash(one, other), 'order and empty lists do not matter');

@@ -87,7 +87,7 @@ class Slices {
 
 const writes = ({ create, update, remove }: EndpointSlicePlan): number => create.length + update.length + remove.length;
 
-await t.test('Endpoints written by hand are mirrored, a slice for each subset and family', (t) => {
+await t.test('custom Endpoints are mirrored to one EndpointSlice for each subset and family', (t) => {
   const written = (subsets: NonNullable<Endpoints['subsets']>, metadata: object = {}): Stored<Endpoints> => ({
     apiVersion: 'v1',
     kind: 'Endpoints',
@@ -121,7 +121,7 @@ await t.test('Endpoints written by hand are mirrored, a slice for each subset an
     { addressType: 'IPv6', endpoints: [{ addresses: ['fd00::9'] }] },
   ]);
   const slices = create.map((each, i) => ({ ...each, metadata: { ...each.metadata, name: `db-${i}`, uid: `s${i}` } }));
-  t.equal(writes(planMirroring(before, slices, 1000)), 0, 'and left alone from then on');
+  t.equal(writes(planMirroring(before, slices, 1000)), 0, 'a second sync writes nothing');
 
   const moved = written([{ addresses: [{ ip: '10.0.0.7' }], ports: [{ port: 1 }] }], {
     annotations: { note: 'x', 'kubectl.kubernetes.io/last-applied-configuration': '{}' },
@@ -146,7 +146,7 @@ await t.test('Endpoints written by hand are mirrored, a slice for each subset an
   t.end();
 });
 
-await t.test('slices have the labels that the Service has now', (t) => {
+await t.test("EndpointSlices follow their Service's labels", (t) => {
   const slices = new Slices();
   const labelled = (labels: Record<string, string>): Stored<Service> => ({
     ...service(),
@@ -164,17 +164,20 @@ await t.test('slices have the labels that the Service has now', (t) => {
   t.end();
 });
 
-await t.test('a pod that fails its probe while it terminates does not serve any more', (t) => {
+await t.test('a terminating pod that fails its readiness probe is no longer serving', (t) => {
   const slices = new Slices();
   slices.sync([pod('1', { deleting: true })]);
   t.match(slices.slices[0]?.endpoints, [{ conditions: { ready: false, serving: true, terminating: true } }]);
   slices.sync([pod('1', { deleting: true, ready: false })]);
   t.match(slices.slices[0]?.endpoints, [{ conditions: { ready: false, serving: false, terminating: true } }]);
-  t.ok(endpointChanged(pod('1', { deleting: true, ready: false }), pod('1', { deleting: true })), 'it is looked at');
+  t.ok(
+    endpointChanged(pod('1', { deleting: true, ready: false }), pod('1', { deleting: true })),
+    'the readiness change triggers a sync',
+  );
   t.end();
 });
 
-await t.test('trafficDistribution gives endpoints that are ready a hint', (t) => {
+await t.test('trafficDistribution gives ready endpoints a hint', (t) => {
   const zone = { forZones: [{ name: 'z1' }] };
   for (const [trafficDistribution, hints] of [
     ['PreferClose', zone],
@@ -190,12 +193,12 @@ await t.test('trafficDistribution gives endpoints that are ready a hint', (t) =>
     const found = (slices.slices[0]?.endpoints ?? []).map((each) => each.hints);
     t.same(found, [hints, undefined], trafficDistribution);
     slices.sync(pods);
-    t.same(slices.slices[0]?.endpoints?.[0]?.hints, undefined, 'and takes it back');
+    t.same(slices.slices[0]?.endpoints?.[0]?.hints, undefined, 'the hint is removed with trafficDistribution');
   }
   t.end();
 });
 
-await t.test('an endpoint tells of its pod, its node and its conditions', (t) => {
+await t.test("an endpoint has its pod's reference, node and conditions", (t) => {
   const slices = new Slices();
   slices.sync([
     pod('1'),
@@ -278,7 +281,7 @@ await t.test('a Service without pods has one empty slice', (t) => {
   t.end();
 });
 
-await t.test('changes are written with as few slices as may be', (t) => {
+await t.test('a change writes as few EndpointSlices as possible', (t) => {
   const slices = new Slices();
   const pods = Array.from({ length: 250 }, (_, i) => pod(String(i)));
   slices.sync(pods);
@@ -286,24 +289,28 @@ await t.test('changes are written with as few slices as may be', (t) => {
     slices.addresses.map(({ length }) => length),
     [100, 100, 50],
   );
-  t.equal(writes(slices.sync(pods)), 0, 'nothing has changed');
-  t.equal(writes(slices.sync([...pods.slice(0, 249), pod('249', { ready: false })])), 1, 'one endpoint, one slice');
+  t.equal(writes(slices.sync(pods)), 0, 'nothing is written without a change');
+  t.equal(
+    writes(slices.sync([...pods.slice(0, 249), pod('249', { ready: false })])),
+    1,
+    'one changed endpoint writes one slice',
+  );
   const more = [...pods, ...Array.from({ length: 10 }, (_, i) => pod(String(1000 + i)))];
   slices.sync(pods);
-  t.equal(writes(slices.sync(more)), 1, 'new endpoints go where there is room');
+  t.equal(writes(slices.sync(more)), 1, 'new endpoints fill existing slices');
   t.same(
     slices.addresses.map(({ length }) => length),
     [100, 100, 60],
   );
   const headless = service({ clusterIP: 'None' });
-  t.equal(writes(slices.sync(more, { service: headless })), 3, 'labels');
+  t.equal(writes(slices.sync(more, { service: headless })), 3, 'a label change writes every slice');
   t.equal(slices.slices[0]?.metadata.labels?.['service.kubernetes.io/headless'], '');
   slices.sync(more);
   t.notOk('service.kubernetes.io/headless' in (slices.slices[0]?.metadata.labels ?? {}));
   t.end();
 });
 
-await t.test('whatever comes and goes, slices hold each endpoint exactly once and are never too full', (t) => {
+await t.test('after any pod changes, slices hold each endpoint exactly once and respect their size limit', (t) => {
   fc.assert(
     fc.property(fc.array(fc.uniqueArray(fc.nat({ max: 40 }), { maxLength: 40 }), { maxLength: 15 }), (steps) => {
       const slices = new Slices();
@@ -332,11 +339,11 @@ await t.test('a dual-stack Service has slices of both families', (t) => {
   slices.sync([dual], { service: service({ ipFamilies: ['IPv4', 'IPv6'] }) });
   t.same(slices.addresses, [['10.1.0.1'], ['fd00::1']]);
   slices.sync([dual]);
-  t.same(slices.addresses, [['10.1.0.1']], 'and only of one when it is so no longer');
+  t.same(slices.addresses, [['10.1.0.1']], 'the slices of a removed family are deleted');
   t.end();
 });
 
-await t.test('endpoints say which change they were written for first', (t) => {
+await t.test('the last-change trigger time is that of the earliest new change', (t) => {
   const times = new TriggerTimes();
   const web = service();
   web.metadata.creationTimestamp = '2026-01-01T00:00:01Z';
@@ -345,16 +352,16 @@ await t.test('endpoints say which change they were written for first', (t) => {
     status: { conditions: [{ type: 'Ready', status: 'True', lastTransitionTime }] },
   });
   const [a, b, c] = [since('a', '2026-01-01T00:00:05Z'), since('b', '2026-01-01T00:00:07Z'), since('c', '')];
-  t.equal(times.next(web, [a]), '2026-01-01T00:00:01Z', 'a new Service');
+  t.equal(times.next(web, [a]), '2026-01-01T00:00:01Z', 'a new Service uses its creation time');
   t.equal(times.next(web, [a, b, since('a2', '2026-01-01T00:00:09Z')]), '2026-01-01T00:00:07Z');
-  t.equal(times.next(web, [a, c]), undefined, 'nothing that has a time');
+  t.equal(times.next(web, [a, c]), undefined, 'a change without a timestamp gives no trigger time');
   t.strictSame(withTriggerTime({ [wellKnownAnnotations.lastChangeTriggerTime]: 'before', x: 'y' }, undefined), {
     x: 'y',
   });
   t.end();
 });
 
-await t.test('the tracker tells a cache that is behind from one that is not', (t) => {
+await t.test('the EndpointSlice tracker detects a stale cache', (t) => {
   const tracker = new SliceTracker();
   const slice = (uid: string, generation: number): Stored<EndpointSlice> => ({
     apiVersion: 'discovery.k8s.io/v1',
@@ -366,7 +373,7 @@ await t.test('the tracker tells a cache that is behind from one that is not', (t
   tracker.written('default/web', slice('a', 2));
   t.ok(tracker.isStale('default/web', []));
   t.ok(tracker.isStale('default/web', [slice('a', 1)]));
-  t.notOk(tracker.observed('default/web', slice('a', 1)), 'the version before');
+  t.notOk(tracker.observed('default/web', slice('a', 1)), 'an older generation does not trigger a sync');
   t.ok(tracker.observed('default/web', slice('a', 2)));
   t.notOk(tracker.isStale('default/web', [slice('a', 2)]));
   tracker.deleting('default/web', 'a');
@@ -375,7 +382,7 @@ await t.test('the tracker tells a cache that is behind from one that is not', (t
   t.end();
 });
 
-await t.test('Endpoints group addresses by ports, ready apart from not ready', (t) => {
+await t.test('Endpoints group addresses by ports, and separate ready from unready ones', (t) => {
   const plan = planEndpoints(
     service(),
     [pod('1'), pod('2', { ready: false }), pod('3', { deleting: true }), pod('4', { port: 9090 })],
@@ -404,6 +411,6 @@ await t.test('Endpoints group addresses by ports, ready apart from not ready', (
   t.match(truncated, {
     endpoints: { metadata: { annotations: { 'endpoints.kubernetes.io/over-capacity': 'truncated' } } },
   });
-  t.notOk(JSON.stringify(truncated).includes('notReadyAddresses'), 'those that are not ready are left out first');
+  t.notOk(JSON.stringify(truncated).includes('notReadyAddresses'), 'truncation drops unready addresses first');
   return t.end();
 });

@@ -44,8 +44,8 @@ const names = ({ attemptToDelete, attemptToOrphan }: GraphChanges): { del: strin
 const nothing = { del: [], orphan: [] };
 const deletionTimestamp = '2026-01-01T00:00:00Z';
 
-await t.test('the graph', async (t) => {
-  await t.test('asks for owners that were never seen, whatever the order', (t) => {
+await t.test('the ownership graph', async (t) => {
+  await t.test('adds a virtual node for an unseen owner, and queues it for verification', (t) => {
     const graph = new ObjectGraph();
     t.same(observe(graph, 'pod', { ownerReferences: [owner('rs')] }), { del: ['rs'], orphan: [] });
     t.match(graph.get('rs'), {
@@ -57,11 +57,11 @@ await t.test('the graph', async (t) => {
     });
     t.same(observe(graph, 'rs', {}, replicaSets), nothing);
     t.equal(graph.get('rs')?.virtual, false);
-    t.equal(graph.get('rs')?.dependents.size, 1, 'its dependents are known');
+    t.equal(graph.get('rs')?.dependents.size, 1, 'the owner keeps its dependents once it is observed');
     t.end();
   });
 
-  await t.test('gives the dependents of what is gone', (t) => {
+  await t.test('queues the dependents of a deleted owner', (t) => {
     const graph = new ObjectGraph();
     observe(graph, 'rs', {}, replicaSets);
     observe(graph, 'a', { ownerReferences: [owner('rs')] });
@@ -82,27 +82,31 @@ await t.test('the graph', async (t) => {
     t.end();
   });
 
-  await t.test('foreground: dependents first, then the owner', (t) => {
+  await t.test('foreground deletion queues the dependents, then the owner', (t) => {
     const graph = new ObjectGraph();
     observe(graph, 'rs', {}, replicaSets);
     observe(graph, 'a', { ownerReferences: [owner('rs', true)] });
     observe(graph, 'b', { ownerReferences: [owner('rs')] });
     const going = { deletionTimestamp, finalizers: ['foregroundDeletion'] };
     t.same(observe(graph, 'rs', going, replicaSets), { del: ['a', 'b', 'rs'], orphan: [] });
-    t.same(observe(graph, 'rs', going, replicaSets), nothing, 'once');
+    t.same(observe(graph, 'rs', going, replicaSets), nothing, 'a repeated event queues nothing');
     const node = graph.get('rs');
     t.same(node === undefined ? [] : blockingDependents(node).map(({ uid }) => uid), ['a']);
     t.same(
       observe(graph, 'c', { ownerReferences: [owner('rs', true)] }),
       { del: ['c'], orphan: [] },
-      'a late one goes too',
+      'a dependent that appears later is deleted too',
     );
-    t.same(observe(graph, 'c', { ownerReferences: [owner('rs')] }), { del: ['rs'], orphan: [] }, 'it blocks no more');
+    t.same(
+      observe(graph, 'c', { ownerReferences: [owner('rs')] }),
+      { del: ['rs'], orphan: [] },
+      'the owner is queued when a dependent stops blocking it',
+    );
     t.same(names(graph.remove('a')), { del: ['rs'], orphan: [] });
     t.end();
   });
 
-  await t.test('orphan: once', (t) => {
+  await t.test('orphan deletion queues the owner once', (t) => {
     const graph = new ObjectGraph();
     observe(graph, 'rs', { finalizers: ['orphan'] }, replicaSets);
     const going = { deletionTimestamp, finalizers: ['orphan'] };
@@ -112,11 +116,11 @@ await t.test('the graph', async (t) => {
   });
 });
 
-await t.test('a uid that is given to another name, kind or namespace', async (t) => {
+await t.test('an owner reference whose UID belongs to another name, kind or namespace', async (t) => {
   const metadata = (name: string, reference: OwnerReference): ObjectMeta => ({ name, ownerReferences: [reference] });
   const misnamed = { ...owner('rs'), name: 'other' };
 
-  await t.test('is asked for, whichever is seen first', (t) => {
+  await t.test('is verified, whichever object is observed first', (t) => {
     const graph = new ObjectGraph();
     observe(graph, 'rs', {}, replicaSets);
     t.same(observe(graph, 'good', metadata('good', owner('rs'))).del, []);
@@ -128,20 +132,20 @@ await t.test('a uid that is given to another name, kind or namespace', async (t)
     t.end();
   });
 
-  await t.test('takes only those along that mean what is gone', (t) => {
+  await t.test('deletes only the dependents that refer to the absent identity', (t) => {
     const graph = new ObjectGraph();
     observe(graph, 'bad', metadata('bad', misnamed));
     observe(graph, 'good', metadata('good', owner('rs')));
     const asked = { uid: 'rs', apiVersion: 'apps/v1', kind: 'ReplicaSet', namespace: 'default', name: 'other' };
-    t.same(names(graph.absent(asked)).del, ['bad', 'rs'], 'and the other name is asked for');
+    t.same(names(graph.absent(asked)).del, ['bad', 'rs'], 'the other identity is queued for verification');
     t.match(graph.get('rs'), { name: 'rs', virtual: true });
     observe(graph, 'rs', {}, replicaSets);
-    t.same(names(graph.absent(asked)).del, [], 'what lives stays');
+    t.same(names(graph.absent(asked)).del, [], 'an observed owner stays');
     t.same(names(graph.remove('rs')).del, ['good']);
     t.end();
   });
 
-  await t.test('in another namespace is told', (t) => {
+  await t.test('is reported if it crosses namespaces', (t) => {
     const graph = new ObjectGraph();
     observe(graph, 'rs', {}, replicaSets);
     const resource = namespaces;
@@ -287,7 +291,7 @@ await t.test('the garbage collector', async (t) => {
   });
 });
 
-await t.test('what becomes of a dependent', (t) => {
+await t.test('a dependent is kept, patched or deleted according to the states of its owners', (t) => {
   const node = (dependents: readonly Partial<GraphNode>[] = []): GraphNode =>
     ({ uid: 'a', dependents: new Set(dependents) }) as unknown as GraphNode;
   const [x, y] = [owner('x', true), owner('y')];
@@ -308,7 +312,7 @@ await t.test('what becomes of a dependent', (t) => {
   t.same(
     planDependent(node(), { ownerReferences: [x] }, states({ x: 'waiting' })),
     background,
-    'nothing depends on it',
+    'a dependent without dependents is deleted in the background',
   );
   t.match(planDependent(node(), { ownerReferences: [x], finalizers: ['orphan'] }, states({ x: 'dangling' })), {
     propagationPolicy: 'Orphan',
@@ -316,17 +320,17 @@ await t.test('what becomes of a dependent', (t) => {
   t.match(
     planDependent(node([{ deletingDependents: false }]), { ownerReferences: [x] }, states({ x: 'waiting' })),
     { propagationPolicy: 'Foreground', unblock: undefined },
-    'its own dependents go before it',
+    'a dependent with dependents is deleted in the foreground',
   );
   t.match(
     planDependent(node([{ deletingDependents: true }]), { ownerReferences: [x] }, states({ x: 'waiting' })),
     { propagationPolicy: 'Foreground', unblock: [{ uid: 'x', blockOwnerDeletion: false }] },
-    'a circle is broken',
+    'a cycle is broken by unblocking the owner references',
   );
   t.end();
 });
 
-await t.test('references name their owner', (t) => {
+await t.test("a controller reference has its owner's API version, kind, name and UID", (t) => {
   t.match(newControllerRef({ metadata: { name: 'd', uid: 'u' } }, deployments), {
     apiVersion: 'apps/v1',
     kind: 'Deployment',

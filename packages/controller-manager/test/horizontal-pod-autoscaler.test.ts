@@ -58,28 +58,41 @@ function observe(facts: readonly Fact[]): { readonly pods: readonly Stored<Pod>[
   return { pods: all, metrics };
 }
 
-await t.test('how many pods a share of their requests asks for', (t) => {
-  const cases: readonly [what: string, facts: readonly Fact[], percent: number, replicas: number, current: number][] = [
-    ['all above', [{ cpu: 300 }, { cpu: 500 }, { cpu: 700 }], 30, 5, 50],
-    ['all below', [{ cpu: 100 }, { cpu: 300 }, { cpu: 500 }, { cpu: 250 }, { cpu: 250 }], 50, 3, 28],
-    ['within the tolerance', [{ cpu: 1010 }, { cpu: 1030 }, { cpu: 1020 }], 100, 3, 102],
-    ['one that starts counts as idle', [{ cpu: 100, ready: false, age: 60 }, { cpu: 500 }, { cpu: 700 }], 30, 4, 60],
-    ['one that is hot but young', [{ cpu: 3000, age: 20, readySince: 5 }, { cpu: 500 }], 50, 2, 50],
+await t.test("a utilization target gives the replica count from the pods' usage and requests", (t) => {
+  const cases: readonly [title: string, facts: readonly Fact[], percent: number, replicas: number, current: number][] =
     [
-      'one that was ready and is not any more counts',
-      [{ cpu: 1000, ready: false, readySince: 10 }, { cpu: 1000 }],
-      50,
-      4,
-      100,
-    ],
-    ['pending pods count as idle', [{ phase: 'Pending' }, { cpu: 900 }], 30, 3, 90],
-    ['failed pods do not count', [{ phase: 'Failed', cpu: 900 }, { cpu: 600 }], 30, 2, 60],
-    ['missing ones count as idle on the way up', [{}, { cpu: 1000 }], 50, 2, 100],
-    ['and as busy on the way down', [{}, { cpu: 100 }, { cpu: 100 }, { cpu: 100 }], 50, 3, 10],
-  ];
-  for (const [what, facts, percent, replicas, current] of cases) {
+      ['all pods above the target', [{ cpu: 300 }, { cpu: 500 }, { cpu: 700 }], 30, 5, 50],
+      ['all pods below the target', [{ cpu: 100 }, { cpu: 300 }, { cpu: 500 }, { cpu: 250 }, { cpu: 250 }], 50, 3, 28],
+      ['within the tolerance', [{ cpu: 1010 }, { cpu: 1030 }, { cpu: 1020 }], 100, 3, 102],
+      ['a starting pod counts as idle', [{ cpu: 100, ready: false, age: 60 }, { cpu: 500 }, { cpu: 700 }], 30, 4, 60],
+      [
+        'the CPU spike of a pod that has just started is ignored',
+        [{ cpu: 3000, age: 20, readySince: 5 }, { cpu: 500 }],
+        50,
+        2,
+        50,
+      ],
+      [
+        'a pod that has become unready counts',
+        [{ cpu: 1000, ready: false, readySince: 10 }, { cpu: 1000 }],
+        50,
+        4,
+        100,
+      ],
+      ['pending pods count as idle', [{ phase: 'Pending' }, { cpu: 900 }], 30, 3, 90],
+      ['failed pods do not count', [{ phase: 'Failed', cpu: 900 }, { cpu: 600 }], 30, 2, 60],
+      ['pods without metrics count as idle when scaling up', [{}, { cpu: 1000 }], 50, 2, 100],
+      [
+        'pods without metrics count as busy when scaling down',
+        [{}, { cpu: 100 }, { cpu: 100 }, { cpu: 100 }],
+        50,
+        3,
+        10,
+      ],
+    ];
+  for (const [title, facts, percent, replicas, current] of cases) {
     const input = { ...observe(facts), currentReplicas: facts.length };
-    t.match(replicasForUtilization(input, { percent, resource: 'cpu' }, options), { replicas, current }, what);
+    t.match(replicasForUtilization(input, { percent, resource: 'cpu' }, options), { replicas, current }, title);
   }
   const none = { ...observe([{ cpu: 1 }]), currentReplicas: 1 };
   t.throws(() => replicasForUtilization(none, { percent: 50, resource: 'memory' }, options), {
@@ -93,11 +106,11 @@ await t.test('how many pods a share of their requests asks for', (t) => {
   const whole = { ...alone, spec: { ...alone.spec, resources: { requests: { cpu: '2' } } } };
   const busy = { ...observe([{ cpu: 1800 }]), currentReplicas: 1, pods: [whole] };
   const share = replicasForUtilization(busy, { percent: 30, resource: 'cpu' }, options);
-  t.match(share, { replicas: 3, current: 90 }, 'what a pod requests as a whole counts');
+  t.match(share, { replicas: 3, current: 90 }, 'pod-level requests count');
   t.end();
 });
 
-await t.test('other targets: an average, a total, a share', (t) => {
+await t.test('average, total and per-pod value targets give their replica counts', (t) => {
   const input = { ...observe([{ cpu: 20_000 }, { cpu: 10_000 }, { cpu: 30_000 }]), currentReplicas: 3 };
   t.match(replicasForAverage(input, { average: 15_000 }, options), { replicas: 4, current: 20_000 });
   t.match(replicasForTotal(input, { value: 20_000, target: 15_000 }, options), { replicas: 4 });
@@ -107,7 +120,7 @@ await t.test('other targets: an average, a total, a share', (t) => {
   t.end();
 });
 
-await t.test('a target is scaled as fast as its behavior allows', (t) => {
+await t.test('the scaling behavior limits the rate of change', (t) => {
   const start = (...recommendations: readonly [secondsAgo: number, replicas: number][]): History => ({
     recommendations: recommendations.map(([ago, replicas]) => ({ at: nowMs - ago * 1000, replicas })),
     ups: [],
@@ -118,7 +131,7 @@ await t.test('a target is scaled as fast as its behavior allows', (t) => {
     scaleDown: { stabilizationWindowSeconds: 0, policies: [{ type: 'Pods', value: 2, periodSeconds: 60 }] },
   };
   const cases: readonly [
-    what: string,
+    title: string,
     from: number,
     request: number,
     behavior: Behavior | undefined,
@@ -128,15 +141,23 @@ await t.test('a target is scaled as fast as its behavior allows', (t) => {
   ][] = [
     ['up', 3, 5, undefined, start(), 5, ['ReadyForNewScale', 'DesiredWithinRange']],
     ['at most twice as many', 3, 9, undefined, start(), 6, ['ReadyForNewScale', 'ScaleUpLimit']],
-    ['but four at once', 1, 9, undefined, start(), 4, ['ReadyForNewScale', 'ScaleUpLimit']],
+    ['scaling up to four is always allowed', 1, 9, undefined, start(), 4, ['ReadyForNewScale', 'ScaleUpLimit']],
     ['at most maxReplicas', 8, 12, undefined, start(), 10, ['ReadyForNewScale', 'TooManyReplicas']],
     ['down after five minutes', 5, 2, undefined, start([301, 5]), 2, ['ReadyForNewScale', 'DesiredWithinRange']],
-    ['not before', 5, 2, undefined, start([290, 4]), 4, ['ScaleDownStabilized', 'DesiredWithinRange']],
-    ['at least minReplicas', 5, 0, undefined, start(), 1, ['ReadyForNewScale', 'TooFewReplicas']],
-    ['up once it was asked for a minute', 2, 6, fast, start([50, 3]), 3, ['ScaleUpStabilized', 'DesiredWithinRange']],
-    ['two pods a minute fewer', 8, 1, fast, start(), 6, ['ReadyForNewScale', 'ScaleDownLimit']],
     [
-      'none after two',
+      'no scale-down within five minutes',
+      5,
+      2,
+      undefined,
+      start([290, 4]),
+      4,
+      ['ScaleDownStabilized', 'DesiredWithinRange'],
+    ],
+    ['at least minReplicas', 5, 0, undefined, start(), 1, ['ReadyForNewScale', 'TooFewReplicas']],
+    ['scale-up is stabilized for a minute', 2, 6, fast, start([50, 3]), 3, ['ScaleUpStabilized', 'DesiredWithinRange']],
+    ['scale-down is limited to two pods a minute', 8, 1, fast, start(), 6, ['ReadyForNewScale', 'ScaleDownLimit']],
+    [
+      'the scale-down limit is used up',
       6,
       1,
       fast,
@@ -144,12 +165,20 @@ await t.test('a target is scaled as fast as its behavior allows', (t) => {
       6,
       ['ReadyForNewScale', 'ScaleDownLimit'],
     ],
-    ['switched off', 2, 6, { scaleUp: { selectPolicy: 'Disabled' } }, start(), 2, ['ReadyForNewScale', 'ScaleUpLimit']],
+    [
+      'scale-up is disabled',
+      2,
+      6,
+      { scaleUp: { selectPolicy: 'Disabled' } },
+      start(),
+      2,
+      ['ReadyForNewScale', 'ScaleUpLimit'],
+    ],
   ];
-  for (const [what, currentReplicas, desiredReplicas, behavior, history, to, reasons] of cases) {
+  for (const [title, currentReplicas, desiredReplicas, behavior, history, to, reasons] of cases) {
     const request = { currentReplicas, desiredReplicas, minReplicas: 1, maxReplicas: 10 };
     const { replicas, conditions } = decide(request, behavior, history, { nowMs, downscaleStabilizationMs: 300_000 });
-    t.same({ replicas, reasons: conditions.map(({ reason }) => reason) }, { replicas: to, reasons }, what);
+    t.same({ replicas, reasons: conditions.map(({ reason }) => reason) }, { replicas: to, reasons }, title);
   }
   const request = { currentReplicas: 4, desiredReplicas: 8, minReplicas: 1, maxReplicas: 10 };
   t.equal(decide(request, undefined, start(), { nowMs, downscaleStabilizationMs: 0 }).replicas, 8, 'no stabilization');
@@ -159,10 +188,10 @@ await t.test('a target is scaled as fast as its behavior allows', (t) => {
 /** As many as there may be: the fake server makes none. */
 const PODS = 10;
 
-/** A Deployment's size, and what its pods use. */
+/** A Deployment's size, and its pods' CPU usage. */
 class Load {
   replicas = 1;
-  /** Thousandths of a core of each pod; undefined: nobody serves metrics. */
+  /** Millicores per pod; undefined if the metrics API is unavailable. */
   cpu: number | undefined = 200;
 
   readonly answer: FakeReactor = ({ method, path, body }, response) => {
@@ -183,7 +212,7 @@ class Load {
       return json({ metadata: { name: 'web' }, spec: { replicas }, status: { replicas, selector: 'app=web' } });
     }
     if (!path.startsWith('/apis/metrics.k8s.io/')) return false;
-    if (this.cpu === undefined) return json({ kind: 'Status', code: 503, message: 'nobody is there' }, 503);
+    if (this.cpu === undefined) return json({ kind: 'Status', code: 503, message: 'service unavailable' }, 503);
     const containers = [{ name: 'c', usage: { cpu: `${this.cpu}m`, memory: '1Mi' } }];
     const timestamp = '2026-01-01T00:00:00Z';
     const item = (name: string) => ({ metadata: { name }, timestamp, window: '15.0s', containers });
@@ -229,7 +258,7 @@ async function startWith(
   return running;
 }
 
-await t.test('a Deployment follows its load, and stays where the metrics are gone', async (t) => {
+await t.test('a Deployment is scaled with its load, and keeps its size without metrics', async (t) => {
   const load = new Load();
   await using running = await startWith(load);
   const { client } = running;
@@ -256,7 +285,7 @@ await t.test('a Deployment follows its load, and stays where the metrics are gon
   load.cpu = 10;
   const before = load.replicas;
   await running.clock.advance(120_000);
-  t.ok(load.replicas >= before, 'not before the load was low for a while');
+  t.ok(load.replicas >= before, 'no scale-down within the stabilization window');
   await running.clock.advance(300_000);
   t.equal(load.replicas, 2);
   const { spec } = await client.get(horizontalPodAutoscalers, 'web', { namespace });
@@ -269,7 +298,7 @@ await t.test('a Deployment follows its load, and stays where the metrics are gon
   await running.advanceUntil(async () => (await running.reasons('rival')).includes('AmbiguousSelector'));
   load.cpu = 200;
   await running.clock.advance(60_000);
-  t.equal(load.replicas, 2, 'two that count the same pods leave them alone');
+  t.equal(load.replicas, 2, 'two autoscalers that select the same pods do not scale');
   const { conditions } = (await status()) ?? {};
   t.match(
     conditions?.find(({ type }) => type === 'ScalingActive')?.message,
@@ -290,7 +319,7 @@ await t.test('the initial size leaves the stabilization window, also while metri
   t.ok(clock.now() - foundMs < 400_000);
 });
 
-await t.test('pods that minReplicas asked for count as added', async (t) => {
+await t.test('pods that are added to reach minReplicas count toward the scale-up limit', async (t) => {
   const load = new Load();
   const policies = [{ type: 'Pods', value: 4, periodSeconds: 600 }];
   await using running = await startWith(load, { minReplicas: 3, behavior: { scaleUp: { policies } } });

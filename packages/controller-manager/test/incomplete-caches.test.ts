@@ -43,9 +43,9 @@ async function untilRetried(running: Running, failing: string): Promise<void> {
   await running.advanceUntil(() => count() >= before + 3);
 }
 
-for (const [what, failing] of Object.entries(failures)) {
+for (const [request, failing] of Object.entries(failures)) {
   await t.test(
-    `a dependent of a new custom resource is orphaned, not deleted, although its ${what} fails at first`,
+    `a dependent of a new custom resource is orphaned, not deleted, although its ${request} fails at first`,
     async (t) => {
       await using running = await Running.start(
         (context) => [new GarbageCollector(context)],
@@ -69,7 +69,7 @@ for (const [what, failing] of Object.entries(failures)) {
   );
 
   await t.test(
-    `a quota keeps its usage while the ${what} of a counted resource fails, and other quotas are served`,
+    `a quota keeps its usage while the ${request} of a counted resource fails, and other quotas are served`,
     async (t) => {
       await using running = await Running.start((context) => [new ResourceQuotaController(context)]);
       const repair = serveWidgets(running.server, failing);

@@ -122,7 +122,7 @@ await t.test('no work is done twice when the answer to the creation of a pod is 
   t.equal((await running.pods()).length, 1);
 });
 
-await t.test('a suspended Job fails no pod, and goes on when it is resumed', async (t) => {
+await t.test('a suspended Job counts no pod as failed, and continues when it is resumed', async (t) => {
   await using world = await JobWorld.start({ completions: 7, parallelism: 7, backoffLimit: 6 });
   const { running } = world;
   const before = await world.untilActive(7);
@@ -139,7 +139,7 @@ await t.test('a suspended Job fails no pod, and goes on when it is resumed', asy
   );
   t.equal(resumed.failed, undefined);
   t.equal(suspended.startTime, undefined, 'suspending clears the start time');
-  t.type(resumed.startTime, 'string', 'its deadline starts anew');
+  t.type(resumed.startTime, 'string', 'resuming resets the active deadline');
   t.ok((await running.reasons('j')).includes('Resumed'));
   t.ok((await running.reasons('j')).includes('Suspended'));
 });
@@ -165,7 +165,7 @@ await t.test('orphaned pods lose the tracking finalizer', async (t) => {
   await using world = await JobWorld.start({ completions: 1, parallelism: 1 });
   const { running } = world;
   const [pod] = await world.untilActive(1);
-  // What the garbage collector does when a Job is deleted and its pods are to stay.
+  // Orphans the pods, as the garbage collector does when a Job is deleted without cascading.
   await running.client.delete(jobs, 'j', { namespace });
   await running.client.patch(
     pods,
@@ -331,7 +331,7 @@ await t.test('a Job with another managedBy is ignored', async (t) => {
   );
 });
 
-await t.test('the backoff ends with a success', (t) => {
+await t.test('a succeeded pod resets the backoff', (t) => {
   const ended = (seconds: number): Pod => ({
     apiVersion: 'v1',
     kind: 'Pod',
@@ -358,7 +358,7 @@ await t.test('the backoff ends with a success', (t) => {
   t.end();
 });
 
-await t.test('rules of policies', (t) => {
+await t.test('the rules of pod failure and success policies match pods and indexes', (t) => {
   const failed = (status: Pod['status']): Pod => ({
     apiVersion: 'v1',
     kind: 'Pod',
@@ -382,7 +382,7 @@ await t.test('rules of policies', (t) => {
   t.end();
 });
 
-await t.test('indexes as text', (t) => {
+await t.test('completion indexes are parsed and formatted as ranges', (t) => {
   for (const [text, indexes] of [
     ['', []],
     ['1', [1]],
@@ -396,7 +396,7 @@ await t.test('indexes as text', (t) => {
       indexes,
     );
   }
-  t.equal(parseIndexes('0-4,7', 3).toString(), '0-2', 'those that the Job still has');
+  t.equal(parseIndexes('0-4,7', 3).toString(), '0-2', 'indexes beyond completions are dropped');
   const vast = parseIndexes('0-1999999998', 2 ** 31 - 1).union(IndexSet.of([5, 1_999_999_999]));
   t.strictSame([vast.size, vast.nextAbsent(0), vast.toString()], [2e9, 2e9, '0-1999999999'], 'a range is not expanded');
   t.end();

@@ -10,7 +10,7 @@ const template = { metadata: { labels }, spec: { containers: [{ name: 'c', image
 
 // The second name has a dot wherever it is cut.
 for (const name of ['d'.repeat(253), `${'d.'.repeat(126)}d`, `d${'d.'.repeat(125)}d`])
-  await t.test(`names derived from ${name.slice(0, 4)}… of ${name.length} characters`, async (t) => {
+  await t.test(`names derived from ${name.slice(0, 4)}… of ${name.length} characters are valid`, async (t) => {
     const metadata = { name, namespace: 'default', uid: 'u', generation: 1 };
     const deployment: Stored<Deployment> = {
       apiVersion: 'apps/v1',

@@ -38,31 +38,34 @@ const cases: readonly (readonly [Resource, (context: ControllerContext) => Contr
 
 const runs = cases.flatMap((each) => [1, 1.5].map((earlyMs) => [...each, earlyMs] as const));
 for (const [resource, make, field, earlyMs] of runs)
-  await t.test(`${resource.kind}, timers ${earlyMs} ms early`, async (t) => {
-    await using running = await Running.start((context) => [make(context)], {}, undefined, new HastyClock(earlyMs));
-    const { client } = running;
-    const namespace = 'default';
-    await client.create(nodes, { apiVersion: 'v1', kind: 'Node', metadata: { name: 'n' } });
-    const owner = {
-      apiVersion: `${resource.group}/${resource.version}`,
-      kind: resource.kind,
-      metadata: { name: 'a', namespace },
-      spec: {
-        ...(resource === daemonSets ? {} : { replicas: 1 }),
-        minReadySeconds: 1,
-        selector: { matchLabels: { app: 'a' } },
-        template: { metadata: { labels: { app: 'a' } }, spec: { containers: [{ name: 'c', image: 'i' }] } },
-      },
-    };
-    await client.create(resource, owner);
-    await settle();
-    const [pod] = await running.pods();
-    assert(pod !== undefined);
-    const lastTransitionTime = new Date(running.clock.now()).toISOString();
-    await running.report(pod, {
-      phase: 'Running',
-      conditions: [{ type: 'Ready', status: 'True', lastTransitionTime }],
-    });
-    await running.clock.advance(3000);
-    t.match(await client.get(resource, 'a', { namespace }), { status: { [field]: 1 } });
-  });
+  await t.test(
+    `a ${resource.kind} counts pods as available after minReadySeconds, with timers ${earlyMs} ms early`,
+    async (t) => {
+      await using running = await Running.start((context) => [make(context)], {}, undefined, new HastyClock(earlyMs));
+      const { client } = running;
+      const namespace = 'default';
+      await client.create(nodes, { apiVersion: 'v1', kind: 'Node', metadata: { name: 'n' } });
+      const owner = {
+        apiVersion: `${resource.group}/${resource.version}`,
+        kind: resource.kind,
+        metadata: { name: 'a', namespace },
+        spec: {
+          ...(resource === daemonSets ? {} : { replicas: 1 }),
+          minReadySeconds: 1,
+          selector: { matchLabels: { app: 'a' } },
+          template: { metadata: { labels: { app: 'a' } }, spec: { containers: [{ name: 'c', image: 'i' }] } },
+        },
+      };
+      await client.create(resource, owner);
+      await settle();
+      const [pod] = await running.pods();
+      assert(pod !== undefined);
+      const lastTransitionTime = new Date(running.clock.now()).toISOString();
+      await running.report(pod, {
+        phase: 'Running',
+        conditions: [{ type: 'Ready', status: 'True', lastTransitionTime }],
+      });
+      await running.clock.advance(3000);
+      t.match(await client.get(resource, 'a', { namespace }), { status: { [field]: 1 } });
+    },
+  );

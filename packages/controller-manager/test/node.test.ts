@@ -49,11 +49,11 @@ function node(
   };
 }
 
-await t.test('a silent node is told of after its grace period', (t) => {
+await t.test('a node without heartbeats becomes Unknown after the grace period', (t) => {
   const ready = node('n', 'True');
   const options = { graceMs: 50_000, startupGraceMs: 60_000, now };
   const health = observeHealth(undefined, ready, 't1', 1000);
-  t.equal(observeHealth(health, ready, 't1', 5000), health, 'nothing was heard');
+  t.equal(observeHealth(health, ready, 't1', 5000), health, 'no heartbeat leaves the health record unchanged');
   t.same(observeHealth(health, ready, 't2', 5000).probedMs, 5000, 'the Lease was renewed');
   t.equal(planConditions(ready, health, { ...options, nowMs: 51_000 }), undefined);
   const silent = planConditions(ready, health, { ...options, nowMs: 51_001 }) ?? [];
@@ -66,10 +66,18 @@ await t.test('a silent node is told of after its grace period', (t) => {
   });
   t.match(findCondition(silent, 'MemoryPressure'), { status: 'Unknown', reason: 'NodeStatusNeverUpdated' });
   const told = { ...ready, status: { conditions: [...silent] } };
-  t.equal(planConditions(told, health, { ...options, nowMs: 99_000 }), undefined, 'and only once');
+  t.equal(
+    planConditions(told, health, { ...options, nowMs: 99_000 }),
+    undefined,
+    'the conditions are written only once',
+  );
   const fresh = node('n');
   const first = observeHealth(undefined, fresh, undefined, 0);
-  t.equal(planConditions(fresh, first, { ...options, nowMs: 59_000 }), undefined, 'a new node has more time');
+  t.equal(
+    planConditions(fresh, first, { ...options, nowMs: 59_000 }),
+    undefined,
+    'a new node has the startup grace period',
+  );
   t.not(planConditions(fresh, first, { ...options, nowMs: 60_001 }), undefined);
   t.end();
 });
@@ -85,17 +93,21 @@ await t.test('taints follow the conditions', (t) => {
   t.same(plan(node('n', 'True', { unschedulable: true })), ['unschedulable:NoSchedule']);
   const taints = [...planTaints(node('n', 'Unknown'), { evict: true, now: 'before' })];
   const unreachable = node('n', 'Unknown', { taints });
-  t.equal(planTaints(unreachable, { evict: false, now }), taints, 'nothing to write; an eviction goes on');
+  t.equal(
+    planTaints(unreachable, { evict: false, now }),
+    taints,
+    'an existing NoExecute taint stays while evictions are paused',
+  );
   t.same(
     plan(node('n', 'False', { taints })),
     ['not-ready:NoSchedule', 'not-ready:NoExecute'],
-    'it changes its reason',
+    'the unreachable taints become not-ready taints',
   );
   t.same(plan(node('n', 'True', { taints })), []);
   t.end();
 });
 
-await t.test('old labels of a node follow the new ones', (t) => {
+await t.test('the beta OS and architecture labels follow the stable ones', (t) => {
   const labelled = (labels: Record<string, string>): Node => ({ ...node('n'), metadata: { name: 'n', labels } });
   const [os, oldOs] = ['kubernetes.io/os', 'beta.kubernetes.io/os'];
   t.strictSame(planLabels(labelled({ [os]: 'linux', 'kubernetes.io/arch': 'arm64' })), {
@@ -107,19 +119,16 @@ await t.test('old labels of a node follow the new ones', (t) => {
   t.end();
 });
 
-await t.test(
-  'kubelets of large clusters may keep Secrets for longer, and do not hear another time at each node',
-  (t) => {
-    t.strictSame(
-      [0, 100, 101, 600, 5000].map((nodes) => ttlSeconds(nodes, undefined)),
-      [0, 0, 15, 30, 300],
-    );
-    t.strictSame([ttlSeconds(95, 15), ttlSeconds(95, 0), ttlSeconds(89, 15)], [15, 0, 0]);
-    t.end();
-  },
-);
+await t.test("the node TTL annotation grows with the cluster's size, with hysteresis", (t) => {
+  t.strictSame(
+    [0, 100, 101, 600, 5000].map((nodes) => ttlSeconds(nodes, undefined)),
+    [0, 0, 15, 30, 300],
+  );
+  t.strictSame([ttlSeconds(95, 15), ttlSeconds(95, 0), ttlSeconds(89, 15)], [15, 0, 0]);
+  t.end();
+});
 
-await t.test('how long tolerations let a pod stay', (t) => {
+await t.test('tolerations determine how long a pod stays on a tainted node', (t) => {
   const taint: Taint = { key: 'k', value: 'v', effect: 'NoExecute' };
   t.equal(tolerationSeconds([taint], []), 0);
   t.equal(tolerationSeconds([taint], [{ operator: 'Exists' }]), undefined);
@@ -137,21 +146,21 @@ await t.test('how long tolerations let a pod stay', (t) => {
   t.end();
 });
 
-await t.test('evictions are slowed down where much is broken', (t) => {
+await t.test('the eviction rate is reduced in unhealthy zones', (t) => {
   const zone = (name: string, ready: number, broken: number): Node[] => [
     ...Array.from({ length: ready }, (_, i) => node(`${name}${i}`, 'True', { zone: name })),
     ...Array.from({ length: broken }, (_, i) => node(`${name}-${i}`, 'Unknown', { zone: name })),
   ];
   const rates = (...nodes: Node[][]): number[] => [...planEvictionRates(nodes.flat(), 0.1).values()];
   t.same(rates(zone('a', 1, 1), zone('b', 1, 0)), [0.1, 0.1]);
-  t.same(rates(zone('a', 0, 2), zone('b', 1, 0)), [0.1, 0.1], 'a whole zone, while others live');
+  t.same(rates(zone('a', 0, 2), zone('b', 1, 0)), [0.1, 0.1], 'a fully unhealthy zone, while others are healthy');
   t.same(rates(zone('a', 2, 4), zone('b', 1, 0)), [0, 0.1], 'most of a small zone');
   t.same(rates(zone('a', 30, 60), zone('b', 1, 0)), [0.01, 0.1], 'most of a large zone');
-  t.same(rates(zone('a', 0, 2), zone('b', 0, 1)), [0, 0], 'everything: more likely it is us');
+  t.same(rates(zone('a', 0, 2), zone('b', 0, 1)), [0, 0], 'evictions stop if all zones are unhealthy');
   t.end();
 });
 
-await t.test('ranges of nodes', (t) => {
+await t.test('pod CIDRs are allocated, occupied and released', (t) => {
   const cidrs = new CidrSet('127.6.0.0/22', 24);
   cidrs.occupy('127.6.1.0/24');
   cidrs.occupy('10.0.0.0/24');
@@ -185,7 +194,7 @@ function pod(name: string, nodeName: string, rest: Partial<Pod> = {}): Stored<Po
   };
 }
 
-await t.test('pods that nobody else removes', (t) => {
+await t.test('pod GC selects terminated, orphaned and stuck terminating pods', (t) => {
   const deletionTimestamp = now;
   const byName = new Map([
     ['n1', node('n1', 'True')],

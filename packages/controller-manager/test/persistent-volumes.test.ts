@@ -88,7 +88,7 @@ const claimRef = (name: string, uid = name): { namespace: string; name: string; 
 const size = (storage: string): PersistentVolume['spec'] => ({ capacity: { storage } });
 const late = storageClass('late', { volumeBindingMode: 'WaitForFirstConsumer' });
 
-await t.test('what becomes of a claim', (t) => {
+await t.test('a claim is bound, provisioned or left pending according to the volumes and its class', (t) => {
   const cases: readonly [
     string,
     Stored<PersistentVolumeClaim>,
@@ -106,19 +106,19 @@ await t.test('what becomes of a claim', (t) => {
       { kind: 'bind', volume: { metadata: { name: 'v' } } },
     ],
     [
-      'one that is kept for it, whatever else there is',
+      'a pre-bound volume takes precedence',
       claim('c'),
       { volumes: [volume('v'), volume('w', { spec: { ...size('5Gi'), claimRef: claimRef('c', '') } })] },
       { kind: 'bind', volume: { metadata: { name: 'w' } } },
     ],
     [
-      'one with the labels that it asks for',
+      'a volume must match the claim’s selector',
       claim('c', { spec: { selector: { matchLabels: { a: 'b' } } } }),
       { volumes: [volume('v')] },
       { event: { reason: 'ProvisioningFailed' } },
     ],
     [
-      'its class makes volumes',
+      'the class has a provisioner',
       claim('c'),
       { classes: [storageClass('manual')] },
       { kind: 'provision', provisioner: 'p' },
@@ -142,7 +142,7 @@ await t.test('what becomes of a claim', (t) => {
       { kind: 'provision' },
     ],
     [
-      'nobody makes volumes of no class',
+      'a claim without a class is not provisioned',
       claim('c', { spec: { storageClassName: '' } }),
       {},
       {
@@ -200,7 +200,7 @@ await t.test('what becomes of a claim', (t) => {
   t.end();
 });
 
-await t.test('what becomes of a volume', (t) => {
+await t.test("a volume's phase and reclamation follow its claim", (t) => {
   const taken = { spec: { claimRef: claimRef('c') } };
   const ours = {
     annotations: { [provisionedBy]: 'p' },
@@ -208,15 +208,15 @@ await t.test('what becomes of a volume', (t) => {
   };
   const elsewhere = claim('c', { spec: { volumeName: 'w' } });
   const cases: readonly [string, Stored<PersistentVolume>, Stored<PersistentVolumeClaim> | undefined, object][] = [
-    ['nobody has it', volume('v'), undefined, { kind: 'phase', phase: 'Available' }],
-    ['its claim has it', volume('v', taken), claim('c', { spec: { volumeName: 'v' } }), { phase: 'Bound' }],
+    ['an unclaimed volume', volume('v'), undefined, { kind: 'phase', phase: 'Available' }],
+    ['the claim is bound to it', volume('v', taken), claim('c', { spec: { volumeName: 'v' } }), { phase: 'Bound' }],
     ['its claim is gone', volume('v', taken), undefined, { kind: 'reclaim' }],
-    ['its claim has another', volume('v', taken), elsewhere, { kind: 'unbind' }],
-    ['it was made for a claim that has another', volume('v', ours), elsewhere, { kind: 'reclaim' }],
-    ['its claim has none yet', volume('v', taken), claim('c'), { kind: 'sync-claim' }],
+    ['the claim is bound to another volume', volume('v', taken), elsewhere, { kind: 'unbind' }],
+    ['provisioned for a claim that is bound to another volume', volume('v', ours), elsewhere, { kind: 'reclaim' }],
+    ['the claim is not bound yet', volume('v', taken), claim('c'), { kind: 'sync-claim' }],
   ];
   for (const [name, subject, owner, expected] of cases) t.match(planVolume(subject, owner), expected, name);
-  t.equal(reclaimFailure(volume('v')), undefined, 'it is retained');
+  t.equal(reclaimFailure(volume('v')), undefined, 'the reclaim policy is Retain');
   t.equal(reclaimFailure(volume('v', ours)), undefined, 'its provisioner deletes it');
   for (const [policy, reason] of [
     ['Delete', 'VolumeFailedDelete'],
@@ -226,14 +226,14 @@ await t.test('what becomes of a volume', (t) => {
   t.end();
 });
 
-await t.test('who gets a folder of a node', (t) => {
+await t.test('a local volume is provisioned only for an unbound claim of the local provisioner', (t) => {
   const local = storageClass('standard', { provisioner: LOCAL_PROVISIONER });
   const asked = { [storageProvisioner]: LOCAL_PROVISIONER };
   const annotations = { ...asked, [selectedNode]: 'n' };
   const plan = (fields: ClaimFields): object => planProvision(claim('c', fields), local);
   t.match(plan({ annotations }), { kind: 'provision', nodeName: 'n', volumeName: 'pvc-c' });
-  t.match(plan({}), { kind: 'none' }, 'nobody is asked');
-  t.match(plan({ annotations, spec: { volumeName: 'v' } }), { kind: 'none' }, 'it has one');
+  t.match(plan({}), { kind: 'none' }, 'the claim names no provisioner');
+  t.match(plan({ annotations, spec: { volumeName: 'v' } }), { kind: 'none' }, 'the claim already has a volume');
   t.match(plan({ annotations: asked }), { kind: 'refuse', message: /WaitForFirstConsumer/u });
   t.match(plan({ annotations, spec: { volumeMode: 'Block' } }), { kind: 'refuse', message: /Block is not supported/u });
   const withOptions = { ...local, mountOptions: ['noexec'] };
@@ -247,23 +247,30 @@ await t.test('who gets a folder of a node', (t) => {
   t.end();
 });
 
-await t.test('when a folder goes, and when it is said to have grown', (t) => {
-  const annotations = { [provisionedBy]: LOCAL_PROVISIONER };
-  const spec = { persistentVolumeReclaimPolicy: 'Delete' };
-  t.equal(planDeletion(volume('v', { annotations, spec, phase: 'Released' })), 'delete');
-  t.equal(planDeletion(volume('v', { annotations, spec, phase: 'Bound' })), 'none');
-  t.equal(planDeletion(volume('v', { annotations, phase: 'Released' })), 'none', 'it is retained');
-  t.equal(planDeletion(volume('v', { spec, phase: 'Released' })), 'none', 'another provisioner’s');
-  const status = { phase: 'Bound', capacity: { storage: '1Gi' } };
-  const wanting = (storage: string): Stored<PersistentVolumeClaim> =>
-    claim('c', { spec: { resources: { requests: { storage } } }, status });
-  t.equal(planExpansion(wanting('2Gi'), volume('v')), '2Gi');
-  t.equal(planExpansion(wanting('1Gi'), volume('v')), undefined);
-  t.end();
-});
+await t.test(
+  'a released local volume is deleted by its reclaim policy, and an expanded one reports its new size',
+  (t) => {
+    const annotations = { [provisionedBy]: LOCAL_PROVISIONER };
+    const spec = { persistentVolumeReclaimPolicy: 'Delete' };
+    t.equal(planDeletion(volume('v', { annotations, spec, phase: 'Released' })), 'delete');
+    t.equal(planDeletion(volume('v', { annotations, spec, phase: 'Bound' })), 'none');
+    t.equal(planDeletion(volume('v', { annotations, phase: 'Released' })), 'none', 'the reclaim policy is Retain');
+    t.equal(
+      planDeletion(volume('v', { spec, phase: 'Released' })),
+      'none',
+      'the volume belongs to another provisioner',
+    );
+    const status = { phase: 'Bound', capacity: { storage: '1Gi' } };
+    const wanting = (storage: string): Stored<PersistentVolumeClaim> =>
+      claim('c', { spec: { resources: { requests: { storage } } }, status });
+    t.equal(planExpansion(wanting('2Gi'), volume('v')), '2Gi');
+    t.equal(planExpansion(wanting('1Gi'), volume('v')), undefined);
+    t.end();
+  },
+);
 
 await t.test('the life cycle of a local volume', async (t) => {
-  const folders = new Set<string>();
+  const dirs = new Set<string>();
   let isReachable = true;
   await using running = await Running.start(
     (context) => [
@@ -278,11 +285,11 @@ await t.test('the life cycle of a local volume', async (t) => {
       server.reactor = ({ method, path }, response) => {
         const found = /^\/api\/v1\/nodes\/(?<place>.+)\/proxy\/localVolumes\/(?<name>.+)$/u.exec(path)?.groups;
         if (found === undefined) return false;
-        const folder = `/${found['place']}/${found['name']}`;
-        if (isReachable && method === 'PUT') folders.add(folder);
-        if (isReachable && method === 'DELETE') folders.delete(folder);
+        const dir = `/${found['place']}/${found['name']}`;
+        if (isReachable && method === 'PUT') dirs.add(dir);
+        if (isReachable && method === 'DELETE') dirs.delete(dir);
         response.writeHead(isReachable ? 200 : 503, { 'content-type': 'application/json' });
-        response.end(JSON.stringify({ path: folder }));
+        response.end(JSON.stringify({ path: dir }));
         return true;
       };
     },
@@ -318,8 +325,12 @@ await t.test('the life cycle of a local volume', async (t) => {
     const made = await client.get(persistentVolumes, volumeName);
     t.match(made, { spec: { claimRef: { name: 'data' }, local: { path: `/n1/${volumeName}` } } });
     t.match(made.spec?.nodeAffinity?.required?.nodeSelectorTerms[0]?.matchExpressions?.[0]?.values, ['h1']);
-    t.equal(made.metadata.annotations?.[boundByController], undefined, 'it was made for the claim');
-    t.strictSame([...folders], [`/n1/${volumeName}`]);
+    t.equal(
+      made.metadata.annotations?.[boundByController],
+      undefined,
+      'a provisioned volume has no bound-by-controller annotation',
+    );
+    t.strictSame([...dirs], [`/n1/${volumeName}`]);
   });
 
   await t.test('the volume is expanded', async (t) => {
@@ -342,7 +353,7 @@ await t.test('the life cycle of a local volume', async (t) => {
       isReachable = true;
       await running.clock.advance(1000);
       t.equal((await client.list(persistentVolumes)).items.length, 0);
-      t.equal(folders.size, 0);
+      t.equal(dirs.size, 0);
     },
   );
 

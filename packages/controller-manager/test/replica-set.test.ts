@@ -76,7 +76,7 @@ function view(replicas: number, rest: Partial<ReplicaOwnerView> = {}): ReplicaOw
   };
 }
 
-await t.test('planReplicas', (t) => {
+await t.test('planReplicas creates or deletes pods to reach the replica count', (t) => {
   const three = [pod('a'), pod('b'), pod('c')];
   t.same(planReplicas(view(3), three, related, NOW_MS), { type: 'none' });
   t.same(planReplicas(view(5), three, related, NOW_MS), { type: 'create', count: 2 });
@@ -127,7 +127,7 @@ await t.test('pods to be deleted are ranked as upstream ranks them', (t) => {
   t.end();
 });
 
-await t.test('planStatus', (t) => {
+await t.test('planStatus counts the replicas and sets ReplicaFailure', (t) => {
   const now = { ms: NOW_MS, time: '2026-01-02T00:00:00Z' };
   const ready = pod('a');
   const fresh = pod('b', { readySince: '2026-01-01T23:59:55Z' });
@@ -151,7 +151,7 @@ await t.test('planStatus', (t) => {
     message: 'no',
   });
   const again = planStatus(view(3, { minReadySeconds: 10, status: failed }), counted, undefined, now);
-  t.same(again, status, 'the condition goes with the failure');
+  t.same(again, status, 'the condition is removed when the failure ends');
   t.same(
     planStatus(view(0), { active: [], terminating: undefined }, undefined, now),
     { replicas: 0, observedGeneration: 1 },
@@ -160,7 +160,7 @@ await t.test('planStatus', (t) => {
   t.end();
 });
 
-await t.test('claims: owned, adopted, released', (t) => {
+await t.test('pods are kept, adopted or released according to the selector and their owner', (t) => {
   const owner: ReplicaSet = {
     apiVersion: 'apps/v1',
     kind: 'ReplicaSet',
@@ -203,7 +203,7 @@ await t.test('expectations are satisfied by observations, or expire', async (t) 
   expectations.expect('a', 0, ['x', 'y']);
   expectations.deletionObserved('a', 'x');
   expectations.deletionObserved('a', 'x');
-  t.notOk(expectations.satisfied('a'), 'seen twice is seen once');
+  t.notOk(expectations.satisfied('a'), 'a deletion that is observed twice counts once');
   await clock.advance(300_001);
   t.ok(expectations.satisfied('a'));
 });
@@ -236,7 +236,7 @@ const replicaSet: ReplicaSet = {
   },
 };
 
-await t.test('the controller', async (t) => {
+await t.test('the ReplicaSet controller', async (t) => {
   await using running = await Running.start((context) => [new ReplicaSetController(context, replicaSetKind, 2)]);
   const { server, client, clock } = running;
   const list = async (): Promise<Stored<Pod>[]> => (await listAll(client, pods, { namespace: 'default' })).items;

@@ -22,7 +22,7 @@ const quota = (hard: Record<string, string>, status?: ResourceQuota['status']): 
   ...(status === undefined ? {} : { status }),
 });
 
-await t.test('which kinds a quota counts, and what its status should say', (t) => {
+await t.test("a quota's status has the usage of the kinds that it tracks", (t) => {
   t.same(countedKinds(quota({ 'limits.cpu': '1', 'count/deployments.apps': '2', secrets: '3', 'count/pods': '1' })), [
     { group: '', resource: 'pods' },
     { group: 'apps', resource: 'deployments' },

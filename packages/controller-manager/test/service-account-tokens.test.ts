@@ -19,11 +19,15 @@ const tokenSecret = (annotations: Record<string, string>, data = {}): Stored<Sec
 });
 const named = { 'kubernetes.io/service-account.name': 'a' };
 
-await t.test('what becomes of a token Secret', (t) => {
+await t.test('a token Secret is filled, kept or deleted according to its ServiceAccount', (t) => {
   const present = { ...account, metadata: { ...account.metadata, uid: 'u' } };
   t.same(planTokenSecret(tokenSecret(named), undefined, 'CA'), { type: 'delete' });
   const other = { ...named, 'kubernetes.io/service-account.uid': 'former' };
-  t.same(planTokenSecret(tokenSecret(other), present, 'CA'), { type: 'delete' }, 'it was of an account that is gone');
+  t.same(
+    planTokenSecret(tokenSecret(other), present, 'CA'),
+    { type: 'delete' },
+    'the Secret belongs to a deleted ServiceAccount',
+  );
   t.match(planTokenSecret(tokenSecret(named), present, 'CA'), {
     type: 'fill',
     secret: {

@@ -27,7 +27,7 @@ function balanced(name: string, spec: object = {}, address?: string): Service {
   };
 }
 
-await t.test('what becomes of a Service’s address', (t) => {
+await t.test('a load balancer address is assigned, kept or released according to the Service', (t) => {
   const all = ['1', '2', '3', '4', '5', '6'].map((last) => `10.160.0.${last}`);
   const cases: readonly [string, Service, readonly string[], object][] = [
     ['the first that is free', balanced('a'), ['10.160.0.1'], { addresses: ['10.160.0.2'] }],
@@ -41,13 +41,13 @@ await t.test('what becomes of a Service’s address', (t) => {
       { addresses: ['10.160.0.4'] },
     ],
     [
-      'another has it',
+      'the requested address is taken',
       balanced('a', { loadBalancerIP: '10.160.0.1' }),
       all,
       { problem: '10.160.0.1 is already allocated' },
     ],
     [
-      'nobody has it',
+      'the requested address is outside the range',
       balanced('a', { loadBalancerIP: '1.1.1.1' }),
       [],
       { problem: '1.1.1.1 is outside --load-balancer-cidr' },
@@ -58,10 +58,10 @@ await t.test('what becomes of a Service’s address', (t) => {
       [],
       { problem: '--load-balancer-cidr has only IPv4 addresses' },
     ],
-    ['another controller’s', balanced('a', { loadBalancerClass: 'example.com/x' }), [], {}],
-    ['the same, with an address', balanced('a', { loadBalancerClass: 'x' }, '10.160.0.3'), [], {}],
+    ['another loadBalancerClass', balanced('a', { loadBalancerClass: 'example.com/x' }), [], {}],
+    ['another loadBalancerClass, with an address', balanced('a', { loadBalancerClass: 'x' }, '10.160.0.3'), [], {}],
     ['not a load balancer any more', balanced('a', { type: 'ClusterIP' }, '10.160.0.3'), [], { addresses: [] }],
-    ['never was one', balanced('a', { type: 'ClusterIP' }), [], {}],
+    ['never a load balancer', balanced('a', { type: 'ClusterIP' }), [], {}],
   ];
   for (const [name, service, taken, expected] of cases)
     t.same(planLoadBalancer(service, new Set(taken), { cidrs, pool: [] }), expected, name);
@@ -122,10 +122,14 @@ await t.test('a dual-stack Service gets an address in each family that has a ran
   const plan = (spec: object, present?: string, sources = { cidrs: both, pool: [] as IpRange[] }) =>
     planLoadBalancer(balanced('a', { ipFamilies: ['IPv6', 'IPv4'], ...spec }, present), new Set(['fd00::1']), sources);
   t.same(plan({}), { addresses: ['fd00::2', '10.160.0.1'] });
-  t.same(plan({}, '10.160.0.3'), { addresses: ['fd00::2', '10.160.0.3'] }, 'it keeps the one that it has');
+  t.same(plan({}, '10.160.0.3'), { addresses: ['fd00::2', '10.160.0.3'] }, 'the Service keeps its existing address');
   t.same(plan({ loadBalancerIP: 'FD00::9' }), { addresses: ['fd00::9', '10.160.0.1'] });
   t.same(plan({ loadBalancerIP: 'fd00::1' }), { addresses: ['10.160.0.1'], problem: 'fd00::1 is already allocated' });
-  t.same(plan({ ipFamilies: ['IPv4'] }, 'fd00::2'), { addresses: ['10.160.0.1'] }, 'it releases a family');
+  t.same(
+    plan({ ipFamilies: ['IPv4'] }, 'fd00::2'),
+    { addresses: ['10.160.0.1'] },
+    'the address of a removed family is released',
+  );
   t.same(plan({}, undefined, { cidrs: both, pool: lan }), { addresses: ['fd00::2', '192.0.2.8'] });
   t.same(plan({}, undefined, { cidrs, pool: [] }), { addresses: ['10.160.0.1'] });
 });

@@ -25,7 +25,7 @@ import { Running } from './running.ts';
 const NOW_MS = Date.UTC(2026, 0, 1, 12);
 const HASH = 'controller-revision-hash';
 
-await t.test('StatefulSet', async (t) => {
+await t.test('the StatefulSet plan', async (t) => {
   const revision = (name: string, image: string): Named<ControllerRevision> => ({
     apiVersion: 'apps/v1',
     kind: 'ControllerRevision',
@@ -55,7 +55,7 @@ await t.test('StatefulSet', async (t) => {
   const actions = (...args: Parameters<typeof observe>): string[] =>
     planActions(observe(...args)).map(({ type, pod }) => `${type} ${pod.metadata.name}`);
 
-  await t.test('makes its pods one after the other, each when the one before is ready', (t) => {
+  await t.test('creates pods in order, each when the previous one is ready', (t) => {
     t.same(actions(statefulSet(), []), ['create db-0']);
     t.same(actions(statefulSet(), [member(0, 'r1', { ready: false })]), []);
     t.same(actions(statefulSet(), [member(0)]), ['create db-1']);
@@ -71,7 +71,7 @@ await t.test('StatefulSet', async (t) => {
     t.end();
   });
 
-  await t.test('gives each its name, host and claims', (t) => {
+  await t.test('gives each pod its name, hostname and claims', (t) => {
     const volumeClaimTemplates = [{ metadata: { name: 'data' }, spec: { accessModes: ['ReadWriteOnce'] } }];
     const set = statefulSet({ volumeClaimTemplates });
     t.match(claimsFor(set, 'db-0'), [{ metadata: { name: 'data-db-0', namespace: 'default', labels: { app: 'db' } } }]);
@@ -94,7 +94,7 @@ await t.test('StatefulSet', async (t) => {
     t.end();
   });
 
-  await t.test('goes down from the last, one at a time', (t) => {
+  await t.test('scales down from the highest ordinal, one pod at a time', (t) => {
     t.same(actions(statefulSet({ replicas: 1 }), [member(0), member(1), member(2)]), ['delete db-2']);
     t.same(actions(statefulSet({ replicas: 1 }), [member(0), member(1), member(2, 'r1', { deleting: true })]), []);
     t.same(actions(statefulSet({ replicas: 1, podManagementPolicy: 'Parallel' }), [member(0), member(1), member(2)]), [
@@ -104,7 +104,7 @@ await t.test('StatefulSet', async (t) => {
     t.end();
   });
 
-  await t.test('goes down no further while more than one of those that have to go is broken', (t) => {
+  await t.test('stops scaling down while more than one condemned pod is unhealthy', (t) => {
     const broken = { ready: false };
     const none = statefulSet({ replicas: 0 });
     t.same(actions(none, [member(0), member(1), member(2, 'r1', broken)]), ['delete db-2']);
@@ -116,7 +116,7 @@ await t.test('StatefulSet', async (t) => {
     t.end();
   });
 
-  await t.test('is updated from the last, down to the partition', (t) => {
+  await t.test('updates from the highest ordinal down to the partition', (t) => {
     const all = [member(0), member(1), member(2)];
     const rolling = (partition: number): Partial<NonNullable<StatefulSet['spec']>> => ({
       updateStrategy: { type: 'RollingUpdate', rollingUpdate: { partition } },
@@ -128,7 +128,11 @@ await t.test('StatefulSet', async (t) => {
     t.same(actions(statefulSet(rolling(2)), [member(0), member(1), member(2, 'r2')], 'r2'), []);
     t.same(actions(statefulSet({ updateStrategy: { type: 'OnDelete' } }), all, 'r2'), []);
     const [below] = planActions(observe(statefulSet(rolling(2)), [member(1), member(2, 'r2')], 'r2'));
-    t.equal(below?.pod.spec?.containers[0]?.image, 'v1', 'below the partition it is the old one');
+    t.equal(
+      below?.pod.spec?.containers[0]?.image,
+      'v1',
+      'a pod below the partition is created from the current revision',
+    );
     t.end();
   });
 
@@ -138,12 +142,16 @@ await t.test('StatefulSet', async (t) => {
       ordinals: { start: 1 },
       updateStrategy: { type: 'RollingUpdate', rollingUpdate: { partition: 1 } },
     };
-    t.same(actions(statefulSet(spec), [member(1), member(2, 'r2')], 'r2'), [], 'the first stays as it is');
+    t.same(
+      actions(statefulSet(spec), [member(1), member(2, 'r2')], 'r2'),
+      [],
+      'the pod below the partition is not updated',
+    );
     t.same(actions(statefulSet(spec), [member(1), member(2)], 'r2'), ['delete db-2']);
     t.end();
   });
 
-  await t.test('replaces as many at a time as may be missing', (t) => {
+  await t.test('replaces up to maxUnavailable pods at a time', (t) => {
     const rolling = (maxUnavailable: number | string): Partial<NonNullable<StatefulSet['spec']>> => ({
       replicas: 4,
       podManagementPolicy: 'Parallel',
@@ -151,13 +159,13 @@ await t.test('StatefulSet', async (t) => {
     });
     const all = [member(0), member(1), member(2), member(3)];
     t.same(actions(statefulSet(rolling(2)), all, 'r2'), ['delete db-3', 'delete db-2']);
-    t.same(actions(statefulSet(rolling('10%')), all, 'r2'), ['delete db-3'], 'one at least');
+    t.same(actions(statefulSet(rolling('10%')), all, 'r2'), ['delete db-3'], 'a percentage allows at least one pod');
     const broken = [member(0, 'r1', { ready: false }), member(1), member(2), member(3)];
-    t.same(actions(statefulSet(rolling(1)), broken, 'r2'), [], 'no more than that');
+    t.same(actions(statefulSet(rolling(1)), broken, 'r2'), [], 'an unavailable pod counts toward maxUnavailable');
     t.end();
   });
 
-  await t.test('tells which revision is current, and when the update is complete', (t) => {
+  await t.test('reports the current revision, and the completion of an update', (t) => {
     const half = planStatus(observe(statefulSet(), [member(0), member(1), member(2, 'r2')], 'r2'));
     t.match(half, {
       replicas: 3,
@@ -173,7 +181,7 @@ await t.test('StatefulSet', async (t) => {
   });
 });
 
-await t.test('claims go with whom the policy names', (t) => {
+await t.test('PVC owner references follow the retention policy', (t) => {
   const set = (whenDeleted: string, whenScaled: string): Stored<StatefulSet> => ({
     apiVersion: 'apps/v1',
     kind: 'StatefulSet',
@@ -195,14 +203,18 @@ await t.test('claims go with whom the policy names', (t) => {
   t.same(owners('Retain', 'Delete'), [undefined, ['Pod']]);
   t.same(owners('Delete', 'Delete'), [['StatefulSet'], ['Pod']]);
   const theirs = { apiVersion: 'v1', kind: 'Backup', name: 'b', uid: 'b', controller: true };
-  t.equal(planClaimOwners(set('Delete', 'Delete'), pod('db-0'), claim([theirs])), undefined, 'it is theirs');
+  t.equal(
+    planClaimOwners(set('Delete', 'Delete'), pod('db-0'), claim([theirs])),
+    undefined,
+    'a claim with another controller is left alone',
+  );
   const [made] = claimsFor(set('Delete', 'Retain'), 'db-0');
   t.match(made?.metadata.ownerReferences, [{ kind: 'StatefulSet', uid: 's' }]);
   t.equal(isStale(claim([{ kind: 'Pod', controller: true }])), true);
   t.end();
 });
 
-await t.test('the controller', async (t) => {
+await t.test('the StatefulSet controller', async (t) => {
   await using running = await Running.start((context) => [new StatefulSetController(context)]);
   const { client } = running;
   const namespace = 'default';

@@ -40,7 +40,7 @@ function pod(
 
 const of = (claimName: string): Omit<Volume, 'name'> => ({ persistentVolumeClaim: { claimName } });
 
-await t.test('what is to be done about the finalizer', (t) => {
+await t.test('the protection finalizer is added, and removed once a deleted object is unused', (t) => {
   const plan = (metadata: ObjectMeta): unknown =>
     planFinalizer(claim('c', metadata), wellKnownFinalizers.pvcProtection);
   t.equal(plan({}), 'add');
@@ -50,20 +50,36 @@ await t.test('what is to be done about the finalizer', (t) => {
   t.end();
 });
 
-await t.test('which pods use a claim', (t) => {
+await t.test('a claim is in use by scheduled pods that refer to it', (t) => {
   t.equal(podUsesClaim(pod('p', of('c')), claim('c')), true);
   t.equal(podUsesClaim(pod('p', of('other')), claim('c')), false);
-  t.equal(podUsesClaim(pod('p', of('c'), { nodeName: '' }), claim('c')), false, 'it is on no node');
-  t.equal(podUsesClaim({ ...pod('p', of('c')), status: { phase: 'Succeeded' } }, claim('c')), true, 'it still exists');
+  t.equal(podUsesClaim(pod('p', of('c'), { nodeName: '' }), claim('c')), false, 'an unscheduled pod does not count');
+  t.equal(
+    podUsesClaim({ ...pod('p', of('c')), status: { phase: 'Succeeded' } }, claim('c')),
+    true,
+    'a finished pod counts until it is deleted',
+  );
   const ephemeral = { ephemeral: {} };
   const owner = (uid: string): ObjectMeta => ({
     ownerReferences: [{ apiVersion: 'v1', kind: 'Pod', name: 'p', uid, controller: true }],
   });
   t.equal(podUsesClaim(pod('p', ephemeral), claim('p-data', owner('p'))), true);
-  t.equal(podUsesClaim(pod('p', ephemeral), claim('p-data')), false, 'not made for it');
-  t.equal(podUsesClaim(pod('p', ephemeral), claim('p-data', owner('q'))), false, 'made for another');
+  t.equal(
+    podUsesClaim(pod('p', ephemeral), claim('p-data')),
+    false,
+    'an ephemeral claim that the pod does not own does not count',
+  );
+  t.equal(
+    podUsesClaim(pod('p', ephemeral), claim('p-data', owner('q'))),
+    false,
+    'an ephemeral claim of another pod does not count',
+  );
   const gone = { deletionTimestamp, deletionGracePeriodSeconds: 0 };
-  t.equal(podUsesClaim(pod('p', ephemeral, gone), claim('p-data', owner('p'))), false, 'or else both wait');
+  t.equal(
+    podUsesClaim(pod('p', ephemeral, gone), claim('p-data', owner('p'))),
+    false,
+    'a force-deleted pod releases its ephemeral claim, which prevents a deadlock',
+  );
   t.equal(podUsesClaim(pod('p', of('c'), gone), claim('c')), true);
   t.end();
 });

@@ -50,7 +50,7 @@ await t.test('hints stay until they overload a zone', (t) => {
   t.end();
 });
 
-await t.test('each safeguard rules hints out', (t) => {
+await t.test('each safeguard disables topology hints', (t) => {
   for (const all of [[], [node('a', 2)], [...even, node('', 2)], [...even, node('c', 0)]])
     t.match(assign('aabb', all), /^Insufficient Node information/u);
   t.equal(assign('a', even), 'Insufficient number of endpoints (1 endpoints, 2 zones)');

@@ -23,7 +23,7 @@ import { pod } from './pods.ts';
 const NOW_MS = Date.UTC(2026, 0, 1, 12);
 const HASH = 'controller-revision-hash';
 
-await t.test('history: a template is one revision, and the latest when it is gone back to', (t) => {
+await t.test('each template has one ControllerRevision, and a rollback makes it the latest', (t) => {
   const owner = (image: string): RevisionOwner => ({
     object: {
       apiVersion: 'apps/v1',
@@ -63,7 +63,7 @@ await t.test('history: a template is one revision, and the latest when it is gon
   t.end();
 });
 
-await t.test('history: a revision that release 022c0b7a stored still matches its template', (t) => {
+await t.test('a revision that release 022c0b7a stored still matches its template', (t) => {
   const metadata = { labels: { app: 'statefulset' } };
   const spec = {
     containers: [
@@ -103,7 +103,7 @@ await t.test('history: a revision that release 022c0b7a stored still matches its
   t.end();
 });
 
-await t.test('PodDisruptionBudget', (t) => {
+await t.test('disruptionsAllowed follows from minAvailable, maxUnavailable and the disrupted pods', (t) => {
   const budget = (spec: PodDisruptionBudget['spec'], status?: PodDisruptionBudget['status']): PodDisruptionBudget => ({
     apiVersion: 'policy/v1',
     kind: 'PodDisruptionBudget',
@@ -131,7 +131,7 @@ await t.test('PodDisruptionBudget', (t) => {
       now: formatTime(NOW_MS),
     }).status.disruptionsAllowed,
     0,
-    'nothing, when the scale is not known',
+    'no disruption is allowed while the scale is unknown',
   );
   const status = {
     currentHealthy: 0,
@@ -148,11 +148,15 @@ await t.test('PodDisruptionBudget', (t) => {
     now: formatTime(NOW_MS),
   });
   t.match(plan, { requeueAfterMs: 60_000, status: { currentHealthy: 2, disruptionsAllowed: 1 } });
-  t.same(Object.keys(plan.status.disruptedPods ?? {}), ['a'], 'granted, not yet seen');
+  t.same(
+    Object.keys(plan.status.disruptedPods ?? {}),
+    ['a'],
+    'only a recent eviction of an existing pod stays in disruptedPods',
+  );
   t.end();
 });
 
-await t.test('finished Jobs and aggregated roles', (t) => {
+await t.test('a finished Job expires after ttlSecondsAfterFinished', (t) => {
   const finished: Job = {
     apiVersion: 'batch/v1',
     kind: 'Job',

@@ -293,5 +293,5 @@ await t.test('other annotations of controllers and invalid values get events, an
   t.same(await fixture.warnings('quiet'), []);
   await expose('later', { canary: 'perhaps' });
   await fixture.warning('later', 'InvalidAnnotation');
-  t.equal((await fixture.warnings('noisy')).length, 2, 'each once');
+  t.equal((await fixture.warnings('noisy')).length, 2, 'each warning is reported once');
 });

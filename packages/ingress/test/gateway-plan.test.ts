@@ -1,4 +1,4 @@
-// Gateways and routes as functions of objects: which request goes where, and what the status says.
+// The plan for Gateways and routes: request routing and statuses.
 import { isDns1035Label, type Stored } from '@naru/api';
 import fc from 'fast-check';
 import t from '@naru/testkit/tap';
@@ -75,7 +75,7 @@ const asked = (path: string, change: Partial<RequestAttributes> = {}): RequestAt
   };
 };
 
-await t.test('the most telling match is right, then the older route, then the first rule', async (t) => {
+await t.test('the most specific match wins, then the older route, then the first rule', async (t) => {
   const route = newRoute('new', {
     rules: [
       rule('root', prefix('/')),
@@ -92,10 +92,10 @@ await t.test('the most telling match is right, then the older route, then the fi
   const table = tableOf(plan([young, old, route]));
   const service = (request: RequestAttributes): string | undefined => table.match(request)?.backend?.service;
   t.equal(service(asked('/x')), 'root');
-  t.equal(service(asked('/a/bc')), 'short', 'whole segments');
+  t.equal(service(asked('/a/bc')), 'short', 'a prefix matches whole segments');
   t.equal(service(asked('/a/b/c')), 'long');
   t.equal(service(asked('/a/b')), 'exact');
-  t.equal(service(asked('/a/%62')), 'exact', 'however it is written');
+  t.equal(service(asked('/a/%62')), 'exact', 'percent-encoded paths match too');
   t.equal(service(asked('/a', { method: 'POST', headers: { 'x-version': '2' } })), 'post');
   t.equal(service(asked('/a?v=2', { headers: { 'x-version': '2' } })), 'header');
   t.equal(service(asked('/a?v=2')), 'query');
@@ -103,7 +103,7 @@ await t.test('the most telling match is right, then the older route, then the fi
   t.equal(new SharedPort(plan([route]).gateways.values(), 'HTTPS', () => 0).match(asked('/x')), undefined);
 });
 
-await t.test('weights share the requests', async (t) => {
+await t.test('requests are split among backends by weight', async (t) => {
   const rules = [{ backendRefs: [to('a', 1), to('never', 0), to('b', 3)] }];
   let at = 0;
   const table = tableOf(plan([newRoute('w', { rules })]), () => (at++ % 8) / 8);
@@ -115,7 +115,7 @@ await t.test('weights share the requests', async (t) => {
   t.same(counts, { a: 2, b: 6 });
 });
 
-await t.test('host names: a wildcard stands for any number of labels, the longest is right', async (t) => {
+await t.test('a wildcard hostname matches any number of labels, and the longest one wins', async (t) => {
   t.equal(commonHostname('', 'a.example'), 'a.example');
   t.equal(commonHostname('*.example', 'a.b.example'), 'a.b.example');
   t.equal(commonHostname('*.b.example', '*.example'), '*.b.example');
@@ -130,7 +130,7 @@ await t.test('host names: a wildcard stands for any number of labels, the longes
   t.equal(service('example'), undefined);
 });
 
-await t.test('paths are replaced, and clients sent elsewhere', async (t) => {
+await t.test('URLRewrite replaces paths, and RequestRedirect builds the location', async (t) => {
   const replaced = (url: string, prefix: string, replacePrefixMatch: string): string =>
     rewriteUrl(url, { type: 'ReplacePrefixMatch', replacePrefixMatch }, prefix);
   t.equal(replaced('/foo/bar', '/foo', '/xyz'), '/xyz/bar');
@@ -372,7 +372,7 @@ await t.test('every Gateway name gives a valid Service name', async (t) => {
   }
 });
 
-await t.test('whatever replaces a field of an object, its neighbor is served', async (t) => {
+await t.test('a malformed field in one object does not affect the routes of another', async (t) => {
   const filters = [
     { type: 'RequestHeaderModifier', requestHeaderModifier: { set: [{ name: 'a', value: 'b' }], remove: ['c'] } },
     {

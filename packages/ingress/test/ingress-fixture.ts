@@ -17,7 +17,7 @@ export interface Answer {
   readonly status: number;
   readonly headers: IncomingHttpHeaders;
   readonly body: string;
-  /** What the backend saw; undefined if the proxy answered. */
+  /** The request that the backend received; undefined if the proxy answered. */
   readonly seen?: {
     readonly service: string;
     readonly pod: number;

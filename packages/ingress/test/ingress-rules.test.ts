@@ -46,7 +46,7 @@ await t.test('a default backend serves the hosts of its own Ingress', async (t) 
   const all = async () => await Promise.all(hosts.map(async (host) => await served(fixture, host)));
   t.same(await all(), ['v1', 'v2', 'v2', 404, 'v1']);
   await fixture.apply('rest', { defaultBackend: to('api') });
-  t.same(await all(), ['v1', 'v2', 'v2', 'api', 'api'], 'an Ingress without rules takes what is left');
+  t.same(await all(), ['v1', 'v2', 'v2', 'api', 'api'], 'an Ingress without rules takes the remaining hosts');
 });
 
 await t.test('hosts, paths, classes and balancing', async (t) => {

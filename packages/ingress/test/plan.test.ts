@@ -53,7 +53,7 @@ await t.test('paths are matched as the API describes them', (t) => {
   t.end();
 });
 
-await t.test('the closest host and path win, and of two Ingresses the older one', (t) => {
+await t.test('the most specific host and path win, then the older Ingress', (t) => {
   const table = new RouteTable([
     newIngress(
       'young',
@@ -93,7 +93,7 @@ await t.test('the closest host and path win, and of two Ingresses the older one'
   t.end();
 });
 
-await t.test('secrets are found by the names that they are for', (t) => {
+await t.test('TLS Secrets are looked up by host name', (t) => {
   const table = new RouteTable([
     newIngress('all', { rules: [{ host: 'a.org' }, { host: 'b.org' }], tls: [{ secretName: 'both' }] }),
     newIngress('one', { tls: [{ hosts: ['*.c.org'], secretName: 'wild' }, { hosts: ['d.org'] }] }),
@@ -110,14 +110,14 @@ await t.test('an Ingress belongs to the controller of its class', (t) => {
   const annotated = newIngress('old', {}, { annotations: { 'kubernetes.io/ingress.class': 'naru' } });
   t.ok(isOwn(newIngress('a', { ingressClassName: 'naru' }), [own, other]));
   t.notOk(isOwn(newIngress('a', { ingressClassName: 'nginx' }), [own, other]));
-  t.notOk(isOwn(newIngress('a', { ingressClassName: 'naru' }), [other]), 'a class that is not there');
-  t.ok(isOwn(newIngress('a', {}), [own, other]), 'no class, and ours is the default');
+  t.notOk(isOwn(newIngress('a', { ingressClassName: 'naru' }), [other]), 'a missing IngressClass');
+  t.ok(isOwn(newIngress('a', {}), [own, other]), 'without a class, the default IngressClass applies');
   t.notOk(isOwn(newIngress('a', {}), [plain, other]));
   t.ok(isOwn(annotated, [plain]));
   t.end();
 });
 
-await t.test('requests go to ready pods, to those on their way out only where there are no others', (t) => {
+await t.test('requests go to ready endpoints, and to terminating ones only if none is ready', (t) => {
   const service = (spec: Service['spec']): Service =>
     ({ apiVersion: 'v1', kind: 'Service', metadata: {}, spec }) as Service;
   const slice = (conditions: readonly object[]): EndpointSlice =>
@@ -153,7 +153,7 @@ await t.test('requests go to ready pods, to those on their way out only where th
   t.end();
 });
 
-await t.test('an Ingress that cannot be read fails alone, and closed', (t) => {
+await t.test('an unreadable Ingress fails closed, and does not affect the others', (t) => {
   const spec = (host: string): Spec => ({ rules: [{ host, http: { paths: [path('Prefix', '/', 'web')] } }] });
   const annotations = { 'nginx.ingress.kubernetes.io/auth-type': 1 as never };
   const table = new RouteTable([
@@ -205,7 +205,7 @@ await t.test('external names are cached, refreshed, and checked after each looku
   } as const;
   for (let i = 0; i < 2; i++) t.same((await names.resolve(endpoints)).addresses, ['192.0.2.1:81']);
   await clock.advance(30_000);
-  t.same((await names.resolve(endpoints)).addresses, ['192.0.2.1:81'], 'while it is refreshed');
+  t.same((await names.resolve(endpoints)).addresses, ['192.0.2.1:81'], 'the cached address is used during a refresh');
   await clock.advance(1);
   t.same((await names.resolve(endpoints)).addresses, []);
   const hanging = names.resolve({ ...endpoints });

@@ -383,7 +383,7 @@ await t.test("more requests than an HTTP/2 backend's stream limit open more conn
   t.same(new Set(results.map(({ status }) => status)), new Set([200]));
 });
 
-await t.test('gRPC', async (t) => {
+await t.test('gRPC calls are proxied with their streams and trailers', async (t) => {
   const [serialize, deserialize] = [(value: string) => Buffer.from(value), (bytes: Buffer) => bytes.toString()];
   const method = (path: string, isStream: boolean) => ({
     path,

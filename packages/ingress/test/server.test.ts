@@ -206,7 +206,7 @@ await t.test('responses are streamed, and an aborted response is an error', asyn
   await t.rejects(get(host, '/broken'), { code: 'UND_ERR_SOCKET' });
 });
 
-await t.test('WebSockets', async (t) => {
+await t.test('WebSocket connections are proxied', async (t) => {
   const { server, port } = await serve((_request, response) => response.writeHead(400).end());
   const sockets = new WebSocketServer({ server });
   sockets.on('connection', (socket) =>

@@ -22,7 +22,7 @@ const leaseWith = (annotations: Record<string, string>): Lease => ({
   metadata: { annotations },
 });
 
-await t.test('a node claims what it wants and no live holder has', (t) => {
+await t.test('a node claims the wanted addresses that no live node holds', (t) => {
   const holders = new Map([
     ['self', holder(['1', '2'])],
     ['live', holder(['3'])],
@@ -61,7 +61,7 @@ await t.test('malformed annotations are left out', (t) => {
   t.end();
 });
 
-await t.test('which nodes are eligible', (t) => {
+await t.test('excluded, deleted and scaled-down nodes are not eligible to announce', (t) => {
   const node = (more: Partial<Node> = {}): Node => ({ apiVersion: 'v1', kind: 'Node', metadata: {}, ...more });
   const nodes: Readonly<Record<string, Node>> = {
     plain: node(),

@@ -201,7 +201,7 @@ async function startPair(options: AnnounceOptions = {}): Promise<readonly [Lan, 
 }
 
 await t.test(
-  'of nodes that start together one announces, with one write per period for any number of Services',
+  'if nodes start together, one announces, with one write per period for any number of Services',
   async (t) => {
     await using lan = await Lan.start('a', 'b', 'c');
     for (let i = 100; i < 200; i++) await lan.addService(`web-${i}`, `192.0.2.${i}`);

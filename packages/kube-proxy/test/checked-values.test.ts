@@ -25,7 +25,7 @@ await t.test('addresses and CIDRs become canonical, or are rejected', (t) => {
   t.end();
 });
 
-await t.test('source ranges come from the field, else the annotation, and invalid ones admit nobody', (t) => {
+await t.test('source ranges come from the field, else the annotation, and invalid ones admit no client', (t) => {
   const rangesOf = (loadBalancerSourceRanges: string[], annotation: string) => {
     const service = newService({
       type: 'LoadBalancer',
@@ -56,9 +56,13 @@ await t.test('an address goes to a NodePort, then a load balancer, then the olde
   const owners = (): string[] =>
     ['young', 'old', 'balancer'].filter((name) => claims.conflict(name, claim, { isNodeAddress: true }) === undefined);
   set('young', '2', { externalIPs: [address] });
-  t.same(set('old', '1', { externalIPs: [address] }), ['old', 'young'], 'its rivals are planned again');
+  t.same(
+    set('old', '1', { externalIPs: [address] }),
+    ['old', 'young'],
+    'the Services that claim the same address are planned again',
+  );
   t.same(owners(), ['old']);
-  t.same(set('old', '1', { externalIPs: [address] }), [], 'but not for other changes');
+  t.same(set('old', '1', { externalIPs: [address] }), [], 'an unchanged claim replans no Service');
   set('balancer', '3', { type: 'LoadBalancer' });
   t.same(owners(), ['balancer']);
   t.same(set('nodePort', '4', { type: 'NodePort', ports: [{ port: 80, nodePort: 30_080 }] }), [

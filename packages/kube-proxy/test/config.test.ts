@@ -6,7 +6,7 @@ import { parseConfig, readConfig } from '../src/config.ts';
 
 const head = 'apiVersion: kubeproxy.config.k8s.io/v1alpha1\nkind: KubeProxyConfiguration\n';
 
-await t.test('a configuration says what flags say', (t) => {
+await t.test('the fields of a configuration file map to flag values', (t) => {
   const text = `${head}mode: ipvs
 clientConnection: { kubeconfig: /etc/kubeconfig }
 hostnameOverride: node-1
@@ -44,7 +44,7 @@ ipvs: { syncPeriod: 1m, scheduler: lc, excludeCIDRs: [203.0.113.0/24], strictARP
   t.end();
 });
 
-await t.test('a file as kubeadm makes it, with every field, means the defaults', (t) => {
+await t.test('a full configuration file from kubeadm gives the defaults', (t) => {
   const { values, ignored } = parseConfig(`${head}mode: ""
 bindAddress: 0.0.0.0
 bindAddressHardFail: false
@@ -68,7 +68,7 @@ winkernel: { enableDSR: false }
   t.end();
 });
 
-await t.test('what has no meaning here is named, what nobody knows is refused', (t) => {
+await t.test('unimplemented fields are reported, and unknown or invalid ones are rejected', (t) => {
   const text = `${head}detectLocalMode: NodeCIDR\nconntrack: { min: 5 }\nipvs: { minSyncPeriod: 30s }\n`;
   t.same(parseConfig(text).ignored, ['conntrack', 'detectLocalMode', 'ipvs.minSyncPeriod']);
   const cases: readonly [string, RegExp][] = [
@@ -84,7 +84,7 @@ await t.test('what has no meaning here is named, what nobody knows is refused', 
   t.end();
 });
 
-await t.test('--config replaces the flags that say the same', (t) => {
+await t.test('--config overrides the corresponding flags', (t) => {
   const main = componentMain('kube-proxy');
   const config = join(t.testdir({ 'config.yaml': `${head}bindAddress: nowhere\n` }), 'config.yaml');
   const args = [main, `--config=${config}`, '--master=http://127.0.0.1:1', '--bind-address=127.0.0.1'];

@@ -3,7 +3,7 @@ import { componentMain } from '@naru/testkit';
 import t from '@naru/testkit/tap';
 import { parseNodePortAddresses, selectNodePortAddresses } from '../src/node-addresses.ts';
 
-await t.test('NodePort addresses: the node’s own, or those of the machine in the CIDRs', (t) => {
+await t.test("NodePort addresses are the node's own, or the machine's addresses within the given CIDRs", (t) => {
   const select = (values: string[], nodeIPs: string[]) =>
     selectNodePortAddresses(parseNodePortAddresses(values), nodeIPs);
   t.same(select(['primary'], ['127.10.0.1']), ['127.10.0.1']);

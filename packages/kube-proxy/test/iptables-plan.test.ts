@@ -20,14 +20,17 @@ const plan = (service: Stored<Service>, endpoints: Parameters<typeof newSlice>[0
     planPort(port, options),
   );
 
-/** What a text for iptables-restore does, without the chains that are always there. */
+/** The changes in an iptables-restore input, without the permanent chains. */
 const changes = (text: string | undefined): readonly string[] =>
   (text ?? '').split('\n').filter((line) => !/^$|^COMMIT|MARK|MASQ|POSTROUTING|FORWARD|FIREWALL/u.test(line));
 
-await t.test('only what changes is written, and what is gone is removed', (t) => {
+await t.test('only changed chains are written, and stale ones are removed', (t) => {
   const tables = new IptablesTables({ family: 'IPv4', masqueradeBit: 14 });
   tables.set('default/web', plan(newService({ clusterIP }), [local]));
-  t.ok(changes(tables.restore(new Map([[`nat ${OLD}`, []]]))).includes(`-X ${OLD}`), 'of a proxy before this one');
+  t.ok(
+    changes(tables.restore(new Map([[`nat ${OLD}`, []]]))).includes(`-X ${OLD}`),
+    'a chain of an earlier kube-proxy is removed',
+  );
   t.equal(tables.restore(), undefined, 'nothing has changed');
   tables.set('default/web', plan(newService({ clusterIP }), [remote]));
   const [service = ''] = changes(tables.restore()).filter((line) => line.startsWith('-A KUBE-SVC'));
@@ -35,9 +38,13 @@ await t.test('only what changes is written, and what is gone is removed', (t) =>
   tables.set('default/web', plan(newService({ clusterIP }), []));
   const gone = changes(tables.restore());
   t.ok(gone.includes('-A KUBE-SERVICES -d 10.96.0.7/32 -p tcp --dport 80 -j REJECT --reject-with tcp-reset'));
-  t.equal(gone.filter((line) => line.startsWith('-X KUBE-S')).length, 2, 'its chain and that of the endpoint');
+  t.equal(
+    gone.filter((line) => line.startsWith('-X KUBE-S')).length,
+    2,
+    "the Service's chain and its endpoint's chain are removed",
+  );
   tables.reset();
-  t.ok(changes(tables.restore()).length > 4, 'all of it again');
+  t.ok(changes(tables.restore()).length > 4, 'a reset rewrites all rules');
   t.end();
 });
 

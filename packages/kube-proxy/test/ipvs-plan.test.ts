@@ -21,7 +21,7 @@ function portOf(service: Stored<Service>, endpoints: Parameters<typeof newSlice>
 const plan = (spec: NonNullable<Service['spec']>, endpoints: Parameters<typeof newSlice>[0]): PortServers =>
   planServers(portOf(newService({ clusterIP, ...spec }), endpoints), options);
 
-await t.test('a virtual server for each address of a Service, and for NodePorts on the node’s own', (t) => {
+await t.test("each address of a Service gets a virtual server, and so do NodePorts on the node's addresses", (t) => {
   const external = { type: 'NodePort', ports: [{ port: 80, nodePort: 30_080 }], externalIPs: ['203.0.113.7'] };
   const { servers, addresses, entries } = plan({ ...external, sessionAffinity: 'ClientIP' }, [local, remote]);
   t.same(
@@ -40,7 +40,7 @@ await t.test('a virtual server for each address of a Service, and for NodePorts 
   t.end();
 });
 
-await t.test('the policy Local: others’ endpoints only serve who is inside', (t) => {
+await t.test('with externalTrafficPolicy Local, remote endpoints serve only clients inside the cluster', (t) => {
   const external = { externalIPs: ['203.0.113.7'], externalTrafficPolicy: 'Local' };
   t.same(plan(external, [local, remote]).servers[1]?.realServers, ['10.244.1.2:8080']);
   const elsewhere = plan(external, [remote]);
@@ -101,7 +101,7 @@ await t.test('only differences are written, and connections to a removed endpoin
   t.end();
 });
 
-await t.test('a connection by TCP does not keep an endpoint of UDP', (t) => {
+await t.test('a TCP connection does not keep a drained UDP real server', (t) => {
   const table = new IpvsTable();
   const both = ['-t', '-u'].flatMap((flag) => [
     `-A ${flag} 10.96.0.7:80 -s rr`,
@@ -115,7 +115,7 @@ await t.test('a connection by TCP does not keep an endpoint of UDP', (t) => {
   t.end();
 });
 
-await t.test('sets that nobody knows are replaced in one step', (t) => {
+await t.test('ipsets with unknown contents are replaced by an atomic swap', (t) => {
   const sets = new Ipsets('IPv6');
   const wanted = (...entries: readonly string[]) => new Map([['IPVS-IPS', new Set(entries)] as const]);
   t.same(

@@ -29,7 +29,7 @@ const ofClusterIP = 'service: ip daddr 10.96.0.7 tcp dport 80 ip saddr != 10.244
 const toLocal = 'meta l4proto tcp dnat to 10.244.1.2:8080';
 const toRemote = 'meta l4proto tcp dnat to 10.244.2.2:8080';
 
-await t.test('the rules of a Service', (t) => {
+await t.test('a Service gets nftables rules for its addresses and endpoints', (t) => {
   const external = { type: 'LoadBalancer', clusterIP, ports: [{ port: 80, nodePort: 30_080 }] };
   const cases: readonly [string, Stored<Service>, Parameters<typeof newSlice>[0], string[]][] = [
     [
@@ -119,7 +119,7 @@ await t.test('the rules of a Service', (t) => {
   t.same(
     lines(planRules(plan(balanced, [local]), options)).filter((line) => line.startsWith('firewall')),
     ['firewall-ips 10.96.255.1 . tcp . 80: goto firewall', 'firewall: ip saddr != { 10.0.0.0/8, 192.0.2.0/24 } drop'],
-    'source ranges, without those within others',
+    'source ranges that lie within others are dropped',
   );
   const many = Array.from({ length: 17 }, (_, i) => ({ address: `10.244.3.${i}`, nodeName: 'node-3' }));
   const spread = lines(planRules(plan(newService({ clusterIP }), many), options)).at(-1);
@@ -127,7 +127,7 @@ await t.test('the rules of a Service', (t) => {
   t.end();
 });
 
-await t.test('a change touches what it changes; what is left over goes a second later', (t) => {
+await t.test('a change writes only the difference, and stale objects are deleted a second later', (t) => {
   const table = new NftablesTable({ family: 'IPv4', masqueradeBit: 14 });
   const rules = (...endpoints: Parameters<typeof newSlice>[0]) =>
     planRules(plan(newService({ clusterIP }), endpoints), options);
@@ -157,24 +157,27 @@ await t.test('a change touches what it changes; what is left over goes a second 
   t.equal(table.staleUntilMs, undefined);
   table.set('default/web', rules(local, remote));
   table.reset();
-  t.same(short(table.transaction(2000)).toSorted(), first.toSorted(), 'after a failure everything is made as at first');
+  t.same(short(table.transaction(2000)).toSorted(), first.toSorted(), 'a reset rewrites the whole table');
   t.end();
 });
 
-await t.test('an address that two Services want stays with the first, and goes over when that is gone', (t) => {
-  const table = new NftablesTable({ family: 'IPv4', masqueradeBit: 14 });
-  const rules = (name: string, ip: string) =>
-    planRules(plan(newService({ clusterIP: ip, externalIPs: ['192.0.2.9'] }, name)), options);
-  const owner = (): string[] => table.transaction(0).filter((line) => line.includes('192.0.2.9'));
-  table.set('a', rules('a', '10.96.0.1'));
-  table.set('b', rules('b', '10.96.0.2'));
-  t.equal(owner().length, 1);
-  table.set('b', undefined);
-  t.same(owner(), []);
-  table.set('b', rules('b', '10.96.0.2'));
-  table.set('a', undefined);
-  t.same(owner(), [], 'it leads to the same verdict');
-  table.set('b', undefined);
-  t.match(owner(), [/^delete element/u]);
-  t.end();
-});
+await t.test(
+  'an address that two Services claim stays with the first, and passes to the second when the first is deleted',
+  (t) => {
+    const table = new NftablesTable({ family: 'IPv4', masqueradeBit: 14 });
+    const rules = (name: string, ip: string) =>
+      planRules(plan(newService({ clusterIP: ip, externalIPs: ['192.0.2.9'] }, name)), options);
+    const owner = (): string[] => table.transaction(0).filter((line) => line.includes('192.0.2.9'));
+    table.set('a', rules('a', '10.96.0.1'));
+    table.set('b', rules('b', '10.96.0.2'));
+    t.equal(owner().length, 1);
+    table.set('b', undefined);
+    t.same(owner(), []);
+    table.set('b', rules('b', '10.96.0.2'));
+    table.set('a', undefined);
+    t.same(owner(), [], 'the map element is not rewritten if its verdict is the same');
+    table.set('b', undefined);
+    t.match(owner(), [/^delete element/u]);
+    t.end();
+  },
+);

@@ -22,7 +22,7 @@ function planText(
 
 const clusterIP = '127.11.0.1';
 
-await t.test('which addresses a Service is served at', (t) => {
+await t.test('a Service gets listeners according to its type and addresses', (t) => {
   const slices = [newSlice([{ address: '127.12.0.2' }, { address: '127.12.0.3' }])];
   const backends = ' 127.12.0.2:8080 127.12.0.3:8080';
   const cases: readonly [string, Stored<Service>, string[]][] = [
@@ -83,7 +83,7 @@ await t.test('which addresses a Service is served at', (t) => {
   t.end();
 });
 
-await t.test('a load balancer’s address is for those who may come', (t) => {
+await t.test("loadBalancerSourceRanges restrict only the load balancer's address", (t) => {
   const service: Stored<Service> = {
     ...newService({ type: 'LoadBalancer', clusterIP, loadBalancerSourceRanges: ['10.0.0.0/8', ' 192.0.2.0/24'] }),
     status: { loadBalancer: { ingress: [{ ip: '127.10.240.1' }] } },
@@ -96,7 +96,7 @@ await t.test('a load balancer’s address is for those who may come', (t) => {
   t.end();
 });
 
-await t.test('ports are told apart by name and protocol', (t) => {
+await t.test('Service ports are matched by name and protocol', (t) => {
   const service = newService({
     clusterIP,
     ports: [
@@ -119,7 +119,7 @@ await t.test('ports are told apart by name and protocol', (t) => {
   t.end();
 });
 
-await t.test('which endpoints get traffic', (t) => {
+await t.test('traffic goes to ready endpoints, else to serving terminating ones, within the traffic policy', (t) => {
   const ready = { ready: true, serving: true, terminating: false };
   const draining = { ready: false, serving: true, terminating: true };
   const dead = { ready: false, serving: false, terminating: true };
@@ -160,7 +160,7 @@ await t.test('which endpoints get traffic', (t) => {
   t.end();
 });
 
-await t.test('slices are joined; an address in two of them counts once', (t) => {
+await t.test('EndpointSlices are merged, and an address in two of them counts once', (t) => {
   const slices = [
     newSlice([{ address: '127.12.0.2', conditions: { ready: false } }, { address: '127.12.0.3' }]),
     newSlice([{ address: '127.12.0.2' }], { name: 'web-2' }),
@@ -170,7 +170,7 @@ await t.test('slices are joined; an address in two of them counts once', (t) => 
   t.end();
 });
 
-await t.test('a NodePort of the userspace mode leads to other nodes, too, whatever the external policy', (t) => {
+await t.test('in userspace mode, a NodePort forwards to other nodes even with externalTrafficPolicy Local', (t) => {
   const service = newService({
     type: 'NodePort',
     clusterIP,
@@ -182,7 +182,7 @@ await t.test('a NodePort of the userspace mode leads to other nodes, too, whatev
   t.end();
 });
 
-await t.test('the balancer takes turns, keeps clients, and goes on when backends change', (t) => {
+await t.test('the balancer uses round-robin and session affinity, also across backend changes', (t) => {
   const backends = (...names: string[]): Backend[] => names.map((key) => ({ ...newBackend(key, 1), key }));
   const balancer = new Balancer();
   const picks = (count: number, client = 'c', nowMs = 0): string =>
@@ -191,16 +191,16 @@ await t.test('the balancer takes turns, keeps clients, and goes on when backends
   balancer.update(backends('a', 'b', 'c'), undefined);
   t.equal(picks(5), 'abcab');
   balancer.update(backends('a', 'b', 'd'), undefined);
-  t.equal(picks(3), 'dab', 'the turn goes on after the backend that is gone');
+  t.equal(picks(3), 'dab', 'round-robin continues after a removed backend');
   t.equal(balancer.pick('c', 0, new Set(['d', 'a']))?.key, 'b');
   t.equal(balancer.pick('c', 0, new Set(['a', 'b', 'd'])), undefined);
   balancer.update(backends('a', 'b'), 1000);
   const [first] = picks(1, 'x');
   t.equal(picks(3, 'x', 900), `${first}${first}${first}`);
-  t.equal(picks(1, 'x', 1800), first, 'each use prolongs it');
+  t.equal(picks(1, 'x', 1800), first, 'each use extends the affinity');
   const other = balancer.pick('x', 1800, new Set([first ?? '']))?.key;
-  t.not(other, first, 'a client whose backend does not answer changes over');
-  t.equal(balancer.pick('x', 1800)?.key, other, 'and stays there');
+  t.not(other, first, 'a client moves to another backend if its own does not answer');
+  t.equal(balancer.pick('x', 1800)?.key, other, 'the client stays with its new backend');
   const clients = Array.from({ length: 20 }, (_, i) => `127.0.0.${i}`);
   const chosen = clients.map((client) => picks(1, client, 1800));
   t.same(new Set(chosen), new Set(['a', 'b']), 'clients are spread');
@@ -209,9 +209,9 @@ await t.test('the balancer takes turns, keeps clients, and goes on when backends
   t.same(
     clients.toReversed().map((client) => beside.pick(client, 0)?.key),
     chosen.toReversed(),
-    'another proxy on this machine sends them to the same',
+    'another proxy on the machine picks the same backends',
   );
   balancer.update(backends(first ?? ''), 1000);
-  t.equal(picks(1, 'x', 1800), first, 'a backend that is gone is not kept');
+  t.equal(picks(1, 'x', 1800), first, 'affinity to a removed backend is dropped');
   t.end();
 });

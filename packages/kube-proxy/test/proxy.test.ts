@@ -353,7 +353,7 @@ await t.test('a rolling update under steady traffic loses no request', async (t)
     }
   });
   for (let round = 1; round <= 5; round++) {
-    // As a Deployment does it: one more, then one less.
+    // As in a rolling update: add a pod, then remove one.
     for (let i = 0; i < 2; i++) {
       const fresh = await startHttp(`v${round}`);
       const [oldest, ...rest] = running;

@@ -142,7 +142,7 @@ await t.test('a client certificate is requested at once, and rotated before it e
     t.same(
       [(await rotation.api.requests()).length, rotation.clock.pending],
       [1, 1],
-      'it waits for 80% of the lifetime',
+      'rotation waits for 80% of the lifetime',
     );
     rotation.clock.stepDate(DAY_MS);
     await rotation.clock.advance(60_000);

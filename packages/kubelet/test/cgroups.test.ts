@@ -58,7 +58,7 @@ await t.test("a pod's cgroup includes its overhead, and its sidecars beside an i
   t.equal(podResources(podOf({ containers: [limited], initContainers })).memoryLimitInBytes, 164 * MIB);
 });
 
-await t.test('the Burstable class weighs as much as its pods request', async (t) => {
+await t.test("the CPU shares of the Burstable cgroup are the sum of its pods' requests", async (t) => {
   const amounts = { cpu: '1', memory: '1Gi' };
   const guaranteed = podOf({ containers: [container({ requests: amounts, limits: amounts })] });
   t.equal(qosCpuShares('Burstable', [limitedPod, limitedPod, guaranteed]), 204);
@@ -140,7 +140,7 @@ await t.test('eviction watches the scarcer of machine memory and allocatable mem
   t.same([await observe(undefined), await observe(600), await observe(50)], [500, 500, 50]);
 });
 
-await t.test('flags', async (t) => {
+await t.test('the cgroup flags set reserved resources and their enforcement', async (t) => {
   const options = (...argv: readonly string[]) => cgroupOptions(parseFlags(cgroupFlags, argv));
   const reserving = ['--system-reserved=cpu=100m,memory=1Gi', '--kube-reserved=cpu=1,pid=50'];
   const reserved = { cpu: '1100m', memory: '1Gi', pid: '50' };

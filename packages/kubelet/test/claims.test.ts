@@ -63,25 +63,30 @@ await t.test('a claim resolves to its volume, or the pod waits with an event', a
   const cases: readonly [string, readonly KubeObject[], object, RegExp][] = [
     ['the claim is gone', [], mount, /failed to fetch PVC from API server: .*"data" not found/u],
     [
-      'the claim waits',
+      'the claim is unbound',
       [claim({ status: { phase: 'Pending' } })],
       mount,
       /: error processing PVC default\/data: PVC is not bound$/u,
     ],
     [
-      'the claim ends',
+      'the claim is being deleted',
       [claim({ metadata: { name: 'data', deletionTimestamp: '2026-01-01T00:00:00Z' } })],
       mount,
       /: PVC is being deleted$/u,
     ],
     ['the volume is gone', [claim()], mount, /failed to fetch PV v from API server/u],
     [
-      'the volume is another’s',
+      'the volume belongs to another claim',
       [claim(), volume({ claimRef: { uid: 'd' } })],
       mount,
       /does not point to claim\.UID c/u,
     ],
-    ['the folder is gone', [claim(), volume({ local: { path: '/nowhere' } })], mount, /"\/nowhere" does not exist/u],
+    [
+      'the directory is missing',
+      [claim(), volume({ local: { path: '/nowhere' } })],
+      mount,
+      /"\/nowhere" does not exist/u,
+    ],
     [
       'the volume is on another node',
       [claim(), volume({ local: { path }, ...hostname('n2') })],
@@ -89,19 +94,19 @@ await t.test('a claim resolves to its volume, or the pod waits with an event', a
       /^MountVolume\.NodeAffinity check failed for volume "v" : no matching NodeSelectorTerms$/u,
     ],
     [
-      'it has no driver here',
+      'no plugin supports the volume',
       [claim(), volume({ nfs: { server: 's', path: '/' } })],
       mount,
       /no volume plugin matched/u,
     ],
     [
-      'a folder is wanted as a device',
+      'a Filesystem volume is used as a device',
       [claim(), volume({ local: { path } })],
       device,
       /volume data has volumeMode Filesystem, but is specified in volumeDevices/u,
     ],
     [
-      'a folder says that it is a device',
+      'a Block volume is a directory',
       [claim(), volume({ local: { path }, volumeMode: 'Block' })],
       device,
       /is not a block device/u,
@@ -132,7 +137,7 @@ await t.test('a pod starts when its claim is bound, and leaves its data', async 
   t.same(readdirSync(path), ['kept']);
 });
 
-await t.test('a volume for one pod alone waits for the end of a pod that was deleted by force', async (t) => {
+await t.test('a ReadWriteOncePod volume is not mounted again until its force-deleted pod has stopped', async (t) => {
   await using node = new TestNode();
   const path = new LocalVolumes(join(node.dir, 'local-volumes')).create('v');
   const create = (): Pod =>
@@ -206,7 +211,7 @@ await t.test('a read-only directory in an emptyDir does not block the deletion o
   t.notOk(existsSync(directory));
 });
 
-await t.test('a claim that is taken read-only gives a device that is', (t) => {
+await t.test('a read-only claim gives a read-only block device', (t) => {
   const hostPaths = new Map([['data', '/dev/loop9']]);
   const given = (readOnly: readonly string[]): unknown =>
     devicesOf({ name: 'main', ...device }, { hostPaths, readOnly: new Set(readOnly) });

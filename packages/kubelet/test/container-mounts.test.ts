@@ -62,7 +62,7 @@ async function prepare(
   });
 }
 
-await t.test('the files of a volume change at one moment, and only if they differ', async (t) => {
+await t.test("the atomic writer replaces a volume's files in one step, and only if they differ", async (t) => {
   const volume = newDirectory();
   const files = payload({ a: '1', './sub//b': '2' }, 0o400);
   t.ok(await writeAtomically(volume, files, now));
@@ -83,7 +83,7 @@ await t.test('the files of a volume change at one moment, and only if they diffe
   t.equal(readFileSync(join(volume, 'a'), 'utf8'), '3');
 });
 
-await t.test('an interrupted update is finished', async (t) => {
+await t.test('the atomic writer completes an interrupted update', async (t) => {
   const volume = newDirectory();
   symlinkSync('..gone', join(volume, '..data_tmp'));
   t.ok(await writeAtomically(volume, payload({ a: '1' }), now));
@@ -95,7 +95,7 @@ await t.test('an interrupted update is finished', async (t) => {
   t.equal(readdirSync(volume).length, 3);
 });
 
-await t.test('an update removes only what the writer wrote', async (t) => {
+await t.test('the atomic writer removes only its own files', async (t) => {
   const volume = newDirectory();
   await writeAtomically(volume, payload({ a: '1', old: '1' }), now);
   mkdirSync(join(volume, 'data'));

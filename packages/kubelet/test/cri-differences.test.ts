@@ -1,4 +1,4 @@
-// What cri-dockerd and CRI-O do differently from containerd, and restarts of a runtime.
+// Differences of cri-dockerd and CRI-O from containerd, and restarts of a runtime.
 import { appendFileSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

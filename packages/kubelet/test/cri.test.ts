@@ -1,4 +1,4 @@
-// The adapter to container runtimes behind CRI, and what pods can have of their features.
+// The CRI adapter, and the runtime features that pods can use.
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -56,7 +56,7 @@ async function open(
   return { opened, server, created };
 }
 
-await t.test('a runtime says what it can; one that is too old to say so cannot', async (t) => {
+await t.test('runtime features come from the CRI status, and an older runtime has none', async (t) => {
   const old = await open('old', {});
   const can = { recursiveReadOnlyMounts: true, userNamespaces: true };
   const runtimeHandlers = [{ name: 'runc', features: can }, { name: '', features: can }, { name: 'vm' }];
@@ -94,7 +94,7 @@ await t.test('a runtime says what it can; one that is too old to say so cannot',
   }
 });
 
-await t.test('a container is asked for in CRI’s words', async (t) => {
+await t.test('a container config is translated into a CRI CreateContainer request', async (t) => {
   const { opened, server, created } = await open('words', {});
   const users = userNamespaceOf(join(dir), 'words');
   const sandbox = { logDirectory: dir, metadata: { uid: 'words' }, labels: {} } as unknown as PodSandboxConfig;
@@ -134,7 +134,7 @@ await t.test('a container is asked for in CRI’s words', async (t) => {
   await server[Symbol.asyncDispose]();
 });
 
-await t.test('each pod with users of its own has a range of IDs, until its folder goes', (t) => {
+await t.test('a pod with a user namespace keeps its own ID range until its directory is removed', (t) => {
   const podsDir = join(dir, 'pods');
   const cgroups = new PodCgroups({ root: '/', runtimeDriver: () => undefined, pods: () => [], logger: silentLogger() });
   const options = { cgroupRoot: '/', resolvConf: '', seccompProfileRoot: '', clusterDomain: '', clusterDNS: [] };
@@ -145,7 +145,7 @@ await t.test('each pod with users of its own has a range of IDs, until its folde
   const range = { hostId: Number, containerId: 0, length: 65_536 };
   const given = usersOf(pod);
   t.match(given, { mode: 'POD', uids: [range], gids: [range] });
-  t.same(usersOf(pod), given, 'the next kubelet gives it the same');
+  t.same(usersOf(pod), given, 'the range survives a kubelet restart');
   t.same(usersOf(newPod({})), { mode: 'NODE' });
 
   const firstOf = (uid: string): number => userNamespaceOf(podsDir, uid).uids?.[0]?.hostId ?? 0;

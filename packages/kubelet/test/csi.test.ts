@@ -95,8 +95,8 @@ await t.test('a volume is attached, staged once, published for each pod, and rel
   await node.start();
   node.create('a', podSpec);
   await node.until(() => node.events.includes('FailedMount'));
-  t.strictSame(driver.names, [], 'it is not attached yet');
-  t.strictSame(node.reportedInUse, inUse, 'it may not be detached from now on');
+  t.strictSame(driver.names, [], 'the driver is not called before the volume is attached');
+  t.strictSame(node.reportedInUse, inUse, 'the volume is reported in use, which prevents a detach');
   node.putObject(attached({ attached: true, attachmentMetadata: { lun: '7' } }));
   await node.until(() => node.status('a').phase === 'Running');
   node.create('b', podSpec);
@@ -323,7 +323,7 @@ await t.test('fsGroup applies by policy, file system type and access mode', (t) 
   const disk = persistentCsiVolume(volume(), csi, { readOnly: false });
   const policy = (fsGroupPolicy: string): CSIDriver => described({ fsGroupPolicy });
   t.equal(belongsToFsGroup(disk, undefined), true);
-  t.equal(belongsToFsGroup({ ...disk, fsType: '' }, undefined), false, 'it may not be a file system of ours');
+  t.equal(belongsToFsGroup({ ...disk, fsType: '' }, undefined), false, 'fsGroup does not apply without an fsType');
   t.equal(belongsToFsGroup({ ...disk, fsType: '' }, policy('File')), true);
   t.equal(belongsToFsGroup({ ...disk, accessModes: ['ReadWriteMany'] }, undefined), false);
   t.equal(belongsToFsGroup({ ...disk, accessModes: ['ReadWriteOncePod'] }, undefined), true);

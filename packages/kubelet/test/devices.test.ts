@@ -25,9 +25,17 @@ await t.test('free, healthy devices are allocated in upstream’s order', (t) =>
   };
   t.same(chosen({}), ['a', 'b']);
   t.same(chosen({}, ['c', 'x']), ['c', 'a']);
-  t.same(chosen({ reusable: ['c'], inUse: new Set(['c']) }), ['c', 'a'], 'an ended init container’s first');
+  t.same(
+    chosen({ reusable: ['c'], inUse: new Set(['c']) }),
+    ['c', 'a'],
+    'devices of a finished init container are reused first',
+  );
   t.same(chosen({ reusable: ['c', 'b'], inUse: new Set(['a', 'b', 'c']) }), ['c', 'b']);
-  t.equal(chosen({ allocated: ['a', 'b'], inUse: new Set(['a', 'b', 'c']) }), undefined, 'it has them');
+  t.equal(
+    chosen({ allocated: ['a', 'b'], inUse: new Set(['a', 'b', 'c']) }),
+    undefined,
+    'a container that has its devices gets no others',
+  );
   for (const [more, message] of [
     [{ inUse: new Set(['a', 'b']) }, 'requested number of devices unavailable for r. Requested: 2, Available: 1'],
     [{ healthy: [] }, 'no healthy devices present; cannot allocate unhealthy devices r'],

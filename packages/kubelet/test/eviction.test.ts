@@ -39,7 +39,7 @@ const usage = (name: string, megabytes: number): PodUsage => ({
   ],
 });
 
-await t.test('thresholds are amounts or shares', (t) => {
+await t.test('eviction thresholds are quantities or percentages', (t) => {
   const [memory, disk] = parseThresholds(['memory.available<100Mi', 'nodefs.available<10%', '']);
   if (memory === undefined || disk === undefined) throw new Error('there are two');
   const left = (available: number): Observations => ({
@@ -50,7 +50,7 @@ await t.test('thresholds are amounts or shares', (t) => {
   t.equal(isMet(memory, left(100)), false);
   t.equal(isMet(disk, left(199)), true);
   t.equal(isMet(disk, left(200)), false);
-  t.equal(isMet(disk, {}), false, 'nobody knows');
+  t.equal(isMet(disk, {}), false, 'a signal without an observation meets no threshold');
   for (const wrong of ['memory<100Mi', 'memory.available<much', 'memory.available>1Gi'])
     t.throws(() => parseThresholds([wrong]), { message: new RegExp(wrong) }, wrong);
   const amounts = { available: Number, capacity: Number };
@@ -58,7 +58,7 @@ await t.test('thresholds are amounts or shares', (t) => {
   t.end();
 });
 
-await t.test('who asked for what it uses stays longest, critical pods always', (t) => {
+await t.test('pods within their requests are evicted last, and critical and static pods never', (t) => {
   const candidates: readonly Candidate[] = [
     { pod: pod('modest', { request: '100Mi' }), usage: usage('modest', 90) },
     { pod: pod('greedy'), usage: usage('greedy', 50), storageBytes: MI },
@@ -77,7 +77,7 @@ await t.test('who asked for what it uses stays longest, critical pods always', (
   t.end();
 });
 
-await t.test('one pod after the other goes, until there is enough', async (t) => {
+await t.test('pods are evicted one at a time until no threshold is met', async (t) => {
   const clock = new VirtualClock();
   let available = 1000;
   const evicted: string[] = [];
@@ -128,18 +128,18 @@ await t.test('one pod after the other goes, until there is enough', async (t) =>
   gone.add('large');
   available = 150;
   await clock.advance(20_000);
-  t.equal(evicted.length, 1, 'it has a minute');
+  t.equal(evicted.length, 1, 'the soft threshold has a grace period of one minute');
   await clock.advance(40_000);
   t.match(evicted[1], /^small 7 The node/u);
   available = 1000;
   await clock.advance(200_000);
-  t.equal(manager.pressure.memory, true, 'it may come again');
+  t.equal(manager.pressure.memory, true, 'the pressure condition lasts for the transition period');
   await clock.advance(120_000);
   t.equal(manager.pressure.memory, false);
   t.equal(pressures, 2);
 });
 
-await t.test('an evicted pod has failed, and says why', async (t) => {
+await t.test('an evicted pod is Failed, with the reason Evicted', async (t) => {
   await using node = new TestNode();
   await node.start();
   const { metadata } = node.create('p', {});

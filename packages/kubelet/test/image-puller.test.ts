@@ -72,23 +72,31 @@ function nodeWithSecrets(t: Test): ImageNode {
   return node;
 }
 
-await t.test('an image that was pulled with a Secret is only for pods that can pull it', async (t) => {
+await t.test('an image that was pulled with a Secret can be used only by pods that can pull it', async (t) => {
   const node = nodeWithSecrets(t);
   t.equal(await node.start(PRIVATE, { secret: 'own' }), 'pulled');
   node.restart();
   t.equal(await node.start(PRIVATE), 'ErrImagePull');
   t.equal(await node.start(PRIVATE, { policy: 'Never' }), 'ErrImageNeverPull');
-  t.equal(await node.start('sha256:private', { policy: 'Never' }), 'ErrImageNeverPull', 'nor by its ID');
+  t.equal(
+    await node.start('sha256:private', { policy: 'Never' }),
+    'ErrImageNeverPull',
+    'the image cannot be used by its ID either',
+  );
   t.equal(await node.start(PRIVATE, { secret: 'wrong' }), 'ErrImagePull');
   t.equal(await node.start(PRIVATE, { secret: 'own', policy: 'Never' }), 'present');
-  t.equal(await node.start(PRIVATE, { secret: 'copy' }), 'present', 'the same credentials');
+  t.equal(
+    await node.start(PRIVATE, { secret: 'copy' }),
+    'present',
+    'another Secret with the same credentials needs no pull',
+  );
   t.equal(await node.start(PRIVATE, { secret: 'other' }), 'pulled');
   t.equal(await node.start(PRIVATE, { secret: 'other' }), 'present', 'other credentials are verified once');
   node.secrets.set('own', 'rotated');
   t.equal(await node.start(PRIVATE, { secret: 'own' }), 'present', 'the same Secret');
 });
 
-await t.test('a public image is for all pods after one anonymous pull', async (t) => {
+await t.test('every pod can use a public image after one anonymous pull', async (t) => {
   const node = nodeWithSecrets(t);
   t.equal(await node.start(PUBLIC, { secret: 'own' }), 'pulled');
   t.equal(await node.start(PUBLIC), 'pulled');
@@ -124,7 +132,7 @@ await t.test('an image is protected during its pull, and if the kubelet stops be
   t.equal(await node.start(PRIVATE, { secret: 'own' }), 'pulled');
 });
 
-await t.test('records hold no password, grant nothing if damaged, and go with their image', async (t) => {
+await t.test('pull records hold no password, grant nothing if damaged, and are removed with their image', async (t) => {
   const node = nodeWithSecrets(t);
   const dir = join(node.rootDir, 'image-pulls', 'pulled');
   await node.start(PRIVATE, { secret: 'own' });

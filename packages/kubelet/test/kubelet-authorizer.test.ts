@@ -8,7 +8,7 @@ import { KubeletAuthorizer } from '../src/server/kubelet-authorizer.ts';
 
 type Spec = SubjectAccessReview['spec'];
 
-/** An API server that allows what `allowed` says, and counts the questions. */
+/** An API server that answers SubjectAccessReviews with `allowed`, and records them. */
 function answering(allowed: (spec: Spec) => boolean): { readonly client: Client; readonly asked: Spec[] } {
   const asked: Spec[] = [];
   const client = {
@@ -23,7 +23,7 @@ function answering(allowed: (spec: Spec) => boolean): { readonly client: Client;
 const apiserver = { name: 'kube-apiserver-kubelet-client', groups: ['system:masters'] };
 const proxy = { name: 'system:kube-proxy', groups: [] };
 
-await t.test('a path is a subresource of the node, a method its verb', async (t) => {
+await t.test("a request's path maps to a node subresource, and its method to a verb", async (t) => {
   const { client, asked } = answering(() => true);
   const authorizer = new KubeletAuthorizer({ client, nodeName: 'node-1', clock: new VirtualClock() });
   const cases: readonly (readonly [method: string, path: string, verb: string, subresource: string])[] = [
@@ -47,7 +47,7 @@ await t.test('a path is a subresource of the node, a method its verb', async (t)
   }
 });
 
-await t.test('an answer holds for a while: a yes for five minutes, a no for half of one', async (t) => {
+await t.test('authorization decisions are cached: allowed for five minutes, denied for 30 s', async (t) => {
   const clock = new VirtualClock();
   let allowed = (name: string): boolean => name === apiserver.name;
   const { client, asked } = answering((spec) => allowed(spec.user ?? ''));
@@ -58,23 +58,23 @@ await t.test('an answer holds for a while: a yes for five minutes, a no for half
   ];
   t.same(await ask(), [true, false]);
   t.same(await ask(), [true, false]);
-  t.equal(asked.length, 2, 'the second time from memory');
+  t.equal(asked.length, 2, 'the second request is answered from the cache');
   allowed = () => true;
   await clock.advance(31_000);
-  t.same(await ask(), [true, true], 'the no was asked again');
+  t.same(await ask(), [true, true], 'the denial has expired');
   t.equal(asked.length, 3);
   allowed = () => false;
   await clock.advance(5 * 60_000);
   t.same(await ask(), [false, false]);
 });
 
-await t.test('who cannot be asked about is refused', async (t) => {
+await t.test('authorization fails if the SubjectAccessReview fails', async (t) => {
   const client = { create: () => Promise.reject(new Error('unreachable')) } as unknown as Client;
   const authorizer = new KubeletAuthorizer({ client, nodeName: 'node-1', clock: new VirtualClock() });
   await t.rejects(authorizer.allows(apiserver, 'GET', '/stats'), /unreachable/u);
 });
 
-await t.test('the owner of a token is whom the API server knows by it, for two minutes', async (t) => {
+await t.test('a bearer token is authenticated by a TokenReview, which is cached for two minutes', async (t) => {
   const clock = new VirtualClock();
   const asked: unknown[] = [];
   const client = {

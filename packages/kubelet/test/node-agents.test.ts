@@ -1,4 +1,4 @@
-// What node agents expect of a node: standard paths, log links, a reachable resolver and a CNI configuration that follows the Node.
+// The node features that node agents rely on: standard paths, log links, a reachable resolver and a CNI configuration that follows the Node.
 import { mkdirSync, readdirSync, readFileSync, readlinkSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import t from '@naru/testkit/tap';

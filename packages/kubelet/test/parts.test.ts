@@ -67,105 +67,108 @@ function podWith(probes: { readonly [key: string]: Probe }, change: Partial<Stor
   };
 }
 
-await t.test('probes run at their times, one after the other, and only when they matter', async (t) => {
-  const clock = new VirtualClock();
-  const answers: Record<string, Probed['result']> = { startup: 'failure', liveness: 'success', readiness: 'success' };
-  const seen: string[] = [];
-  const warnings: string[] = [];
-  let changes = 0;
-  const manager = new ProbeManager({
-    clock,
-    probe: async ({ exec }) => {
-      const kind = exec?.command?.[0] ?? '';
-      seen.push(`${clock.monotonic() / 1000} ${kind}`);
-      return { result: answers[kind] ?? 'failure', output: 'out' };
-    },
-    onChange: () => changes++,
-    onWarning: (_target, { reason, message }) => warnings.push(`${reason} ${message}`),
-  });
-  const probe = (kind: string, change: Partial<Probe>): Probe => ({
-    exec: { command: [kind] },
-    periodSeconds: 5,
-    ...change,
-  });
-  const pod = podWith({
-    startupProbe: probe('startup', { initialDelaySeconds: 2, periodSeconds: 3, failureThreshold: 3 }),
-    livenessProbe: probe('liveness', { failureThreshold: 2 }),
-    readinessProbe: probe('readiness', {}),
-  });
-  const runtime = runtimePod(containerStatus({ startedAt: clock.now() }));
-  manager.sync(pod, runtime);
-  await clock.advance(6000);
-  t.same(seen, ['2 startup', '5 startup']);
-  t.notOk(manager.results('u').isStarted('c1', 'main'));
-  t.notOk(manager.isReady('u', 'c1'));
-  answers['startup'] = 'success';
-  seen.length = 0;
-  await clock.advance(3000);
-  t.ok(manager.results('u').isStarted('c1', 'main'));
-  t.same(seen, ['8 startup', '8 readiness'], 'one that has started is asked at once whether it is ready');
-  seen.length = 0;
-  await clock.advance(2000);
-  t.same(seen, ['10 liveness']);
-  t.ok(manager.isReady('u', 'c1'));
-  answers['liveness'] = 'failure';
-  await clock.advance(5000);
-  t.equal(manager.results('u').livenessFailed.size, 0, 'once is not enough');
-  await clock.advance(5000);
-  t.same([...manager.results('u').livenessFailed], ['c1']);
-  seen.length = 0;
-  await clock.advance(10_000);
-  t.notOk(
-    seen.some((each) => each.includes('liveness')),
-    'it waits for the end of the container',
-  );
-  t.equal(changes, 3);
-  t.ok(
-    warnings.includes('Unhealthy Liveness probe failed: out') &&
-      warnings.includes('Unhealthy Startup probe failed: out'),
-  );
-  answers['readiness'] = 'error';
-  await clock.advance(5000);
-  t.ok(manager.isReady('u', 'c1'), 'a probe that could not be carried out says nothing');
-  t.equal(warnings.at(-1), 'Unhealthy Readiness probe errored and resulted in unknown state: out');
-  answers['readiness'] = 'warning';
-  await clock.advance(20_000);
-  t.ok(manager.isReady('u', 'c1'), 'a warning counts as a success');
-  t.equal(warnings.at(-1), 'ProbeWarning Readiness probe warning: out');
-
-  const next = runtimePod(containerStatus({ id: 'c2', startedAt: clock.now() }));
-  manager.sync(pod, next);
-  t.equal(manager.results('u').livenessFailed.size, 0, 'the next container begins anew');
-  manager.sync(pod, runtimePod(containerStatus({ id: 'c2', state: 'CONTAINER_EXITED' })));
-  t.equal(clock.pending, 0);
-  const known = podWith(
-    { readinessProbe: probe('readiness', {}) },
-    {
-      status: {
-        containerStatuses: [
-          { name: 'main', image: '', imageID: '', restartCount: 0, ready: true, containerID: 'process://c3' },
-        ],
+await t.test(
+  'probes follow their delays and periods, and liveness and readiness wait for the startup probe',
+  async (t) => {
+    const clock = new VirtualClock();
+    const answers: Record<string, Probed['result']> = { startup: 'failure', liveness: 'success', readiness: 'success' };
+    const seen: string[] = [];
+    const warnings: string[] = [];
+    let changes = 0;
+    const manager = new ProbeManager({
+      clock,
+      probe: async ({ exec }) => {
+        const kind = exec?.command?.[0] ?? '';
+        seen.push(`${clock.monotonic() / 1000} ${kind}`);
+        return { result: answers[kind] ?? 'failure', output: 'out' };
       },
-    },
-  );
-  manager.sync(known, runtimePod(containerStatus({ id: 'c3' })));
-  t.ok(manager.isReady('u', 'c3'), 'what an earlier kubelet found holds on');
-  manager.remove('u');
-  t.equal(clock.pending, 0);
-  const both = podWith({ livenessProbe: probe('liveness', {}), readinessProbe: probe('readiness', {}) });
-  manager.sync(both, runtimePod(containerStatus({ id: 'c4' })));
-  t.equal(clock.pending, 2);
-  manager.stopLiveness('u');
-  t.equal(clock.pending, 1, 'a pod that ends is still asked whether it is ready');
-  manager.remove('u');
-});
+      onChange: () => changes++,
+      onWarning: (_target, { reason, message }) => warnings.push(`${reason} ${message}`),
+    });
+    const probe = (kind: string, change: Partial<Probe>): Probe => ({
+      exec: { command: [kind] },
+      periodSeconds: 5,
+      ...change,
+    });
+    const pod = podWith({
+      startupProbe: probe('startup', { initialDelaySeconds: 2, periodSeconds: 3, failureThreshold: 3 }),
+      livenessProbe: probe('liveness', { failureThreshold: 2 }),
+      readinessProbe: probe('readiness', {}),
+    });
+    const runtime = runtimePod(containerStatus({ startedAt: clock.now() }));
+    manager.sync(pod, runtime);
+    await clock.advance(6000);
+    t.same(seen, ['2 startup', '5 startup']);
+    t.notOk(manager.results('u').isStarted('c1', 'main'));
+    t.notOk(manager.isReady('u', 'c1'));
+    answers['startup'] = 'success';
+    seen.length = 0;
+    await clock.advance(3000);
+    t.ok(manager.results('u').isStarted('c1', 'main'));
+    t.same(seen, ['8 startup', '8 readiness'], 'readiness is probed as soon as the startup probe succeeds');
+    seen.length = 0;
+    await clock.advance(2000);
+    t.same(seen, ['10 liveness']);
+    t.ok(manager.isReady('u', 'c1'));
+    answers['liveness'] = 'failure';
+    await clock.advance(5000);
+    t.equal(manager.results('u').livenessFailed.size, 0, 'one failure is below the failureThreshold');
+    await clock.advance(5000);
+    t.same([...manager.results('u').livenessFailed], ['c1']);
+    seen.length = 0;
+    await clock.advance(10_000);
+    t.notOk(
+      seen.some((each) => each.includes('liveness')),
+      'a failed liveness probe is not run again for the same container',
+    );
+    t.equal(changes, 3);
+    t.ok(
+      warnings.includes('Unhealthy Liveness probe failed: out') &&
+        warnings.includes('Unhealthy Startup probe failed: out'),
+    );
+    answers['readiness'] = 'error';
+    await clock.advance(5000);
+    t.ok(manager.isReady('u', 'c1'), 'a probe error does not change the result');
+    t.equal(warnings.at(-1), 'Unhealthy Readiness probe errored and resulted in unknown state: out');
+    answers['readiness'] = 'warning';
+    await clock.advance(20_000);
+    t.ok(manager.isReady('u', 'c1'), 'a warning counts as a success');
+    t.equal(warnings.at(-1), 'ProbeWarning Readiness probe warning: out');
+
+    const next = runtimePod(containerStatus({ id: 'c2', startedAt: clock.now() }));
+    manager.sync(pod, next);
+    t.equal(manager.results('u').livenessFailed.size, 0, 'a new container starts without a failed probe');
+    manager.sync(pod, runtimePod(containerStatus({ id: 'c2', state: 'CONTAINER_EXITED' })));
+    t.equal(clock.pending, 0);
+    const known = podWith(
+      { readinessProbe: probe('readiness', {}) },
+      {
+        status: {
+          containerStatuses: [
+            { name: 'main', image: '', imageID: '', restartCount: 0, ready: true, containerID: 'process://c3' },
+          ],
+        },
+      },
+    );
+    manager.sync(known, runtimePod(containerStatus({ id: 'c3' })));
+    t.ok(manager.isReady('u', 'c3'), 'readiness from before a kubelet restart is kept');
+    manager.remove('u');
+    t.equal(clock.pending, 0);
+    const both = podWith({ livenessProbe: probe('liveness', {}), readinessProbe: probe('readiness', {}) });
+    manager.sync(both, runtimePod(containerStatus({ id: 'c4' })));
+    t.equal(clock.pending, 2);
+    manager.stopLiveness('u');
+    t.equal(clock.pending, 1, 'a terminating pod keeps its readiness probe');
+    manager.remove('u');
+  },
+);
 
 const listening = async (server: Server): Promise<number> => {
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   return (server.address() as AddressInfo).port;
 };
 
-await t.test('http, tcp, exec and grpc probes answer as upstream words it', async (t) => {
+await t.test("http, tcp, exec and grpc probes return upstream's results and messages", async (t) => {
   const runtime = {
     execSync: async (_id: string, command: readonly string[]) => {
       if (command[0] === 'slow') throw new RuntimeError('deadline-exceeded', 'x');
@@ -200,7 +203,7 @@ await t.test('http, tcp, exec and grpc probes answer as upstream words it', asyn
   t.match(await probe({ httpGet: { port, scheme: 'HTTPS' } }), {
     output: /": http: server gave HTTP response to HTTPS client$/u,
   });
-  t.match(await get('/port'), { result: 'failure' }, 'another port of the same host is followed');
+  t.match(await get('/port'), { result: 'failure' }, 'a redirect to another port of the same host is followed');
   t.same(await get('/bad'), { result: 'failure', output: 'HTTP probe failed with statuscode: 500' });
   t.match(await prober.probe({ httpGet: { path: '/hang', port } }, target, 50), {
     result: 'failure',
@@ -265,7 +268,7 @@ await t.test('http, tcp, exec and grpc probes answer as upstream words it', asyn
   t.match(await probe({ grpc: { port: free } }), { result: 'failure', output: /^timeout: failed to connect service/u });
 });
 
-await t.test('rotated logs go with the log', (t) => {
+await t.test('removing a log removes its rotated files', (t) => {
   const logs = join(dir, 'removed');
   mkdirSync(logs);
   for (const name of ['0.log', '0.log.20260101-000000', '1.log']) writeFileSync(join(logs, name), '');
@@ -274,7 +277,7 @@ await t.test('rotated logs go with the log', (t) => {
   t.end();
 });
 
-await t.test('what a container leaves as its message, or the end of its log', async (t) => {
+await t.test('the termination message comes from its file, or from the end of the log after an error', async (t) => {
   const podDir = join(dir, 'pod');
   const container = { name: 'main', terminationMessagePolicy: 'FallbackToLogsOnError' };
   const mount = terminationMessageMount(podDir, container, 0);
@@ -286,12 +289,12 @@ await t.test('what a container leaves as its message, or the end of its log', as
   t.equal(readTerminationMessage(podDir, container, containerStatus({ logPath })), undefined);
   t.equal(readTerminationMessage(podDir, { name: 'main' }, ended), undefined);
   writeFileSync(logPath, `2026-01-01T00:00:00.000000000Z stdout F ${'x'.repeat(6000)}\n`);
-  t.equal(readTerminationMessage(podDir, container, ended), `${'x'.repeat(2047)}\n`, 'a long line by its end');
+  t.equal(readTerminationMessage(podDir, container, ended), `${'x'.repeat(2047)}\n`, 'a long line is cut to its end');
   writeFileSync(mount.hostPath, 'bye');
   t.equal(readTerminationMessage(podDir, container, ended), 'bye');
 });
 
-await t.test('logs are rotated at their limit, keep so many files, and are read across it', async (t) => {
+await t.test('logs are rotated at their size limit, and only maxFiles are kept', async (t) => {
   const logs = join(dir, 'logs');
   mkdirSync(logs);
   const logPath = join(logs, '0.log');
@@ -325,7 +328,7 @@ await t.test('logs are rotated at their limit, keep so many files, and are read 
   t.same(readdirSync(logs), ['0.log', '0.log.20260101-000003', '0.log.20260101-000004']);
 
   const follows = (query: string): unknown => parseLogQuery(new URLSearchParams(query), 0);
-  t.match(follows('follow=False'), { follow: false }, 'as Python writes it');
+  t.match(follows('follow=False'), { follow: false }, 'booleans may be capitalized, as Python clients send them');
   t.match(follows('follow=True&tailLines=2'), { follow: true, tailLines: 2 });
   const read = async (options: Partial<LogOptions>): Promise<string> => {
     const chunks: Buffer[] = [];
@@ -377,7 +380,7 @@ await t.test('logs are rotated at their limit, keep so many files, and are read 
 });
 
 await t.test(
-  'unused images go when the disk is full, the longest unused first, down to the low threshold',
+  'image GC removes the least recently used images, from the high threshold down to the low one',
   async (t) => {
     const clock = new VirtualClock();
     const logger = silentLogger();
@@ -426,10 +429,10 @@ await t.test(
     otherBytes = 24;
     mounted = ['d'];
     await manager.deleteUnusedImages();
-    t.equal(rest(), 'a b c d pause pinned', 'what is mounted is used');
+    t.equal(rest(), 'a b c d pause pinned', 'an image that is mounted as a volume is in use');
     mounted = [];
     await manager.collect();
-    t.equal(rest(), 'a b c d pause pinned', 'below the high threshold all stay');
+    t.equal(rest(), 'a b c d pause pinned', 'nothing is removed below the high threshold');
     otherBytes = 25;
     await manager.collect();
     t.equal(rest(), 'a b c pause pinned');
@@ -441,11 +444,11 @@ await t.test(
     images = [...images, image('new'), image('stuck')];
     otherBytes = 20;
     await manager.collect();
-    t.equal(rest(), 'a c pause pinned new stuck', 'b was used before a was');
+    t.equal(rest(), 'a c pause pinned new stuck', 'the least recently used image is removed first');
     await clock.advance(200_000);
     otherBytes = 35;
     await manager.collect();
-    t.equal(rest(), 'c pause pinned stuck', 'one that cannot go does not keep the others');
+    t.equal(rest(), 'c pause pinned stuck', 'a failed removal does not stop the others');
     t.same(warnings, []);
     otherBytes = 50;
     await t.rejects(manager.collect(), /free 10 bytes, but only found 0 bytes/u);
@@ -453,7 +456,7 @@ await t.test(
   },
 );
 
-await t.test('under disk pressure imported images stay if asked, and pulled and superseded ones go', async (t) => {
+await t.test('with keepsImported, disk pressure removes only pulled and superseded images', async (t) => {
   const stored = {
     imported: ['registry:5000/app:1'],
     'imported-and-pulled': ['docker.io/library/base@sha256:1', 'docker.io/library/base:1', 'docker.io/library/mine:1'],

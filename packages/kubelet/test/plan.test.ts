@@ -86,18 +86,18 @@ function runtime(sandboxes: readonly PodSandbox[], containers: readonly Short[])
 const noProbes: ProbeResults = { livenessFailed: new Set(), startupFailed: new Set(), isStarted: () => true };
 const ready = [sandbox()];
 
-await t.test('the next actions follow from the spec and the runtime alone', async (t) => {
+await t.test("pod actions follow from the spec, the runtime's state and the probe results", async (t) => {
   const two = { containers: [{ name: 'a' }, { name: 'b' }] };
   const init = { initContainers: [{ name: 'i' }, { name: 'j' }] };
   const sidecar = { initContainers: [{ name: 'side', restartPolicy: 'Always' }] };
   const never = { restartPolicy: 'Never' };
   const onFailure = { restartPolicy: 'OnFailure' };
-  type Row = [what: string, spec: Partial<PodSpec>, runtime: RuntimePod, expected: string];
+  type Row = [title: string, spec: Partial<PodSpec>, runtime: RuntimePod, expected: string];
   const rows: Row[] = [
-    ['nothing yet: a sandbox', {}, runtime([], []), 'sandbox 0'],
-    ['a sandbox: its containers', two, runtime(ready, []), 'start a 0, start b 0'],
+    ['a new pod gets a sandbox', {}, runtime([], []), 'sandbox 0'],
+    ['a ready sandbox gets its containers', two, runtime(ready, []), 'start a 0, start b 0'],
     [
-      'all runs: nothing',
+      'running containers need no action',
       two,
       runtime(ready, [
         ['a', 'running'],
@@ -106,7 +106,7 @@ await t.test('the next actions follow from the spec and the runtime alone', asyn
       '',
     ],
     [
-      'one ended, Always: again',
+      'Always restarts an exited container',
       two,
       runtime(ready, [
         ['a', 0],
@@ -115,7 +115,7 @@ await t.test('the next actions follow from the spec and the runtime alone', asyn
       'start a 1',
     ],
     [
-      'one ended, Never: nothing',
+      'Never leaves a failed container',
       { ...two, ...never },
       runtime(ready, [
         ['a', 1],
@@ -124,7 +124,7 @@ await t.test('the next actions follow from the spec and the runtime alone', asyn
       '',
     ],
     [
-      'one succeeded, OnFailure: nothing',
+      'OnFailure leaves a succeeded container',
       { ...two, ...onFailure },
       runtime(ready, [
         ['a', 0],
@@ -133,7 +133,7 @@ await t.test('the next actions follow from the spec and the runtime alone', asyn
       '',
     ],
     [
-      'one failed, OnFailure: again',
+      'OnFailure restarts a failed container',
       { ...two, ...onFailure },
       runtime(ready, [
         ['a', 2],
@@ -142,7 +142,7 @@ await t.test('the next actions follow from the spec and the runtime alone', asyn
       'start a 1',
     ],
     [
-      'all ended, Never: the pod ends',
+      'Never stops the pod after its last container',
       { ...two, ...never },
       runtime(ready, [
         ['a', 1],
@@ -150,14 +150,24 @@ await t.test('the next actions follow from the spec and the runtime alone', asyn
       ]),
       'kill pod',
     ],
-    ['ended for good, sandbox gone: nothing', never, runtime([sandbox('SANDBOX_NOTREADY')], [['main', 0]]), ''],
-    ['sandbox gone: a new one', {}, runtime([sandbox('SANDBOX_NOTREADY')], [['main', 137]]), 'kill pod, sandbox 1'],
-    ['made but never started: again', {}, runtime(ready, [['main', 'created']]), 'start main 1'],
-    ['the first init container alone', init, runtime(ready, []), 'start i 0'],
-    ['an init container runs: wait', init, runtime(ready, [['i', 'running']]), ''],
-    ['the first is done: the second', init, runtime(ready, [['i', 0]]), 'start j 0'],
+    ['a finished pod gets no new sandbox', never, runtime([sandbox('SANDBOX_NOTREADY')], [['main', 0]]), ''],
     [
-      'all are done: the rest',
+      'a stopped sandbox is replaced',
+      {},
+      runtime([sandbox('SANDBOX_NOTREADY')], [['main', 137]]),
+      'kill pod, sandbox 1',
+    ],
+    [
+      'a container that was created but not started is replaced',
+      {},
+      runtime(ready, [['main', 'created']]),
+      'start main 1',
+    ],
+    ['the first init container starts alone', init, runtime(ready, []), 'start i 0'],
+    ['a running init container blocks the others', init, runtime(ready, [['i', 'running']]), ''],
+    ['the second init container follows the first', init, runtime(ready, [['i', 0]]), 'start j 0'],
+    [
+      'regular containers follow the init containers',
       init,
       runtime(ready, [
         ['i', 0],
@@ -165,13 +175,18 @@ await t.test('the next actions follow from the spec and the runtime alone', asyn
       ]),
       'start main 0',
     ],
-    ['an init container failed: again', init, runtime(ready, [['i', 1]]), 'start i 1'],
-    ['an init container failed, Never: the pod ends', { ...init, ...never }, runtime(ready, [['i', 1]]), 'kill pod'],
-    ['initialized once: their results may be gone', init, runtime(ready, [['main', 'running']]), ''],
-    ['a sidecar first', sidecar, runtime(ready, []), 'start side 0'],
-    ['a sidecar that has started: the rest', sidecar, runtime(ready, [['side', 'running']]), 'start main 0'],
+    ['a failed init container is restarted', init, runtime(ready, [['i', 1]]), 'start i 1'],
     [
-      'a sidecar that ended: again, whatever the policy',
+      'under Never, a failed init container stops the pod',
+      { ...init, ...never },
+      runtime(ready, [['i', 1]]),
+      'kill pod',
+    ],
+    ['removed init containers do not run again', init, runtime(ready, [['main', 'running']]), ''],
+    ['a sidecar starts first', sidecar, runtime(ready, []), 'start side 0'],
+    ['regular containers follow a started sidecar', sidecar, runtime(ready, [['side', 'running']]), 'start main 0'],
+    [
+      'a sidecar is restarted under any policy',
       { ...sidecar, ...never },
       runtime(ready, [
         ['side', 0],
@@ -180,7 +195,7 @@ await t.test('the next actions follow from the spec and the runtime alone', asyn
       'start side 1',
     ],
     [
-      'all but the sidecar ended: the pod ends',
+      'the pod stops when only its sidecar runs',
       { ...sidecar, ...never },
       runtime(ready, [
         ['side', 'running'],
@@ -202,19 +217,19 @@ await t.test('the next actions follow from the spec and the runtime alone', asyn
       'start i 1',
     ],
     [
-      'the definition changed: kill',
+      'a container with a changed spec is killed',
       {},
       runtime(ready, [['main', 'running', { annotations: { [annotations.containerHash]: 'old' } }]]),
       'kill main ContainerChanged',
     ],
     [
-      'an ephemeral container: once, before init containers too',
+      'an ephemeral container does not wait for init containers',
       { ...init, ephemeralContainers: [{ name: 'debug', image: 'x' }] },
       runtime(ready, []),
       'start debug 0, start i 0',
     ],
     [
-      'an ephemeral container that ended: never again',
+      'an ephemeral container is never restarted',
       { ephemeralContainers: [{ name: 'debug', image: 'x' }] },
       runtime(ready, [
         ['main', 'running'],
@@ -232,7 +247,7 @@ await t.test('the next actions follow from the spec and the runtime alone', asyn
       'kill pod',
     ],
   ];
-  for (const [what, spec, state, expected] of rows) {
+  for (const [title, spec, state, expected] of rows) {
     const actions = computePodActions({ pod: newPod(spec), runtime: state, probes: noProbes });
     const said = [
       ...(actions.killPod ? ['kill pod'] : []),
@@ -240,7 +255,7 @@ await t.test('the next actions follow from the spec and the runtime alone', asyn
       ...actions.containersToKill.map(({ name, reason }) => `kill ${name} ${reason}`),
       ...actions.containersToStart.map(({ name, attempt }) => `start ${name} ${attempt}`),
     ].join(', ');
-    t.equal(said, expected, what);
+    t.equal(said, expected, title);
   }
   const running = runtime(ready, [['main', 'running']]);
   const failing = { ...noProbes, livenessFailed: new Set(['main-0']) };
@@ -299,12 +314,12 @@ await t.test('a pod whose containers the runtime has lost, as after a restore, f
   t.end();
 });
 
-await t.test('phase and conditions are what upstream makes of the containers', async (t) => {
+await t.test('the phase and conditions follow from the container states, as upstream', async (t) => {
   const init = { initContainers: [{ name: 'i' }] };
   const never = { restartPolicy: 'Never' };
   const onFailure = { restartPolicy: 'OnFailure' };
   type Row = [
-    what: string,
+    title: string,
     spec: Partial<PodSpec>,
     RuntimePod,
     phase: string,
@@ -323,10 +338,10 @@ await t.test('phase and conditions are what upstream makes of the containers', a
     ['succeeded, OnFailure', onFailure, runtime(ready, [['main', 0]]), 'Succeeded', 'False', 'PodCompleted'],
     ['failed, OnFailure', onFailure, runtime(ready, [['main', 1]]), 'Running', 'False', 'ContainersNotReady'],
   ];
-  for (const [what, spec, state, phase, isReady, reason] of rows) {
+  for (const [title, spec, state, phase, isReady, reason] of rows) {
     const of = status(newPod(spec), state);
-    t.equal(of.phase, phase, what);
-    t.match(condition(of, 'Ready'), { status: isReady, ...(reason === undefined ? {} : { reason }) }, what);
+    t.equal(of.phase, phase, title);
+    t.match(condition(of, 'Ready'), { status: isReady, ...(reason === undefined ? {} : { reason }) }, title);
   }
   const ended = runtime(ready, [['main', 0]]);
   t.equal(status(newPod({}), ended, { isTerminated: true }).phase, 'Succeeded');
@@ -352,41 +367,44 @@ await t.test('phase and conditions are what upstream makes of the containers', a
   t.equal(condition(status(newPod(gated, open), running), 'Ready')?.status, 'True');
 });
 
-await t.test('pods with a rule that restarts all containers say when it does', async (t) => {
-  const rule = { action: 'RestartAllContainers', exitCodes: { operator: 'In', values: [42] } };
-  const pod = newPod({
-    restartPolicy: 'Never',
-    containers: [{ name: 'main' }, { name: 'trigger', restartPolicy: 'Never', restartPolicyRules: [rule] }],
-  });
-  const of = (containers: readonly Short[], phase?: string) => {
-    const known = phase === undefined ? pod : { ...pod, status: { phase } };
-    return condition(status(known, runtime(ready, containers)), 'AllContainersRestarting');
-  };
-  const running: Short = ['main', 'running'];
-  t.match(of([running, ['trigger', 'running']]), { status: 'False' });
-  t.match(of([running, ['trigger', 42]]), { status: 'True', reason: 'RestartAllContainersStarted' });
-  t.match(
-    of([
-      ['main', 137],
-      ['trigger', 42],
-    ]),
-    { status: 'False' },
-    'all have ended: the next round begins',
-  );
-  t.match(
-    of(
-      [
-        ['main', 0],
-        ['trigger', 0],
-      ],
-      'Succeeded',
-    ),
-    { status: 'False', reason: 'PodCompleted' },
-  );
-  t.equal(condition(status(newPod({}), runtime(ready, [running])), 'AllContainersRestarting'), undefined);
-});
+await t.test(
+  'AllContainersRestarting is true while a RestartAllContainers rule is stopping the containers',
+  async (t) => {
+    const rule = { action: 'RestartAllContainers', exitCodes: { operator: 'In', values: [42] } };
+    const pod = newPod({
+      restartPolicy: 'Never',
+      containers: [{ name: 'main' }, { name: 'trigger', restartPolicy: 'Never', restartPolicyRules: [rule] }],
+    });
+    const of = (containers: readonly Short[], phase?: string) => {
+      const known = phase === undefined ? pod : { ...pod, status: { phase } };
+      return condition(status(known, runtime(ready, containers)), 'AllContainersRestarting');
+    };
+    const running: Short = ['main', 'running'];
+    t.match(of([running, ['trigger', 'running']]), { status: 'False' });
+    t.match(of([running, ['trigger', 42]]), { status: 'True', reason: 'RestartAllContainersStarted' });
+    t.match(
+      of([
+        ['main', 137],
+        ['trigger', 42],
+      ]),
+      { status: 'False' },
+      'the condition is false once all containers have exited',
+    );
+    t.match(
+      of(
+        [
+          ['main', 0],
+          ['trigger', 0],
+        ],
+        'Succeeded',
+      ),
+      { status: 'False', reason: 'PodCompleted' },
+    );
+    t.equal(condition(status(newPod({}), runtime(ready, [running])), 'AllContainersRestarting'), undefined);
+  },
+);
 
-await t.test('container states: waiting reasons, restarts, last states', async (t) => {
+await t.test('container statuses report waiting reasons, restart counts and last states', async (t) => {
   const of = (state: RuntimePod, change = {}, spec: Partial<PodSpec> = {}, pod: Partial<Pod> = {}) =>
     status(newPod(spec, pod), state, change).containerStatuses?.[0];
   t.match(of(runtime(ready, [])), {
@@ -463,41 +481,48 @@ await t.test('a container has resources in its status once it exists, even if it
   t.strictSame(of({ requests }, []), [undefined, undefined]);
 });
 
-await t.test('of a terminated pod, only containers whose turn had come are reported as lost', async (t) => {
-  const init = { initContainers: [{ name: 'i' }, { name: 'j' }] };
-  const metadata = { deletionTimestamp: '2026-01-01T12:00:00Z' };
-  const [lost, waits] = ['ContainerStatusUnknown', 'PodInitializing'];
-  const done = ['i', 'j'].map((name): Short => [name, 0]);
-  const rows: [spec: Partial<PodSpec>, readonly Short[], reasons: string[], ready: string][] = [
-    [{}, [], [lost], 'ContainersNotReady'],
-    [init, [], [lost, waits, waits], 'ContainersNotReady'],
-    [init, [['i', 1]], ['Error', waits, waits], 'ContainersNotReady'],
-    [{ ...init, restartPolicy: 'Never' }, [['i', 1]], ['Error', waits, waits], 'PodFailed'],
-    [init, done, ['Completed', 'Completed', lost], 'ContainersNotReady'],
-  ];
-  const waiting = new Map([['main', { reason: 'ErrImagePull', message: 'm' }]]);
-  for (const [spec, containers, reasons, reason] of rows) {
-    const before = status(newPod(spec), runtime(ready, containers));
-    const of = status(newPod(spec, { metadata, status: before }), runtime([], containers), {
-      isTerminated: true,
-      waiting,
-    });
-    const states = allContainerStatuses(of).map(({ state }) => (state?.waiting ?? state?.terminated)?.reason);
-    t.strictSame([of.phase, states, condition(of, 'Ready')?.reason], ['Failed', reasons, reason]);
-  }
-});
+await t.test(
+  'a terminated pod reports ContainerStatusUnknown only for containers that were due to start',
+  async (t) => {
+    const init = { initContainers: [{ name: 'i' }, { name: 'j' }] };
+    const metadata = { deletionTimestamp: '2026-01-01T12:00:00Z' };
+    const [lost, waits] = ['ContainerStatusUnknown', 'PodInitializing'];
+    const done = ['i', 'j'].map((name): Short => [name, 0]);
+    const rows: [spec: Partial<PodSpec>, readonly Short[], reasons: string[], ready: string][] = [
+      [{}, [], [lost], 'ContainersNotReady'],
+      [init, [], [lost, waits, waits], 'ContainersNotReady'],
+      [init, [['i', 1]], ['Error', waits, waits], 'ContainersNotReady'],
+      [{ ...init, restartPolicy: 'Never' }, [['i', 1]], ['Error', waits, waits], 'PodFailed'],
+      [init, done, ['Completed', 'Completed', lost], 'ContainersNotReady'],
+    ];
+    const waiting = new Map([['main', { reason: 'ErrImagePull', message: 'm' }]]);
+    for (const [spec, containers, reasons, reason] of rows) {
+      const before = status(newPod(spec), runtime(ready, containers));
+      const of = status(newPod(spec, { metadata, status: before }), runtime([], containers), {
+        isTerminated: true,
+        waiting,
+      });
+      const states = allContainerStatuses(of).map(({ state }) => (state?.waiting ?? state?.terminated)?.reason);
+      t.strictSame([of.phase, states, condition(of, 'Ready')?.reason], ['Failed', reasons, reason]);
+    }
+  },
+);
 
 await t.test('started, startedAt, podIP and Initialized follow upstream', async (t) => {
   const initializing = status(newPod({ initContainers: [{ name: 'i' }] }), runtime(ready, [['i', 'running']]));
   t.match(initializing.initContainerStatuses, [{ started: true, ready: false }]);
   const unstarted = status(newPod({}), runtime(ready, [['main', 128, { startedAt: 0 }]]));
   t.equal(unstarted.containerStatuses?.[0]?.state?.terminated?.startedAt, '1970-01-01T00:00:00Z');
-  t.equal(status(newPod({ hostNetwork: true }), runtime([], [])).podIP, '127.0.0.1', 'before there is a sandbox');
+  t.equal(
+    status(newPod({ hostNetwork: true }), runtime([], [])).podIP,
+    '127.0.0.1',
+    "a hostNetwork pod has the node's IP before it has a sandbox",
+  );
   const deleted = newPod(
     {},
     { metadata: { deletionTimestamp: '2026-01-01T12:00:00Z' }, status: { podIP: '127.2.0.1' } },
   );
-  t.equal(status(deleted, runtime([], [['main', 1]])).podIP, '127.2.0.1', 'after the sandbox has stopped');
+  t.equal(status(deleted, runtime([], [['main', 1]])).podIP, '127.2.0.1', 'the IP stays after the sandbox has stopped');
   const succeeded = status(newPod({ restartPolicy: 'Never' }), runtime(ready, [['main', 0]]));
   t.match(condition(succeeded, 'Initialized'), { status: 'True', reason: 'PodCompleted' });
 });
@@ -508,7 +533,7 @@ await t.test("a termination message follows the runtime's, and a pod's container
   t.equal(of.containerStatuses?.[0]?.state?.terminated?.message, `m: ${'x'.repeat(3069)}`);
 });
 
-await t.test('a patch holds what changed, in a form that strategic merge applies', async (t) => {
+await t.test('a status patch is a strategic merge patch of the changed fields', async (t) => {
   const pod = newPod({});
   const before = status(pod, runtime([], []));
   const old = { ...pod, status: before };
@@ -523,7 +548,7 @@ await t.test('a patch holds what changed, in a form that strategic merge applies
     conditions.map(({ type }) => type),
     ['PodReadyToStartContainers', 'Ready', 'ContainersReady'],
   );
-  t.equal(conditions[1]?.reason, null, 'what is no longer said is taken away');
+  t.equal(conditions[1]?.reason, null, 'a removed field is set to null');
   t.equal(condition(after, 'PodScheduled')?.lastTransitionTime, '2026-01-01T12:00:00Z');
   t.equal(condition(after, 'Ready')?.lastTransitionTime, '2026-01-01T12:01:00Z');
   const reordered = JSON.parse(JSON.stringify(after), (_key, value: unknown) =>
@@ -535,7 +560,7 @@ await t.test('a patch holds what changed, in a form that strategic merge applies
   t.equal(statusPatch(pod, { podIPs: [] }, {}), undefined, 'an emptied list is not patched again');
 });
 
-await t.test('restarts wait 10 s, then twice as long each time, up to 5 minutes; a long run begins anew', async (t) => {
+await t.test('the restart backoff doubles from 10 s to 5 minutes, and resets after a long run', async (t) => {
   const backoff = new CrashLoopBackoff();
   const delays: (number | undefined)[] = [];
   let now = NOW;
@@ -560,7 +585,7 @@ await t.test('restarts wait 10 s, then twice as long each time, up to 5 minutes;
   t.same([10_000, 80_000, 300_000].map(formatSeconds), ['10s', '1m20s', '5m0s']);
 });
 
-await t.test('probes count answers in a row', async (t) => {
+await t.test("a probe's result changes only after consecutive successes or failures", async (t) => {
   const parameters = probeParameters({ failureThreshold: 2, successThreshold: 3 });
   t.match(parameters, { periodMs: 10_000, timeoutMs: 1000, initialDelayMs: 0 });
   const run = (kind: 'liveness' | 'readiness' | 'startup', answers: string): string[] => {
@@ -573,12 +598,15 @@ await t.test('probes count answers in a row', async (t) => {
   t.same(run('liveness', '-+--'), ['success', 'success', 'success', 'failure']);
   t.same(run('startup', '-+-+'), ['unknown', 'unknown', 'unknown', 'unknown']);
   t.notOk(wantsProbe({ kind: 'liveness', result: 'success', isStarted: false }));
-  t.notOk(wantsProbe({ kind: 'liveness', result: 'failure', isStarted: true }), 'one that failed waits for the end');
+  t.notOk(
+    wantsProbe({ kind: 'liveness', result: 'failure', isStarted: true }),
+    'a failed liveness probe is not run again',
+  );
   t.ok(wantsProbe({ kind: 'startup', result: 'unknown', isStarted: false }));
   t.notOk(wantsProbe({ kind: 'startup', result: 'success', isStarted: true }));
 });
 
-await t.test('variables: references, services, sources, order', async (t) => {
+await t.test('the environment combines Service links, envFrom and env, and reports missing references', async (t) => {
   const known = (name: string): string | undefined => ({ A: 'a', B: '$(A)' })[name];
   const cases = {
     '$(A)-$(X)': 'a-$(X)',
@@ -683,7 +711,7 @@ await t.test('variables: references, services, sources, order', async (t) => {
   refused({ secretKeyRef: { name: 's', key: 'k' } }, "couldn't find key k in Secret ns/s");
 });
 
-await t.test('files of variables are read as shells read them, or not at all', async (t) => {
+await t.test('env files follow shell quoting, and malformed lines are rejected', async (t) => {
   const file = ['# those of the build', "A='1' # one", "  B='two", "lines='", 'EMPTY= ', "C='#'"].join('\n');
   t.equal(readEnvFile(file, 'A'), '1');
   t.equal(readEnvFile(file, 'B'), 'two\nlines=');
@@ -702,7 +730,7 @@ await t.test('files of variables are read as shells read them, or not at all', a
   for (const [text, message] of refused) t.throws(() => readEnvFile(text, 'A'), { message: new RegExp(message, 'u') });
 });
 
-await t.test('amounts: quality of service, divisors, grace periods', async (t) => {
+await t.test("resourceFieldRef rounds up to its divisor, and falls back to the pod's limit", async (t) => {
   const pod = (resources: object[]): Stored<Pod> =>
     newPod({ containers: resources.map((resources, i) => ({ name: `c${i}`, resources })) });
   const qosClass = ({ spec = { containers: [] } }: Pod): unknown => {
@@ -746,7 +774,7 @@ await t.test('amounts: quality of service, divisors, grace periods', async (t) =
   t.not(containerHash({ name: 'a', image: 'x' }), containerHash({ name: 'a', image: 'y' }));
 });
 
-await t.test('a node refuses what it cannot run', async (t) => {
+await t.test('admission rejects pods for resources, node affinity, host ports and NoExecute taints', async (t) => {
   const node: Node = {
     apiVersion: 'v1',
     kind: 'Node',
@@ -779,7 +807,7 @@ await t.test('a node refuses what it cannot run', async (t) => {
     reason: 'OutOfexample.com/dongle',
     message: "Node didn't have enough resource: example.com/dongle, requested: 2, used: 2, capacity: 3",
   });
-  t.equal(admit(dongles('2'), node, []), undefined, 'not a resource of the node');
+  t.equal(admit(dongles('2'), node, []), undefined, 'an extended resource that the node lacks is ignored');
   t.match(admit(newPod({ nodeSelector: { zone: 'b' } }), node, []), { reason: 'NodeAffinity' });
   const operators: [string, string[], boolean][] = [
     ['In', ['4', '5'], true],
@@ -822,93 +850,96 @@ await t.test('a node refuses what it cannot run', async (t) => {
   t.equal(admit(newPod({ tolerations: [{ operator: 'Exists' }] }), tainted('NoExecute'), []), undefined);
 });
 
-await t.test('an unchanged node status is not written again; amounts are canonical', async (t) => {
-  const facts: NodeFacts = {
-    name: 'n',
-    nodeIPs: ['127.0.0.1'],
-    labels: {},
-    taints: [],
-    maxPods: 1000,
-    kubeletVersion: 'v1',
-    containerRuntimeVersion: 'process://1',
-    port: 1,
-    machine: {
-      cpu: 2,
-      memoryBytes: 4 * 2 ** 30,
-      ephemeralStorageBytes: 10 * 2 ** 30,
-      hostname: 'n',
-      architecture: 'amd64',
-      kernelVersion: '6',
-      osImage: 'x',
-      machineID: 'm',
-      systemUUID: 's',
-      bootID: 'b',
-    },
-    pressure: { memory: false, disk: false, pid: false },
-    notReady: undefined,
-    now: '2026-01-01T00:00:00Z',
-  };
-  const first = nodeStatus(facts, undefined);
-  const images = Array.from({ length: 60 }, (_, i) => ({
-    id: String(i),
-    names: Array.from({ length: 7 }, (__, name) => `${i}:${name}`),
-    sizeBytes: i,
-    isPinned: false,
-  }));
-  const told = nodeStatus({ ...facts, images }, undefined).images ?? [];
-  t.same(
-    [first.images, told.length, told[0]],
-    [undefined, 50, { names: ['59:0', '59:1', '59:2', '59:3', '59:4'], sizeBytes: 59 }],
-  );
-  t.match(first.capacity, { cpu: '2', memory: '4Gi', pods: '1k' });
-  const handlers = [{ name: '', features: { recursiveReadOnlyMounts: true, userNamespaces: false } }];
-  const able = nodeStatus({ ...facts, features: { handlers, supplementalGroupsPolicy: true } }, first);
-  t.match(able, { runtimeHandlers: handlers, features: { supplementalGroupsPolicy: true } });
-  t.match(
-    nodeStatus(facts, able),
-    { runtimeHandlers: [], features: { supplementalGroupsPolicy: false } },
-    'an older runtime takes it back',
-  );
-  t.same([first.runtimeHandlers, first.features], [undefined, undefined]);
-  const later = nodeStatus({ ...facts, now: '2026-01-01T00:01:00Z' }, first);
-  t.notOk(nodeStatusChanged(first, later));
-  t.equal(later.conditions?.[0]?.lastTransitionTime, '2026-01-01T00:00:00Z');
-  t.equal(later.conditions?.[0]?.lastHeartbeatTime, '2026-01-01T00:01:00Z');
-  const unready = nodeStatus({ ...facts, notReady: 'why', now: '2026-01-01T00:02:00Z' }, later);
-  t.ok(nodeStatusChanged(later, unready));
-  t.match(unready.conditions?.at(-1), {
-    type: 'Ready',
-    status: 'False',
-    reason: 'KubeletNotReady',
-    message: 'why',
-    lastTransitionTime: '2026-01-01T00:02:00Z',
-  });
-
-  // Extended resources are an administrator's: written into the capacity, and allocatable with the next status.
-  const dongles = { ...first, capacity: { ...first.capacity, 'example.com/dongle': '4' } };
-  const chosen = nodeStatus({ ...facts, capacity: { cpu: '4k', 'example.com/gpu': '8' } }, undefined);
-  for (const kind of ['capacity', 'allocatable'] as const)
-    t.match(chosen[kind], { cpu: '4k', 'example.com/gpu': '8' }, `${kind} is what was chosen, not the machine's`);
-  const offered = nodeStatus(facts, dongles);
-  t.match(offered, { capacity: { 'example.com/dongle': '4' }, allocatable: { 'example.com/dongle': '4', cpu: '2' } });
-  t.ok(nodeStatusChanged(dongles, offered));
-  const taken = { ...offered, capacity: first.capacity ?? {} };
-  const without = nodeStatus(facts, taken);
-  t.same(without.allocatable, first.allocatable);
-  t.match(nodeStatusPatch(taken, without), { allocatable: { 'example.com/dongle': null, cpu: '2' } });
-  t.same(nodeStatusPatch(first, later), later);
-  const dual = { ...later, addresses: ['127.0.0.1', '::1'].map((address) => ({ type: 'InternalIP', address })) };
-  for (const [before, after] of [[later, dual] as const, [dual, later] as const]) {
-    const patched = applyStrategicMergePatch(
-      { status: before },
-      { status: nodeStatusPatch(before, after) },
-      nodes.model,
+await t.test(
+  'the node status reports images, features and extended resources, and heartbeats do not count as changes',
+  async (t) => {
+    const facts: NodeFacts = {
+      name: 'n',
+      nodeIPs: ['127.0.0.1'],
+      labels: {},
+      taints: [],
+      maxPods: 1000,
+      kubeletVersion: 'v1',
+      containerRuntimeVersion: 'process://1',
+      port: 1,
+      machine: {
+        cpu: 2,
+        memoryBytes: 4 * 2 ** 30,
+        ephemeralStorageBytes: 10 * 2 ** 30,
+        hostname: 'n',
+        architecture: 'amd64',
+        kernelVersion: '6',
+        osImage: 'x',
+        machineID: 'm',
+        systemUUID: 's',
+        bootID: 'b',
+      },
+      pressure: { memory: false, disk: false, pid: false },
+      notReady: undefined,
+      now: '2026-01-01T00:00:00Z',
+    };
+    const first = nodeStatus(facts, undefined);
+    const images = Array.from({ length: 60 }, (_, i) => ({
+      id: String(i),
+      names: Array.from({ length: 7 }, (__, name) => `${i}:${name}`),
+      sizeBytes: i,
+      isPinned: false,
+    }));
+    const told = nodeStatus({ ...facts, images }, undefined).images ?? [];
+    t.same(
+      [first.images, told.length, told[0]],
+      [undefined, 50, { names: ['59:0', '59:1', '59:2', '59:3', '59:4'], sizeBytes: 59 }],
     );
-    t.same((patched as unknown as Node).status?.addresses, after.addresses);
-  }
-});
+    t.match(first.capacity, { cpu: '2', memory: '4Gi', pods: '1k' });
+    const handlers = [{ name: '', features: { recursiveReadOnlyMounts: true, userNamespaces: false } }];
+    const able = nodeStatus({ ...facts, features: { handlers, supplementalGroupsPolicy: true } }, first);
+    t.match(able, { runtimeHandlers: handlers, features: { supplementalGroupsPolicy: true } });
+    t.match(
+      nodeStatus(facts, able),
+      { runtimeHandlers: [], features: { supplementalGroupsPolicy: false } },
+      'a runtime without features clears them',
+    );
+    t.same([first.runtimeHandlers, first.features], [undefined, undefined]);
+    const later = nodeStatus({ ...facts, now: '2026-01-01T00:01:00Z' }, first);
+    t.notOk(nodeStatusChanged(first, later));
+    t.equal(later.conditions?.[0]?.lastTransitionTime, '2026-01-01T00:00:00Z');
+    t.equal(later.conditions?.[0]?.lastHeartbeatTime, '2026-01-01T00:01:00Z');
+    const unready = nodeStatus({ ...facts, notReady: 'why', now: '2026-01-01T00:02:00Z' }, later);
+    t.ok(nodeStatusChanged(later, unready));
+    t.match(unready.conditions?.at(-1), {
+      type: 'Ready',
+      status: 'False',
+      reason: 'KubeletNotReady',
+      message: 'why',
+      lastTransitionTime: '2026-01-01T00:02:00Z',
+    });
 
-await t.test('what a process of the node’s user is not given is named, once', (t) => {
+    // Extended resources are an administrator's: written into the capacity, and allocatable with the next status.
+    const dongles = { ...first, capacity: { ...first.capacity, 'example.com/dongle': '4' } };
+    const chosen = nodeStatus({ ...facts, capacity: { cpu: '4k', 'example.com/gpu': '8' } }, undefined);
+    for (const kind of ['capacity', 'allocatable'] as const)
+      t.match(chosen[kind], { cpu: '4k', 'example.com/gpu': '8' }, `the configured ${kind} replaces the machine's`);
+    const offered = nodeStatus(facts, dongles);
+    t.match(offered, { capacity: { 'example.com/dongle': '4' }, allocatable: { 'example.com/dongle': '4', cpu: '2' } });
+    t.ok(nodeStatusChanged(dongles, offered));
+    const taken = { ...offered, capacity: first.capacity ?? {} };
+    const without = nodeStatus(facts, taken);
+    t.same(without.allocatable, first.allocatable);
+    t.match(nodeStatusPatch(taken, without), { allocatable: { 'example.com/dongle': null, cpu: '2' } });
+    t.same(nodeStatusPatch(first, later), later);
+    const dual = { ...later, addresses: ['127.0.0.1', '::1'].map((address) => ({ type: 'InternalIP', address })) };
+    for (const [before, after] of [[later, dual] as const, [dual, later] as const]) {
+      const patched = applyStrategicMergePatch(
+        { status: before },
+        { status: nodeStatusPatch(before, after) },
+        nodes.model,
+      );
+      t.same((patched as unknown as Node).status?.addresses, after.addresses);
+    }
+  },
+);
+
+await t.test('each field that the process runtime cannot enforce is listed once', (t) => {
   const token = { name: 'token', readOnly: true, mountPath: '/var/run/secrets/kubernetes.io/serviceaccount' };
   const container: Container = { name: 'c', image: 'i', volumeMounts: [token] };
   const fieldsOf = (spec: Partial<PodSpec>): readonly string[] =>

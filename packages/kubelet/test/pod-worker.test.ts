@@ -4,7 +4,7 @@ import type { ConfigMap, RuntimeClass } from '@naru/api';
 import t from '@naru/testkit/tap';
 import { ownUsers, TestNode } from './support/test-node.ts';
 
-await t.test('a container that ends while the runtime is asked is started again once', async (t) => {
+await t.test('a container that exits during a runtime query is restarted only once', async (t) => {
   await using node = new TestNode();
   await node.start();
   node.runtime.programs['main'] = { startMs: 100 };
@@ -24,7 +24,7 @@ await t.test('a container that ends while the runtime is asked is started again 
 const failing = { exec: { command: ['false'] }, periodSeconds: 1, failureThreshold: 1, initialDelaySeconds: 3 };
 const calls = (node: TestNode, what: RegExp): string[] => node.runtime.calls.filter((call) => what.test(call));
 
-await t.test('a container that was killed for its probe starts again, however it exits', async (t) => {
+await t.test('a container that was killed for a failed probe is restarted, whatever its exit code', async (t) => {
   await using node = new TestNode();
   node.runtime.programs['main'] = { onStop: { ms: 0, exitCode: 0 } };
   node.runtime.onExec = () => 1;
@@ -73,44 +73,44 @@ await t.test('a status whose only change is observedGeneration waits briefly for
   t.equal(node.status('p').observedGeneration, 2);
 });
 
-await t.test('another image starts at once, under every policy and out of CrashLoopBackOff', async (t) => {
-  await using node = new TestNode();
-  await node.start();
-  node.create('runs', { restartPolicy: 'Never', containers: [{ name: 'runs', image: 'a', command: ['x'] }] });
-  node.runtime.programs['crash'] = { ends: { ms: 100, exitCode: 1 } };
-  node.create('crash', { containers: [{ name: 'crash', image: 'a', command: ['x'] }] });
-  await node.clock.advance(2000);
-  t.equal(node.status('crash').containerStatuses?.[0]?.state?.waiting?.reason, 'CrashLoopBackOff');
-  for (const name of ['runs', 'crash'])
-    node.update(name, (pod) => ({
-      ...pod,
-      spec: { ...pod.spec, containers: [{ name, image: 'b', command: ['x'] }] },
-    }));
-  await node.clock.advance(1000);
-  t.same(calls(node, /start runs/u), ['0 start runs-0', '2 start runs-1']);
-  t.same(calls(node, /start crash/u).at(-1), '2 start crash-2');
-});
-
 await t.test(
-  'a pod that is deleted while a container of it is killed has the time that its deletion says',
+  'a changed image restarts the container at once, under every restart policy and during CrashLoopBackOff',
   async (t) => {
     await using node = new TestNode();
-    node.runtime.programs['main'] = {};
-    node.runtime.onExec = () => 1;
     await node.start();
-    const containers = [{ name: 'main', image: 'host', command: ['x'], livenessProbe: failing }];
-    node.create('slowkill', { terminationGracePeriodSeconds: 60, containers });
-    await node.clock.advance(5000);
-    node.delete('slowkill', 10);
+    node.create('runs', { restartPolicy: 'Never', containers: [{ name: 'runs', image: 'a', command: ['x'] }] });
+    node.runtime.programs['crash'] = { ends: { ms: 100, exitCode: 1 } };
+    node.create('crash', { containers: [{ name: 'crash', image: 'a', command: ['x'] }] });
+    await node.clock.advance(2000);
+    t.equal(node.status('crash').containerStatuses?.[0]?.state?.waiting?.reason, 'CrashLoopBackOff');
+    for (const name of ['runs', 'crash'])
+      node.update(name, (pod) => ({
+        ...pod,
+        spec: { ...pod.spec, containers: [{ name, image: 'b', command: ['x'] }] },
+      }));
     await node.clock.advance(1000);
-    node.delete('slowkill', 3);
-    await node.clock.advance(4000);
-    t.match(calls(node, /end/u), ['9 end main-0 137']);
-    t.equal(node.get('slowkill'), undefined);
+    t.same(calls(node, /start runs/u), ['0 start runs-0', '2 start runs-1']);
+    t.same(calls(node, /start crash/u).at(-1), '2 start crash-2');
   },
 );
 
-await t.test('readiness is told while another container is being killed', async (t) => {
+await t.test('deleting a pod shortens the grace period of a container that is already being killed', async (t) => {
+  await using node = new TestNode();
+  node.runtime.programs['main'] = {};
+  node.runtime.onExec = () => 1;
+  await node.start();
+  const containers = [{ name: 'main', image: 'host', command: ['x'], livenessProbe: failing }];
+  node.create('slowkill', { terminationGracePeriodSeconds: 60, containers });
+  await node.clock.advance(5000);
+  node.delete('slowkill', 10);
+  await node.clock.advance(1000);
+  node.delete('slowkill', 3);
+  await node.clock.advance(4000);
+  t.match(calls(node, /end/u), ['9 end main-0 137']);
+  t.equal(node.get('slowkill'), undefined);
+});
+
+await t.test('readiness is reported while another container is being killed', async (t) => {
   await using node = new TestNode();
   node.runtime.programs['hung'] = {};
   let isReady = true;
@@ -129,22 +129,25 @@ await t.test('readiness is told while another container is being killed', async 
   t.equal(node.status('rdy').containerStatuses?.[1]?.ready, false);
 });
 
-await t.test('a sidecar hears of the end at once by its preStop hook, and ends after the others', async (t) => {
-  await using node = new TestNode();
-  node.runtime.programs['main'] = { onStop: { ms: 8000, exitCode: 0 } };
-  node.runtime.programs['side'] = { onStop: { ms: 0, exitCode: 0 } };
-  await node.start();
-  const side = { name: 'side', image: 'host', command: ['x'], restartPolicy: 'Always' };
-  node.create('side', {
-    initContainers: [{ ...side, lifecycle: { preStop: { exec: { command: ['bye'] } } } }],
-  });
-  await node.clock.advance(1000);
-  node.delete('side');
-  await node.clock.advance(10_000);
-  t.same(calls(node, /exec|end/u), ['1 exec side-0 bye', '9 end main-0 0', '9 end side-0 0']);
-});
+await t.test(
+  "a sidecar's preStop hook runs at once, but the sidecar is stopped after the other containers",
+  async (t) => {
+    await using node = new TestNode();
+    node.runtime.programs['main'] = { onStop: { ms: 8000, exitCode: 0 } };
+    node.runtime.programs['side'] = { onStop: { ms: 0, exitCode: 0 } };
+    await node.start();
+    const side = { name: 'side', image: 'host', command: ['x'], restartPolicy: 'Always' };
+    node.create('side', {
+      initContainers: [{ ...side, lifecycle: { preStop: { exec: { command: ['bye'] } } } }],
+    });
+    await node.clock.advance(1000);
+    node.delete('side');
+    await node.clock.advance(10_000);
+    t.same(calls(node, /exec|end/u), ['1 exec side-0 bye', '9 end main-0 0', '9 end side-0 0']);
+  },
+);
 
-await t.test('names lead to the pod that the API has', async (t) => {
+await t.test('a lookup by name finds the current pod, not a force-deleted one of the same name', async (t) => {
   await using node = new TestNode();
   node.runtime.programs['main'] = {};
   await node.start();
@@ -158,7 +161,7 @@ await t.test('names lead to the pod that the API has', async (t) => {
   t.equal(node.workers.find('default', 'same')?.uid, living.metadata.uid);
 });
 
-await t.test('a pod that is deleted before it ran has failed', async (t) => {
+await t.test('a pod that is deleted before it has run becomes Failed', async (t) => {
   await using node = new TestNode();
   node.runtime.programs['main'] = { startMs: 60_000 };
   await node.start();
@@ -223,26 +226,29 @@ await t.test("a failed hook's command is named in the container's status, but no
   ]);
 });
 
-await t.test('what was deleted while no kubelet looked ends with its preStop hook, and leaves nothing', async (t) => {
-  await using node = new TestNode();
-  await node.start();
-  node.create('orph', {
-    containers: [
-      { name: 'main', image: 'host', command: ['x'], lifecycle: { preStop: { exec: { command: ['bye'] } } } },
-    ],
-  });
-  await node.clock.advance(1000);
-  const logs = join(node.dir, 'pod-logs');
-  mkdirSync(join(logs, 'default_orph_uid-0', 'main'), { recursive: true });
-  mkdirSync(join(logs, 'default_older_uid-x'), { recursive: true });
-  await node.restart(() => node.delete('orph', 0));
-  await node.clock.advance(5000);
-  t.same(calls(node, /exec|end/u), ['1 exec main-0 bye', '1 end main-0 143']);
-  t.same(readdirSync(logs), []);
-  t.same(await node.runtime.listPodSandbox(), []);
-});
+await t.test(
+  'a pod that was deleted while the kubelet was down runs its preStop hook, and its files are removed',
+  async (t) => {
+    await using node = new TestNode();
+    await node.start();
+    node.create('orph', {
+      containers: [
+        { name: 'main', image: 'host', command: ['x'], lifecycle: { preStop: { exec: { command: ['bye'] } } } },
+      ],
+    });
+    await node.clock.advance(1000);
+    const logs = join(node.dir, 'pod-logs');
+    mkdirSync(join(logs, 'default_orph_uid-0', 'main'), { recursive: true });
+    mkdirSync(join(logs, 'default_older_uid-x'), { recursive: true });
+    await node.restart(() => node.delete('orph', 0));
+    await node.clock.advance(5000);
+    t.same(calls(node, /exec|end/u), ['1 exec main-0 bye', '1 end main-0 143']);
+    t.same(readdirSync(logs), []);
+    t.same(await node.runtime.listPodSandbox(), []);
+  },
+);
 
-await t.test('containers have restart policies and rules of their own', async (t) => {
+await t.test("container-level restart policies and rules override the pod's", async (t) => {
   await using node = new TestNode();
   node.runtime.programs['never'] = { ends: { ms: 1000, exitCode: 3 } };
   node.runtime.programs['rule'] = { ends: { ms: 1000, exitCode: 42 } };
@@ -274,7 +280,7 @@ await t.test('containers have restart policies and rules of their own', async (t
   node.runtime.end('init-0', 0);
   await node.clock.advance(1500);
   t.equal(calls(node, /start init-1/u).length, 1, 'init containers run again');
-  t.equal(calls(node, /end beside-0/u).length, 1, 'the others are ended');
+  t.equal(calls(node, /end beside-0/u).length, 1, 'the other containers are stopped');
   node.runtime.end('init-1', 0);
   await node.clock.advance(500);
   t.equal(calls(node, /start beside-1/u).length, 1);
@@ -285,7 +291,7 @@ await t.test('containers have restart policies and rules of their own', async (t
   t.equal(restarting('rules2'), undefined, 'pods without such a rule do not have the condition');
 });
 
-await t.test('what is mounted stays mounted: containers are restarted and killed as before', async (t) => {
+await t.test('containers are still restarted and killed after the source of a mounted volume disappears', async (t) => {
   await using node = new TestNode();
   node.runtime.programs['main'] = { ends: { ms: 5000, exitCode: 1 } };
   node.putObject({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'cm' }, data: { k: 'v' } } as ConfigMap);
@@ -304,7 +310,7 @@ await t.test('what is mounted stays mounted: containers are restarted and killed
   rmSync(file);
   await node.clock.advance(5000);
   t.equal(node.status('cm-gone').containerStatuses?.[0]?.restartCount, 1);
-  t.ok(node.events.includes('FailedMount'), 'it is told all the same');
+  t.ok(node.events.includes('FailedMount'), 'FailedMount is still reported');
 });
 
 await t.test('a pod that has completed keeps its messages and logs, but no volumes', async (t) => {
@@ -327,14 +333,14 @@ await t.test('a pod that has completed keeps its messages and logs, but no volum
   const dir = join(node.dir, 'pods', metadata.uid ?? '');
   await node.clock.advance(500);
   t.ok(existsSync(join(dir, 'volumes', 'kubernetes.io~empty-dir', 'scratch')));
-  t.ok(node.events.includes('HostPortNotSupported'), 'and is told that its hostPort leads nowhere');
+  t.ok(node.events.includes('HostPortNotSupported'), 'the unsupported hostPort is reported');
   await node.clock.advance(1000);
   t.equal(node.status('done').phase, 'Succeeded');
   t.notOk(existsSync(join(dir, 'volumes')));
   t.ok(existsSync(join(dir, 'containers')));
 });
 
-await t.test('what a runtime cannot give is said', async (t) => {
+await t.test('features that the runtime lacks are reported, or block the pod', async (t) => {
   const container = { name: 'main', image: 'host', command: ['x'] };
   {
     await using node = new TestNode();
@@ -350,18 +356,18 @@ await t.test('what a runtime cannot give is said', async (t) => {
   await node.start();
   node.create('own-users', { hostUsers: false, containers: [container] });
   await node.clock.advance(500);
-  t.same(calls(node, /sandbox/u), [], 'it does not run as the node’s root');
+  t.same(calls(node, /sandbox/u), [], 'a pod with hostUsers: false does not start without a user namespace');
   t.ok(node.events.includes('FailedCreatePodSandBox'));
   node.features = { handlers: [{ name: '', features: { recursiveReadOnlyMounts: false, userNamespaces: true } }] };
   await node.clock.advance(5000);
-  t.equal(node.status('own-users').phase, 'Running', 'once the runtime can, it runs');
+  t.equal(node.status('own-users').phase, 'Running', 'the pod starts once the runtime supports user namespaces');
   const [config] = node.runtime.configs;
   t.ok((config?.mounts.length ?? 0) > 0);
   for (const { uidMappings, gidMappings } of config?.mounts ?? [])
-    t.same([uidMappings, gidMappings], [ownUsers.uids, ownUsers.gids], 'its files are its users’');
+    t.same([uidMappings, gidMappings], [ownUsers.uids, ownUsers.gids], "mounts have the pod's ID mappings");
 });
 
-await t.test('an image is mounted by the runtime, once it is there', async (t) => {
+await t.test('an image volume is mounted by the runtime after its image has been pulled', async (t) => {
   await using node = new TestNode({ isolates: true });
   await node.start();
   const container = { name: 'main', image: 'host', command: ['x'] };
@@ -410,45 +416,48 @@ await t.test('an image is mounted by the runtime, once it is there', async (t) =
   t.match(node.status('strict').containerStatuses?.[0]?.volumeMounts, [{ recursiveReadOnly: 'Enabled' }]);
 });
 
-await t.test('a container gets what its devices need; a pod that cannot have any ends', async (t) => {
-  const access = {
-    envs: { CAMERA: '1' },
-    mounts: [],
-    devices: [{ containerPath: '/dev/video0', hostPath: '/dev/cam-1', permissions: 'rw' }],
-    annotations: {},
-    cdiDevices: [],
-  };
-  await using node = new TestNode({
-    isolates: true,
-    devices: {
-      allocate: async ({ metadata }) => {
-        if (metadata.name === 'late') throw new Error('there is none left');
-        return await Promise.resolve();
+await t.test(
+  "a container gets its devices' settings, and a pod fails if its devices cannot be allocated",
+  async (t) => {
+    const access = {
+      envs: { CAMERA: '1' },
+      mounts: [],
+      devices: [{ containerPath: '/dev/video0', hostPath: '/dev/cam-1', permissions: 'rw' }],
+      annotations: {},
+      cdiDevices: [],
+    };
+    await using node = new TestNode({
+      isolates: true,
+      devices: {
+        allocate: async ({ metadata }) => {
+          if (metadata.name === 'late') throw new Error('there is none left');
+          return await Promise.resolve();
+        },
+        prepare: async () => await Promise.resolve([access]),
       },
-      prepare: async () => await Promise.resolve([access]),
-    },
-  });
-  await node.start();
-  node.create('p', {
-    containers: [{ name: 'main', image: 'host', command: ['x'], env: [{ name: 'CAMERA', value: '' }] }],
-  });
-  await node.clock.advance(500);
-  const [config] = node.runtime.configs;
-  t.same(config?.devices, access.devices);
-  t.same(
-    config?.envs.filter(({ key }) => key === 'CAMERA'),
-    [{ key: 'CAMERA', value: '1' }],
-  );
-  node.create('late', {});
-  await node.clock.advance(500);
-  t.match(node.status('late'), {
-    phase: 'Failed',
-    reason: 'UnexpectedAdmissionError',
-    message: 'Pod was rejected: Allocate failed due to there is none left, which is unexpected',
-  });
-});
+    });
+    await node.start();
+    node.create('p', {
+      containers: [{ name: 'main', image: 'host', command: ['x'], env: [{ name: 'CAMERA', value: '' }] }],
+    });
+    await node.clock.advance(500);
+    const [config] = node.runtime.configs;
+    t.same(config?.devices, access.devices);
+    t.same(
+      config?.envs.filter(({ key }) => key === 'CAMERA'),
+      [{ key: 'CAMERA', value: '1' }],
+    );
+    node.create('late', {});
+    await node.clock.advance(500);
+    t.match(node.status('late'), {
+      phase: 'Failed',
+      reason: 'UnexpectedAdmissionError',
+      message: 'Pod was rejected: Allocate failed due to there is none left, which is unexpected',
+    });
+  },
+);
 
-await t.test('a pod runs by the handler of its RuntimeClass, once there is one', async (t) => {
+await t.test('a pod waits for its RuntimeClass, and runs with its handler', async (t) => {
   const runtimeClassName = 'vm';
   await using node = new TestNode({ isolates: true });
   await node.start();
@@ -472,7 +481,7 @@ await t.test('a pod runs by the handler of its RuntimeClass, once there is one',
   t.ok(processes.events.includes('RuntimeClassNotSupported'));
 });
 
-await t.test('static pods run by files, without the API, which shows them by mirrors', async (t) => {
+await t.test('static pods run from manifest files without the API server, and get mirror pods', async (t) => {
   await using node = new TestNode();
   node.runtime.programs['main'] = { onStop: { ms: 2000, exitCode: 0 } };
   const manifests = join(node.dir, 'manifests');
@@ -487,7 +496,7 @@ await t.test('static pods run by files, without the API, which shows them by mir
   writeFileSync(join(manifests, 'notes.txt'), 'kind: Deployment');
   const connect = node.startStaticPods(manifests);
   await node.clock.advance(1000);
-  t.equal(calls(node, /start main/u).length, 1, 'it runs before the API is there');
+  t.equal(calls(node, /start main/u).length, 1, 'the pod runs before the API server is reachable');
   await connect();
   await node.clock.advance(1000);
   const mirror = node.get('web-n1');
@@ -500,19 +509,23 @@ await t.test('static pods run by files, without the API, which shows them by mir
     spec: { nodeName: 'n1', restartPolicy: 'Always', tolerations: [{ operator: 'Exists', effect: 'NoExecute' }] },
     status: { phase: 'Running', containerStatuses: [{ name: 'main', ready: true }] },
   });
-  t.equal(calls(node, /start main/u).length, 1, 'the mirror is no pod of its own');
+  t.equal(calls(node, /start main/u).length, 1, 'the mirror pod does not run as a second pod');
 
   node.delete('web-n1');
   await node.clock.advance(1000);
-  t.not(node.get('web-n1')?.metadata.uid, mirror?.metadata.uid, 'a mirror that is deleted comes again');
+  t.not(node.get('web-n1')?.metadata.uid, mirror?.metadata.uid, 'a deleted mirror pod is recreated');
   t.equal(node.status('web-n1').phase, 'Running');
 
   write('web.yaml', 'one', '  volumes: [{name: v, secret: {secretName: s}}]\n');
   await node.clock.advance(25_000);
-  t.equal(calls(node, /end main/u).length, 0, 'a file that is no static pod changes nothing');
+  t.equal(calls(node, /end main/u).length, 0, 'an invalid manifest changes nothing');
   write('web.yaml', 'two');
   await node.clock.advance(25_000);
-  t.match(calls(node, /(start|end) main/u).slice(1), [/end main-0 0/u, /start main-0/u], 'one after the other');
+  t.match(
+    calls(node, /(start|end) main/u).slice(1),
+    [/end main-0 0/u, /start main-0/u],
+    'the old container stops before the new one starts',
+  );
   t.equal(node.status('web-n1').phase, 'Running');
   t.equal(node.get('web-n1')?.spec?.containers[0]?.command?.[0], 'two');
 
@@ -542,8 +555,8 @@ await t.test(
       return reads;
     };
     const sandboxLists = t.capture(node.runtime, 'listPodSandbox', node.runtime.listPodSandbox.bind(node.runtime));
-    t.equal(await readsAfter(() => node.create('p', {})), 2, 'at first and after the container');
-    t.equal(sandboxLists.calls.length, 2, 'at first and after the sandbox');
+    t.equal(await readsAfter(() => node.create('p', {})), 2, 'containers are listed before the start and after it');
+    t.equal(sandboxLists.calls.length, 2, 'sandboxes are listed before the creation and after it');
     t.match(node.status('p'), { phase: 'Running', containerStatuses: [{ ready: true }] });
     const label = () => node.update('p', (pod) => ({ ...pod, metadata: { ...pod.metadata, labels: { a: 'b' } } }));
     t.equal(await readsAfter(label), 1, 'a label may be in a downward API volume');

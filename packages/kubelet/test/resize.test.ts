@@ -32,7 +32,7 @@ const resizeCondition = (node: TestNode): string | undefined => {
 };
 const calls = (node: TestNode): string[] => node.runtime.calls.filter((call) => /update|start|stop/u.test(call));
 
-await t.test('a running container gets what its spec asks for now', async (t) => {
+await t.test('a running container is resized in place', async (t) => {
   await using node = new TestNode({ isolates: true });
   await started(node);
   resize(node, 'p', '2000');
@@ -45,10 +45,10 @@ await t.test('a running container gets what its spec asks for now', async (t) =>
   );
   resize(node, 'p', '2k');
   await node.clock.advance(1000);
-  t.equal(calls(node).length, 2, 'the same, written otherwise');
+  t.equal(calls(node).length, 2, 'an equal quantity in another notation is no resize');
 });
 
-await t.test('a resizePolicy may ask for a new container', async (t) => {
+await t.test('a resizePolicy of RestartContainer restarts the container', async (t) => {
   await using node = new TestNode({ isolates: true });
   await started(node, { resizePolicy: [{ resourceName: 'memory', restartPolicy: 'RestartContainer' }] });
   resize(node, 'p', '2000');
@@ -57,7 +57,7 @@ await t.test('a resizePolicy may ask for a new container', async (t) => {
   t.same([held(node), resizeCondition(node)], ['2000', '']);
 });
 
-await t.test('what the node has not got yet is given later, also by another kubelet', async (t) => {
+await t.test('a deferred resize is applied later, also after a kubelet restart', async (t) => {
   await using node = new TestNode({ isolates: true });
   await started(node);
   node.onResize = () => ({ reason: 'Deferred', message: 'no room' });
@@ -73,7 +73,7 @@ await t.test('what the node has not got yet is given later, also by another kube
   t.match(calls(node).at(-1), /update main-0 2000/u);
 });
 
-await t.test('memory that a container uses is not taken from it', async (t) => {
+await t.test('a memory limit is not lowered below the current usage', async (t) => {
   await using node = new TestNode({ isolates: true });
   await started(node);
   node.runtime.memoryUsage = 800;
@@ -107,7 +107,7 @@ await t.test('each resize condition names its own generation, and both end with 
   t.equal(resizeCondition(node), '');
 });
 
-await t.test('a node says whether it will ever have what is asked for', async (t) => {
+await t.test('a resize is Deferred if it may fit later, and Infeasible if it exceeds the node', async (t) => {
   const node = { status: { allocatable: { cpu: '4', memory: '1Gi', pods: '10' } } } as unknown as Node;
   const asking = (cpu: string): Pod =>
     ({ metadata: {}, spec: { containers: [{ name: 'c', resources: { requests: { cpu } } }] } }) as unknown as Pod;
@@ -122,7 +122,7 @@ await t.test('a node says whether it will ever have what is asked for', async (t
   });
 });
 
-await t.test('others count with the larger of what they ask for and what they hold', async (t) => {
+await t.test('other pods count with the larger of their desired and allocated resources', async (t) => {
   const spec: PodSpec = { containers: [{ name: 'c', resources: { requests: { cpu: '1', memory: '3Gi' } } }] };
   const pod = (status: object): Pod => ({ apiVersion: 'v1', kind: 'Pod', metadata: {}, spec, status });
   const counted = (status: object): string[] =>

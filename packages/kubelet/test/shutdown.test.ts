@@ -56,7 +56,7 @@ await t.test('a shutdown waits for regular pods, then for critical ones, each fo
     node.status('deaf').conditions?.find(({ type }) => type === 'DisruptionTarget'),
     { status: 'True', reason: 'TerminationByKubelet' },
   );
-  t.notOk(system.isLocked, 'the machine need not wait for the rest of the time');
+  t.notOk(system.isLocked, 'the inhibitor lock is released before the grace period ends');
 });
 
 await t.test('the lock is taken again after a cancelled shutdown, and after logind was away', async (t) => {

@@ -16,7 +16,7 @@ function open(onStream: (stream: SpdyStream) => void = () => undefined): SpdySes
   return new SpdySession({ send: () => undefined, onStream });
 }
 
-await t.test('any bytes are taken, or end the session', async (t) => {
+await t.test('arbitrary bytes are accepted, or end the session with an error', async (t) => {
   const control = fc.tuple(fc.constantFrom(1, 2, 3, 4, 6, 7, 8, 9), bytes(40)).map(([type, payload]) => {
     const head = Buffer.from([0x80, 3, 0, type, 0, 0, 0, payload.length]);
     return Buffer.concat([head, payload]);
@@ -39,10 +39,10 @@ await t.test('any bytes are taken, or end the session', async (t) => {
     { ...run, numRuns: 5 * run.numRuns, timeout: 2000 },
   );
   t.notOk(found.failed, `${found.counterexample?.[0].map((each) => each.toString('hex')).join(' ')}`);
-  t.ok(taken > run.numRuns / 2, `${taken} are taken`);
+  t.ok(taken > run.numRuns / 2, `${taken} inputs were accepted`);
 });
 
-await t.test('headers are read as they were written, block after block', async (t) => {
+await t.test('consecutive header blocks survive encoding and decoding', async (t) => {
   const name = fc.stringMatching(/^[a-z][a-z0-9-]{0,20}$/u);
   const value = fc.oneof(
     fc.string({ unit: 'grapheme' }),
@@ -64,7 +64,7 @@ await t.test('headers are read as they were written, block after block', async (
   );
 });
 
-await t.test('a small block that becomes large headers ends the session', async (t) => {
+await t.test('a header block that decompresses to more than 1 MiB is rejected', async (t) => {
   using writer = new SpdyHeaders();
   using reader = new SpdyHeaders();
   const block = await writer.encode(new Map([['a', 'x'.repeat(2 ** 21)]]));
@@ -72,7 +72,7 @@ await t.test('a small block that becomes large headers ends the session', async 
   await t.rejects(reader.decode(block), /more than 1048576 bytes of headers/u);
 });
 
-await t.test('streams arrive whole and in order, wherever their bytes are cut', async (t) => {
+await t.test('streams arrive whole and in order, however their bytes are fragmented', async (t) => {
   const pieces = fc.array(fc.tuple(fc.constantFrom(1, 3, 5), bytes(100)), { maxLength: 12 });
   await t.resolves(
     fc.assert(

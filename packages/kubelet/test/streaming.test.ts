@@ -93,7 +93,7 @@ t.teardown(async () => {
 
 interface Client {
   readonly socket: WebSocket;
-  /** What came on a channel so far. */
+  /** The data received on a channel so far. */
   readonly text: (channel: number) => string;
   readonly closed: Promise<unknown>;
 }
@@ -470,7 +470,7 @@ await t.test('port-forward reassembles frames of any size, and reports a refused
   for (let at = 0, size = 1; at < bytes.length; at += size, size = Math.min(size * 2, 100_001))
     await session.receive(bytes.subarray(at, at + size));
   await ended(1, 3);
-  t.ok(stream(3).bytes.equals(payload), 'the echo of all of it');
+  t.ok(stream(3).bytes.equals(payload), 'all data is echoed');
   t.equal(stream(1).bytes.length, 0);
   server.close();
   await once(server, 'close');

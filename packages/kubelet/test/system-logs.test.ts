@@ -3,7 +3,7 @@ import { fastify } from 'fastify';
 import t from '@naru/testkit/tap';
 import { serveSystemLogs } from '../src/server/system-logs.ts';
 
-await t.test("the node's logs are listed and read, and nothing beside them", async (t) => {
+await t.test("the node's log directory is listed and read, and paths outside it are refused", async (t) => {
   const dir = t.testdir({
     'log-secret': 'key',
     log: { syslog: 'a line\n', apt: { '<b>"1".log': 'odd' }, out: t.fixture('symlink', '../log-secret') },

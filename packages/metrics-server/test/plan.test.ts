@@ -1,4 +1,4 @@
-// From what kubelets say to the objects of metrics.k8s.io.
+// From the kubelets' resource metrics to the objects of metrics.k8s.io.
 import t from '@naru/testkit/tap';
 import { parseResourceMetrics } from '../src/plan/resource-metrics.ts';
 import { newNodeMetrics, newPodMetrics, usageOf } from '../src/plan/usage.ts';
@@ -20,7 +20,7 @@ pod_cpu_usage_seconds_total{namespace="default",pod="web-1"} 4.8 1624961175272
 resource_scrape_error 0
 `;
 
-await t.test('samples of a node and of containers that tell all', (t) => {
+await t.test('resource metrics are parsed into node and container samples, and incomplete ones are dropped', (t) => {
   const { node, containers } = parseResourceMetrics(text, 5);
   t.same(node, { cpuSeconds: 357.35, memoryBytes: 1.21e9, timestamp: 1624961174654 });
   t.same(containers, [
@@ -47,22 +47,34 @@ await t.test('samples of a node and of containers that tell all', (t) => {
   t.end();
 });
 
-await t.test('what is used is known between two samples of one life, or since a start', (t) => {
+await t.test('usage is computed between two samples of one container run, or since its start', (t) => {
   const sample = { timestamp: 60_000, cpuSeconds: 10, memoryBytes: 1 };
   const [earlier, resolutionMs] = [{ ...sample, timestamp: 40_000, cpuSeconds: 5 }, 25_000];
   t.match(usageOf(sample, earlier, resolutionMs), { cores: 0.25, windowMs: 20_000 });
   t.equal(usageOf(sample, undefined, resolutionMs), undefined);
-  t.equal(usageOf(sample, { ...earlier, cpuSeconds: 11 }, resolutionMs), undefined, 'another life');
+  t.equal(
+    usageOf(sample, { ...earlier, cpuSeconds: 11 }, resolutionMs),
+    undefined,
+    'a CPU counter that went down gives no usage',
+  );
   const restarted = { ...sample, startedAt: 45_000 };
-  t.match(usageOf(restarted, earlier, resolutionMs), { windowMs: 15_000 }, 'another life that works more');
+  t.match(
+    usageOf(restarted, earlier, resolutionMs),
+    { windowMs: 15_000 },
+    'after a restart, the window begins at the start time',
+  );
   t.match(usageOf({ ...sample, startedAt: 40_000 }, undefined, resolutionMs), { cores: 0.5, windowMs: 20_000 });
-  t.equal(usageOf({ ...sample, startedAt: 55_000 }, undefined, resolutionMs), undefined, 'too young to tell');
+  t.equal(
+    usageOf({ ...sample, startedAt: 55_000 }, undefined, resolutionMs),
+    undefined,
+    'a container that has just started has no usage yet',
+  );
   const old = { ...sample, startedAt: 1000 };
-  t.equal(usageOf(old, undefined, resolutionMs), undefined, 'what it used in all its life says nothing of today');
+  t.equal(usageOf(old, undefined, resolutionMs), undefined, 'one sample of an old container gives no usage');
   t.end();
 });
 
-await t.test('the objects are those of upstream', (t) => {
+await t.test("NodeMetrics and PodMetrics have upstream's format", (t) => {
   const usage = { timestamp: 60_000, windowMs: 14_960, cores: 0.0123456789, memoryBytes: 10_153_984 };
   const node = { apiVersion: 'v1', kind: 'Node', metadata: { name: 'node-1', labels: { a: 'b' }, uid: 'u' } };
   t.same(newNodeMetrics(node, usage, 61_000), {

@@ -10,10 +10,14 @@ memory	7	30	0
 pids	6	30	1
 `;
 
-await t.test('controllers of either version of cgroups', async (t) => {
+await t.test('enabled controllers are read under cgroup v1 and v2', async (t) => {
   const machine = t.testdir({ proc: { cgroups: v1 } });
-  t.same(cgroupControllers(machine), ['cpuset', 'cpu', 'pids'], 'version 1; memory is switched off');
+  t.same(cgroupControllers(machine), ['cpuset', 'cpu', 'pids'], 'v1: a disabled controller is left out');
   await mkdir(join(machine, 'sys', 'fs', 'cgroup'), { recursive: true });
   await writeFile(join(machine, 'sys', 'fs', 'cgroup', 'cgroup.controllers'), 'cpu io memory pids\n');
-  t.same(cgroupControllers(machine), ['cpu', 'io', 'memory', 'pids'], 'version 2, whatever the old table says');
+  t.same(
+    cgroupControllers(machine),
+    ['cpu', 'io', 'memory', 'pids'],
+    'v2: cgroup.controllers takes precedence over /proc/cgroups',
+  );
 });

@@ -15,7 +15,7 @@ import t from '@naru/testkit/tap';
 import { unprivileged } from '@naru/testkit';
 import { removeTree } from '../src/remove-tree.ts';
 
-await t.test('read-only directories go, and the targets of links stay as they are', async (t) => {
+await t.test('read-only directories are removed, and the targets of symlinks are untouched', async (t) => {
   using _user = unprivileged();
   const scratch = mkdtempSync(join(tmpdir(), 'remove-tree-'));
   const [tree, outside] = [join(scratch, 'tree'), join(scratch, 'outside')];
@@ -30,7 +30,7 @@ await t.test('read-only directories go, and the targets of links stay as they ar
   await removeTree(scratch);
 });
 
-await t.test('a tree deeper than PATH_MAX goes', async (t) => {
+await t.test('a tree deeper than PATH_MAX is removed', async (t) => {
   const tree = mkdtempSync(join(tmpdir(), 'remove-tree-'));
   const script = `for (let i = 0; i < 100; i++) { fs.mkdirSync('d'.repeat(100)); process.chdir('d'.repeat(100)); }`;
   execFileSync(process.execPath, ['-e', script], { cwd: tree });

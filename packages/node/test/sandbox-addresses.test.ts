@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import t from '@naru/testkit/tap';
 import { readSandboxAddresses, recordSandboxAddress } from '../src/index.ts';
 
-await t.test('a pod has only its latest addresses, and an address one pod', (t) => {
+await t.test('a pod keeps only its latest addresses, and an address belongs to one pod', (t) => {
   const stateFile = join(t.testdir({ 'state.sandboxes': '{"damaged' }), 'state');
   t.equal(readSandboxAddresses(stateFile).size, 0);
   recordSandboxAddress(stateFile, 'a', '10.0.0.9', 'fd00::1');

@@ -231,7 +231,7 @@ await t.test('a default constraint honors its nodeTaintsPolicy', (t) => {
   t.end();
 });
 
-await t.test('what is wrong is named', (t) => {
+await t.test('an invalid configuration is rejected with a message that names the problem', (t) => {
   const cases: readonly [string, string, RegExp][] = [
     ['an unknown field', `${head}leaderElecton: {}`, /unknown field "leaderElecton"/u],
     ['an unknown field within', `${head}profiles: [{ plugin: {} }]`, /unknown field "profiles\[0\]\.plugin"/u],
@@ -288,7 +288,7 @@ await t.test('what is wrong is named', (t) => {
       /extenders: found 2 extenders implementing bind/u,
     ],
     [
-      'an extender of what is no extended resource',
+      'an extender’s managed resource is not an extended resource',
       `${head}extenders: [{ urlPrefix: 'http://a', managedResources: [{ name: cpu }] }]`,
       /managedResources\[0\]\.name: "cpu" is an invalid extended resource name/u,
     ],
@@ -305,9 +305,9 @@ await t.test('what is wrong is named', (t) => {
 });
 
 await t.test('a usage error names the flag or the field', async (t) => {
-  const folder = await mkdtemp(join(tmpdir(), 'naru-scheduler-'));
-  t.teardown(async () => await rm(folder, { recursive: true }));
-  const file = join(folder, 'config.yaml');
+  const dir = await mkdtemp(join(tmpdir(), 'naru-scheduler-'));
+  t.teardown(async () => await rm(dir, { recursive: true }));
+  const file = join(dir, 'config.yaml');
   await writeFile(file, `${head}bogus: 1\n`);
   const cases: readonly [string[], RegExp][] = [
     [[], /required flag: --kubeconfig/u],

@@ -87,7 +87,7 @@ await t.test('asking for one device too many does not try every permutation', as
   t.match(await cluster.outcome('p'), cannotAllocate);
 });
 
-await t.test('a search without a shortcut gives up on that node, and goes on to the next', async (t) => {
+await t.test('a search that hits its limit gives up on that node, and continues with the next', async (t) => {
   await using cluster = new GpuCluster();
   cluster.addDevices('a', times(15, numa));
   cluster.addPod(
@@ -132,7 +132,7 @@ await t.test('a pool is used only while it is complete and its names are unique'
   t.equal(await cluster.outcome('all'), 'a d0 d1');
 });
 
-await t.test('partitions share counters, which the search gives back when it backtracks', async (t) => {
+await t.test('partitions share counters, which are released when the search backtracks', async (t) => {
   await using cluster = new GpuCluster();
   const cores = (value: number) => ({ cores: { value: String(value) } });
   const partition = (size: number, node: number) => ({
@@ -194,7 +194,7 @@ await t.test('binding waits for the binding conditions, and takes another device
   t.equal(await cluster.outcome('p'), 'a spare');
 });
 
-await t.test('a device that is not attached in ten minutes is given up', async (t) => {
+await t.test('an allocation is released if its device is not attached in ten minutes', async (t) => {
   await using cluster = new GpuCluster();
   cluster.addDevices('a', [{ bindingConditions: ['Attached'], bindingFailureConditions: ['Failed'] }]);
   cluster.addPod('p', [exactly()]);

@@ -58,7 +58,7 @@ const step = fc.oneof(
 );
 
 await t.test(
-  'nodes and reasons are those of a walk over all nodes, while nodes come, go and change domains',
+  'limiting the search to topology domains gives the same nodes and reasons as a full scan, while nodes change',
   async (t) => {
     const outcomes = { fits: 0, unschedulable: 0 };
     fc.assert(

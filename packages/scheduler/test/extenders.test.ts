@@ -17,7 +17,7 @@ interface Question {
 }
 type Verb = (question: Question) => unknown;
 
-/** Serves the verbs; what a verb throws is the status of the answer. */
+/** Serves the verbs; a value that a verb throws becomes the response status. */
 async function extender(t: Test, verbs: Readonly<Record<string, Verb>>): Promise<{ url: string; asked: string[] }> {
   const asked: string[] = [];
   const server = createServer((request, response) => {
@@ -96,7 +96,7 @@ await t.test('a pod that an extender rejects reports the reasons, and is retried
     ]),
   );
   await cluster.createPod({ name: 'plain' });
-  t.match(await boundNode(cluster, 'plain'), /[ab]/u, 'it is not asked about other pods');
+  t.match(await boundNode(cluster, 'plain'), /[ab]/u, 'the extender is not called for pods without its resources');
   await cluster.createPod({ name: 'learner', requests: { 'example.com/gpu': '1' } });
   t.match(await firstFailure(cluster), /^0\/2 nodes are available: 1 has no GPU, 1 no GPU is free\. preemption: /u);
   await cluster.createNode({ name: 'new' });

@@ -16,17 +16,17 @@ interface Scenario {
   })[];
 }
 
-const folder = join(import.meta.dirname, 'golden');
-for (const file of (await readdir(folder)).toSorted()) {
+const dir = join(import.meta.dirname, 'golden');
+for (const file of (await readdir(dir)).toSorted()) {
   await t.test(file, async (t) => {
-    const scenario = decodeYaml(await readFile(join(folder, file))).value as Scenario;
+    const scenario = decodeYaml(await readFile(join(dir, file))).value as Scenario;
     const cache = cacheOf(scenario.nodes, scenario.existing, { defaultSelector: appSelector });
     const framework = newFramework();
     for (const { expect, ...shorthand } of scenario.pods) {
       const pod = infoOf(shorthand);
       const result = framework.schedule(pod, cache);
       if (result.kind === 'fits') {
-        t.equal(result.nodeName, expect, `${pod.name} goes to ${JSON.stringify(expect)}`);
+        t.equal(result.nodeName, expect, `${pod.name} is scheduled to ${JSON.stringify(expect)}`);
         cache.assumePod(pod, result.nodeName);
         continue;
       }
@@ -38,7 +38,12 @@ for (const file of (await readdir(folder)).toSorted()) {
           expect,
           pod.name,
         );
-      else t.equal(fitErrorMessage(result.diagnosis, preemption?.message), expect, `${pod.name} is told why`);
+      else
+        t.equal(
+          fitErrorMessage(result.diagnosis, preemption?.message),
+          expect,
+          `${pod.name} has the expected failure message`,
+        );
     }
   });
 }

@@ -56,7 +56,7 @@ const reasonOf = (verdicts: Record<string, Rejection | undefined>): Record<strin
     ]),
   );
 
-await t.test('a pod needs the larger of its containers with sidecars and of each init container', (t) => {
+await t.test("a pod's request is the larger of its containers with sidecars and of each init container", (t) => {
   const container = (cpu: string, restartPolicy?: string) => ({
     name: 'c',
     resources: { requests: { cpu } },
@@ -88,7 +88,7 @@ await t.test('NodeUnschedulable keeps pods off cordoned nodes unless they tolera
   t.end();
 });
 
-await t.test('TaintToleration: effects, operators, empty keys and values', (t) => {
+await t.test('TaintToleration matches effects, operators, and empty keys and values', (t) => {
   const verdict = (taint: object, ...tolerations: object[]): string | undefined =>
     reasonOf(
       filterAll(taintToleration, {
@@ -120,7 +120,7 @@ await t.test('TaintToleration: effects, operators, empty keys and values', (t) =
   t.end();
 });
 
-await t.test('NodeAffinity: nodeSelector, terms, fields, operators', (t) => {
+await t.test('NodeAffinity filters by nodeSelector, terms, fields and operators', (t) => {
   const nodes = [
     { name: 'a', labels: { zone: 'z1', gen: '3' } },
     { name: 'b', labels: { zone: 'z2' } },
@@ -171,7 +171,7 @@ await t.test('NodeAffinity: nodeSelector, terms, fields, operators', (t) => {
   t.end();
 });
 
-await t.test('NodePorts: addresses and protocols', (t) => {
+await t.test('NodePorts detects conflicts by address and protocol', (t) => {
   const ports = (...hostPorts: object[]): PodShorthand => ({
     spec: { containers: [{ name: 'c', ports: hostPorts.map((port) => ({ containerPort: 80, ...port })) }] },
   });
@@ -193,24 +193,27 @@ await t.test('NodePorts: addresses and protocols', (t) => {
   t.end();
 });
 
-await t.test('NodeResourcesFit names every shortage, and knows the hopeless ones', (t) => {
-  const fit = nodeResourcesFit();
-  const nodes = [{ name: 'a', allocatable: { cpu: '2', memory: '1Gi', pods: '2', 'example.com/gpu': '1' } }];
-  const one: PodShorthand = { nodeName: 'a', requests: { cpu: '1500m', memory: '256Mi' } };
-  const verdict = (requests: Record<string, string>, ...existing: PodShorthand[]) =>
-    filterAll(fit, { nodes, existing, pod: { requests } })['a'];
-  t.equal(verdict({ cpu: '2' }), undefined);
-  t.equal(verdict({ cpu: '500m' }, one), undefined);
-  t.same(verdict({ cpu: '501m' }, one), { code: 'Unschedulable', reasons: ['Insufficient cpu'] });
-  t.same(verdict({ cpu: '1', memory: '1Gi' }, one)?.reasons, ['Insufficient cpu', 'Insufficient memory']);
-  t.same(verdict({ cpu: '3' }), { code: 'UnschedulableAndUnresolvable', reasons: ['Insufficient cpu'] });
-  t.same(verdict({}, one, one, { ...one, name: 'second' })?.reasons, ['Too many pods']);
-  t.same(verdict({ 'example.com/gpu': '2' })?.reasons, ['Insufficient example.com/gpu']);
-  t.same(verdict({ 'ephemeral-storage': '1' })?.reasons, ['Insufficient ephemeral-storage']);
-  t.end();
-});
+await t.test(
+  'NodeResourcesFit names every insufficient resource, and marks those that preemption cannot resolve',
+  (t) => {
+    const fit = nodeResourcesFit();
+    const nodes = [{ name: 'a', allocatable: { cpu: '2', memory: '1Gi', pods: '2', 'example.com/gpu': '1' } }];
+    const one: PodShorthand = { nodeName: 'a', requests: { cpu: '1500m', memory: '256Mi' } };
+    const verdict = (requests: Record<string, string>, ...existing: PodShorthand[]) =>
+      filterAll(fit, { nodes, existing, pod: { requests } })['a'];
+    t.equal(verdict({ cpu: '2' }), undefined);
+    t.equal(verdict({ cpu: '500m' }, one), undefined);
+    t.same(verdict({ cpu: '501m' }, one), { code: 'Unschedulable', reasons: ['Insufficient cpu'] });
+    t.same(verdict({ cpu: '1', memory: '1Gi' }, one)?.reasons, ['Insufficient cpu', 'Insufficient memory']);
+    t.same(verdict({ cpu: '3' }), { code: 'UnschedulableAndUnresolvable', reasons: ['Insufficient cpu'] });
+    t.same(verdict({}, one, one, { ...one, name: 'second' })?.reasons, ['Too many pods']);
+    t.same(verdict({ 'example.com/gpu': '2' })?.reasons, ['Insufficient example.com/gpu']);
+    t.same(verdict({ 'ephemeral-storage': '1' })?.reasons, ['Insufficient ephemeral-storage']);
+    t.end();
+  },
+);
 
-await t.test('resource scores: least and most allocated, and balanced', (t) => {
+await t.test('nodes are scored by LeastAllocated, MostAllocated and balanced allocation', (t) => {
   const nodes = [
     { name: 'a', allocatable: { cpu: '4', memory: '10000Mi' } },
     { name: 'b', allocatable: { cpu: '6', memory: '10000Mi' } },
@@ -308,7 +311,7 @@ await t.test('PodTopologySpread scores by its own constraints, else by the defau
   t.equal(
     scoreAll(podTopologySpread(), { nodes, existing, pod: { labels: app } }),
     undefined,
-    'of no Service or ReplicaSet',
+    'a pod without a Service or ReplicaSet is not scored',
   );
   const choosing = scoreAll(
     podTopologySpread(),
@@ -317,7 +320,7 @@ await t.test('PodTopologySpread scores by its own constraints, else by the defau
   );
   t.ok(
     choosing !== undefined && (choosing['b'] ?? 0) > (choosing['a'] ?? 0),
-    'nodes that the pod does not choose do not count',
+    "nodes that the pod's affinity excludes do not count",
   );
   // One hostname constraint over three nodes: a has two pods of weight ln(5), rounded to 3 and 0.
   const own = scoreAll(podTopologySpread(), {
@@ -360,7 +363,7 @@ await t.test('InterPodAffinity filters in both directions', (t) => {
   t.same(
     verdicts({ ...affinity(term()), labels: app }),
     { a: 'fits', b: 'fits', x: 'fits', none: no },
-    'the first of its kind may go anywhere that has the key',
+    'the first pod of a group may use any node with the topology key',
   );
   t.same(verdicts(antiAffinity(term()), web), { a: noAnti, b: noAnti, x: 'fits', none: 'fits' });
   t.same(verdicts({ labels: app }, { nodeName: 'x', ...antiAffinity(term()) })['x'], noExisting);
@@ -394,7 +397,7 @@ await t.test('InterPodAffinity scores by preferred terms of both sides', (t) => 
   t.same(
     scoreAll(interPodAffinity(), { nodes: zones, existing: [{ nodeName: 'x', ...attracted }], pod: { labels: app } }),
     { a: 0, b: 0, x: 100, none: 0 },
-    'pods on nodes draw others',
+    'the preferred terms of existing pods attract the new one',
   );
   const ignoring = interPodAffinity({ hardPodAffinityWeight: 1, ignorePreferredTermsOfExistingPods: true });
   t.equal(
@@ -405,7 +408,7 @@ await t.test('InterPodAffinity scores by preferred terms of both sides', (t) => 
   t.end();
 });
 
-await t.test('counters follow pods that come, change and go', (t) => {
+await t.test("the cache's pod counters follow additions, updates and deletions", (t) => {
   const cache = cacheOf(zones, [{ nodeName: 'a', labels: app, name: 'one' }]);
   const query = {
     key: 'q',
@@ -419,7 +422,7 @@ await t.test('counters follow pods that come, change and go', (t) => {
   cache.setPod(infoOf({ name: 'two', labels: { app: 'api' } }), 'b');
   t.same(Object.fromEntries(cache.podCounts(query)), { a: 1 });
   cache.forgetPod(two.uid);
-  t.equal(cache.node('b')?.pods.size, 1, 'a pod that is seen on its node is no assumption any more');
+  t.equal(cache.node('b')?.pods.size, 1, 'a confirmed pod is no longer assumed, and cannot be forgotten');
   cache.removePod('uid-default-one');
   t.same(Object.fromEntries(cache.podCounts(query)), {});
   cache.removeNode('b');
@@ -428,11 +431,11 @@ await t.test('counters follow pods that come, change and go', (t) => {
     false,
   );
   cache.removePod(two.uid);
-  t.equal(cache.node('b'), undefined, 'a node that is gone is forgotten with its last pod');
+  t.equal(cache.node('b'), undefined, 'a deleted node leaves the cache with its last pod');
   t.end();
 });
 
-await t.test('of too many counters the one asked longest ago is dropped, and counted anew when asked again', (t) => {
+await t.test('the least recently used counter is evicted, and is recomputed when needed again', (t) => {
   const index = new PodCounterIndex(() => undefined);
   const pod = infoOf({ labels: app });
   let walks = 0;
@@ -447,11 +450,11 @@ await t.test('of too many counters the one asked longest ago is dropped, and cou
   for (let i = 0; i < 512; i++) counts(`q${i}`);
   t.equal(walks, 512);
   t.equal(counts('q0'), 1);
-  t.equal(walks, 512, 'known');
+  t.equal(walks, 512, 'a cached counter needs no scan');
   counts('one more');
   t.equal(counts('q0'), 1);
-  t.equal(walks, 513, 'q0 was used since');
+  t.equal(walks, 513, 'q0 was used recently, and is kept');
   t.equal(counts('q1'), 1);
-  t.equal(walks, 514, 'q1 made room');
+  t.equal(walks, 514, 'q1 was evicted');
   t.end();
 });

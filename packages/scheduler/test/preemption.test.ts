@@ -28,7 +28,7 @@ await t.test('pods that are nominated for a node count for affinity and spreadin
   const apart = infoOf({ labels: { app: 'web' }, spec: { affinity: { podAntiAffinity: together('web') } } });
   t.same(placesOf(apart, web), ['b']);
   const shy = infoOf({ name: 'shy', priority: 10, spec: { affinity: { podAntiAffinity: together('web') } } });
-  t.same(placesOf(apart, shy), ['b'], 'also where it is the nominated one that keeps others away');
+  t.same(placesOf(apart, shy), ['b'], "the nominated pod's own anti-affinity counts too");
   const spread = infoOf({
     labels: { app: 'web' },
     spec: {
@@ -46,7 +46,7 @@ await t.test('pods that are nominated for a node count for affinity and spreadin
   t.same(placesOf(spread, infoOf({ name: 'other', priority: 10 })), ['a', 'b']);
 });
 
-await t.test('preemption looks at the cluster once, however many victims there are', async (t) => {
+await t.test('preemption prepares its filters once, however many victims there are', async (t) => {
   const pods = ['a', 'b', 'c'].flatMap((nodeName) =>
     Array.from({ length: 20 }, (_, i) => ({
       name: `${nodeName}${i}`,
@@ -84,11 +84,11 @@ await t.test('preemption looks at the cluster once, however many victims there a
   t.same(
     cache.nodes.map((node) => [node.requested.milliCpu, node.pods.size]),
     before,
-    'and leaves all as it was',
+    'the cache is unchanged',
   );
 });
 
-await t.test('victims take their anti-affinity with them', async (t) => {
+await t.test('removing a victim also removes its anti-affinity', async (t) => {
   const guard = { nodeName: 'a', name: 'guard', spec: { affinity: { podAntiAffinity: together('web') } } };
   const cache = cacheOf([{ name: 'a' }], [guard, { nodeName: 'a', name: 'bystander' }]);
   const framework = frameworkWith({});
@@ -96,5 +96,5 @@ await t.test('victims take their anti-affinity with them', async (t) => {
   const result = framework.schedule(pod, cache);
   if (result.kind !== 'unschedulable') throw new Error(result.kind);
   t.match(preempt(framework, pod, result.diagnosis, cache, []), { nodeName: 'a', victims: [{ name: 'guard' }] });
-  t.same(framework.schedule(pod, cache).kind, 'unschedulable', 'nothing has changed yet');
+  t.same(framework.schedule(pod, cache).kind, 'unschedulable', 'the dry run does not change the cache');
 });

@@ -1,5 +1,5 @@
-// Random histories of a cluster: what is kept up to date per event must equal what a walk over everything gives, and no
-// placement may break what it promises.
+// Random histories of a cluster: incrementally updated state must equal a full recount, and no placement may violate
+// a constraint.
 import fc from 'fast-check';
 import t from '@naru/testkit/tap';
 import type { NodeInfo } from '../src/framework/node-info.ts';
@@ -98,7 +98,7 @@ const steps: fc.Arbitrary<Step[]> = fc.array(
   { maxLength: 60 },
 );
 
-/** What a placement must hold against all pods on all nodes, by plain loops. */
+/** The constraints of a placement, checked naively against all pods on all nodes. */
 function violations(pod: PodInfo, nodeName: string, nodes: readonly NodeInfo[]): string[] {
   const found: string[] = [];
   const target = nodes.find(({ name }) => name === nodeName);
@@ -125,7 +125,7 @@ function violations(pod: PodInfo, nodeName: string, nodes: readonly NodeInfo[]):
   return found;
 }
 
-await t.test('sums and counters equal a recount, and placements hold what was asked', (t) => {
+await t.test("the cache's sums and counters equal a recount, and placements satisfy the pods' constraints", (t) => {
   fc.assert(
     fc.property(steps, (history) => {
       const cache = newCache({ defaultSelector: appSelector });
@@ -217,7 +217,7 @@ await t.test('sums and counters equal a recount, and placements hold what was as
   t.end();
 });
 
-await t.test('a heap yields what a sort does, whatever was replaced and removed meanwhile', (t) => {
+await t.test('a heap pops in sorted order after any replacements and removals', (t) => {
   interface Item {
     readonly key: string;
     readonly rank: number;

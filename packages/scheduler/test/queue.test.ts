@@ -32,18 +32,18 @@ const gone = (pod: PodShorthand = {}): ClusterEvent => ({
   pod: infoOf({ name: 'gone', ...pod }),
 });
 
-await t.test('pods come by priority, then by age', async (t) => {
+await t.test('pods are popped by priority, then by age', async (t) => {
   const { queue, clock, readyCount } = newQueue();
   queue.add(infoOf({ name: 'old' }));
   await clock.advance(5);
   queue.add(infoOf({ name: 'new' }));
   queue.add(infoOf({ name: 'newer' }));
   queue.add(infoOf({ name: 'important', priority: 1000 }));
-  t.equal(readyCount(), 1, 'told once that there is something');
+  t.equal(readyCount(), 1, 'the consumer is notified once');
   t.same(popAll(queue), ['important', 'old', 'new', 'newer']);
 });
 
-await t.test('an unschedulable pod waits for an event that its plugins asked for', async (t) => {
+await t.test('an unschedulable pod waits for an event that its rejecting plugins registered', async (t) => {
   const { queue, clock } = newQueue();
   queue.add(infoOf({ name: 'big', requests: { cpu: '2' } }));
   const queued = queue.pop();
@@ -142,7 +142,7 @@ await t.test('a pod that was re-added while it was popped is not queued twice', 
   t.equal(queue.counts.active + queue.counts.unschedulable, 1);
 });
 
-await t.test('a pool runs so many tasks at once, lets so many wait, and refuses more', async (t) => {
+await t.test('a task pool limits running and waiting tasks, and refuses more', async (t) => {
   let freed = 0;
   const pool = new TaskPool({ concurrency: 2, waitingMax: 1, onFree: () => freed++ });
   const started: number[] = [];
@@ -165,5 +165,5 @@ await t.test('a pool runs so many tasks at once, lets so many wait, and refuses 
   const disposed = pool[Symbol.asyncDispose]();
   for (const end of ends) end();
   await disposed;
-  t.same(started, [1, 2, 3], 'what waited is forgotten');
+  t.same(started, [1, 2, 3], 'waiting tasks are dropped on disposal');
 });

@@ -258,7 +258,11 @@ await t.test('podVolumesAt lists the claims to bind and to provision', (t) => {
     found?.provisions.map(({ metadata }) => metadata.name),
     ['d'],
   );
-  t.equal(podVolumesAt(infoOf(using('e')), newNode({ name: 'n1' }), volumes), undefined, 'all is there');
+  t.equal(
+    podVolumesAt(infoOf(using('e')), newNode({ name: 'n1' }), volumes),
+    undefined,
+    'nothing is left to bind or provision',
+  );
   t.end();
 });
 

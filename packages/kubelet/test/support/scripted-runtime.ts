@@ -15,13 +15,13 @@ import {
   type RuntimeService,
 } from '../../src/runtime-service.ts';
 
-/** What a container does, by its name. */
+/** A container's scripted behavior. */
 export interface Program {
   /** How long it takes to start; default: no time. */
   readonly startMs?: number;
   /** Ends by itself after `ms`. */
   readonly ends?: { readonly ms: number; readonly exitCode: number };
-  /** What it does when it is told to stop; without, it takes no notice and is killed after its grace period. */
+  /** The reaction to a stop signal. By default, the container ignores it and is killed after its grace period. */
   readonly onStop?: { readonly ms: number; readonly exitCode: number };
 }
 
@@ -31,11 +31,11 @@ interface Running {
   readonly waiters: (() => void)[];
 }
 
-/** Containers that do what a test says, on the test's clock. `calls` says what the kubelet asked for, with the second. */
+/** A runtime with scripted containers, on the test's clock. `calls` lists the kubelet's requests with their time in seconds. */
 export class ScriptedRuntime implements RuntimeService {
   readonly version = { runtimeName: 'scripted', runtimeVersion: '0' };
   readonly calls: string[] = [];
-  /** By container name; what is not named runs on and ends at once when it is told to. */
+  /** By container name. Other containers keep running, and exit as soon as they are stopped. */
   readonly programs: Record<string, Program> = {};
   /** Of each container, in bytes. */
   memoryUsage = 0;
@@ -90,7 +90,7 @@ export class ScriptedRuntime implements RuntimeService {
     return [...this.#sandboxes.values()].filter((each) => matches(each.labels, filter));
   }
 
-  /** What containers were made of. */
+  /** The configs of the created containers. */
   readonly configs: ContainerConfig[] = [];
 
   async createContainer(podSandboxId: string, config: ContainerConfig, sandbox: PodSandboxConfig): Promise<string> {

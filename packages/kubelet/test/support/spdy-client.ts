@@ -29,7 +29,7 @@ export class SpdyFrames {
     this.#received = Buffer.concat([this.#received, bytes]);
   }
 
-  /** What came in data frames of a stream, and whether it ended. */
+  /** The data received on a stream, and whether it ended. */
   stream(id: number): { readonly bytes: Buffer; readonly ended: boolean } {
     const all = this.#received;
     const parts: Buffer[] = [];

@@ -104,13 +104,13 @@ export class TestNode implements AsyncDisposable {
   /** The Node's `status.volumesInUse`. */
   reportedInUse: readonly string[] = [];
   volumes!: VolumeManager;
-  /** Whether the node has what a pod asks for now. */
+  /** The admission verdict for a resize. */
   onResize: (pod: Pod) => Refusal | undefined = () => undefined;
   /** Those that the runtime has not, and cannot pull. */
   readonly missingImages = new Set<string>();
-  /** What the runtime can. */
+  /** The runtime's features. */
   features: RuntimeFeatures = { handlers: [] };
-  /** What kube-proxy has published. */
+  /** The state that kube-proxy has published. */
   policyState: NetworkPolicyState | undefined = { enforces: false };
   /** Pod UIDs by the addresses recorded for kube-proxy. Set it to undefined to make recording fail. */
   sandboxAddresses: Map<string, string> | undefined = new Map();
@@ -178,7 +178,7 @@ export class TestNode implements AsyncDisposable {
     return informer as Informer<Pod>;
   }
 
-  /** Another kubelet takes over what the runtime and the folder have, and what `meanwhile` has done. */
+  /** Restarts the kubelet with the same runtime and directory. `meanwhile` runs while it is down. */
   async restart(meanwhile: () => void = () => undefined): Promise<void> {
     await this.stop(meanwhile);
     await this.start();
@@ -291,7 +291,7 @@ export class TestNode implements AsyncDisposable {
     }
   }
 
-  /** What the kubelet asks of the API server about pods and what they refer to. */
+  /** Serves the kubelet's API requests for pods and the objects that they refer to. */
   #client(): Client {
     const client: Partial<Client> = {
       create: async (_resource, pod) => {

@@ -9,11 +9,11 @@ import { removeFolder, removeTree } from '../../src/remove-tree.ts';
 const skip = process.getuid?.() !== 0 && 'only root can mount';
 
 await t.test('deleting a directory keeps the contents of its mounts', { skip }, (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'mounts-'));
-  const [kept, made, link] = ['kept', 'made', 'link'].map((name) => join(folder, name)) as [string, string, string];
+  const dir = mkdtempSync(join(tmpdir(), 'mounts-'));
+  const [kept, made, link] = ['kept', 'made', 'link'].map((name) => join(dir, name)) as [string, string, string];
   t.teardown(() => {
-    unmountBelow(folder);
-    rmSync(folder, { recursive: true, force: true });
+    unmountBelow(dir);
+    rmSync(dir, { recursive: true, force: true });
   });
   mkdirSync(kept);
   writeFileSync(join(kept, 'file'), 'x');
@@ -22,7 +22,7 @@ await t.test('deleting a directory keeps the contents of its mounts', { skip }, 
   symlinkSync(made, link);
   execFileSync('mount', ['--bind', kept, target]);
   t.same(mountsBelow(made), [target]);
-  t.same(mountsBelow(link), [join(link, 'a b', 'inner')], 'also by another way');
+  t.same(mountsBelow(link), [join(link, 'a b', 'inner')], 'mounts are also found through a symlink');
   removeFolder(made);
   t.notOk(existsSync(made));
   t.same(readdirSync(kept), ['file']);
