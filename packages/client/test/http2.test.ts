@@ -168,7 +168,7 @@ await t.test('a server that closes every new connection fails the request', asyn
   const [server, client] = await start(t);
   server.http.on('session', (session) => session.close());
   server.onCall = ({ socket }) => socket.destroy();
-  await t.rejects(client.raw('GET', '/'));
+  await t.rejects(client.raw('GET', '/'), { code: 'UND_ERR_SOCKET' });
 });
 
 await t.test('a watch ends cleanly only if the server has ended it', async (t) => {
@@ -177,7 +177,7 @@ await t.test('a watch ends cleanly only if the server has ended it', async (t) =
   server.watches[0]?.end();
   t.match(await ended.next(), { done: true });
   for (const socket of server.sockets) socket.destroy();
-  await t.rejects(lost.next());
+  await t.rejects(lost.next(), { code: 'UND_ERR_SOCKET' });
 });
 
 await t.test('the timeouts for headers and bookmarks apply to each stream', async (t) => {

@@ -46,6 +46,6 @@ await t.test('a list of metadata has the type meta of its resource', async (t) =
     return true;
   };
   const { items } = await client.list(configMaps, { metadataOnly: true });
-  t.match(server.requests.at(-1)?.headers, { accept: 'as=PartialObjectMetadataList' });
+  t.match(server.requests.at(-1)?.headers, { accept: /^application\/json;as=PartialObjectMetadataList;/u });
   t.strictSame(items, [{ kind: 'ConfigMap', apiVersion: 'v1', metadata: { name: 'a' } }]);
 });

@@ -79,7 +79,7 @@ await t.test('a REST client reports calls, watches and connection failures', asy
     response.destroy();
     return true;
   };
-  await t.rejects(client.delete(configMaps, 'a', { namespace: 'default' }));
+  await t.rejects(client.delete(configMaps, 'a', { namespace: 'default' }), { code: 'UND_ERR_SOCKET' });
   await server[Symbol.asyncDispose]();
 
   const host = `host="${new URL(url).host}"`;

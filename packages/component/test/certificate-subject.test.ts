@@ -56,7 +56,7 @@ await t.test('what is no request is refused', async (t) => {
   await t.rejects(parseCertificateRequest(''), /PEM block type must be CERTIFICATE REQUEST/u);
   await t.rejects(parseCertificateRequest(btoa(cert)), /PEM block type must be CERTIFICATE REQUEST/u);
   const pem = '-----BEGIN CERTIFICATE REQUEST-----\nAAAA\n-----END CERTIFICATE REQUEST-----\n';
-  await t.rejects(parseCertificateRequest(btoa(pem)));
+  await t.rejects(parseCertificateRequest(btoa(pem)), /does not match to CertificationRequest/u);
 });
 
 await t.test("a certificate's subject may carry the user's UID", async (t) => {

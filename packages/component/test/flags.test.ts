@@ -1,4 +1,4 @@
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import {
   backoffMs,
   formatHostPort,
@@ -99,9 +99,9 @@ await t.test('durations are written as in Go', async (t) => {
 
 await t.test('help lists every flag with its default', async (t) => {
   const help = helpText('thing', 'A thing.', table);
-  for (const name of Object.keys(table)) t.match(help, `--${name} `);
-  t.match(help, 'A number. (default 3)');
-  t.match(help, 'Usage: thing [flags]');
+  for (const name of Object.keys(table)) t.match(help, containing(`--${name} `));
+  t.match(help, containing('A number. (default 3)'));
+  t.match(help, containing('Usage: thing [flags]'));
   for (const [ms, shown] of [
     [0, '0s'],
     [1500, '1500ms'],
@@ -109,7 +109,7 @@ await t.test('help lists every flag with its default', async (t) => {
     [120_000, '2m'],
     [86_400_000, '24h'],
   ] as const)
-    t.match(helpText('thing', '', { wait: { ...table.wait, default: ms } }), `A time. (default ${shown})`);
+    t.match(helpText('thing', '', { wait: { ...table.wait, default: ms } }), containing(`A time. (default ${shown})`));
   t.equal(helpText('thing', 'A thing.', {}), 'A thing.\n\nUsage: thing [flags]\n');
 });
 

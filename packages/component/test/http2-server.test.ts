@@ -198,7 +198,7 @@ await t.test('response headers may exceed a frame, and a client may disable the 
   const [, response] = await nextRequest();
   t.throws(() => response.writeHead(200, { a: 'b\r\nc: d' }), { code: 'ERR_INVALID_CHAR' });
   response.writeHead(200, { connection: 'close', a: 'b'.repeat(40_000) }).end();
-  t.match(await answered, [{ a: 'b'.repeat(40_000) }]);
+  t.match((await answered)[0], { a: 'b'.repeat(40_000) });
 });
 
 await t.test('a stream with unlimited data does not starve another', async (t) => {

@@ -1,7 +1,7 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
 import { join } from 'node:path';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { eventually, freePort } from '@naru/testkit';
 
 const sleeper = join(import.meta.dirname, 'fixtures', 'sleeper.ts');
@@ -40,18 +40,15 @@ await t.test('SIGTERM disposes in order and exits 0; checks and metrics are serv
   t.equal(await (await fetch(`${url}/healthz`)).text(), 'ok');
   const ready = await fetch(`${url}/readyz`);
   t.equal(ready.status, 500);
-  const text = await ready.text();
-  t.match(text, '[+]good ok');
-  t.match(text, '[-]bad failed: reason withheld');
-  t.notMatch(text, 'not yet', 'why is for the log only');
-  t.match(await (await fetch(`${url}/metrics`)).text(), 'process_cpu_seconds_total');
+  t.equal(await ready.text(), '[+]ping ok\n[+]good ok\n[-]bad failed: reason withheld\nreadyz check failed\n');
+  t.match(await (await fetch(`${url}/metrics`)).text(), /^process_cpu_seconds_total \d/mu);
   t.equal(await (await fetch(`${url}/readyz/good`)).text(), 'ok');
   t.equal(await (await fetch(`${url}/readyz?exclude=bad`)).text(), 'ok');
   const slis = await (await fetch(`${url}/metrics/slis`)).text();
-  t.match(slis, 'kubernetes_healthcheck{name="ping",type="healthz"} 1\n');
-  t.match(slis, 'kubernetes_healthcheck{name="bad",type="readyz"} 0\n');
-  t.match(slis, 'kubernetes_healthchecks_total{name="bad",status="error",type="readyz"} 1\n');
-  t.match(slis, 'kubernetes_healthchecks_total{name="good",status="success",type="readyz"} 2\n');
+  t.match(slis, containing('kubernetes_healthcheck{name="ping",type="healthz"} 1\n'));
+  t.match(slis, containing('kubernetes_healthcheck{name="bad",type="readyz"} 0\n'));
+  t.match(slis, containing('kubernetes_healthchecks_total{name="bad",status="error",type="readyz"} 1\n'));
+  t.match(slis, containing('kubernetes_healthchecks_total{name="good",status="success",type="readyz"} 2\n'));
   t.match(slis, /^process_start_time_seconds \d+/mu);
   run.child.kill('SIGTERM');
   t.equal(await run.exit, 0);
@@ -61,7 +58,7 @@ await t.test('SIGTERM disposes in order and exits 0; checks and metrics are serv
 await t.test('--help exits 0, a bad flag exits 2 with its name and no stack', async (t) => {
   const help = start('--help');
   t.equal(await help.exit, 0);
-  t.match(help.output, '--log-level');
+  t.match(help.output, /--log-level/u);
   const bad = start('--prot=1');
   t.equal(await bad.exit, 2);
   t.equal(bad.output, 'sleeper: unknown flag: --prot\n');
@@ -88,8 +85,8 @@ await t.test('a process whose log cannot be written keeps serving, and exits on 
 await t.test('--help reports an invalid flag that precedes it', async (t) => {
   const [valid, invalid] = [start('--log-level=warn', '--help'), start('--log-level=loud', '--help')];
   t.strictSame(await Promise.all([valid.exit, invalid.exit]), [0, 2]);
-  t.match(valid.output, 'Usage: ');
-  t.match(invalid.output, 'invalid argument "loud" for "--log-level" flag');
+  t.match(valid.output, /^Usage: /mu);
+  t.match(invalid.output, /invalid argument "loud" for "--log-level" flag/u);
 });
 
 await t.test('--version and --help are flags like any other', async (t) => {

@@ -69,7 +69,11 @@ await t.test("a pod's steps run from the request to the endpoints, each with its
     'ready a kubelet',
     'addedToEndpoints slice controller',
   ]);
-  t.match(life?.steps[3], { atMs: 50, revision: 5, changes: [{}, { path: 'spec.nodeName', after: 'node-1' }] });
+  t.match(life?.steps[3], {
+    atMs: 50,
+    revision: 5,
+    changes: [{ path: 'metadata.generation' }, { path: 'spec.nodeName', after: 'node-1' }],
+  });
 
   write('Pod', 'a', { metadata: { deletionTimestamp: '2026-01-01T00:00:00Z' } });
   write('Pod', 'b', { metadata: ownedBy('web-1', byController), spec: { hostname: 'b' } });

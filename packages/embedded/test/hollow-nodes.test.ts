@@ -83,7 +83,7 @@ await t.test("each node's port serves its own pods, until the node is stopped", 
   };
   t.same([await podsOn('node-1'), await podsOn('node-2'), await podsOn('gpu-1')], [['reader-1'], ['reader-2'], []]);
   await cluster.stopNode('node-1');
-  await t.rejects(podsOn('node-1'));
+  await t.rejects(podsOn('node-1'), { code: 503 });
   await create('later', { nodeName: 'node-1' });
   t.equal(await phaseOf('later'), 'Pending');
   t.same(await podsOn('node-2'), ['reader-2']);

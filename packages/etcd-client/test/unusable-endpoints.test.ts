@@ -4,7 +4,7 @@ import { createServer } from 'node:http';
 import { createServer as createHttp2Server } from 'node:http2';
 import type { AddressInfo, Server } from 'node:net';
 import { startStore } from '@naru/testkit';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { checkEndpoint, EtcdClient } from '../src/index.ts';
 
 const store = await startStore();
@@ -76,7 +76,7 @@ await t.test('checkEndpoint names the cause and the remedy', async (t) => {
   ] as const) {
     const problem = await checkEndpoint(url);
     t.match(problem, { cause, message: remedy }, cause);
-    t.match(problem?.message, url);
+    t.match(problem?.message, containing(url));
   }
 });
 

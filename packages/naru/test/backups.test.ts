@@ -8,7 +8,7 @@ import type { AddressInfo } from 'node:net';
 import { basename, join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { createServer as createTlsServer } from 'node:tls';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { systemClock } from '@naru/component';
 import { runProgram, startStore } from '@naru/testkit';
 import { encodeArchive, readArchive } from '../src/backups/backup-archive.ts';
@@ -330,7 +330,7 @@ await t.test('a store without quorum, a full disk or an unusable snapshot yields
     await t.rejects(run('backup', dataDir, '--rotate'), message);
     t.same(readdirSync(dir), [good]);
   }
-  t.match(await run('reset', dataDir), `deleted ${dataDir}\nkept the backups in ${dir}`);
+  t.match(await run('reset', dataDir), containing(`deleted ${dataDir}\nkept the backups in ${dir};`));
 });
 
 interface Uptime {

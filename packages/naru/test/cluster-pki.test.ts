@@ -2,7 +2,7 @@ import { createHash, createPublicKey, X509Certificate } from 'node:crypto';
 import { readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { createServer, request } from 'node:https';
 import { basename, join } from 'node:path';
-import t, { type Test } from '@naru/testkit/tap';
+import t, { containing, type Test } from '@naru/testkit/tap';
 import { silentLogger, systemClock } from '@naru/component';
 import { decodeYaml } from '@naru/component/configuration';
 import { caCertHash } from '../src/membership/joining/discovery.ts';
@@ -153,7 +153,7 @@ await t.test('replacing a CA, directly or through a bundle, reissues its certifi
   await writeFile(join(pki.dir, 'ca.crt'), `${second}\n${third.pem.cert}`);
   await ensureClusterPki(pki);
   t.ok(await isOf('apiserver.crt', second), 'a later CA in the bundle is trusted, but does not sign');
-  t.match(await readFile(join(dir, 'admin.pem'), 'utf8'), third.pem.cert.trim());
+  t.match(await readFile(join(dir, 'admin.pem'), 'utf8'), containing(third.pem.cert.trim()));
   await writeFile(join(pki.dir, 'ca.crt'), `${third.pem.cert}\n${second}`);
   await t.rejects(ensureClusterPki(pki), /the private key does not match the certificate/u);
   await writeFile(join(pki.dir, 'ca.key'), third.pem.key);
@@ -290,5 +290,5 @@ async function mutualTls(test: Test, read: (name: string) => Promise<string>): P
     });
   const cert = await read('apiserver-kubelet-client.crt');
   test.equal(await status({ cert, key: await read('apiserver-kubelet-client.key') }), 200);
-  await test.rejects(status({}));
+  await test.rejects(status({}), { code: 'ERR_SSL_TLSV13_ALERT_CERTIFICATE_REQUIRED' });
 }

@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { decodeYaml } from '@naru/component/configuration';
 import { forwardedPorts } from '../src/backends/compose/front-service.ts';
 import { SOCKET_DIR } from '../src/backends/compose/image-socket.ts';
@@ -109,14 +109,14 @@ await t.test('each port is published under its own number by default, and prefli
     Object.values(variables).map((each, i) => `127.0.0.1:${each}:${targets[i]}`),
   );
   const preflight = await readFile(join(root, 'scripts', 'preflight.sh'), 'utf8');
-  t.match(preflight, `for variable in ${Object.keys(variables).join(' ')};`);
+  t.match(preflight, containing(`for variable in ${Object.keys(variables).join(' ')};`));
 });
 
 await t.test('the compose files and scripts use the same names and paths as the code', async (t) => {
   const script = async (name: string): Promise<string> => await readFile(join(root, 'scripts', name), 'utf8');
   for (const name of [files.composeNodes, files.composeIpFamily])
-    t.match(await script('preflight.sh'), `record ${name} `);
-  t.match(await script('healthy.sh'), `< ${HEALTH_FILE} `);
+    t.match(await script('preflight.sh'), containing(`record ${name} `));
+  t.match(await script('healthy.sh'), containing(`< ${HEALTH_FILE} `));
   const { recordDir, volume, members } = compose('images');
   for (const { name } of members)
     t.strictSame(base[name]?.volumes, ['pki:/naru:ro', `store:${recordDir}`, `${name}:${volume}`]);

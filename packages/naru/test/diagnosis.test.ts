@@ -49,7 +49,11 @@ await t.test('a process that waits for another is traced to the first cause', as
     ['kv-3 has no data', 'apiserver-1 exited (exit status 1)', 'ingress is not ready (not listening)'],
     'a minority of the members, or one of two API servers, blocks nothing',
   );
-  t.match(explained({ 'containerd-1': crash, 'kubelet-1': {} }), { 1: 'kubelet-1 waits for containerd-1' });
+  t.strictSame(explained({ 'containerd-1': crash, 'kubelet-1': {} }), [
+    'containerd-1 exited (exit status 1)',
+    'kubelet-1 waits for containerd-1',
+    firstCause('containerd-1'),
+  ]);
 });
 
 await t.test('a rejected flag and a certificate outside its validity get their remedies', async (t) => {
@@ -59,7 +63,7 @@ await t.test('a rejected flag and a certificate outside its validity get their r
   );
   t.match(
     explained({ 'apiserver-1': {}, ingress: { state: 'exited', exit: 'exit status 2', settings: ['ingress.a'] } }),
-    { 2: /--extra-config ingress\.a-$/u, 3: firstCause('ingress') },
+    [/^ingress exited/u, /^apiserver-1 is not ready/u, /--extra-config ingress\.a-$/u, firstCause('ingress')],
     'also while another process is still starting',
   );
   t.equal(

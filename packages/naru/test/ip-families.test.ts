@@ -1,5 +1,5 @@
 import { familyOf, splitDualStack } from '@naru/api';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { describeCompose } from '../src/spec/compose-cluster.ts';
 import { containerNetwork, sharedNetwork } from '../src/spec/container-network.ts';
 import { describeJoinedNode } from '../src/spec/joined-node.ts';
@@ -74,7 +74,7 @@ await t.test('the only change of family is from ipv4 to dual', async (t) => {
     for (const ipFamily of all.filter((each) => each !== from))
       await resolveOptions(dataDir, { ipFamily }).then(
         () => allowed.push(`${from} to ${ipFamily}`),
-        (error: Error) => t.match(error.message, `created with --ip-family ${from}`),
+        (error: Error) => t.match(error.message, containing(`created with --ip-family ${from};`)),
       );
   }
   t.same(allowed, ['ipv4 to dual']);

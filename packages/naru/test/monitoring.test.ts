@@ -4,7 +4,7 @@ import { createServer, type IncomingMessage } from 'node:http';
 import { connect, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import type { Client } from '@naru/client';
 import { CertificateAuthority, DynamicTls, silentLogger } from '@naru/component';
 import { eventually, TestAuthority, VirtualClock, type CertifiedKey } from '@naru/testkit';
@@ -98,7 +98,7 @@ await t.test('the monitoring port', async (t) => {
   await t.test(
     'uses a serving certificate as soon as it exists, and keeps it while the files are damaged',
     async (t) => {
-      await t.rejects(get('/targets'));
+      await t.rejects(get('/targets'), { code: /ALERT_HANDSHAKE_FAILURE$/u });
       await install();
       t.equal((await get('/targets'))[0], 200);
       writeFileSync(join(dataDir, 'pki', 'apiserver.key'), 'damaged');
@@ -138,7 +138,7 @@ await t.test('the monitoring port', async (t) => {
     t.strictSame(await get('/metrics/scheduler'), [502, 'failed to scrape scheduler: status 500\n']);
     behavior = 'hangs';
     const impatient = new AbortController();
-    const scrape = t.rejects(get('/metrics/scheduler', monitor, { signal: impatient.signal }));
+    const scrape = t.rejects(get('/metrics/scheduler', monitor, { signal: impatient.signal }), { name: 'AbortError' });
     await eventually(() => received.length === 3);
     impatient.abort();
     await scrape;
@@ -147,9 +147,9 @@ await t.test('the monitoring port', async (t) => {
 
   await t.test('reports processes and certificates', async (t) => {
     const [, text] = await get('/metrics');
-    t.match(text, 'naru_process_up{process="scheduler",role="scheduler"} 1\n');
-    t.match(text, 'naru_process_up{process="containerd-1",role="containerd"} 0\n');
-    t.match(text, 'naru_process_restarts_total{process="scheduler",role="scheduler"} 2\n');
+    t.match(text, containing('naru_process_up{process="scheduler",role="scheduler"} 1\n'));
+    t.match(text, containing('naru_process_up{process="containerd-1",role="containerd"} 0\n'));
+    t.match(text, containing('naru_process_restarts_total{process="scheduler",role="scheduler"} 2\n'));
     for (const series of ['certificate_\\w+\\{file="apiserver.crt"\\}', 'scraper_certificate_\\w+']) {
       const secondsLeft = Number(new RegExp(`^naru_${series} (.*)`, 'mu').exec(text)?.[1]) - Date.now() / 1000;
       t.ok(secondsLeft > 0 && secondsLeft <= 3600, series);

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { readJoinOptions, resolveOptions, saveJoinOptions, saveOptions } from '../src/state/saved-options.ts';
 
 const cluster = { portBase: 6440, kv: 1, apiservers: 1, nodes: 0, runtime: 'hollow' } as const;
@@ -21,7 +21,7 @@ await t.test('errors in cluster.json and node.json name the file and the field',
     await t.test(why, async (t) => {
       const dataDir = t.testdir({ [file]: value === undefined ? '' : JSON.stringify(value) });
       const read: Promise<unknown> = file === 'node.json' ? readJoinOptions(dataDir) : resolveOptions(dataDir, {});
-      await t.rejects(read, { name: 'UsageError', message: `${join(dataDir, file)}: ${why}` });
+      await t.rejects(read, { name: 'UsageError', message: containing(`${join(dataDir, file)}: ${why}`) });
     });
 });
 

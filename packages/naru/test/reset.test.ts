@@ -2,7 +2,7 @@
 import { existsSync, globSync } from 'node:fs';
 import { chmod, cp, mkdir, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { builtInImages } from '../src/host/images/built-in-images.ts';
 import { ensureClusterPki } from '../src/pki/cluster-pki.ts';
 import { certificateSubjects } from '../src/pki/pki-options.ts';
@@ -130,7 +130,7 @@ await t.test('up names the files that it would overwrite, and writes nothing', a
   const dataDir = t.testdir();
   const own = ['admin.kubeconfig', 'logs/supervisor.log', 'pki/ca.key', 'processes.json', 'store'];
   await write(dataDir, ...own, 'thesis.txt');
-  await t.rejects(run('up', dataDir), { message: `naru would overwrite ${own.join(', ')} in` });
+  await t.rejects(run('up', dataDir), { message: containing(`naru would overwrite ${own.join(', ')} in`) });
   t.strictSame(filesIn(dataDir), [...own, 'thesis.txt']);
 });
 

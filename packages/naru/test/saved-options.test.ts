@@ -1,7 +1,7 @@
 // How the flags of a later start change the saved options.
 import { readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { givenExtraConfig, mergeExtraConfig } from '../src/spec/extra-config.ts';
 import { optionChanges } from '../src/spec/option-changes.ts';
 import { defaultOptions } from '../src/spec/options.ts';
@@ -20,7 +20,7 @@ await t.test('--extra-config splits only at the commas that start another settin
     'kv.log-level-',
   ]);
   for (const wrong of ['nobody.x=1', 'kubelet.max-pods', 'nobody.x-', 'kubelet.version=true', 'kv.help=true'])
-    t.throws(() => parse(periods, wrong), { message: `"${wrong}"` });
+    t.throws(() => parse(periods, wrong), { message: containing(`invalid argument "${wrong}"`) });
 });
 
 await t.test('--extra-config is merged with the saved values by component and flag', async (t) => {

@@ -4,7 +4,7 @@ import { writeFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import t, { type Test } from '@naru/testkit/tap';
+import t, { containing, type Test } from '@naru/testkit/tap';
 import { silentLogger } from '@naru/component';
 import { eventually } from '@naru/testkit';
 import { NodeClient } from '../src/membership/joining/node-client.ts';
@@ -82,7 +82,7 @@ await t.test('a first join waits for the server until the timeout, and reports w
   await eventually(() => lines.length > 0);
   answer.status = 404;
   await waited;
-  t.match(lines[0], `waiting for ${server}: the server responded with the status code 503`);
+  t.match(lines[0], containing(`waiting for ${server}: the server responded with the status code 503`));
 });
 
 await t.test('only the components of a cluster with --listen follow lists of servers', async (t) => {

@@ -17,7 +17,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 import { pingGroupRange, writeCniConfig } from '../src/host/containerd/cni-config.ts';
 import { cniTemplate } from '../src/host/containerd/containerd-config.ts';
 import { checkIdentityFiles } from '../src/membership/joining/identity-check.ts';
@@ -90,7 +90,7 @@ await t.test('a damaged or missing CA or signing key is an error that changes no
       if (content === undefined) rmSync(path);
       else writeFileSync(path, content);
       const message = `${path} is ${content === undefined ? 'missing' : 'damaged'}\nRestore it from a backup, or delete both`;
-      await t.rejects(ensureClusterPki(pkiOf(dataDir)), { name: 'RefusedError', message });
+      await t.rejects(ensureClusterPki(pkiOf(dataDir)), { name: 'RefusedError', message: containing(message) });
     }
     writeFileSync(path, text);
     t.strictSame(contentsOf(dataDir), whole, file);
@@ -146,7 +146,7 @@ await t.test("entries that a user added to the admin's kubeconfig are no damage"
     /^users:\n( *)-/mu,
     'users:\n$1- { name: a, user: { token: t } }\n$1-',
   );
-  t.match(edited, 'token: t');
+  t.match(edited, /token: t /u);
   writeFileSync(path, edited);
   await ensureClusterPki(pkiOf(dataDir));
   t.equal(readFileSync(path, 'utf8'), edited);
@@ -161,7 +161,7 @@ await t.test('a joined node names a damaged file that only joining again restore
       writeFileSync(path, content);
       await t.rejects(checkIdentityFiles({ ...node, dataDir }), {
         name: 'RefusedError',
-        message: `${path} is missing or damaged\nJoin again`,
+        message: containing(`${path} is missing or damaged\nJoin again`),
       });
     }
     writeFileSync(path, text);
@@ -181,11 +181,11 @@ await t.test('damaged options name their copy, by which the cluster can still be
     const options = await read();
     for (const content of damaged(readFileSync(path, 'utf8'))) {
       writeFileSync(path, content);
-      await t.rejects<unknown>(read(), { name: 'UsageError', message: `cp ${path}.last-good ${path}` });
+      await t.rejects<unknown>(read(), { name: 'UsageError', message: containing(`cp ${path}.last-good ${path}`) });
       t.strictSame(await lastGood(), options);
     }
     writeFileSync(`${path}.last-good`, '');
-    await t.rejects<unknown>(read(), { name: 'UsageError', message: 'delete it and run `naru ' });
+    await t.rejects<unknown>(read(), { name: 'UsageError', message: /delete it and run `naru /u });
     t.equal(await lastGood(), undefined);
   }
 });

@@ -126,8 +126,8 @@ await t.test('a stopped operator can make no further request, and a new one star
   const driven = await drive(t);
   const { operator, client: old } = driven;
   const fault = await operator.inject({ type: 'restart', target: 'ConfigMap/a' });
-  await t.rejects(old.create(configMaps, configMap('a'), inDefault));
-  await t.rejects(old.create(configMaps, configMap('b'), inDefault));
+  await t.rejects(old.create(configMaps, configMap('a'), inDefault), { code: 'UND_ERR_SOCKET' });
+  await t.rejects(old.create(configMaps, configMap('b'), inDefault), { code: 'ECONNREFUSED' });
   t.equal(await fault.triggered(), 'stopped after creating ConfigMap/a');
   t.strictSame(driven.log, ['start', 'stop', 'start']);
   await driven.client.create(configMaps, configMap('c'), inDefault);
@@ -140,7 +140,7 @@ await t.test('a restart ends although large responses are in flight', async (t) 
   const data = { x: 'x'.repeat(100_000) };
   const writes = ['a', 'b', 'c'].map(async (name) => await client.create(configMaps, configMap(name, data), inDefault));
   await Promise.allSettled(writes);
-  t.match(await fault.triggered(), 'stopped after creating ConfigMap');
+  t.match(await fault.triggered(), /^stopped after creating ConfigMap\/[abc]$/u);
 });
 
 await t.test('an expired watch never shows the missed events', async (t) => {

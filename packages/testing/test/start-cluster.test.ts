@@ -7,7 +7,7 @@ import { pathToFileURL } from 'node:url';
 import { configMaps } from '@naru/api';
 import { loadKubeconfig, RestClient } from '@naru/client';
 import { eventually } from '@naru/testkit';
-import t, { type Test } from '@naru/testkit/tap';
+import t, { containing, type Test } from '@naru/testkit/tap';
 import { ClusterError, startCluster, type ClusterObject, type Identity } from '@naru/naru';
 
 await using cluster = await startCluster({ nodes: 2 });
@@ -204,7 +204,7 @@ await t.test('kinds resolve as in kubectl, and follow the CRDs', async (t) => {
 await t.test("an API error has its Status and the caller's stack", async (t) => {
   const error = await errorOf(cluster.apply(configMap('Upper')));
   t.match(error, { code: 422, reason: 'Invalid', status: { details: { causes: [{ field: 'metadata.name' }] } } });
-  t.match(error.stack, import.meta.url);
+  t.match(error.stack, containing(import.meta.url));
   await t.rejects(cluster.delete('cm/missing'), { code: 404, reason: 'NotFound' });
 });
 

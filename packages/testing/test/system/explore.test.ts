@@ -4,7 +4,7 @@ import { randomUUID } from 'node:crypto';
 import { configMaps, isNotFound, isStatusError, secrets, type ConfigMap, type Secret, type Stored } from '@naru/api';
 import { loadKubeconfig, RestClient } from '@naru/client';
 import { startCluster, type ExploreOptions, type ExploreProgress, type ExploreReport } from '@naru/naru';
-import t from '@naru/testkit/tap';
+import t, { containing } from '@naru/testkit/tap';
 
 await using cluster = await startCluster({ nodes: 0 });
 const inDefault = { namespace: 'default' };
@@ -110,8 +110,11 @@ await t.test('a failure names the fault, shows the requests and the difference, 
   t.equal(failure.fault, 'stopped after creating a Secret, before patching ConfigMap/db');
   t.match(failure.differences, [/^Secret\/db-\w{5}, Secret\/db-\w{5} are 2 objects instead of 1$/u]);
   t.ok(failure.requests.includes('create Secret: 201, and the operator is stopped   <- the fault'));
-  t.match(summary, `1 of 2 trials failed.`);
-  t.match(summary, `  replay: {"type":"restart","verb":"create","target":"Secret/*","step":1,"occurrence":1}`);
+  t.match(summary, /^1 of 2 trials failed\./u);
+  t.match(
+    summary,
+    containing(`  replay: {"type":"restart","verb":"create","target":"Secret/*","step":1,"occurrence":1}`),
+  );
   const again = await explore(leaky, { replay: failure.replay });
   t.match(again, { trials: 1, failures: [{ fault: failure.fault }] });
 });

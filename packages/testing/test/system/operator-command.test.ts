@@ -44,7 +44,7 @@ await t.test('a command that exits after a fault is started again, and nothing o
   const log = join(t.testdir(), 'log');
   const scenario = async (): Promise<unknown> => await cluster.waitFor('ConfigMap/made');
   const report = await cluster.explore({ operator: operatorOf(log), scenario, patience: 1000 });
-  t.match(report, { ok: true, trials: 4, failures: { length: 0 } });
+  t.match(report, { ok: true, trials: 4, failures: [] });
   await untilEnded(log);
   t.strictSame(
     startsIn(log).filter(([, kubeconfig = '']) => existsSync(kubeconfig)),
