@@ -11,7 +11,7 @@ import {
   checkUpdates,
 } from './strategy-fixture.ts';
 
-await t.test('defaults are upstream’s', (t) => {
+await t.test("workloads get upstream's defaults", (t) => {
   checkDefaults(t, [
     [
       'Deployment',
@@ -48,7 +48,7 @@ await t.test('defaults are upstream’s', (t) => {
   t.end();
 });
 
-await t.test('bad objects are refused with upstream’s errors', (t) => {
+await t.test("invalid workloads are rejected with upstream's errors", (t) => {
   checkErrors(t, [
     [
       'Deployment',
@@ -117,7 +117,7 @@ await t.test('bad objects are refused with upstream’s errors', (t) => {
   t.end();
 });
 
-await t.test('updates change what upstream lets them change', (t) => {
+await t.test('updates of workloads may change only mutable fields', (t) => {
   checkUpdates(t, [
     ['Deployment', workload(), (object) => (spec(object)['replicas'] = 5), []],
     [
@@ -141,7 +141,7 @@ await t.test('updates change what upstream lets them change', (t) => {
   t.end();
 });
 
-await t.test('containers of a StatefulSet mount its claims', async (t) => {
+await t.test('the containers of a StatefulSet may mount its volume claim templates', async (t) => {
   const claim = (name: string): Json => ({
     metadata: { name },
     spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } },

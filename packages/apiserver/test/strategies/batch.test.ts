@@ -1,7 +1,7 @@
 import t from '@naru/testkit/tap';
 import { spec, container, checkDefaults, checkErrors, checkUpdates } from './strategy-fixture.ts';
 
-await t.test('defaults are upstream’s', (t) => {
+await t.test("a Job gets upstream's defaults and a generated selector", (t) => {
   checkDefaults(t, [
     [
       'Job',
@@ -13,7 +13,7 @@ await t.test('defaults are upstream’s', (t) => {
   t.end();
 });
 
-await t.test('bad objects are refused with upstream’s errors', (t) => {
+await t.test("invalid Jobs and CronJobs are rejected with upstream's errors", (t) => {
   checkErrors(t, [
     [
       'Job',
@@ -47,7 +47,7 @@ await t.test('bad objects are refused with upstream’s errors', (t) => {
   t.end();
 });
 
-await t.test('updates change what upstream lets them change', (t) => {
+await t.test('the completions of a Job are immutable', (t) => {
   checkUpdates(t, [
     [
       'Job',

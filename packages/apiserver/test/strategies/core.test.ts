@@ -13,6 +13,7 @@ import {
   checkDefaults,
   checkErrors,
   checkUpdates,
+  cidrMessage,
 } from './strategy-fixture.ts';
 
 const claimSpec = (fields: Json = {}): Json => ({
@@ -89,7 +90,7 @@ const volumeUpdates: readonly UpdateCase[] = [
   ],
 ];
 
-await t.test('defaults are upstream’s', (t) => {
+await t.test("core objects get upstream's defaults", (t) => {
   checkDefaults(t, [
     [
       'Service',
@@ -134,7 +135,7 @@ await t.test('defaults are upstream’s', (t) => {
   t.end();
 });
 
-await t.test('bad objects are refused with upstream’s errors', (t) => {
+await t.test("invalid core objects are rejected with upstream's errors", (t) => {
   checkErrors(t, [
     ['Service', { spec: {} }, ['spec.ports: Required value']],
     [
@@ -182,9 +183,7 @@ await t.test('bad objects are refused with upstream’s errors', (t) => {
     [
       'Node',
       { spec: { podCIDRs: ['10.0.0.0/24/garbage'] } },
-      [
-        'spec.podCIDRs[0]: Invalid value: "10.0.0.0/24/garbage": must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)',
-      ],
+      [`spec.podCIDRs[0]: Invalid value: "10.0.0.0/24/garbage": ${cidrMessage}`],
     ],
     [
       'Node',
@@ -234,7 +233,7 @@ await t.test('bad objects are refused with upstream’s errors', (t) => {
   t.end();
 });
 
-await t.test('updates change what upstream lets them change', (t) => {
+await t.test('updates of core objects may change only mutable fields', (t) => {
   checkUpdates(t, [
     [
       'Service',
@@ -279,7 +278,7 @@ await t.test('updates change what upstream lets them change', (t) => {
   t.end();
 });
 
-await t.test('quotas and limits name resources, amounts and scopes that fit each other', async (t) => {
+await t.test('the resource names, quantities and scopes of quotas and LimitRanges are validated', async (t) => {
   const quota = (spec: Json): string[] => create('ResourceQuota', { spec }).errors;
   t.same(quota({ hard: { nonsense: '1' } }), [
     'spec.hard[nonsense]: Invalid value: "nonsense": must be a standard resource type or fully qualified',
@@ -331,7 +330,7 @@ await t.test('quotas and limits name resources, amounts and scopes that fit each
   ]);
 });
 
-await t.test('a claim that is bound may ask for more, and for less only of what it did not get', async (t) => {
+await t.test("a bound PVC's request may grow, and shrink only while it exceeds the capacity", async (t) => {
   const strategy = strategyOf('PersistentVolumeClaim');
   const status = { phase: 'Bound', capacity: { storage: '1Gi' } };
   const ask = (storage: string): string[] => {
@@ -345,7 +344,7 @@ await t.test('a claim that is bound may ask for more, and for less only of what 
   t.same(ask('1Gi'), ['spec.resources.requests.storage: Forbidden: field can not be less than status.capacity']);
 });
 
-await t.test('a volume tells since when it is in its phase', async (t) => {
+await t.test('a PersistentVolume records its last phase transition time', async (t) => {
   const strategy = strategyOf('PersistentVolume');
   const { object: old } = create('PersistentVolume', volumeSpec({ hostPath: { path: '/a' } }));
   const write = (status: Json): unknown => {
@@ -359,7 +358,7 @@ await t.test('a volume tells since when it is in its phase', async (t) => {
 });
 
 await t.test(
-  'an update of a service keeps what was allocated and drops what its new type has no use for',
+  'an update of a Service keeps its allocations, and drops fields that its new type does not use',
   async (t) => {
     const strategy = strategyOf('Service');
     const { object: old } = create('Service', service({ type: 'NodePort', clusterIP: '127.101.0.5' }));
@@ -378,7 +377,7 @@ await t.test(
   },
 );
 
-await t.test('only a load balancer has addresses in its status', async (t) => {
+await t.test('only a LoadBalancer Service may have ingress addresses in its status', async (t) => {
   const check = (type: string, ingress: readonly Json[]): string[] => {
     const { object } = create('Service', service({ type }));
     const old = structuredClone(object);
@@ -392,4 +391,43 @@ await t.test('only a load balancer has addresses in its status', async (t) => {
   t.same(check('LoadBalancer', [{ hostname: '1.2.3.4' }]), [
     'status.loadBalancer.ingress[0].hostname: Invalid value: "1.2.3.4": must be a DNS name, not an IP address',
   ]);
+});
+
+await t.test('a hostPath volume may not contain backsteps, and a PVC must request storage', (t) => {
+  const volume = (source: Json): string[] =>
+    create('PersistentVolume', { spec: { accessModes: ['ReadWriteOnce'], capacity: { storage: '1Gi' }, ...source } })
+      .errors;
+  t.same(volume({ hostPath: { path: '/x/../y' } }), [
+    `spec.hostPath.path: Invalid value: "/x/../y": must not contain '..'`,
+  ]);
+  t.same(volume({ hostPath: { path: '/x' } }), []);
+  t.same(
+    create('PersistentVolumeClaim', {
+      spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '0' } } },
+    }).errors,
+    ['spec.resources[storage]: Invalid value: "0": must be greater than zero'],
+  );
+  t.end();
+});
+
+await t.test('the source ranges, cluster IP and ports of a Service must suit its type', (t) => {
+  const errorsOf = (spec: Json, metadata: Json = {}): string[] =>
+    create('Service', { metadata, spec: { ports: [{ port: 80 }], ...spec } }).errors;
+  const onlyBalanced = "Forbidden: may only be used when `type` is 'LoadBalancer'";
+  t.same(errorsOf({ loadBalancerSourceRanges: ['10.0.0.0/8'] }), [`spec.LoadBalancerSourceRanges: ${onlyBalanced}`]);
+  const annotation = 'service.beta.kubernetes.io/load-balancer-source-ranges';
+  t.same(errorsOf({}, { annotations: { [annotation]: '10.0.0.0/8' } }), [
+    `metadata.annotations[${annotation}]: ${onlyBalanced}`,
+  ]);
+  t.same(errorsOf({ type: 'LoadBalancer', loadBalancerSourceRanges: [' 10.0.0.0/8', 'x'] }), [
+    `spec.LoadBalancerSourceRanges[1]: Invalid value: "x": ${cidrMessage}`,
+  ]);
+  for (const type of ['NodePort', 'LoadBalancer'])
+    t.same(errorsOf({ type, clusterIP: 'None' }), [
+      `spec.clusterIPs[0]: Invalid value: "None": may not be set to 'None' for ${type} services`,
+    ]);
+  t.same(errorsOf({ type: 'LoadBalancer', ports: [{ port: 10_250 }] }), [
+    'spec.ports[0]: Invalid value: 10250: may not expose port 10250 externally since it is used by kubelet',
+  ]);
+  t.end();
 });

@@ -14,7 +14,7 @@ import {
   checkUpdates,
 } from './strategy-fixture.ts';
 
-await t.test('bad objects are refused with upstream’s errors', (t) => {
+await t.test("invalid pods are rejected with upstream's errors", (t) => {
   checkErrors(t, [
     ['Pod', {}, ['spec.containers: Required value']],
     ['Pod', { spec: { containers: [] } }, ['spec.containers: Required value']],
@@ -180,7 +180,7 @@ await t.test('bad objects are refused with upstream’s errors', (t) => {
   t.end();
 });
 
-await t.test('updates change what upstream lets them change', (t) => {
+await t.test('updates of a pod may change only mutable fields', (t) => {
   checkUpdates(t, [
     ['Pod', pod(), (object) => (((spec(object)['containers'] as Json[])[0] ?? {})['image'] = 'nginx:2'), []],
     ['Pod', pod(), (object) => (spec(object)['tolerations'] = [{ key: 'a', operator: 'Exists' }]), []],
@@ -214,7 +214,7 @@ await t.test('updates change what upstream lets them change', (t) => {
   t.end();
 });
 
-await t.test('defaults of a pod are upstream’s', async (t) => {
+await t.test("a pod gets upstream's defaults", async (t) => {
   const { object, errors } = create('Pod', {
     spec: {
       containers: [
@@ -284,7 +284,7 @@ await t.test('defaults of a pod are upstream’s', async (t) => {
   t.same(again, object, 'defaulting is idempotent');
 });
 
-await t.test('pull policy follows the tag, QoS the resources', async (t) => {
+await t.test('the pull policy is defaulted from the tag, and the QoS class from the resources', async (t) => {
   for (const [image, policy] of [
     ['nginx', 'Always'],
     ['nginx:latest', 'Always'],
@@ -309,7 +309,7 @@ await t.test('pull policy follows the tag, QoS the resources', async (t) => {
   }
 });
 
-await t.test('what is hardly meant is warned of, in pods and their templates', async (t) => {
+await t.test('likely mistakes in pods and pod templates cause warnings', async (t) => {
   const warningsOf = (kind: string, fields: Json): readonly string[] =>
     strategyOf(kind).warnings?.(objectOf(kind, fields)) ?? [];
   const env = [
@@ -353,7 +353,7 @@ await t.test('what is hardly meant is warned of, in pods and their templates', a
   );
 });
 
-await t.test('who writes a field that nothing acts on is told', async (t) => {
+await t.test('setting an unsupported field causes a warning', async (t) => {
   const warningsOf = (kind: string, fields: Json): readonly string[] =>
     strategyOf(kind).warnings?.(objectOf(kind, fields)) ?? [];
   const podSpec = { securityContext: { seLinuxChangePolicy: 'Recursive' }, containers: [container()] };
@@ -369,7 +369,7 @@ await t.test('who writes a field that nothing acts on is told', async (t) => {
   t.same(warningsOf('Pod', { spec: { hostUsers: false, containers: [container()] } }), []);
 });
 
-await t.test('a pod’s deletion waits for its kubelet only', async (t) => {
+await t.test('only a scheduled, unfinished pod gets a deletion grace period', async (t) => {
   const grace = strategyOf('Pod').gracePeriodSeconds;
   const on = (nodeName: string, phase: string): UnstructuredObject =>
     objectOf('Pod', { spec: { nodeName, terminationGracePeriodSeconds: 7 }, status: { phase } });
@@ -382,7 +382,7 @@ await t.test('a pod’s deletion waits for its kubelet only', async (t) => {
   t.equal(fields?.['status.phase']?.(on('n', 'Running')), 'Running');
 });
 
-await t.test('what is not there is Go’s zero value', async (t) => {
+await t.test("an absent field is validated as Go's zero value", async (t) => {
   const preferred = { weight: 1, podAffinityTerm: {} };
   const preference = { matchExpressions: [{ key: 'a' }], matchFields: [{ operator: 'In', values: ['a'] }] };
   const affinity = {
@@ -409,4 +409,13 @@ await t.test('what is not there is Go’s zero value', async (t) => {
   t.match(create('Endpoints', { subsets: [{ addresses: [{ ip: '10.0.0.1' }], ports: [{}] }] }).errors, [
     'subsets[0].ports[0].port: Invalid value: 0: must be between 1 and 65535, inclusive',
   ]);
+});
+
+await t.test('a mirror pod needs a node name', (t) => {
+  const metadata = { annotations: { 'kubernetes.io/config.mirror': 'x' } };
+  t.same(create('Pod', { metadata, ...pod() }).errors, [
+    'metadata.annotations[kubernetes.io/config.mirror]: Invalid value: "x": must set spec.nodeName if mirror pod annotation is set',
+  ]);
+  t.same(create('Pod', { metadata, ...pod({ nodeName: 'n' }) }).errors, []);
+  t.end();
 });

@@ -76,7 +76,7 @@ export function objectOf(kind: string, fields: Json): UnstructuredObject {
   return { apiVersion: 'v1', kind, metadata: { name: 'x', namespace: 'default', ...(metadata as object) }, ...rest };
 }
 
-/** What the registry does before it stores a new object. */
+/** Defaults, prepares and validates a new object, as the registry does. */
 export function create(kind: string, fields: Json): { object: UnstructuredObject; errors: string[] } {
   const strategy = strategyOf(kind);
   const object = objectOf(kind, fields);
@@ -85,7 +85,7 @@ export function create(kind: string, fields: Json): { object: UnstructuredObject
   return { object, errors: (strategy.validate?.(object) ?? []).map(formatFieldError) };
 }
 
-/** The errors of an update of what `create` makes of `fields`. */
+/** Creates an object from `fields`, changes it, and returns the errors of that update. */
 function update(kind: string, fields: Json, change: (object: UnstructuredObject) => void): string[] {
   const strategy = strategyOf(kind);
   const { object: old, errors } = create(kind, fields);
@@ -111,10 +111,10 @@ export const service = (fields: Json = {}): Json => ({ spec: { ports: [{ port: 8
 export const label63 =
   "a lowercase RFC 1123 label must consist of lower case alphanumeric characters or '-', and must start and end with an alphanumeric character (e.g. 'my-name',  or '123-abc', regex used for validation is '[a-z0-9]([-a-z0-9]*[a-z0-9])?')";
 
-/** A kind, its fields, what is changed, and the errors. */
+/** A kind, its fields, the change, and the expected errors. */
 export type UpdateCase = readonly [string, Json, (object: UnstructuredObject) => void, readonly string[]];
 
-/** A kind, its fields, what is looked at, and what that is. */
+/** A kind, its fields, a function that selects a value, and the expected value. */
 type DefaultCase = readonly [string, Json, (object: UnstructuredObject) => unknown, unknown];
 
 export function checkDefaults(t: Test, cases: readonly DefaultCase[]): void {
@@ -130,3 +130,5 @@ export function checkUpdates(t: Test, cases: readonly UpdateCase[]): void {
   for (const [kind, fields, change, wanted] of cases)
     t.same(update(kind, fields, change), wanted, `${kind} ${change.toString()}`);
 }
+
+export const cidrMessage = 'must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)';

@@ -1,0 +1,45 @@
+import t from '@naru/testkit/tap';
+import { checkErrors, create, spec, type Json } from './strategy-fixture.ts';
+
+const scaler = (fields: Json): Json => ({
+  spec: { maxReplicas: 2, scaleTargetRef: { apiVersion: 'apps/v1', kind: 'Deployment', name: 'w' }, ...fields },
+});
+
+await t.test('an autoscaler defaults its scaling behavior', (t) => {
+  const { object } = create('HorizontalPodAutoscaler', scaler({ behavior: { scaleDown: {} } }));
+  const percent = { type: 'Percent', value: 100, periodSeconds: 15 };
+  t.same(spec(object)['behavior'], {
+    scaleDown: { selectPolicy: 'Max', policies: [percent] },
+    scaleUp: {
+      stabilizationWindowSeconds: 0,
+      selectPolicy: 'Max',
+      policies: [{ type: 'Pods', value: 4, periodSeconds: 15 }, percent],
+    },
+  });
+  t.end();
+});
+
+await t.test('an autoscaler needs a source for each metric, and the API group of its target', (t) => {
+  checkErrors(t, [
+    [
+      'HorizontalPodAutoscaler',
+      scaler({ metrics: [{ type: 'Pods' }] }),
+      ['spec.metrics[0].pods: Required value: must populate information for the given metric source'],
+    ],
+    [
+      'HorizontalPodAutoscaler',
+      scaler({ scaleTargetRef: { kind: 'Deployment', name: 'w' } }),
+      ['spec.scaleTargetRef.apiVersion: Invalid value: "": apiVersion must specify API group'],
+    ],
+  ]);
+  t.end();
+});
+
+await t.test("the kind and name of an autoscaler's target must be path segments", (t) => {
+  const target = { maxReplicas: 1, scaleTargetRef: { apiVersion: 'apps/v1', kind: 'De/ploy', name: 'w/eb' } };
+  t.same(create('HorizontalPodAutoscaler', { spec: target }).errors, [
+    `spec.scaleTargetRef.kind: Invalid value: "De/ploy": may not contain '/'`,
+    `spec.scaleTargetRef.name: Invalid value: "w/eb": may not contain '/'`,
+  ]);
+  t.end();
+});

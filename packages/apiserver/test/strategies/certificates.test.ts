@@ -1,0 +1,60 @@
+import { builtInResources, type UnstructuredObject } from '@naru/api';
+import { nameProblems, nameRuleOf } from '@naru/api/rules';
+import t from '@naru/testkit/tap';
+import { csrStrategy } from '../../src/registry/strategies/certificates/certificate-signing-request.ts';
+import { checkDefaults, checkErrors, spec } from './strategy-fixture.ts';
+
+const request = Buffer.from('-----BEGIN CERTIFICATE REQUEST-----').toString('base64');
+
+await t.test("a CSR records the requester's identity, not the one in its spec", (t) => {
+  checkDefaults(t, [
+    [
+      'CertificateSigningRequest',
+      { spec: { username: 'mallory', groups: ['system:masters'], signerName: 'a/b' } },
+      spec,
+      { username: 'alice', groups: ['devs'], signerName: 'a/b' },
+    ],
+  ]);
+  t.end();
+});
+
+await t.test('the usages of a CSR must be unique', (t) => {
+  checkErrors(t, [
+    [
+      'CertificateSigningRequest',
+      { spec: { request, signerName: 'a/b', usages: ['signing', 'client auth', 'signing'] } },
+      ['spec.usages[2]: Duplicate value: "signing"'],
+    ],
+  ]);
+  t.end();
+});
+
+await t.test('the name of a CSR may be any path segment', (t) => {
+  const csr = builtInResources.find(({ resource }) => resource === 'certificatesigningrequests');
+  if (csr === undefined) throw new Error('no such resource');
+  t.strictSame(nameProblems('Bad_Name', nameRuleOf(csr)), []);
+  t.strictSame(nameProblems('a/b', nameRuleOf(csr)), ["may not contain '/'"]);
+  t.end();
+});
+
+await t.test('the conditions of a CSR get update and transition times', (t) => {
+  const requestWith = (...conditions: object[]): UnstructuredObject => ({
+    apiVersion: 'certificates.k8s.io/v1',
+    kind: 'CertificateSigningRequest',
+    metadata: { name: 'a' },
+    status: { conditions },
+  });
+  const approved = { type: 'Approved', status: 'True' };
+  const since = { lastTransitionTime: 'before', lastUpdateTime: 'before' };
+  const object = requestWith({ ...approved, lastUpdateTime: 'given' }, { type: 'Failed', status: 'True' });
+  csrStrategy.subresources?.['approval']?.prepareForUpdate(object, requestWith({ ...approved, ...since }), {
+    now: 'now',
+  });
+  t.strictSame(object['status'], {
+    conditions: [
+      { ...approved, lastUpdateTime: 'given', lastTransitionTime: 'before' },
+      { type: 'Failed', status: 'True', lastUpdateTime: 'now', lastTransitionTime: 'now' },
+    ],
+  });
+  t.end();
+});
