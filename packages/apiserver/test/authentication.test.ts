@@ -15,8 +15,9 @@ import { createAuthorizer } from '../src/authorization/cluster-authorizer.ts';
 import { createReviewResources } from '../src/registry/review-resources.ts';
 import { createTokenRequest } from '../src/registry/token-request.ts';
 import { MemoryObjects, refusalOf } from './object-fixture.ts';
+import { rsaKeys } from './rsa-keys.ts';
 
-const rsa = generateKeyPairSync('rsa', { modulusLength: 2048 });
+const rsa = rsaKeys;
 const ec = generateKeyPairSync('ec', { namedCurve: 'P-256' });
 const issuer = 'https://kubernetes.default.svc';
 const alice = { name: 'alice', groups: ['devs', 'system:authenticated'] };
@@ -59,7 +60,7 @@ await t.test('JWTs are verified by the algorithm of the key', async (t) => {
   for (const { privateKey, publicKey } of [rsa, ec]) {
     const token = await issueJwt({ iss: 'x' }, privateKey);
     t.ok(await isJwtSignedBy(token, [publicKey]));
-    t.ok(await isJwtSignedBy(token, [ec.publicKey, rsa.publicKey]), 'any of the keys');
+    t.ok(await isJwtSignedBy(token, [ec.publicKey, rsa.publicKey]), 'any of the keys may match');
     const [header = '', , signature = ''] = token.split('.');
     const forged = `${header}.${Buffer.from('{"iss":"y"}').toString('base64url')}.${signature}`;
     t.notOk(await isJwtSignedBy(forged, [publicKey]), 'claims were changed');
@@ -70,39 +71,42 @@ await t.test('JWTs are verified by the algorithm of the key', async (t) => {
   t.equal(decodeJwt('a.b'), undefined);
 });
 
-await t.test('a ServiceAccount token names its account and pod, and ends with either', async (t) => {
-  const { clock, store, tokens, requestToken } = fixture();
-  const { token, expirationTimestamp } = await requestToken({
-    expirationSeconds: 600,
-    boundObjectRef: { apiVersion: 'v1', kind: 'Pod', name: 'p', uid: 'pod-uid' },
-  });
-  t.equal(expirationTimestamp, '2026-01-01T00:10:00Z');
-  t.match(decodeJwt(token)?.claims, {
-    aud: [issuer],
-    iss: issuer,
-    sub: 'system:serviceaccount:ns:sa',
-    'kubernetes.io': { namespace: 'ns', pod: { name: 'p', uid: 'pod-uid' }, node: { name: 'n1' } },
-  });
-  t.match(await tokens.authenticate(token, []), {
-    name: 'system:serviceaccount:ns:sa',
-    uid: 'sa-uid',
-    groups: ['system:serviceaccounts', 'system:serviceaccounts:ns'],
-    extra: { 'authentication.kubernetes.io/pod-name': ['p'], 'authentication.kubernetes.io/node-name': ['n1'] },
-  });
-  t.equal(await tokens.authenticate(token, ['other']), undefined, 'another audience');
-  store.set(pods, { metadata: { name: 'p', namespace: 'ns', uid: 'another' } });
-  t.equal(await tokens.authenticate(token, []), undefined, 'another pod of that name');
-  store.set(pods, { metadata: { name: 'p', namespace: 'ns', uid: 'pod-uid' } });
-  t.ok(await tokens.authenticate(token, []));
-  await clock.advance(600_000);
-  t.equal(await tokens.authenticate(token, []), undefined, 'expired');
-  const { token: plain } = await requestToken({});
-  t.ok(await tokens.authenticate(plain, []));
-  store.delete(serviceAccounts, 'ns', 'sa');
-  t.equal(await tokens.authenticate(plain, []), undefined, 'the account is gone');
-});
+await t.test(
+  'a ServiceAccount token identifies its account and pod, and is invalid once either is deleted',
+  async (t) => {
+    const { clock, store, tokens, requestToken } = fixture();
+    const { token, expirationTimestamp } = await requestToken({
+      expirationSeconds: 600,
+      boundObjectRef: { apiVersion: 'v1', kind: 'Pod', name: 'p', uid: 'pod-uid' },
+    });
+    t.equal(expirationTimestamp, '2026-01-01T00:10:00Z');
+    t.match(decodeJwt(token)?.claims, {
+      aud: [issuer],
+      iss: issuer,
+      sub: 'system:serviceaccount:ns:sa',
+      'kubernetes.io': { namespace: 'ns', pod: { name: 'p', uid: 'pod-uid' }, node: { name: 'n1' } },
+    });
+    t.match(await tokens.authenticate(token, []), {
+      name: 'system:serviceaccount:ns:sa',
+      uid: 'sa-uid',
+      groups: ['system:serviceaccounts', 'system:serviceaccounts:ns'],
+      extra: { 'authentication.kubernetes.io/pod-name': ['p'], 'authentication.kubernetes.io/node-name': ['n1'] },
+    });
+    t.equal(await tokens.authenticate(token, ['other']), undefined, 'another audience');
+    store.set(pods, { metadata: { name: 'p', namespace: 'ns', uid: 'another' } });
+    t.equal(await tokens.authenticate(token, []), undefined, 'another pod of that name');
+    store.set(pods, { metadata: { name: 'p', namespace: 'ns', uid: 'pod-uid' } });
+    t.ok(await tokens.authenticate(token, []));
+    await clock.advance(600_000);
+    t.equal(await tokens.authenticate(token, []), undefined, 'expired');
+    const { token: plain } = await requestToken({});
+    t.ok(await tokens.authenticate(plain, []));
+    store.delete(serviceAccounts, 'ns', 'sa');
+    t.equal(await tokens.authenticate(plain, []), undefined, 'the ServiceAccount was deleted');
+  },
+);
 
-await t.test('tokens of the automatic volume live longer than they say', async (t) => {
+await t.test('the expiration of an automounted token is extended to a year', async (t) => {
   const { requestToken } = fixture();
   const boundObjectRef = { apiVersion: 'v1', kind: 'Pod', name: 'p', uid: 'pod-uid' };
   const { token, expirationTimestamp } = await requestToken({ expirationSeconds: 3607, boundObjectRef });
@@ -111,7 +115,7 @@ await t.test('tokens of the automatic volume live longer than they say', async (
   t.equal(Number(claims?.['exp']) - Number(claims?.['iat']), 365 * 24 * 3600);
 });
 
-await t.test('bad token requests are refused as upstream', async (t) => {
+await t.test("an invalid TokenRequest is rejected with upstream's message", async (t) => {
   const { requestToken } = fixture();
   const pod = { apiVersion: 'v1', kind: 'Pod', name: 'p' };
   for (const [spec, message] of [
@@ -132,7 +136,7 @@ await t.test('bad token requests are refused as upstream', async (t) => {
     await t.rejects(requestToken(spec), { message });
 });
 
-await t.test('callers are known by token, or are 401', async (t) => {
+await t.test('a request is authenticated by its bearer token, or gets 401', async (t) => {
   const { tokens, requestToken } = fixture();
   const authenticator = createAuthenticator({
     clock: new VirtualClock(),
@@ -172,7 +176,7 @@ await t.test('callers are known by token, or are 401', async (t) => {
   t.throws(() => parseTokenFile('a,b'), { message: /line 1/u });
 });
 
-await t.test('a certificate’s subject is the user', async (t) => {
+await t.test("a client certificate's subject becomes the user", async (t) => {
   t.same(userOfSubject({ commonName: 'a', organizations: ['x', 'y'] }), { name: 'a', groups: ['x', 'y'] });
   t.equal(userOfSubject({ commonName: '', organizations: ['x'] }), undefined);
   t.equal(userOfSubject({ commonName: 'a', organizations: [], uids: ['1'] })?.uid, '1');
@@ -220,7 +224,11 @@ await t.test('with anonymous access, an untrusted client certificate is 401 unle
   };
   t.equal(await userOf({}, true), 'system:anonymous');
   t.equal(await userOf(await trusted.issue({ subject }), true), 'alice');
-  t.equal(await userOf(await trusted.issue({ subject: [{ O: ['devs'] }] }), true), 'system:anonymous', 'no name');
+  t.equal(
+    await userOf(await trusted.issue({ subject: [{ O: ['devs'] }] }), true),
+    'system:anonymous',
+    'a certificate without a common name is anonymous',
+  );
   const expired = { notBefore: new Date('2020-01-01'), notAfter: new Date('2020-01-02') };
   for (const pair of [
     await other.issue({ subject }),
@@ -229,11 +237,11 @@ await t.test('with anonymous access, an untrusted client certificate is 401 unle
   ]) {
     t.equal(await userOf(pair, true), 401);
     t.equal(await userOf(pair, true, 'Bearer secret'), 'bob');
-    t.equal(await userOf(pair, undefined), 'system:anonymous', 'the paths that are public by default');
+    t.equal(await userOf(pair, undefined), 'system:anonymous', 'public paths allow anonymous access by default');
   }
 });
 
-await t.test('reviews answer who one is and what one may do', async (t) => {
+await t.test("token and access reviews report a user's identity and permissions", async (t) => {
   const { tokens, requestToken } = fixture();
   const authenticator = createAuthenticator({
     clock: new VirtualClock(),
@@ -280,7 +288,7 @@ await t.test('reviews answer who one is and what one may do', async (t) => {
   });
   const { token: forTwo } = await requestToken({ audiences: ['a', 'b'] });
   const partly = (await ask('tokenreviews', { token: forTwo, audiences: ['b', 'c'] })) as { audiences: string[] };
-  t.same(partly.audiences, ['b'], 'only the audiences that the token is for');
+  t.same(partly.audiences, ['b'], "only the token's own audiences are returned");
   t.same(await ask('tokenreviews', { token: 'x' }), { user: {}, error: 'invalid bearer token' });
   await t.rejects(ask('subjectaccessreviews', { user: 'bob' }), {
     message:
@@ -292,7 +300,7 @@ await t.test('reviews answer who one is and what one may do', async (t) => {
   });
 });
 
-await t.test('a token of a Secret is good as long as the Secret holds it', async (t) => {
+await t.test('a legacy ServiceAccount token is valid only while its Secret contains it', async (t) => {
   const { store, tokens } = fixture();
   const claims = {
     iss: 'kubernetes/serviceaccount',
@@ -314,5 +322,5 @@ await t.test('a token of a Secret is good as long as the Secret holds it', async
   store.set(secrets, { ...secret, data: { token: 'b3RoZXI=' } });
   t.equal(await tokens.authenticate(token, []), undefined, 'another token');
   store.set(secrets, secret).delete(serviceAccounts, 'ns', 'sa');
-  t.equal(await tokens.authenticate(token, []), undefined, 'no account');
+  t.equal(await tokens.authenticate(token, []), undefined, 'no ServiceAccount');
 });

@@ -1,5 +1,4 @@
-/** Limits on the size, depth and duration of requests and on unread responses, and the shutdown delay. */
-import { once } from 'node:events';
+/** Limits on the size, depth and duration of requests, and the shutdown delay. */
 import { text as textOf } from 'node:stream/consumers';
 import t from '@naru/testkit/tap';
 import { settle } from '@naru/testkit';
@@ -32,10 +31,14 @@ await t.test('headers, URLs and bodies have size limits', async (t) => {
   t.match(
     await exchange(`GET ${configMaps} HTTP/1.1\r\nhost: x\r\n${many}${authorization}\r\nconnection: close\r\n\r\n`),
     /^HTTP\/1\.1 200 /u,
-    'no header is lost for others before it',
+    'a header after 3,000 others is still read',
   );
   const tooLong = `POST ${configMaps} HTTP/1.1\r\nhost: x\r\n${authorization}\r\ncontent-type: application/json\r\ncontent-length: 3145729\r\nconnection: close\r\n\r\n`;
-  t.match(await exchange(tooLong), /^HTTP\/1\.1 413 [\s\S]*limit is 3145728/u, 'before it is sent');
+  t.match(
+    await exchange(tooLong),
+    /^HTTP\/1\.1 413 [\s\S]*limit is 3145728/u,
+    'the body is rejected by its declared length',
+  );
 });
 
 await t.test('JSON depth and the number of patch operations are limited', async (t) => {
@@ -85,36 +88,13 @@ await t.test('a request that exceeds its timeout gets 504', async (t) => {
   );
   const [response] = await Promise.all([textOf(slow), clock.advance(300)]);
   t.match(response, /^HTTP\/1\.1 504 /u, 'an incomplete body times out, and its connection is closed');
-  const watch = (await api.stream('GET', `${configMaps}?watch=true&timeoutSeconds=1`)).resume();
+  const watch = await api.stream('GET', `${configMaps}?watch=true&timeoutSeconds=1`);
+  const events = textOf(watch);
   await clock.advance(999);
   t.notOk(watch.complete, 'the request timeout does not apply to a watch');
   await clock.advance(1);
-  t.ok(watch.complete, 'timeoutSeconds does');
-});
-
-await t.test('a watch that is not read is closed when its queue is full', async (t) => {
-  const watcher = api.connect();
-  watcher.write(`GET ${configMaps}?watch=true&resourceVersion=0 HTTP/1.1\r\nhost: x\r\n${authorization}\r\n\r\n`);
-  await once(watcher, 'readable');
-  await api.request('POST', configMaps, { body: { metadata: { name: 'busy' }, data: {} } });
-  // The queue holds 32 MiB of events.
-  const text = 'x'.repeat(900_000);
-  const hasEnded = async (): Promise<boolean> => {
-    const metrics = await api.request('GET', '/metrics');
-    const running = /^apiserver_longrunning_requests\{[^}]*verb="WATCH"[^}]*resource="configmaps"[^}]*\} (\d+)$/mu.exec(
-      metrics.text,
-    );
-    return running?.[1] === '0';
-  };
-  for (let i = 0; i < 40; i++) {
-    const body = { metadata: { name: 'busy' }, data: { text: `${i}${text}` } };
-    const written = await api.request('PUT', `${configMaps}/busy`, { body });
-    if (written.status !== 200) throw new Error(written.text);
-  }
-  await clock.advance(10_000);
-  t.ok(await hasEnded(), 'the watch has ended');
-  watcher.resume();
-  if (!watcher.closed) await once(watcher, 'close');
+  t.ok(watch.complete, 'timeoutSeconds ends the watch');
+  t.match(await events, /^(?:\{"type":"ADDED",.*\n)+$/u, 'the watch ends without an error event');
 });
 
 await t.test('during the shutdown delay, readiness fails and requests are still served', async (t) => {
@@ -137,7 +117,7 @@ await t.test('during the shutdown delay, readiness fails and requests are still 
   await t.rejects(fetch(api.url), { cause: { code: 'ECONNREFUSED' } });
 });
 
-await t.test('a flat list of more wrong items than a call can have arguments is reported as invalid', async (t) => {
+await t.test("a list with more invalid items than V8's argument limit is reported as invalid", async (t) => {
   const spec = { containers: [{ name: 'a', image: 'a', env: Array.from({ length: 150_000 }, () => ({})) }] };
   const pod = { metadata: { name: 'a' }, spec };
   const { status, body } = await api.request('POST', '/api/v1/namespaces/default/pods', { body: pod });

@@ -1,7 +1,10 @@
 import { systemClock } from '@naru/component';
 import { once } from 'node:events';
 import { createServer as createHttpServer } from 'node:http';
+import { syncBuiltinESMExports } from 'node:module';
 import { connect, createServer, type AddressInfo } from 'node:net';
+import { mock } from 'node:test';
+import timers from 'node:timers/promises';
 import t, { type Test } from '@naru/testkit/tap';
 import { BATCH_PATH } from '@naru/etcd';
 import { EtcdClient } from '@naru/etcd-client';
@@ -12,13 +15,26 @@ import { toStatusError } from '../src/storage/storage-errors.ts';
 const backend = await startStore();
 t.teardown(async () => await backend[Symbol.asyncDispose]());
 
-/** What becomes of a connection: all is well, its request is never delivered, its answer is not, or its request comes late. */
+// The pauses between resends use real timers. Shorten them: the number of resends ends a write, not its deadline.
+const delay = timers.setTimeout;
+const shortDelay = mock.method(
+  timers,
+  'setTimeout',
+  async <T>(ms = 0, value?: T, options?: object) => await delay(ms / 20, value, options),
+);
+syncBuiltinESMExports();
+t.teardown(() => {
+  shortDelay.mock.restore();
+  syncBuiltinESMExports();
+});
+
+/** The fault of a connection: none, a lost request, a lost response, or a delayed request. */
 type Fate = 'served' | 'requestLost' | 'answerLost' | 'requestLate';
 
 /** Each delivers a request whose sender has given it up, as TCP does when a network heals, and waits for its answer. */
 const lateRequests: (() => Promise<void>)[] = [];
 
-/** A store behind a network that does to each new connection what is next in `fates`, and serves the rest. */
+/** A store behind a proxy that applies the next of `fates` to each new connection, and then serves normally. */
 async function storeBehind(test: Test, fates: Fate[], onAnswerLost?: () => Promise<unknown>): Promise<ObjectStore> {
   const { hostname, port } = new URL(backend.clientUrl);
   const proxy = createServer((inner) => {
@@ -127,7 +143,11 @@ await t.test('delayed creates do not restore deleted keys', async (t) => {
   t.equal(lateRequests.length, keys.length);
   for (const deliver of lateRequests) await deliver();
   for (const key of keys) t.equal(await direct.get(key), undefined);
-  t.match(await direct.create('/registry/later', Buffer.from('x')), { succeeded: true }, 'other servers go on');
+  t.match(
+    await direct.create('/registry/later', Buffer.from('x')),
+    { succeeded: true },
+    'another server can still create objects',
+  );
   t.match(await direct.create('/registry/later', Buffer.from('y')), { succeeded: false });
 });
 

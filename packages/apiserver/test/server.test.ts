@@ -1,5 +1,5 @@
-/** The server around the API: start and stop, several of them, other versions, others' names, logs of kubelets. */
-import { createPublicKey, generateKeyPairSync, verify, type JsonWebKey } from 'node:crypto';
+/** The server as a whole: start and stop, replicas, discovery, API versions, impersonation and pod logs. */
+import { createPublicKey, verify, type JsonWebKey } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t, { containing } from '@naru/testkit/tap';
@@ -8,6 +8,7 @@ import { DynamicTls } from '@naru/component';
 import { eventually, freePort } from '@naru/testkit';
 import { registrationFor } from '../src/registry/resource-stack.ts';
 import { ApiFixture, etcdClientOf, startStore, type Answer, type Body } from './api-fixture.ts';
+import { rsaKeys } from './rsa-keys.ts';
 
 async function succeeded(request: Promise<Answer>): Promise<Answer> {
   const answer = await request;
@@ -58,7 +59,7 @@ await t.test('several servers can bootstrap an empty store at the same time', as
   await t.rejects(fetch(`${first.url}/version`), { cause: { code: 'ECONNREFUSED' } });
 });
 
-await t.test('one server', async (t) => {
+await t.test('a single server serves discovery, reviews and special resources', async (t) => {
   await using store = await startStore();
   await using api = await ApiFixture.start(store);
 
@@ -99,7 +100,7 @@ await t.test('one server', async (t) => {
       const accept = `application/com.github.proto-openapi.${name}+protobuf`;
       const v2 = await api.request('GET', '/openapi/v2', { headers: { accept } });
       t.equal(v2.headers.get('content-type'), 'application/com.github.proto-openapi.spec.v2.v1.0+protobuf');
-      t.ok(v2.text.startsWith('\n\u00032.0\u0012'), 'a message that begins with swagger: 2.0');
+      t.ok(v2.text.startsWith('\n\u00032.0\u0012'), 'the protobuf message starts with swagger: 2.0');
     }
     const v2 = await api.request('GET', '/openapi/v2', { headers: { accept: 'text/html,application/*;q=0.5' } });
     t.match(v2.body, { swagger: '2.0' });
@@ -214,7 +215,7 @@ await t.test('one server', async (t) => {
     });
     await using etcd = etcdClientOf(store);
     const { leases } = await etcd.leaseLeases();
-    t.match(String(leases.length), /^[2-9]$/u, 'events end with a lease, beside the one of the server itself');
+    t.match(String(leases.length), /^[2-9]$/u, "Events have a lease, in addition to the server's own");
 
     const autoscalers = '/apis/autoscaling/v1/namespaces/default/horizontalpodautoscalers';
     const scaleTargetRef = { apiVersion: 'apps/v1', kind: 'Deployment', name: 'd' };
@@ -241,7 +242,7 @@ await t.test('one server', async (t) => {
     t.equal(groupOnly.status, 500);
   });
 
-  await t.test('a binding may be posted to bindings too', async (t) => {
+  await t.test('a Binding can also be posted to the bindings resource', async (t) => {
     const spec = { containers: [{ name: 'c', image: 'i' }] };
     await api.request('POST', '/api/v1/namespaces/default/pods', { body: { metadata: { name: 'b' }, spec } });
     const body = { metadata: { name: 'b' }, target: { kind: 'Node', name: 'n9' } };
@@ -320,7 +321,7 @@ await t.test('request header settings are published to extension API servers', a
 
 await t.test('ServiceAccount tokens can be verified with the published keys', async (t) => {
   await using store = await startStore();
-  const { privateKey, publicKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
+  const { privateKey, publicKey } = rsaKeys;
   const issuer = 'https://issuer.example';
   await using api = await ApiFixture.start(store, {
     serviceAccounts: {

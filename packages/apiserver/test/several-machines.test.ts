@@ -1,11 +1,13 @@
 /** API servers on several machines: the `kubernetes` Service, and a list of store members that changes. */
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { systemClock, type Clock } from '@naru/component';
 import t from '@naru/testkit/tap';
 import { ApiFixture, etcdClientOf, startStore, startVirtualStore } from './api-fixture.ts';
 import { StoreProxy } from './store-proxy.ts';
 
 const RECONCILE_INTERVAL_MS = 10_000;
+const FILE_POLL_INTERVAL_MS = 2000;
 
 await t.test('the kubernetes Service lists each address that has a live server', async (t) => {
   await using store = await startVirtualStore();
@@ -38,11 +40,19 @@ await t.test('--etcd-servers-file replaces --etcd-servers, and a watch survives 
   await using after = await new StoreProxy(store).listen();
   const etcdServersFile = join(t.testdir(), 'store-servers');
   await writeFile(etcdServersFile, `${before.clientUrl}\n`);
-  await using api = await ApiFixture.start(store, {
-    etcdServers: ['http://127.0.0.1:0'],
-    etcdConnect: undefined,
-    etcdServersFile,
-  });
+  // The proxies use real sockets, which a virtual clock does not wait for. Only the file's poll interval is shortened.
+  const clock: Clock = {
+    ...systemClock,
+    sleep: async (ms, options) => await systemClock.sleep(ms === FILE_POLL_INTERVAL_MS ? 20 : ms, options),
+  };
+  await using api = await ApiFixture.start(
+    { ...store, clock },
+    {
+      etcdServers: ['http://127.0.0.1:0'],
+      etcdConnect: undefined,
+      etcdServersFile,
+    },
+  );
   const path = '/api/v1/namespaces/kube-public/configmaps';
   const { body } = await api.request('GET', path);
   const events = api.watch(`${path}?watch=true&resourceVersion=${body.metadata.resourceVersion}`);

@@ -1,4 +1,4 @@
-// Bootstrap tokens, OpenID Connect and the webhooks that say who somebody is and what they may do.
+// Bootstrap tokens, OpenID Connect, and the authentication and authorization webhooks.
 import { once } from 'node:events';
 import { generateKeyPairSync, type KeyObject } from 'node:crypto';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -14,10 +14,11 @@ import { OidcAuthenticator } from '../src/authentication/oidc-authenticator.ts';
 import { readTokenConfig, tokenFlags, type TokenConfig } from '../src/authentication/token-flags.ts';
 import { authorizationWebhookFlags, readAuthorizationWebhook } from '../src/authorization/webhook-flags.ts';
 import { ApiFixture, startStore, type Answer } from './api-fixture.ts';
+import { rsaKeys } from './rsa-keys.ts';
 
-const folder = await mkdtemp(join(tmpdir(), 'naru-tokens-'));
+const dir = await mkdtemp(join(tmpdir(), 'naru-tokens-'));
 const tls = await selfSignedCertificate('localhost', ['localhost']);
-const certFile = join(folder, 'cert.pem');
+const certFile = join(dir, 'cert.pem');
 await writeFile(certFile, tls.cert);
 
 interface Review {
@@ -46,7 +47,7 @@ const issuer = `https://localhost:${port}`;
 t.teardown(async () => {
   server.closeAllConnections();
   server.close();
-  await rm(folder, { recursive: true, force: true });
+  await rm(dir, { recursive: true, force: true });
 });
 
 async function valueOf(request: IncomingMessage): Promise<unknown> {
@@ -61,7 +62,7 @@ async function valueOf(request: IncomingMessage): Promise<unknown> {
   return status === undefined ? undefined : { ...review, status };
 }
 
-const webhookFile = join(folder, 'webhook.yaml');
+const webhookFile = join(dir, 'webhook.yaml');
 await writeFile(
   webhookFile,
   `clusters: [{name: c, cluster: {server: "${issuer}/review", certificate-authority: cert.pem}}]
@@ -86,7 +87,7 @@ const userOf = (answer: Answer): unknown => (answer.body.status as { userInfo?: 
 
 await t.test('bootstrap, OIDC and webhook tokens authenticate', async (t) => {
   await using store = await startStore();
-  const { privateKey, publicKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
+  const { privateKey, publicKey } = rsaKeys;
   issuerKeys.push(publicKey);
   await using fixture = await ApiFixture.start(store, {
     authorizationModes: ['AlwaysAllow'],
@@ -146,7 +147,7 @@ await t.test('bootstrap, OIDC and webhook tokens authenticate', async (t) => {
     await becomes(401, 'gone');
   });
 
-  await t.test('ID tokens of an OpenID issuer', async (t) => {
+  await t.test('an OIDC ID token authenticates only with valid claims and signature', async (t) => {
     const claims = {
       iss: issuer,
       aud: 'naru',
@@ -168,13 +169,17 @@ await t.test('bootstrap, OIDC and webhook tokens authenticate', async (t) => {
     }))
       t.equal((await whoAmI(fixture, await issueJwt({ ...claims, ...wrong }, privateKey))).status, 401, why);
     const other = generateKeyPairSync('rsa', { modulusLength: 2048 });
-    t.equal((await whoAmI(fixture, await issueJwt(claims, other.privateKey))).status, 401, 'signed by somebody else');
+    t.equal(
+      (await whoAmI(fixture, await issueJwt(claims, other.privateKey))).status,
+      401,
+      'signed with an unknown key',
+    );
     const ec = generateKeyPairSync('ec', { namedCurve: 'P-256' });
     issuerKeys.push(ec.publicKey);
     t.equal(
       (await whoAmI(fixture, await issueJwt(claims, ec.privateKey))).status,
       401,
-      'by an algorithm that is not wanted',
+      'signed with a disallowed algorithm',
     );
   });
 
@@ -219,7 +224,7 @@ await t.test("an issuer's keys are refetched for an unknown key", async (t) => {
   const exp = clock.now() / 1000 + 600;
   const claims = { iss: issuer, aud: ['naru'], email: 'jane@example.com', exp };
   const first = generateKeyPairSync('ec', { namedCurve: 'P-256' });
-  const second = generateKeyPairSync('rsa', { modulusLength: 2048 });
+  const second = rsaKeys;
   issuerKeys.splice(0, Infinity, first.publicKey);
   const fetched = (): number => asked.filter((each) => each === '/keys').length;
   const before = fetched();
@@ -237,10 +242,10 @@ await t.test("an issuer's keys are refetched for an unknown key", async (t) => {
   t.equal(
     await authenticator.authenticateToken(await issueJwt(claims, first.privateKey)),
     undefined,
-    'of a key that is gone',
+    'signed with a key that was rotated out',
   );
   await clock.advance(600_000);
-  t.equal(await authenticator.authenticateToken(rotated), undefined, 'expired, though it was good');
+  t.equal(await authenticator.authenticateToken(rotated), undefined, 'a cached token expires');
   t.equal(await authenticator.authenticateToken(await issueJwt({ ...claims, iss: 'x' }, second.privateKey)), undefined);
 });
 
@@ -264,7 +269,7 @@ await t.test('an authorization webhook allows, denies or defers to RBAC', async 
   reviews.length = 0;
   const get = async (path: string, token: string): Promise<Answer> => await fixture.request('GET', path, { token });
   const settings = '/api/v1/namespaces/default/configmaps/x';
-  t.equal((await get(settings, 'joe')).status, 404, 'allowed');
+  t.equal((await get(settings, 'joe')).status, 404, 'the webhook allows it');
   t.equal((await get(settings, 'joe')).status, 404);
   t.same(
     reviews.map(({ apiVersion, kind, spec }) => ({ apiVersion, kind, spec })),
@@ -280,7 +285,7 @@ await t.test('an authorization webhook allows, denies or defers to RBAC', async 
         },
       },
     ],
-    'asked once',
+    'the decision is cached',
   );
   t.notMatch(JSON.stringify(reviews), /creationTimestamp/u);
   const refused = await get(settings, 'jim');
@@ -303,7 +308,11 @@ await t.test('an authorization webhook allows, denies or defers to RBAC', async 
     code: 403,
     message: /nobody reads secrets/u,
   });
-  t.equal((await get('/api/v1/namespaces/default/secrets/x', 'admin')).status, 404, 'nobody asks about administrators');
+  t.equal(
+    (await get('/api/v1/namespaces/default/secrets/x', 'admin')).status,
+    404,
+    'system:masters bypasses the webhook',
+  );
   const body = { spec: { user: 'joe', resourceAttributes: { verb: 'get', resource: 'pods', namespace: 'a' } } };
   const review = await fixture.request('POST', '/apis/authorization.k8s.io/v1/subjectaccessreviews', { body });
   t.same(review.body.status, { allowed: true, reason: 'so be it' });
@@ -313,7 +322,7 @@ await t.test('an authorization webhook allows, denies or defers to RBAC', async 
   t.equal((await fixture.request('GET', '/api/v1/nodes/x', asJoe)).status, 404);
 });
 
-await t.test('flags of tokens and webhooks are checked', async (t) => {
+await t.test('token and webhook flags are validated', async (t) => {
   t.same(none, { bootstrap: false, oidc: undefined, webhook: undefined });
   await t.rejects(configOf('--oidc-issuer-url=https://x'), /must be specified together/u);
   await t.rejects(configOf('--oidc-issuer-url=http://x', '--oidc-client-id=y'), /URL scheme must be https/u);
@@ -337,18 +346,18 @@ await t.test('ExpiringCache loads a value once until it expires', async (t) => {
       async () => Promise.resolve(++calls),
       () => 100,
     );
-  t.same(await Promise.all([get('a'), get('a')]), [1, 1], 'at a time, too');
+  t.same(await Promise.all([get('a'), get('a')]), [1, 1], 'concurrent calls share one load');
   await clock.advance(99);
   t.equal(await get('a'), 1);
   await clock.advance(1);
   t.equal(await get('a'), 2);
   await get('b');
   await get('c');
-  t.equal(await get('a'), 5, 'the oldest had to go');
+  t.equal(await get('a'), 5, 'the oldest entry was evicted');
   const failing = async (): Promise<number> => Promise.reject(new Error('x'));
   await t.rejects(
     cache.get('d', failing, () => 100),
     { message: 'x' },
   );
-  t.equal(await get('d'), 6, 'failures are not kept');
+  t.equal(await get('d'), 6, 'failures are not cached');
 });

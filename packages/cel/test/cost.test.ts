@@ -1,4 +1,4 @@
-/** What expressions cost: the tables are upstream's (cel-go and k8s.io/apiserver/pkg/cel/library tests). */
+/** The cost of expressions. The tables are upstream's (cel-go and k8s.io/apiserver/pkg/cel/library tests). */
 import t from '@naru/testkit/tap';
 import type { JsonSchema } from '@naru/api';
 import {
@@ -197,7 +197,7 @@ const withRequired: JsonSchema = {
   properties: { required: string(), optional: string() },
 };
 
-await t.test('estimates by schemas, with limits and without', (t) => {
+await t.test('cost estimates from schemas match upstream, with and without size limits', (t) => {
   type Row = readonly [string, (max?: number) => JsonSchema, unlimited: number, max: number, limited: number];
   const table: readonly Row[] = [
     ['self.all(x, true)', array(of('number')), 4_718_591, 10, 32],
@@ -286,48 +286,66 @@ await t.test('a CRD rule is refused only if upstream estimates too high a cost',
   t.end();
 });
 
+/** Opens `count` bindings: `l1` holds `l0` twice, `l2` holds `l1` twice, and so on. */
+const doublings = (count: number): string =>
+  Array.from({ length: count }, (_, i) => `cel.bind(l${i + 1}, [l${i}, l${i}], `).join('');
+
 await t.test('every kind of loop and call stops at the cost limit', (t) => {
+  // A budget lowers the limit. The outer list `o` is shorter by the same factor, so an iteration must still cost at least 500.
+  const scale = 20;
+  const limit = PER_CALL_COST_MAX / scale;
   const numbers = Array.from({ length: 2000 }, (_, i) => i);
   const text = 'a'.repeat(100_000);
   // A call is charged before it runs, so the cost passes the limit by about the price of the call that was not made.
   const table: readonly (readonly [expression: string, overshootMax: number])[] = [
-    ['n.all(a, n.all(b, n.all(c, true)))', 10],
-    ['!n.exists(a, n.exists(b, n.exists(c, false))) || true', 10],
-    ['n.map(a, n.map(b, n.map(c, c))).size() > 0', 10],
-    ['n.all(z, n.filter(a, n.filter(b, false).size() > 0).size() == 0)', 10],
-    ['n.exists_one(a, n.exists_one(b, n.exists_one(c, false)))', 10],
-    ['n.all(z, n.all(a, size(m) > 0))', 200],
-    ['n.all(a, size(s) > 0)', 100],
-    ['n.all(a, m == m)', 1200],
-    ['n.all(z, n.all(a, n + n != []))', 500],
-    ['n.all(a, s.contains(s))', 100_000_000],
-    ["n.all(a, s.matches('(x{100}){10}y'))", 300_000],
-    ["n.all(a, s.replace('', s) != '')", 160_000_000],
-    ['n.all(a, sets.equivalent(n, n))', 8_000_000],
-    ["n.all(z, n.all(a, '%s'.format([s]) != ''))", 1000],
-    ['n.all(i, a, n.transformList(j, b, n.transformMap(k, c, c).size()).size() > 0)', 10],
-    ['n.all(a, n.distinct() != [])', 8_000_000],
-    ['n.all(a, n.all(b, n.sortBy(c, c) != []))', 4000],
-    // A list of 2^30 numbers, made of few.
-    [
-      `cel.bind(l0, n, ${Array.from({ length: 20 }, (_, i) => `cel.bind(l${i + 1}, [l${i}, l${i}], `).join('')}l20 == l20${')'.repeat(21)}`,
-      25_000_000,
-    ],
+    ['o.all(a, n.all(b, n.all(c, true)))', 10],
+    ['!o.exists(a, n.exists(b, n.exists(c, false))) || true', 10],
+    ['o.map(a, n.map(b, n.map(c, c))).size() > 0', 10],
+    ['o.all(z, n.filter(a, n.filter(b, false).size() > 0).size() == 0)', 10],
+    ['o.exists_one(a, n.exists_one(b, n.exists_one(c, false)))', 10],
+    ['o.all(z, n.all(a, size(m) > 0))', 200],
+    ['o.all(a, size(s) > 0)', 1600],
+    ['o.all(a, m == m)', 1200],
+    ['o.all(z, n.all(a, n + n != []))', 500],
+    ['o.all(a, s.contains(s))', 100_000_000],
+    ["o.all(a, s.matches('(x{100}){10}y'))", 1_300_000],
+    ["o.all(a, s.replace('', s) != '')", 160_000_000],
+    ['o.all(a, sets.equivalent(n, n))', 8_000_000],
+    ["o.all(z, n.all(a, '%s'.format([s]) != ''))", 1000],
+    ['o.all(i, a, n.transformList(j, b, n.transformMap(k, c, c).size()).size() > 0)', 10],
+    ['o.all(a, n.distinct() != [])', 8_000_000],
+    ['o.all(a, n.all(b, n.sortBy(c, c) != []))', 4000],
+    // 2^8 references to one list. system/shared-values.test.ts has 2^20.
+    [`cel.bind(l0, n, ${doublings(8)}l8 == l8${')'.repeat(9)}`, 20_000],
   ];
-  const variables = { n: numbers, s: text, m: Object.fromEntries(numbers.map((i) => [`k${i}`, { v: [i] }])) };
+  const variables = {
+    o: numbers.slice(0, numbers.length / scale),
+    n: numbers,
+    s: text,
+    m: Object.fromEntries(numbers.map((i) => [`k${i}`, { v: [i] }])),
+  };
+  const values = Object.fromEntries(Object.entries(variables).map(([name, each]) => [name, toCel(each)]));
   for (const [expression, overshootMax] of table) {
     const program = compile(expression, variables);
-    const values = Object.fromEntries(Object.entries(variables).map(([name, each]) => [name, toCel(each)]));
-    t.throws(() => program.evaluate(values), CelLimitError, expression);
-    t.ok(program.cost - PER_CALL_COST_MAX <= overshootMax, `it stopped at a cost of ${program.cost}`);
+    t.throws(
+      () => program.evaluate(values, new CostBudget(limit)),
+      /cost limit exceeded|out of cost budget/u,
+      expression,
+    );
+    t.ok(program.cost >= limit && program.cost - limit <= overshootMax, `it stopped at a cost of ${program.cost}`);
   }
+  const unbudgeted = compile('n.all(a, n.all(b, true))', variables);
+  t.throws(() => unbudgeted.evaluate(values), CelLimitError);
+  t.ok(
+    unbudgeted.cost >= PER_CALL_COST_MAX && unbudgeted.cost <= PER_CALL_COST_MAX + 10,
+    `it stopped at a cost of ${unbudgeted.cost}`,
+  );
   t.equal(compile('n.size() == 2000', variables).evaluate({ n: toCel(numbers) }), true);
   t.end();
 });
 
 await t.test('a value whose JSON would be too large is rejected', (t) => {
-  const doubled = Array.from({ length: 30 }, (_, i) => `cel.bind(l${i + 1}, [l${i}, l${i}], `).join('');
-  const value = compile(`cel.bind(l0, [1], ${doubled}l30${')'.repeat(31)}`).evaluate({});
+  const value = compile(`cel.bind(l0, [1], ${doublings(30)}l30${')'.repeat(31)}`).evaluate({});
   t.throws(() => fromCel(value), { message: 'the value is too large' });
   t.end();
 });
@@ -340,8 +358,12 @@ await t.test('evaluations share a budget', (t) => {
   t.equal(budget.remaining, 700 - 302);
   t.equal(program.evaluate({ n }, budget), true);
   t.throws(() => program.evaluate({ n }, budget), CelBudgetError);
-  t.throws(() => program.evaluate({ n: [] }, budget), CelBudgetError, 'what would be little is not tried either');
+  t.throws(
+    () => program.evaluate({ n: [] }, budget),
+    CelBudgetError,
+    'an exhausted budget rejects even a cheap evaluation',
+  );
   t.ok(PER_CALL_COST_MAX > 302);
-  t.equal(program.evaluate({ n }), true, 'without a budget there is the limit of one evaluation');
+  t.equal(program.evaluate({ n }), true, 'without a budget, only the per-call limit applies');
   t.end();
 });

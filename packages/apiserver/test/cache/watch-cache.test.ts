@@ -93,7 +93,7 @@ await t.test('objects are kept as bytes with their resourceVersion, and found by
   t.end();
 });
 
-await t.test('pages go through a namespace or all of them in the order of keys', (t) => {
+await t.test('pages list one namespace or all in key order', (t) => {
   const cache = newCache();
   const items = ['a/x', 'a-b/y', 'b/z', 'a/w'].map((path, i) => {
     const [namespace = '', name = ''] = path.split('/');
@@ -110,7 +110,7 @@ await t.test('pages go through a namespace or all of them in the order of keys',
   cache.delete(`${prefix}b/z`, 11);
   cache.put(`${prefix}b/new`, pod('b', 'new'), 12);
   const next = { namespace: '', limit: 3, startKey: first.nextKey };
-  t.strictSame(names(cache.snapshotPage(10, next)?.objects ?? []), ['b/z'], 'the next page is of the same snapshot');
+  t.strictSame(names(cache.snapshotPage(10, next)?.objects ?? []), ['b/z'], 'the next page uses the same snapshot');
   t.strictSame(names(cache.page({ namespace: 'b', limit: 0 }).objects), ['b/new']);
   t.equal(cache.snapshotPage(9, next), undefined);
   t.end();
@@ -147,7 +147,7 @@ await t.test('two changes of one revision both arrive', async (t) => {
   );
 });
 
-await t.test('changes leave the window after 75 s, but for the last hundred', async (t) => {
+await t.test('events leave the history after 75 s, except the last hundred', async (t) => {
   const cache = newCache();
   cache.replace([], 1);
   for (let revision = 2; revision <= 600; revision++) {
@@ -173,7 +173,7 @@ await t.test('the snapshot of a paged list is evicted 75 s after its last page, 
     return cache.snapshotPage(2, { namespace: '', limit: 1 })?.objects.length;
   };
   t.equal(objectsAfter(0, 74_000), 1);
-  t.equal(objectsAfter(80_000), 1, 'a page keeps it');
+  t.equal(objectsAfter(80_000), 1, 'reading a page renews the snapshot');
   t.equal(objectsAfter(90_000, 165_000), undefined);
   cache.keepSnapshot(2);
   const inUse = [200_000, 260_000, 320_000, 380_000, 439_000, 440_000].map((ms) => objectsAfter(ms) !== undefined);
@@ -184,7 +184,7 @@ await t.test('the snapshot of a paged list is evicted 75 s after its last page, 
   );
 });
 
-await t.test('a watch resumes from the window, and is told when the window no longer reaches back', async (t) => {
+await t.test('a watch resumes from the history, and fails if its resourceVersion is too old', async (t) => {
   const cache = newCache({ historyEventsMax: 3 });
   cache.replace([], 1);
   for (let revision = 2; revision <= 6; revision++)
@@ -207,7 +207,7 @@ await t.test('a watch resumes from the window, and is told when the window no lo
   }
 });
 
-await t.test('the window is bounded by bytes too', (t) => {
+await t.test('the history is also bounded in bytes', (t) => {
   const cache = newCache({ historyBytesMax: 1000 });
   cache.replace([], 1);
   for (let revision = 2; revision <= 20; revision++)
@@ -235,7 +235,7 @@ await t.test('an object that starts or stops matching is ADDED or DELETED', asyn
   ]);
 });
 
-await t.test('a watch of one node sees pods come and go, and no other pods', async (t) => {
+await t.test('a watch filtered by node sees only the pods of that node', async (t) => {
   const cache = newCache();
   cache.replace([], 1);
   const client = new Client(cache, 1, {
@@ -254,7 +254,7 @@ await t.test('a watch of one node sees pods come and go, and no other pods', asy
   ]);
 });
 
-await t.test('a watch of a namespace or a name sees that one only', async (t) => {
+await t.test('a watch scoped to a namespace or name sees no other objects', async (t) => {
   const cache = newCache();
   cache.replace([], 1);
   const inA = new Client(cache, 1, { scope: { namespace: 'a' } });
@@ -275,7 +275,7 @@ await t.test('a watch of a namespace or a name sees that one only', async (t) =>
   );
 });
 
-await t.test('events that come while the initial objects are written follow them', async (t) => {
+await t.test('events that arrive during the initial list are sent after it', async (t) => {
   const cache = newCache();
   const items = Array.from({ length: 500 }, (_, i) => ({
     key: `${prefix}a/p${i}`,
@@ -300,7 +300,7 @@ await t.test('events that come while the initial objects are written follow them
     }
   })();
   await started;
-  // What the client has not read when its watch ends is dropped.
+  // Unread events are dropped when the watch ends.
   await settle();
   watcher.end();
   await read;
@@ -308,31 +308,35 @@ await t.test('events that come while the initial objects are written follow them
   t.match(lines.at(-1), /"name":"late"/u);
 });
 
-await t.test('a client that does not read is dropped with a 410, and the others get everything', async (t) => {
-  const cache = newCache();
-  cache.replace([], 1);
-  const slow = new PassThrough({ highWaterMark: 1 });
-  let ended = 0;
-  const watcher = new CacheWatcher({ output: slow, queueEventsMax: 10, onEnd: () => ended++ });
-  const remove = cache.watch(watcher, { namespace: '' }, 1);
-  await watcher.start(undefined, { endBookmark: false });
-  const fast = new Client(cache, 1);
-  await fast.begin();
-  for (let revision = 2; revision < 40; revision++) {
-    cache.put(`${prefix}a/x`, pod('a', 'x'), revision);
-    cache.flush();
-  }
-  t.equal(watcher.ended, true);
-  t.equal(ended, 1);
-  remove();
-  t.equal(cache.watcherCount, 1);
-  t.equal(fast.seen().length, 38);
-  let text = '';
-  for await (const chunk of slow) text += String(chunk);
-  const last = JSON.parse(text.trim().split('\n').at(-1) ?? '') as { type: string; object: { code: number } };
-  t.equal(last.type, 'ERROR');
-  t.equal(last.object.code, 410);
-});
+for (const [unit, limit] of Object.entries({ events: { queueEventsMax: 10 }, bytes: { queueBytesMax: 1000 } }))
+  await t.test(
+    `a client whose queue holds too many ${unit} is dropped with a 410, and the others get everything`,
+    async (t) => {
+      const cache = newCache();
+      cache.replace([], 1);
+      const slow = new PassThrough({ highWaterMark: 1 });
+      let ended = 0;
+      const watcher = new CacheWatcher({ output: slow, ...limit, onEnd: () => ended++ });
+      const remove = cache.watch(watcher, { namespace: '' }, 1);
+      await watcher.start(undefined, { endBookmark: false });
+      const fast = new Client(cache, 1);
+      await fast.begin();
+      for (let revision = 2; revision < 40; revision++) {
+        cache.put(`${prefix}a/x`, pod('a', 'x'), revision);
+        cache.flush();
+      }
+      t.equal(watcher.ended, true);
+      t.equal(ended, 1);
+      remove();
+      t.equal(cache.watcherCount, 1);
+      t.equal(fast.seen().length, 38);
+      let text = '';
+      for await (const chunk of slow) text += String(chunk);
+      const last = JSON.parse(text.trim().split('\n').at(-1) ?? '') as { type: string; object: { code: number } };
+      t.equal(last.type, 'ERROR');
+      t.equal(last.object.code, 410);
+    },
+  );
 
 await t.test('bookmarks advance an idle watch, only if it requested them', async (t) => {
   const cache = newCache();
@@ -346,7 +350,7 @@ await t.test('bookmarks advance an idle watch, only if it requested them', async
   t.strictSame(doesNot.seen(), []);
 });
 
-await t.test('a new list ends the watches and tells the observer of what changed meanwhile', async (t) => {
+await t.test('a relist ends the watches, and reports the differences to the observer', async (t) => {
   const changes: string[] = [];
   const cache = newCache({ onChange: (type, object) => changes.push(`${type} ${object.metadata.name ?? ''}`) });
   cache.replace(
@@ -395,7 +399,7 @@ await t.test('an object that this server wrote is not parsed again, if the event
   for (let i = 0; i < OWN_WRITES_MAX; i++) cache.ownWrites.expectDelete(`${prefix}b/${i}`, own);
   cache.ownWrites.expectPut(key, own, encodeObject(own));
   cache.put(key, encodeObject(own), 7);
-  t.equal(wasReused(), false, 'announcements are bounded');
+  t.equal(wasReused(), false, 'expected writes are bounded');
   t.strictSame(seen.at(-1)?.['spec'], own.spec);
 });
 

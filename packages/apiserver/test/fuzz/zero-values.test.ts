@@ -1,4 +1,5 @@
 import t from '@naru/testkit/tap';
 import { testZeroValues } from './zero-values.ts';
 
-await t.test('a protobuf round trip changes nothing', async (t) => await testZeroValues(t, 2));
+// Only the minimal objects. ../system/zero-values.test.ts adds random ones.
+await t.test('a protobuf round trip changes nothing', async (t) => await testZeroValues(t, 1));

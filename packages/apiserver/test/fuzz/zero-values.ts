@@ -4,12 +4,15 @@ import type { Test } from '@naru/testkit/tap';
 import {
   apiVersionOf,
   builtInResources,
+  conversionOf,
   isJsonObject,
   schemaOf,
   type FieldSchema,
   type FieldType,
   type JsonObject,
+  type Resource,
 } from '@naru/api';
+import { objectKey, resourcePrefix } from '../../src/storage/keys.ts';
 import { etcdClientOf, startStore } from '../api-fixture.ts';
 import { protobufRoundTrip } from '../protobuf-round-trip.ts';
 import { startFuzzedServer } from './fuzz-server.ts';
@@ -52,12 +55,12 @@ export async function testZeroValues(t: Test, runs: number): Promise<void> {
   await using api = await startFuzzedServer(store);
   let number = 0;
 
-  const expectNoChange = async (what: string, path: string): Promise<void> => {
+  const expectNoChange = async (title: string, path: string): Promise<void> => {
     const { read, written } = await protobufRoundTrip(api.url + path, {
       agent: api.agent,
       headers: { authorization: 'Bearer admin' },
     });
-    if (read !== written) throw new Error(`${what}: ${read} became ${written}`);
+    if (read !== written) throw new Error(`${title}: ${read} became ${written}`);
   };
 
   const overwrite = async (key: Buffer, object: object): Promise<void> => {
@@ -66,17 +69,13 @@ export async function testZeroValues(t: Test, runs: number): Promise<void> {
   };
 
   /** Rewrites a stored object with the zeros of `omitempty` fields, as earlier releases stored them. */
-  const storeWithZeros = async (name: string): Promise<void> => {
-    const all = { key: Buffer.from('/registry/'), rangeEnd: Buffer.from('/registry0'), keysOnly: true };
-    const { key = Buffer.alloc(0) } =
-      (await etcd.range(all)).kvs.find((each) => each.key.toString().endsWith(`/${name}`)) ?? {};
+  const storeWithZeros = async (resource: Resource, name: string): Promise<void> => {
+    const hub = conversionOf(resource)?.hub ?? resource;
+    const key = Buffer.from(objectKey(resourcePrefix(hub), hub.namespaced ? NAMESPACE : '', name));
     const stored = JSON.parse(String((await etcd.range({ key })).kvs[0]?.value)) as JsonObject;
-    const { model = '' } =
-      builtInResources.find((each) => apiVersionOf(each) === stored['apiVersion'] && each.kind === stored['kind']) ??
-      {};
     // Those releases removed the empty strings of ObjectMeta too.
     const metadata = structuredClone(stored['metadata']);
-    addZeros({ type: 'ref', ref: model }, stored, ({ zero }) => zero === 'omitted');
+    addZeros({ type: 'ref', ref: hub.model }, stored, ({ zero }) => zero === 'omitted');
     await overwrite(key, { ...stored, metadata });
   };
 
@@ -97,7 +96,7 @@ export async function testZeroValues(t: Test, runs: number): Promise<void> {
         const { name = '' } = created.body.metadata;
         const path = `${collectionOf(resource, NAMESPACE)}/${encodeURIComponent(name)}`;
         await expectNoChange('a new object', path);
-        await storeWithZeros(name);
+        await storeWithZeros(resource, name);
         await expectNoChange('an object of an earlier release', path);
         await api.request('DELETE', path);
       },
