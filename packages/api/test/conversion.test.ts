@@ -10,7 +10,7 @@ import {
 } from '@naru/api';
 import t from '@naru/testkit/tap';
 
-await t.test('kinds with one shape are stored as they are', (t) => {
+await t.test('kinds with a single version need no conversion', (t) => {
   t.equal(conversionOf(pods), undefined);
   t.equal(conversionOf(events), undefined);
   t.equal(conversionOf(horizontalPodAutoscalers), undefined);
@@ -100,7 +100,7 @@ const autoscaler: UnstructuredObject = {
   },
 };
 
-await t.test('autoscalers of autoscaling/v1 keep in annotations what only v2 says', (t) => {
+await t.test('autoscaling/v1 keeps the v2-only fields of an autoscaler in annotations', (t) => {
   const conversion = conversionOf(horizontalPodAutoscalersV1);
   const v1 = conversion?.fromHub(autoscaler);
   t.match(v1, {

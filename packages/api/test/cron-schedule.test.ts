@@ -14,7 +14,7 @@ function times(text: string, from: string, count: number, timeZone = 'UTC'): str
   return found;
 }
 
-await t.test('fields, steps, names and macros', (t) => {
+await t.test('schedules accept ranges, steps, names and macros', (t) => {
   const from = '2026-01-01T12:00:00Z';
   for (const [text, ...expected] of [
     ['*/15 * * * *', '2026-01-01T12:15', '2026-01-01T12:30'],
@@ -44,17 +44,17 @@ await t.test('fields, steps, names and macros', (t) => {
   t.end();
 });
 
-await t.test('where the clocks change', (t) => {
+await t.test('schedules follow daylight saving time transitions', (t) => {
   const zone = 'America/New_York';
   t.same(
     times('30 2 * * *', '2026-03-07T08:00:00Z', 1, zone),
     ['2026-03-09T06:30'],
-    'a time that is left out is skipped',
+    'a nonexistent local time is skipped',
   );
   t.same(
     times('30 1 * * *', '2026-11-01T00:00:00Z', 3, zone),
     ['2026-11-01T05:30', '2026-11-01T06:30', '2026-11-02T06:30'],
-    'one that comes twice is due twice',
+    'a repeated local time is due twice',
   );
   t.same(
     times('0 0 * * *', '2026-09-05T12:00:00Z', 1, 'America/Santiago'),
@@ -76,7 +76,7 @@ await t.test('the next time is the first that matches, in any zone', (t) => {
     fc.property(fc.constantFrom(...schedules), fc.constantFrom(...zones), anyMs, (text, zone, ms) => {
       const schedule = parseCronSchedule(text, zone);
       const next = schedule.next(ms) ?? Number.NaN;
-      // Asked from anywhere between, it is the same.
+      // Any start time in between gives the same result.
       const between = ms + Math.floor((next - ms) / 2);
       return next > ms && schedule.next(between) === next && schedule.next(next - 1) === next;
     }),
@@ -85,7 +85,7 @@ await t.test('the next time is the first that matches, in any zone', (t) => {
   t.end();
 });
 
-await t.test('what cannot be read', (t) => {
+await t.test("an invalid schedule is rejected with upstream's message", (t) => {
   for (const [text, message] of [
     ['', 'empty spec string'],
     ['* * * *', 'expected exactly 5 fields, found 4: [* * * *]'],

@@ -26,7 +26,7 @@ function errorOf(model: string, value: unknown): string | undefined {
   return validateSchema(model, value).error;
 }
 
-await t.test('every built-in kind has a schema that names its references', (t) => {
+await t.test('every built-in kind has a schema whose references resolve', (t) => {
   const schemas = builtInSchemas();
   for (const { model, group, version, kind } of builtInResources)
     t.strictSame(schemaOf(model)?.gvk, { group, version, kind }, model);
@@ -52,7 +52,7 @@ await t.test('every built-in kind has a schema that names its references', (t) =
   t.end();
 });
 
-await t.test('wrong types are told in encoding/json’s words', (t) => {
+await t.test("type errors use the messages of Go's encoding/json", (t) => {
   const table: readonly (readonly [unknown, string])[] = [
     [pod({ containers: 'x' }), 'string into Go struct field PodSpec.spec.containers of type []v1.Container'],
     [pod([]), 'array into Go struct field Pod.spec of type v1.PodSpec'],
@@ -88,12 +88,12 @@ await t.test('wrong types are told in encoding/json’s words', (t) => {
   t.equal(
     errorOf('V1Pod', pod({ containers: 'x', nodeName: 1 })),
     'json: cannot unmarshal string into Go struct field PodSpec.spec.containers of type []v1.Container',
-    'the first error counts',
+    'only the first error is reported',
   );
   t.end();
 });
 
-await t.test('values with their own format are told their own errors', (t) => {
+await t.test('quantities, times and other formatted values have their own decoding errors', (t) => {
   t.equal(
     errorOf('V1Pod', container({ resources: { limits: { cpu: 'much' } } })),
     "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'",
@@ -238,7 +238,7 @@ await t.test('null is absent, empty lists and maps are left out, formats become 
   t.end();
 });
 
-await t.test('decoding what was decoded changes nothing', (t) => {
+await t.test('decoding is idempotent', (t) => {
   fc.assert(
     fc.property(fc.object({ maxDepth: 4 }), fc.object({ maxDepth: 4 }), (spec, metadata) => {
       const value = JSON.parse(JSON.stringify(pod(spec, metadata))) as object;
@@ -253,7 +253,7 @@ await t.test('decoding what was decoded changes nothing', (t) => {
   t.end();
 });
 
-await t.test('duplicate fields are found wherever they stand', (t) => {
+await t.test('duplicate fields are found at any depth', (t) => {
   const table: readonly (readonly [string, string[]])[] = [
     ['{"a":1,"b":{"a":2},"c":[{"a":1},{"a":2}]}', []],
     ['{"a":1,"a":2}', ['a']],

@@ -24,10 +24,10 @@ import t from '@naru/testkit/tap';
 /** Paths and methods of upstream's API, as client-node's generated clients know them. */
 function upstreamOperations(): Map<string, Set<string>> {
   const root = join(import.meta.dirname, '..', '..', '..');
-  const folder = join(root, 'node_modules', '@kubernetes', 'client-node', 'dist', 'gen', 'apis');
+  const dir = join(root, 'node_modules', '@kubernetes', 'client-node', 'dist', 'gen', 'apis');
   const operations = new Map<string, Set<string>>();
-  for (const file of readdirSync(folder).filter((each) => /V\d+Api\.js$/.test(each)))
-    for (const [, path = '', method = ''] of readFileSync(join(folder, file), 'utf8').matchAll(
+  for (const file of readdirSync(dir).filter((each) => /V\d+Api\.js$/.test(each)))
+    for (const [, path = '', method = ''] of readFileSync(join(dir, file), 'utf8').matchAll(
       /localVarPath = '([^']+)'[\s\S]*?HttpMethod\.(\w+)/g,
     )) {
       if (path.endsWith('/') || path.includes('/watch/') || path.includes('{path}')) continue;
@@ -61,12 +61,12 @@ await t.test('the built-in resources are those that upstream serves', (t) => {
   t.strictSame(
     [...upstream.keys()].filter((path) => !documented.has(path)),
     [],
-    'nothing is missing',
+    'no upstream path is missing',
   );
   t.strictSame(
     [...documented.keys()].filter((path) => !upstream.has(path)),
     [],
-    'nothing is made up',
+    'no path is unknown to upstream',
   );
   for (const [path, methods] of upstream) {
     const own = [...methods].filter((each) => each !== 'head' && each !== 'options').toSorted();
@@ -84,7 +84,7 @@ await t.test('resources are found by name and by kind', (t) => {
   t.end();
 });
 
-await t.test('legacy discovery', (t) => {
+await t.test('legacy discovery lists versions, groups and resources', (t) => {
   t.match(apiVersionsDocument(builtInResources, '127.0.0.1:6443'), {
     kind: 'APIVersions',
     versions: ['v1'],
@@ -117,7 +117,7 @@ await t.test('legacy discovery', (t) => {
   t.end();
 });
 
-await t.test('aggregated discovery', (t) => {
+await t.test('aggregated discovery lists resources with their subresources', (t) => {
   const apis = aggregatedDiscoveryDocument(builtInResources, '/apis') as { items: object[] };
   const apps = apis.items.find((each) => (each as { metadata: { name: string } }).metadata.name === 'apps');
   t.match(apps, {
@@ -156,7 +156,7 @@ await t.test('versions are ranked as upstream', (t) => {
   t.end();
 });
 
-await t.test('OpenAPI v3 documents resolve all their references and say what clients ask them', (t) => {
+await t.test('OpenAPI v3 documents resolve all references, and describe the operations that clients look up', (t) => {
   const groups = Map.groupBy(builtInResources, openApiV3Path);
   for (const [path, resources] of groups) {
     const document = openApiV3Document(resources, info) as unknown as DocumentV3;
@@ -184,7 +184,7 @@ await t.test('OpenAPI v3 documents resolve all their references and say what cli
   });
   t.ok(
     patch?.parameters.some(({ name }) => name === 'fieldValidation'),
-    'kubectl asks whether the server validates',
+    'kubectl detects server-side validation by this parameter',
   );
   t.match(paths['/apis/apps/v1/namespaces/{namespace}/deployments/{name}/scale']?.['get'], {
     operationId: 'readAppsV1NamespacedDeploymentScale',
@@ -210,7 +210,7 @@ await t.test('OpenAPI v3 documents resolve all their references and say what cli
   t.end();
 });
 
-await t.test('OpenAPI v3 index and v2', (t) => {
+await t.test('the OpenAPI v3 index has hashed URLs, and the v2 document resolves all references', (t) => {
   t.equal(openApiV3Path({ group: '', version: 'v1' }), 'api/v1');
   t.strictSame(openApiV3Index([{ path: 'apis/apps/v1', hash: 'ABC' }]), {
     paths: { 'apis/apps/v1': { serverRelativeURL: '/openapi/v3/apis/apps/v1?hash=ABC' } },
@@ -231,7 +231,7 @@ await t.test('OpenAPI v3 index and v2', (t) => {
   t.end();
 });
 
-await t.test('OpenAPI of custom resources', (t) => {
+await t.test('the schema of a custom resource is published in OpenAPI v2 and v3', (t) => {
   const definitionsOf = (schema: JsonSchema): Record<'v2' | 'v3', Schema | undefined> => {
     const resource = defineResource({
       group: 'example.com',
@@ -253,7 +253,11 @@ await t.test('OpenAPI of custom resources', (t) => {
   const embedded = { type: 'object', 'x-kubernetes-embedded-resource': true } as const;
 
   const any = definitionsOf({ type: 'object', ...open });
-  t.strictSame(any.v2, { type: 'object', 'x-kubernetes-group-version-kind': gvk }, 'kubectl is told of no field');
+  t.strictSame(
+    any.v2,
+    { type: 'object', 'x-kubernetes-group-version-kind': gvk },
+    'v2 lists no properties if unknown fields are preserved',
+  );
   const objectFields = {
     apiVersion: { description: /^APIVersion defines/u, type: 'string' },
     kind: { description: /^Kind is/u, type: 'string' },
@@ -277,7 +281,7 @@ await t.test('OpenAPI of custom resources', (t) => {
       openText: { ...text, ...open, default: 'a' },
     },
   });
-  t.strictSame(v2?.required, ['name'], 'what may be null is not required in v2');
+  t.strictSame(v2?.required, ['name'], 'a nullable field is not required in v2');
   const { pod, openPod, openText, ...others } = v2?.properties ?? {};
   t.match(others, { name: text, maybe: { required: ['a'] }, either: text, rest: open });
   t.strictSame(Object.keys(others), ['name', 'maybe', 'either', 'rest', 'apiVersion', 'kind', 'metadata']);

@@ -2,7 +2,7 @@ import { cloneJson, equalJson, semanticDeepEqual, shareJson } from '@naru/api';
 import fc from 'fast-check';
 import t from '@naru/testkit/tap';
 
-await t.test('two notions of equality: the same JSON, and the same to the API', (t) => {
+await t.test('equalJson compares JSON values, and semanticDeepEqual compares API semantics', (t) => {
   const table: readonly (readonly [unknown, unknown, { readonly json: boolean; readonly semantic: boolean }])[] = [
     [
       { a: 1, b: [{ c: 'x' }] },
@@ -11,13 +11,13 @@ await t.test('two notions of equality: the same JSON, and the same to the API', 
     ],
     [{ a: 1, b: undefined }, { a: 1 }, { json: true, semantic: true }],
     [{ a: 1 }, { a: 1, b: undefined }, { json: true, semantic: true }],
-    // Here they differ: nothing can be said in several ways.
+    // The API treats absent, null and empty collections as equal.
     [{ a: 1, b: null }, { a: 1 }, { json: false, semantic: true }],
     [{ a: 1, b: [] }, { a: 1 }, { json: false, semantic: true }],
     [{ a: 1, b: {} }, { a: 1 }, { json: false, semantic: true }],
     [{ a: {} }, { a: null }, { json: false, semantic: true }],
     [undefined, [], { json: false, semantic: true }],
-    // An empty string and a zero say something.
+    // An empty string and a zero are not absent.
     [{ a: '' }, {}, { json: false, semantic: false }],
     [{ a: 0 }, {}, { json: false, semantic: false }],
     [{ a: 1 }, { b: 1 }, { json: false, semantic: false }],
@@ -39,8 +39,8 @@ await t.test('two notions of equality: the same JSON, and the same to the API', 
       [a, b],
       [b, a],
     ]) {
-      t.equal(equalJson(left, right), json, `${names} as JSON`);
-      t.equal(semanticDeepEqual(left, right), semantic, `${names} to the API`);
+      t.equal(equalJson(left, right), json, `equalJson: ${names}`);
+      t.equal(semanticDeepEqual(left, right), semantic, `semanticDeepEqual: ${names}`);
     }
   }
   t.end();

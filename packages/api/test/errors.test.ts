@@ -35,7 +35,7 @@ import t from '@naru/testkit/tap';
 const podResource = { group: '', resource: 'pods' };
 const deploymentResource = { group: 'apps', resource: 'deployments' };
 
-await t.test('errors say what upstream’s say', (t) => {
+await t.test("Status errors match upstream's", (t) => {
   t.strictSame(newNotFound(podResource, 'a').status, {
     kind: 'Status',
     apiVersion: 'v1',
@@ -77,7 +77,7 @@ await t.test('errors say what upstream’s say', (t) => {
   t.end();
 });
 
-await t.test('field errors print as upstream’s', (t) => {
+await t.test('field errors are formatted as upstream', (t) => {
   const table = [
     [fieldRequired('spec.a'), 'spec.a: Required value'],
     [fieldRequired('spec.a', 'say it'), 'spec.a: Required value: say it'],
@@ -95,7 +95,7 @@ await t.test('field errors print as upstream’s', (t) => {
   t.end();
 });
 
-await t.test('an invalid object is told all that is wrong, each once in the message', (t) => {
+await t.test('an Invalid error lists every cause, without duplicates in its message', (t) => {
   const one = newInvalid({ group: 'apps', kind: 'Deployment' }, 'a', [fieldRequired('spec.x')]);
   t.equal(one.message, 'Deployment.apps "a" is invalid: spec.x: Required value');
   t.strictSame(one.status.details, {
@@ -116,7 +116,7 @@ await t.test('an invalid object is told all that is wrong, each once in the mess
   t.end();
 });
 
-await t.test('paths and API versions', (t) => {
+await t.test('resource paths and API versions are built and parsed', (t) => {
   t.equal(pathOf(pods, { namespace: 'a', name: 'b', subresource: 'status' }), '/api/v1/namespaces/a/pods/b/status');
   t.equal(pathOf(pods), '/api/v1/pods');
   t.equal(pathOf(deployments, { namespace: 'a' }), '/apis/apps/v1/namespaces/a/deployments');

@@ -14,7 +14,7 @@ const isSame = (address: string, text: string): boolean => {
   return theirs.includes('.') || theirs === text;
 };
 
-await t.test('addresses are read as written and said canonically', async (t) => {
+await t.test('IP addresses are parsed strictly and formatted canonically', async (t) => {
   const table: readonly (readonly [string, string | undefined])[] = [
     ['10.9.8.7', '10.9.8.7'],
     ['010.9.8.7', undefined],
@@ -38,7 +38,7 @@ await t.test('addresses are read as written and said canonically', async (t) => 
   for (const [text, wanted] of table) t.equal(canonical(text), wanted, text);
 });
 
-await t.test('what we read and say is what the platform does', async (t) => {
+await t.test("IP parsing and formatting agree with Node's", async (t) => {
   const group = fc.oneof(
     fc.constant('0'),
     fc.integer({ min: 0, max: 0xffff }).map((n) => n.toString(16)),
@@ -62,7 +62,7 @@ await t.test('what we read and say is what the platform does', async (t) => {
   t.pass();
 });
 
-await t.test('ranges', async (t) => {
+await t.test('CIDRs are parsed, masked and tested for containment', async (t) => {
   for (const bad of ['10.0.0.0/24/garbage', '10.0.0.0/33', '10.0.0.0/', '10.0.0.0', '10.0.0.0/08', '/8', '::/129'])
     t.equal(parseCidr(bad), undefined, bad);
   const range = (text: string) => {

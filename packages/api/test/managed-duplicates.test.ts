@@ -1,4 +1,4 @@
-/** Lists by key and sets that updates have left with several elements of one name, as upstream's table of duplicates has them. */
+/** Field ownership in associative lists and sets that updates have left with duplicates, after upstream's table of cases. */
 import t from '@naru/testkit/tap';
 import {
   applyConfiguration,
@@ -81,25 +81,25 @@ const cases: Readonly<
     { readonly writes: readonly Write[]; readonly fields?: object; readonly owned: Readonly<Record<string, object>> }
   >
 > = {
-  'a set with the same twice owns it once': {
+  'a duplicate set item is owned once': {
     writes: [{ by: 'one', fields: { set: [1, 1, 3] } }],
     owned: { one: { 'f:set': { '.': {}, 'v:1': {}, 'v:3': {} } } },
   },
-  'who adds the same again takes it': {
+  'an update that duplicates a set item takes ownership of it': {
     writes: [
       { by: 'one', fields: { set: [1, 3] } },
       { by: 'two', fields: { set: [1, 1, 3] } },
     ],
     owned: { one: { 'f:set': { '.': {}, 'v:3': {} } }, two: { 'f:set': { 'v:1': {} } } },
   },
-  'who takes one of two away takes the other over': {
+  'an update that removes a duplicate takes ownership of the remaining item': {
     writes: [
       { by: 'one', fields: { set: [1, 1, 3] } },
       { by: 'two', fields: { set: [1, 3] } },
     ],
     owned: { one: { 'f:set': { '.': {}, 'v:3': {} } }, two: { 'f:set': { 'v:1': {} } } },
   },
-  'applying one of two is a conflict, and makes them one': {
+  'applying a duplicated set item conflicts, and forcing it removes the duplicate': {
     writes: [
       { by: 'one', fields: { set: [1, 1, 3] } },
       { by: 'two', applies: true, conflicts: ['.set[=1]'], fields: { set: [1] } },
@@ -108,7 +108,7 @@ const cases: Readonly<
     fields: { set: [1, 3] },
     owned: { one: { 'f:set': { '.': {}, 'v:3': {} } }, two: { 'f:set': { 'v:1': {} } } },
   },
-  'applying another element leaves them': {
+  'applying another set item keeps the duplicates': {
     writes: [
       { by: 'one', fields: { set: [1, 1, 3] } },
       { by: 'two', applies: true, fields: { set: [5] } },
@@ -116,32 +116,32 @@ const cases: Readonly<
     fields: { set: [1, 1, 3, 5] },
     owned: { one: { 'f:set': { '.': {}, 'v:1': {}, 'v:3': {} } }, two: { 'f:set': { 'v:5': {} } } },
   },
-  'two of one key are owned as a whole': {
+  'list items with a duplicate key are owned atomically': {
     writes: [{ by: 'one', fields: { list: duplicated } }],
     owned: { one: { 'f:list': { '.': {}, [keyA]: {}, [keyB]: ownedB } } },
   },
-  'who changes one of two takes both': {
+  'an update of one duplicate takes ownership of both': {
     writes: [
       { by: 'one', fields: { list: duplicated } },
       { by: 'two', fields: { list: [a(1), a(2, { value2: 3 }), b(3)] } },
     ],
     owned: { one: { 'f:list': { '.': {}, [keyB]: ownedB } }, two: { 'f:list': { [keyA]: {} } } },
   },
-  'who adds another of one key takes both': {
+  'an update that duplicates a key takes ownership of both items': {
     writes: [
       { by: 'one', fields: { list: [a(1), b(3)] } },
       { by: 'two', fields: { list: [a(1), { name: 'a', value2: 3 }, b(3)] } },
     ],
     owned: { one: { 'f:list': { '.': {}, [keyB]: ownedB } }, two: { 'f:list': { [keyA]: {} } } },
   },
-  'who adds another key takes nothing': {
+  'an update that adds another key leaves the duplicates with their owner': {
     writes: [
       { by: 'one', fields: { list: [a(1), a(2)] } },
       { by: 'two', fields: { list: duplicated } },
     ],
     owned: { one: { 'f:list': { '.': {}, [keyA]: {} } }, two: { 'f:list': { [keyB]: ownedB } } },
   },
-  'applying something else leaves two of one key': {
+  'applying an unrelated field keeps duplicate keys': {
     writes: [
       { by: 'one', fields: { list: duplicated } },
       { by: 'two', applies: true, fields: { unrelated: 5 } },
@@ -149,7 +149,7 @@ const cases: Readonly<
     fields: { list: duplicated, unrelated: 5 },
     owned: { one: { 'f:list': { '.': {}, [keyA]: {}, [keyB]: ownedB } }, two: { 'f:unrelated': {} } },
   },
-  'applying the key is a conflict, even with the value of one of them': {
+  'applying a duplicated key conflicts, even with the value of one item': {
     writes: [
       { by: 'one', fields: { list: duplicated } },
       { by: 'two', applies: true, conflicts: ['.list[name="a"]'], fields: { list: [a(2)] } },
@@ -158,7 +158,7 @@ const cases: Readonly<
     fields: { list: [a(3), b(3)] },
     owned: { one: { 'f:list': { '.': {}, [keyB]: ownedB } }, two: { 'f:list': { [keyA]: ownedA } } },
   },
-  'applying another key leaves two of one key': {
+  'applying another key keeps duplicate keys': {
     writes: [
       { by: 'one', fields: { list: duplicated } },
       { by: 'two', applies: true, force: true, fields: { list: [b(4)] } },
@@ -169,7 +169,7 @@ const cases: Readonly<
       two: { 'f:list': { [keyB]: ownedB } },
     },
   },
-  'what an update has made two of is not taken away by who applied it': {
+  'an apply does not remove its item after an update has duplicated it': {
     writes: [
       { by: 'one', applies: true, fields: { list: [a(1), b(3)] } },
       { by: 'two', fields: { list: duplicated } },

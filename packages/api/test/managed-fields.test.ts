@@ -53,7 +53,7 @@ const deployment = (replicas: number | undefined, containers: object[]): Unstruc
   });
 const container = (name: string, image: string, more: object = {}): object => ({ name, image, ...more });
 
-/** What comes of work that needs no other version. */
+/** The result of an operation that needs no version conversion. */
 function inOneVersion<T>(work: Versioned<T>): T {
   const step = work.next();
   if (step.done !== true) throw new Error('another version');
@@ -96,7 +96,7 @@ function refusal(work: () => unknown): { code: number; reason: string; message: 
   throw new Error('not refused');
 }
 
-await t.test('sets', async (t) => {
+await t.test('managedFields record the set of fields that a write specifies', async (t) => {
   const applied = apply(
     undefined,
     object(
@@ -171,7 +171,7 @@ await t.test('sets', async (t) => {
   );
 });
 
-await t.test('updates take fields over and give up what they remove', async (t) => {
+await t.test('an update takes ownership of changed fields, and removed fields lose their owner', async (t) => {
   const first = update(undefined, configMap({ a: '1', b: '1' }), 'one');
   const second = update(first, { ...first, data: { a: '2', c: '1' } }, 'two');
   t.equal(fieldsOf(second, 'one', 'Update') !== undefined, true);
@@ -179,14 +179,18 @@ await t.test('updates take fields over and give up what they remove', async (t) 
   t.strictSame(fieldsOf(second, 'two', 'Update'), { 'f:data': { 'f:a': {}, 'f:c': {} } });
   const same = cloneJson(second);
   inOneVersion(trackUpdate(same, second, { ...ownerOf(second, 'three'), now: later }));
-  t.strictSame(same, second, 'who changes nothing owns nothing, and no time changes');
+  t.strictSame(same, second, 'a no-op update adds no manager and changes no timestamp');
   const withoutFields = cloneJson(second);
   delete withoutFields.metadata.managedFields;
   inOneVersion(trackUpdate(withoutFields, second, { ...ownerOf(second, 'three'), now: later }));
-  t.strictSame(withoutFields, second, 'who does not know of managedFields does not lose them');
+  t.strictSame(withoutFields, second, 'an update that omits managedFields keeps them');
   const reset = update(second, { ...second, metadata: { ...second.metadata, managedFields: [{}] } }, 'one');
   t.equal(reset.metadata.managedFields, undefined);
-  t.equal(update(reset, { ...reset, data: { z: '1' } }, 'one').metadata.managedFields, undefined, 'and stays so');
+  t.equal(
+    update(reset, { ...reset, data: { z: '1' } }, 'one').metadata.managedFields,
+    undefined,
+    'tracking stays off after a reset',
+  );
   const rewritten = update(
     second,
     {
@@ -207,7 +211,7 @@ await t.test('updates take fields over and give up what they remove', async (t) 
   );
 });
 
-await t.test('a status belongs to an entry of the subresource', async (t) => {
+await t.test('a status update gets its own entry for the subresource', async (t) => {
   const created = update(undefined, object('Pod', { spec: { containers: [container('c', 'i')] } }), 'kubectl');
   const status = update(created, { ...created, status: { phase: 'Running' } }, 'kubelet', 'status');
   const [, entry] = status.metadata.managedFields ?? [];
@@ -220,7 +224,7 @@ await t.test('a status belongs to an entry of the subresource', async (t) => {
   t.strictSame(fieldsOf(status, 'kubectl', 'Update'), fieldsOf(created, 'kubectl', 'Update'));
 });
 
-await t.test('conflicts', async (t) => {
+await t.test("applying a different value to another manager's field conflicts unless forced", async (t) => {
   const live = update(undefined, deployment(1, [container('c', 'i')]), 'kubectl');
   t.match(
     refusal(() => apply(live, deployment(2, [container('c', 'i')]), 'm')),
@@ -255,7 +259,7 @@ await t.test('conflicts', async (t) => {
   );
 });
 
-await t.test('what is no longer applied goes, unless another owns it', async (t) => {
+await t.test('a field dropped from an apply is removed, unless another manager owns it', async (t) => {
   const one = apply(undefined, configMap({ a: '1', b: '1', c: '1' }, { labels: { l: '1' } }), 'm');
   const shared = apply(one, configMap({ b: '1' }), 'n');
   const fewer = apply(shared, configMap({ c: '1' }), 'm');
@@ -268,13 +272,13 @@ await t.test('what is no longer applied goes, unless another owns it', async (t)
   t.strictSame(
     none.metadata.managedFields?.map((each) => each.manager),
     ['n'],
-    'a manager of nothing is gone',
+    'a manager without fields is removed',
   );
   const twice = apply(fewer, configMap({ c: '1' }), 'm', { now: later });
-  t.strictSame(twice, fewer, 'the time is of the last change');
+  t.strictSame(twice, fewer, 'a no-op apply keeps the timestamp');
 });
 
-await t.test('lists by key', async (t) => {
+await t.test('associative lists are merged by key', async (t) => {
   const live = apply(
     undefined,
     deployment(1, [container('a', 'i', { ports: [{ containerPort: 80, protocol: 'TCP' }] }), container('b', 'i')]),
@@ -295,7 +299,7 @@ await t.test('lists by key', async (t) => {
   t.strictSame(
     containers(reordered),
     [container('b', 'i'), container('a', 'i', { ports: [{ containerPort: 80 }] }), container('s', 'sidecar')],
-    'the key of a port has a default; what is no longer said goes',
+    "a port's key uses the default protocol, and omitted fields are removed",
   );
   t.equal(
     refusal(() => apply(undefined, deployment(1, [container('a', 'i'), container('a', 'j')]), 'm')).message,
@@ -308,7 +312,7 @@ await t.test('lists by key', async (t) => {
   t.match(
     fieldsOf(apply(undefined, deployment(1, [{ image: 'i' }]), 'm'), 'm'),
     { 'f:spec': { 'f:template': { 'f:spec': { 'f:containers': { 'k:{"name":""}': { 'f:image': {} } } } } } },
-    'a key that is required is empty where it lacks: validation refuses it',
+    'a missing required key is empty, which validation rejects later',
   );
   const element = { type: 'object', properties: { name: { type: 'string' }, id: { type: 'integer' } } };
   const list = { 'x-kubernetes-list-type': 'map', 'x-kubernetes-list-map-keys': ['name', 'id'] } as const;
@@ -326,12 +330,12 @@ await t.test('lists by key', async (t) => {
         'k:{"id":1,"name":"a"}': { '.': {}, 'f:name': {}, 'f:id': {} },
       },
     },
-    'a key without a default may lack where others are there',
+    'a key field without a default may be omitted if another is set',
   );
   t.match(refusal(() => applyCustom([{}])).message, /omits all key fields \["name" "id"\]/u);
 });
 
-await t.test('what Go always writes is there before anybody sets it', async (t) => {
+await t.test('non-pointer structs exist implicitly, so an update does not own them', async (t) => {
   const owned = (spec: Fields, kind = 'Deployment'): unknown =>
     (fieldsOf(update(undefined, object(kind, { spec }), 'm'), 'm', 'Update') as Fields)['f:spec'];
   const labels = { metadata: { labels: { a: 'b' } } };
@@ -339,7 +343,7 @@ await t.test('what Go always writes is there before anybody sets it', async (t) 
   t.strictSame(
     owned({ template: labels }, 'ReplicationController'),
     { 'f:template': { '.': {}, 'f:metadata': { '.': {}, 'f:labels': { '.': {}, 'f:a': {} } } } },
-    'a template that is a pointer is new with all that is in it',
+    'a pointer struct is owned with its non-pointer children',
   );
   const limits = { resources: { limits: { cpu: '1' } } };
   const first = update(undefined, object('Pod', { spec: { containers: [container('c', 'i', limits)] } }), 'm');
@@ -351,11 +355,11 @@ await t.test('what Go always writes is there before anybody sets it', async (t) 
         'f:containers': { 'k:{"name":"c"}': { '.': {}, 'f:image': {}, 'f:name': {}, 'f:resources': {} } },
       },
     },
-    'what is taken out of a struct leaves it',
+    'a struct remains after its fields are removed',
   );
 });
 
-await t.test('what a write cannot set is not owned by it', async (t) => {
+await t.test('a write does not own the fields that its strategy resets', async (t) => {
   const write = (resetFields: readonly string[], subresource: string): unknown => {
     const copy = object(
       'Deployment',
@@ -372,7 +376,7 @@ await t.test('what a write cannot set is not owned by it', async (t) => {
   t.strictSame(write(['spec', 'metadata'], 'status'), { 'f:status': { 'f:replicas': {} } });
 });
 
-await t.test('entries that a client sends', async (t) => {
+await t.test('managedFields sent by a client replace the stored ones only if valid', async (t) => {
   const live = update(undefined, configMap({ a: '1' }), 'one');
   const entry = {
     manager: 'given',
@@ -387,12 +391,12 @@ await t.test('entries that a client sends', async (t) => {
   };
   t.strictSame(managersAfter([entry]), ['given', 'two']);
   for (const wrong of [{ operation: 'Guess' }, { apiVersion: '' }, { fieldsType: 'FieldsV9' }, { fieldsV1: { a: {} } }])
-    t.strictSame(managersAfter([{ ...entry, ...wrong }]), ['one', 'two'], `${JSON.stringify(wrong)} is as if not sent`);
-  t.equal(managersAfter([]), undefined, 'an empty list takes all away');
-  t.equal(managersAfter([{ ...entry, apiVersion: 'a/b/c' }]), undefined, 'and so does a version that is none');
+    t.strictSame(managersAfter([{ ...entry, ...wrong }]), ['one', 'two'], `${JSON.stringify(wrong)} is ignored`);
+  t.equal(managersAfter([]), undefined, 'an empty list clears managedFields');
+  t.equal(managersAfter([{ ...entry, apiVersion: 'a/b/c' }]), undefined, 'a malformed apiVersion clears managedFields');
 });
 
-await t.test('kinds without a schema: maps by field, lists as a whole', async (t) => {
+await t.test('without a schema, maps are granular and lists are atomic', async (t) => {
   t.equal(schemaOf('Custom'), undefined);
   const custom = {
     ...object('Custom', { spec: { list: [1, 2], map: { a: 1 } } }, { finalizers: ['a/b'] }),
@@ -410,7 +414,7 @@ const containersOf = fc
   .uniqueArray(fc.record({ name: keys, image: fc.constantFrom('i', 'j') }), { selector: (each) => each.name })
   .map((containers) => object('Pod', { spec: { containers: containers.map((each) => ({ ...each })) } }));
 
-await t.test('laws', async (t) => {
+await t.test('apply is idempotent, and managers of disjoint fields are independent', async (t) => {
   const configs = fc.oneof(
     values.map((data) => configMap(data)),
     containersOf,
@@ -425,13 +429,13 @@ await t.test('laws', async (t) => {
     }),
     { seed: 1 },
   );
-  t.pass('applying twice is applying once');
+  t.pass('apply is idempotent');
   fc.assert(
     fc.property(values, values, (first, second) => {
       const disjoint = Object.fromEntries(Object.entries(second).map(([key, value]) => [`${key}2`, value]));
       const live = apply(apply(undefined, configMap(first), 'a'), configMap(disjoint), 'b');
       t.strictSame(live['data'], { ...first, ...disjoint });
-      t.strictSame(apply(live, configMap({}), 'a')['data'] ?? {}, disjoint, 'each takes away its own');
+      t.strictSame(apply(live, configMap({}), 'a')['data'] ?? {}, disjoint, 'a manager removes only its own fields');
     }),
     { seed: 1 },
   );
@@ -443,10 +447,10 @@ await t.test('laws', async (t) => {
     }),
     { seed: 1 },
   );
-  t.pass('one manager gets what it applies');
+  t.pass('with a single manager, the object equals the applied configuration');
 });
 
-await t.test('a policy’s configuration goes into lists by their keys, and into nothing that is atomic', (t) => {
+await t.test("a policy's apply configuration merges lists by key, and cannot change atomic values", (t) => {
   const pod = {
     apiVersion: 'v1',
     kind: 'Pod',

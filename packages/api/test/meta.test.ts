@@ -25,7 +25,7 @@ import {
 } from '@naru/api';
 import t from '@naru/testkit/tap';
 
-await t.test('controller references', (t) => {
+await t.test('controller references are created and found among owner references', (t) => {
   const owner = { metadata: { name: 'web', namespace: 'default', uid: 'u-1' } };
   const reference = newControllerRef(owner, deployments);
   t.strictSame(reference, {
@@ -42,7 +42,7 @@ await t.test('controller references', (t) => {
   t.end();
 });
 
-await t.test('keys', (t) => {
+await t.test('object keys join and split the namespace and name', (t) => {
   t.equal(keyOf({ metadata: { name: 'a', namespace: 'b' } }), 'b/a');
   t.equal(keyOf({ metadata: { name: 'a' } }), 'a');
   t.strictSame(splitKey('b/a'), { namespace: 'b', name: 'a' });
@@ -50,7 +50,7 @@ await t.test('keys', (t) => {
   t.end();
 });
 
-await t.test('generated names stay labels', (t) => {
+await t.test('generated names are valid DNS labels', (t) => {
   t.equal(
     generateName('web-', () => 0),
     'web-bbbbb',
@@ -65,7 +65,7 @@ await t.test('generated names stay labels', (t) => {
   t.end();
 });
 
-await t.test('formats of names tell upstream’s messages', (t) => {
+await t.test("name validators return upstream's messages", (t) => {
   t.strictSame(isDns1123Label('a-1'), []);
   t.strictSame(isDns1123Label('a.b'), ['must not contain dots']);
   t.strictSame(isDns1123Label('A'), [
@@ -114,7 +114,7 @@ await t.test('times are stored in UTC with seconds or microseconds', (t) => {
   t.end();
 });
 
-await t.test('percentages of a total', (t) => {
+await t.test('an int-or-percent value is scaled to a total and rounded', (t) => {
   const of10 = { total: 10, roundUp: true };
   t.equal(scaledValueFromIntOrPercent(3, of10), 3);
   t.equal(scaledValueFromIntOrPercent('25%', of10), 3);

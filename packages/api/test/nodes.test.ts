@@ -18,7 +18,7 @@ const node: Node = {
   metadata: { name: 'n1', labels: { zone: 'a', size: '10', empty: '' } },
 };
 
-await t.test('terms of a node selector', (t) => {
+await t.test('node selector terms match labels and fields with every operator', (t) => {
   const table: readonly (readonly [string, NodeSelectorTerm, boolean])[] = [
     ['nothing', {}, false],
     ['In', { matchExpressions: [{ key: 'zone', operator: 'In', values: ['a', 'b'] }] }, true],
@@ -49,7 +49,7 @@ await t.test('terms of a node selector', (t) => {
   t.end();
 });
 
-await t.test('nodeSelector and required affinity must both hold, of the terms one', (t) => {
+await t.test('a node must match the nodeSelector and one term of the required affinity', (t) => {
   const required = (...terms: NodeSelectorTerm[]) => ({
     nodeAffinity: { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms: terms } },
   });
@@ -66,7 +66,7 @@ await t.test('nodeSelector and required affinity must both hold, of the terms on
   t.end();
 });
 
-await t.test('tolerations', (t) => {
+await t.test('tolerations match taints by key, value, operator and effect', (t) => {
   const taint: Taint = { key: 'k', value: 'v', effect: 'NoSchedule' };
   const table: readonly (readonly [Toleration, boolean])[] = [
     [{ key: 'k', operator: 'Equal', value: 'v', effect: 'NoSchedule' }, true],

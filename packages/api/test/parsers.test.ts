@@ -1,4 +1,4 @@
-// Parsers of what users write: whatever the text, it is read or refused by the parser's own error, and what is written is read back.
+// Property tests of the parsers for user input: they throw only their own errors, and parse formatted values back.
 import t from '@naru/testkit/tap';
 import fc from 'fast-check';
 import {
@@ -18,14 +18,14 @@ const run = { seed: 1, numRuns: 2000 } as const;
 const textOf = (characters: string): fc.Arbitrary<string> =>
   fc.array(fc.constantFrom(...characters.split('')), { maxLength: 24 }).map((each) => each.join(''));
 
-await t.test('any text is read, or refused by the error that callers expect', (t) => {
+await t.test('every parser accepts arbitrary text or throws its own error type', (t) => {
   const parsers: readonly (readonly [string, string, (text: string) => unknown, (error: unknown) => boolean])[] = [
     ['JSONPath', '.[]{}$*@?()=!<>"\'\\:-,01ab ', parseJsonPath, (error) => error instanceof JsonPathError],
     ['label selectors', '=!<>(),ab1-./ inot\\', parseLabelSelector, isStatusError],
     ['field selectors', '=!,ab.\\ ', parseFieldSelector, isStatusError],
     ['quantities', '0123456789.+-eEkKMGTPinum ', parseQuantity, (error) => error instanceof QuantityError],
   ];
-  for (const [what, characters, parse, isExpected] of parsers) {
+  for (const [title, characters, parse, isExpected] of parsers) {
     const unexpected = fc.check(
       fc.property(textOf(characters), (text) => {
         try {
@@ -37,7 +37,7 @@ await t.test('any text is read, or refused by the error that callers expect', (t
       }),
       run,
     );
-    t.notOk(unexpected.failed, `${what}: ${JSON.stringify(unexpected.counterexample)}`);
+    t.notOk(unexpected.failed, `${title}: ${JSON.stringify(unexpected.counterexample)}`);
   }
   t.end();
 });

@@ -56,7 +56,7 @@ await t.test('merge patch: the examples of RFC 7386', (t) => {
   t.end();
 });
 
-await t.test('merge patch: a diff makes what it was made from, and applying twice is applying once', (t) => {
+await t.test('merge patch: a diff reproduces its target, and patching is idempotent', (t) => {
   fc.assert(
     fc.property(document, document, (original, modified) => {
       const patch = createMergePatch(original, modified);
@@ -103,7 +103,7 @@ await t.test('JSON patch accepts what upstream accepts beyond RFC 6902', (t) => 
   t.end();
 });
 
-await t.test('JSON patch', (t) => {
+await t.test('JSON patch applies the operations of RFC 6902, and rejects invalid ones', (t) => {
   const original = { a: { b: [1, 2] }, c: 'd' };
   t.strictSame(
     applyJsonPatch(original, [
@@ -162,7 +162,7 @@ await t.test('JSON patch', (t) => {
   t.end();
 });
 
-await t.test('patches that would grow without bound or take for ever are bounded', (t) => {
+await t.test('the size and running time of a patch are bounded', (t) => {
   const bomb = Array.from({ length: 40 }, (_, i) => ({ op: 'copy', from: '', path: `/c${i}` }));
   t.match(
     refusal(() => applyJsonPatch({ a: 'x'.repeat(1000) }, bomb)),
@@ -258,7 +258,7 @@ await t.test('strategic merge patch merges lists by their keys and replaces the 
       { metadata: { labels: { b: '2', c: '3' } } },
     ],
     [
-      'what the original lacks comes without directives',
+      'directives are removed from added values',
       {},
       spec({
         '$setElementOrder/containers': named('a'),
@@ -312,7 +312,7 @@ await t.test('strategic merge patch merges lists by their keys and replaces the 
   t.end();
 });
 
-await t.test('strategic merge patch is refused in upstream’s words', (t) => {
+await t.test("an invalid strategic merge patch is rejected with upstream's message", (t) => {
   const original = spec({ containers: named('a') });
   const table: readonly (readonly [unknown, string])[] = [
     [[], '400 BadRequest: json: cannot unmarshal array into Go value of type map[string]interface {}'],
@@ -345,7 +345,7 @@ await t.test('strategic merge patch is refused in upstream’s words', (t) => {
   t.end();
 });
 
-await t.test('strategic merge patch: applying twice is applying once; without lists it is a merge patch', (t) => {
+await t.test('strategic merge patch is idempotent, and equals a merge patch without lists', (t) => {
   const containers = fc.uniqueArray(
     fc.record({ name: fc.constantFrom('a', 'b', 'c'), image: fc.constantFrom('1', '2') }),
     { selector: (each) => each.name, minLength: 1 },

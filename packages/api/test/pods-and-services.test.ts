@@ -11,7 +11,7 @@ import {
 
 const names = (containers: readonly Container[]): string[] => containers.map(({ name }) => name);
 
-await t.test('container lists', (t) => {
+await t.test('the containers of a pod are listed by type', (t) => {
   const spec = {
     initContainers: [{ name: 'init' }, { name: 'sidecar', restartPolicy: 'Always' }],
     containers: [{ name: 'app' }],
@@ -35,7 +35,7 @@ await t.test('the QoS class ignores ephemeral containers, and prefers pod-level 
   t.end();
 });
 
-await t.test('cluster IPs of a Service', (t) => {
+await t.test('the cluster IPs of a Service are read from its spec', (t) => {
   for (const [spec, headless, ips] of [
     [{}, false, []],
     [{ clusterIP: 'None' }, true, []],

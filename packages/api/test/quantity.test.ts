@@ -2,7 +2,7 @@ import { canonicalQuantity, newMilliQuantity, newQuantity, parseQuantity, Quanti
 import fc from 'fast-check';
 import t from '@naru/testkit/tap';
 
-await t.test('the canonical text is upstream’s', (t) => {
+await t.test("quantities have upstream's canonical form", (t) => {
   const table: readonly (readonly [string | number, string])[] = [
     ['0', '0'],
     ['0n', '0'],
@@ -55,7 +55,7 @@ await t.test('the canonical text is upstream’s', (t) => {
   t.end();
 });
 
-await t.test('what is no quantity is told upstream’s messages', (t) => {
+await t.test("an invalid quantity is rejected with upstream's message", (t) => {
   const format = "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'";
   for (const text of ['', '1 M', 'abc', '1.1.M', '1+1.0M', '-3.01i+a', '0.1am', 'aoeu', '1Gb', ' - '])
     t.throws(() => parseQuantity(text === ' - ' ? 'x' : text), { message: format }, text);
@@ -81,7 +81,7 @@ await t.test('comparison, sums and conversions are exact', (t) => {
   t.end();
 });
 
-await t.test('the canonical text keeps the value, and read again it has one form', (t) => {
+await t.test('the canonical form preserves the value, and is stable when parsed again', (t) => {
   const quantity = fc
     .tuple(
       fc.constantFrom('', '-'),

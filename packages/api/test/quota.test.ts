@@ -24,7 +24,7 @@ const container = (requests: Record<string, string>, more: Record<string, unknow
 const specOf = (spec: Record<string, unknown>): PodSpec => spec as unknown as PodSpec;
 const object = (fields: Record<string, unknown>): KubeObject => ({ metadata: {}, ...fields }) as unknown as KubeObject;
 
-await t.test('a pod needs the most that is needed at a time', (t) => {
+await t.test("a pod's effective requests are the peak of its init, sidecar and regular containers", (t) => {
   const spec = specOf({
     containers: [container({ cpu: '100m', memory: '1Gi' }), container({ cpu: '200m' })],
     initContainers: [
@@ -50,7 +50,7 @@ await t.test('a pod needs the most that is needed at a time', (t) => {
   t.end();
 });
 
-await t.test('what pods, Services, claims and other objects use of a quota', (t) => {
+await t.test('quota evaluators compute the usage of pods, Services, claims and other objects', (t) => {
   const pods = quotaEvaluator({ group: '', resource: 'pods' });
   const pod = object({
     spec: {

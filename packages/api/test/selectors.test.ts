@@ -78,7 +78,7 @@ await t.test('label selectors match as upstream', (t) => {
   t.end();
 });
 
-await t.test('bad label selectors are told upstream’s messages', (t) => {
+await t.test("an invalid label selector is rejected with upstream's message", (t) => {
   const table: readonly (readonly [string, string])[] = [
     ['x=a=b', "found '=', expected: ',' or 'end of string'"],
     ['x in a', "unable to parse requirement: found 'a' expected: '('"],
@@ -134,7 +134,7 @@ await t.test('metav1.LabelSelector: nil selects nothing, empty everything', (t) 
   t.end();
 });
 
-await t.test('any selector equals its own text', (t) => {
+await t.test('any selector survives formatting and parsing', (t) => {
   const word = fc.stringMatching(/^[a-z]([a-z0-9-]{0,5}[a-z0-9])?$/);
   const requirement = fc.oneof(
     word,
@@ -155,7 +155,7 @@ await t.test('any selector equals its own text', (t) => {
   t.end();
 });
 
-await t.test('field selectors', (t) => {
+await t.test('field selectors are parsed and matched as upstream', (t) => {
   const selector = parseFieldSelector(String.raw`metadata.name=x,status.phase!=Running,spec.a==b\,c\=\\`);
   t.strictSame(selector.requirements, [
     { field: 'metadata.name', operator: '=', value: 'x' },

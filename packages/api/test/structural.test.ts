@@ -19,7 +19,7 @@ const object = (properties: Record<string, JsonSchema>, rest: JsonSchema = {}): 
 });
 const preserve = { 'x-kubernetes-preserve-unknown-fields': true } as const;
 
-await t.test('pruning drops what the schema does not name', async (t) => {
+await t.test('pruning drops the fields that the schema does not declare', async (t) => {
   const rows: [string, JsonSchema, Record<string, unknown>, Record<string, unknown>, string[]][] = [
     [
       'type meta and metadata stay',
@@ -93,7 +93,7 @@ await t.test('pruning drops what the schema does not name', async (t) => {
   }
 });
 
-await t.test('defaulting', async (t) => {
+await t.test('defaulting fills absent fields and disallowed nulls', async (t) => {
   const rows: [string, JsonSchema, unknown, unknown][] = [
     ['absent', object({ a: { type: 'string', default: 'x' } }), {}, { a: 'x' }],
     ['there', object({ a: { type: 'string', default: 'x' } }), { a: '' }, { a: '' }],
@@ -101,7 +101,7 @@ await t.test('defaulting', async (t) => {
     ['null that is allowed', object({ a: { type: 'string', nullable: true, default: 'x' } }), { a: null }, { a: null }],
     ['null without default goes', object({ a: { type: 'string' } }), { a: null }, {}],
     ['below a default', object({ o: object({ a: { default: 1 } }, { default: {} }) }), {}, { o: { a: 1 } }],
-    ['not below what is absent', object({ o: object({ a: { default: 1 } }) }), {}, {}],
+    ['no default below an absent parent', object({ o: object({ a: { default: 1 } }) }), {}, {}],
     [
       'in lists',
       object({ l: { type: 'array', items: object({ a: { default: 1 } }) } }),
@@ -117,7 +117,7 @@ await t.test('defaulting', async (t) => {
   }
 });
 
-await t.test('validation in the words of upstream', async (t) => {
+await t.test("schema validation uses upstream's messages", async (t) => {
   const rows: [JsonSchema, unknown, string[]][] = [
     [{ type: 'string' }, 1, ['f: Invalid value: "integer": f in body must be of type string: "integer"']],
     [{ type: 'integer' }, 1.5, ['f: Invalid value: "number": f in body must be of type integer: "number"']],
@@ -145,7 +145,7 @@ await t.test('validation in the words of upstream', async (t) => {
     [{ type: 'string', pattern: '^a+$' }, 'b', [`f: Invalid value: "b": f in body should match '^a+$'`]],
     [{ type: 'string', pattern: '(?i)^(?P<x>A)\\z' }, 'a', []],
     [{ type: 'string', pattern: 'no (pattern' }, 'a', []],
-    // Hopeless for whoever tries one way after the other.
+    // A backtracking engine would never finish.
     [
       { type: 'string', pattern: '^(a+)+$' },
       `${'a'.repeat(40)}c`,
@@ -196,7 +196,7 @@ await t.test('validation in the words of upstream', async (t) => {
     t.strictSame(validateValue(value, schema, 'f').map(formatFieldError), wanted, JSON.stringify([schema, value]));
 });
 
-await t.test('decoding checks metadata, names unknown fields and refuses them if told to', async (t) => {
+await t.test('decoding validates metadata, and warns of or rejects unknown fields', async (t) => {
   const gvk = { group: 'example.com', version: 'v1', kind: 'Widget' };
   const given = (): Record<string, unknown> => ({ metadata: { name: 'x', nmae: 'y' }, spec: {}, bogus: 1 });
   const schema = object({ spec: object({ a: { default: 1 } }) });
@@ -210,7 +210,7 @@ await t.test('decoding checks metadata, names unknown fields and refuses them if
   });
 });
 
-await t.test('JSON paths', async (t) => {
+await t.test('JSONPath expressions select fields and filter lists', async (t) => {
   const root = {
     spec: {
       list: [

@@ -1,5 +1,5 @@
 /**
- * Who may do what in a new cluster: upstream's answers, from its documented roles (bootstrappolicy) and its node authorizer.
+ * Authorization in a new cluster. The expected decisions follow upstream's documented roles (bootstrappolicy) and node authorizer.
  *
  *     IDENTITY
  *     + VERBS [GROUP:]RESOURCES [NAMESPACE/][NAME] [?FIELD=VALUE]     allowed
@@ -257,15 +257,15 @@ function rowsOf(text: string): Row[] {
   const rows: Row[] = [];
   let identity = '';
   for (const line of text.trim().split('\n')) {
-    const [sign = '', verbs = '', what = '', where = ''] = line.split(' ');
+    const [sign = '', verbs = '', target = '', where = ''] = line.split(' ');
     if (verbs === '') {
       identity = sign;
       continue;
     }
     const user = identities[identity];
     if (user === undefined || (sign !== '+' && sign !== '-')) throw new Error(`no row: ${line}`);
-    const isPath = what.startsWith('/');
-    const [group = '', resources = ''] = what.includes(':') ? what.split(':') : ['', what];
+    const isPath = target.startsWith('/');
+    const [group = '', resources = ''] = target.includes(':') ? target.split(':') : ['', target];
     const [namespace = '', name = ''] = where.startsWith('?') || where === '' ? [] : where.split('/');
     const selectors = parseSelectors(new Map([['fieldSelector', where.startsWith('?') ? where.slice(1) : '']]));
     for (const verb of verbs === '*' ? everyVerb : verbs.split(','))
@@ -282,7 +282,7 @@ function rowsOf(text: string): Row[] {
           resource,
           subresource,
           namespace,
-          // What is created has no name yet, but for subresources.
+          // A create has no name, except for a subresource.
           name: verb === 'create' && subresource === '' ? '' : name,
         };
         rows.push({ text: `${identity}: ${verb} ${each} ${where}`, allowed: sign === '+', attributes });
@@ -303,7 +303,7 @@ const other = (kind: string, name: string, spec: object): KubeObject =>
   Object.assign({ apiVersion: '', kind, metadata: { name } }, { spec });
 const rolesOf = { viewer: 'view', editor: 'edit', owner: 'admin' } as const;
 
-/** What the cluster holds, by `resource.group`. */
+/** The cluster's objects, by `resource.group`. */
 const objects: readonly (readonly [string, KubeObject])[] = [
   [
     'pods.',
@@ -349,7 +349,7 @@ const objects: readonly (readonly [string, KubeObject])[] = [
   ]),
 ];
 
-await t.test('who may do what', (t) => {
+await t.test('the default roles and the node authorizer grant the same access as upstream', (t) => {
   const authorizer = createAuthorizer();
   const tell = (key: string, object: KubeObject): void => {
     const dot = key.indexOf('.');

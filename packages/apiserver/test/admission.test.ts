@@ -60,7 +60,7 @@ await t.test('nothing is created in a namespace that is missing or being deleted
   });
 });
 
-await t.test('a pod gets its account, token volume, tolerations and priority', async (t) => {
+await t.test('a pod gets its ServiceAccount, token volume, tolerations and priority', async (t) => {
   const pod = await admit(plugins(), cluster(), { resource: pods, object: newPod() });
   const spec = pod['spec'] as Record<string, unknown>;
   const name = 'kube-api-access-';
@@ -99,7 +99,7 @@ await t.test('a pod gets its account, token volume, tolerations and priority', a
   t.equal(JSON.stringify(spec), before, 'an update adds nothing twice');
 });
 
-await t.test('a pod may say no to the token, and tolerate on its own terms', async (t) => {
+await t.test('a pod can opt out of the token volume and override the default tolerations', async (t) => {
   const tolerations = [{ operator: 'Exists' }];
   const pod = await admit(plugins(), cluster(), {
     resource: pods,
@@ -115,7 +115,7 @@ await t.test('a pod may say no to the token, and tolerate on its own terms', asy
   t.equal((off['spec'] as Record<string, unknown>)['volumes'], undefined);
 });
 
-await t.test('pods that ask for what is not there are refused', async (t) => {
+await t.test('a pod with a missing ServiceAccount or PriorityClass, or a wrong priority, is rejected', async (t) => {
   const store = cluster().set(priorityClasses, { metadata: { name: 'high' }, value: 100 });
   for (const [spec, message] of [
     [
@@ -133,7 +133,7 @@ await t.test('pods that ask for what is not there are refused', async (t) => {
   t.equal((pod['spec'] as { priority: number }).priority, 100);
 });
 
-await t.test('the default account of a new namespace is waited for', async (t) => {
+await t.test('admission waits for the default ServiceAccount of a new namespace', async (t) => {
   const store = new MemoryObjects().set(namespaces, { metadata: { name: 'ns' } });
   const waiting = admit(plugins(), store, { resource: pods, object: newPod() });
   await clock.advance(100);
@@ -149,7 +149,7 @@ await t.test('the default account of a new namespace is waited for', async (t) =
   await refused;
 });
 
-await t.test('a new node is tainted, and a kubelet keeps to its own', async (t) => {
+await t.test('a new node is tainted, and NodeRestriction limits a kubelet to its own node', async (t) => {
   const node = (name: string, labels: Record<string, string> = {}) => ({
     apiVersion: 'v1',
     kind: 'Node',
@@ -204,7 +204,7 @@ await t.test('a new node is tainted, and a kubelet keeps to its own', async (t) 
   });
 });
 
-await t.test('limit ranges give defaults and bounds', async (t) => {
+await t.test('LimitRanges set defaults and enforce bounds', async (t) => {
   const limits = [
     {
       type: 'Container',
@@ -240,7 +240,7 @@ await t.test('limit ranges give defaults and bounds', async (t) => {
   await t.rejects(admit(plugins(), store, resize), /maximum cpu usage per Container is 1, but limit is 3/u);
 });
 
-await t.test('nobody grants what they do not have', async (t) => {
+await t.test('RBAC prevents privilege escalation through roles and bindings', async (t) => {
   const authorizer = createAuthorizer();
   const tell = (resource: string, object: KubeObject): void =>
     authorizer.observe({
@@ -281,7 +281,7 @@ await t.test('nobody grants what they do not have', async (t) => {
   });
 });
 
-await t.test('plugins are turned on and off by name', async (t) => {
+await t.test('admission plugins are enabled and disabled by name', async (t) => {
   const names = (options: Parameters<typeof plugins>[0]): string[] => plugins(options).map(({ name }) => name);
   t.ok(names({}).includes('Priority'));
   t.notOk(names({ disable: ['Priority', 'PodSecurity'] }).includes('Priority'));
@@ -291,7 +291,7 @@ await t.test('plugins are turned on and off by name', async (t) => {
   });
 });
 
-await t.test('a namespace keeps to its ResourceQuotas', async (t) => {
+await t.test('ResourceQuota admission rejects requests that exceed the quota', async (t) => {
   const store = cluster().set(resourceQuotas, {
     metadata: { name: 'q', namespace: 'ns' },
     spec: { hard: { pods: '2', 'requests.cpu': '1', 'count/configmaps': '5' } },
@@ -319,7 +319,7 @@ await t.test('a namespace keeps to its ResourceQuotas', async (t) => {
       'pods "b" is forbidden: exceeded quota: q, requested: requests.cpu=600m, used: requests.cpu=600m, limited: requests.cpu=1',
   });
   const many = await Promise.allSettled(['c', 'd', 'e'].map(async (name) => await create(pod(name, '100m'))));
-  t.equal(many.filter(({ status }) => status === 'fulfilled').length, 1, 'of requests at once only so many fit');
+  t.equal(many.filter(({ status }) => status === 'fulfilled').length, 1, 'concurrent requests cannot exceed the quota');
   t.match(used(), { pods: '2', 'requests.cpu': '700m' });
   const configMap = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'm', namespace: 'ns' } };
   t.match(await refusalOf(admit(list, store, { resource: configMaps, object: configMap })), {
@@ -327,7 +327,7 @@ await t.test('a namespace keeps to its ResourceQuotas', async (t) => {
   });
 });
 
-await t.test('a namespace takes the pods that its PodSecurity labels allow', async (t) => {
+await t.test("PodSecurity enforces the level in a namespace's labels", async (t) => {
   const level = (name: string, mode = 'enforce') =>
     new MemoryObjects()
       .set(namespaces, { metadata: { name: 'ns', labels: { [`pod-security.kubernetes.io/${mode}`]: name } } })
@@ -374,7 +374,7 @@ await t.test('a namespace takes the pods that its PodSecurity labels allow', asy
   });
 });
 
-await t.test('PodSecurity: versions, and what a configuration says where namespaces say nothing', async (t) => {
+await t.test('PodSecurity honors version labels, and the configured defaults and exemptions', async (t) => {
   const prefix = 'pod-security.kubernetes.io';
   const inNamespace = (labels: Record<string, string> = {}) =>
     new MemoryObjects()
@@ -400,12 +400,12 @@ await t.test('PodSecurity: versions, and what a configuration says where namespa
   await admit(plugins(), inNamespace(versioned('baseline', 'v1.99')), { resource: pods, object: newPod(engine) });
   const old = await problem(versioned('restricted', 'v1.18'), {});
   t.match(old, /"restricted:v1\.18": allowPrivilegeEscalation != false .*, runAsNonRoot != true/u);
-  t.notMatch(old, /seccompProfile|capabilities \(/u, 'asked of pods since 1.19 and 1.22');
+  t.notMatch(old, /seccompProfile|capabilities \(/u, 'these checks start in 1.19 and 1.22');
   const added = { containers: [{ name: 'c', image: 'i', securityContext: { capabilities: { add: ['SYS_ADMIN'] } } }] };
   t.match(
     await problem(versioned('restricted', 'v1.18'), added),
     /non-default capabilities/u,
-    "the baseline's check stays",
+    'the baseline check also applies at the restricted level',
   );
   const seccompOf = async (version: string, spec: Record<string, unknown>, annotations = {}): Promise<string> => {
     const request = { resource: pods, object: newPod(spec, { annotations }) };
@@ -427,7 +427,7 @@ await t.test('PodSecurity: versions, and what a configuration says where namespa
   t.match(await problem(versioned('restricted', 'v1.24'), windows), /allowPrivilegeEscalation != false/u);
   t.notMatch(await problem(versioned('restricted', 'v1.25'), windows), 'allowPrivilegeEscalation');
 
-  const folder = t.testdir({
+  const dir = t.testdir({
     'config.yaml': `apiVersion: apiserver.config.k8s.io/v1
 kind: AdmissionConfiguration
 plugins: [{name: PodSecurity, path: pods.yaml}]`,
@@ -443,7 +443,7 @@ plugins: [{name: PodSecurity, configuration: {apiVersion: pod-security.admission
 kind: AdmissionConfiguration
 plugins: [{name: ImagePolicyWebhook, path: x}]`,
   });
-  const config = await readAdmissionConfig(`${folder}/config.yaml`);
+  const config = await readAdmissionConfig(`${dir}/config.yaml`);
   const bob: UserInfo = { name: 'bob', groups: ['system:authenticated'] };
   const create = async (spec: Record<string, unknown>, labels: Record<string, string> = {}, user = bob) =>
     await admit(plugins({ config }), inNamespace(labels), { resource: pods, object: newPod(spec), user });
@@ -460,15 +460,15 @@ plugins: [{name: ImagePolicyWebhook, path: x}]`,
     .set(serviceAccounts, { metadata: { name: 'default', namespace: 'ours' } });
   const request = { resource: pods, object: newPod(sysctl, { namespace: 'ours' }), user: bob };
   await admit(plugins({ config }), ours, request);
-  await t.rejects(readAdmissionConfig(`${folder}/bad.yaml`), {
+  await t.rejects(readAdmissionConfig(`${dir}/bad.yaml`), {
     message: /plugins\[0\]\.configuration\.defaults\.enforce: Unsupported value: "strict"/u,
   });
-  await t.rejects(readAdmissionConfig(`${folder}/other.yaml`), {
+  await t.rejects(readAdmissionConfig(`${dir}/other.yaml`), {
     message: /plugins\[0\]\.name: configuration of ImagePolicyWebhook is not supported/u,
   });
 });
 
-await t.test('defaults of classes: storage, ingress and runtime', async (t) => {
+await t.test('default storage and ingress classes are set, and a RuntimeClass is applied', async (t) => {
   const isDefault = (annotation: string) => ({ annotations: { [annotation]: 'true' } });
   const store = cluster()
     .set(storageClasses, {
@@ -499,7 +499,7 @@ await t.test('defaults of classes: storage, ingress and runtime', async (t) => {
   };
   const both = ['example.com/own', 'kubernetes.io/pv-protection'];
   t.strictSame(await protect(['example.com/own']), both);
-  t.strictSame(await protect(both), both, 'what is there is not added again');
+  t.strictSame(await protect(both), both, 'the finalizer is not added twice');
   const sized = (storage: string) =>
     claim({ storageClassName: 'fast', resources: { requests: { storage } } }, { phase: 'Bound' });
   t.match(
@@ -525,86 +525,92 @@ await t.test('defaults of classes: storage, ingress and runtime', async (t) => {
   });
 });
 
-await t.test('signing requests: who may approve and sign, and for whom nobody may', async (t) => {
-  const authorizer = createAuthorizer({ modes: ['RBAC'] });
-  const list = plugins({ authorizer });
-  const signerName = 'kubernetes.io/kube-apiserver-client';
-  const csr = (status: object = {}, request = '') => ({
-    metadata: { name: 'csr' },
-    spec: { signerName, request, usages: [] },
-    status,
-  });
-  const update = {
-    resource: certificateSigningRequests,
-    operation: 'UPDATE' as const,
-    object: csr(),
-    oldObject: csr(),
-  };
-  t.match(await refusalOf(admit(list, cluster(), { ...update, subresource: 'approval' })), {
-    message: `certificatesigningrequests.certificates.k8s.io "csr" is forbidden: user not permitted to approve requests with signerName "${signerName}"`,
-  });
-  const signed = { ...update, object: csr({ certificate: 'abc' }), subresource: 'status' };
-  t.match(await refusalOf(admit(list, cluster(), signed)), { message: /user not permitted to sign requests/u });
-  await admit(list, cluster(), { ...update, subresource: 'status' });
-  const create = async (subject: Parameters<typeof signingRequestFor>[0]): Promise<unknown> =>
-    await admit(list, cluster(), {
+await t.test(
+  'approving and signing a CSR need permission for its signer, and restricted subjects are rejected',
+  async (t) => {
+    const authorizer = createAuthorizer({ modes: ['RBAC'] });
+    const list = plugins({ authorizer });
+    const signerName = 'kubernetes.io/kube-apiserver-client';
+    const csr = (status: object = {}, request = '') => ({
+      metadata: { name: 'csr' },
+      spec: { signerName, request, usages: [] },
+      status,
+    });
+    const update = {
       resource: certificateSigningRequests,
-      object: csr({}, await signingRequestFor(subject)),
-    });
-  for (const masters of ['system:masters', { bmpString: 'system:masters' }, { universalString: 'system:masters' }])
-    t.match(await refusalOf(create([{ O: ['devs'] }, { O: [masters] }, { CN: ['joe'] }])), {
-      message: /use of kubernetes\.io\/kube-apiserver-client signer with system:masters group is not allowed/u,
-    });
-  await create([{ O: ['system:masters-not'] }, { CN: ['system:masters'] }]);
-  const nonsense = { resource: certificateSigningRequests, object: csr({}, btoa('nonsense')) };
-  t.match(await refusalOf(admit(list, cluster(), nonsense)), { message: /failed to parse CSR: PEM block type/u });
-});
-
-await t.test('PodSecurity: hosts of probes and hooks since 1.34, user namespaces since 1.35', async (t) => {
-  const admitAt = async (level: string, version: string, spec: object): Promise<string> => {
-    const labels = {
-      'pod-security.kubernetes.io/enforce': level,
-      'pod-security.kubernetes.io/enforce-version': version,
+      operation: 'UPDATE' as const,
+      object: csr(),
+      oldObject: csr(),
     };
-    const store = cluster().set(namespaces, { metadata: { name: 'ns', labels } });
-    const request = { resource: pods, object: newPod(spec as Record<string, unknown>) };
-    return await admit(plugins(), store, request).then(
-      () => '',
-      (error: unknown) => (error as Error).message,
-    );
-  };
-  const get = { httpGet: { host: '169.254.169.254', port: 80 } };
-  const socket = { tcpSocket: { host: 'db', port: 1 } };
-  const container = (name: string, more: object) => ({ name, image: 'i', ...more });
-  const probing = {
-    initContainers: [container('a', { lifecycle: { preStop: get } })],
-    containers: [
-      container('b', { readinessProbe: socket }),
-      container('c', { livenessProbe: { httpGet: { port: 1 } } }),
-    ],
-  };
-  const detail = 'probe or lifecycle host (containers "a", "b" use probe or lifecycle hosts "169.254.169.254", "db")';
-  t.match(await admitAt('baseline', 'latest', probing), containing(detail));
-  t.match(await admitAt('restricted', 'v1.34', probing), containing(detail));
-  t.equal(await admitAt('baseline', 'v1.33', probing), '');
-  const safe = {
-    allowPrivilegeEscalation: false,
-    capabilities: { drop: ['ALL'] },
-    seccompProfile: { type: 'RuntimeDefault' },
-  };
-  const root = { hostUsers: false, containers: [container('c', { securityContext: { ...safe, runAsUser: 0 } })] };
-  t.equal(await admitAt('restricted', 'latest', root), '');
-  t.match(await admitAt('restricted', 'v1.34', root), /runAsNonRoot != true .* runAsUser=0/u);
-  const unmasked = {
-    hostUsers: false,
-    containers: [container('c', { securityContext: { ...safe, procMount: 'Unmasked' } })],
-  };
-  t.equal(await admitAt('baseline', 'latest', unmasked), '');
-  t.match(await admitAt('baseline', 'v1.34', unmasked), /procMount/u);
-  t.match(await admitAt('restricted', 'latest', unmasked), /procMount/u);
-  const overridden = {
-    securityContext: { runAsNonRoot: false, seccompProfile: { type: 'Unconfined' } },
-    containers: [container('c', { securityContext: { ...safe, runAsNonRoot: true } })],
-  };
-  t.match(await admitAt('restricted', 'latest', overridden), /pod must not set securityContext.runAsNonRoot=false/u);
-});
+    t.match(await refusalOf(admit(list, cluster(), { ...update, subresource: 'approval' })), {
+      message: `certificatesigningrequests.certificates.k8s.io "csr" is forbidden: user not permitted to approve requests with signerName "${signerName}"`,
+    });
+    const signed = { ...update, object: csr({ certificate: 'abc' }), subresource: 'status' };
+    t.match(await refusalOf(admit(list, cluster(), signed)), { message: /user not permitted to sign requests/u });
+    await admit(list, cluster(), { ...update, subresource: 'status' });
+    const create = async (subject: Parameters<typeof signingRequestFor>[0]): Promise<unknown> =>
+      await admit(list, cluster(), {
+        resource: certificateSigningRequests,
+        object: csr({}, await signingRequestFor(subject)),
+      });
+    for (const masters of ['system:masters', { bmpString: 'system:masters' }, { universalString: 'system:masters' }])
+      t.match(await refusalOf(create([{ O: ['devs'] }, { O: [masters] }, { CN: ['joe'] }])), {
+        message: /use of kubernetes\.io\/kube-apiserver-client signer with system:masters group is not allowed/u,
+      });
+    await create([{ O: ['system:masters-not'] }, { CN: ['system:masters'] }]);
+    const nonsense = { resource: certificateSigningRequests, object: csr({}, btoa('nonsense')) };
+    t.match(await refusalOf(admit(list, cluster(), nonsense)), { message: /failed to parse CSR: PEM block type/u });
+  },
+);
+
+await t.test(
+  'PodSecurity checks probe and hook hosts since 1.34, and considers user namespaces since 1.35',
+  async (t) => {
+    const admitAt = async (level: string, version: string, spec: object): Promise<string> => {
+      const labels = {
+        'pod-security.kubernetes.io/enforce': level,
+        'pod-security.kubernetes.io/enforce-version': version,
+      };
+      const store = cluster().set(namespaces, { metadata: { name: 'ns', labels } });
+      const request = { resource: pods, object: newPod(spec as Record<string, unknown>) };
+      return await admit(plugins(), store, request).then(
+        () => '',
+        (error: unknown) => (error as Error).message,
+      );
+    };
+    const get = { httpGet: { host: '169.254.169.254', port: 80 } };
+    const socket = { tcpSocket: { host: 'db', port: 1 } };
+    const container = (name: string, more: object) => ({ name, image: 'i', ...more });
+    const probing = {
+      initContainers: [container('a', { lifecycle: { preStop: get } })],
+      containers: [
+        container('b', { readinessProbe: socket }),
+        container('c', { livenessProbe: { httpGet: { port: 1 } } }),
+      ],
+    };
+    const detail = 'probe or lifecycle host (containers "a", "b" use probe or lifecycle hosts "169.254.169.254", "db")';
+    t.match(await admitAt('baseline', 'latest', probing), containing(detail));
+    t.match(await admitAt('restricted', 'v1.34', probing), containing(detail));
+    t.equal(await admitAt('baseline', 'v1.33', probing), '');
+    const safe = {
+      allowPrivilegeEscalation: false,
+      capabilities: { drop: ['ALL'] },
+      seccompProfile: { type: 'RuntimeDefault' },
+    };
+    const root = { hostUsers: false, containers: [container('c', { securityContext: { ...safe, runAsUser: 0 } })] };
+    t.equal(await admitAt('restricted', 'latest', root), '');
+    t.match(await admitAt('restricted', 'v1.34', root), /runAsNonRoot != true .* runAsUser=0/u);
+    const unmasked = {
+      hostUsers: false,
+      containers: [container('c', { securityContext: { ...safe, procMount: 'Unmasked' } })],
+    };
+    t.equal(await admitAt('baseline', 'latest', unmasked), '');
+    t.match(await admitAt('baseline', 'v1.34', unmasked), /procMount/u);
+    t.match(await admitAt('restricted', 'latest', unmasked), /procMount/u);
+    const overridden = {
+      securityContext: { runAsNonRoot: false, seccompProfile: { type: 'Unconfined' } },
+      containers: [container('c', { securityContext: { ...safe, runAsNonRoot: true } })],
+    };
+    t.match(await admitAt('restricted', 'latest', overridden), /pod must not set securityContext.runAsNonRoot=false/u);
+  },
+);

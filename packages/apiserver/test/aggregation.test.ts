@@ -1,4 +1,4 @@
-/** APIServices: what extension API servers serve, through this server. */
+/** APIServices, and the proxy to extension API servers. */
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -152,7 +152,7 @@ async function answer(request: IncomingMessage, response: ServerResponse): Promi
   });
 }
 
-// Servers in Go would rather speak HTTP/2: who lets them gets no answer here.
+// Go servers prefer HTTP/2. A client that offers it gets no response here.
 const ALPNProtocols = ['h2', 'http/1.1'];
 const zoo = createServer(
   { ...serving, requestCert: true, rejectUnauthorized: false, ALPNProtocols },
@@ -370,7 +370,7 @@ await t.test("requests are proxied with the caller's identity", async (t) => {
   t.equal(made.headers.get('x-zoo'), 'yes');
   const post = seen.find(({ url }) => url.startsWith(animals));
   t.equal(post?.url, `${animals}?dryRun=&x=y%20z`);
-  t.equal(post?.peer, 'front-proxy', 'with the certificate of a front proxy');
+  t.equal(post?.peer, 'front-proxy', 'the proxy presents its client certificate');
   t.match(post?.headers, { 'x-remote-user': ['admin'], 'x-remote-group': ['system:masters', 'system:authenticated'] });
   for (const name of ['authorization', 'x-remote-extra-a']) t.notOk(post?.headers[name], name);
   const impersonated = {
@@ -381,7 +381,7 @@ await t.test("requests are proxied with the caller's identity", async (t) => {
     },
   };
   await ok(200, 'GET', `${animals}/lion`, impersonated);
-  // The server asks things of its own meanwhile.
+  // The server sends its own discovery requests meanwhile.
   const get = seen.find(({ url }) => url === `${animals}/lion`);
   t.match(get?.headers, { 'x-remote-user': ['jane'], 'x-remote-extra-scopes%2fa': ['all'] });
   t.notOk(get?.headers['impersonate-user']);
@@ -398,7 +398,7 @@ await t.test("requests are proxied with the caller's identity", async (t) => {
     'animals.zoo.example.com is forbidden: User "joe" cannot list resource "animals" in API group "zoo.example.com" in the namespace "default"',
   );
   const asJoe = seen.slice(before).filter(({ headers }) => headers['x-remote-user']?.includes('joe') === true);
-  t.strictSame(asJoe, [], 'authorization is this server’s affair');
+  t.strictSame(asJoe, [], 'an unauthorized request is not proxied');
 });
 
 await t.test('watches and upgrades are proxied as streams', async (t) => {
@@ -471,7 +471,10 @@ await t.test('discovery and OpenAPI include the extension API', async (t) => {
   t.strictSame((await ok(200, 'GET', `/openapi/v3/apis/${group}/v1`)).body, openApiV3);
   const v2 = (await ok(200, 'GET', '/openapi/v2')).body as unknown as typeof openApiV2;
   t.ok(v2.paths[`/apis/${group}/v1/animals`]);
-  t.notOk((v2.paths as Record<string, unknown>)['/apis/apps/v1/x'], 'only of its own group version');
+  t.notOk(
+    (v2.paths as Record<string, unknown>)['/apis/apps/v1/x'],
+    "paths outside the extension's group version are ignored",
+  );
   t.ok(v2.definitions['com.example.zoo.v1.Animal']);
 });
 
@@ -510,7 +513,7 @@ await t.test('a certificate that the caBundle did not sign is rejected', async (
   socket.write(
     `GET ${animals}/lion/feed HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer admin\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n`,
   );
-  t.match(String(await once(socket, 'data')), /^HTTP\/1\.1 50\d /u, 'nor for an upgrade');
+  t.match(String(await once(socket, 'data')), /^HTTP\/1\.1 50\d /u, 'an upgrade is rejected too');
   socket.destroy();
   await ok(200, 'PATCH', path, { body: { spec: { caBundle: null, insecureSkipTLSVerify: true } }, ...merge });
   await eventually(async () => {

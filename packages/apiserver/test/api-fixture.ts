@@ -32,7 +32,7 @@ export interface Answer {
   readonly body: Body;
 }
 
-/** Loosely typed: tests say what they expect. */
+/** Loosely typed, because each test asserts the shape that it expects. */
 export interface Body {
   readonly kind?: string;
   readonly apiVersion?: string;

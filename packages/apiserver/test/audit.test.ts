@@ -1,4 +1,4 @@
-/** The audit log: what is logged of which requests, and when its file is rotated. */
+/** The audit log: policy levels, events and file rotation. */
 import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -22,10 +22,10 @@ rules:
 - {level: RequestResponse, namespaces: [default], verbs: [create, update], omitManagedFields: true}
 - {level: Request, resources: [{group: apps}], omitStages: [ResponseStarted]}
 `;
-const folder = await mkdtemp(join(tmpdir(), 'naru-audit-'));
-t.teardown(async () => await rm(folder, { recursive: true, force: true }));
+const dir = await mkdtemp(join(tmpdir(), 'naru-audit-'));
+t.teardown(async () => await rm(dir, { recursive: true, force: true }));
 
-await t.test('the first rule that matches decides', (t) => {
+await t.test('the first matching rule sets the audit level', (t) => {
   const policy = parseAuditPolicy(policyText);
   const levelOf = (method: string, path: string, name = 'alice'): string =>
     policy.decide(requestInfoOf(method, path, new URLSearchParams()), { name, groups: [] }).level;
@@ -43,19 +43,19 @@ await t.test('the first rule that matches decides', (t) => {
   t.end();
 });
 
-await t.test('the file is rotated, and only its own backups are counted and removed', async (t) => {
+await t.test('the audit log is rotated, and only its own backups are counted and removed', async (t) => {
   const clock = new VirtualClock();
-  const path = join(folder, 'rotated.log');
+  const path = join(dir, 'rotated.log');
   const options = { path, maxAgeDays: 0, maxBackups: 2, maxSizeMegabytes: 1, clock, logger: silentLogger() };
   const filler = 'x'.repeat(700_000);
-  for (const name of ['rotated-2020-01-01T00-00.log', 'rotated-other.log']) await writeFile(join(folder, name), '');
+  for (const name of ['rotated-2020-01-01T00-00.log', 'rotated-other.log']) await writeFile(join(dir, name), '');
   for (let i = 0; i < 5; i++) {
     const log = new AuditLog(options);
     log.write({ i, filler });
     await log[Symbol.asyncDispose]();
     await clock.advance(1000);
   }
-  const files = (await readdir(folder)).filter((name) => name.startsWith('rotated'));
+  const files = (await readdir(dir)).filter((name) => name.startsWith('rotated'));
   t.same(files.toSorted(), [
     'rotated-2020-01-01T00-00.log',
     'rotated-2026-01-01T00-00-03.000.log',
@@ -67,7 +67,7 @@ await t.test('the file is rotated, and only its own backups are counted and remo
 });
 
 await t.test("requests are logged at the policy's level, without Secret data", async (t) => {
-  const path = join(folder, 'audit.log');
+  const path = join(dir, 'audit.log');
   await using store = await startVirtualStore();
   const log = { path, maxAgeDays: 0, maxBackups: 0, maxSizeMegabytes: 0 };
   await using api = await ApiFixture.start(store, { audit: { policy: parseAuditPolicy(policyText), log } });
@@ -110,12 +110,12 @@ await t.test("requests are logged at the policy's level, without Secret data", a
     objectRef: { name: 'none', apiGroup: 'apps' },
     responseStatus: { code: 404 },
   });
-  t.equal(events.length, 3, 'joe may list unseen');
+  t.equal(events.length, 3, 'the request at level None is not logged');
   t.notMatch(await readFile(path, 'utf8'), /hunter2|aHVudGVyMg/u);
 });
 
 await t.test('a write is logged with its outcome, although the client disconnects first', async (t) => {
-  const path = join(folder, 'disconnected.log');
+  const path = join(dir, 'disconnected.log');
   await using store = await startVirtualStore();
   const log = { path, maxAgeDays: 0, maxBackups: 0, maxSizeMegabytes: 0 };
   await using api = await ApiFixture.start(store, { audit: { policy: parseAuditPolicy(policyText), log } });

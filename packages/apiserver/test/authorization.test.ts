@@ -36,17 +36,17 @@ function bootstrapped(): ObservingAuthorizer {
 const user = (name: string, ...groups: string[]): UserInfo => ({ name, groups: [...groups, 'system:authenticated'] });
 
 /** `get pods default/x`, `create apps/deployments default`, `get /healthz` as attributes. */
-function request(who: UserInfo, text: string): AuthorizationAttributes {
-  const [verb = '', what = '', where = ''] = text.split(' ');
-  const isPath = what.startsWith('/');
-  const [left, resource = ''] = isPath ? ['', ''] : what.includes(':') ? what.split(':') : ['', what];
+function request(requester: UserInfo, text: string): AuthorizationAttributes {
+  const [verb = '', target = '', where = ''] = text.split(' ');
+  const isPath = target.startsWith('/');
+  const [left, resource = ''] = isPath ? ['', ''] : target.includes(':') ? target.split(':') : ['', target];
   const [name = '', subresource = ''] = resource.split('/');
   const [namespace = '', objectName = ''] = where.includes('/') ? where.split('/') : [where, ''];
   return {
-    user: who,
+    user: requester,
     verb,
     isResourceRequest: !isPath,
-    path: isPath ? what : '',
+    path: isPath ? target : '',
     group: left ?? '',
     version: 'v1',
     resource: name,
@@ -56,7 +56,7 @@ function request(who: UserInfo, text: string): AuthorizationAttributes {
   };
 }
 
-await t.test('bootstrap roles give each component what it needs and no more', async (t) => {
+await t.test('bootstrap roles give each component only the permissions that it needs', async (t) => {
   const authorizer = bootstrapped();
   const scheduler = user('system:kube-scheduler');
   const manager = user('system:kube-controller-manager');
@@ -97,11 +97,11 @@ await t.test('bootstrap roles give each component what it needs and no more', as
     [anonymous, 'get /healthz', true],
     [anonymous, 'get /api', false],
   ];
-  for (const [who, text, allowed] of cases)
-    t.equal(authorizer.authorize(request(who, text)).decision === 'allow', allowed, `${who.name}: ${text}`);
+  for (const [requester, text, allowed] of cases)
+    t.equal(authorizer.authorize(request(requester, text)).decision === 'allow', allowed, `${requester.name}: ${text}`);
 });
 
-await t.test('bindings take effect in their namespace, and end with their deletion', async (t) => {
+await t.test('a RoleBinding grants access in its namespace until it is deleted', async (t) => {
   const authorizer = bootstrapped();
   const bob = user('bob', 'devs');
   const account = user('system:serviceaccount:ci:robot');
@@ -140,7 +140,7 @@ await t.test('bindings take effect in their namespace, and end with their deleti
   t.equal(authorizer.authorize(request(bob, 'get pods team/x')).reason, '');
 });
 
-await t.test('rules match names, subresources, groups and paths as upstream’s', async (t) => {
+await t.test('RBAC rules match names, subresources, groups and paths as upstream', async (t) => {
   const authorizer = createAuthorizer({ modes: ['RBAC'] });
   const bob = user('bob');
   const rules = [
@@ -174,61 +174,64 @@ await t.test('rules match names, subresources, groups and paths as upstream’s'
     t.equal(authorizer.authorize(request(bob, text)).decision === 'allow', allowed, text);
 });
 
-await t.test('a node reads what its pods refer to, and its own objects', async (t) => {
-  const authorizer = bootstrapped();
-  const n1 = user('system:node:n1', 'system:nodes');
-  const pod = {
-    apiVersion: 'v1',
-    kind: 'Pod',
-    metadata: { name: 'p', namespace: 'ns' },
-    spec: {
-      nodeName: 'n1',
-      serviceAccountName: 'sa',
-      containers: [{ name: 'c', env: [{ name: 'e', valueFrom: { secretKeyRef: { name: 'env', key: 'k' } } }] }],
-      volumes: [
-        { name: 'v', secret: { secretName: 'vol' } },
-        { name: 'p', projected: { sources: [{ configMap: { name: 'kube-root-ca.crt' } }] } },
-        { name: 'd', persistentVolumeClaim: { claimName: 'claim' } },
-      ],
-    },
-  };
-  tell(authorizer, pod);
-  const cases: readonly (readonly [string, boolean])[] = [
-    ['get secrets ns/env', true],
-    ['watch secrets ns/vol', true],
-    ['get configmaps ns/kube-root-ca.crt', true],
-    ['get persistentvolumeclaims ns/claim', true],
-    ['create serviceaccounts/token ns/sa', true],
-    ['get secrets ns/other', false],
-    ['list secrets ns', false],
-    ['get secrets other/env', false],
-    ['update secrets ns/env', false],
-    ['create serviceaccounts/token ns/other', false],
-    ['list pods', false],
-    ['get pods ns/p', true],
-    ['get pods ns/other', false],
-    ['patch pods/status ns/p', true],
-    ['create nodes /n1', true],
-    ['patch nodes/status /n1', true],
-    ['update coordination.k8s.io:leases kube-node-lease/n1', true],
-    ['update coordination.k8s.io:leases kube-node-lease/n2', false],
-    ['update coordination.k8s.io:leases kube-system/n1', false],
-    ['create events ns', true],
-    ['delete namespaces /ns', false],
-  ];
-  for (const [text, allowed] of cases)
-    t.equal(authorizer.authorize(request(n1, text)).decision === 'allow', allowed, text);
-  t.equal(
-    authorizer.authorize(request(n1, 'get secrets ns/other')).reason,
-    "no relationship found between node 'n1' and this object",
-  );
-  const n2 = user('system:node:n2', 'system:nodes');
-  t.equal(authorizer.authorize(request(n2, 'get secrets ns/env')).decision, 'no-opinion');
-  tell(authorizer, pod, 'DELETED');
-  t.equal(authorizer.authorize(request(n1, 'get secrets ns/env')).decision, 'no-opinion', 'the pod is gone');
-});
+await t.test(
+  "the node authorizer allows reads of a node's own objects and of those that its pods reference",
+  async (t) => {
+    const authorizer = bootstrapped();
+    const n1 = user('system:node:n1', 'system:nodes');
+    const pod = {
+      apiVersion: 'v1',
+      kind: 'Pod',
+      metadata: { name: 'p', namespace: 'ns' },
+      spec: {
+        nodeName: 'n1',
+        serviceAccountName: 'sa',
+        containers: [{ name: 'c', env: [{ name: 'e', valueFrom: { secretKeyRef: { name: 'env', key: 'k' } } }] }],
+        volumes: [
+          { name: 'v', secret: { secretName: 'vol' } },
+          { name: 'p', projected: { sources: [{ configMap: { name: 'kube-root-ca.crt' } }] } },
+          { name: 'd', persistentVolumeClaim: { claimName: 'claim' } },
+        ],
+      },
+    };
+    tell(authorizer, pod);
+    const cases: readonly (readonly [string, boolean])[] = [
+      ['get secrets ns/env', true],
+      ['watch secrets ns/vol', true],
+      ['get configmaps ns/kube-root-ca.crt', true],
+      ['get persistentvolumeclaims ns/claim', true],
+      ['create serviceaccounts/token ns/sa', true],
+      ['get secrets ns/other', false],
+      ['list secrets ns', false],
+      ['get secrets other/env', false],
+      ['update secrets ns/env', false],
+      ['create serviceaccounts/token ns/other', false],
+      ['list pods', false],
+      ['get pods ns/p', true],
+      ['get pods ns/other', false],
+      ['patch pods/status ns/p', true],
+      ['create nodes /n1', true],
+      ['patch nodes/status /n1', true],
+      ['update coordination.k8s.io:leases kube-node-lease/n1', true],
+      ['update coordination.k8s.io:leases kube-node-lease/n2', false],
+      ['update coordination.k8s.io:leases kube-system/n1', false],
+      ['create events ns', true],
+      ['delete namespaces /ns', false],
+    ];
+    for (const [text, allowed] of cases)
+      t.equal(authorizer.authorize(request(n1, text)).decision === 'allow', allowed, text);
+    t.equal(
+      authorizer.authorize(request(n1, 'get secrets ns/other')).reason,
+      "no relationship found between node 'n1' and this object",
+    );
+    const n2 = user('system:node:n2', 'system:nodes');
+    t.equal(authorizer.authorize(request(n2, 'get secrets ns/env')).decision, 'no-opinion');
+    tell(authorizer, pod, 'DELETED');
+    t.equal(authorizer.authorize(request(n1, 'get secrets ns/env')).decision, 'no-opinion', 'the pod was deleted');
+  },
+);
 
-await t.test('403 says who cannot do what, and where', async (t) => {
+await t.test('a 403 names the user, verb, resource and namespace', async (t) => {
   const bob = user('bob');
   for (const [text, reason, message] of [
     [
@@ -253,7 +256,7 @@ await t.test('403 says who cannot do what, and where', async (t) => {
   }
 });
 
-await t.test('uncovered rules are what one would gain', async (t) => {
+await t.test('uncoveredRules lists the permissions that a user would gain', async (t) => {
   const owner = [
     { verbs: ['get', 'list'], apiGroups: [''], resources: ['pods'] },
     { verbs: ['*'], nonResourceURLs: ['/healthz*'] },
@@ -277,7 +280,7 @@ await t.test('uncovered rules are what one would gain', async (t) => {
   t.equal(uncoveredRules([{ verbs: ['*'], apiGroups: ['*'], resources: ['*'] }], missing).length, 0);
 });
 
-await t.test('default roles and bindings get back what they lack', async (t) => {
+await t.test('reconciliation restores missing rules and subjects of default roles and bindings', async (t) => {
   const find = (kind: string, name: string): KubeObject => {
     const found = bootstrapObjects().find((each) => each.kind === kind && each.metadata.name === name);
     if (found === undefined) throw new Error(`no ${kind} ${name}`);
@@ -292,7 +295,7 @@ await t.test('default roles and bindings get back what they lack', async (t) => 
   const emptied = reconcile(role, { rules: [own], metadata: { name: role.metadata.name, labels: { mine: 'a' } } });
   if (emptied.type !== 'update') throw new Error(emptied.type);
   const rules = emptied.object['rules'] as PolicyRule[];
-  t.same(rules[0], own, 'what was added stays');
+  t.same(rules[0], own, 'an added rule is kept');
   t.same(uncoveredRules(rules, role.rules), []);
   t.match(emptied.object.metadata, {
     labels: { mine: 'a', 'kubernetes.io/bootstrapping': 'rbac-defaults' },
@@ -310,11 +313,11 @@ await t.test('default roles and bindings get back what they lack', async (t) => 
   });
   t.same(reconcile(binding, { roleRef: { kind: 'ClusterRole', name: 'view' } }), { type: 'recreate' });
   const admin = find('ClusterRole', 'admin');
-  t.same(reconcile(admin, { rules: [own] }), { type: 'none' }, 'the rules of an aggregated role are not ours');
+  t.same(reconcile(admin, { rules: [own] }), { type: 'none' }, 'the rules of an aggregated role are not reconciled');
   t.match(reconcile(admin, { aggregationRule: undefined }), { type: 'update' });
 });
 
-await t.test('bootstrap objects are of known kinds, each once', async (t) => {
+await t.test('bootstrap objects are unique and of known kinds', async (t) => {
   const seen = new Set<string>();
   for (const { apiVersion, kind, metadata } of bootstrapObjects()) {
     const resource = findResourceByKind({ ...parseApiVersion(apiVersion), kind });

@@ -1,4 +1,4 @@
-/** What makes no sense is refused with upstream's code, reason and message; nothing hangs, nothing dies. */
+/** Invalid requests are rejected with upstream's code, reason and message, and never hang or crash the server. */
 import { once } from 'node:events';
 import t from '@naru/testkit/tap';
 import { componentMain, runProgram, settle } from '@naru/testkit';
@@ -12,7 +12,7 @@ const pods = '/api/v1/namespaces/default/pods';
 const deployments = '/apis/apps/v1/namespaces/default/deployments';
 
 interface Case extends RequestOptions {
-  readonly what: string;
+  readonly title: string;
   readonly method?: string;
   readonly path: string;
   readonly code: number;
@@ -52,7 +52,7 @@ const notAllowed = {
 
 const cases: readonly Case[] = [
   {
-    what: 'malformed JSON',
+    title: 'malformed JSON',
     method: 'POST',
     path: configMaps,
     raw: '{"kind":',
@@ -62,7 +62,7 @@ const cases: readonly Case[] = [
       /the object provided is unrecognized \(must be of type ConfigMap\): couldn't get version\/kind; json parse error/u,
   },
   {
-    what: 'a body that is no object',
+    title: 'a body that is not an object',
     method: 'POST',
     path: configMaps,
     raw: '[1]',
@@ -70,10 +70,10 @@ const cases: readonly Case[] = [
     reason: 'BadRequest',
     message: /must be of type ConfigMap/u,
   },
-  { what: 'an empty body', method: 'POST', path: configMaps, raw: ' ', code: 400, reason: 'BadRequest' },
-  { what: 'no body', method: 'POST', path: configMaps, code: 400, reason: 'BadRequest' },
+  { title: 'an empty body', method: 'POST', path: configMaps, raw: ' ', code: 400, reason: 'BadRequest' },
+  { title: 'no body', method: 'POST', path: configMaps, code: 400, reason: 'BadRequest' },
   {
-    what: 'malformed YAML',
+    title: 'malformed YAML',
     method: 'POST',
     path: configMaps,
     raw: 'a: [b',
@@ -83,7 +83,7 @@ const cases: readonly Case[] = [
     message: /error converting YAML to JSON/u,
   },
   {
-    what: 'a YAML bomb',
+    title: 'a YAML bomb',
     method: 'POST',
     path: configMaps,
     type: 'application/yaml',
@@ -92,7 +92,7 @@ const cases: readonly Case[] = [
     reason: 'BadRequest',
   },
   {
-    what: 'malformed protobuf',
+    title: 'malformed protobuf',
     method: 'POST',
     path: configMaps,
     raw: 'k8s\0\xff',
@@ -101,7 +101,7 @@ const cases: readonly Case[] = [
     reason: 'BadRequest',
   },
   {
-    what: 'an unknown media type',
+    title: 'an unknown media type',
     method: 'POST',
     path: configMaps,
     raw: 'x',
@@ -110,7 +110,7 @@ const cases: readonly Case[] = [
     reason: 'UnsupportedMediaType',
   },
   {
-    what: 'a body over 3 MiB',
+    title: 'a body over 3 MiB',
     method: 'POST',
     path: configMaps,
     raw: JSON.stringify(configMap({ data: { a: 'x'.repeat(3 * 1024 * 1024) } })),
@@ -118,7 +118,7 @@ const cases: readonly Case[] = [
     reason: 'RequestEntityTooLarge',
   },
   {
-    what: 'another kind',
+    title: 'another kind',
     method: 'POST',
     path: configMaps,
     body: { apiVersion: 'v1', kind: 'Secret', metadata: { name: 'x' } },
@@ -127,7 +127,7 @@ const cases: readonly Case[] = [
     message: /Secret in version "v1" cannot be handled as a ConfigMap/u,
   },
   {
-    what: 'another version',
+    title: 'another version',
     method: 'POST',
     path: configMaps,
     body: { apiVersion: 'v2', kind: 'ConfigMap', metadata: { name: 'x' } },
@@ -137,7 +137,7 @@ const cases: readonly Case[] = [
       'ConfigMap in version "v2" cannot be handled as a ConfigMap: no kind "ConfigMap" is registered for version "v2" in scheme "pkg/api/legacyscheme/scheme.go:30"',
   },
   {
-    what: 'a kind that is a number',
+    title: 'a kind that is a number',
     method: 'POST',
     path: configMaps,
     body: { apiVersion: 'v1', kind: 7 },
@@ -145,7 +145,7 @@ const cases: readonly Case[] = [
     reason: 'BadRequest',
   },
   {
-    what: 'metadata that is a string',
+    title: 'metadata that is a string',
     method: 'POST',
     path: configMaps,
     body: configMap({ metadata: 'x' }),
@@ -153,7 +153,7 @@ const cases: readonly Case[] = [
     reason: 'BadRequest',
   },
   {
-    what: 'a wrong type',
+    title: 'a wrong type',
     method: 'POST',
     path: configMaps,
     body: configMap({ data: { a: 1 } }),
@@ -163,7 +163,7 @@ const cases: readonly Case[] = [
       'ConfigMap in version "v1" cannot be handled as a ConfigMap: json: cannot unmarshal number into Go struct field ConfigMap.data of type string',
   },
   {
-    what: 'an unknown field, strictly',
+    title: 'an unknown field, strictly',
     method: 'POST',
     path: `${configMaps}?fieldValidation=Strict`,
     body: configMap({ dta: {} }),
@@ -172,7 +172,7 @@ const cases: readonly Case[] = [
     message: 'ConfigMap in version "v1" cannot be handled as a ConfigMap: strict decoding error: unknown field "dta"',
   },
   {
-    what: 'a duplicate field, strictly',
+    title: 'a duplicate field, strictly',
     method: 'POST',
     path: `${configMaps}?fieldValidation=Strict`,
     raw: '{"kind":"ConfigMap","apiVersion":"v1","metadata":{"name":"x","name":"y"}}',
@@ -181,7 +181,7 @@ const cases: readonly Case[] = [
     message: /duplicate field "metadata.name"/u,
   },
   {
-    what: 'a fieldValidation that there is not',
+    title: 'an unknown fieldValidation',
     method: 'POST',
     path: `${configMaps}?fieldValidation=Never`,
     body: configMap({}),
@@ -189,7 +189,7 @@ const cases: readonly Case[] = [
     reason: 'Invalid',
   },
   {
-    what: 'a dryRun that there is not',
+    title: 'an unknown dryRun',
     method: 'POST',
     path: `${configMaps}?dryRun=Some`,
     body: configMap({}),
@@ -198,7 +198,7 @@ const cases: readonly Case[] = [
     message: /Unsupported value: \["Some"\]/u,
   },
   {
-    what: 'no name',
+    title: 'no name',
     method: 'POST',
     path: configMaps,
     body: configMap({ metadata: {} }),
@@ -208,7 +208,7 @@ const cases: readonly Case[] = [
     field: 'metadata.name',
   },
   {
-    what: 'a name that is no DNS subdomain',
+    title: 'a name that is not a DNS subdomain',
     method: 'POST',
     path: configMaps,
     body: configMap({ metadata: { name: 'Not_A_Name' } }),
@@ -219,7 +219,7 @@ const cases: readonly Case[] = [
       /^ConfigMap "Not_A_Name" is invalid: metadata.name: Invalid value: "Not_A_Name": a lowercase RFC 1123 subdomain must consist of/u,
   },
   {
-    what: 'a bad label',
+    title: 'a bad label',
     method: 'POST',
     path: configMaps,
     body: configMap({ metadata: { name: 'x', labels: { 'a b': 'c' } } }),
@@ -228,7 +228,7 @@ const cases: readonly Case[] = [
     field: 'metadata.labels',
   },
   {
-    what: 'a bad label value',
+    title: 'a bad label value',
     method: 'POST',
     path: configMaps,
     body: configMap({ metadata: { name: 'x', labels: { a: 'c d' } } }),
@@ -237,7 +237,7 @@ const cases: readonly Case[] = [
     field: 'metadata.labels',
   },
   {
-    what: 'a bad finalizer',
+    title: 'a bad finalizer',
     method: 'POST',
     path: configMaps,
     body: configMap({ metadata: { name: 'x', finalizers: ['x'] } }),
@@ -246,7 +246,7 @@ const cases: readonly Case[] = [
     field: 'metadata.finalizers[0]',
   },
   {
-    what: 'another namespace than the path’s',
+    title: 'another namespace than the path’s',
     method: 'POST',
     path: configMaps,
     body: configMap({ metadata: { name: 'x', namespace: 'other' } }),
@@ -255,7 +255,7 @@ const cases: readonly Case[] = [
     message: 'the namespace of the provided object does not match the namespace sent on the request',
   },
   {
-    what: 'another name than the path’s',
+    title: 'another name than the path’s',
     method: 'PUT',
     path: `${configMaps}/y`,
     body: configMap({}),
@@ -264,7 +264,7 @@ const cases: readonly Case[] = [
     message: 'the name of the object (x) does not match the name on the URL (y)',
   },
   {
-    what: 'an update of nothing',
+    title: 'an update of a missing object',
     method: 'PUT',
     path: `${configMaps}/x`,
     body: configMap({}),
@@ -273,7 +273,7 @@ const cases: readonly Case[] = [
     message: 'configmaps "x" not found',
   },
   {
-    what: 'a patch of nothing',
+    title: 'a patch of a missing object',
     method: 'PATCH',
     path: `${configMaps}/x`,
     body: {},
@@ -282,7 +282,7 @@ const cases: readonly Case[] = [
     reason: 'NotFound',
   },
   {
-    what: 'a malformed patch',
+    title: 'a malformed patch',
     method: 'PATCH',
     path: `${configMaps}/kube-root`,
     raw: '{',
@@ -291,7 +291,7 @@ const cases: readonly Case[] = [
     reason: 'BadRequest',
   },
   {
-    what: 'a patch of an unknown form',
+    title: 'an unknown patch type',
     method: 'PATCH',
     path: `${configMaps}/x`,
     body: {},
@@ -302,7 +302,7 @@ const cases: readonly Case[] = [
       /accepted media types include: application\/json-patch\+json, application\/merge-patch\+json, application\/strategic-merge-patch\+json/u,
   },
   {
-    what: 'a missing required field',
+    title: 'a missing required field',
     method: 'POST',
     path: pods,
     body: { kind: 'Pod', apiVersion: 'v1', metadata: { name: 'p' }, spec: { containers: [] } },
@@ -311,7 +311,7 @@ const cases: readonly Case[] = [
     field: 'spec.containers',
   },
   {
-    what: 'a container without a name',
+    title: 'a container without a name',
     method: 'POST',
     path: pods,
     body: { kind: 'Pod', apiVersion: 'v1', metadata: { name: 'p' }, spec: { containers: [{ image: 'x' }] } },
@@ -320,7 +320,7 @@ const cases: readonly Case[] = [
     field: 'spec.containers[0].name',
   },
   {
-    what: 'a deployment whose selector does not match',
+    title: 'a deployment whose selector does not match',
     method: 'POST',
     path: deployments,
     body: deployment({ selector: { matchLabels: { a: 'c' } } }),
@@ -328,7 +328,7 @@ const cases: readonly Case[] = [
     reason: 'Invalid',
   },
   {
-    what: 'replicas that are a string',
+    title: 'replicas that are a string',
     method: 'POST',
     path: deployments,
     body: deployment({ replicas: '3' }),
@@ -337,7 +337,7 @@ const cases: readonly Case[] = [
     message: /cannot unmarshal string into Go struct field DeploymentSpec.spec.replicas of type int32/u,
   },
   {
-    what: 'negative replicas',
+    title: 'negative replicas',
     method: 'POST',
     path: deployments,
     body: deployment({ replicas: -1 }),
@@ -345,46 +345,46 @@ const cases: readonly Case[] = [
     reason: 'Invalid',
     field: 'spec.replicas',
   },
-  { what: 'a bad label selector', path: `${configMaps}?labelSelector=a+in+b`, code: 400, reason: 'BadRequest' },
+  { title: 'a bad label selector', path: `${configMaps}?labelSelector=a+in+b`, code: 400, reason: 'BadRequest' },
   {
-    what: 'a bad field selector',
+    title: 'a bad field selector',
     path: `${configMaps}?fieldSelector=nonsense`,
     code: 400,
     reason: 'BadRequest',
     message: /can't understand 'nonsense'/u,
   },
   {
-    what: 'a field that cannot be selected by',
+    title: 'an unsupported field selector',
     path: `${configMaps}?fieldSelector=data.x%3Dy`,
     code: 400,
     reason: 'BadRequest',
     message: /^"data.x" is not a known field selector/u,
   },
-  { what: 'a bad limit', path: `${configMaps}?limit=many`, code: 400, reason: 'BadRequest' },
-  { what: 'a bad continue token', path: `${configMaps}?continue=zzz`, code: 400, reason: 'BadRequest' },
-  { what: 'a bad resourceVersion', path: `${configMaps}?resourceVersion=abc`, code: 400, reason: 'BadRequest' },
+  { title: 'a bad limit', path: `${configMaps}?limit=many`, code: 400, reason: 'BadRequest' },
+  { title: 'a bad continue token', path: `${configMaps}?continue=zzz`, code: 400, reason: 'BadRequest' },
+  { title: 'a bad resourceVersion', path: `${configMaps}?resourceVersion=abc`, code: 400, reason: 'BadRequest' },
   {
-    what: 'a resourceVersion of the future',
+    title: 'a resourceVersion of the future',
     path: `${configMaps}?resourceVersion=999999999`,
     code: 504,
     reason: 'Timeout',
     message: /Too large resource version: 999999999/u,
   },
   {
-    what: 'a match without a resourceVersion',
+    title: 'a match without a resourceVersion',
     path: `${configMaps}?resourceVersionMatch=Exact`,
     code: 422,
     reason: 'Invalid',
     message: /resourceVersionMatch is forbidden unless resourceVersion is provided/u,
   },
   {
-    what: 'a match that there is not',
+    title: 'an unknown resourceVersionMatch',
     path: `${configMaps}?resourceVersion=1&resourceVersionMatch=Best`,
     code: 422,
     reason: 'Invalid',
   },
   {
-    what: 'both propagation options',
+    title: 'both propagation options',
     method: 'DELETE',
     path: `${configMaps}/x`,
     body: { orphanDependents: true, propagationPolicy: 'Orphan' },
@@ -392,38 +392,38 @@ const cases: readonly Case[] = [
     reason: 'Invalid',
   },
   {
-    what: 'a propagation policy that there is not',
+    title: 'an unknown propagation policy',
     method: 'DELETE',
     path: `${configMaps}/x?propagationPolicy=Sideways`,
     code: 422,
     reason: 'Invalid',
   },
-  { what: 'an unknown kind', path: '/api/v1/namespaces/default/widgets', ...notFound },
-  { what: 'an unknown version', path: '/api/v9/pods', ...notFound },
-  { what: 'an unknown group', path: '/apis/example.com/v1/widgets', ...notFound },
-  { what: 'an unknown version of a group', path: '/apis/apps/v9', ...notFound },
-  { what: 'an unknown subresource', path: `${pods}/x/nonsense`, ...notFound },
-  { what: 'a namespace for a cluster-wide kind', path: '/api/v1/namespaces/default/nodes', ...notFound },
+  { title: 'an unknown kind', path: '/api/v1/namespaces/default/widgets', ...notFound },
+  { title: 'an unknown version', path: '/api/v9/pods', ...notFound },
+  { title: 'an unknown group', path: '/apis/example.com/v1/widgets', ...notFound },
+  { title: 'an unknown version of a group', path: '/apis/apps/v9', ...notFound },
+  { title: 'an unknown subresource', path: `${pods}/x/nonsense`, ...notFound },
+  { title: 'a namespace for a cluster-wide kind', path: '/api/v1/namespaces/default/nodes', ...notFound },
   {
-    what: 'a verb that a kind does not know',
+    title: 'an unsupported verb',
     method: 'POST',
     path: `${configMaps}/x`,
     body: configMap({}),
     ...notAllowed,
   },
-  { what: 'PUT on a collection', method: 'PUT', path: configMaps, body: configMap({}), ...notAllowed },
-  { what: 'GET of a review', path: '/apis/authorization.k8s.io/v1/subjectaccessreviews', ...notAllowed },
+  { title: 'PUT on a collection', method: 'PUT', path: configMaps, body: configMap({}), ...notAllowed },
+  { title: 'GET of a review', path: '/apis/authorization.k8s.io/v1/subjectaccessreviews', ...notAllowed },
   {
-    what: 'an answer that nobody can give',
+    title: 'an unsupported Accept type',
     path: configMaps,
     headers: { accept: 'image/png' },
     code: 406,
     reason: 'NotAcceptable',
   },
-  { what: 'no credentials', path: configMaps, token: '', code: 401, reason: 'Unauthorized', message: 'Unauthorized' },
-  { what: 'unknown credentials', path: configMaps, token: 'nobody', code: 401, reason: 'Unauthorized' },
+  { title: 'no credentials', path: configMaps, token: '', code: 401, reason: 'Unauthorized', message: 'Unauthorized' },
+  { title: 'unknown credentials', path: configMaps, token: 'nobody', code: 401, reason: 'Unauthorized' },
   {
-    what: 'a user who may not',
+    title: 'an unauthorized user',
     path: configMaps,
     token: 'joe',
     code: 403,
@@ -432,14 +432,14 @@ const cases: readonly Case[] = [
       'configmaps is forbidden: User "joe" cannot list resource "configmaps" in API group "" in the namespace "default"',
   },
   {
-    what: 'a scale below zero',
+    title: 'a scale below zero',
     method: 'PUT',
     path: `${deployments}/nothing/scale`,
     body: { spec: { replicas: 1 } },
     code: 404,
     reason: 'NotFound',
   },
-  { what: 'a bad escape in the path', path: '/api/v1/namespaces/%zz/pods', code: 400, reason: 'BadRequest' },
+  { title: 'a bad escape in the path', path: '/api/v1/namespaces/%zz/pods', code: 400, reason: 'BadRequest' },
 ];
 
 function bomb(): string {
@@ -452,11 +452,11 @@ function bomb(): string {
 }
 
 await t.test('every rejection is a Status', async (t) => {
-  for (const { what, method = 'GET', path, code, reason, message, field, ...options } of cases) {
+  for (const { title, method = 'GET', path, code, reason, message, field, ...options } of cases) {
     const pending = api.request(method, path, options);
     if (code === 504) await store.clock.advance(3000);
     const answer = await pending;
-    t.equal(answer.status, code, `${what}: ${answer.text.slice(0, 300)}`);
+    t.equal(answer.status, code, `${title}: ${answer.text.slice(0, 300)}`);
     t.match(
       answer.body,
       {
@@ -468,13 +468,13 @@ await t.test('every rejection is a Status', async (t) => {
         ...(reason === undefined ? {} : { reason }),
         ...(message === undefined ? {} : { message }),
       },
-      what,
+      title,
     );
     if (field !== undefined) {
       const causes = answer.body.details?.['causes'] as { field?: string }[] | undefined;
       t.ok(
         causes?.some((each) => each.field === field),
-        `${what}: a cause names ${field}`,
+        `${title}: a cause names ${field}`,
       );
     }
     t.notMatch(answer.text, /node_modules|\.ts:\d+/u, 'no stack trace');

@@ -57,7 +57,7 @@ await t.test('a CRD whose estimated rule cost exceeds the budget is rejected', a
     large.body.message,
     containing(`rule: Forbidden: estimated rule cost exceeds budget by factor of 2.8x ${advice}`),
   );
-  t.notMatch(large.body.message, 'contributed', 'one such rule is not too much for all');
+  t.notMatch(large.body.message, 'contributed', "one such rule does not exceed the schema's total budget");
   const bounded = await api.request('POST', definitions, {
     body: definition('as', { maxItems: 100, ...rule(eachPair) }),
   });

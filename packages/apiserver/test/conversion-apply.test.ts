@@ -1,4 +1,4 @@
-/** Server-side apply across versions that a webhook converts: what is owned is owned in the version in which it was set. */
+/** Server-side apply across versions that a webhook converts. A field is owned in the version in which it was set. */
 import t from '@naru/testkit/tap';
 import { settle } from '@naru/testkit';
 import { ApiFixture, startStore, type Answer } from './api-fixture.ts';
@@ -106,11 +106,11 @@ await t.test('a field dropped from an apply stays if a manager in another versio
   await apply('one', 'v1', 'c', { hostPort: 'h:1', color: 'red' });
   await apply('two', 'v2', 'c', { host: 'h', port: '1' });
   const less = await apply('one', 'v1', 'c');
-  t.strictSame(less.body['spec'], { hostPort: 'h:1' }, 'all that two owns is there, red is gone');
+  t.strictSame(less.body['spec'], { hostPort: 'h:1' }, "the other manager's fields stay, and color is removed");
   t.strictSame(owners(less), { 'two v2': ['f:host', 'f:port'] });
   t.strictSame((await apply('two', 'v2', 'c', { host: 'h' })).body['spec'], { host: 'h' });
   const none = await apply('two', 'v2', 'c');
-  t.strictSame(none.body['spec'], {}, 'what nobody owns goes');
+  t.strictSame(none.body['spec'], {}, 'unowned fields are removed');
 });
 
 await t.test('a manager that changes version keeps its fields', async (t) => {
@@ -119,15 +119,11 @@ await t.test('a manager that changes version keeps its fields', async (t) => {
   t.strictSame(moved.body['spec'], { host: 'h', port: '1' });
   t.strictSame(owners(moved), { 'one v2': ['f:host', 'f:port'] });
   const back = await apply('one', 'v1', 'd', { color: 'blue' });
-  t.strictSame(
-    back.body['spec'],
-    { color: 'blue' },
-    'what it does not say in the old version is gone by its new names',
-  );
+  t.strictSame(back.body['spec'], { color: 'blue' }, 'fields owned under their v2 names are removed by an apply in v1');
   t.strictSame(owners(back), { 'one v1': ['f:color'] });
 });
 
-await t.test('no object is converted without what its version needs', async (t) => {
+await t.test('the conversion webhook is never sent a partial object', async (t) => {
   await apply('one', 'v1', 'f', { hostPort: 'h:1', color: 'red' });
   await apply('two', 'v1', 'f', { hostPort: 'h:1' });
   hook.respond = (request) =>
@@ -152,6 +148,6 @@ await t.test('managed fields that cannot be converted are dropped', async (t) =>
     body: { spec: { color: 'green' } },
     type: 'application/merge-patch+json',
   });
-  t.match(updated, { status: 200, body: { spec: { color: 'green' } } }, 'an update is not in the way of a webhook');
+  t.match(updated, { status: 200, body: { spec: { color: 'green' } } }, 'an update succeeds although conversion fails');
   t.equal(updated.body.metadata['managedFields'], undefined);
 });

@@ -17,7 +17,7 @@ export interface ConversionRequest {
   readonly objects: Gadget[];
 }
 
-/** What admission webhooks are asked. */
+/** The request of an AdmissionReview. */
 export interface Admission {
   readonly object: Gadget;
   readonly oldObject: Gadget | null;
@@ -46,7 +46,7 @@ export const convertAll: Respond = ({ objects, desiredAPIVersion }) => ({
 
 /** A webhook that converts (and admits, below `/admit`), with a certificate of its own. */
 export class ConversionHook implements AsyncDisposable {
-  /** What it answers reviews of conversion with. */
+  /** Produces the response to each ConversionReview. */
   respond = convertAll;
   readonly asked: ConversionRequest[] = [];
   readonly admitted: Admission[] = [];

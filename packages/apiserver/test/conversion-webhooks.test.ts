@@ -142,7 +142,7 @@ await t.test('objects are written and read in any version, and stored in one', a
   await ok(200, 'GET', path('v2'));
   asked.length = 0;
   const made = await ok(201, 'POST', path('v1'), { body: gadget('v1', 'a', { hostPort: 'one:1' }) });
-  t.equal(asked.length, 0, 'what is stored as it is served is not converted');
+  t.equal(asked.length, 0, 'the storage version needs no conversion');
   const read = await ok(200, 'GET', path('v2', 'a'));
   t.match(read.body, { apiVersion: 'example.com/v2', spec: { host: 'one', port: '1' } });
   t.strictSame(read.body.metadata, made.body.metadata);
@@ -192,8 +192,8 @@ await t.test('lists, tables, selectors and pages use the requested version', asy
     list.body.items?.map(({ apiVersion, spec }) => [apiVersion, spec?.['port']]),
     [['example.com/v2', '12'], ...['1', '2', '3', '4'].map((port) => ['example.com/v2', port])],
   );
-  t.equal(asked.length, 1, 'in one review');
-  t.equal(asked[0]?.objects.length, 4, 'without the one that was read before');
+  t.equal(asked.length, 1, 'the list is converted in one review');
+  t.equal(asked[0]?.objects.length, 4, 'the cached object is not converted again');
   const names = (body: Body): unknown => body.items?.map(({ metadata }) => metadata.name);
   const odd = await ok(200, 'GET', `${path('v2')}?fieldSelector=spec.host%3Dodd&limit=1`);
   t.strictSame(names(odd.body), ['l1']);
@@ -274,7 +274,7 @@ await t.test('admission for one version sees other versions converted to it', as
   ]);
   const made = await ok(201, 'POST', path('v2'), { body: gadget('v2', 'seen', { host: 'x', port: '7' }) });
   t.match(made.body, { apiVersion: 'example.com/v2', spec: { host: 'admitted', port: '1' } });
-  t.equal(admitted.length, 2, 'but for the one that wants its version exactly');
+  t.equal(admitted.length, 2, 'the webhook with matchPolicy Exact is not called');
   t.match(admitted[0], {
     kind: { version: 'v1', kind: 'Gadget' },
     resource: { version: 'v1' },
@@ -353,7 +353,11 @@ await t.test("invalid webhook responses fail with upstream's messages", async (t
     metadata: { ...object.metadata, generation: 99, labels: { by: 'hook' } },
   }));
   const labelled = await ok(200, 'GET', path('v2', 'labelled'));
-  t.match(labelled.body.metadata, { generation: 1, labels: { by: 'hook' } }, 'labels may change, nothing else');
+  t.match(
+    labelled.body.metadata,
+    { generation: 1, labels: { by: 'hook' } },
+    'a webhook can change labels, but not the generation',
+  );
   t.equal(((await ok(200, 'GET', `${path('v2')}?labelSelector=by%3Dhook`)).body.items ?? []).length, 1);
   hook.respond = () => ({ result: { status: 'Failed', message: 'not today' } });
   const create = await api.request('POST', path('v2'), { body: gadget('v2', 'no', { host: 'x', port: '1' }) });
@@ -383,9 +387,9 @@ await t.test('the storage version can change, and become the only served version
   asked.length = 0;
   const before = (await ok(200, 'GET', path('v2', 'l1'))).body;
   const after = (await ok(200, 'PUT', path('v2', 'l1'), { body: before })).body;
-  t.not(after.metadata.resourceVersion, before.metadata.resourceVersion, 'a write of the same migrates it');
+  t.not(after.metadata.resourceVersion, before.metadata.resourceVersion, 'a no-op update migrates the object');
   const again = (await ok(200, 'PUT', path('v2', 'l1'), { body: after })).body;
-  t.equal(again.metadata.resourceVersion, after.metadata.resourceVersion, 'once');
+  t.equal(again.metadata.resourceVersion, after.metadata.resourceVersion, 'a second no-op update is not written');
   await change({
     versions: [
       { ...v1, storage: false, served: false },
@@ -397,7 +401,7 @@ await t.test('the storage version can change, and become the only served version
   t.match(
     (await ok(200, 'GET', path('v2', 'l2'))).body.spec,
     { host: 'even' },
-    'what is stored in a version that is not served',
+    'an object stored in an unserved version is readable',
   );
   await change({
     versions: [

@@ -6,7 +6,7 @@ import { ApiFixture, startVirtualStore, type Answer } from './api-fixture.ts';
 const leases = '/apis/coordination.k8s.io/v1/namespaces/default/leases';
 const rbac = '/apis/rbac.authorization.k8s.io/v1/namespaces/default';
 
-await t.test('create-on-update', async (t) => {
+await t.test('an update of a missing object creates it, for resources that allow this', async (t) => {
   await using store = await startVirtualStore();
   await using api = await ApiFixture.start(store);
   const rules = [{ apiGroups: ['coordination.k8s.io'], resources: ['leases'], verbs: ['list', 'update', 'patch'] }];

@@ -1,4 +1,4 @@
-/** Server-side apply of custom resources, whose schema says what is owned as a whole and what by its parts; in several versions. */
+/** Server-side apply of custom resources: atomic and granular fields, several versions, and schema changes. */
 import t, { type Test } from '@naru/testkit/tap';
 import { settle } from '@naru/testkit';
 import { ApiFixture, startVirtualStore, type Answer } from './api-fixture.ts';
@@ -62,7 +62,7 @@ const entriesOf = (answer: Answer): readonly Entry[] => (answer.body.metadata['m
 const ownedBy = (answer: Answer, manager: string): unknown =>
   entriesOf(answer).find((each) => each.manager === manager)?.fieldsV1['f:spec'];
 
-await t.test('custom resources', async (t) => {
+await t.test('server-side apply follows the schemas of custom resources', async (t) => {
   await using store = await startVirtualStore();
   await using api = await ApiFixture.start(store);
   const apply = async (path: string, body: unknown, query = 'fieldManager=m'): Promise<Answer> =>
@@ -78,7 +78,7 @@ await t.test('custom resources', async (t) => {
   await api.request('POST', definitions, { body: definitionOf('crews', 'Crew', { v1: specOf(fields) }) });
 
   const suites: Readonly<Record<string, (t: Test) => Promise<void>>> = {
-    'are owned as their schema says': async (t) => {
+    'fields are atomic or granular as the schema declares': async (t) => {
       const spec = {
         ports: [{ port: 80, name: 'a' }],
         tags: ['x'],
@@ -106,9 +106,9 @@ await t.test('custom resources', async (t) => {
           'f:data': { '.': {}, 'f:a': {} },
         },
       });
-      t.strictSame((await applyCrew('all', spec)).body, created.body, 'applying twice is applying once');
+      t.strictSame((await applyCrew('all', spec)).body, created.body, 'apply is idempotent');
     },
-    'lists are merged by key, and what is not applied any more goes': async (t) => {
+    'lists are merged by key, and items that are no longer applied are removed': async (t) => {
       await applyCrew('list', { ports: [{ port: 1, name: 'a' }, { port: 2 }], tags: ['a', 'b'] });
       const both = await applyCrew(
         'list',
@@ -130,12 +130,12 @@ await t.test('custom resources', async (t) => {
           ['1/TCP', '1/UDP', '3/TCP'],
           ['b', 'c'],
         ],
-        'what another applies stays',
+        "another manager's items are kept",
       );
       const spec = fewer.body['spec'] as { ports: { port: number; protocol: string; name?: string }[] };
       t.equal(spec.ports.find((each) => each.port === 1 && each.protocol === 'TCP')?.name, undefined);
     },
-    'conflicts are of parts or of the whole': async (t) => {
+    'conflicts are reported for granular fields and for whole atomic values': async (t) => {
       await applyCrew('fight', { limits: { a: '1' }, whole: ['a'], ports: [{ port: 1, name: 'a' }] });
       const refused = await applyCrew(
         'fight',
@@ -154,7 +154,7 @@ await t.test('custom resources', async (t) => {
       t.notOk((forced.body['spec'] as { limits: object }).limits.hasOwnProperty('a'));
       t.notMatch(ownedBy(forced, 'm'), { 'f:limits': {} });
     },
-    'what the schema does not declare is refused': async (t) => {
+    'applying an undeclared field is rejected': async (t) => {
       for (const [spec, problem] of [
         [{ more: 1 }, '.spec.more: field not declared in schema'],
         [{ tags: 'a' }, '.spec.tags: expected list, got "a"'],
@@ -172,7 +172,7 @@ await t.test('custom resources', async (t) => {
       }
       t.equal((await api.request('GET', `${crews}/bad`)).status, 404);
     },
-    'updates own containers, the status has entries of its own': async (t) => {
+    'an update owns the lists and maps that it creates, and status has its own entries': async (t) => {
       const created = await api.request('POST', `${crews}?fieldManager=u`, { body: crew('made', { tags: ['a'] }) });
       t.strictSame(ownedBy(created, 'u'), { '.': {}, 'f:tags': { '.': {}, 'v:"a"': {} } });
       const body = { ...crew('made', {}), status: { phase: 'Up' } };
@@ -183,7 +183,7 @@ await t.test('custom resources', async (t) => {
         { operation: 'Apply', subresource: 'status', fieldsV1: { 'f:status': { 'f:phase': {} } } },
       );
     },
-    'entries keep their version': async (t) => {
+    'managedFields entries keep their API version': async (t) => {
       const spec = specOf({ a: string, b: string, c: string });
       await api.request('POST', definitions, { body: definitionOf('ships', 'Ship', { v1: spec, v2: spec }) });
       const applyShip = async (version: string, own: object, query?: string): Promise<Answer> =>
@@ -206,17 +206,17 @@ await t.test('custom resources', async (t) => {
         body: { message: 'Apply failed with 1 conflict: conflict with "m": .spec.a' },
       });
       const moved = await applyShip('v2', { a: '1' });
-      t.strictSame(moved.body['spec'], { a: '1', c: '1' }, 'what was applied in another version goes');
+      t.strictSame(moved.body['spec'], { a: '1', c: '1' }, 'a field applied in another version is removed');
       t.equal(entriesOf(moved).find((each) => each.manager === 'm')?.apiVersion, 'e.io/v2');
       const updated = await api.request('PATCH', '/apis/e.io/v1/namespaces/default/ships/s?fieldManager=u', {
         body: { spec: { a: '3' } },
         type: 'application/merge-patch+json',
       });
-      t.equal(ownedBy(updated, 'm'), undefined, 'an update in one version takes from an entry of another');
+      t.equal(ownedBy(updated, 'm'), undefined, 'an update takes ownership from an entry in another version');
       t.match(ownedBy(updated, 'u'), { 'f:a': {} });
       t.match(ownedBy(updated, 'n'), { 'f:c': {} });
     },
-    'built-in kinds in two versions': async (t) => {
+    'ownership is tracked across the versions of a built-in kind': async (t) => {
       const at = (version: string): string =>
         `/apis/autoscaling/${version}/namespaces/default/horizontalpodautoscalers/h`;
       const target = { apiVersion: 'apps/v1', kind: 'Deployment', name: 'd' };
@@ -248,9 +248,9 @@ await t.test('custom resources', async (t) => {
       );
       t.notMatch(ownedBy(second, 'm'), { 'f:targetCPUUtilizationPercentage': {} });
     },
-    'schemas change from parts to a whole and back': async (t) => {
+    'ownership follows a schema change between granular and atomic': async (t) => {
       await api.request('POST', definitions, { body: definitionOf('fleets', 'Fleet', { v1: specOf({}) }) });
-      /** Makes the schema another, and waits until it is the one that counts. */
+      /** Replaces the schema, and waits until it takes effect. */
       const change = async (properties: object): Promise<void> => {
         const body = definitionOf('fleets', 'Fleet', { v1: specOf(properties) });
         await api.request('PATCH', `${definitions}/fleets.e.io`, { body, type: 'application/merge-patch+json' });
@@ -292,7 +292,7 @@ await t.test('custom resources', async (t) => {
         body: { spec: { struct: { numeric: 1 } } },
         type: 'application/merge-patch+json',
       });
-      t.strictSame(ownedBy(updated, 'one'), { 'f:map': {} }, 'an update knows the new schema, too');
+      t.strictSame(ownedBy(updated, 'one'), { 'f:map': {} }, 'an update also uses the new schema');
       t.strictSame(ownedBy(updated, 'u'), { 'f:struct': {} });
 
       await applyFleet('to-granular', 'one', { struct: { numeric: 1, string: 'a' } });
@@ -303,13 +303,13 @@ await t.test('custom resources', async (t) => {
       t.strictSame(
         [ownedBy(parts, 'one'), ownedBy(parts, 'two')],
         [{ 'f:struct': {} }, { 'f:struct': { 'f:string': {} } }],
-        'who owned the whole owns nothing that is in it',
+        'the owner of a formerly atomic struct owns none of its fields',
       );
       const again = await applyFleet('to-granular', 'one', { struct: { numeric: 1 } });
       t.strictSame(ownedBy(again, 'one'), { 'f:struct': { 'f:numeric': {} } });
       t.match(again.body['spec'], { struct: { numeric: 1, string: 'b' } });
     },
-    'keys of lists become more': async (t) => {
+    'ownership survives a new key field in an associative list': async (t) => {
       const items = (id: object): object => ({
         type: 'object',
         required: ['name'],
@@ -373,7 +373,7 @@ await t.test('custom resources', async (t) => {
       });
       t.strictSame(owned(promoted), ['k:{"id":1,"name":"a"}', 'k:{"id":2,"name":"a"}']);
     },
-    'kubectl takes over what it applied on the client': async (t) => {
+    'kubectl migrates fields from client-side apply without conflicts': async (t) => {
       const path = '/api/v1/namespaces/default/configmaps/csa';
       const base = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'csa' } };
       const key = 'kubectl.kubernetes.io/last-applied-configuration';
@@ -389,7 +389,7 @@ await t.test('custom resources', async (t) => {
       t.equal(
         JSON.stringify(taken.body.metadata['annotations'] ?? {}).includes(String.raw`\"a\":\"2\"`),
         true,
-        'the annotation follows',
+        'the last-applied annotation is updated',
       );
     },
   };

@@ -1,4 +1,4 @@
-/** CustomResourceDefinitions and what they define, over HTTP and with real kubectl. */
+/** CRDs and their custom resources, over HTTP and with real kubectl. */
 import assert from 'node:assert';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -92,7 +92,7 @@ await t.test('custom resources are served like built-in ones', async (t) => {
   await using store = await startVirtualStore();
   await using api = await ApiFixture.start(store);
   await using other = await ApiFixture.start(store);
-  t.equal((await api.request('GET', widgets)).status, 404, 'nothing is there before');
+  t.equal((await api.request('GET', widgets)).status, 404, 'the resource is not served before its CRD exists');
   t.equal((await api.request('POST', definitions, { body: definition() })).status, 201);
 
   await t.test('every server serves a new CRD', async (t) => {
@@ -135,7 +135,7 @@ await t.test('custom resources are served like built-in ones', async (t) => {
     t.match(strict.body.message, containing('strict decoding error: unknown field "spec.bogus"'));
   });
 
-  await t.test('patches, status and scale', async (t) => {
+  await t.test('custom resources support patches, status and scale', async (t) => {
     const patch = async (path: string, body: unknown, type = 'merge-patch'): Promise<Answer> =>
       await api.request('PATCH', path, { body, type: `application/${type}+json` });
     t.match((await patch(`${widgets}/a`, { spec: { size: 4 } })).body, { metadata: { generation: 2 } });
@@ -152,7 +152,7 @@ await t.test('custom resources are served like built-in ones', async (t) => {
     t.match((await api.request('GET', `${widgets}/a`)).body.spec, { replicas: 7 });
   });
 
-  await t.test('tables, selectors and watches', async (t) => {
+  await t.test('custom resources support tables, field selectors and watches', async (t) => {
     await api.request('POST', widgets, { body: widget('b', { size: 1, color: 'blue' }) });
     const table = await api.request('GET', `${widgets}?fieldSelector=spec.color%3Dblue`, {
       headers: { accept: 'application/json;as=Table;v=v1;g=meta.k8s.io' },
@@ -169,7 +169,7 @@ await t.test('custom resources are served like built-in ones', async (t) => {
     t.strictSame(seen, ['ADDED a', 'ADDED b', 'DELETED b']);
   });
 
-  await t.test('discovery and OpenAPI list them', async (t) => {
+  await t.test('discovery and OpenAPI list custom resources', async (t) => {
     t.match((await api.request('GET', '/apis/example.com/v1')).body['resources'], [
       { name: 'widgets', singularName: 'widget', kind: 'Widget', shortNames: ['wd'], categories: ['all'] },
       { name: 'widgets/status' },
@@ -245,7 +245,7 @@ await t.test('custom resources are served like built-in ones', async (t) => {
     t.equal((await api.request('GET', widgets)).status, 404);
   });
 
-  await t.test('definitions are validated', async (t) => {
+  await t.test('an invalid CRD is rejected', async (t) => {
     const refused = async (body: object): Promise<string> => {
       const answer = await api.request('POST', definitions, { body });
       t.equal(answer.status, 422, answer.text);
@@ -312,7 +312,7 @@ await t.test('custom resources are served like built-in ones', async (t) => {
     t.equal((await api.request('POST', `${widgets}?dryRun=All`, { body: widget('new', { size: 9 }) })).status, 422);
     const patch = async (spec: object): Promise<Answer> =>
       await api.request('PATCH', `${widgets}/old`, { body: { spec }, type: 'application/merge-patch+json' });
-    t.equal((await patch({ replicas: 2 })).status, 200, 'its size was no better before');
+    t.equal((await patch({ replicas: 2 })).status, 200, 'the invalid size is unchanged');
     t.match(
       (await patch({ size: 8 })).body.message,
       containing('spec.size: Invalid value: 8: spec.size in body should be less than or equal to 5'),

@@ -132,7 +132,7 @@ await t.test('validating webhooks get an AdmissionReview, and their response dec
   await removeAll('validatingwebhookconfigurations');
 });
 
-await t.test('webhooks: failure policies, dry run, selectors and match conditions', async (t) => {
+await t.test('webhooks honor failure policies, dry run, selectors and match conditions', async (t) => {
   const gone = { url: 'https://localhost:1/', caBundle };
   await configure('Validating', [
     webhook('ignored', { clientConfig: gone, failurePolicy: 'Ignore' }),
@@ -176,73 +176,79 @@ await t.test('webhooks: failure policies, dry run, selectors and match condition
   await removeAll('validatingwebhookconfigurations');
 });
 
-await t.test('webhooks behind a Service are reached at its endpoints, by the name in their certificate', async (t) => {
-  const service = (name: string): object => ({
-    apiVersion: 'v1',
-    kind: 'Service',
-    metadata: { name },
-    spec: {
+await t.test(
+  "a webhook behind a Service is called at its endpoints, and verified by the Service's DNS name",
+  async (t) => {
+    const service = (name: string): object => ({
+      apiVersion: 'v1',
+      kind: 'Service',
+      metadata: { name },
+      spec: {
+        ports: [
+          { name: 'https', port: 443 },
+          { name: 'other', port: 444 },
+        ],
+      },
+    });
+    const slice = (name: string): object => ({
+      apiVersion: 'discovery.k8s.io/v1',
+      kind: 'EndpointSlice',
+      metadata: { name, labels: { 'kubernetes.io/service-name': name } },
+      addressType: 'IPv4',
+      endpoints: [{ addresses: ['127.0.0.1'] }, { addresses: ['127.0.0.2'], conditions: { ready: false } }],
       ports: [
-        { name: 'https', port: 443 },
-        { name: 'other', port: 444 },
+        { name: 'https', port },
+        { name: 'other', port: 1 },
       ],
-    },
-  });
-  const slice = (name: string): object => ({
-    apiVersion: 'discovery.k8s.io/v1',
-    kind: 'EndpointSlice',
-    metadata: { name, labels: { 'kubernetes.io/service-name': name } },
-    addressType: 'IPv4',
-    endpoints: [{ addresses: ['127.0.0.1'] }, { addresses: ['127.0.0.2'], conditions: { ready: false } }],
-    ports: [
-      { name: 'https', port },
-      { name: 'other', port: 1 },
-    ],
-  });
-  // Not of the ExternalName Service of the test before.
-  await api.request('DELETE', '/api/v1/namespaces/default/services/hook');
-  for (const name of ['hook', 'stranger', 'lonely']) {
-    await create('/api/v1/namespaces/default/services', service(name));
-    if (name !== 'lonely') await create('/apis/discovery.k8s.io/v1/namespaces/default/endpointslices', slice(name));
-  }
-  const at = (name: string, reference: object): object => ({
-    clientConfig: { service: { namespace: 'default', name, ...reference }, caBundle },
-  });
-  const failure = async (name: string, reference: object = {}): Promise<string> => {
-    await configure('Validating', [webhook('behind', at(name, reference))]);
-    const answer = await api.request('POST', configMaps, { body: configMap('refused') });
-    await removeAll('validatingwebhookconfigurations');
-    t.equal(answer.status, 500, answer.text);
-    return answer.body.message ?? '';
-  };
-  const said = 'Internal error occurred: failed calling webhook "behind.example.com": failed to call webhook: Post';
-  t.equal(await failure('nobody'), `${said} "https://nobody.default.svc:443/?timeout=10s": service "nobody" not found`);
-  t.equal(
-    await failure('lonely', { path: '/x' }),
-    `${said} "https://lonely.default.svc:443/x?timeout=10s": no endpoints available for service "lonely"`,
-  );
-  t.match(await failure('hook', { port: 445 }), /no service port 445 found for service "hook"/u);
-  t.match(await failure('hook', { port: 444 }), /:444\/\?timeout=10s": .*ECONNREFUSED/u);
-  t.match(await failure('stranger'), containing(', not stranger.default.svc'), 'the certificate is of another name');
+    });
+    // Not of the ExternalName Service of the test before.
+    await api.request('DELETE', '/api/v1/namespaces/default/services/hook');
+    for (const name of ['hook', 'stranger', 'lonely']) {
+      await create('/api/v1/namespaces/default/services', service(name));
+      if (name !== 'lonely') await create('/apis/discovery.k8s.io/v1/namespaces/default/endpointslices', slice(name));
+    }
+    const at = (name: string, reference: object): object => ({
+      clientConfig: { service: { namespace: 'default', name, ...reference }, caBundle },
+    });
+    const failure = async (name: string, reference: object = {}): Promise<string> => {
+      await configure('Validating', [webhook('behind', at(name, reference))]);
+      const answer = await api.request('POST', configMaps, { body: configMap('refused') });
+      await removeAll('validatingwebhookconfigurations');
+      t.equal(answer.status, 500, answer.text);
+      return answer.body.message ?? '';
+    };
+    const said = 'Internal error occurred: failed calling webhook "behind.example.com": failed to call webhook: Post';
+    t.equal(
+      await failure('nobody'),
+      `${said} "https://nobody.default.svc:443/?timeout=10s": service "nobody" not found`,
+    );
+    t.equal(
+      await failure('lonely', { path: '/x' }),
+      `${said} "https://lonely.default.svc:443/x?timeout=10s": no endpoints available for service "lonely"`,
+    );
+    t.match(await failure('hook', { port: 445 }), /no service port 445 found for service "hook"/u);
+    t.match(await failure('hook', { port: 444 }), /:444\/\?timeout=10s": .*ECONNREFUSED/u);
+    t.match(await failure('stranger'), containing(', not stranger.default.svc'), 'the certificate is for another name');
 
-  answers.set('/deny', ({ request }) =>
-    request.object?.metadata['name'] === 'bad'
-      ? { allowed: false, status: { message: 'not this' } }
-      : { allowed: true },
-  );
-  answers.set('/mutate', () => ({
-    allowed: true,
-    patchType: 'JSONPatch',
-    patch: base64([{ op: 'add', path: '/data/patched', value: 'yes' }]),
-  }));
-  await configure('Validating', [webhook('deny', at('hook', { path: '/deny' }))]);
-  await configure('Mutating', [webhook('mutate', at('hook', { path: '/mutate' }))]);
-  const made = await create(configMaps, configMap('behind-service', { own: 'x' }));
-  t.same(made.body.data, { own: 'x', patched: 'yes' });
-  const denied = await api.request('POST', configMaps, { body: configMap('bad', { own: 'x' }) });
-  t.equal(denied.body.message, 'admission webhook "deny.example.com" denied the request: not this');
-  await removeAll('validatingwebhookconfigurations', 'mutatingwebhookconfigurations');
-});
+    answers.set('/deny', ({ request }) =>
+      request.object?.metadata['name'] === 'bad'
+        ? { allowed: false, status: { message: 'not this' } }
+        : { allowed: true },
+    );
+    answers.set('/mutate', () => ({
+      allowed: true,
+      patchType: 'JSONPatch',
+      patch: base64([{ op: 'add', path: '/data/patched', value: 'yes' }]),
+    }));
+    await configure('Validating', [webhook('deny', at('hook', { path: '/deny' }))]);
+    await configure('Mutating', [webhook('mutate', at('hook', { path: '/mutate' }))]);
+    const made = await create(configMaps, configMap('behind-service', { own: 'x' }));
+    t.same(made.body.data, { own: 'x', patched: 'yes' });
+    const denied = await api.request('POST', configMaps, { body: configMap('bad', { own: 'x' }) });
+    t.equal(denied.body.message, 'admission webhook "deny.example.com" denied the request: not this');
+    await removeAll('validatingwebhookconfigurations', 'mutatingwebhookconfigurations');
+  },
+);
 
 await t.test('mutating webhooks patch objects, and are reinvoked after later patches', async (t) => {
   const add = (path: string, value: string) => () => ({
@@ -263,7 +269,7 @@ await t.test('mutating webhooks patch objects, and are reinvoked after later pat
   );
   answers.set('/first', () => ({ allowed: true, patch: base64([{ op: 'add', path: '/data', value: 7 }]) }));
   const broken = await api.request('POST', configMaps, { body: configMap('broken') });
-  t.equal(broken.status, 500, 'what a webhook makes of an object must be one');
+  t.equal(broken.status, 500, 'a patched object must still decode');
   await removeAll('mutatingwebhookconfigurations');
 });
 
@@ -280,7 +286,7 @@ const binding = (kind: 'Validating' | 'Mutating', policyName: string, spec: obje
   spec: { policyName, ...(kind === 'Validating' ? { validationActions: ['Deny'] } : {}), ...spec },
 });
 
-await t.test('validating policies', async (t) => {
+await t.test('a ValidatingAdmissionPolicy is compiled, and enforced through its bindings', async (t) => {
   const policies = `${registration}/validatingadmissionpolicies`;
   const bindings = `${registration}/validatingadmissionpolicybindings`;
   const wrong = await api.request('POST', policies, {
@@ -341,7 +347,7 @@ await t.test('validating policies', async (t) => {
   await removeAll('validatingadmissionpolicies', 'validatingadmissionpolicybindings');
 });
 
-await t.test('mutating policies', async (t) => {
+await t.test('a MutatingAdmissionPolicy applies configurations and JSON patches', async (t) => {
   await create(
     `${registration}/mutatingadmissionpolicies`,
     policy('Mutating', 'label', {
@@ -385,13 +391,13 @@ await t.test('mutating policies are reinvoked according to their reinvocationPol
     );
     await create(`${registration}/${bindings}`, binding('Mutating', name));
   };
-  // What each saw: how many entries there were.
+  // Each policy records the number of entries that it saw.
   await add('a', 'IfNeeded', data('a', 'string(size(object.data))'));
   await add('b', 'Never', data('b', 'string(size(object.data))'));
   await add('c', 'IfNeeded', data('c', 'string(size(object.data))'));
   await api.request('GET', `${registration}/${bindings}`);
   const alone = await api.request('POST', `${configMaps}?dryRun=All`, { body: configMap('own', { own: 'x' }) });
-  t.same(alone.body.data, { own: 'x', a: '4', b: '2', c: '4' }, 'c is applied again as a was, which was as b was');
+  t.same(alone.body.data, { own: 'x', a: '4', b: '2', c: '4' }, 'a and c are reinvoked, and b is not');
   answers.set('/late', () => ({
     allowed: true,
     patchType: 'JSONPatch',

@@ -10,7 +10,7 @@ const provider = (name: string, keyName: string, byte: number): string =>
   `${name}: {keys: [{name: ${keyName}, secret: ${key(byte)}}]}`;
 const at = '/registry/secrets/default/s';
 
-await t.test('every provider decrypts its own ciphertext, and rejects a modified one', (t) => {
+await t.test('every provider decrypts its own ciphertext, and the authenticated ones reject a modified one', (t) => {
   const value = Buffer.from('{"data":"x"}');
   for (const name of ['aescbc', 'aesgcm', 'secretbox']) {
     const encryption = parseEncryptionConfig(config([provider(name, 'key1', 1), 'identity: {}']), '/registry');
@@ -18,20 +18,21 @@ await t.test('every provider decrypts its own ciphertext, and rejects a modified
     t.equal(sealed.subarray(0, 8 + name.length + 9).toString(), `k8s:enc:${name}:v1:key1:`);
     t.notMatch(sealed.toString('latin1'), 'data');
     t.same(encryption.open(at, sealed), value);
-    t.same(encryption.open(at, value), value, 'what was stored before');
+    t.same(encryption.open(at, value), value, 'a plaintext value stays readable');
     t.equal(encryption.isStale(at, value), true);
     t.equal(encryption.isStale(at, sealed), false);
     const changed = Buffer.from(sealed);
     changed[changed.length - 1] = (changed[changed.length - 1] ?? 0) ^ 1;
-    if (name === 'aescbc') t.ok(changed, 'CBC alone does not tell');
-    else t.throws(() => encryption.open(at, changed), { message: /unable to authenticate|cannot be decrypted/u });
-    t.same(encryption.seal('/registry/configmaps/default/c', value), value, 'other resources stay as they are');
+    // CBC is not authenticated.
+    if (name !== 'aescbc')
+      t.throws(() => encryption.open(at, changed), { message: /unable to authenticate|cannot be decrypted/u });
+    t.same(encryption.seal('/registry/configmaps/default/c', value), value, 'other resources are not encrypted');
   }
   const gcm = parseEncryptionConfig(config([provider('aesgcm', 'key1', 1)]), '/registry');
   t.throws(
     () => gcm.open('/registry/secrets/default/other', gcm.seal(at, value)),
     { message: /unable to authenticate/u },
-    'it belongs elsewhere',
+    'a ciphertext is bound to its storage key',
   );
   t.throws(() => gcm.open(at, value), { message: /no matching prefix found/u });
   const rotated = parseEncryptionConfig(
@@ -103,7 +104,7 @@ await t.test('Secrets are encrypted at rest, and a no-op write re-encrypts them 
     t.equal(created.status, 201, created.text);
     t.match(await stored(), /^k8s:enc:aescbc:v1:key1:/u);
     const read = await api.request('GET', `${path}/s`);
-    t.match(read.body.data, { password: 'aHVudGVyMg==' }, 'seen by the watch');
+    t.match(read.body.data, { password: 'aHVudGVyMg==' }, 'decrypted from a watch event');
   }
   const second = parseEncryptionConfig(
     config([provider('aesgcm', 'key2', 2), provider('aescbc', 'key1', 1)]),
@@ -111,7 +112,7 @@ await t.test('Secrets are encrypted at rest, and a no-op write re-encrypts them 
   );
   await using api = await ApiFixture.start(store, { encryption: second });
   const read = await api.request('GET', `${path}/s`);
-  t.match(read.body.data, { password: 'aHVudGVyMg==' }, 'read from the store at the start');
+  t.match(read.body.data, { password: 'aHVudGVyMg==' }, 'decrypted from the initial list');
   const replaced = await api.request('PUT', `${path}/s`, { body: read.body });
   t.equal(replaced.status, 200, replaced.text);
   t.match(await stored(), /^k8s:enc:aesgcm:v1:key2:/u);

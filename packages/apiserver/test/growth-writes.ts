@@ -8,7 +8,7 @@ export interface Writes {
   /** A small valid object, which is stored if `object` is rejected. */
   readonly base: JsonObject;
   readonly object: JsonObject;
-  /** What the update and the patches change the stored object to. */
+  /** The target of the update and the patches. */
   readonly changed: JsonObject;
   readonly subresource?: '' | '/status';
 }

@@ -1,4 +1,4 @@
-/** What a request passes before it is handled: who sends it, for whom, whether they may, and what is logged of that. */
+/** The filters before a handler: authentication, impersonation, authorization and audit. */
 import { once } from 'node:events';
 import { acceptStream, silentLogger } from '@naru/component';
 import { InProcessNetwork, settle, testEnvironment, VirtualClock } from '@naru/testkit';
@@ -147,7 +147,7 @@ await t.test('authentication failures and impersonation are audited under the re
   t.equal(events.length, 1);
   const refused = [`POST ${secrets} HTTP/1.1`, 'host: x', 'authorization: Bearer joe', 'impersonate-user: admin'];
   t.match(await sendRaw(refused), /^HTTP\/1\.1 403/u);
-  t.same(events, [], 'joe is of no interest');
+  t.same(events, [], 'the policy does not audit joe');
   const asJoe = await sendRaw(asAdmin(secrets, 'impersonate-user: joe'));
   t.match(asJoe, /^HTTP\/1\.1 200/u);
   t.match(await closed('ResponseComplete'), {
@@ -215,7 +215,11 @@ await t.test('a WebSocket can carry its bearer token as a subprotocol', async (t
     `base64url.bearer.authorization.k8s.io.${Buffer.from(text).toString('base64url')}`;
   t.match(await offer(token('admin'), 'v5.channel.k8s.io'), /^HTTP\/1\.1 200/u);
   t.equal(handled?.user.name, 'admin');
-  t.equal(handled?.raw.headers['sec-websocket-protocol'], 'v5.channel.k8s.io', 'nobody behind sees the token');
+  t.equal(
+    handled?.raw.headers['sec-websocket-protocol'],
+    'v5.channel.k8s.io',
+    'the token is removed before the handler runs',
+  );
   for (const protocols of [
     [token('admin')],
     [token('admin'), token('admin'), 'v5.channel.k8s.io'],

@@ -1,4 +1,4 @@
-// Ordinary forms in which people, editors and clients write requests and files: each is read for what it means, or refused with a
+// Common variants of request bodies and files from users, editors and clients. Each is parsed correctly, or rejected with a
 // message that says why.
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -19,7 +19,7 @@ const configMap = (name: string, value: string): string =>
 const pod = (name: string, spec: string): string =>
   `apiVersion: v1\nkind: Pod\nmetadata: {name: ${name}}\nspec:\n  ${spec}\n  containers: [{name: c, image: busybox}]\n`;
 
-await t.test('request bodies', async (t) => {
+await t.test('request bodies accept YAML 1.1 scalars, merge keys and Unicode encodings', async (t) => {
   await using store = await startVirtualStore();
   await using api = await ApiFixture.start(store);
   const send = async (
@@ -67,7 +67,11 @@ await t.test('request bodies', async (t) => {
   const again = `${configMap('applied', 'no')}  a: 'off'\n`;
   t.match(await apply(again, '&fieldValidation=Strict'), { status: 400, body: { message: /already set in map/u } });
   t.match(await apply(again, ''), { status: 201, body: { data: { a: 'off' } } });
-  t.match(await apply('{apiVersion: v1, kind: ConfigMap, data: {b: c}}', '&force=False'), { status: 200 }, 'no JSON');
+  t.match(
+    await apply('{apiVersion: v1, kind: ConfigMap, data: {b: c}}', '&force=False'),
+    { status: 200 },
+    'flow-style YAML that is not JSON',
+  );
 
   const yaml = await api.request('GET', '/api/v1/namespaces/default/configmaps/applied', {
     headers: { accept: 'application/yaml' },
@@ -75,7 +79,7 @@ await t.test('request bodies', async (t) => {
   t.match(yaml.text, /^ {2}b: c$/mu);
 });
 
-await t.test('query parameters', (t) => {
+await t.test('a boolean query parameter is false only for false or 0', (t) => {
   const verbOf = (query: string): string => {
     const url = splitUrl(`/api/v1/pods${query}`);
     return requestInfoOf('GET', url.path, url.query).verb;
@@ -87,7 +91,7 @@ await t.test('query parameters', (t) => {
   t.end();
 });
 
-await t.test('audit policies', (t) => {
+await t.test('audit policies are parsed and validated as upstream', (t) => {
   const policy = (text: string): string => `apiVersion: audit.k8s.io/v1\nkind: Policy\n${text}`;
   const none = {
     path: '/api/v1/secrets',
@@ -115,7 +119,7 @@ await t.test('audit policies', (t) => {
   t.end();
 });
 
-await t.test('encryption configurations', (t) => {
+await t.test('the resource and key names of an encryption configuration are validated', (t) => {
   const secret = Buffer.alloc(32, 1).toString('base64');
   const parse = (resources: string, name = 'k'): unknown =>
     parseEncryptionConfig(
@@ -141,7 +145,7 @@ await t.test('encryption configurations', (t) => {
   t.end();
 });
 
-await t.test('token files', (t) => {
+await t.test('token files are parsed as CSV', (t) => {
   const groups = 'token1,maria,1001,"admins,developers"';
   t.strictSame(parseTokenFile(`${groups}\rtoken2,joe,1002`).size, 2, 'lines that end in CR');
   t.strictSame(parseTokenFile(groups).get('token1')?.groups, ['admins', 'developers']);
@@ -151,9 +155,9 @@ await t.test('token files', (t) => {
 });
 
 await t.test('files may be saved in any encoding of Unicode, with an end marker and with merge keys', async (t) => {
-  const folder = await mkdtemp(join(tmpdir(), 'naru-input-'));
-  t.teardown(async () => await rm(folder, { recursive: true }));
-  const path = join(folder, 'file');
+  const dir = await mkdtemp(join(tmpdir(), 'naru-input-'));
+  t.teardown(async () => await rm(dir, { recursive: true }));
+  const path = join(dir, 'file');
   const save = async (text: string): Promise<string> => {
     await writeFile(path, Buffer.from(`\ufeff${text}\r\n---\r\n`, 'utf16le'));
     return path;

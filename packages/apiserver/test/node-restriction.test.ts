@@ -1,4 +1,4 @@
-/** What a kubelet may write: its own node, its mirror pods, tokens and certificates for what runs on it. */
+/** NodeRestriction: a kubelet may write only its own node, mirror pods, tokens and certificate requests. */
 import {
   certificateSigningRequests,
   csiDrivers,
@@ -35,7 +35,7 @@ async function messageOf(request: AdmissionRequest, objects = store()): Promise<
   return (await refusalOf(admit(plugins(), objects, { ...request, user: n1 }))).message ?? '';
 }
 
-await t.test('a mirror pod belongs to its node and refers to nothing', async (t) => {
+await t.test('a mirror pod must be owned by its node, and may reference no API objects', async (t) => {
   await admit(plugins(), store(), { resource: pods, object: mirror(), user: n1 });
   const harmless = [
     { name: 'a', emptyDir: {} },
@@ -91,7 +91,7 @@ await t.test('a mirror pod belongs to its node and refers to nothing', async (t)
   t.match(await refusalOf(admit(plugins(), store(), bySomebody)), { message: /mirror pod may not reference secrets/u });
 });
 
-await t.test('a kubelet writes objects of its own name only', async (t) => {
+await t.test('a kubelet may write only the objects of its own node', async (t) => {
   const named = (name: string, more: object = {}, namespace?: string) => ({ metadata: { name, namespace }, ...more });
   const spec = { nodeName: 'n2' };
   for (const [resource, object, why] of [
@@ -122,7 +122,7 @@ await t.test('a kubelet writes objects of its own name only', async (t) => {
   );
 });
 
-await t.test('a kubelet says of a claim how large it has become, and nothing else', async (t) => {
+await t.test('a kubelet may update only the resize status of a PVC', async (t) => {
   const claim = (status: object, labels: object = {}) => ({
     metadata: { name: 'c', namespace: 'ns', labels },
     spec: { volumeName: 'v' },
@@ -135,7 +135,7 @@ await t.test('a kubelet says of a claim how large it has become, and nothing els
     t.match(await messageOf({ ...update, oldObject, object }), /not allowed to update fields other than/u);
 });
 
-await t.test('a kubelet gets tokens for its pods, and for whom they speak to', async (t) => {
+await t.test('a kubelet may request tokens only for its pods and their audiences', async (t) => {
   const volumes = [
     { name: 'a', projected: { sources: [{ serviceAccountToken: { path: 't', audience: 'vault' } }] } },
     { name: 'b', projected: { sources: [{ serviceAccountToken: { path: 't' } }] } },
@@ -197,7 +197,7 @@ await t.test('a kubelet gets tokens for its pods, and for whom they speak to', a
     t.match((await refusalOf(asked)).message, containing(why));
 });
 
-await t.test('a kubelet asks for certificates of its own name', async (t) => {
+await t.test('a kubelet may request certificates only for its own name', async (t) => {
   const ask = async (names: readonly string[], signerName: string): Promise<unknown> => {
     const request = await signingRequestFor([{ O: ['system:nodes'] }, ...names.map((name) => ({ CN: [name] }))]);
     const object = { metadata: { name: 'csr' }, spec: { signerName, request, usages: [] } };

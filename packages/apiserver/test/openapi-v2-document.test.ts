@@ -6,7 +6,7 @@ import { encodeOpenApiV2 } from '../src/protobuf/openapi-v2-document.ts';
 
 const { Reader } = createRequire(import.meta.url)('protobufjs') as typeof Protobuf;
 
-/** What stands in a message: `number value` of each field, where a value is text, a number, or a message if it reads as one. */
+/** A decoded message: `number value` for each field, where a value is text, a number or a nested message. */
 type Field = readonly [id: number, value: string | number | Message];
 type Message = readonly Field[];
 
@@ -28,7 +28,7 @@ function read(bytes: Uint8Array, path: string, texts: ReadonlySet<string>): Mess
   return fields;
 }
 
-await t.test('a document as gnostic’s message of it', async (t) => {
+await t.test("an OpenAPI v2 document is encoded as gnostic's protobuf message", async (t) => {
   const definitions = {
     a: {
       $ref: '#/definitions/b',
@@ -116,7 +116,7 @@ await t.test('a document as gnostic’s message of it', async (t) => {
   ]);
 });
 
-await t.test('operations, their parameters and their answers', async (t) => {
+await t.test('operations are encoded with their parameters and responses', async (t) => {
   const paths = {
     '/a': {
       get: {

@@ -1,4 +1,4 @@
-/** Kubernetes protobuf: every built-in kind there and back, and what the server says in it. */
+/** Kubernetes protobuf: round trips of every built-in kind, and the server's responses. */
 import { isDeepStrictEqual } from 'node:util';
 import fc from 'fast-check';
 import t, { containing } from '@naru/testkit/tap';
@@ -134,7 +134,7 @@ interface Answer {
   readonly body: Record<string, unknown>;
 }
 
-await t.test('a server speaks protobuf', async (t) => {
+await t.test('the server accepts and returns protobuf', async (t) => {
   await using store = await startVirtualStore();
   await using api = await ApiFixture.start(store);
 
@@ -150,7 +150,7 @@ await t.test('a server speaks protobuf', async (t) => {
   const configMaps = '/api/v1/namespaces/default/configmaps';
   const configMap = { kind: 'ConfigMap', apiVersion: 'v1', metadata: { name: 'a' }, data: { k: 'v' } };
 
-  await t.test('objects, lists, errors', async (t) => {
+  await t.test('objects, lists and errors are encoded as protobuf', async (t) => {
     const created = await ask('POST', configMaps, configMap);
     t.match(created, { status: 201, type: protobufType, body: { ...configMap, metadata: { uid: /./u } } });
     const json = await api.request('GET', `${configMaps}/a`);
@@ -177,7 +177,7 @@ await t.test('a server speaks protobuf', async (t) => {
     }
   });
 
-  await t.test('metadata alone', async (t) => {
+  await t.test('PartialObjectMetadata is encoded as protobuf', async (t) => {
     const accept = `${protobufType};as=PartialObjectMetadataList;g=meta.k8s.io;v=v1`;
     const list = await ask('GET', configMaps, undefined, accept);
     t.match(list.body, {
@@ -212,7 +212,7 @@ await t.test('a server speaks protobuf', async (t) => {
     t.match(await ask('GET', '/api/v1'), { status: 200, body: { kind: 'APIResourceList', groupVersion: 'v1' } });
   });
 
-  await t.test('a watch: length-delimited frames of objects, bookmarks and errors', async (t) => {
+  await t.test('a protobuf watch sends objects, bookmarks and errors in length-delimited frames', async (t) => {
     const frames = async (query: string, count: number): Promise<[string, Record<string, unknown>][]> => {
       const answer = await api.stream('GET', `${configMaps}?watch=true&${query}`, {
         headers: { accept: protobufType },

@@ -1,4 +1,4 @@
-/** What goes through the server to others, and comes back; and where to. */
+/** The server's proxies: forwarded headers, bodies and links, and the allowed targets. */
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { createServer } from 'node:https';
@@ -35,7 +35,7 @@ function requestWith(headers: Readonly<Record<string, string>>): IncomingMessage
   return { headers, headersDistinct, socket: { remoteAddress: '10.0.0.9' } } as unknown as IncomingMessage;
 }
 
-await t.test('headers of one connection, and of who one is, end here', (t) => {
+await t.test('hop-by-hop and identity headers are not forwarded', (t) => {
   const raw = requestWith({
     host: 'api:6443',
     connection: 'keep-alive, X-Hop',
@@ -75,7 +75,7 @@ await t.test('headers of one connection, and of who one is, end here', (t) => {
   t.end();
 });
 
-await t.test('links and redirects within the target lead through the server', (t) => {
+await t.test('links and redirects to the backend are rewritten to the proxy path', (t) => {
   const place = { prefix: '/api/v1/nodes/n/proxy', origin: 'http://10.0.0.1:80', host: 'api:6443' };
   for (const [url, expected] of [
     ['/x?y#z', '/api/v1/nodes/n/proxy/x?y#z'],
@@ -97,7 +97,7 @@ await t.test('links and redirects within the target lead through the server', (t
   t.end();
 });
 
-await t.test('the links of a page are found, however it comes in pieces', (t) => {
+await t.test('HTML links are rewritten at any chunk size', (t) => {
   const page = `<!DOCTYPE html><!-- <a href="/no"> --><HTML><head><title><a href="/no"></title>
     <script src=/1 async>if (a<b) '<a href="/no">'</script  ><link rel="x"href='/2'></head>
     <body a="<a href='/no'>" data-href="/no" background = "/3"><p href="/no">1 < 2 <3 </><br/>
@@ -109,14 +109,14 @@ await t.test('the links of a page are found, however it comes in pieces', (t) =>
     for (let at = 0; at < page.length; at += size) text += links.push(page.slice(at, at + size));
     return text + links.end();
   };
-  for (const size of [1, 2, 3, 7, 50, page.length]) t.equal(through(size), expected, `${size} at a time`);
+  for (const size of [1, 2, 3, 7, 50, page.length]) t.equal(through(size), expected, `chunks of ${size}`);
   const endless = new HtmlLinks(() => 'x');
   const text = `<a href="${'/'.repeat(MARKUP_CHARS_MAX)}`;
-  t.ok(endless.push(text).length > 0, 'what has no end is not kept');
+  t.ok(endless.push(text).length > 0, 'an unterminated tag is not buffered without limit');
   t.end();
 });
 
-await t.test('bodies are passed on as they come, where there are any', (t) => {
+await t.test('a request body is forwarded only if there is one', (t) => {
   for (const [headers, has] of [
     [{}, false],
     [{ 'content-length': '0' }, false],
@@ -127,7 +127,7 @@ await t.test('bodies are passed on as they come, where there are any', (t) => {
   t.end();
 });
 
-await t.test('names reach extension servers as UTF-8', (t) => {
+await t.test('user and group names reach extension API servers as UTF-8', (t) => {
   const { 'X-Remote-User': [user = ''] = [], 'X-Remote-Group': [group = ''] = [] } = userHeaders({
     name: 'José',
     groups: ['개발'],
@@ -137,7 +137,7 @@ await t.test('names reach extension servers as UTF-8', (t) => {
   t.end();
 });
 
-await t.test('nothing leads to the machine of the server but its own kubelet', async (t) => {
+await t.test("the proxy reaches no address of the API server's host except its kubelet", async (t) => {
   const node = (name: string, type: string, address: string) => ({
     metadata: { name },
     status: { addresses: [{ type, address }], daemonEndpoints: { kubeletEndpoint: { Port: 10_250 } } },

@@ -1,4 +1,4 @@
-/** What the API server does with certificates that are renewed while it runs, and with others' requests on their way to kubelets. */
+/** Certificates that are renewed while the API server runs, and requests that it proxies to kubelets. */
 import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -20,7 +20,7 @@ const authority = await TestAuthority.create('ca');
 const issue = async (name: string): ReturnType<TestAuthority['issue']> =>
   await authority.issue({ subject: [{ CN: [name] }], hosts: ['127.0.0.1'] });
 
-/** What came in, and by whose certificate. */
+/** The client certificate's name and the URL of each received request. */
 const seen: string[] = [];
 const asked = createSecureServer(
   { ...(await issue('server')), ca: authority.cert, requestCert: true, rejectUnauthorized: true },
@@ -40,7 +40,7 @@ async function listen(server: Server): Promise<number> {
 
 const port = await listen(asked);
 
-await t.test('kubelets are shown the newest certificate, and asked for what upstream asks them for', async (t) => {
+await t.test("requests to kubelets use the renewed client certificate, and upstream's paths", async (t) => {
   const store = new MemoryObjects().set(nodes, {
     metadata: { name: 'n1' },
     status: {
@@ -87,10 +87,10 @@ await t.test('kubelets are shown the newest certificate, and asked for what upst
   t.match(await ask('/exec?tty=True', upgrade), /^second \/exec\/ns\/p\/c\?.*tty=1/u);
 });
 
-await t.test('a webhook is shown the certificate that its kubeconfig has now', async (t) => {
-  const folder = await mkdtemp(join(tmpdir(), 'naru-webhook-'));
-  t.teardown(async () => await rm(folder, { recursive: true }));
-  const path = join(folder, 'config');
+await t.test('a webhook client presents the current certificate of its kubeconfig', async (t) => {
+  const dir = await mkdtemp(join(tmpdir(), 'naru-webhook-'));
+  t.teardown(async () => await rm(dir, { recursive: true }));
+  const path = join(dir, 'config');
   const write = async (name: string): Promise<void> => {
     const { cert, key } = await issue(name);
     const base64 = (text: string): string => Buffer.from(text).toString('base64');
@@ -121,7 +121,7 @@ await t.test('a webhook is shown the certificate that its kubeconfig has now', a
   );
 });
 
-await t.test('clients are of the authorities that the file names now', async (t) => {
+await t.test('client certificates are verified against the reloaded CA bundle', async (t) => {
   const other = await TestAuthority.create('other');
   const [ours, theirs] = await Promise.all(
     [authority, other].map(async (each) => new X509Certificate((await each.issue({ subject: [{ CN: ['x'] }] })).cert)),

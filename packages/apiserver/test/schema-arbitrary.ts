@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { formatMicroTime, formatTime, schemaOf, type FieldSchema, type FieldType, type ModelSchema } from '@naru/api';
 
 export interface SchemaArbitraryOptions {
-  /** Objects in objects; what would be deeper is left out. */
+  /** Maximum nesting depth of objects. */
   readonly depthMax: number;
   /** The fields that objects of a model may have; undefined: none is made. Default all. */
   readonly keysOf?: (schema: ModelSchema) => ReadonlySet<string> | undefined;
@@ -48,7 +48,7 @@ export class SchemaArbitrary {
       ),
       optional: fc.subarray(optional, { maxLength: Math.min(optionalMax, optional.length) }),
     });
-    // Only what was picked is looked into: models are recursive.
+    // Only picked fields are expanded, because models are recursive.
     return picked.chain((each) =>
       fc.record(this.#fields(schema, [...each.required, ...each.optional], depth), { noNullPrototype: true }),
     );

@@ -32,13 +32,13 @@ const deployment = (name: string, spec: object = {}): object => ({
   },
 });
 
-await t.test('server-side apply', async (t) => {
+await t.test('server-side apply tracks field ownership through the API', async (t) => {
   await using store = await startVirtualStore();
   await using api = await ApiFixture.start(store);
   const apply = async (path: string, body: unknown, query = 'fieldManager=m', token = 'admin'): Promise<Answer> =>
     await api.request('PATCH', `${path}?${query}`, { body, type: applyType, token });
   const suites: Readonly<Record<string, (t: Test) => Promise<void>>> = {
-    'takes whole configurations of the kind only': async (t) => {
+    'a configuration must name the right kind and version, and have no managedFields': async (t) => {
       const config = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'x' } };
       const at = `${configMaps}/x`;
       t.match(await apply(at, { kind: 'ConfigMap', metadata: { name: 'x' } }), {
@@ -59,26 +59,26 @@ await t.test('server-side apply', async (t) => {
         });
       t.equal((await api.request('GET', at)).status, 404);
     },
-    'creates, changes nothing twice, takes away': async (t) => {
+    'apply creates an object, is idempotent, and removes omitted fields': async (t) => {
       const created = await apply(`${deployments}/d`, deployment('d', { replicas: 2 }));
       t.match(created, { status: 201, body: { spec: { replicas: 2, revisionHistoryLimit: 10 } } });
       t.strictSame(managersOf(created), ['m/Apply/']);
       t.notMatch(
         entriesOf(created)[0]?.fieldsV1,
         { 'f:spec': { 'f:revisionHistoryLimit': {} } },
-        'defaults are nobody’s',
+        'defaulted fields have no owner',
       );
       const again = await apply(`${deployments}/d`, deployment('d', { replicas: 2 }));
       t.equal(again.status, 200);
       t.strictSame(again.body, created.body, 'nothing is written');
       const without = await apply(`${deployments}/d`, deployment('d'));
-      t.match(without.body.spec, { replicas: 1 }, 'what is no longer applied has its default again');
+      t.match(without.body.spec, { replicas: 1 }, 'a field that is no longer applied returns to its default');
       const yaml = await api.request('PATCH', `${configMaps}/yaml?fieldManager=m`, {
         raw: 'apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: yaml\ndata:\n  a: "1"\n',
         type: applyType,
       });
       t.match(yaml, { status: 201, body: { data: { a: '1' } } });
-      t.strictSame((await api.request('GET', `${configMaps}/yaml`)).body, yaml.body, 'the entries are stored');
+      t.strictSame((await api.request('GET', `${configMaps}/yaml`)).body, yaml.body, 'managedFields are stored');
     },
     'conflicts are refused unless forced': async (t) => {
       await apply(`${deployments}/e`, deployment('e', { replicas: 2 }));
@@ -106,9 +106,9 @@ await t.test('server-side apply', async (t) => {
       t.match((await api.request('GET', `${deployments}/e`)).body.spec, { replicas: 5 });
       const forced = await apply(`${deployments}/e`, deployment('e', { replicas: 2 }), 'fieldManager=m&force=true');
       t.match(forced, { status: 200, body: { spec: { replicas: 2 } } });
-      t.strictSame(managersOf(forced), ['m/Apply/'], 'who owns nothing any more is gone');
+      t.strictSame(managersOf(forced), ['m/Apply/'], 'a manager without fields is removed');
     },
-    'status has entries of its own': async (t) => {
+    'the status subresource has its own managedFields entries': async (t) => {
       await apply(`${deployments}/f`, deployment('f'));
       const status = { apiVersion: 'apps/v1', kind: 'Deployment', metadata: { name: 'f' }, status: { replicas: 1 } };
       const applied = await apply(`${deployments}/f/status`, status, 'fieldManager=s');
@@ -132,7 +132,7 @@ await t.test('server-side apply', async (t) => {
       const same = await api.request('PUT', `${configMaps}/u?fieldManager=q`, {
         body: { ...body, data: { a: '1', b: '2' } },
       });
-      t.strictSame(same.body, patched.body, 'an update without a change is none');
+      t.strictSame(same.body, patched.body, 'a no-op update changes nothing');
       const metadata = { ...patched.body.metadata, managedFields: [{}] };
       const reset = await api.request('PUT', `${configMaps}/u?fieldManager=q`, { body: { ...patched.body, metadata } });
       t.strictSame(entriesOf(reset), []);
@@ -170,7 +170,7 @@ await t.test('server-side apply', async (t) => {
       });
       const created = await apply(`${boats}/b`, boat({ seats: 2 }));
       t.match(created, { status: 201, body: { spec: { seats: 2, colour: 'white' } } });
-      t.strictSame(entriesOf(created)[0]?.fieldsV1, { 'f:spec': { 'f:seats': {} } }, 'defaults are nobody’s');
+      t.strictSame(entriesOf(created)[0]?.fieldsV1, { 'f:spec': { 'f:seats': {} } }, 'defaulted fields have no owner');
       t.strictSame((await apply(`${boats}/b`, boat({ seats: 2 }))).body, created.body);
       const painted = await apply(`${boats}/b`, boat({ colour: 'red' }), 'fieldManager=n');
       t.match(painted, { status: 200, body: { spec: { seats: 2, colour: 'red' } } });
@@ -179,7 +179,7 @@ await t.test('server-side apply', async (t) => {
         body: { message: 'Apply failed with 1 conflict: conflict with "n": .spec.colour' },
       });
     },
-    'a configuration is what was sent: neither written otherwise nor as it is stored': async (t) => {
+    'a configuration is compared as sent, without canonicalization': async (t) => {
       const quotas = '/api/v1/namespaces/default/resourcequotas';
       const quota = (cpu: string): object => ({
         apiVersion: 'v1',
@@ -198,20 +198,24 @@ await t.test('server-side apply', async (t) => {
         'f:data': {},
       });
       const versioned = { ...config, metadata: { name: 'versioned', resourceVersion: '7' } };
-      t.equal((await apply(`${configMaps}/versioned`, versioned)).status, 201, 'a new object has no version');
+      t.equal(
+        (await apply(`${configMaps}/versioned`, versioned)).status,
+        201,
+        'the resourceVersion is ignored on create',
+      );
       const renamed = { ...config, metadata: { name: 'sent', uid: '11111111-2222-3333-4444-555555555555' } };
       t.match(await apply(`${configMaps}/sent`, renamed), {
         status: 422,
         body: { message: /metadata\.uid: Invalid value: .*: field is immutable$/u },
       });
     },
-    'writes own what they can set': async (t) => {
+    'a write owns only the fields that it may set': async (t) => {
       await api.request('POST', `${deployments}?fieldManager=m`, { body: deployment('status') });
       const status = await api.request('PATCH', `${deployments}/status/status?fieldManager=s`, {
         body: { metadata: { labels: { of: 'status' }, annotations: { of: 'status' } }, status: { replicas: 1 } },
         type: 'application/merge-patch+json',
       });
-      t.equal(status.body.metadata.labels, undefined, 'a status has no labels');
+      t.equal(status.body.metadata.labels, undefined, 'a status update cannot set labels');
       t.strictSame(entriesOf(status).find(({ manager }) => manager === 's')?.fieldsV1, {
         'f:metadata': { 'f:annotations': { '.': {}, 'f:of': {} } },
         'f:status': { 'f:replicas': {} },
@@ -225,7 +229,7 @@ await t.test('server-side apply', async (t) => {
       ]);
       t.strictSame(managersOf(await api.request('GET', '/api/v1/namespaces/kube-system')), ['kube-apiserver/Update/']);
     },
-    'what cannot be applied is refused': async (t) => {
+    'an invalid or unauthorized apply is rejected': async (t) => {
       const body = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'r' }, data: { a: '1' } };
       t.match(await apply(`${configMaps}/r`, body, ''), {
         status: 422,
@@ -257,7 +261,7 @@ await t.test('server-side apply', async (t) => {
       await settle();
       const refusal = await apply(`${configMaps}/r`, body, 'fieldManager=m', 'joe');
       const message = /cannot create resource "configmaps"/u;
-      t.match(refusal, { status: 403, body: { message } }, 'patch is not create');
+      t.match(refusal, { status: 403, body: { message } }, 'the patch verb does not allow a create');
     },
   };
   for (const [name, run] of Object.entries(suites)) await t.test(name, run);

@@ -68,7 +68,7 @@ const specOf = (object: UnstructuredObject) =>
   object['spec'] as { type?: string; clusterIP?: string; clusterIPs?: string[]; ports: { nodePort?: number }[] };
 const stored = { dryRun: false };
 
-await t.test('services get addresses and ports that nobody else has, and give them back', async (t) => {
+await t.test('Services get unique cluster IPs and node ports, and release them', async (t) => {
   const store = new MemoryStore();
   const servers = [serverOn(store, 1), serverOn(store, 2)];
   const objects = Array.from({ length: 20 }, (_, i) => service(`s${i}`, { type: 'NodePort' }));
@@ -85,7 +85,7 @@ await t.test('services get addresses and ports that nobody else has, and give th
   t.same(store.allocated, []);
 });
 
-await t.test('the address of an allocation is an IPAddress object', async (t) => {
+await t.test('an allocated cluster IP is stored as an IPAddress object', async (t) => {
   const store = new MemoryStore();
   const { hooks, kubernetesServiceAddress } = serverOn(store);
   t.equal(kubernetesServiceAddress, '127.101.0.1');
@@ -99,7 +99,7 @@ await t.test('the address of an allocation is an IPAddress object', async (t) =>
   });
 });
 
-await t.test('chosen addresses and ports are honoured, or refused with upstream’s errors', async (t) => {
+await t.test("requested cluster IPs and node ports are allocated, or rejected with upstream's errors", async (t) => {
   const store = new MemoryStore();
   const { hooks } = serverOn(store);
   const taken = service('a', { type: 'NodePort', clusterIP: '127.101.0.9', clusterIPs: ['127.101.0.9'] });
@@ -126,22 +126,22 @@ await t.test('chosen addresses and ports are honoured, or refused with upstream�
   ];
   for (const [spec, message] of cases) {
     await t.rejects(hooks.beforeCreate(service('b', spec), stored), { message });
-    t.same(store.allocated, before, 'a refused service keeps nothing');
+    t.same(store.allocated, before, 'a rejected Service keeps no allocation');
   }
 });
 
-await t.test('headless and external services need no address; a dry run keeps nothing', async (t) => {
+await t.test('headless and ExternalName Services and dry runs allocate nothing', async (t) => {
   const store = new MemoryStore();
   const { hooks } = serverOn(store);
   await hooks.beforeCreate(service('h', { clusterIP: 'None', clusterIPs: ['None'] }), stored);
   await hooks.beforeCreate(service('e', { type: 'ExternalName', externalName: 'x.y' }), stored);
   const dry = service('d', { type: 'NodePort' });
   await (await hooks.beforeCreate(dry, { dryRun: true })).rollback();
-  t.match(specOf(dry).clusterIP, /^127\.101\.0\./u, 'it is told what it might get');
+  t.match(specOf(dry).clusterIP, /^127\.101\.0\./u, 'a dry run returns a possible address');
   t.same(store.allocated, []);
 });
 
-await t.test('a failed write gives back; an update takes and gives', async (t) => {
+await t.test('a failed write rolls back its allocations, and an update allocates and releases', async (t) => {
   const store = new MemoryStore();
   const { hooks } = serverOn(store);
   await (await hooks.beforeCreate(service('x', { type: 'NodePort' }), stored)).rollback();
@@ -152,7 +152,7 @@ await t.test('a failed write gives back; an update takes and gives', async (t) =
   specOf(internal).type = 'ClusterIP';
   delete specOf(internal).ports[0]?.nodePort;
   const transition = await hooks.beforeUpdate(internal, old, stored);
-  t.equal(store.allocated.length, 2, 'nothing is given back before the write');
+  t.equal(store.allocated.length, 2, 'nothing is released before the write');
   await transition.commit();
   t.same(store.allocated, [`/registry/ipaddresses/${specOf(old).clusterIP ?? ''}`]);
   const external = structuredClone(internal);
@@ -161,7 +161,7 @@ await t.test('a failed write gives back; an update takes and gives', async (t) =
   t.same(store.allocated, []);
 });
 
-await t.test('a full range says so', async (t) => {
+await t.test('allocation fails when the range is full', async (t) => {
   const store = new MemoryStore();
   const { hooks } = serverOn(store, 1, '127.101.0.0/29');
   const given = [];
@@ -185,7 +185,7 @@ await t.test('a full range says so', async (t) => {
   );
 });
 
-await t.test('repair releases what two passes find unused, and takes what is used and free', async (t) => {
+await t.test('repair releases leaked allocations after two passes, and restores missing ones', async (t) => {
   const store = new MemoryStore();
   const { hooks, repair } = serverOn(store);
   await hooks.beforeCreate(service('lost', { type: 'NodePort' }), stored);
@@ -193,7 +193,7 @@ await t.test('repair releases what two passes find unused, and takes what is use
   await hooks.beforeCreate(kept, stored);
   await store.create('/registry/services/specs/ns/kept', Buffer.from(JSON.stringify(kept)));
   await repair.repair();
-  t.equal(store.allocated.length, 4, 'it may be on its way');
+  t.equal(store.allocated.length, 4, 'the first pass keeps an allocation whose write may be in flight');
   await repair.repair();
   const wanted = [
     `/registry/ipaddresses/${specOf(kept).clusterIP ?? ''}`,
@@ -205,12 +205,12 @@ await t.test('repair releases what two passes find unused, and takes what is use
   t.same(store.allocated, wanted);
 });
 
-await t.test('bad ranges are refused with the flag’s name', async (t) => {
+await t.test("an invalid service CIDR is rejected with the flag's name", async (t) => {
   for (const range of ['x', '', '127.0.0.0/33', '127.0.0.1/32', '10.0.0.0/24,10.1.0.0/24', '10.0.0.0/24,fd00::/128'])
     t.throws(() => serverOn(new MemoryStore(), 1, range), { message: /^service-cluster-ip-range: /u });
 });
 
-await t.test('ServiceCIDR objects extend the range, as long as they are there', async (t) => {
+await t.test('ServiceCIDR objects extend the range while they exist', async (t) => {
   const store = new MemoryStore();
   let cidrs = ['127.101.0.0/30', 'fd00::/64'];
   const { hooks } = serverOn(store, 1, '127.101.0.0/30', () => cidrs);

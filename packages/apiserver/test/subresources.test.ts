@@ -41,7 +41,7 @@ const evict = async (name: string, fields: object = {}): Promise<Answer> =>
     body: { apiVersion: 'policy/v1', kind: 'Eviction', metadata: { name }, ...fields },
   });
 
-await t.test('eviction: no more pods go than their budget allows', async (t) => {
+await t.test('evictions respect the PodDisruptionBudget', async (t) => {
   const budgets = '/apis/policy/v1/namespaces/default/poddisruptionbudgets';
   for (const name of ['a', 'b', 'c']) await runningPod(name, true);
   await runningPod('sick', false);
@@ -73,7 +73,7 @@ await t.test('eviction: no more pods go than their budget allows', async (t) => 
   t.strictSame(
     atOnce.map((each) => each.status).toSorted((a, b) => a - b),
     [201, 429, 429],
-    'one disruption is had by one',
+    'only one concurrent eviction gets the allowed disruption',
   );
   const budget = await api.request('GET', `${budgets}/budget`);
   t.match(budget.body.status, {
@@ -96,7 +96,7 @@ await t.test('eviction: no more pods go than their budget allows', async (t) => 
       },
     },
   });
-  t.equal((await evict('sick')).status, 201, 'a pod that is not ready goes while the others are enough');
+  t.equal((await evict('sick')).status, 201, 'an unready pod is evicted while the budget is met');
   await runningPod('sick2', false);
   await withStatus(`${budgets}/budget`, { ...counts, currentHealthy: 1, disruptionsAllowed: 0 });
   t.equal((await evict('sick2')).status, 429);
@@ -110,7 +110,7 @@ await t.test('eviction: no more pods go than their budget allows', async (t) => 
   t.equal((await evict('none')).status, 404);
 });
 
-await t.test('ephemeral containers are added, and stay as they are', async (t) => {
+await t.test('ephemeral containers can be added, but not changed', async (t) => {
   await runningPod('debugged', true);
   const path = `${pods}/debugged/ephemeralcontainers`;
   const patch = async (...containers: readonly object[]): Promise<Answer> =>
@@ -143,10 +143,10 @@ await t.test('ephemeral containers are added, and stay as they are', async (t) =
     type: merge,
     body: { spec: { ephemeralContainers: [{ name: 'd', image: 'i' }] } },
   });
-  t.equal(whole.status, 422, 'not by the pod itself');
+  t.equal(whole.status, 422, 'only the subresource can change them');
 });
 
-await t.test('resize: cpu and memory, within the QoS class', async (t) => {
+await t.test('resize changes CPU and memory within the QoS class', async (t) => {
   await runningPod('resized', true);
   const resize = async (resources: object): Promise<Answer> =>
     await api.request('PATCH', `${pods}/resized/resize`, {
@@ -172,7 +172,7 @@ await t.test('resize: cpu and memory, within the QoS class', async (t) => {
   t.match(added.body.message, /containers may not be added or removed on resize/u);
 });
 
-await t.test('a Scale is applied: its replicas have an owner', async (t) => {
+await t.test('applying a Scale tracks the ownership of replicas', async (t) => {
   const deployments = '/apis/apps/v1/namespaces/default/deployments';
   await created(`${deployments}?fieldManager=creator`, {
     metadata: { name: 'd' },
@@ -186,7 +186,7 @@ await t.test('a Scale is applied: its replicas have an owner', async (t) => {
       type: 'application/apply-patch+yaml',
       body: { apiVersion: 'autoscaling/v1', kind: 'Scale', metadata: { name: 'd' }, spec: { replicas } },
     });
-  t.equal((await apply(3, 'one')).status, 409, 'the default is its creator’s');
+  t.equal((await apply(3, 'one')).status, 409, 'the creator owns the defaulted replicas');
   t.match(await apply(3, 'one', '&force=true'), { status: 200, body: { kind: 'Scale', spec: { replicas: 3 } } });
   const deployment = await api.request('GET', `${deployments}/d`);
   t.match(deployment.body.spec, { replicas: 3, selector: { matchLabels: { a: 'b' } } });
@@ -203,7 +203,7 @@ await t.test('a Scale is applied: its replicas have an owner', async (t) => {
   t.match(await apply(4, 'two', '&force=true'), { status: 200, body: { spec: { replicas: 4 } } });
 });
 
-/** A server at an address that pods may have, which tells what it was asked. */
+/** A backend at a valid pod address that echoes each request. */
 async function startBackend(): Promise<Server> {
   const server = createServer((request: IncomingMessage, response) => {
     if (request.url === '/redirect') {
@@ -241,7 +241,7 @@ async function startBackend(): Promise<Server> {
   return server;
 }
 
-await t.test('proxy: pods and services, any method, redirects, upgrades', async (t) => {
+await t.test('the proxy subresource of pods and Services forwards any method, redirects and upgrades', async (t) => {
   const backend = await startBackend();
   t.teardown(() => {
     backend.close();
@@ -270,14 +270,14 @@ await t.test('proxy: pods and services, any method, redirects, upgrades', async 
     t.match(answer.body, { method: 'PUT', url: '/a%2Fb/?watch=true&q=1', body: 'hello' }, base);
     t.equal(answer.headers.get('x-backend'), 'yes');
     const { headers } = answer.body as unknown as { headers: Record<string, string> };
-    t.notOk('authorization' in headers, 'what the caller has shown to the API server stays there');
+    t.notOk('authorization' in headers, "the caller's credentials are not forwarded");
     t.equal(headers['x-forwarded-uri'], `${base}/a%2Fb/`);
     t.match((await api.request('OPTIONS', `${base}/a`)).body, { method: 'OPTIONS', url: '/a' });
   }
   const base = '/api/v1/namespaces/default/services/web/proxy';
   for (const encoding of ['identity', 'gzip']) {
     const page = await api.request('GET', `${base}/page`, { headers: { 'accept-encoding': encoding } });
-    t.equal(page.text, `<a href="${base}/a">ž</a><a href="b">`, `links lead through the server: ${encoding}`);
+    t.equal(page.text, `<a href="${base}/a">ž</a><a href="b">`, `links are rewritten: ${encoding}`);
   }
   const redirected = await fetch(`${api.url}${base}/redirect`, {
     headers: { authorization: 'Bearer admin' },

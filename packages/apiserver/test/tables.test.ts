@@ -29,7 +29,7 @@ function cells(key: string, fields: Fields): unknown[] {
   return row;
 }
 
-await t.test('durations are shown as upstream does', async (t) => {
+await t.test('durations are formatted as upstream', async (t) => {
   const minute = 60_000;
   const hour = 60 * minute;
   const day = 24 * hour;
@@ -64,7 +64,7 @@ const status = (name: string, state: Fields, extra: Fields = {}): Fields => ({
   ...extra,
 });
 
-await t.test('the status of a pod is upstream’s', async (t) => {
+await t.test('the status column of a pod matches upstream', async (t) => {
   const one = { spec: { containers: [{ name: 'a' }] } };
   const cases: readonly (readonly [string, Fields, readonly unknown[]])[] = [
     ['pending', { ...one, status: { phase: 'Pending' } }, ['0/1', 'Pending', '0']],
@@ -193,7 +193,7 @@ await t.test('the status of a pod is upstream’s', async (t) => {
       ['0/1', 'SchedulingGated', '0'],
     ],
   ];
-  for (const [what, fields, wanted] of cases) t.same(cells('pods', fields).slice(1, 4), wanted, what);
+  for (const [title, fields, wanted] of cases) t.same(cells('pods', fields).slice(1, 4), wanted, title);
   const wide = cells('pods', {
     spec: { containers: [], nodeName: 'n', readinessGates: [{ conditionType: 'g' }] },
     status: { podIPs: [{ ip: '127.2.0.5' }], conditions: [{ type: 'g', status: 'True' }] },
@@ -201,7 +201,7 @@ await t.test('the status of a pod is upstream’s', async (t) => {
   t.same(wide.slice(4), ['60m', '127.2.0.5', 'n', '<none>', '1/1']);
 });
 
-await t.test('the cells of other kinds', async (t) => {
+await t.test('the table cells of other kinds match upstream', async (t) => {
   const template = {
     spec: {
       containers: [
@@ -370,7 +370,7 @@ const hardText = fc.oneof(
 // Once V8 has seen a key that begins with a backslash, it takes keys with escapes for it (nodejs/node#63785).
 const hardKey = hardText.filter((each) => !each.includes('\\'));
 
-await t.test('the metadata of an object is found in its bytes', (t) => {
+await t.test("an object's metadata is extracted from its encoded bytes", (t) => {
   const objects = fc.record({
     kind: fc.constant('Pod'),
     apiVersion: fc.constant('v1'),
@@ -390,7 +390,7 @@ await t.test('the metadata of an object is found in its bytes', (t) => {
   t.end();
 });
 
-await t.test('a kept row is the same as a new one, whatever the time', (t) => {
+await t.test('a cached row equals a fresh one at any time', (t) => {
   const pod = {
     kind: 'Pod',
     apiVersion: 'v1',

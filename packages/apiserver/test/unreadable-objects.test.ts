@@ -119,7 +119,7 @@ await t.test('a watch does not report an unreadable object as deleted', async (t
     'its last version is not patched',
   );
   await api.request('PATCH', `${inDefault}/configmaps/good`, patch);
-  t.match((await other.next()).value, { type: 'MODIFIED' }, 'other watches go on');
+  t.match((await other.next()).value, { type: 'MODIFIED' }, 'other watches continue');
   await other.return();
   t.ok(informer.get('default', 'hurt'));
 
@@ -146,7 +146,7 @@ await t.test('a server starts on unreadable objects, even on those that it maint
   t.match(
     refused.body,
     { message: containing('/registry/limitranges/kube-system/l') },
-    'an unreadable policy is not overlooked',
+    'an unreadable LimitRange fails closed',
   );
   t.equal(
     (await api.request('DELETE', `${inDefault}/secrets/sealed`)).status,

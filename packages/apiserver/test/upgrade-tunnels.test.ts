@@ -43,7 +43,7 @@ await t.test('the connect timeout does not limit how long a connected backend ta
   t.equal(await status, 101);
 });
 
-await t.test('it limits the TLS handshake', async (t) => {
+await t.test('the connect timeout limits the TLS handshake', async (t) => {
   const backend = createServer();
   const { status } = await upgrade(t, 'https', backend);
   const [socket] = (await once(backend, 'connection')) as [Duplex];

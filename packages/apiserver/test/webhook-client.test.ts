@@ -80,7 +80,11 @@ await t.test('a certificate with the name of its issuer is verified by its signa
   t.same(await call(await issue(noCa), noCa), unknownAuthority, 'the issuer is not a CA');
   const oldCa = await authority(past);
   t.same(await call(await issue(oldCa), oldCa), expired, 'the issuer has expired');
-  t.notMatch(await call(await issue(ca, { usages: ['client auth'] }), ca), received, 'not for servers');
+  t.notMatch(
+    await call(await issue(ca, { usages: ['client auth'] }), ca),
+    received,
+    'the certificate lacks the server auth usage',
+  );
 });
 
 await t.test('repeated slashes in the URL are removed', async (t) => {

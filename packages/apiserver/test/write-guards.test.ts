@@ -112,7 +112,11 @@ await t.test('an object that is stored with values that are now invalid can be u
   const path = `${group('batch')}/jobs/old`;
   t.equal(await outcome(patch(path, { spec: { ttlSecondsAfterFinished: 5 } })), 'ok');
   t.equal(await outcome(patch(`${path}/status`, { status: { succeeded: 1 } })), 'ok');
-  t.match(await outcome(patch(`${path}/status`, { status: { active: 1 } })), /^422/u, 'a new fault is refused');
+  t.match(
+    await outcome(patch(`${path}/status`, { status: { active: 1 } })),
+    /^422/u,
+    'a new invalid value is rejected',
+  );
   t.equal(await outcome(api.request('DELETE', path)), 'ok');
 });
 
@@ -288,7 +292,7 @@ await t.test('input that upstream would reject or drop causes a warning', async 
   };
   const sets = `${group('apps')}/statefulsets`;
   t.match(await warningOf(post(sets, 's', { spec })), /stopSignal: not portable.*maxUnavailable: not portable/u);
-  t.equal(await warningOf(patch(`${sets}/s`, { metadata: { labels } })), '', 'but not on every update');
+  t.equal(await warningOf(patch(`${sets}/s`, { metadata: { labels } })), '', 'an update does not repeat the warning');
 
   const body = { apiVersion: 'autoscaling/v1', kind: 'Scale', metadata: { name: 's' }, spec: { replicas: 3 } };
   const apply = async (query: string): Promise<Answer> =>

@@ -27,7 +27,7 @@ const authorizer = new AuthorizerValue(reviewer, { group: 'apps', resource: 'dep
 const evaluate = (expression: string): unknown =>
   fromCel(compileCel(environment, expression).evaluate({ self: toCel(self), authorizer }));
 
-await t.test('values come in and go out as JSON', (t) => {
+await t.test('JSON values are converted to CEL values and back', (t) => {
   t.same(evaluate('self'), self);
   t.equal(evaluate('self.replicas + 1'), 4);
   t.equal(evaluate('self.ratio * 2.0'), 1);
@@ -49,7 +49,7 @@ await t.test('null stands for a message or an optional, and an empty literal has
   t.end();
 });
 
-await t.test('durations and timestamps are read as Go reads them, and a quantity has a sign', (t) => {
+await t.test('durations and timestamps are parsed as in Go, and a quantity has a sign', (t) => {
   t.same(evaluate("['0', '+1.1s', '-1h30m', '1ns', '.5m'].map(e, int(duration(e)))"), [0, 1.1e9, -5.4e12, 1, 3e10]);
   t.equal(evaluate("timestamp('2020-01-01T09:00:00.000000000+09:00') == timestamp(1577836800)"), true);
   for (const invalid of ["duration('1')", "duration('')", "timestamp('2020')", 'timestamp(253402300800)'])
@@ -78,7 +78,7 @@ await t.test('regular expressions are RE2: no pattern takes more than linear tim
   t.end();
 });
 
-await t.test("Kubernetes' functions", (t) => {
+await t.test("Kubernetes' CEL functions return upstream's results", (t) => {
   const table: readonly (readonly [string, unknown])[] = [
     ['[1, 2, 2].isSorted() && !["b", "a"].isSorted()', true],
     ['[1, 2, 3].sum() == 6 && [].sum() == 0 && [1.5, 1.5].sum() == 3.0', true],
@@ -114,7 +114,7 @@ await t.test("Kubernetes' functions", (t) => {
   t.end();
 });
 
-await t.test('each function and macro of the libraries that Kubernetes has', (t) => {
+await t.test("every function and macro of Kubernetes' CEL libraries is available", (t) => {
   const table: readonly (readonly [string, unknown])[] = [
     ['has([self][0].name) && !has([self][0].absent) && has(dyn(self).name)', true],
     ['has(self.?nested.on) && !has(self.?absent.on) && !has(self.none.x)', true],
@@ -168,7 +168,7 @@ await t.test('an invalid expression has a descriptive error', (t) => {
   t.end();
 });
 
-await t.test('messages become maps', (t) => {
+await t.test('message literals are rewritten as map literals', (t) => {
   t.equal(
     withoutMessages(
       'Object{spec: Object.spec{replicas: has(self.x) ? 1 : 2, names: [a, {"b": c}]}, "lit: Object{": 1}',
@@ -218,7 +218,7 @@ const widget: JsonSchema = {
   },
 };
 
-await t.test('rules of a schema', (t) => {
+await t.test('the validation rules of a schema are evaluated, with transition rules and ratcheting', (t) => {
   const rules = compileSchemaRules({
     ...widget,
     'x-kubernetes-validations': [{ rule: "self.metadata.name.startsWith('w')" }],
@@ -245,9 +245,13 @@ await t.test('rules of a schema', (t) => {
   t.match(
     problems({ ...good, ports: moved }, good),
     [/^spec\.ports\[1\]: Forbidden/u],
-    'items are known by their keys',
+    'old items are correlated by their keys',
   );
-  t.same(problems({ ...good, ratio: 7, max: 3 }, { ...good, ratio: 7 }), [], 'what does not change may stay wrong');
+  t.same(
+    problems({ ...good, ratio: 7, max: 3 }, { ...good, ratio: 7 }),
+    [],
+    'validation ratcheting: an unchanged field is not revalidated',
+  );
   t.match(problems({ max: 1 }), [/^spec: Invalid value: "object": no such key: min evaluating rule: min must/u]);
   t.equal(compileSchemaRules({ type: 'object' }), undefined);
   t.end();

@@ -24,7 +24,7 @@ await t.test('selectors are accepted and refused as by kube-apiserver 1.34', (t)
   t.end();
 });
 
-await t.test('an attribute that is not a boolean is no result', (t) => {
+await t.test('a selector that does not evaluate to a boolean fails', (t) => {
   const device = { name: 'd', attributes: { x: { string: 'yes' } } };
   t.throws(() => deviceMatches(compileDeviceSelector(`${own}.x`), 'a.com', device), /could not be converted to bool/u);
   t.end();

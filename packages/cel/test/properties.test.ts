@@ -1,4 +1,4 @@
-// CEL, by expressions that nobody wrote: whatever the text, it is an expression or a CelError, and it means what its parts mean.
+// Property tests of CEL with generated expressions.
 import { celEnvironment, CelError, compileCel, fromCel, toCel } from '@naru/cel';
 import fc from 'fast-check';
 import t from '@naru/testkit/tap';
@@ -13,7 +13,7 @@ const tokens =
     ' ',
   );
 
-await t.test('any text is an expression with a value, or refused by a CelError', (t) => {
+await t.test('any text either evaluates or throws a CelError', (t) => {
   const text = fc.array(fc.constantFrom(...tokens), { maxLength: 12 }).map((each) => each.join(''));
   let values = 0;
   const found = fc.check(
@@ -23,7 +23,7 @@ await t.test('any text is an expression with a value, or refused by a CelError',
         values++;
         return true;
       } catch (error) {
-        // Values that JSON has no word for are the caller's affair.
+        // Values without a JSON form are left to the caller.
         return error instanceof CelError || (error instanceof TypeError && /JSON|too large/u.test(error.message));
       }
     }),
@@ -44,7 +44,7 @@ function literalOf(value: unknown): string {
   return typeof value === 'number' && !Number.isInteger(value) ? value.toExponential() : JSON.stringify(value);
 }
 
-await t.test('a value is read as it was written', (t) => {
+await t.test('a literal evaluates to the value that it was written from', (t) => {
   const { value: any } = fc.letrec((tie) => ({
     value: fc.oneof(
       { maxDepth: 3 },
@@ -67,7 +67,7 @@ await t.test('a value is read as it was written', (t) => {
   t.end();
 });
 
-/** An expression, how strongly its outermost operator binds, and what it comes to. */
+/** An expression, the precedence of its outermost operator, and its value. */
 interface Expression<T> {
   readonly text: string;
   readonly level: number;
@@ -84,7 +84,7 @@ function binary<A, B>(operator: string, level: number, apply: (left: A, right: A
   };
 }
 
-await t.test('operators bind as the language says', (t) => {
+await t.test("operators follow CEL's precedence and associativity", (t) => {
   const { truth } = fc.letrec<{ number: Expression<bigint>; truth: Expression<boolean> }>((tie) => {
     const [numbers, truths] = [fc.tuple(tie('number'), tie('number')), fc.tuple(tie('truth'), tie('truth'))];
     return {

@@ -38,12 +38,12 @@ const response = (changes: Partial<WatchResponse>): WatchResponse => ({
   ...changes,
 });
 
-/** A store whose watches say what the test wants, one after the other. */
+/** A store whose successive watches play the given scripts. */
 class ScriptedStore {
   readonly starts: number[] = [];
   lists = 0;
   readonly #scripts: readonly (readonly (WatchResponse | Error)[])[];
-  /** What a linearizable read says. */
+  /** The header that a linearizable read returns. */
   header: ResponseHeader;
 
   constructor(listRevision: number, scripts: readonly (readonly (WatchResponse | Error)[])[]) {
@@ -117,18 +117,18 @@ async function runFeed(
   }
 }
 
-await t.test('it lists at one revision and watches from there', async (t) => {
+await t.test('the feed lists at one revision, and watches from it', async (t) => {
   const store = new ScriptedStore(10, [[response({ created: true, header: { ...header, revision: 99 } })]]);
   await runFeed(store, async (feed, cache, clock) => {
     await feed.waitFor(10);
     await clock.advance(1);
-    t.equal(feed.revision, 10, 'the revision of a created watch says nothing');
+    t.equal(feed.revision, 10, "the header of a watch's creation does not advance the revision");
     t.equal(cache.size, 2);
     t.strictSame(store.starts, [10]);
   });
 });
 
-await t.test('every event counts for the revision, whatever its key', async (t) => {
+await t.test('an event on any key advances the revision', async (t) => {
   const store = new ScriptedStore(10, [
     [
       response({ events: [put('/registry/pods/a/z', 11), put('/registry/leases/a/l', 12)] }),
@@ -142,7 +142,7 @@ await t.test('every event counts for the revision, whatever its key', async (t) 
   });
 });
 
-await t.test('a lost watch goes on where it was, and events that come twice count once', async (t) => {
+await t.test('a broken watch resumes at its revision, and duplicate events are ignored', async (t) => {
   const changes: string[] = [];
   const store = new ScriptedStore(10, [
     [response({ events: [put('/registry/pods/a/z', 11)] }), new EtcdError('unavailable')],
@@ -200,7 +200,7 @@ const restores: Readonly<Record<string, { header: ResponseHeader; replayed: Watc
   },
 };
 for (const [sign, restored] of Object.entries(restores))
-  await t.test(`${sign} makes it list again`, async (t) => {
+  await t.test(`${sign} causes a relist`, async (t) => {
     const store = new ScriptedStore(10, [
       [response({ events: [put('/registry/pods/a/z', 11)] }), new EtcdError('unavailable')],
       restored.replayed.length === 0 ? [] : [response({ events: restored.replayed })],
@@ -210,11 +210,11 @@ for (const [sign, restored] of Object.entries(restores))
       store.header = restored.header;
       await clock.advance(200);
       t.equal(feed.revision, restored.header.revision);
-      t.equal(cache.get('/registry/pods/a/z'), undefined, 'what the restore undid is gone');
+      t.equal(cache.get('/registry/pods/a/z'), undefined, 'an object that the restore removed is dropped');
     });
   });
 
-await t.test('a backlog that several watches fail to deliver is listed instead', async (t) => {
+await t.test('the feed relists if several watches fail to deliver a backlog', async (t) => {
   const store = new ScriptedStore(
     10,
     Array.from({ length: 4 }, () => [new EtcdError('unavailable')]),
@@ -241,7 +241,7 @@ await t.test('a read notices a restore while the watch stays open', async (t) =>
   });
 });
 
-await t.test('many watchers get in one write what came while the last one was sent', async (t) => {
+await t.test('with many watchers, events are coalesced into one write', async (t) => {
   const store = new ScriptedStore(10, [[]]);
   await runFeed(store, async (feed, cache, clock) => {
     await feed.waitFor(10);
@@ -266,25 +266,25 @@ await t.test('many watchers get in one write what came while the last one was se
     feed.apply([put('/registry/pods/a/one', 11)]);
     t.ok(
       clients.every((each) => JSON.stringify(names(each)) === JSON.stringify(first)),
-      'the first at once',
+      'the first event is sent immediately',
     );
     feed.apply([put('/registry/pods/a/two', 12)]);
     feed.apply([put('/registry/pods/a/three', 13)]);
-    t.equal(feed.revision, 13, 'reads do not wait for that');
+    t.equal(feed.revision, 13, 'reads do not wait for coalescing');
     t.ok(clients.every((each) => each.length === 1));
     await clock.advance(1);
     for (const each of clients) t.strictSame(names(each), [['one'], ['two', 'three']]);
-    t.equal(new Set(clients.map((each) => each[1])).size, 1, 'and all of them the same bytes');
+    t.equal(new Set(clients.map((each) => each[1])).size, 1, 'all watchers share one buffer');
     await clock.advance(1);
     feed.apply([put('/registry/pods/a/four', 14)]);
     t.ok(
       clients.every((each) => each.length === 3),
-      'after a quiet time at once again',
+      'after an idle period, an event is sent immediately',
     );
   });
 });
 
-await t.test('a watch that was compacted away lists anew', async (t) => {
+await t.test('the feed relists if its watch revision is compacted', async (t) => {
   const store = new ScriptedStore(10, [
     [response({ canceled: true, compactRevision: 20, cancelReason: 'compacted' })],
     [],
@@ -297,7 +297,7 @@ await t.test('a watch that was compacted away lists anew', async (t) => {
   });
 });
 
-await t.test('a read that waits too long is told how far the caches are', async (t) => {
+await t.test('a read that times out reports the current revision', async (t) => {
   const store = new ScriptedStore(10, [[]]);
   await runFeed(store, async (feed, _cache, clock) => {
     await feed.waitFor(10);

@@ -69,7 +69,7 @@ async function metric(fixture: ApiFixture, line: RegExp): Promise<number> {
 const executing = /^apiserver_flowcontrol_current_executing_requests\{.*flow_schema="slow"/u;
 const waiting = /^apiserver_flowcontrol_current_inqueue_requests\{.*flow_schema="slow"/u;
 
-await t.test('priority and fairness', async (t) => {
+await t.test('API Priority and Fairness classifies and limits requests', async (t) => {
   await using store = await startVirtualStore();
   await using fixture = await ApiFixture.start(store, {
     tokens,
@@ -157,12 +157,16 @@ await t.test('priority and fairness', async (t) => {
     t.equal(refused.headers.get('retry-after'), '1');
     t.equal(refused.text, 'Too many requests, please try again later.\n');
     t.ok(refused.headers.get('x-kubernetes-pf-prioritylevel-uid'));
-    t.equal((await fixture.request('GET', '/api/v1/namespaces/default', { token: 'ann' })).status, 200, 'others go on');
+    t.equal(
+      (await fixture.request('GET', '/api/v1/namespaces/default', { token: 'ann' })).status,
+      200,
+      'other priority levels are not affected',
+    );
     t.equal((await fixture.request('GET', '/api/v1/namespaces/default')).status, 200);
     const [first, ...others] = held;
     t.equal(await first?.finish(), 201);
-    t.equal((await waits).status, 404, 'who waited was served');
-    // Clients that go give back their seats.
+    t.equal((await waits).status, 404, 'the queued request was served');
+    // Disconnected clients release their seats.
     for (const { request } of others) request.destroy();
     t.equal(await metric(fixture, executing), 0);
     t.equal(await metric(fixture, /rejected_requests_total\{.*"slow".*queue-full/u), 1);

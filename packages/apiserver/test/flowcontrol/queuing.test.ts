@@ -23,7 +23,7 @@ import { requestInfoOf } from '../../src/request/request-info.ts';
 const levels = [...mandatoryPriorityLevels, ...suggestedPriorityLevels];
 const classifier = new FlowClassifier([...suggestedFlowSchemas, ...mandatoryFlowSchemas]);
 
-await t.test('requests of a cluster find the FlowSchemas that upstream gives them', async (t) => {
+await t.test('the default FlowSchemas classify requests as upstream', async (t) => {
   const none = new URLSearchParams();
   const schemaOf = (user: string, groups: readonly string[], method: string, path: string): string | undefined =>
     classifier.classify({ name: user, groups }, requestInfoOf(method, path, none))?.schema.metadata.name;
@@ -57,7 +57,11 @@ await t.test('requests of a cluster find the FlowSchemas that upstream gives the
     [undefined, 'nobody', [], 'GET', '/api/v1/pods'],
   ] as const)
     t.equal(schemaOf(user, groups, method, path), expected, `${user} ${method} ${path}`);
-  t.equal(schemaOf('joe', ['system:masters'], 'GET', '/api/v1/pods'), 'exempt', 'with other groups, another user');
+  t.equal(
+    schemaOf('joe', ['system:masters'], 'GET', '/api/v1/pods'),
+    'exempt',
+    'the same name with other groups is classified separately',
+  );
 });
 
 await t.test('FlowSchemas match by precedence, then by name, subject and rule', async (t) => {
@@ -82,18 +86,22 @@ await t.test('FlowSchemas match by precedence, then by name, subject and rule', 
     others.classify({ name: user, groups: [] }, requestInfoOf(method, path, new URLSearchParams()))?.schema.metadata
       .name ?? '';
   t.equal(match('/apis/apps/v1/namespaces/a/deployments/x/scale'), 'z');
-  t.equal(match('/apis/apps/v1/namespaces/a/deployments/x'), '', 'a subresource is named with its resource');
+  t.equal(
+    match('/apis/apps/v1/namespaces/a/deployments/x'),
+    '',
+    'a rule for a subresource does not match its resource',
+  );
   t.equal(match('/apis/apps/v1/namespaces/b/deployments/x/scale'), '');
   t.equal(match('/apis/apps/v1/namespaces/a/deployments/x/scale', 'PUT'), '');
   t.equal(match('/apis/apps/v1/namespaces/a/deployments/x/scale', 'GET', 'jim'), '');
-  t.equal(match('/apis/apps/v1/x/y'), 'c', 'of the cluster');
-  t.equal(match('/debug/pprof'), 'a', 'of two with one precedence, the name decides');
+  t.equal(match('/apis/apps/v1/x/y'), 'c', 'a cluster-scoped request');
+  t.equal(match('/debug/pprof'), 'a', 'the name breaks a tie in precedence');
   t.equal(match('/debug/x'), 'b');
   t.equal(match('/debug'), '');
   t.equal(match('/metrics'), 'b');
 });
 
-await t.test('seats are shared nominally by upstream figures', async (t) => {
+await t.test('nominal and minimum seat limits match upstream', async (t) => {
   const limits = nominalLimits(levels, 600);
   const figures = Object.fromEntries([...limits].map(([name, { nominal, min }]) => [name, [nominal, min]]));
   t.same(figures, {
@@ -111,7 +119,7 @@ await t.test('seats are shared nominally by upstream figures', async (t) => {
   t.equal(seatsMaxOf(1, 6), 1);
 });
 
-await t.test('levels in need borrow what others lend, and give it back', async (t) => {
+await t.test('a busy priority level borrows idle seats, and the lender can reclaim them', async (t) => {
   const limits = nominalLimits(levels, 600);
   const names = [...limits.keys()].filter((name) => name !== 'exempt');
   const given = (demand: Readonly<Record<string, number>>): Record<string, number> => {
@@ -123,13 +131,13 @@ await t.test('levels in need borrow what others lend, and give it back', async (
     return Object.fromEntries(currentLimits(all, 600).map((each, i) => [names[i], each]));
   };
   const busy = given({ 'global-default': 1000 });
-  t.ok((busy['global-default'] ?? 0) > 300, `one busy level gets what others lend: ${busy['global-default']}`);
+  t.ok((busy['global-default'] ?? 0) > 300, `a busy level borrows the idle seats: ${busy['global-default']}`);
   t.ok((busy['workload-low'] ?? 0) >= 24);
   const both = given({ 'global-default': 1000, 'workload-low': 1000 });
-  t.ok((both['workload-low'] ?? 0) >= 245, 'nobody takes what its owner needs');
+  t.ok((both['workload-low'] ?? 0) >= 245, 'a busy lender keeps its nominal seats');
   t.ok((both['global-default'] ?? 0) >= 49);
-  t.equal(smoothDemand(0, { average: 5, deviation: 2, high: 9 }), 7, 'demand rises at once');
-  t.ok(smoothDemand(100, { average: 0, deviation: 0, high: 0 }) > 97, 'and falls slowly');
+  t.equal(smoothDemand(0, { average: 5, deviation: 2, high: 9 }), 7, 'smoothed demand rises immediately');
+  t.ok(smoothDemand(100, { average: 0, deviation: 0, high: 0 }) > 97, 'smoothed demand falls slowly');
   fc.assert(
     fc.property(fc.array(fc.integer({ min: 0, max: 2000 }), { minLength: 7, maxLength: 7 }), (demands) => {
       const result = given(Object.fromEntries(names.map((name, i) => [name, demands[i] ?? 0])));
@@ -144,7 +152,7 @@ await t.test('levels in need borrow what others lend, and give it back', async (
   );
 });
 
-await t.test('a flow is dealt a hand of different queues, evenly', async (t) => {
+await t.test('shuffle sharding deals each flow distinct queues, evenly', async (t) => {
   fc.assert(
     fc.property(
       fc.bigInt({ min: 0n, max: 2n ** 64n - 1n }),
@@ -166,7 +174,7 @@ await t.test('a flow is dealt a hand of different queues, evenly', async (t) => 
   t.equal(requiredEntropyBits(128, 6), 42);
 });
 
-await t.test('lists take seats by what they have to show', async (t) => {
+await t.test('the seats of a list are estimated from its object count', async (t) => {
   const seats = (path: string, count: number | undefined, seatsMax = 10): number => {
     const [at = '', query = ''] = path.split('?');
     const params = new URLSearchParams(query);
@@ -184,7 +192,7 @@ await t.test('lists take seats by what they have to show', async (t) => {
   t.equal(seats('/api/v1/pods?watch=1&sendInitialEvents=true', 1000), 10);
 });
 
-await t.test('a level queues, refuses and forgets', async (t) => {
+await t.test('a QueueSet dispatches, queues, rejects and cancels requests', async (t) => {
   const set = new QueueSet(2, { queueLengthLimit: 1 }, 0);
   const [a, b, c, d] = [newTicket(1, [0]), newTicket(1, [0]), newTicket(1, [0]), newTicket(1, [0])];
   t.same(
@@ -200,18 +208,18 @@ await t.test('a level queues, refuses and forgets', async (t) => {
   set.finish(a, 3);
   set.finish(a, 3);
   t.equal(e.state, 'executing');
-  t.equal(set.seatsInUse, 2, 'ending twice is ending once');
+  t.equal(set.seatsInUse, 2, 'finish is idempotent');
   set.finish(b, 4);
   set.finish(e, 5);
   t.same([set.seatsInUse, set.waiting, set.executing, set.activeQueues], [0, 0, 0, 0]);
   const wide = newTicket(10, [0]);
   set.enqueue(wide, 6);
-  t.equal(wide.state, 'executing', 'one that is too wide gets all');
+  t.equal(wide.state, 'executing', 'a request wider than the limit runs alone');
   const narrow = newTicket(1, [1]);
   set.enqueue(narrow, 6);
   t.equal(narrow.state, 'waiting');
   set.configure(100, { queueLengthLimit: 1 }, 7);
-  t.equal(narrow.state, 'executing', 'a higher limit counts at once');
+  t.equal(narrow.state, 'executing', 'a higher limit takes effect immediately');
   const rejecting = new QueueSet(1, undefined, 0);
   t.equal(rejecting.enqueue(newTicket(1, [0]), 0), undefined);
   t.equal(rejecting.enqueue(newTicket(1, [0]), 0), 'concurrency-limit');
@@ -247,7 +255,7 @@ function serve(
   return served;
 }
 
-await t.test('flows that want more than there is get the same of it', async (t) => {
+await t.test('fair queuing gives competing flows equal shares', async (t) => {
   const one = { seats: 1, serviceMs: 10, backlog: 20 };
   const [greedy = 0, modest = 0] = serve(
     4,
@@ -259,66 +267,69 @@ await t.test('flows that want more than there is get the same of it', async (t) 
   );
   t.ok(Math.abs(greedy - modest) < 0.1 * greedy, `${greedy} and ${modest}`);
   const [slow = 0, fast = 0] = serve(4, [{ ...one, serviceMs: 40 }, one], 40_000);
-  t.ok(Math.abs(slow * 4 - fast) < 0.2 * fast, `time counts, not requests: ${slow} and ${fast}`);
+  t.ok(Math.abs(slow * 4 - fast) < 0.2 * fast, `shares are by service time: ${slow} and ${fast}`);
   const [wide = 0, narrow = 0] = serve(4, [{ ...one, seats: 2 }, one], 20_000);
-  t.ok(Math.abs(wide * 2 - narrow) < 0.2 * narrow, `seats count: ${wide} and ${narrow}`);
+  t.ok(Math.abs(wide * 2 - narrow) < 0.2 * narrow, `shares are weighted by seats: ${wide} and ${narrow}`);
 });
 
-await t.test('whatever comes and goes, seats are never overdrawn, nor left free while somebody fits', async () => {
-  const step = fc.record({
-    kind: fc.constantFrom(
-      'arrive' as const,
-      'arrive' as const,
-      'finish' as const,
-      'abandon' as const,
-      'limit' as const,
-    ),
-    pick: fc.nat(),
-    seats: fc.integer({ min: 1, max: 6 }),
-    hand: fc.uniqueArray(fc.integer({ min: 0, max: 5 }), { minLength: 1, maxLength: 3 }),
-    ms: fc.integer({ min: 0, max: 20 }),
-  });
-  fc.assert(
-    fc.property(fc.array(step, { maxLength: 120 }), (steps) => {
-      const queuing = { queueLengthLimit: 4 };
-      let limit = 5;
-      const set = new QueueSet(limit, queuing, 0);
-      let tickets: Ticket[] = [];
-      let now = 0;
-      for (const { kind, pick, seats, hand, ms } of steps) {
-        now += ms;
-        const of = (state: Ticket['state']): Ticket | undefined => {
-          const found = tickets.filter((each) => each.state === state);
-          return found[pick % Math.max(1, found.length)];
-        };
-        if (kind === 'arrive') {
-          const ticket = newTicket(seats, hand);
-          if (set.enqueue(ticket, now) === undefined) tickets.push(ticket);
-        } else if (kind === 'limit') set.configure((limit = 1 + (pick % 8)), queuing, now);
-        else if (kind === 'finish') {
-          const ticket = of('executing');
-          if (ticket !== undefined) set.finish(ticket, now);
-        } else {
-          const ticket = of('waiting');
-          if (ticket !== undefined) set.cancel(ticket, now);
+await t.test(
+  'in any sequence of events, seats are never overcommitted, nor idle while a queued request fits',
+  async () => {
+    const step = fc.record({
+      kind: fc.constantFrom(
+        'arrive' as const,
+        'arrive' as const,
+        'finish' as const,
+        'abandon' as const,
+        'limit' as const,
+      ),
+      pick: fc.nat(),
+      seats: fc.integer({ min: 1, max: 6 }),
+      hand: fc.uniqueArray(fc.integer({ min: 0, max: 5 }), { minLength: 1, maxLength: 3 }),
+      ms: fc.integer({ min: 0, max: 20 }),
+    });
+    fc.assert(
+      fc.property(fc.array(step, { maxLength: 120 }), (steps) => {
+        const queuing = { queueLengthLimit: 4 };
+        let limit = 5;
+        const set = new QueueSet(limit, queuing, 0);
+        let tickets: Ticket[] = [];
+        let now = 0;
+        for (const { kind, pick, seats, hand, ms } of steps) {
+          now += ms;
+          const of = (state: Ticket['state']): Ticket | undefined => {
+            const found = tickets.filter((each) => each.state === state);
+            return found[pick % Math.max(1, found.length)];
+          };
+          if (kind === 'arrive') {
+            const ticket = newTicket(seats, hand);
+            if (set.enqueue(ticket, now) === undefined) tickets.push(ticket);
+          } else if (kind === 'limit') set.configure((limit = 1 + (pick % 8)), queuing, now);
+          else if (kind === 'finish') {
+            const ticket = of('executing');
+            if (ticket !== undefined) set.finish(ticket, now);
+          } else {
+            const ticket = of('waiting');
+            if (ticket !== undefined) set.cancel(ticket, now);
+          }
+          tickets = tickets.filter((each) => each.state !== 'over');
+          const sum = (state: Ticket['state']): number =>
+            tickets.filter((each) => each.state === state).reduce((total, each) => total + each.seats, 0);
+          const waiting = tickets.filter((each) => each.state === 'waiting');
+          const executing = tickets.filter((each) => each.state === 'executing');
+          if (set.seatsInUse !== sum('executing') || set.waiting !== waiting.length) return false;
+          if (set.executing !== executing.length) return false;
+          if (executing.length === 0 && waiting.length > 0) return false;
+          // Requests wait only behind one that does not fit.
+          if (waiting.length > 0 && waiting.every((each) => set.seatsInUse + each.seats <= limit)) return false;
         }
-        tickets = tickets.filter((each) => each.state !== 'over');
-        const sum = (state: Ticket['state']): number =>
-          tickets.filter((each) => each.state === state).reduce((total, each) => total + each.seats, 0);
-        const waiting = tickets.filter((each) => each.state === 'waiting');
-        const executing = tickets.filter((each) => each.state === 'executing');
-        if (set.seatsInUse !== sum('executing') || set.waiting !== waiting.length) return false;
-        if (set.executing !== executing.length) return false;
-        if (executing.length === 0 && waiting.length > 0) return false;
-        // Each that waits is held up by one that does not fit.
-        if (waiting.length > 0 && waiting.every((each) => set.seatsInUse + each.seats <= limit)) return false;
-      }
-      while (tickets.length > 0) {
-        for (const ticket of tickets) set.finish(ticket, ++now);
-        tickets = tickets.filter((each) => each.state !== 'over');
-      }
-      return set.seatsInUse === 0 && set.waiting === 0 && set.activeQueues === 0;
-    }),
-    { seed: 1, numRuns: 300 },
-  );
-});
+        while (tickets.length > 0) {
+          for (const ticket of tickets) set.finish(ticket, ++now);
+          tickets = tickets.filter((each) => each.state !== 'over');
+        }
+        return set.seatsInUse === 0 && set.waiting === 0 && set.activeQueues === 0;
+      }),
+      { seed: 1, numRuns: 300 },
+    );
+  },
+);

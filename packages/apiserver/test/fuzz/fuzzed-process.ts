@@ -1,4 +1,4 @@
-/** An API server in a process of its own on a store, and what can be seen of it from outside. */
+/** An API server process on a store, with its externally observable state. */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
@@ -8,26 +8,26 @@ import { createInterface } from 'node:readline';
 import { componentMain } from '@naru/testkit';
 import type { Store } from '../api-fixture.ts';
 
-/** What leaks ends the process for lack of memory before a machine is short of it. */
+/** With this heap limit, a leak ends the process before the machine runs out of memory. */
 const HEAP_MEGABYTES = 192;
 
 export class FuzzedProcess implements AsyncDisposable {
   readonly #child: ChildProcess;
-  readonly #folder: string;
+  readonly #dir: string;
   readonly port: number;
   /** Lines of the log that say that something unexpected happened. */
   readonly unexpected: string[];
 
-  private constructor(child: ChildProcess, folder: string, port: number, unexpected: string[]) {
+  private constructor(child: ChildProcess, dir: string, port: number, unexpected: string[]) {
     this.#child = child;
-    this.#folder = folder;
+    this.#dir = dir;
     this.port = port;
     this.unexpected = unexpected;
   }
 
   static async start(store: Store, flags: readonly string[] = []): Promise<FuzzedProcess> {
-    const folder = await mkdtemp(join(tmpdir(), 'naru-fuzz-'));
-    const tokens = join(folder, 'tokens.csv');
+    const dir = await mkdtemp(join(tmpdir(), 'naru-fuzz-'));
+    const tokens = join(dir, 'tokens.csv');
     await writeFile(tokens, 'admin,admin,admin,"system:masters"\njoe,joe,joe,""\n');
     const main = componentMain('apiserver');
     const child = spawn(
@@ -62,7 +62,7 @@ export class FuzzedProcess implements AsyncDisposable {
     });
     const port = await listening.promise;
     await ready.promise;
-    return new FuzzedProcess(child, folder, port, unexpected);
+    return new FuzzedProcess(child, dir, port, unexpected);
   }
 
   get url(): string {
@@ -99,7 +99,7 @@ export class FuzzedProcess implements AsyncDisposable {
       this.#child.kill('SIGKILL');
       await once(this.#child, 'exit');
     }
-    await rm(this.#folder, { recursive: true, force: true });
+    await rm(this.#dir, { recursive: true, force: true });
   }
 }
 

@@ -13,7 +13,7 @@ export interface HttpFuzzReport {
   /** Requests of an ordinary client meanwhile, and the longest that one took. */
   readonly served: number;
   readonly slowestMs: number;
-  /** Resident memory beyond what it was when a fifth was sent. */
+  /** Growth of resident memory since a fifth of the requests were sent. */
   readonly grownBytes: number;
 }
 
@@ -21,7 +21,7 @@ const CONCURRENT = 48;
 const WARM_UP_SHARE = 0.2;
 /** However busy the machine, a whole request is answered in this time. */
 const ANSWER_MS = 60_000;
-/** What is no whole request may be without an answer. */
+/** An incomplete request may get no response. */
 const NO_ANSWER_MS = 40;
 const ANSWER_BYTES_MAX = 4096;
 /** Open files that connections and pools of the server itself may add. */
@@ -173,7 +173,7 @@ export function checkedStatusCodes(text: string, request: MalformedRequest, seed
   return codes.length === 0 ? [0] : codes;
 }
 
-/** Writes the parts; what came back until the server closed, or nothing more is to be expected. */
+/** Writes the parts, and returns the bytes received until the server closes or no more are expected. */
 async function exchange(port: number, { parts, isWhole }: MalformedRequest): Promise<string> {
   const socket = connect({ port, host: '127.0.0.1' });
   const closed = Promise.withResolvers<void>();

@@ -1,4 +1,4 @@
-/** Values of fields that validation is likely to take, by the field's name; and now and then one that it must not choke on. */
+/** Values that validation is likely to accept, by field name, with an occasional invalid one. */
 import fc from 'fast-check';
 import type { FieldSchema } from '@naru/api';
 
@@ -11,7 +11,7 @@ const port = fc.integer({ min: 1, max: 65_535 });
 const domain = fc.constantFrom('example.com', 'a.example.org', 'd.csi.example.com');
 const url = fc.constantFrom('https://example.com/x', 'https://127.0.0.1:1');
 
-/** Text that programs stumble over. */
+/** Strings that often expose bugs. */
 const oddText = fc.constantFrom(
   '',
   ' ',
@@ -75,7 +75,7 @@ const byName: Readonly<Record<string, fc.Arbitrary<unknown>>> = {
   verbs: fc.constantFrom(['get'], ['*'], ['create', 'list']),
 };
 
-/** Field names that end so. */
+/** By the suffix of the field name. */
 const byEnding: readonly (readonly [RegExp, fc.Arbitrary<unknown>])[] = [
   [/labels$/iu, fc.dictionary(qualified, label, { minKeys: 1, maxKeys: 2, noNullPrototype: true })],
   [/annotations$/iu, fc.dictionary(qualified, fc.string({ maxLength: 20 }), { minKeys: 1, noNullPrototype: true })],

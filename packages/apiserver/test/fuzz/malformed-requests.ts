@@ -1,7 +1,7 @@
 /** Requests that no client should send, as bytes for a connection. */
 import { Mutator, type SeededRandom } from '@naru/testkit';
 
-/** What is written to one connection. */
+/** The bytes for one connection. */
 export interface MalformedRequest {
   readonly name: string;
   /** Written one after the other; a number is a pause in milliseconds. */
@@ -468,7 +468,7 @@ export function malformedRequest(random: SeededRandom): MalformedRequest {
   let name = random.chance(0.45)
     ? random.pick(['damagedBytes', 'damagedBody', 'damagedBody', 'damagedPath'])
     : random.pick(names);
-  // What takes long to send is sent more seldom.
+  // Slow requests are sent less often.
   if (heavy.has(name) && random.chance(0.7)) name = 'damagedBody';
   const make = kinds[name];
   if (make === undefined) throw new Error(`no kind ${name}`);

@@ -1,4 +1,4 @@
-/** The least that each built-in kind's strategy takes: random fields are laid over it, so that much of it is accepted. */
+/** A minimal valid object of each built-in kind. Random fields are laid over it, so that many results are accepted. */
 import { apiVersionOf, type Resource } from '@naru/api';
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -151,7 +151,7 @@ const minimal: Readonly<Record<string, Fields>> = {
   'volumeattributesclasses.storage.k8s.io/v1': { driverName: 'd.example.com', parameters: { a: 'b' } },
 };
 
-/** A certificate request that nobody has to make again. */
+/** A pregenerated certificate request. */
 const certificateRequest = `-----BEGIN CERTIFICATE REQUEST-----
 MIHIMHECAQAwDzENMAsGA1UEAwwEZnV6ejBZMBMGByqGSM49AgEGCCqGSM49AwEH
 A0IABKNDXHYvKev8SQ0RoNT7J00noUTMCjzWBYNY2yifSGA3L0r0N4yiimLLDf2E
@@ -166,7 +166,7 @@ export function hasMinimalObject({ group, version, resource }: Resource): boolea
   return `${resource}.${group}/${version}` in minimal;
 }
 
-/** A valid object; `number` makes its name, and what else must be unique, its own. */
+/** A valid object. `number` makes its name and other unique fields distinct. */
 export function minimalObject(resource: Resource, number: number, namespace: string): Record<string, unknown> {
   const name = `f${number}`;
   const fields = JSON.stringify(minimal[`${resource.resource}.${resource.group}/${resource.version}`])

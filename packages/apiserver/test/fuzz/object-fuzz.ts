@@ -1,4 +1,4 @@
-/** Random objects of every built-in kind through create, update, every patch and apply, and what must hold of the answers. */
+/** Sends random objects of every built-in kind through create, update, every patch type and apply, and checks invariants. */
 import fc from 'fast-check';
 import {
   apiVersionOf,
@@ -30,7 +30,7 @@ export interface ObjectFuzzReport {
 /** Kinds at a time. */
 const CONCURRENT = 4;
 
-/** What upstream answers with 500: patches, and configurations to apply, with a list some of whose elements have no key, or the same. */
+/** Upstream also answers 500 to a patch or apply whose list items have missing or duplicate keys. */
 const upstreamFailures = /does not contain declared merge key|failed to create typed patch object/u;
 
 /** Kinds whose status the server keeps. */
@@ -105,18 +105,18 @@ class ObjectTrial {
     return `${this.#collection}/${encodeURIComponent((this.#base['metadata'] as { name: string }).name)}`;
   }
 
-  /** Of a request for a certificate only the metadata can be changed. */
+  /** Only the metadata of a CSR is mutable. */
   get #keepsSpec(): boolean {
     return this.#resource.kind === 'CertificateSigningRequest';
   }
 
-  /** False: the object was refused, as it should be. @throws Error for what does not hold. */
+  /** @returns false if the object was rejected. @throws Error for a violated invariant */
   async run(first: Overlay, second: Overlay): Promise<boolean> {
     const object = layOver(this.#base, first) as JsonObject;
     const tried = await this.#send('POST', `${this.#collection}?dryRun=All`, { body: object });
     expect('a dry run stores nothing', (await this.#send('GET', this.#path)).status, 404);
     const created = await this.#send('POST', this.#collection, { body: object });
-    expect('a dry run tells what happens', tried.status, created.status);
+    expect('a dry run predicts the status', tried.status, created.status);
     if (created.status !== 201) return false;
     const { body: read } = await this.#send('GET', this.#path);
     expectEqual('an object reads back as it was answered', this.#steadyPart(read), this.#steadyPart(created.body));
@@ -128,7 +128,7 @@ class ObjectTrial {
     return true;
   }
 
-  /** What was sent is there, in its canonical form. */
+  /** Checks that every sent field is stored, in canonical form. */
   #expectHolds(stored: Body, sent: JsonObject): void {
     const decoded = cloneJson(sent);
     decodeObject(decoded, {
@@ -141,10 +141,10 @@ class ObjectTrial {
   }
 
   async #changesNothing(stored: Body): Promise<void> {
-    const same = async (what: string, answer: Answer): Promise<void> => {
+    const same = async (title: string, answer: Answer): Promise<void> => {
       if (answer.status === 500) return;
-      expect(`${what}: ${answer.text.slice(0, 500)}`, answer.status, 200);
-      expectEqual(`${what} changes nothing`, this.#steadyPart(answer.body), this.#steadyPart(stored));
+      expect(`${title}: ${answer.text.slice(0, 500)}`, answer.status, 200);
+      expectEqual(`${title} changes nothing`, this.#steadyPart(answer.body), this.#steadyPart(stored));
     };
     const patch = async (type: string, body: unknown): Promise<Answer> =>
       await this.#send('PATCH', this.#path, { type, body });
@@ -171,7 +171,7 @@ class ObjectTrial {
     expect('a test that fails', failed.status, 422);
   }
 
-  /** Without what the server itself writes at any time, of kinds that it does so with. */
+  /** Omits the fields that the server's own controllers may write at any time. */
   #steadyPart(body: Body): JsonObject {
     if (!watchedKinds.has(this.#resource.kind)) return body;
     const { resourceVersion: _r, managedFields: _m, ...metadata } = body.metadata;
@@ -179,7 +179,7 @@ class ObjectTrial {
     return { ...rest, metadata };
   }
 
-  /** Of kinds that the server writes at any time, too, the newest is updated: some take no update without a version. */
+  /** For kinds that the server also writes, updates the latest resourceVersion, which some of them require. */
   async #update(object: JsonObject, query = ''): Promise<Answer> {
     for (;;) {
       let body = object;
@@ -213,11 +213,11 @@ class ObjectTrial {
         );
     }
     const written = await this.#update(target);
-    expect('a dry run of an update tells what happens', updated.status, written.status);
+    expect('a dry run predicts the status of an update', updated.status, written.status);
     if (written.status === 200 && !this.#keepsSpec) this.#expectHolds(written.body, target);
   }
 
-  /** Server-side apply is idempotent, and what is not applied any more goes. */
+  /** Checks that server-side apply is idempotent, and removes fields that are no longer applied. */
   async #applies(object: JsonObject, overlay: JsonObject): Promise<void> {
     const apply = async (body: JsonObject, query = ''): Promise<Answer> =>
       await this.#send('PATCH', `${this.#path}?fieldManager=fuzz${query}`, { type: patchTypes.apply, body });
@@ -231,8 +231,8 @@ class ObjectTrial {
     // The server adds to a Job's selector, which is atomic: the same configuration takes that away, and may not.
     if (again.status === 422 && this.#resource.kind === 'Job' && again.text.includes('spec.selector')) return;
     expect(`apply again: ${again.text.slice(0, 500)}`, again.status, 200);
-    // Who applied nothing owns nothing: the second apply finds an object that nobody owns, as upstream.
-    // What admission adds to a list of a new node, the next apply of that list takes away.
+    // An empty apply leaves no manager, so the second apply finds an object without managedFields, as upstream.
+    // The next apply removes the items that admission added to a list of a new node.
     if (applied.body.metadata['managedFields'] !== undefined && this.#resource.kind !== 'Node')
       expectEqual('apply is idempotent', this.#steadyPart(again.body), this.#steadyPart(applied.body));
     const second = again;
@@ -242,7 +242,7 @@ class ObjectTrial {
     if (less.status !== 200) return;
     const changeable = this.#keepsSpec ? { metadata: overlay['metadata'] ?? {} } : overlay;
     const left = leftOf(less.body, changeable, { base: this.#base, plain: plain.body }, '');
-    if (left !== undefined) throw new Error(`applied, then not any more, and still there: ${left}`);
+    if (left !== undefined) throw new Error(`no longer applied, but not removed: ${left}`);
   }
 
   async remove(): Promise<void> {
@@ -279,21 +279,21 @@ class ObjectTrial {
   }
 }
 
-function expect(what: string, got: unknown, wanted: unknown): void {
-  if (got !== wanted) throw new Error(`${what}: ${String(got)} instead of ${String(wanted)}`);
+function expect(title: string, got: unknown, wanted: unknown): void {
+  if (got !== wanted) throw new Error(`${title}: ${String(got)} instead of ${String(wanted)}`);
 }
 
-function expectEqual(what: string, got: unknown, wanted: unknown): void {
+function expectEqual(title: string, got: unknown, wanted: unknown): void {
   if (equalJson(got, wanted)) return;
   const difference = createMergePatch(wanted as JsonObject, got as JsonObject);
-  throw new Error(`${what}: ${JSON.stringify(difference)}`);
+  throw new Error(`${title}: ${JSON.stringify(difference)}`);
 }
 
-/** What was sent, without what the server does not take from clients, and as it is kept. */
+/** The expected stored form of a sent object, without the fields that clients cannot set. */
 function storedForm(kind: string, sent: JsonObject): JsonObject {
   switch (kind) {
     case 'CertificateSigningRequest': {
-      // Who asks for a certificate is who is logged in.
+      // The requester is the authenticated user.
       const { username: _u, uid: _i, groups: _g, extra: _e, ...spec } = objectAt(sent, 'spec');
       return { ...sent, spec };
     }
@@ -316,7 +316,7 @@ function storedForm(kind: string, sent: JsonObject): JsonObject {
       return { ...sent, spec };
     }
     case 'Secret': {
-      // Text is for writing only: it is kept as data.
+      // `stringData` is write-only, and is stored as `data`.
       const { stringData: _s, ...rest } = sent;
       const texts = Object.entries(objectAt(sent, 'stringData'));
       const data = texts.map(([key, text]) => [key, Buffer.from(String(text)).toString('base64')]);
@@ -332,7 +332,7 @@ function objectAt(from: JsonObject, key: string): JsonObject {
   return isJsonObject(value) ? value : {};
 }
 
-/** Without what differs between two ways to the same object: who owns its fields, and what each request has drawn anew. */
+/** Omits the fields that differ between equivalent writes: managedFields, and allocated addresses and ports. */
 function comparable(object: JsonObject): JsonObject {
   const { managedFields: _, ...metadata } = object['metadata'] as JsonObject;
   if (object['kind'] !== 'Service') return { ...object, metadata };
@@ -346,7 +346,7 @@ function holdsNull(value: unknown): boolean {
   return typeof value === 'object' && Object.values(value).some(holdsNull);
 }
 
-/** Where `stored` is not what was `sent`; undefined if nowhere. What the server adds does not count. */
+/** The first sent value that `stored` lacks, if any. Fields that the server adds are ignored. */
 function lostFrom(stored: unknown, sent: unknown, path: string): string | undefined {
   if (isJsonObject(sent)) {
     if (!isJsonObject(stored)) return Object.keys(sent).length === 0 ? undefined : `${path}: ${JSON.stringify(sent)}`;
@@ -364,7 +364,7 @@ function lostFrom(stored: unknown, sent: unknown, path: string): string | undefi
     }
     return undefined;
   }
-  // In Go an empty string is none, for which there may be a default.
+  // In Go an empty string is unset, so it may be defaulted.
   if (equalJson(stored, sent) || sent === '') return undefined;
   return `${path}: ${JSON.stringify(sent)} became ${JSON.stringify(stored)}`;
 }

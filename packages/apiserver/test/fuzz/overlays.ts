@@ -5,10 +5,10 @@ import { SchemaArbitrary } from '../schema-arbitrary.ts';
 import { likelyValues } from './likely-values.ts';
 
 const DEPTH_MAX = 5;
-/** Of 100 fields, so many have a value that makes no sense. */
+/** Percentage of fields that get an invalid value. */
 const ODD_CHANCE = 6;
 
-/** What the server sets, and what decides which object it is. */
+/** Metadata that the server sets, or that identifies the object. */
 export const serverFields: ReadonlySet<string> = new Set([
   'creationTimestamp',
   'deletionGracePeriodSeconds',
@@ -29,7 +29,7 @@ const objects = new SchemaArbitrary({ depthMax: DEPTH_MAX, optionalMax: 2, field
 
 export interface Overlay {
   readonly fields: JsonObject;
-  /** Whether they also replace what makes the object valid. */
+  /** Whether they also replace the fields of the minimal object. */
   readonly replaces: boolean;
 }
 

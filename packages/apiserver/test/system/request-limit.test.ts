@@ -7,7 +7,7 @@ const configMaps = '/api/v1/namespaces/default/configmaps';
 const keys = (count: number, value: string): Record<string, string> =>
   Object.fromEntries(Array.from({ length: count }, (_, i) => [`a-rather-long-name-of-a-dashboard-${i}.json`, value]));
 
-await t.test("objects near the store's request limit", async (t) => {
+await t.test("managedFields are dropped when an object would exceed the store's request limit", async (t) => {
   await using store = await startStore();
   await using api = await ApiFixture.start(store);
   const create = async (name: string, data: object, path = configMaps): Promise<Answer> =>
@@ -42,12 +42,20 @@ await t.test("objects near the store's request limit", async (t) => {
   );
   await create('grown', {});
   const grown = await api.request('PATCH', `${configMaps}/grown`, { type: patchTypes.merge, body: { data } });
-  t.strictSame([grown.status, grown.body.metadata['managedFields']], [200, undefined], 'so does a patch');
+  t.strictSame(
+    [grown.status, grown.body.metadata['managedFields']],
+    [200, undefined],
+    'a patch drops managedFields to fit',
+  );
   const body = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'applied' }, data };
   const applied = await api.request('PATCH', `${configMaps}/applied?fieldManager=m`, { type: patchTypes.apply, body });
   t.equal(applied.status, 413, 'an apply needs its managedFields');
-  t.equal((await create('above-grpc-limit', keys(26_000, ''))).status, 201, 'also far above the limit');
-  t.equal((await create('too-large', keys(40_000, ''))).status, 413, 'what cannot fit is refused');
+  t.equal(
+    (await create('above-grpc-limit', keys(26_000, ''))).status,
+    201,
+    'a create fits even if its managedFields are far above the limit',
+  );
+  t.equal((await create('too-large', keys(40_000, ''))).status, 413, 'an object that cannot fit is rejected');
   t.equal((await api.request('GET', `${configMaps}/too-large`)).status, 404);
 
   await using restarted = await ApiFixture.start(store);

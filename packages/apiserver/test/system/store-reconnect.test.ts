@@ -1,4 +1,4 @@
-// What the watch cache needs from the store's progress notifications. test/interop/etcd-store.test.ts runs this on etcd too.
+// The watch cache's use of the store's progress notifications. test/interop/etcd-store.test.ts runs this on etcd too.
 import t from '@naru/testkit/tap';
 import { ApiFixture, startStore } from '../api-fixture.ts';
 import { StoreProxy } from '../store-proxy.ts';
