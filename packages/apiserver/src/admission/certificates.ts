@@ -1,7 +1,7 @@
 /**
  * Admission plugins for CertificateSigningRequests: CertificateApproval, CertificateSigning and CertificateSubjectRestriction.
  */
-import { equalJson, signerNames, type CertificateSigningRequest } from '@naru/api';
+import { semanticDeepEqual, signerNames, type CertificateSigningRequest } from '@naru/api';
 import { parseCertificateRequest } from '@naru/component';
 import type { UserInfo } from '../authentication/authenticator.ts';
 import { decide, type Authorizer } from '../authorization/authorizer.ts';
@@ -46,7 +46,7 @@ export function certificateApproval(authorizer: Authorizer | undefined): Admissi
   };
 }
 
-/** Requires the `sign` verb on the request's signer to change `status.certificate` or the Failed condition. */
+/** Requires the `sign` verb on the request's signer to change `status.certificate` or `status.conditions`. */
 export function certificateSigning(authorizer: Authorizer | undefined): AdmissionPlugin {
   return {
     name: 'CertificateSigning',
@@ -55,10 +55,9 @@ export function certificateSigning(authorizer: Authorizer | undefined): Admissio
     async validate(attributes) {
       const request = attributes.object as CertificateSigningRequest | undefined;
       const old = attributes.oldObject as CertificateSigningRequest | undefined;
-      const failed = ({ status }: CertificateSigningRequest): unknown =>
-        (status?.conditions ?? []).filter(({ type }) => type === 'Failed');
       if (request === undefined || old === undefined || authorizer === undefined) return;
-      if (request.status?.certificate === old.status?.certificate && equalJson(failed(request), failed(old))) return;
+      const { certificate, conditions } = request.status ?? {};
+      if (certificate === old.status?.certificate && semanticDeepEqual(conditions, old.status?.conditions)) return;
       const { signerName } = old.spec;
       if (!(await maySign(authorizer, attributes.user, 'sign', signerName)))
         throw refuse(attributes, `user not permitted to sign requests with signerName ${JSON.stringify(signerName)}`);
