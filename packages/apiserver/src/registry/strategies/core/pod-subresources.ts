@@ -97,7 +97,7 @@ export const resizeStrategy: SubresourceStrategy = {
   },
 };
 
-const namesOf = (containers: readonly Container[] = []): string => containers.map(({ name }) => name).join();
+const namesOf = (containers: readonly Container[] = []): string => JSON.stringify(containers.map(({ name }) => name));
 
 /** A kubelet that can resize reports its running containers' resources. Earlier releases omit them for a container that has none. */
 function isResizeSupported({ spec, status }: Pod): boolean {
