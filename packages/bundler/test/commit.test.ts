@@ -42,7 +42,7 @@ await t.test('sources inside another repository have no commit', async (t) => {
   await mkdir(sources, { recursive: true });
   t.equal(await commitOf(sources), '');
   await mkdir(join(sources, '.git'));
-  t.equal(await commitOf(sources), '', 'nor with an empty .git directory');
+  t.equal(await commitOf(sources), '', 'an empty .git directory gives no commit either');
 });
 
 await t.test('bundles are outdated for packing once they name another commit', async (t) => {

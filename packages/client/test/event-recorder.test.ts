@@ -67,7 +67,7 @@ await t.test('EventRecorder', async (t) => {
     t.match(await stored(), [{ metadata: { namespace: 'default' }, involvedObject: { kind: 'Node' } }]);
   });
 
-  await t.test('counts a duplicate instead of writing it again', async (t) => {
+  await t.test('increments the count of a duplicate event instead of creating another', async (t) => {
     await using recording = recorder();
     const note = { type: 'Warning', reason: 'BackOff', message: 'Back-off' } as const;
     recording.event(pod, note);
@@ -100,7 +100,7 @@ await t.test('EventRecorder', async (t) => {
     t.equal((await stored()).length, 1, 'the rate limit recovers');
   });
 
-  await t.test('drops events beyond its queue, and never fails', async (t) => {
+  await t.test('drops events when its queue is full, and never throws', async (t) => {
     await using recording = recorder();
     server.reactor = (_request, response) => {
       response.destroy();

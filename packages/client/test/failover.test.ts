@@ -101,7 +101,7 @@ await t.test('a client starts at another server if the preferred one is down, an
   t.equal(await client.raw('GET', '/name'), 'c');
 });
 
-await t.test('a client does not move while no server is ready', async (t) => {
+await t.test('a client does not fail over while no server is ready', async (t) => {
   const [a, b] = newReplicas();
   const { client, clock } = await clientOf(t, [a, b], [b]);
   const failures = failuresOf(client.watch(pods).next());

@@ -74,10 +74,14 @@ await t.test('watches share a connection, and open another at the stream limit',
     Promise.any(server.watches.map(async (each) => await once(each, 'close'))),
     first?.return(undefined),
   ]);
-  t.equal(server.watches.filter(({ stream }) => stream.closed).length, 1, 'a watch is canceled alone');
+  t.equal(
+    server.watches.filter(({ stream }) => stream.closed).length,
+    1,
+    'canceling one watch does not affect the others',
+  );
 });
 
-await t.test('an unread watch is buffered up to its window, and does not hold up the others', async (t) => {
+await t.test('an unread watch is buffered up to its flow-control window, and does not block the others', async (t) => {
   const [server, client] = await start(t);
   await openWatch(client);
   const read = await openWatch(client);
@@ -91,7 +95,7 @@ await t.test('an unread watch is buffered up to its window, and does not hold up
   t.ok((unread?.writableLength ?? 0) > 0);
 });
 
-await t.test('calls beyond the limit queue', async (t) => {
+await t.test('calls beyond the concurrency limit are queued', async (t) => {
   const [server, client] = await start(t, { connections: 2 });
   const counts = { open: 0, most: 0 };
   server.onCall = ({ stream }, response) => {
@@ -188,7 +192,7 @@ await t.test('the timeouts for headers and bookmarks apply to each stream', asyn
   await t.resolves(Array.fromAsync(watching.watch(pods, { allowWatchBookmarks: true })));
 });
 
-await t.test('pings keep a quiet connection, and a dead one is replaced', async (t) => {
+await t.test('pings keep an idle connection open, and a dead one is replaced', async (t) => {
   const [server] = await start(t);
   const links: Socket[] = [];
   const proxy = createServer((front) => {
@@ -228,7 +232,7 @@ await t.test('a renewed certificate is used for new requests while old watches g
   t.match(await old.next(), { done: false });
 });
 
-await t.test('after a failover, the connection to the server that was left is not used again', async (t) => {
+await t.test('after a failover, the connection to the previous server is not reused', async (t) => {
   let moved = new AbortController();
   let origin = '';
   const serverChoice = { route: () => ({ origin, signal: moved.signal, [Symbol.dispose]: () => {} }) };

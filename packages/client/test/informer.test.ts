@@ -63,7 +63,7 @@ await t.test('an informer', async (t) => {
     t.throws(() => informer.byIndex('nonsense', ''), /index nonsense does not exist/u);
   });
 
-  await t.test('calls a late handler with the cached objects', (t) => {
+  await t.test('replays its cache to a handler that is added later', (t) => {
     const late: string[] = [];
     informer.addHandlers({ added: ({ metadata }) => late.push(metadata.name ?? '') });
     t.same(late, ['a', 'c']);
@@ -135,7 +135,7 @@ await t.test('an informer', async (t) => {
     t.equal(requests('list'), lists);
   });
 
-  await t.test('is shared, and ends with its signal', async (t) => {
+  await t.test('is shared between callers, and stops when its signal aborts', async (t) => {
     t.equal(factory.informer(configMaps), informer);
     t.not(factory.informer(configMaps, { namespace }), informer);
     await settle();

@@ -16,7 +16,7 @@ await t.test('a flag overrides the file, and the file the default', async (t) =>
   });
 });
 
-await t.test('times that cannot work are refused, unless there is no election', async (t) => {
+await t.test('inconsistent durations are refused, unless leader election is off', async (t) => {
   t.throws(() => configOf('--leader-elect-renew-deadline=30s'), /greater than the renew deadline/u);
   t.throws(() => configOf('--leader-elect-renew-deadline=3s'), /1.2 times the retry period/u);
   t.match(configOf('--leader-elect=false', '--leader-elect-renew-deadline=3s'), { leaderElect: false });

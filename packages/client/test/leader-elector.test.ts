@@ -95,7 +95,7 @@ await t.test('LeaderElector', async (t) => {
     server.reactor = undefined;
   });
 
-  await t.test('a Lease that is not renewed is taken after its duration, counted from when it was seen', async (t) => {
+  await t.test('an unrenewed Lease is acquired after its duration, measured from when it was observed', async (t) => {
     const c = candidate(client, clock, 'c');
     await clock.advance(14_000);
     t.notOk(c.leading);

@@ -13,7 +13,7 @@ function chunksOf(text: string, size: number): Readable {
   return Readable.from(Array.from({ length: count }, (_, i) => bytes.subarray(i * size, (i + 1) * size)));
 }
 
-await t.test('a list parsed an item at a time is the same as one parsed whole', async (t) => {
+await t.test('incremental parsing of a list gives the same result as JSON.parse', async (t) => {
   const tricky = fc.string({ unit: fc.constantFrom('"', '\\', '{', '}', '[', ']', ',', 'é', 'a') });
   const items = fc.array(fc.record({ tricky, any: fc.jsonValue({ maxDepth: 2 }) }));
   const property = fc.asyncProperty(
@@ -29,7 +29,7 @@ await t.test('a list parsed an item at a time is the same as one parsed whole', 
   await t.resolves(fc.assert(property, { seed: 1, numRuns: 200 }));
 });
 
-await t.test('a list that is cut short is an error', async (t) => {
+await t.test('a truncated list is an error', async (t) => {
   const text = '{"metadata":{},"items":[{"a":1},{"b":2}]}';
   for (let length = 1; length < text.length; length++)
     await t.rejects(parseList(chunksOf(text.slice(0, length), 3), 0), SyntaxError);

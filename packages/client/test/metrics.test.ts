@@ -14,7 +14,7 @@ async function samples(registry: Registry, prefix: string): Promise<Record<strin
   return Object.fromEntries(pairs.map(([name = '', value]) => [name, Number(value)]));
 }
 
-await t.test('a work queue counts as client-go does', async (t) => {
+await t.test("a work queue reports client-go's metrics", async (t) => {
   const [registry, clock] = [newRegistry(), new VirtualClock()];
   const reset = checkpointMetrics(registry);
   const newQueue = (name: string): Controller['queue'] =>

@@ -34,7 +34,7 @@ await t.test('RestClient', async (t) => {
     await client.delete(configMaps, 'a', { namespace: 'default', body: { propagationPolicy: 'Foreground' } });
     t.same(server.requests.at(-1)?.body, { propagationPolicy: 'Foreground' });
     const error: unknown = await client.get(configMaps, 'a', { namespace: 'default' }).catch((error: unknown) => error);
-    t.ok(isNotFound(error), 'a failure is a StatusError made of the body');
+    t.ok(isNotFound(error), 'the response body becomes a StatusError');
     t.match(error, { message: 'configmaps "a" not found', code: 404 });
   });
 
@@ -50,7 +50,7 @@ await t.test('RestClient', async (t) => {
     t.match(error, { code: 503, reason: 'ServiceUnavailable', status: { details: { retryAfterSeconds: 7 } } });
   });
 
-  await t.test('lists in pages, and at once when the pages expire', async (t) => {
+  await t.test('paginates a list, and falls back to a full list when the continue token expires', async (t) => {
     for (let i = 0; i < 7; i++) await client.create(configMaps, configMap(`p${i}`));
     const all = await listAll(client, configMaps, { namespace: 'default', pageSize: 3 });
     t.equal(all.items.length, 7);
@@ -69,7 +69,7 @@ await t.test('RestClient', async (t) => {
     t.equal(server.requests.length, 3);
   });
 
-  await t.test('watches: events in order, bookmarks, a clean end, 410 as an error', async (t) => {
+  await t.test('a watch yields events and bookmarks in order, ends cleanly, and throws on 410', async (t) => {
     const { resourceVersion } = await listAll(client, nodes);
     const node = { apiVersion: 'v1', kind: 'Node', metadata: { name: 'n1' } };
     await client.create(nodes, node);
@@ -129,7 +129,7 @@ await t.test('calls reuse connections, including deletions with a body', async (
   t.equal(await count({ leavesFailingServer: true }), 5);
 });
 
-await t.test('a watch that is silent for longer than it was asked to last is dropped', async (t) => {
+await t.test('a silent watch is dropped after its timeoutSeconds', async (t) => {
   await using server = new FakeApiServer();
   await using client = new RestClient({ server: await server.start(), watchGraceMs: 200 });
   await t.rejects(async () => {
@@ -137,26 +137,26 @@ await t.test('a watch that is silent for longer than it was asked to last is dro
   }, /timeout/iu);
 });
 
-await t.test('splitLines', async (t) => {
+await t.test('splitLines reassembles lines across chunks', async (t) => {
   const split = async (...chunks: string[]): Promise<string[]> => {
     async function* source(): AsyncGenerator<Buffer> {
       for (const chunk of chunks) yield await Promise.resolve(Buffer.from(chunk, 'latin1'));
     }
     return await Array.fromAsync(splitLines(source(), 10));
   };
-  t.same(await split('a\nb', 'c\n', 'd'), ['a', 'bc'], 'the cut-off rest is left out');
+  t.same(await split('a\nb', 'c\n', 'd'), ['a', 'bc'], 'an incomplete last line is dropped');
   t.same(await split('\n\na', 'b', 'c', '\n\n'), ['abc']);
   const snowman = Buffer.from('☃\n').toString('latin1');
   t.same(await split(snowman.slice(0, 2), snowman.slice(2)), ['☃'], 'a character may be split between chunks');
   await t.rejects(split('012345', '678901'), /longer than 10 bytes/u);
 });
 
-await t.test('loadKubeconfig', async (t) => {
-  const folder = await mkdtemp(join(tmpdir(), 'naru-kubeconfig-'));
-  t.teardown(async () => await rm(folder, { recursive: true }));
-  const file = join(folder, 'config');
+await t.test('loadKubeconfig reads servers and credentials, and reports invalid files', async (t) => {
+  const dir = await mkdtemp(join(tmpdir(), 'naru-kubeconfig-'));
+  t.teardown(async () => await rm(dir, { recursive: true }));
+  const file = join(dir, 'config');
   const base64 = (text: string): string => Buffer.from(text).toString('base64');
-  await writeFile(join(folder, 'key.pem'), 'KEY');
+  await writeFile(join(dir, 'key.pem'), 'KEY');
   await writeFile(
     file,
     `apiVersion: v1
@@ -200,7 +200,7 @@ contexts:
       contexts: [{name: one, context: {cluster: c, user: u}}], current-context: one}`,
     Buffer.from(`\ufeff${JSON.stringify({ ...entries, 'current-context': 'one' })}\r\n---\r\n`, 'utf16le'),
   ]) {
-    const braces = join(folder, 'braces');
+    const braces = join(dir, 'braces');
     await writeFile(braces, text);
     t.match(await loadKubeconfig(braces), { server: 'http://127.0.0.1:8080', bearerToken: 'abc' });
   }
@@ -214,17 +214,17 @@ contexts:
     t.ok(error instanceof KubeconfigError, context);
     t.match(error, { message });
   }
-  await t.rejects(loadKubeconfig(join(folder, 'none')), /kubeconfig .*none: ENOENT/u);
+  await t.rejects(loadKubeconfig(join(dir, 'none')), /kubeconfig .*none: ENOENT/u);
 });
 
 await t.test('followKubeconfig reloads a renewed certificate, and prefers an issued one', async (t) => {
-  const folder = await mkdtemp(join(tmpdir(), 'naru-kubeconfig-'));
-  t.teardown(async () => await rm(folder, { recursive: true }));
+  const dir = await mkdtemp(join(tmpdir(), 'naru-kubeconfig-'));
+  t.teardown(async () => await rm(dir, { recursive: true }));
   const authority = await TestAuthority.create('ca');
   const [first, second, issued] = await Promise.all(
     ['a', 'b', 'c'].map(async (name) => await authority.issue({ subject: [{ CN: [name] }] })),
   );
-  const [path, certFile, keyFile] = [join(folder, 'config'), join(folder, 'crt'), join(folder, 'key')];
+  const [path, certFile, keyFile] = [join(dir, 'config'), join(dir, 'crt'), join(dir, 'key')];
   await writeFile(
     path,
     `clusters: [{name: c, cluster: {server: 'https://127.0.0.1:6443'}}]

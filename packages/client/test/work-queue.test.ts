@@ -33,14 +33,14 @@ await t.test('WorkQueue', async (t) => {
     t.equal(clock.pending, 1);
   });
 
-  await t.test('holds a key once, in the order of the first add', async (t) => {
+  await t.test('deduplicates keys, in the order of their first add', async (t) => {
     const queue = new WorkQueue<string>({ clock: new VirtualClock() });
     for (const key of ['a', 'b', 'a', 'c', 'b']) queue.add(key);
     t.equal(queue.length, 3);
     t.same([await queue.get(), await queue.get(), await queue.get()], ['a', 'b', 'c']);
   });
 
-  await t.test('never gives out a key twice at a time, and again when it was added meanwhile', async (t) => {
+  await t.test('never processes a key concurrently, and requeues one that is added during processing', async (t) => {
     const queue = new WorkQueue<string>({ clock: new VirtualClock() });
     queue.add('a');
     t.equal(await queue.get(), 'a');
@@ -54,7 +54,7 @@ await t.test('WorkQueue', async (t) => {
     t.equal(queue.length, 0);
   });
 
-  await t.test('hands a key to whoever waits longest', async (t) => {
+  await t.test('gives a key to the worker that has waited longest', async (t) => {
     const queue = new WorkQueue<string>({ clock: new VirtualClock() });
     const first = queue.get();
     const second = queue.get();
@@ -63,10 +63,10 @@ await t.test('WorkQueue', async (t) => {
     queue.add('b');
     t.same(await Promise.all([first, second]), ['a', 'b']);
     queue.done('a');
-    t.equal(await queue.get(), 'a', 'added while worked on');
+    t.equal(await queue.get(), 'a', 'added during processing');
   });
 
-  await t.test('adds after a delay, of several the shortest', async (t) => {
+  await t.test('a delayed add uses the shortest pending delay', async (t) => {
     const clock = new VirtualClock();
     const queue = new WorkQueue<string>({ clock });
     queue.addAfter('a', 100);
@@ -81,7 +81,7 @@ await t.test('WorkQueue', async (t) => {
     t.equal(queue.length, 2);
   });
 
-  await t.test('delays a failing key longer each time, until it is forgotten', async (t) => {
+  await t.test('backs off exponentially for a failing key, until it is forgotten', async (t) => {
     const clock = new VirtualClock();
     const queue = new WorkQueue<string>({ clock, maxDelayMs: 15 });
     for (const delayMs of [5, 10, 15, 15]) {
@@ -98,7 +98,7 @@ await t.test('WorkQueue', async (t) => {
     t.equal(queue.length, 1);
   });
 
-  await t.test('lets nothing in or out once it is shut down', async (t) => {
+  await t.test('neither accepts nor returns keys after shutdown', async (t) => {
     const clock = new VirtualClock();
     const queue = new WorkQueue<string>({ clock });
     const waiting = queue.get();
@@ -132,7 +132,7 @@ await t.test('Controller', async (t) => {
   const stop = new AbortController();
   controller.start(stop.signal);
 
-  await t.test('works on as many keys at a time as it has workers', async (t) => {
+  await t.test('reconciles as many keys concurrently as it has workers', async (t) => {
     for (const key of ['a', 'b', 'c']) {
       gates.set(key, Promise.withResolvers());
       controller.queue.add(key);
@@ -147,7 +147,7 @@ await t.test('Controller', async (t) => {
     await clock.settle();
   });
 
-  await t.test('tries a failing key again with backoff, and forgets that when it succeeds', async (t) => {
+  await t.test('retries a failing key with backoff, and resets the backoff on success', async (t) => {
     controller.queue.add('fails');
     await clock.settle();
     t.equal(calls.length, 1);
@@ -160,7 +160,7 @@ await t.test('Controller', async (t) => {
     t.equal(controller.queue.numRequeues('fails'), 0);
   });
 
-  await t.test('comes back when reconcile asks for it', async (t) => {
+  await t.test('requeues a key when reconcile requests it', async (t) => {
     controller.queue.add('again');
     await clock.advance(999);
     t.equal(calls.length, 1);
@@ -169,7 +169,7 @@ await t.test('Controller', async (t) => {
     calls.length = 0;
   });
 
-  await t.test('on disposal, waits for what is under way and starts nothing more', async (t) => {
+  await t.test('on disposal, waits for running reconciles and starts no more', async (t) => {
     gates.set('slow', Promise.withResolvers());
     controller.queue.add('slow');
     await clock.settle();

@@ -17,18 +17,15 @@ async function readBoth(
   };
 }
 
-await t.test(
-  'of several common names the last is the subject’s, in a certificate and in a request for one',
-  async (t) => {
-    const subject = [{ CN: ['system:node:a'] }, { O: ['x'] }, { CN: ['system:node:b'] }, { O: ['y'] }];
-    const { certified, requested } = await readBoth(subject);
-    t.same(certified, { commonName: 'system:node:b', organizations: ['x', 'y'] });
-    t.same(requested, certified);
-    t.same(readSubject(undefined), { commonName: '', organizations: [] });
-  },
-);
+await t.test('the last of several common names is used, in a certificate and in a CSR', async (t) => {
+  const subject = [{ CN: ['system:node:a'] }, { O: ['x'] }, { CN: ['system:node:b'] }, { O: ['y'] }];
+  const { certified, requested } = await readBoth(subject);
+  t.same(certified, { commonName: 'system:node:b', organizations: ['x', 'y'] });
+  t.same(requested, certified);
+  t.same(readSubject(undefined), { commonName: '', organizations: [] });
+});
 
-await t.test('who signs and who believes a certificate read the same, whatever the encoding', async (t) => {
+await t.test('a CSR and its certificate yield the same subject in every string encoding', async (t) => {
   const text = fc.string({ unit: 'binary', minLength: 1, maxLength: 30 });
   const ascii = fc.stringMatching(/^[a-z:]{1,30}$/u);
   const value = fc.oneof(
@@ -51,7 +48,7 @@ await t.test('who signs and who believes a certificate read the same, whatever t
   await fc.assert(property, { seed: 10, numRuns: 60 });
 });
 
-await t.test('what is no request is refused', async (t) => {
+await t.test('a malformed CSR is refused', async (t) => {
   const { cert } = await authority.issue({ subject: [{ CN: ['x'] }] });
   await t.rejects(parseCertificateRequest(''), /PEM block type must be CERTIFICATE REQUEST/u);
   await t.rejects(parseCertificateRequest(btoa(cert)), /PEM block type must be CERTIFICATE REQUEST/u);

@@ -2,7 +2,7 @@ import { mock } from 'node:test';
 import t from '@naru/testkit/tap';
 import { systemClock } from '@naru/component';
 
-await t.test('a timer longer than Node can count fires when it is due, and not at once', (t) => {
+await t.test("a timer beyond Node's maximum delay fires when it is due, not immediately", (t) => {
   mock.timers.enable({ apis: ['setTimeout'] });
   t.teardown(() => mock.timers.reset());
   const yearMs = 365 * 86_400_000;

@@ -4,18 +4,18 @@ import { pathToFileURL } from 'node:url';
 import { compileBundle, type CompiledBundle } from '@naru/component/code-cache';
 import t from '@naru/testkit/tap';
 
-const folder = t.testdir({
+const root = t.testdir({
   internal: { 'mark.cjs': '(function (require, importMeta) { importMeta.ran = true; })' },
   file: '',
 });
 
 function compile(dir: string): CompiledBundle & { readonly meta: object } {
-  const meta = { dirname: folder, url: pathToFileURL(join(folder, 'mark.mjs')).href } as ImportMeta;
+  const meta = { dirname: root, url: pathToFileURL(join(root, 'mark.mjs')).href } as ImportMeta;
   return { ...compileBundle({ name: 'mark', digest: 'a'.repeat(16), meta }, { dir, isPrivate: true }), meta };
 }
 
 await t.test('a private cache is created for its owner alone, and is replaced if damaged', async (t) => {
-  const dir = join(folder, 'new', 'cache');
+  const dir = join(root, 'new', 'cache');
   compile(dir).save?.();
   const files = readdirSync(dir).map((name) => join(dir, name));
   t.same(
@@ -37,7 +37,7 @@ await t.test('a private cache is created for its owner alone, and is replaced if
 });
 
 await t.test('a cache that cannot be written is ignored', async (t) => {
-  const { save } = compile(join(folder, 'file', 'cache'));
+  const { save } = compile(join(root, 'file', 'cache'));
   t.type(save, 'function');
   t.doesNotThrow(() => save?.());
 });

@@ -1,4 +1,4 @@
-// What people write and save. Values and errors of the YAML table are those of upstream's reader, gopkg.in/yaml.v2 2.4.0.
+// Reading and writing configuration files. Values and errors of the YAML table are those of upstream's reader, gopkg.in/yaml.v2 2.4.0.
 import { isDeepStrictEqual } from 'node:util';
 import t from '@naru/testkit/tap';
 import fc from 'fast-check';
@@ -49,7 +49,7 @@ await t.test('YAML is decoded as upstream decodes it', (t) => {
     t.strictSame(decoded, value, text);
   }
   const list = decodeYaml('a: &l {x: 1}\nb: *l').value as Record<string, object>;
-  t.not(list['a'], list['b'], 'who changes one does not change the other');
+  t.not(list['a'], list['b'], 'an alias is a copy of its anchor');
   t.end();
 });
 
@@ -135,16 +135,16 @@ await t.test('YAML that exceeds a limit is rejected after a bounded number of st
     ['closing brackets', ']'.repeat(3_000_000), /^yaml: line 1: /u, 10],
     ['depth that aliases make', chain, /exceeded max depth of 1000|excessive aliasing/u, 110_000],
   ];
-  for (const [what, input, message, stepsMax] of table) {
-    const steps = countYamlSteps(() => t.throws(() => decodeYaml(input), { message }, what));
-    t.ok(steps > 0 && steps <= stepsMax, `${what}: ${steps} steps`);
+  for (const [name, input, message, stepsMax] of table) {
+    const steps = countYamlSteps(() => t.throws(() => decodeYaml(input), { message }, name));
+    t.ok(steps > 0 && steps <= stepsMax, `${name}: ${steps} steps`);
   }
   const deep = `${'['.repeat(1000)}${']'.repeat(1000)}`;
-  t.ok(Array.isArray(decodeYaml(deep).value), 'as deep as may be');
+  t.ok(Array.isArray(decodeYaml(deep).value), 'the maximum depth is accepted');
   t.end();
 });
 
-await t.test('values as deep as allowed are read and written, with anchors at any depth', (t) => {
+await t.test('values at the maximum depth are read and written, with anchors at any depth', (t) => {
   const nest = (depth: number, inner: unknown): unknown =>
     Array.from({ length: depth }).reduce((value, _, i) => (i % 3 === 0 ? [1, value] : { a: value, b: 1 }), inner);
   const json = JSON.stringify(nest(DEPTH_MAX, 'no'));
@@ -158,7 +158,7 @@ await t.test('values as deep as allowed are read and written, with anchors at an
   t.end();
 });
 
-await t.test('text that YAML could misread is written so that it reads back', (t) => {
+await t.test('ambiguous strings round-trip through YAML', (t) => {
   const piece = fc.constantFrom(...'a \n\t#:-"\'\\\r\u007f\u0085\u2028\ufeff%='.split(''), '---', '<<', '1_0', 'no');
   const text = fc.array(piece, { maxLength: 5 }).map((pieces) => pieces.join(''));
   fc.assert(
@@ -171,7 +171,7 @@ await t.test('text that YAML could misread is written so that it reads back', (t
   t.end();
 });
 
-await t.test('a value that is written as YAML is read as the same value', (t) => {
+await t.test('any value round-trips through YAML', (t) => {
   t.equal(encodeYaml({ a: ['no', '0400', 'x'], b: 1 }), "a:\n- 'no'\n- '0400'\n- x\nb: 1\n");
   const value = fc.jsonValue({ maxDepth: 4 }).map((each) => JSON.parse(JSON.stringify(each)) as unknown);
   fc.assert(

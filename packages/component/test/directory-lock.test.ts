@@ -17,9 +17,12 @@ await t.test('a locked directory with a long path can be copied, and the copy lo
   await using _other = await lockDirectory(copy);
 });
 
-await t.test('without the flock program the lock says so, and still holds within the namespace', async (t) => {
-  const path = t.testdir();
-  await using lock = await lockDirectory(path, [join(path, 'flock')]);
-  t.equal(lock.limitation, 'the flock program is not installed');
-  await t.rejects(lockDirectory(path), IN_USE);
-});
+await t.test(
+  'without the flock program the lock reports that, and still holds within the network namespace',
+  async (t) => {
+    const path = t.testdir();
+    await using lock = await lockDirectory(path, [join(path, 'flock')]);
+    t.equal(lock.limitation, 'the flock program is not installed');
+    await t.rejects(lockDirectory(path), IN_USE);
+  },
+);

@@ -8,8 +8,8 @@ import t from '@naru/testkit/tap';
 import { DynamicTls, RenewedConnections, renewServer, silentLogger } from '@naru/component';
 import { selfSignedCertificate, VirtualClock } from '@naru/testkit';
 
-const folder = await mkdtemp(join(tmpdir(), 'naru-tls-'));
-t.teardown(async () => await rm(folder, { recursive: true }));
+const dir = await mkdtemp(join(tmpdir(), 'naru-tls-'));
+t.teardown(async () => await rm(dir, { recursive: true }));
 
 const [one, two] = [
   await selfSignedCertificate('one', ['localhost']),
@@ -17,7 +17,7 @@ const [one, two] = [
 ];
 
 await t.test('a server reloads a renewed certificate from its files', async (t) => {
-  const files = { cert: join(folder, 'now.crt'), key: join(folder, 'now.key') };
+  const files = { cert: join(dir, 'now.crt'), key: join(dir, 'now.key') };
   await Promise.all([writeFile(files.cert, one.cert), writeFile(files.key, one.key)]);
   const tls = await DynamicTls.ofFiles(files);
   const clock = new VirtualClock();
@@ -38,7 +38,7 @@ await t.test('a server reloads a renewed certificate from its files', async (t) 
 
   await writeFile(files.key, two.key);
   await clock.advance(60_000);
-  t.equal(tls.current.cert, one.cert, 'a key without its certificate changes nothing');
+  t.equal(tls.current.cert, one.cert, 'a mismatched key is ignored');
   await writeFile(files.cert, two.cert);
   await clock.advance(60_000);
   t.equal(tls.current.cert, two.cert);
@@ -46,10 +46,10 @@ await t.test('a server reloads a renewed certificate from its files', async (t) 
   t.equal(nameOf(fresh), 'two');
   const echoed = new Promise((resolve) => old.once('data', (data) => resolve(data.toString())));
   old.write('still here');
-  t.equal(await echoed, 'still here', 'connections that were there go on');
+  t.equal(await echoed, 'still here', 'existing connections stay open');
   await rm(files.cert);
   await clock.advance(60_000);
-  t.equal(tls.current.cert, two.cert, 'while a file is missing, what it said before holds');
+  t.equal(tls.current.cert, two.cert, 'the previous certificate stays while a file is missing');
 
   stop.abort();
   await following;
@@ -63,7 +63,7 @@ await t.test('a bundle that holds no certificate is refused', async (t) => {
   t.throws(() => tls.use({ cert: one.cert, key: two.key }), { code: 'ERR_OSSL_X509_KEY_VALUES_MISMATCH' });
   t.same(tls.current, { ca: one.cert });
   t.ok(tls.use({ ca: one.cert + two.cert }));
-  t.notOk(tls.use({ ca: one.cert + two.cert }), 'the same is nothing new');
+  t.notOk(tls.use({ ca: one.cert + two.cert }), 'an unchanged bundle is not a change');
 });
 
 await t.test('each renewal opens new connections once, and the old ones drain', async (t) => {

@@ -19,7 +19,7 @@ const table = {
   urls: { type: 'list', default: [], description: 'Several.' },
 } as const satisfies FlagTable;
 
-await t.test('flags are given with a value after = or a blank, with one dash or two; lists add up', async (t) => {
+await t.test('flags accept = or a space and one or two dashes, and list flags accumulate', async (t) => {
   const argv = ['--name=x=y', '-count', '5', '--verbose', '--urls=a,b', '--urls', 'c', '--wait=1m30s', '--mode=b'];
   t.same(parseFlags(table, argv), {
     name: 'x=y',
@@ -81,7 +81,7 @@ await t.test('a bad flag is a usage error that names it', async (t) => {
   t.throws(() => parseFlags(required, []), new UsageError('required flag: --kubeconfig'));
 });
 
-await t.test('durations are written as in Go', async (t) => {
+await t.test("durations use Go's syntax", async (t) => {
   const cases: Readonly<Record<string, number | undefined>> = {
     '0': 0,
     '300ms': 300,
@@ -122,7 +122,7 @@ await t.test('backoff grows by its factor up to its limit, and jitter only adds'
   t.equal(backoffMs(1, { ...options, jitter: 0.5, random: () => 1 }), 300);
 });
 
-await t.test('an address with its port is read and written', (t) => {
+await t.test('HOST:PORT is parsed and formatted', (t) => {
   for (const text of ['127.0.0.1:80', 'localhost:0', '[::1]:65535'])
     t.equal(formatHostPort(parseHostPort('a', text)), text);
   t.same(parseHostPort('a', ':80'), { host: '0.0.0.0', port: 80 });

@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net';
 import t from '@naru/testkit/tap';
 import { refusePlainHttp } from '../src/index.ts';
 
-await t.test('plain HTTP on a TLS port is told so', async (t) => {
+await t.test('plain HTTP on a TLS port gets an explanatory error', async (t) => {
   // No certificate is needed to see that a client does not begin a handshake.
   const server = createServer();
   refusePlainHttp(server);

@@ -11,7 +11,7 @@ import { Http2Connection } from '../src/http2/http2-connection.ts';
 const run = { seed: 1, numRuns: 3000 } as const;
 const bytes = fc.uint8Array({ maxLength: 64 }).map((each) => Buffer.from(each));
 
-await t.test('HPACK decodes what it has encoded', (t) => {
+await t.test('headers round-trip through HPACK', (t) => {
   const name = fc.stringMatching(/^[a-z][a-z0-9-]{0,20}$/u);
   const value = fc.stringMatching(/^[ -~]{0,300}$/u);
   fc.assert(
@@ -81,7 +81,7 @@ function openConnection(): Disposable & { receive(chunk: Buffer): void; readonly
   return Object.assign(opened, { [Symbol.dispose]: () => connection.destroy() });
 }
 
-await t.test('any frames are answered, or end the connection with the reason', async (t) => {
+await t.test('arbitrary frames are served, or close the connection with an error code', async (t) => {
   const request = encodeHeaders([
     [':method', 'POST'],
     [':path', '/x'],

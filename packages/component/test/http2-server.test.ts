@@ -167,7 +167,7 @@ await t.test('a client may cancel thousands of streams, but not without limit', 
   t.equal(await cancel(1), errorCodes.ENHANCE_YOUR_CALM);
 });
 
-await t.test('a draining connection serves the streams that were on their way', async (t) => {
+await t.test('a draining connection serves the streams that were in flight', async (t) => {
   const { client, nextRequest } = await newConnection(t);
   const frames = framesOf(client);
   const lastStreams = (): number[] => frames.filter(([type]) => type === GOAWAY).map((each) => each[3].readUInt32BE(0));

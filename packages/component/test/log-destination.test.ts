@@ -21,7 +21,7 @@ await t.test('lines that cannot be written are dropped and counted', (t) => {
   const lines = output.trimEnd().split('\n');
   t.equal(lines.length, 5);
   t.equal(lines[0], '{"msg":"first"}');
-  t.equal(lines[1], '{"msg', 'what was written of a line stays alone');
+  t.equal(lines[1], '{"msg', 'a partly written line is not joined to the next');
   t.match(JSON.parse(lines[2] ?? ''), { level: 40, dropped: 2, msg: 'log lines dropped' });
   t.same(lines.slice(3), ['{"msg":"back"}', '{"msg":"last"}']);
   t.end();

@@ -64,7 +64,7 @@ await t.test('--help exits 0, a bad flag exits 2 with its name and no stack', as
   t.equal(bad.output, 'sleeper: unknown flag: --prot\n');
 });
 
-await t.test('a component that fails ends the process with 1 and says why once', async (t) => {
+await t.test('a failing component exits with status 1, and logs the error once', async (t) => {
   const run = start('--fail');
   t.equal(await run.exit, 1);
   t.equal(run.output.split('broken on purpose').length - 1 > 0, true);
@@ -89,7 +89,7 @@ await t.test('--help reports an invalid flag that precedes it', async (t) => {
   t.match(invalid.output, /invalid argument "loud" for "--log-level" flag/u);
 });
 
-await t.test('--version and --help are flags like any other', async (t) => {
+await t.test('--version and --help are parsed together with the other flags', async (t) => {
   const cases: readonly (readonly [string, number, RegExp])[] = [
     ['--log_level=warn --version', 0, /^Kubernetes v1\.\d+\.0\+naru\.\S+\n$/u],
     ['--version=raw', 0, /^version\.Info\{Major:"1", Minor:"\d+", GitVersion:"v1\./u],

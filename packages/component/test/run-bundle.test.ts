@@ -8,19 +8,19 @@ const run = promisify(execFile);
 const source = join(import.meta.dirname, '..', 'src', 'process', 'run-bundle.ts');
 
 await t.test('the code cache is saved for the next run, and used only for the same bundle', async (t) => {
-  const folder = t.testdir({ internal: {}, cache: {} });
+  const dir = t.testdir({ internal: {}, cache: {} });
   const program = async (text: string, digest: string, workMs: number): Promise<string> => {
     const body = `const say = () => console.log('${text}', typeof require, importMeta.filename.endsWith('say.mjs'));`;
-    writeFileSync(join(folder, 'internal', 'say.cjs'), `(function (require, importMeta) { ${body} say(); })`);
+    writeFileSync(join(dir, 'internal', 'say.cjs'), `(function (require, importMeta) { ${body} say(); })`);
     const launcher = `import { runBundle } from '${source}';
       performance.now = () => 0;
       runBundle('say', '${digest}', import.meta);
       performance.now = () => ${workMs};`;
-    writeFileSync(join(folder, 'say.mjs'), launcher);
-    const env = { ...process.env, NODE_COMPILE_CACHE: join(folder, 'cache') };
-    return (await run(process.execPath, [join(folder, 'say.mjs')], { env })).stdout.trim();
+    writeFileSync(join(dir, 'say.mjs'), launcher);
+    const env = { ...process.env, NODE_COMPILE_CACHE: join(dir, 'cache') };
+    return (await run(process.execPath, [join(dir, 'say.mjs')], { env })).stdout.trim();
   };
-  const kept = (): readonly string[] => readdirSync(join(folder, 'cache')).filter((each) => each.endsWith('.code'));
+  const kept = (): readonly string[] => readdirSync(join(dir, 'cache')).filter((each) => each.endsWith('.code'));
   t.equal(await program('one', 'a'.repeat(16), 0), 'one function true');
   t.same(kept(), [], 'a process that exits at once saves no cache');
   t.equal(await program('one', 'a'.repeat(16), 1100), 'one function true');
@@ -33,10 +33,10 @@ await t.test("the networking modules come from Node's embedded code cache", asyn
   const body = `require('node:https'); require('node:http2');
     const { compiledWithCache } = require('internal/test/binding').internalBinding('builtins').getCacheUsage();
     console.log([...compiledWithCache].join(' '));`;
-  const folder = t.testdir({
+  const dir = t.testdir({
     internal: { 'usage.cjs': `(function (require) { ${body} })` },
     'usage.mjs': `import { runBundle } from '${source}';\nrunBundle('usage', '', import.meta);`,
   });
-  const { stdout } = await run(process.execPath, ['--expose-internals', join(folder, 'usage.mjs')], { env: {} });
+  const { stdout } = await run(process.execPath, ['--expose-internals', join(dir, 'usage.mjs')], { env: {} });
   for (const name of ['tls', 'https', 'http2']) t.ok(stdout.trim().split(' ').includes(name), name);
 });

@@ -17,7 +17,7 @@ await t.test('a list has one origin per line', async (t) => {
   await rm(path);
 });
 
-await t.test('it follows the file, and keeps the previous list while the file is invalid', async (t) => {
+await t.test('a server list reloads its file, and keeps the previous servers while the file is invalid', async (t) => {
   const clock = new VirtualClock();
   const stop = new AbortController();
   t.teardown(() => stop.abort());

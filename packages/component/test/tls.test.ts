@@ -11,11 +11,11 @@ import { TestAuthority, VirtualClock } from '@naru/testkit';
 import t from '@naru/testkit/tap';
 import { ClientCertificates, TokenFile } from '../src/index.ts';
 
-const folder = await mkdtemp(join(tmpdir(), 'naru-tls-'));
-t.teardown(async () => await rm(folder, { recursive: true, force: true }));
+const dir = await mkdtemp(join(tmpdir(), 'naru-tls-'));
+t.teardown(async () => await rm(dir, { recursive: true, force: true }));
 const authority = await TestAuthority.create('ca');
 
-await t.test('a client certificate is good until its end, however long its connection lives', async (t) => {
+await t.test('a client certificate stops authenticating when it expires, even on an open connection', async (t) => {
   const clock = new VirtualClock();
   const certificates = new ClientCertificates(clock);
   const subject = [{ O: ['devs'] }, { CN: ['jane'] }];
@@ -47,39 +47,42 @@ await t.test('a client certificate is good until its end, however long its conne
   const first = await ask();
   t.match(first, { commonName: 'jane', organizations: ['devs'] });
   await clock.advance(Date.now() + 2 * 3_600_000 - clock.now());
-  t.strictSame(await ask(), { port: first.port }, 'over, on the same connection');
-  t.notHas(await askerOf({})(), { commonName: 'jane' }, 'none');
-  t.notHas(await askerOf(stranger)(), { commonName: 'jane' }, 'of another authority');
+  t.strictSame(await ask(), { port: first.port }, 'expired, on the same connection');
+  t.notHas(await askerOf({})(), { commonName: 'jane' }, 'no certificate');
+  t.notHas(await askerOf(stranger)(), { commonName: 'jane' }, 'signed by another CA');
 });
 
-await t.test('a token file is read again after a minute, and its last token kept while it cannot be', async (t) => {
-  const clock = new VirtualClock();
-  const path = join(folder, 'token');
-  const file = new TokenFile(path, clock);
-  await t.rejects(file.read(), /ENOENT/u);
-  await writeFile(path, 'one\n');
-  t.equal(await file.read(), 'one');
-  await writeFile(path, 'two\n');
-  t.equal(await file.read(), 'one');
-  await clock.advance(60_000);
-  t.equal(await file.read(), 'two');
-  await rm(path);
-  await clock.advance(60_000);
-  t.equal(await file.read(), 'two');
-});
+await t.test(
+  'a token file is reloaded after a minute, and the last token is kept while it is unreadable',
+  async (t) => {
+    const clock = new VirtualClock();
+    const path = join(dir, 'token');
+    const file = new TokenFile(path, clock);
+    await t.rejects(file.read(), /ENOENT/u);
+    await writeFile(path, 'one\n');
+    t.equal(await file.read(), 'one');
+    await writeFile(path, 'two\n');
+    t.equal(await file.read(), 'one');
+    await clock.advance(60_000);
+    t.equal(await file.read(), 'two');
+    await rm(path);
+    await clock.advance(60_000);
+    t.equal(await file.read(), 'two');
+  },
+);
 
-await t.test('servers are believed by the authorities of the machine', async (t) => {
+await t.test('clients trust the system CA bundle', async (t) => {
   const { cert, key } = await authority.issue({ subject: [{ CN: ['x'] }], hosts: ['127.0.0.1'] });
   const server = createServer({ cert, key }, (_request, response) => response.end('ok')).listen(0, '127.0.0.1');
   await once(server, 'listening');
   t.teardown(() => server.close());
-  const bundle = join(folder, 'machine.pem');
+  const bundle = join(dir, 'machine.pem');
   await writeFile(bundle, authority.cert);
   const { port } = server.address() as AddressInfo;
   const { stdout } = await promisify(execFile)(
     process.execPath,
     [join(import.meta.dirname, 'fixtures', 'ask-server.ts'), String(port)],
-    { env: { SSL_CERT_FILE: bundle, SSL_CERT_DIR: folder } },
+    { env: { SSL_CERT_FILE: bundle, SSL_CERT_DIR: dir } },
   );
   t.equal(stdout, 'UNABLE_TO_VERIFY_LEAF_SIGNATURE, then ok\n');
 });

@@ -2,7 +2,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import t from '@naru/testkit/tap';
 import { TurnBarrier } from '@naru/component';
 
-await t.test('tasks that separate callbacks of one turn have woken go on in lockstep, each time', async (t) => {
+await t.test('tasks that are woken by separate callbacks of one event loop turn resume in lockstep', async (t) => {
   const barrier = new TurnBarrier();
   for (let round = 0; round < 2; round++) {
     const steps: string[] = [];

@@ -176,7 +176,7 @@ await t.test('containers that a real node refuses do not start', async (t) => {
   t.ok(isReady(await settled('unpullable')));
 });
 
-await t.test('an init container or a sidecar that cannot run holds back the others', async (t) => {
+await t.test('an init container or a sidecar that cannot run blocks the other containers', async (t) => {
   const init = { name: 'init', image: 'app:1' };
   const envFrom = [{ secretRef: { name: 'later' } }];
   await create('sidecar', { initContainers: [{ ...init, restartPolicy: 'Always', envFrom }] });

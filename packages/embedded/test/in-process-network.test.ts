@@ -25,7 +25,7 @@ await t.test('the network is not idle until a write is delivered', async (t) => 
   t.equal(String(server.read()), 'hello');
 });
 
-await t.test('a reader gets what was written before its peer closed', async (t) => {
+await t.test('data that was written before the peer closed is still delivered', async (t) => {
   using network = new InProcessNetwork();
   const { client, server } = connection(network);
   server.write('last ');

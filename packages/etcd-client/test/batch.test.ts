@@ -52,7 +52,7 @@ await t.test('concurrent txns share a request, and each has its own revision and
   t.same(writes(), [BATCH_PATH]);
 });
 
-await t.test('txns are collected while a request is in flight, but not for as long as it hangs', async (t) => {
+await t.test('txns are batched while a request is in flight, but do not wait for one that hangs', async (t) => {
   const bodies: string[] = [];
   const responses = Array.from({ length: 2 }, () => Promise.withResolvers<PostResponse>());
   const batcher = new TxnBatcher(async (_path, body) => await (responses[bodies.push(body) - 1]?.promise ?? ok));
@@ -70,7 +70,7 @@ await t.test('txns are collected while a request is in flight, but not for as lo
   t.strictSame(bodies, ['1', '{"txns":[2,3]}', '4']);
 });
 
-await t.test('a batch is bounded in txns', async (t) => {
+await t.test('a batch has a maximum number of txns', async (t) => {
   const { send, writes } = await connect(t);
   const results = await Promise.all(send(Array.from({ length: 2 * BATCH_TXNS_MAX + 1 }, (_, i) => put(`many/${i}`))));
   t.equal(new Set(results.map(({ header }) => header.revision)).size, results.length);
@@ -105,7 +105,7 @@ await t.test('a batch whose response is lost is not sent again', async (t) => {
   t.match([await get('lost/1'), await get('lost/2')], [{ version: 1 }, { version: 1 }]);
 });
 
-await t.test('a member that no longer has the call gets single calls', async (t) => {
+await t.test('the client falls back to single calls if a member no longer supports batches', async (t) => {
   const { send, get, writes, recorder } = await connect(t);
   recorder.faultOf = (path) => (path === BATCH_PATH ? 'notFound' : undefined);
   await Promise.all(send([put('single/1'), put('single/2')]));
@@ -130,7 +130,7 @@ await t.test('a txn that waits for a member that is then removed fails over', as
   t.match([await get('held/1'), await get('held/2')], [{ version: 1 }, { version: 1 }]);
 });
 
-await t.test('the store refuses an invalid batch whole, and a malformed txn alone', async (t) => {
+await t.test('the store refuses an invalid batch as a whole, and a malformed txn individually', async (t) => {
   const { get } = await connect(t);
   const post = async (body: object): Promise<string> => {
     const response = await fetch(store.clientUrl + BATCH_PATH, { method: 'POST', body: JSON.stringify(body) });

@@ -110,7 +110,7 @@ await t.test('reports status and members', async (t) => {
   t.match(await client.memberList(), { members: [{ id: status.header.memberId, name: store.name }] });
 });
 
-await t.test('watches over one stream, both ways at once', async (t) => {
+await t.test('multiplexes watches over one bidirectional stream', async (t) => {
   const stream = client.watch({ key: bytes('w/'), rangeEnd: bytes('w0'), prevKv: true, watchId: 3 });
   const seen: WatchResponse[] = [];
   for await (const response of stream) {
@@ -207,7 +207,7 @@ await t.test('resends a read whose response is lost, but never a write', async (
   t.equal(requests, 2);
 });
 
-await t.test('gives up a silent server by signal or by timeout', async (t) => {
+await t.test('abandons an unresponsive server on abort or timeout', async (t) => {
   const sockets = new Set<{ destroy(): void }>();
   const silent = createServer((socket) => {
     sockets.add(socket);

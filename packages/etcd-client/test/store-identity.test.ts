@@ -67,46 +67,49 @@ await t.test('with a cluster ID, even the first call and the only endpoint must 
   t.equal(member.writes, 0);
 });
 
-await t.test('which changes of its members replace a store', async (t) => {
-  const _ = undefined;
-  const cases = [
-    ['all are restored', [[NEW, NEW, NEW]], _, NEW],
-    ['one is restored, and the others are gone', [[_, NEW, _]], _, NEW],
-    ['the old store still responds', [[OLD, NEW, NEW]], _, OLD],
-    [
-      'the old store fails after it was seen beside the new one',
+await t.test(
+  'the client adopts a new cluster ID only if the preferred member, or every responding member, has changed to it',
+  async (t) => {
+    const _ = undefined;
+    const cases = [
+      ['all are restored', [[NEW, NEW, NEW]], _, NEW],
+      ['one is restored, and the others are gone', [[_, NEW, _]], _, NEW],
+      ['the old store still responds', [[OLD, NEW, NEW]], _, OLD],
       [
-        [OLD, NEW, _],
-        [_, NEW, _],
+        'the old store fails after it was seen beside the new one',
+        [
+          [OLD, NEW, _],
+          [_, NEW, _],
+        ],
+        _,
+        OLD,
       ],
-      _,
-      OLD,
-    ],
-    [
-      'the members are restored one after another',
       [
-        [NEW, OLD, OLD],
-        [NEW, NEW, _],
+        'the members are restored one after another',
+        [
+          [NEW, OLD, OLD],
+          [NEW, NEW, _],
+        ],
+        _,
+        NEW,
       ],
-      _,
-      NEW,
-    ],
-    ['the preferred member is restored', [[NEW, _, _]], '0', NEW],
-    ['another member than the preferred one is restored', [[_, NEW, NEW]], '0', OLD],
-    [
-      'all return to the old store',
+      ['the preferred member is restored', [[NEW, _, _]], '0', NEW],
+      ['another member than the preferred one is restored', [[_, NEW, NEW]], '0', OLD],
       [
-        [NEW, _, _],
-        [OLD, OLD, OLD],
+        'all return to the old store',
+        [
+          [NEW, _, _],
+          [OLD, OLD, OLD],
+        ],
+        _,
+        OLD,
       ],
-      _,
-      OLD,
-    ],
-  ] as const;
-  for (const [title, surveys, preferred, expected] of cases) {
-    const identity = new StoreIdentity();
-    for (const url of ['0', '1', '2']) identity.accepts(url, OLD);
-    for (const ids of surveys) identity.reconsider(new Map(ids.map((id, i) => [String(i), id])), preferred);
-    t.equal(identity.id, expected, title);
-  }
-});
+    ] as const;
+    for (const [title, surveys, preferred, expected] of cases) {
+      const identity = new StoreIdentity();
+      for (const url of ['0', '1', '2']) identity.accepts(url, OLD);
+      for (const ids of surveys) identity.reconsider(new Map(ids.map((id, i) => [String(i), id])), preferred);
+      t.equal(identity.id, expected, title);
+    }
+  },
+);

@@ -20,7 +20,7 @@ function check(...argv: readonly string[]): unknown {
   return { initialCluster, autoCompaction: parseAutoCompaction(values) };
 }
 
-await t.test('bad flags are refused by name', async (t) => {
+await t.test('an invalid flag is a usage error that names it', async (t) => {
   const cases: readonly (readonly [RegExp, ...string[]])[] = [
     [/--no-such-flag/u, '--no-such-flag'],
     [/--listen-client-urls/u, '--listen-client-urls', 'nonsense'],
@@ -46,7 +46,7 @@ await t.test('bad flags are refused by name', async (t) => {
   }
 });
 
-await t.test('flags mean what they mean to etcd', async (t) => {
+await t.test('the cluster and compaction flags are parsed as etcd parses them', async (t) => {
   t.match(check(), { initialCluster: [{ name: 'default', peerUrls: ['http://localhost:2380'] }] });
   t.match(
     check(
@@ -69,7 +69,7 @@ await t.test('flags mean what they mean to etcd', async (t) => {
   });
   t.match(check('--auto-compaction-retention', '0'), { autoCompaction: undefined });
 });
-await t.test('flags of etcd that are missing are refused by name', async (t) => {
+await t.test('unsupported etcd flags are refused by name', async (t) => {
   const parse = (flag: string) => (): unknown => parseFlags(flags, [flag], { unsupported: unsupportedFlags });
   t.throws(parse('--wal-dir=/x'), /^flag --wal-dir is not supported$/u);
   t.throws(parse('--nonsense'), /^unknown flag: --nonsense$/u);
@@ -79,7 +79,7 @@ await t.test('flags of etcd that are missing are refused by name', async (t) => 
   );
 });
 
-await t.test('a data dir that cannot be written is one clear line', (t) => {
+await t.test('an unwritable data directory is reported in one line', (t) => {
   const main = componentMain('kv-raft');
   const ports = ['--listen-client-urls=http://127.0.0.1:0', '--listen-peer-urls=http://127.0.0.1:0'];
   const run = spawnSync(process.execPath, [main, '--data-dir=/dev/null/data', ...ports], { encoding: 'utf8' });

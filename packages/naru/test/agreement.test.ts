@@ -192,7 +192,7 @@ const cases: readonly (readonly [title: string, given: Case, action: string, tex
   ],
 ];
 
-await t.test('the decision', async (t) => {
+await t.test("a machine's action follows from its configuration and its peers' answers", async (t) => {
   for (const [title, given, action, text] of cases) {
     const verdict = verdictOf(given);
     t.equal(verdict.action, action, `${title}: ${action}`);
@@ -200,7 +200,7 @@ await t.test('the decision', async (t) => {
   }
 });
 
-await t.test('the record stays the same while only revisions advance, and survives its file', async (t) => {
+await t.test('the agreement record ignores advancing revisions, and round-trips through its file', async (t) => {
   const machines = { self, others: [m2] };
   const observed = (revision: number): Observation => ({
     answers: new Map([[m2.address, { ...same, store: { ...store, revision } }]]),

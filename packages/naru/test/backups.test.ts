@@ -112,7 +112,7 @@ await t.test('a joined machine restores as a first machine, with copies of the f
   t.notOk(existsSync(dataDir));
 });
 
-await t.test('in place, a joined machine gets a store of its own, and the keys that it has lost', async (t) => {
+await t.test('an in-place restore gives a joined machine its own store, and replaces its lost keys', async (t) => {
   const dataDir = join(home, 'joined');
   await run('restore', dataDir, full);
   await saveOptions({ ...defaultOptions, kv: 1, nodes: 1, runtime: 'containerd', machine, dataDir });
@@ -379,7 +379,7 @@ await t.test('the schedule survives restarts, retries failures, and never runs d
   t.same(await attemptsOf(dataDir, { fromMs: 2 * HOUR, toMs: 3 * HOUR, backups: { dir: '/new' } }), [121]);
   t.same(await attemptsOf(dataDir, { fromMs: 3 * HOUR, toMs: 99 * HOUR, backups: { intervalMs: 0 } }), []);
   await writeFile(join(dataDir, 'backups.json'), 'null');
-  t.same(await attemptsOf(dataDir, { fromMs: 0, toMs: HOUR }), [10], 'a damaged record begins anew');
+  t.same(await attemptsOf(dataDir, { fromMs: 0, toMs: HOUR }), [10], 'a damaged record is reset');
 });
 
 await t.test('invalid flags are refused', async (t) => {

@@ -138,7 +138,7 @@ await t.test('an engine can start the services in any order', async (t) => {
   t.strictSame(once, ['preflight', 'token', 'restore', 'backup']);
 });
 
-await t.test('nodes stop before what their pods need, and know how long they may take', async (t) => {
+await t.test('nodes stop before the services that their pods need, and know their stop timeout', async (t) => {
   for (const node of [base['node-1'], base['node-2'], overrides['kubelet-1'], overrides['kubelet-2']]) {
     t.hasProps(node?.depends_on ?? {}, ['apiserver', 'controller-manager', 'cluster-dns']);
     t.equal(node?.stop_grace_period, `${node?.environment?.['NARU_STOP_TIMEOUT']}s`);

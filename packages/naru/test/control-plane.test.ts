@@ -91,7 +91,7 @@ await t.test('a cluster of any size ends with one member on each of three machin
     t.equal(surplusMember(listOf(growing), stateOf(growing, state)), undefined, `not with ${JSON.stringify(state)}`);
 });
 
-await t.test('a machine joins again in its own place, but never in that of another', async (t) => {
+await t.test('a machine can rejoin as itself, but cannot replace another', async (t) => {
   const machines = machinesOf(2, 1);
   t.same(withJoined(machines, identity(2), PORT), machines);
   t.throws(
@@ -197,7 +197,7 @@ await t.test("the admin kubeconfig has a context for each machine, and keeps the
   t.equal((await readKubeconfig(path)).cluster.server, 'https://127.0.0.1:6443', 'the current context was removed');
 });
 
-await t.test('an invitation opens only with its key, and insists on the same configuration files', async (t) => {
+await t.test('an invitation is decrypted only with its key, and requires the same configuration files', async (t) => {
   const dataDir = t.testdir({ 'encryption.yaml': 'key one', 'other.yaml': 'key two' });
   const encryption = `apiserver.encryption-provider-config=${join(dataDir, 'encryption.yaml')}`;
   const extraConfig = [encryption, 'kubelet.max-pods=5', `apiserver.audit-log-path=${join(dataDir, 'other.yaml')}`];
@@ -222,7 +222,7 @@ await t.test('an invitation opens only with its key, and insists on the same con
   t.same(await inheritExtraConfig(invitation, [own]), [extraConfig[2], own]);
 });
 
-await t.test('a machine does not start with options or keys that would part it from the others', async (t) => {
+await t.test("a machine refuses to start with options or keys that conflict with the others'", async (t) => {
   const options = { ...optionsIn(t.testdir()), machines: listOf(machinesOf(1, 1, 1)) };
   await ensureClusterPki(pkiOptions(describeCluster(options)));
   const given = { kv: false, endpoint: false, registryFlag: undefined };

@@ -8,7 +8,7 @@ import { ControlServer } from '../src/supervisor/control-server.ts';
 import { lockDataDir } from '../src/supervisor/data-dir-lock.ts';
 import { Supervisor } from '../src/supervisor/supervisor.ts';
 
-await t.test('a data directory has one holder, and a directory that stays empty is removed again', async (t) => {
+await t.test('a data directory lock is exclusive, and removes a directory that stays empty', async (t) => {
   const parent = t.testdir();
   const dataDir = join(parent, 'a', 'b');
   {

@@ -25,7 +25,7 @@ function explained(failing: Readonly<Record<string, Partial<ProcessStatus & Find
 const firstCause = (name: string): string => `The first cause is ${name}; see \`naru logs ${name}\`.`;
 const crash = { state: 'exited', exit: 'exit status 1' } as const;
 
-await t.test('a process that waits for another is traced to the first cause', async (t) => {
+await t.test('a process that waits for another is traced to the root cause', async (t) => {
   t.strictSame(explained({}), []);
   t.strictSame(
     explained({
@@ -106,7 +106,7 @@ await t.test('an oversized log is emptied, also if its copy cannot be written', 
   await grow();
 });
 
-await t.test('only a defect is reported with a stack trace', async (t) => {
+await t.test('only a programming error is reported with a stack trace', async (t) => {
   const full = Object.assign(new Error('ENOSPC: write'), { code: 'ENOSPC', path: '/a' });
   t.equal(describeFailure(full), 'cannot use /a: the disk is full; free some space');
   t.equal(describeFailure(Object.assign(new Error('cleanup'), { suppressed: full })), describeFailure(full));

@@ -105,7 +105,7 @@ await t.test('an engine that is down, or lacks the volume, changes nothing', asy
   await t.rejects(other.naru('up'), /has no volume naru-0123abcd.*docker context use/u);
 });
 
-await t.test('a backup that breaks off keeps the previous file', async (t) => {
+await t.test('an interrupted backup keeps the previous file', async (t) => {
   const { naru, cwd, create } = await host(
     t,
     `[ $1 = exec ] && echo half && exit 137; echo '[{"State":{"Running":true}}]'`,

@@ -9,8 +9,8 @@ import { runtimeNotice } from '../src/daemon/start-banner.ts';
 import { specOf } from '../src/spec/cluster-spec.ts';
 import { defaultOptions } from '../src/spec/options.ts';
 
-const folder = await mkdtemp(join(tmpdir(), 'naru-first-run-'));
-t.teardown(async () => await rm(folder, { recursive: true }));
+const dir = await mkdtemp(join(tmpdir(), 'naru-first-run-'));
+t.teardown(async () => await rm(dir, { recursive: true }));
 
 await t.test('naru --version prints the version of the package as its second word, and the commit', async (t) => {
   const { version } = JSON.parse(await readFile(join(root, 'package.json'), 'utf8')) as { version: string };
@@ -20,29 +20,29 @@ await t.test('naru --version prints the version of the package as its second wor
   // The tests also run in a source archive.
   const commit = head.code === 0 ? ` (${head.stdout.slice(0, 8)})` : '';
   t.equal((await printed(process.env)).replace('-dirty', ''), `naru ${version}${commit}\n`);
-  t.equal(await printed({ ...process.env, PATH: folder }), `naru ${version}\n`, 'without git');
+  t.equal(await printed({ ...process.env, PATH: dir }), `naru ${version}\n`, 'without git');
 });
 
 await t.test('npx is suggested only where it finds this naru, and never with sudo', async (t) => {
   const script = join(root, 'bin', 'naru.mjs');
-  const [bin, npmBin] = [join(folder, 'bin'), join(folder, 'node_modules', '.bin')];
+  const [bin, npmBin] = [join(dir, 'bin'), join(dir, 'node_modules', '.bin')];
   for (const each of [bin, npmBin]) {
     await mkdir(each, { recursive: true });
     await writeFile(join(each, 'naru'), '', { mode: 0o755 });
   }
   t.equal(invocation({ cwd: root, env: {} }), 'npx naru');
-  t.equal(invocation({ cwd: folder, env: {} }), script);
-  t.equal(invocation({ cwd: folder, env: { PATH: bin } }), 'naru');
-  t.equal(invocation({ cwd: folder, env: { PATH: npmBin } }), script, 'only npm scripts have that folder on the PATH');
+  t.equal(invocation({ cwd: dir, env: {} }), script);
+  t.equal(invocation({ cwd: dir, env: { PATH: bin } }), 'naru');
+  t.equal(invocation({ cwd: dir, env: { PATH: npmBin } }), script, 'only npm scripts have that directory on the PATH');
   t.equal(invocation({ cwd: root, env: { SUDO_USER: 'ann' } }), `sudo ${process.execPath} ${script}`);
-  t.equal(invocation({ cwd: folder, env: { SUDO_USER: 'ann', PATH: bin } }), 'sudo naru');
+  t.equal(invocation({ cwd: dir, env: { SUDO_USER: 'ann', PATH: bin } }), 'sudo naru');
   t.equal(imageClusterCommand({ cwd: root, env: {} }), 'docker compose up');
-  t.equal(imageClusterCommand({ cwd: folder, env: {} }), `docker compose --project-directory ${root} up`);
+  t.equal(imageClusterCommand({ cwd: dir, env: {} }), `docker compose --project-directory ${root} up`);
 });
 
 await t.test('the banner names the runtime, and low ports only where they cannot be bound', (t) => {
   const notice = (runtime: 'process' | 'hollow' | 'containerd', lowestPort: number): string =>
-    runtimeNotice(specOf({ ...defaultOptions, dataDir: folder, runtime }), {
+    runtimeNotice(specOf({ ...defaultOptions, dataDir: dir, runtime }), {
       lowestPort,
       imageCommand: 'COMMAND',
     }).join('\n');

@@ -56,14 +56,14 @@ await t.test('members rank by health, then by a linearizable read, then by revis
   t.match(failures, [/^m2: /u]);
 });
 
-await t.test('a member that refuses is passed over, and its reason is reported if all do', async (t) => {
+await t.test('a member that refuses a snapshot is skipped, and its reason is reported if all refuse', async (t) => {
   const opened = await (await storeOf({ revision: 2 }, { revision: 1, snapshot: whole })).open();
   t.equal(opened.member.name, 'm1');
   t.same(await buffer(opened.content), Buffer.concat([content, checksum]));
   await t.rejects((await storeOf({ revision: 2 })).open(), /m0: status 403: permission denied/u);
 });
 
-await t.test('a stream that ends early, or with an error, is no backup', async (t) => {
+await t.test('a truncated or failed snapshot stream yields no backup', async (t) => {
   for (const snapshot of ['', line(content), whole.slice(0, -9), `${line(content)}{"error":{"message":"stopped"}}\n`]) {
     const opened = await (await storeOf({ revision: 1, snapshot })).open();
     await t.rejects(buffer(opened.content), /the snapshot from m0 is incomplete/u);

@@ -44,7 +44,7 @@ await t.test('a stream, compressed or not, can be read by several nodes and leav
   }
 });
 
-await t.test('what no pod could run is refused with the reason', async (t) => {
+await t.test('an unusable image archive is refused with the reason', async (t) => {
   const foreign = new RegExp(`app:1 is built for linux/s390x, but the nodes are linux/${architecture}`, 'u');
   await t.rejects(load(t, await dockerArchive(t, null)), /has no name.*docker tag/u);
   await t.rejects(load(t, await dockerArchive(t, ['app:1'], 's390x')), foreign);

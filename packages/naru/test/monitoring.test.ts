@@ -183,7 +183,7 @@ await t.test('the monitoring port', async (t) => {
   });
 });
 
-await t.test('a token outlasts an outage of the API for a while, but not its revocation', async (t) => {
+await t.test('a cached token outlasts a short API outage, but not its revocation', async (t) => {
   const clock = new VirtualClock();
   let api: 'allows' | 'denies' | 'fails' | 'hangs' = 'allows';
   const hung = Promise.withResolvers<never>();
@@ -213,7 +213,7 @@ await t.test('a token outlasts an outage of the API for a while, but not its rev
 
   t.equal(await after(0, 'allows'), 'allowed');
   for (let i = 0; i < GRANTS_MAX; i++) await decide(`token-${i}`);
-  t.equal(await after(REVIEW_TTL_MS, 'fails'), 'unavailable', 'the oldest grant is forgotten');
+  t.equal(await after(REVIEW_TTL_MS, 'fails'), 'unavailable', 'the oldest cached grant is evicted');
 
   api = 'hangs';
   const waiting = decide('token-0');

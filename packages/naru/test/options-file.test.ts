@@ -26,12 +26,12 @@ await t.test('errors in cluster.json and node.json name the file and the field',
 });
 
 await t.test('saved options load again, with unknown and null fields too', async (t) => {
-  const folder = t.testdir({ edited: { 'cluster.json': JSON.stringify({ ...cluster, listen: null, note: 1 }) } });
-  t.match(await resolveOptions(join(folder, 'edited'), {}), { ...cluster, listen: undefined });
-  const options = { ...cluster, dataDir: join(folder, 'cluster'), egress: true, extraConfig: ['kubelet.v=2'] };
+  const dir = t.testdir({ edited: { 'cluster.json': JSON.stringify({ ...cluster, listen: null, note: 1 }) } });
+  t.match(await resolveOptions(join(dir, 'edited'), {}), { ...cluster, listen: undefined });
+  const options = { ...cluster, dataDir: join(dir, 'cluster'), egress: true, extraConfig: ['kubelet.v=2'] };
   await saveOptions(options);
   t.match(await resolveOptions(options.dataDir, {}), options);
-  const joined = { ...node, dataDir: join(folder, 'node') };
+  const joined = { ...node, dataDir: join(dir, 'node') };
   t.equal(await readJoinOptions(joined.dataDir), undefined);
   await saveJoinOptions(joined);
   t.strictSame(await readJoinOptions(joined.dataDir), joined);

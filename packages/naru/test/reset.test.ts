@@ -109,7 +109,7 @@ await t.test("the user's files stay, and are listed", async (t) => {
   t.strictSame(filesIn(dataDir), own);
 });
 
-await t.test("what was there first stays, even under one of naru's names", async (t) => {
+await t.test("files that predate the cluster are kept, even under one of naru's names", async (t) => {
   const dir = t.testdir();
   const [first, dataDir] = [join(dir, 'first'), join(dir, 'data')];
   await writeCluster(first);
@@ -145,7 +145,7 @@ await t.test("another cluster's whole pki, and a cluster that has lost cluster.j
 });
 
 await t.test(
-  'links inside are not followed; a linked data directory and the working directory are emptied',
+  'symlinks inside are not followed; a symlinked data directory and the working directory are emptied',
   async (t) => {
     const dir = t.testdir();
     const [real, link, disk] = [join(dir, 'real'), join(dir, 'link'), join(dir, 'disk')];

@@ -138,7 +138,7 @@ await t.test('credentials that are read during a renewal are not reported as dam
   await readDuringRenewals(t, 3);
 });
 
-await t.test("entries that a user added to the admin's kubeconfig are no damage", async (t) => {
+await t.test('entries that a user added to the admin kubeconfig do not count as damage', async (t) => {
   const dataDir = newDir();
   await ensureClusterPki(pkiOf(dataDir));
   const path = join(dataDir, 'admin.kubeconfig');
@@ -169,7 +169,7 @@ await t.test('a joined node names a damaged file that only joining again restore
   await t.resolves(checkIdentityFiles({ ...node, dataDir }));
 });
 
-await t.test('damaged options name their copy, by which the cluster can still be stopped', async (t) => {
+await t.test('a damaged options file names its last good copy, which still lets the cluster be stopped', async (t) => {
   const [cluster, joined] = [newDir(), newDir()];
   await saveOptions(await resolveOptions(cluster, { portBase: 7000 }));
   await saveJoinOptions({ ...node, dataDir: joined });
@@ -204,7 +204,8 @@ await t.test('saved paths into the data directory follow it, and others stay', a
 await t.test("containerd's CNI configuration follows the data directory, and a damaged one is deleted", async (t) => {
   const dir = newDir();
   const path = join(dir, 'cni', '10-containerd-net.conflist');
-  const configIn = (folder: string): string => cniTemplate(folder, 'cni0').replace('{{.PodCIDR}}', '10.244.1.0/24');
+  const configIn = (directory: string): string =>
+    cniTemplate(directory, 'cni0').replace('{{.PodCIDR}}', '10.244.1.0/24');
   mkdirSync(dirname(path));
   writeFileSync(path, configIn('/elsewhere'));
   await writeCniConfig(dir, { bridge: 'cni0', plugins: dir });

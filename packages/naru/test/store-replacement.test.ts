@@ -182,7 +182,7 @@ await t.test(
     t.equal(store.changes.length, 4, 'a machine that is no longer listed does not add itself again');
     isListed = true;
     await first.run(35_000, 36_000);
-    t.equal((await first.record.replacement(abandoned.name))?.initialCluster, undefined, 'it begins anew');
+    t.equal((await first.record.replacement(abandoned.name))?.initialCluster, undefined, 'the join starts over');
     await first.run(36_000, 45_000);
     return t.same(
       store.members.map(({ name, isLearner }) => [name, isLearner]),
@@ -198,7 +198,7 @@ await t.test(
 await t.test('the bootstrap is recorded once the store has a leader', async (t) => {
   const store = new ModelStore(3, ['kv-2', 'kv-3']);
   const { record, newKeeper } = setUp(t, store);
-  t.equal(await record.state(), 'existing', 'no record permits no bootstrap');
+  t.equal(await record.state(), 'existing', 'a missing record does not permit a bootstrap');
   await record.initialize({ isNew: true });
   await newKeeper().reconcile(0);
   t.equal(await record.state(), 'new');

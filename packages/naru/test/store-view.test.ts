@@ -5,7 +5,7 @@ const member = (name: string, state: 'leads' | 'follows' | 'down', term = 3): Me
   return { name, up: state !== 'down', leads: state === 'leads', term };
 };
 
-await t.test('the store is told in words', async (t) => {
+await t.test('describeStore summarizes the leader, the members that are down, and the writes', async (t) => {
   const [kv1, kv2, kv3] = [member('kv-1', 'follows'), member('kv-2', 'down'), member('kv-3', 'leads')];
   t.equal(describeStore({ members: [kv1, kv3] }), 'kv-3 is the leader (term 3) · 2 of 2 members are up');
   t.equal(
@@ -17,5 +17,9 @@ await t.test('the store is told in words', async (t) => {
     'the store has no leader · kv-2 and kv-3 are down · writes are blocked',
   );
   const cutOff = member('kv-1', 'leads', 2);
-  t.match(describeStore({ members: [cutOff, kv3] }), /^kv-3 is the leader \(term 3\)/u, 'the newest term counts');
+  t.match(
+    describeStore({ members: [cutOff, kv3] }),
+    /^kv-3 is the leader \(term 3\)/u,
+    'the leader of the highest term is reported',
+  );
 });

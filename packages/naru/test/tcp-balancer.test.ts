@@ -31,7 +31,7 @@ async function start(t: Test, hosts: readonly string[], serve: (socket: Socket) 
   return () => connect(front, '127.0.0.1');
 }
 
-await t.test('unknown and refusing hosts are skipped, and the addresses of a name take turns', async (t) => {
+await t.test("unresolvable and refusing hosts are skipped, and a name's addresses are used round-robin", async (t) => {
   const open = await start(t, ['unknown', 'refusing', 'pair'], (socket) =>
     socket.resume().end(socket.localAddress ?? ''),
   );

@@ -154,7 +154,11 @@ await t.test('an expired watch never shows the missed events', async (t) => {
   await fault.release();
   await t.rejects(next(), { code: 410, reason: 'Expired' });
   const again = client.watch(configMaps, { resourceVersion: seen?.metadata.resourceVersion ?? '' });
-  await t.rejects(Array.fromAsync(again), { code: 410, reason: 'Expired' }, 'nor does a new watch from there');
+  await t.rejects(
+    Array.fromAsync(again),
+    { code: 410, reason: 'Expired' },
+    'a new watch from that revision does not show them either',
+  );
 });
 
 await t.test('after a restart, only a list with resourceVersion=0 is stale, and its watch catches up', async (t) => {
@@ -232,7 +236,7 @@ await t.test('the operator keeps its identity, and so does a token of its own', 
   await t.rejects(without.list(secrets), { code: /^40[13]$/u });
 });
 
-await t.test('mistakes are reported', async (t) => {
+await t.test('invalid faults and misuse of the operator are reported', async (t) => {
   const { operator } = await drive(t);
   for (const [fault, message] of [
     [{}, /"type" must be one of refuse, /u],

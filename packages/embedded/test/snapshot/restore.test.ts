@@ -108,7 +108,7 @@ await t.test('a deletion that waits for a finalizer can be undone, and resumed',
   t.strictSame(await terminating(), [], 'also after the deletion has completed');
 });
 
-await t.test('a claim gets its deleted volume back', async (t) => {
+await t.test('a restore recreates the deleted volume of a claim', async (t) => {
   const spec = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } };
   await fixture.create({ kind: 'PersistentVolumeClaim', metadata: { name: 'data' }, spec });
   await fixture.create(pod('db', { volumes: [{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }] }));

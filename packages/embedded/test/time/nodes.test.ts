@@ -87,7 +87,7 @@ for (const time of ['frozen', 'flowing'] as const)
   });
 
 // If this fails, a timer repeats in an idle cluster. Give it the kind `periodic`, or replace it with an event.
-await t.test('an idle day has a single stop, whatever the cluster is waiting for', async (t) => {
+await t.test('advancing an idle cluster by a day takes a single stop, with any kind of waiting workload', async (t) => {
   const { cluster, client, create, recordStops } = await startTimed(t, { nodes: 2 });
   const claim = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } };
   const projected = { sources: [{ serviceAccountToken: { path: 'token', expirationSeconds: 600 } }] };

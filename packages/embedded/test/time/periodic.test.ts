@@ -61,7 +61,7 @@ await t.test('a long advance does not delay periodic work that has something to 
     await cluster.startNode('node-1');
   });
 
-  await t.test('the scheduler tries an unschedulable pod again after a change that did not requeue it', async (t) => {
+  await t.test('the scheduler retries an unschedulable pod after a change that did not requeue it', async (t) => {
     await create('Pod', 'picky', podOf({ nodeSelector: { missing: 'label' } }, {}, 'picky'));
     await cluster.advance('10m');
     const secondsOf = await align();
@@ -91,7 +91,7 @@ await t.test('a long advance does not delay periodic work that has something to 
     await client.delete(nodes, 'own');
   });
 
-  await t.test('an autoscaler sees the first value of a metric, which is no change to an object', async (t) => {
+  await t.test('an autoscaler sees the first value of a metric, although no object has changed', async (t) => {
     const items: object[] = [];
     const { cert, key } = await selfSignedCertificate('metrics');
     const server = createServer({ cert, key }, (_request, response) => {

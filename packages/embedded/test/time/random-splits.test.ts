@@ -1,6 +1,6 @@
 import t from '@naru/testkit/tap';
 import { checkRandomSplits } from './random-splits.ts';
 
-await t.test('after random changes, one long advance ends as any split of it does', async (t) => {
+await t.test('after random changes, one long advance gives the same state as several shorter ones', async (t) => {
   await checkRandomSplits(t, 2);
 });

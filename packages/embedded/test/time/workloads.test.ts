@@ -36,7 +36,7 @@ await t.test('a CronJob runs at each scheduled time, in order, and keeps its his
 await t.test('deadlines and TTLs pass at their exact time', async (t) => {
   const { cluster, client, create, list, align } = await startTimed(t);
 
-  await t.test('activeDeadlineSeconds and ttlSecondsAfterFinished', async (t) => {
+  await t.test('a Job fails at activeDeadlineSeconds, and is deleted after ttlSecondsAfterFinished', async (t) => {
     await align();
     await create(
       'Job',
@@ -65,7 +65,7 @@ await t.test('deadlines and TTLs pass at their exact time', async (t) => {
     }
   });
 
-  await t.test('minReadySeconds', async (t) => {
+  await t.test('replicas become available after minReadySeconds', async (t) => {
     await align();
     await create('Deployment', 'careful', workloadOf({ replicas: 2, minReadySeconds: 120 }));
     await cluster.advance('119s');
@@ -75,7 +75,7 @@ await t.test('deadlines and TTLs pass at their exact time', async (t) => {
     await client.delete(deployments, 'careful', inDefault);
   });
 
-  await t.test('progressDeadlineSeconds', async (t) => {
+  await t.test('a rollout fails at progressDeadlineSeconds', async (t) => {
     await create('Deployment', 'stuck', workloadOf({ progressDeadlineSeconds: 300 }, podOf({}, { ready: 'false' })));
     const reason = async (): Promise<string | undefined> =>
       findCondition((await list(deployments))[0]?.status?.conditions, 'Progressing')?.reason;
@@ -109,7 +109,7 @@ await t.test('with frozen time, retries happen without settle or advance', async
       new AbortController().signal,
     ),
     false,
-    'a wait leaves retries alone',
+    'advanceToNextTimer ignores retry timers',
   );
   await create('ServiceAccount', 'late');
   await eventually(async () => (await list(deployments))[0]?.status?.availableReplicas === 1);

@@ -22,7 +22,7 @@ const encode = async (content: Buffer): Promise<Buffer> =>
 const open = async (bytes: Buffer, skipHashCheck = false): Promise<Buffer> =>
   await joined(await openBackup(sourceOf(bytes), { skipHashCheck }));
 
-await t.test('a backup gives back its content, and has the shape by which etcdctl finds the checksum', async () => {
+await t.test('a backup round-trips its content, and ends with a checksum where etcdctl expects it', async () => {
   await fc.assert(
     fc.asyncProperty(fc.uint8Array({ maxLength: 3000 }), async (content) => {
       const bytes = await encode(Buffer.from(content));
@@ -35,7 +35,7 @@ await t.test('a backup gives back its content, and has the shape by which etcdct
   );
 });
 
-await t.test('a backup with any byte changed, or that is cut short, is refused', async (t) => {
+await t.test('a corrupt or truncated backup is refused', async (t) => {
   const bytes = await encode(Buffer.from('some content'.repeat(100)));
   await fc.assert(
     fc.asyncProperty(fc.nat(bytes.length - 1), fc.integer({ min: 1, max: 255 }), async (at, difference) => {
@@ -51,9 +51,9 @@ await t.test('a backup with any byte changed, or that is cut short, is refused',
   await t.rejects(open(Buffer.alloc(1056), true), { message: /not a kv-raft or etcd snapshot/u });
   const changed = Buffer.from(bytes);
   changed[0] = 0;
-  t.equal((await open(changed, true)).length, 1200, 'unless the checksum is not looked at');
+  t.equal((await open(changed, true)).length, 1200, 'accepted if the hash check is skipped');
 });
 
-await t.test('a stream that is not as long as announced is no backup', async (t) => {
+await t.test('encoding fails if the stream does not have the declared length', async (t) => {
   await t.rejects(joined(encodeBackup(piecesOf(Buffer.alloc(10), 5), 11)), RangeError);
 });

@@ -36,7 +36,7 @@ const pagesOf = (file: Buffer): Buffer[] =>
   );
 const branchesOf = (file: Buffer): Buffer[] => pagesOf(file).filter((page) => page.readUInt16LE(8) === 1);
 
-await t.test('what is written is read back, and every branch has two children', async (t) => {
+await t.test('a bbolt file round-trips its buckets, and every branch page has at least two children', async (t) => {
   const sizes = fc.array(fc.oneof(fc.nat(100), fc.nat(3 * PAGE_BYTES)), { maxLength: 300, size: 'max' });
   const property = fc.property(sizes, fc.constantFrom(8, 1000, 5000), (valueBytes, keyBytes) => {
     const entries = entriesOf(valueBytes, keyBytes);
@@ -48,7 +48,7 @@ await t.test('what is written is read back, and every branch has two children', 
   t.doesNotThrow(() => fc.assert(property, { seed: 1, numRuns: 60 }));
 });
 
-await t.test('the newer meta page counts, unless it is damaged', async (t) => {
+await t.test('the newer meta page is used, unless it is damaged', async (t) => {
   const entries = entriesOf([1, 2]);
   const file = fileOf({ b: entries });
   const newer = file.subarray(PAGE_BYTES);

@@ -57,7 +57,7 @@ function damage(file = '', at = 20): void {
   writeFileSync(file, readFileSync(file).fill('X', at, at + 8));
 }
 
-await t.test('an entry beyond every commit index counts, whichever member lags and whichever is lost', async (t) => {
+await t.test('a backup includes an entry beyond every commit index, whichever member lags or is lost', async (t) => {
   for (const lagging of [0, 1, 2])
     for (const lost of [0, 1, 2]) {
       const logs = [0, 1, 2].map((i): Log => (i === lagging ? [] : [[2, put('acknowledged')]]));
@@ -110,7 +110,7 @@ await t.test('members of different clusters are refused', async (t) => {
   await t.rejects(read(await membersWith(t.testdir({}), [[], []], [8n, 9n])), /different clusters/u);
 });
 
-await t.test('the flags are checked', async (t) => {
+await t.test('invalid backup flags are refused', async (t) => {
   const refused = async (expected: RegExp, ...argv: readonly string[]): Promise<void> => {
     await t.rejects(
       backupCommand(argv, () => {}),

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { DecodeError } from '../../src/codec/bytes.ts';
 import { readItems } from '../../src/wal/record.ts';
 
-await t.test('any bytes are WAL items or a DecodeError', (t) => {
+await t.test('arbitrary bytes decode to WAL items or throw a DecodeError', (t) => {
   const decodes = (bytes: Uint8Array): boolean => {
     try {
       readItems(Buffer.from(bytes));

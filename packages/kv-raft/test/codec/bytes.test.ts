@@ -1,7 +1,7 @@
 import t from '@naru/testkit/tap';
 import { ByteReader, ByteWriter, DecodeError } from '../../src/codec/bytes.ts';
 
-await t.test('what is written is read back, wherever the buffer had to grow', async (t) => {
+await t.test("values round-trip wherever the writer's buffer has to grow", async (t) => {
   for (let before = 0; before < 40; before++) {
     for (const capacity of [1, 16, 32]) {
       const writer = new ByteWriter(capacity);
@@ -27,7 +27,7 @@ await t.test('what is written is read back, wherever the buffer had to grow', as
   }
 });
 
-await t.test('input that ends early, goes on too long or is out of range is refused', async (t) => {
+await t.test('truncated input, trailing bytes and out-of-range values throw a DecodeError', async (t) => {
   t.throws(() => new ByteReader(new Uint8Array(3)).u32(), DecodeError);
   t.throws(() => new ByteReader(new Uint8Array([0, 0, 0, 9, 1])).bytes(), DecodeError);
   t.throws(() => new ByteReader(new Uint8Array(8).fill(255)).u53(), DecodeError);

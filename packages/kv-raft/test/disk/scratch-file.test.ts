@@ -17,7 +17,7 @@ function descriptorOf(path: string): string | undefined {
     .find((link) => existsSync(link) && readlinkSync(link) === `${path} (deleted)`);
 }
 
-await t.test('bytes are read as they were appended, whatever is released and written meanwhile', async (t) => {
+await t.test('appended bytes are read back intact across other appends and releases', async (t) => {
   const path = join(t.testdir(), 'scratch');
   const length = fc.oneof(fc.nat(100), fc.nat(MiB), fc.integer({ min: MiB / 4 - 8, max: MiB / 4 }));
   const step = fc.record({ length, release: fc.nat(8), wait: fc.constantFrom('no', 'turn', 'idle') });
@@ -35,10 +35,10 @@ await t.test('bytes are read as they were appended, whatever is released and wri
     }),
     { seed: 1, numRuns: 40 },
   );
-  t.notOk(existsSync(path), 'the file has no name');
+  t.notOk(existsSync(path), 'the file is unlinked');
 });
 
-await t.test('released space is used again', async (t) => {
+await t.test('released space is reused', async (t) => {
   using file = new ScratchFile(join(t.testdir(), 'scratch'), logger);
   for (let i = 0; i < 30; i++) {
     const position = file.append(Buffer.alloc(MiB));
@@ -48,15 +48,15 @@ await t.test('released space is used again', async (t) => {
   t.ok(file.fileBytes >= MiB && file.fileBytes < 2 * MiB, `${file.fileBytes} bytes`);
 });
 
-await t.test('bytes that the disk refuses stay in memory until it takes them', async (t) => {
-  const folder = join(t.testdir(), 'missing');
-  using file = new ScratchFile(join(folder, 'scratch'), logger);
+await t.test('bytes stay in memory until the disk accepts the write', async (t) => {
+  const dir = join(t.testdir(), 'missing');
+  using file = new ScratchFile(join(dir, 'scratch'), logger);
   const bytes = Buffer.alloc(MiB, 'first');
   const position = file.append(bytes);
   await file.idle();
   t.equal(file.fileBytes, 0);
   t.ok(file.read(position, MiB).equals(bytes));
-  mkdirSync(folder);
+  mkdirSync(dir);
   file.append(bytes);
   await file.idle();
   t.equal(file.fileBytes, 2 * MiB);
@@ -64,7 +64,7 @@ await t.test('bytes that the disk refuses stay in memory until it takes them', a
 });
 
 const onLinux = { skip: process.platform !== 'linux' && 'needs /proc' };
-await t.test('damage is an error, never other bytes; disposal closes the file', onLinux, async (t) => {
+await t.test('reading damaged bytes throws, and disposal closes the file', onLinux, async (t) => {
   const path = join(t.testdir(), 'scratch');
   const file = new ScratchFile(path, logger);
   const position = file.append(Buffer.alloc(MiB));

@@ -93,7 +93,7 @@ await t.test('a voter joins only when a majority without it has every entry that
   const at = (id: number, term: number, index: number): PeerReport => running(id, { lastEntry: { term, index } });
   t.equal(admission.decide([at(2, 3, 20), at(3, 2, 25)], 0).type, 'wait');
   t.equal(admission.decide([at(2, 3, 30), at(3, 3, 19)], 1).type, 'wait');
-  t.equal(admission.decide([at(2, 3, 40), at(3, 3, 20)], 2).type, 'join', 'later writes do not hold it up');
+  t.equal(admission.decide([at(2, 3, 40), at(3, 3, 20)], 2).type, 'join', 'later writes do not delay the join');
   t.end();
 });
 

@@ -16,7 +16,7 @@ await t.test('three members on localhost', async (t) => {
     await cluster.allHave(expected);
   });
 
-  await t.test('a read at any member sees what was acknowledged before it', async (t) => {
+  await t.test('a read at any member sees every earlier acknowledged write', async (t) => {
     for (const name of ['m1', 'm2', 'm3']) {
       await put('m1', `before the read of ${name}`);
       const { member, machine } = cluster.get(name);
@@ -35,7 +35,7 @@ await t.test('three members on localhost', async (t) => {
     t.equal(new Set(['m1', 'm2', 'm3'].map((name) => cluster.get(name).member.status().clusterId)).size, 1);
   });
 
-  await t.test('many proposals at once keep their order and get their own results', async (t) => {
+  await t.test('concurrent proposals keep their order and get their own results', async (t) => {
     const leader = await cluster.leader();
     const { member } = cluster.get(leader);
     const items = Array.from({ length: 500 }, (_, i) => `bulk ${i}`);
@@ -49,7 +49,7 @@ await t.test('three members on localhost', async (t) => {
     await cluster.allHave(expected);
   });
 
-  await t.test('a stopping leader hands over, and catches up after its restart', async (t) => {
+  await t.test('a stopping leader transfers leadership, and catches up after its restart', async (t) => {
     const old = await cluster.leader();
     await cluster.stop(old);
     const next = await cluster.leader();
@@ -68,7 +68,7 @@ await t.test('three members on localhost', async (t) => {
   });
 });
 
-await t.test('a member that lags behind the log gets a snapshot, and starts from one', async (t) => {
+await t.test('a member that lags behind the compacted log receives a snapshot, and restarts from one', async (t) => {
   await using cluster = await LocalCluster.start({ snapshotCount: 50 });
   const leader = await cluster.leader();
   const { member } = cluster.get(leader);

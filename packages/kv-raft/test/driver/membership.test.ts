@@ -99,7 +99,7 @@ await t.test('members are added, promoted, updated and removed', async (t) => {
     t.ok(memberUrls(cluster, 'm2').includes(cluster.urlOf('m6')));
   });
 
-  await t.test('a leader that removes itself hands over and stops, and its restart is refused', async (t) => {
+  await t.test('a leader that removes itself transfers leadership and stops, and its restart is refused', async (t) => {
     const old = await cluster.leader();
     const { member } = cluster.get(old);
     const id = idOf(cluster, old);

@@ -17,7 +17,7 @@ await t.test('only proposals that are bound to a term are rejected when it ends'
     submitted.push(...batch.map((each) => Buffer.from(each.data).toString()));
     return { outcome: 'forwarded' };
   }, 4);
-  t.same(submitted, ['put'], 'the next leader gets the other one');
+  t.same(submitted, ['put'], 'the unbound proposal goes to the next leader');
   proposals.resolve({ instance: 1n, request: 2 }, 'done');
   t.equal(await written, 'done');
   const bound = proposals.add('normal', data('expire'), { signal, term: 5 });
@@ -41,7 +41,7 @@ await t.test('uncommitted proposals of a former leader are rejected once a later
   await t.rejects(lost, { code: 'leader-lost' });
 });
 
-await t.test('a leader that hands over fails none of its writes', async (t) => {
+await t.test('no write fails during a leadership transfer', async (t) => {
   await using cluster = await LocalCluster.start();
   const leader = await cluster.leader();
   const { member, machine } = cluster.get(leader);
@@ -54,5 +54,5 @@ await t.test('a leader that hands over fails none of its writes', async (t) => {
     if (i === 100) void member.tryTransferLeadership();
   }
   t.equal(new Set(await Promise.all(writes)).size, 200);
-  t.equal(machine.items.length, 201, 'and does none twice');
+  t.equal(machine.items.length, 201, 'no write is applied twice');
 });

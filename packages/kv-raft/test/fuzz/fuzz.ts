@@ -17,7 +17,7 @@ import { DiskTarget, GatewayTarget, GrpcTarget, PeerTarget, type Target } from '
 export interface FuzzReport {
   readonly sent: Readonly<Record<string, number>>;
   readonly seconds: number;
-  /** Of the heap after a collection, beyond what it was when a tenth was sent. */
+  /** Heap growth after garbage collection, measured from the point where a tenth of the inputs had been sent. */
   readonly grownBytes: number;
 }
 
@@ -35,9 +35,9 @@ const SETTLED_MS = 1000;
  */
 export async function fuzz(options: { readonly count: number; readonly seed: number }): Promise<FuzzReport> {
   const started = performance.now();
-  const folder = await mkdtemp(join(tmpdir(), 'naru-fuzz-'));
+  const dir = await mkdtemp(join(tmpdir(), 'naru-fuzz-'));
   try {
-    await using member = await startMember(folder);
+    await using member = await startMember(dir);
     await using client = new EtcdClient({ endpoints: [member.url] });
     await eventually(async () => await client.put({ key: Buffer.from('a'), value: Buffer.from('1') }), {
       deadlineMs: 20_000,
@@ -70,7 +70,7 @@ export async function fuzz(options: { readonly count: number; readonly seed: num
     await checkLearnerSupports(client);
     return { sent, seconds: (performance.now() - started) / 1000, grownBytes: after - before };
   } finally {
-    await rm(folder, { recursive: true, force: true });
+    await rm(dir, { recursive: true, force: true });
   }
 }
 
@@ -82,7 +82,7 @@ interface FuzzedMember extends AsyncDisposable {
   readonly failed: Promise<never>;
 }
 
-async function startMember(folder: string): Promise<FuzzedMember> {
+async function startMember(dir: string): Promise<FuzzedMember> {
   const logger = silentLogger();
   let transport: HttpTransport | undefined;
   let machine: KvStateMachine | undefined;
@@ -101,7 +101,7 @@ async function startMember(folder: string): Promise<FuzzedMember> {
       machine = stateMachine;
       return await openMember({
         name: 'fuzzed',
-        dataDir: folder,
+        dataDir: dir,
         initialCluster: [{ name: 'fuzzed', peerUrls: ['http://127.0.0.1:2380'] }],
         advertiseClientUrls: ['http://127.0.0.1:2379'],
         // The log keeps so many entries in memory: few, so that they are not taken for a leak.
@@ -160,8 +160,8 @@ function pickTarget(targets: readonly Target[], random: SeededRandom): Target {
 }
 
 /**
- * What the heap and its buffers hold once everything that was put is deleted and compacted, and garbage is collected until
- * there is no more: connections that were left end in their own time.
+ * The size of the heap and its buffers after all keys are deleted and compacted. Garbage is collected repeatedly, because
+ * abandoned connections take a while to close.
  */
 async function settledBytes(client: EtcdClient, machine: KvStateMachine): Promise<number> {
   const all = { key: Buffer.of(0), rangeEnd: Buffer.of(0) };

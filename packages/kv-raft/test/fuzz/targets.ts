@@ -26,7 +26,7 @@ export interface Target extends AsyncDisposable {
 const ANSWER_MS = 2000;
 /** No gRPC call is without an answer for so long, however busy the machine. */
 const GRPC_ANSWER_MS = 60_000;
-/** What a well-formed request of this kind would do to the member itself: it is not sent. */
+/** Requests that would disrupt the member itself if they were well-formed, and so are not sent. */
 const excluded =
   /auth\/enable|cluster\/member|maintenance\/(alarm|transfer-leadership|snapshot)|Auth\/AuthEnable|Cluster\/Member|Maintenance\/(Alarm|MoveLeader|Snapshot)/u;
 
@@ -246,8 +246,8 @@ const peerMessages: readonly Message[] = [
 ];
 
 /**
- * Requests to the peer port. Frames that are still well-formed messages are left out: members trust each other, and what one
- * says in good form is believed.
+ * Requests to the peer port. Frames that are still well-formed messages are left out: members trust each other's
+ * well-formed messages.
  */
 export class PeerTarget implements Target {
   readonly name = 'peer';
@@ -400,7 +400,7 @@ export class DiskTarget implements Target {
   async [Symbol.asyncDispose](): Promise<void> {}
 }
 
-/** Runs what may throw an error of one class only. */
+/** Runs a function that may throw only errors of one class. */
 function accepts(expected: new () => Error, run: () => unknown): void {
   try {
     run();

@@ -90,21 +90,24 @@ await t.test("kv-raft restores etcd's snapshot with its keys, history, leases an
   await t.rejects(contentOf(kvRaft, 19), /compacted/u);
 });
 
-await t.test("etcd restores kv-raft's, above its revision, and goes on to write, compact and expire", async (t) => {
-  const before = await revisionOf(kvRaft);
-  await run(kvRaft, `snapshot save ${file}`);
-  await toEtcd('--bump-revision-to=179000000000000');
-  // This checks the page structure, too.
-  t.match(JSON.parse(await run(etcd, `snapshot status ${converted} -w json`)), { revision: 179_000_000_000_000 });
-  t.equal(await revisionOf(etcd), 179_000_000_000_000);
-  t.same(await contentOf(etcd), await contentOf(kvRaft));
-  await t.rejects(contentOf(etcd, before), /compacted/u);
-  for (const cluster of [etcd, kvRaft]) {
-    await run(cluster, 'put new 1', 'del k --prefix', `lease revoke ${LEASE.toString(16)}`, 'put last 1', 'del last');
-    await run(cluster, `compact ${await revisionOf(cluster)} --physical`);
-    t.equal(await run(cluster, 'get \u0001 --from-key'), 'new\n1\n');
-  }
-});
+await t.test(
+  "etcd restores kv-raft's snapshot at a higher revision, and can then write, compact and expire leases",
+  async (t) => {
+    const before = await revisionOf(kvRaft);
+    await run(kvRaft, `snapshot save ${file}`);
+    await toEtcd('--bump-revision-to=179000000000000');
+    // This checks the page structure, too.
+    t.match(JSON.parse(await run(etcd, `snapshot status ${converted} -w json`)), { revision: 179_000_000_000_000 });
+    t.equal(await revisionOf(etcd), 179_000_000_000_000);
+    t.same(await contentOf(etcd), await contentOf(kvRaft));
+    await t.rejects(contentOf(etcd, before), /compacted/u);
+    for (const cluster of [etcd, kvRaft]) {
+      await run(cluster, 'put new 1', 'del k --prefix', `lease revoke ${LEASE.toString(16)}`, 'put last 1', 'del last');
+      await run(cluster, `compact ${await revisionOf(cluster)} --physical`);
+      t.equal(await run(cluster, 'get \u0001 --from-key'), 'new\n1\n');
+    }
+  },
+);
 
 await t.test('the revision survives when the last change is a compacted deletion', async (t) => {
   await run(etcd, `snapshot save ${file}`);
@@ -130,7 +133,7 @@ await t.test('a damaged snapshot is refused; a copied database needs --skip-hash
   t.same(await contentOf(kvRaft), await contentOf(etcd));
 });
 
-await t.test('users and roles move both ways, and a password that cannot move is reported', async (t) => {
+await t.test('users and roles migrate both ways, and a password that cannot be migrated is reported', async (t) => {
   await run(etcd, 'user add root:secret', 'user add jane:secret', 'user add robot --no-password');
   await run(etcd, 'role add root', 'role add app', 'user grant-role root root', 'user grant-role jane app');
   await run(etcd, 'role grant-permission app read a --prefix', 'role grant-permission app readwrite z --from-key');

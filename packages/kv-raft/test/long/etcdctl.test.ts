@@ -300,13 +300,13 @@ await t.test('members: added as learner, promoted, updated, removed', async (t) 
 });
 
 await t.test('a saved snapshot ends with its checksum', async (t) => {
-  const folder = await mkdtemp(join(tmpdir(), 'naru-etcdctl-'));
-  t.teardown(async () => await rm(folder, { recursive: true }));
+  const dir = await mkdtemp(join(tmpdir(), 'naru-etcdctl-'));
+  t.teardown(async () => await rm(dir, { recursive: true }));
   for (const [name, cluster] of [
     ['etcd', etcd],
     ['ours', ours],
   ] as const) {
-    const file = join(folder, name);
+    const file = join(dir, name);
     // Of one member only.
     const { status, stdout } = await etcdctl(cluster, ['snapshot', 'save', file], { firstEndpoint: true });
     t.equal(status, 0);
@@ -316,7 +316,7 @@ await t.test('a saved snapshot ends with its checksum', async (t) => {
 });
 
 await t.test('check perf: 150 writes a second for a minute', async (t) => {
-  // What it finds depends on what else the machine does; that it gets through does not.
+  // The measured performance depends on the machine's load, so only completion is checked.
   const essence = ({ stdout, stderr }: Answer): readonly string[] =>
     `${stdout}${stderr}`.match(/Throughput|Slowest request|Stddev|panic|[Ee]rror/gu) ?? [];
   const [expected, actual] = await Promise.all(

@@ -123,12 +123,12 @@ await t.test(
       names.map(async (name) => await eventually(async () => (await members.get(name)?.ask({}))?.items ?? false)),
     );
     for (const [i, items] of lists.entries()) {
-      t.equal(new Set(items).size, items.length, `${names[i]} has nothing twice`);
+      t.equal(new Set(items).size, items.length, `${names[i]} has no duplicate`);
       const there = new Set(items);
       t.strictSame(
         acknowledged.filter((item) => !there.has(item)),
         [],
-        `${names[i]} has all ${acknowledged.length} acknowledged`,
+        `${names[i]} has all ${acknowledged.length} acknowledged writes`,
       );
     }
     const shortest = Math.min(...lists.map((items) => items.length));

@@ -13,7 +13,7 @@ interface Answer {
   readonly output: string;
 }
 
-/** What etcdctl prints, without what is each cluster's own: ids, addresses, times. */
+/** etcdctl's output, without the IDs, addresses and times that differ between clusters. */
 async function etcdctl(endpoints: readonly StoreMember[], argv: readonly string[]): Promise<Answer> {
   const urls = endpoints.map(({ clientUrl }) => clientUrl).join();
   const { status, output } = await new Promise<Answer>((resolve) => {
@@ -45,8 +45,8 @@ function mask({ status, output }: Answer): Answer {
 
 type Step = (argv: readonly string[], endpoints?: readonly StoreMember[]) => Promise<Answer>;
 
-/** Takes a cluster through all changes; what is told on the way goes to `note`. */
-async function tour(cluster: StoreCluster, note: (what: string, answer: unknown) => void): Promise<void> {
+/** Takes a cluster through all membership changes, and passes each response to `note`. */
+async function tour(cluster: StoreCluster, note: (step: string, answer: unknown) => void): Promise<void> {
   const [a, b, c] = cluster.members as [StoreMember, StoreMember, StoreMember];
   const run: Step = async (argv, endpoints = [a, b]) => await etcdctl(endpoints, argv);
   const tell: Step = async (argv, endpoints) => {
@@ -54,7 +54,7 @@ async function tour(cluster: StoreCluster, note: (what: string, answer: unknown)
     note(argv.map((each) => each.replaceAll(/:\d{5}|\b[0-9a-f]{12,16}\b/gu, '…')).join(' '), mask(answer));
     return answer;
   };
-  /** Repeats what is refused for a while: members must have been connected for long enough, a learner must catch up. */
+  /** Retries a refused change: members must have been connected for long enough, and a learner must catch up. */
   const succeed: Step = async (argv, endpoints) =>
     await eventually(async () => {
       const answer = await run(argv, endpoints);
@@ -145,7 +145,7 @@ await t.test('membership changes through etcdctl give the same output as on etcd
     const told: [string, unknown][] = [];
     await using cluster = await StoreCluster.start(options);
     try {
-      await tour(cluster, (what, answer) => told.push([what, answer]));
+      await tour(cluster, (step, answer) => told.push([step, answer]));
     } catch (cause) {
       const outputs = cluster.members.map(({ name, output }) => `${name}: ${output.slice(-1500)}`).join('\n');
       throw new Error(`after ${told.length} steps, ${JSON.stringify(told.at(-1))}: ${String(cause)}\n${outputs}`, {
@@ -156,6 +156,6 @@ await t.test('membership changes through etcdctl give the same output as on etcd
   };
   const etcd = await record({ kind: 'etcd' });
   const ours = await record({ kind: 'kv-raft' });
-  for (const [i, [what, answer]] of etcd.entries()) t.strictSame(ours[i], [what, answer], what);
+  for (const [i, [step, answer]] of etcd.entries()) t.strictSame(ours[i], [step, answer], step);
   t.equal(ours.length, etcd.length);
 });

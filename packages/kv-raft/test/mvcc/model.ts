@@ -27,8 +27,8 @@ export interface ModelEvent {
 type State = ReadonlyMap<string, ModelKv>;
 
 /**
- * What a store must do, as plainly as it can be said: it keeps a copy of everything for each revision. Results come in the
- * words of the store under test, so that both can be compared.
+ * A naive reference model of the store, which keeps a full copy for each revision. Its results have the format of the store
+ * under test, so that both can be compared.
  */
 export class ModelStore {
   /** By revision. */

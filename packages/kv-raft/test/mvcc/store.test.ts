@@ -82,7 +82,7 @@ function newStore(): MvccStore {
   return new MvccStore(new LeaseStore(), newArchive());
 }
 
-/** Carries `each` out on both and returns what they answered. */
+/** Applies `each` to both stores, and returns their results. */
 function both(store: MvccStore, model: ModelStore, each: Step): readonly [unknown, unknown] {
   switch (each.type) {
     case 'operation': {
@@ -173,7 +173,7 @@ await t.test('a store answers as the model does, at every revision, after any op
   t.pass('no counterexample');
 });
 
-await t.test('a snapshot restores the whole store, whatever was compacted and however far', async (t) => {
+await t.test('a snapshot restores the whole store at any stage of a compaction', async (t) => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
       const store = newStore();
@@ -194,7 +194,7 @@ await t.test('a snapshot restores the whole store, whatever was compacted and ho
   t.pass('no counterexample');
 });
 
-await t.test('a snapshot is of the revision at which it was begun, though the store changes meanwhile', async (t) => {
+await t.test('a snapshot keeps its starting revision during concurrent writes', async (t) => {
   const store = newStore();
   const put = (key: string, value: string): void => {
     store.put({ ...blankPut, key, value: Buffer.from(value) });
@@ -228,7 +228,7 @@ function hashOf(chunks: readonly Buffer[]): string {
   return Buffer.concat([...wholePayloads(recordPayloads(store, store))]).toString('hex');
 }
 
-await t.test('compaction gives the space back in short steps', async (t) => {
+await t.test('compaction frees space in bounded steps', async (t) => {
   const store = newStore();
   for (let i = 0; i < 20_000; i++) {
     store.put({ ...blankPut, key: `key/${i % 10}`, value: Buffer.from('x'.repeat(100)) });
@@ -298,7 +298,7 @@ await t.test('a store that is replaced keeps its archive for the snapshot that s
   t.equal(scratch.items.size, 0);
 });
 
-await t.test('commands survive their encoding', async (t) => {
+await t.test('commands round-trip through their encoding', async (t) => {
   const encoder = new CommandEncoder();
   const roundTrip = (command: Command): void => {
     t.same(decodeProposal(encoder.encode(command)).command, command);
@@ -319,13 +319,13 @@ await t.test('commands survive their encoding', async (t) => {
   );
 });
 
-await t.test('a command that cannot be encoded leaves nothing behind in the next one', async (t) => {
+await t.test('a failed encoding does not corrupt the next command', async (t) => {
   const encoder = new CommandEncoder();
   t.throws(() => encoder.encode({ type: 'leaseRevoke', id: 2n ** 64n }), RangeError);
   t.same(decodeProposal(encoder.encode({ type: 'leaseRevoke', id: 3n })).command, { type: 'leaseRevoke', id: 3n });
 });
 
-await t.test('bytes that are no command are refused, and never taken for one in part', async (t) => {
+await t.test('a truncated or padded command is refused, never decoded in part', async (t) => {
   const encoder = new CommandEncoder();
   const whole = encoder.encode({
     type: 'txn',
@@ -348,7 +348,7 @@ await t.test('bytes that are no command are refused, and never taken for one in 
   );
 });
 
-await t.test('a damaged or cut snapshot is refused', async (t) => {
+await t.test('a damaged or truncated snapshot is refused', async (t) => {
   const store = newStore();
   store.put({ ...blankPut, key: 'a' });
   store.commit();
@@ -366,7 +366,7 @@ await t.test('a damaged or cut snapshot is refused', async (t) => {
   t.throws(() => load([...good, good[1] as Buffer]), RangeError);
 });
 
-await t.test('requests are checked as etcd checks them', async (t) => {
+await t.test('requests are validated as etcd validates them', async (t) => {
   const put = (key: string): Operation => ({ ...blankPut, key });
   const remove = (key: string, end = ''): Operation => ({ type: 'deleteRange', key, end, prevKv: false });
   const txn = (success: Operation[], failure: Operation[] = []): Operation => ({

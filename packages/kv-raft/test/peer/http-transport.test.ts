@@ -19,7 +19,7 @@ const handlers = {
   report: () => emptyReport({ memberId: 1n, clusterId: 9n }),
 };
 
-await t.test('a snapshot whose receiver does not answer is given up, so that another can be sent', async (t) => {
+await t.test('sending a snapshot to an unresponsive peer times out, so that another can be sent', async (t) => {
   let received = 0;
   const hung = createServer((request) => void request.on('data', (chunk: Buffer) => (received += chunk.length)));
   hung.listen(0, '127.0.0.1');
@@ -49,7 +49,7 @@ await t.test('a snapshot whose receiver does not answer is given up, so that ano
   hung.close();
 });
 
-await t.test('a stream stays open when each of its pings meets a message on its way', async (t) => {
+await t.test('a stream stays open when each ping coincides with a message in flight', async (t) => {
   const clock = new VirtualClock();
   const common = {
     listenUrls: ['http://127.0.0.1:0'],
@@ -85,5 +85,5 @@ await t.test('a stream stays open when each of its pings meets a message on its 
   clock.stall(60_000);
   await clock.advance(0);
   await eventually(() => losses > 0 || received > 8);
-  t.equal(losses, 0, 'a stall of the sender is not silence of the peer');
+  t.equal(losses, 0, 'a stall of the sender does not count as a peer timeout');
 });

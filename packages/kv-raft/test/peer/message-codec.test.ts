@@ -45,7 +45,7 @@ function frames(...all: readonly Message[]): Buffer {
   return Buffer.from(writer.view());
 }
 
-await t.test('every kind of message comes back as it was, however the stream is cut', async (t) => {
+await t.test('every message type round-trips, however the stream is chunked', async (t) => {
   const bytes = Buffer.concat([frames(...messages), Buffer.alloc(4), frames(...messages)]);
   for (const size of [1, 2, 3, 5, 17, 100, bytes.length]) {
     const decoder = new FrameDecoder();
@@ -61,7 +61,7 @@ await t.test('every kind of message comes back as it was, however the stream is 
   }
 });
 
-await t.test('bytes that are no message are refused, and nothing else happens', async (t) => {
+await t.test('malformed frames throw only a DecodeError', async (t) => {
   const property = fc.property(
     fc.constantFrom(...messages),
     fc.array(fc.record({ at: fc.nat(), value: fc.nat(255) }), { minLength: 1, maxLength: 4 }),
@@ -79,5 +79,5 @@ await t.test('bytes that are no message are refused, and nothing else happens', 
   fc.assert(property, { seed: 1, numRuns: 5000 });
   const long = Buffer.alloc(4);
   long.writeUInt32BE(FRAME_BYTES_MAX + 1);
-  t.throws(() => new FrameDecoder().push(long), DecodeError, 'no buffer is made for what a length claims');
+  t.throws(() => new FrameDecoder().push(long), DecodeError, 'an oversized length prefix allocates no buffer');
 });

@@ -4,14 +4,14 @@ import type { ConfState, Entry, HardState, Message, SnapshotMetadata } from '../
 import { Raft, type RaftStart, type Ready } from '../../src/raft/raft.ts';
 import type { RaftOptions, ReadState } from '../../src/raft/state.ts';
 
-/** What survives a crash of a node. */
+/** The state that survives a crash of a node. */
 export interface NodeDisk {
   hardState: HardState;
   snapshot: SnapshotMetadata;
   entries: Entry[];
 }
 
-/** A core with a disk that keeps what it is told, and a list of what was applied. */
+/** A Raft core with an in-memory disk and a list of its applied entries. */
 export class Node {
   readonly id: bigint;
   raft: Raft;
@@ -62,14 +62,14 @@ export class Node {
     this.raft = this.#boot();
   }
 
-  /** Takes one Ready; returns what is to be sent now. */
+  /** Handles one Ready. Returns the messages to send now. */
   turn(): Message[] {
     const ready = this.raft.ready();
     const out = [...ready.messages];
     this.readStates.push(...ready.readStates);
     this.rejected.push(...ready.rejectedProposals.map(({ context }) => context));
     this.unpersisted.push(ready);
-    // Snapshots carry no content here: what was applied before is taken as known.
+    // Snapshots have no content here, so the entries that they cover count as applied.
     if (ready.snapshot !== undefined) this.raft.advance({ applied: ready.snapshot.index });
     for (const entry of ready.committedEntries) {
       if (entry.type === 'conf-change') this.raft.applyConfChange(decodeConfChange(entry.data));
@@ -81,7 +81,7 @@ export class Node {
     return out;
   }
 
-  /** Writes everything that waits; returns what may be sent after that. */
+  /** Persists all pending writes. Returns the messages that were waiting for them. */
   persist(): Message[] {
     const out: Message[] = [];
     for (const ready of this.unpersisted.splice(0)) {
@@ -98,7 +98,7 @@ export class Node {
     return out;
   }
 
-  /** Makes a snapshot of what is applied and forgets the log before it. */
+  /** Takes a snapshot of the applied entries, and compacts the log up to it. */
   compact(): void {
     const { appliedIndex, confState } = this.raft.status;
     const term = this.applied.at(-1)?.term ?? 0;
@@ -109,7 +109,7 @@ export class Node {
     this.disk.snapshot = snapshot;
   }
 
-  /** The same where writes are not immediate: a snapshot is made only of what is on disk. */
+  /** The same for delayed writes: the snapshot covers only persisted entries. */
   compactIfPersisted(): void {
     if (this.unpersisted.length === 0 && this.raft.appliedIndex > this.disk.snapshot.index) this.compact();
   }
@@ -125,7 +125,7 @@ export function voters(count: number): ConfState {
   return { ...emptyConfState, voters: Array.from({ length: count }, (_, i) => BigInt(i + 1)) };
 }
 
-/** Cores joined by a network that keeps order and loses only what a test drops. */
+/** Raft cores on a network that keeps order, and loses only the messages that a test drops. */
 export class Cluster {
   readonly nodes = new Map<bigint, Node>();
   readonly queue: Message[] = [];
@@ -155,7 +155,7 @@ export class Cluster {
     return this.node(id).raft;
   }
 
-  /** Lets every node do what is ready, and queues what they send. */
+  /** Handles each node's Ready, and queues its messages. */
   collect(): void {
     for (const node of this.nodes.values()) while (node.raft.hasReady) this.queue.push(...node.turn());
   }

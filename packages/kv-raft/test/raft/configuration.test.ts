@@ -35,11 +35,11 @@ await t.test('snapshots', async (t) => {
     const snapshots = cluster.delivered.filter((message) => message.type === 'MsgSnap');
     t.match(snapshots, [{ to: 3n, snapshot: { index: 11 } }]);
     t.equal(cluster.raft(3).status.appliedIndex, 12);
-    t.strictSame(cluster.node(3).appliedData, ['after'], 'the rest came as a snapshot');
+    t.strictSame(cluster.node(3).appliedData, ['after'], 'the earlier entries came in a snapshot');
   });
 
   await t.test(
-    'a member that does not answer is sent no snapshot, and one that failed is sent later, not at once',
+    'an unresponsive member is sent no snapshot, and a failed snapshot is retried after a delay',
     async (t) => {
       const cluster = new Cluster(3);
       cluster.elect(1);
@@ -55,7 +55,7 @@ await t.test('snapshots', async (t) => {
         return true;
       };
       cluster.tick(1, 5);
-      t.equal(sent, 0, 'nobody is there to get it');
+      t.equal(sent, 0, 'no snapshot goes to an unreachable member');
       cluster.drop = (message) => {
         if (message.type !== 'MsgSnap') return false;
         sent++;
@@ -65,14 +65,14 @@ await t.test('snapshots', async (t) => {
       t.equal(sent, 1);
       cluster.raft(1).reportSnapshot(3n, { ok: false });
       cluster.settle();
-      t.equal(sent, 1, 'not at once');
+      t.equal(sent, 1, 'the retry is delayed');
       cluster.drop = () => false;
       cluster.tick(1, 2);
       t.equal(cluster.raft(3).status.appliedIndex, cluster.raft(1).status.appliedIndex);
     },
   );
 
-  await t.test('a snapshot of what is in the log already only moves the commit index', async (t) => {
+  await t.test('a snapshot of entries that are already in the log only advances the commit index', async (t) => {
     const cluster = new Cluster(3);
     cluster.elect(1);
     cluster.propose(1, 'a');
@@ -100,7 +100,7 @@ await t.test('snapshots', async (t) => {
 });
 
 await t.test('leadership transfer', async (t) => {
-  await t.test('the transferee campaigns at once, without a pre-vote and in spite of the lease', async (t) => {
+  await t.test('the transferee campaigns at once, without a pre-vote and despite the leader lease', async (t) => {
     const cluster = new Cluster(3);
     cluster.elect(1);
     cluster.raft(1).transferLeader(2n);
@@ -110,11 +110,11 @@ await t.test('leadership transfer', async (t) => {
     t.equal(
       cluster.delivered.filter((message) => message.type === 'MsgPreVote').length,
       2,
-      'of the first election only',
+      'only the first election had a pre-vote',
     );
   });
 
-  await t.test('one that lags catches up first, and no proposal is taken meanwhile', async (t) => {
+  await t.test('a lagging transferee catches up first, and proposals are dropped meanwhile', async (t) => {
     const cluster = new Cluster(3);
     cluster.elect(1);
     cluster.isolate(2);
@@ -128,7 +128,7 @@ await t.test('leadership transfer', async (t) => {
     t.strictSame(cluster.node(2).appliedData, ['a']);
   });
 
-  await t.test('is given up after an election timeout, and proposals are taken again', async (t) => {
+  await t.test('a transfer is aborted after an election timeout, and proposals are accepted again', async (t) => {
     const cluster = new Cluster(3);
     cluster.elect(1);
     cluster.isolate(2);
@@ -141,7 +141,7 @@ await t.test('leadership transfer', async (t) => {
     t.match(cluster.propose(1, 'a'), { outcome: 'appended' });
   });
 
-  await t.test('a follower passes the wish on; to oneself, to a learner or a stranger it is none', async (t) => {
+  await t.test('a follower forwards a leadership transfer; invalid targets are ignored', async (t) => {
     const confState: ConfState = { ...voters(3), learners: [4n] };
     const cluster = new Cluster(4, {}, confState);
     cluster.elect(1);
@@ -153,9 +153,9 @@ await t.test('leadership transfer', async (t) => {
     t.equal(cluster.raft(2).isLeader, true);
   });
 
-  await t.test('the best transferee is the voter that lacks the least', async (t) => {
+  await t.test('the best transferee is the most up-to-date voter', async (t) => {
     const cluster = new Cluster(3);
-    t.equal(cluster.raft(1).bestTransferee, undefined, 'it does not lead');
+    t.equal(cluster.raft(1).bestTransferee, undefined, 'a follower has no transferee');
     cluster.elect(1);
     cluster.isolate(2);
     cluster.propose(1, 'a');
@@ -163,7 +163,7 @@ await t.test('leadership transfer', async (t) => {
   });
 });
 
-await t.test('reads', async (t) => {
+await t.test('linearizable reads (ReadIndex)', async (t) => {
   const read = (cluster: Cluster, id: number, context: number): void => {
     cluster.raft(id).readIndex(context);
     cluster.settle();
@@ -180,7 +180,7 @@ await t.test('reads', async (t) => {
     t.equal(cluster.node(1).readStates.length, 1, 'a leader that may be deposed answers nothing');
   });
 
-  await t.test('a follower asks the leader', async (t) => {
+  await t.test('a follower forwards a read to the leader', async (t) => {
     const cluster = new Cluster(3);
     cluster.elect(1);
     cluster.propose(1, 'a');
@@ -188,7 +188,7 @@ await t.test('reads', async (t) => {
     t.strictSame(cluster.node(3).readStates, [{ context: 9, index: 2 }]);
   });
 
-  await t.test('reads of one turn share one round of heartbeats', async (t) => {
+  await t.test('reads of one event loop turn share one round of heartbeats', async (t) => {
     const cluster = new Cluster(3);
     cluster.elect(1);
     for (const context of [1, 2, 3, 4]) cluster.raft(1).readIndex(context);
@@ -215,7 +215,7 @@ await t.test('reads', async (t) => {
     t.strictSame(cluster.node(2).readStates, [{ context: 1, index: 3 }]);
   });
 
-  await t.test('answers to an older round do not confirm a newer read', async (t) => {
+  await t.test('heartbeat responses of an older round do not confirm a newer read', async (t) => {
     const cluster = new Cluster(3);
     cluster.elect(1);
     read(cluster, 1, 1);
@@ -232,27 +232,30 @@ await t.test('reads', async (t) => {
   });
 });
 
-await t.test('configuration', async (t) => {
-  await t.test('a learner gets the log, but neither votes nor counts, until it is promoted', async (t) => {
-    const cluster = new Cluster(4, {}, { ...emptyConfState, voters: [1n, 2n], learners: [3n, 4n] });
-    cluster.elect(1);
-    cluster.propose(1, 'a');
-    t.strictSame(cluster.node(3).appliedData, ['a']);
-    cluster.tick(3, 100);
-    t.equal(cluster.raft(3).status.role, 'follower', 'never campaigns');
-    cluster.isolate(2);
-    cluster.propose(1, 'b');
-    t.strictSame(cluster.node(1).appliedData, ['a'], 'learners make no majority');
-    cluster.isolate();
-    cluster.tick(1, 2);
-    proposeChange(cluster, 1, change([{ type: 'add-voter', id: 3n }]));
-    t.strictSame(cluster.raft(3).status.confState.voters, [1n, 2n, 3n]);
-    cluster.isolate(2);
-    cluster.propose(1, 'c');
-    t.strictSame(cluster.node(1).appliedData, ['a', 'b', 'c'], 'two of three voters');
-  });
+await t.test('configuration changes', async (t) => {
+  await t.test(
+    'a learner receives the log, but neither votes nor counts toward the quorum until it is promoted',
+    async (t) => {
+      const cluster = new Cluster(4, {}, { ...emptyConfState, voters: [1n, 2n], learners: [3n, 4n] });
+      cluster.elect(1);
+      cluster.propose(1, 'a');
+      t.strictSame(cluster.node(3).appliedData, ['a']);
+      cluster.tick(3, 100);
+      t.equal(cluster.raft(3).status.role, 'follower', 'a learner never campaigns');
+      cluster.isolate(2);
+      cluster.propose(1, 'b');
+      t.strictSame(cluster.node(1).appliedData, ['a'], 'learners do not form a quorum');
+      cluster.isolate();
+      cluster.tick(1, 2);
+      proposeChange(cluster, 1, change([{ type: 'add-voter', id: 3n }]));
+      t.strictSame(cluster.raft(3).status.confState.voters, [1n, 2n, 3n]);
+      cluster.isolate(2);
+      cluster.propose(1, 'c');
+      t.strictSame(cluster.node(1).appliedData, ['a', 'b', 'c'], 'two of three voters');
+    },
+  );
 
-  await t.test('one change at a time: the next waits until the last is applied', async (t) => {
+  await t.test('a configuration change is dropped until the previous one is applied', async (t) => {
     const cluster = new Cluster(5, {}, voters(3));
     cluster.elect(1);
     cluster.isolate(1);
@@ -267,20 +270,20 @@ await t.test('configuration', async (t) => {
     t.strictSame(cluster.raft(1).status.confState.voters, [1n, 2n, 3n, 4n, 5n]);
   });
 
-  await t.test('a leader that is removed commits its removal by the others, and steps down', async (t) => {
+  await t.test('a removed leader commits its removal without counting itself, and steps down', async (t) => {
     const cluster = new Cluster(3);
     cluster.elect(1);
     proposeChange(cluster, 1, change([{ type: 'remove', id: 1n }]));
     t.match(cluster.raft(1).status, { role: 'follower' });
     cluster.tick(1, 100);
-    t.equal(cluster.raft(1).status.role, 'follower', 'it has no vote any more');
+    t.equal(cluster.raft(1).status.role, 'follower', 'it is no longer a voter');
     cluster.tickAll(40);
     const leader = [2, 3].find((id) => cluster.raft(id).isLeader) ?? 0;
     cluster.propose(leader, 'a');
     for (const id of [2, 3]) t.strictSame(cluster.node(id).appliedData, ['a']);
   });
 
-  await t.test('a removed member that does not know it cannot disturb', async (t) => {
+  await t.test('a member that is unaware of its removal cannot disrupt the leader', async (t) => {
     const cluster = new Cluster(4);
     cluster.elect(1);
     cluster.isolate(4);
@@ -320,7 +323,7 @@ await t.test('configuration', async (t) => {
     cluster.tick(1, 3);
     without(2n, 3n);
     cluster.propose(1, 'b');
-    t.strictSame(cluster.node(1).appliedData, ['a'], 'nor does the new one');
+    t.strictSame(cluster.node(1).appliedData, ['a'], 'the new majority alone does not commit');
     without();
     cluster.tick(1, 3);
     t.match(proposeChange(cluster, 1, change([{ type: 'add-voter', id: 2n }])), { outcome: 'dropped' });
@@ -335,7 +338,7 @@ await t.test('configuration', async (t) => {
     const cluster = new Cluster(6, {}, voters(3));
     cluster.elect(1);
     proposeChange(cluster, 1, change(swap, 'joint-explicit'));
-    // Who has just started knows of no leader, whose lease would hold up its vote.
+    // A member that has just started knows no leader, so no leader lease blocks its vote.
     for (const id of [3, 4, 5, 6]) cluster.node(id).restart();
     cluster.settle();
     cluster.isolate(1, 2);
@@ -347,18 +350,15 @@ await t.test('configuration', async (t) => {
     cluster.elect(4);
   });
 
-  await t.test(
-    'a leader leaves a joint configuration that it entered by itself as soon as it is applied',
-    async (t) => {
-      const cluster = new Cluster(6, {}, voters(3));
-      cluster.elect(1);
-      proposeChange(cluster, 1, change(swap));
-      for (const id of [1, 4, 5, 6])
-        t.strictSame(cluster.raft(id).status.confState, { ...emptyConfState, voters: [1n, 4n, 5n, 6n] });
-    },
-  );
+  await t.test('a leader automatically leaves an implicit joint configuration once it is applied', async (t) => {
+    const cluster = new Cluster(6, {}, voters(3));
+    cluster.elect(1);
+    proposeChange(cluster, 1, change(swap));
+    for (const id of [1, 4, 5, 6])
+      t.strictSame(cluster.raft(id).status.confState, { ...emptyConfState, voters: [1n, 4n, 5n, 6n] });
+  });
 
-  await t.test('changes as data: every member computes the same configuration', async (t) => {
+  await t.test('an encoded change yields the expected configuration, or the reason for its refusal', async (t) => {
     const cases: [ConfState, ConfChange, Partial<ConfState> | string][] = [
       [voters(1), change([{ type: 'add-learner', id: 2n }]), { voters: [1n], learners: [2n] }],
       [{ ...voters(1), learners: [2n] }, change([{ type: 'add-voter', id: 2n }]), { voters: [1n, 2n], learners: [] }],

@@ -72,7 +72,7 @@ await t.test('late messages and the replacement of uncommitted entries are no co
   t.end();
 });
 
-await t.test('a follower fails when the leader has committed less than the follower had before it asked', (t) => {
+await t.test("a follower fails when the leader's read index is below its own earlier commit index", (t) => {
   const reads = new PendingReads(0);
   const ask = (): number => {
     let asked = 0;
@@ -80,12 +80,15 @@ await t.test('a follower fails when the leader has committed less than the follo
     reads.submit(4, (context) => (asked = context));
     return asked;
   };
-  t.doesNotThrow(() => reads.answered({ context: ask(), index: 4 }, 9), 'it may have advanced since');
+  t.doesNotThrow(
+    () => reads.answered({ context: ask(), index: 4 }, 9),
+    "the follower's commit index may have advanced since the request",
+  );
   t.throws(() => reads.answered({ context: ask(), index: 3 }, 4), LogConflictError);
   t.end();
 });
 
-await t.test('the founding entries reach an empty member in one message', (t) => {
+await t.test('the bootstrap entries reach an empty member in one message', (t) => {
   const founding = [1, 2, 3].map((index): Entry => ({ ...entry(index, 1, 'x'.repeat(100)), type: 'conf-change' }));
   const log = new RaftLog({ index: 0, term: 0, confState: emptyConfState }, [...founding, entry(4, 2)]);
   const inflight = { messagesMax: 1, bytesMax: 1 };

@@ -55,7 +55,7 @@ function keyOf(entry: Entry): string {
 class Checker {
   readonly #cluster: Cluster;
   readonly #leaders = new Map<number, bigint>();
-  /** What any node has applied, by index. */
+  /** The entries that any node has applied, by index. */
   readonly #applied = new Map<number, string>();
   readonly #counts = new Map<bigint, number>();
   /** Entries by index and term, with what precedes each: equal ones have equal prefixes. */
@@ -115,7 +115,7 @@ class Checker {
   }
 }
 
-/** What a node has of the log, on disk and on its way there. */
+/** A node's log, including the entries that are not persisted yet. */
 function logOf(each: Node): readonly Entry[] {
   let { snapshot, entries } = each.disk;
   entries = [...entries];
@@ -197,7 +197,7 @@ function deliver(cluster: Cluster, index: number, options = { lost: false }): vo
   if (message === undefined) return;
   const lost = options.lost || cluster.drop(message);
   if (!lost) cluster.nodes.get(message.to)?.raft.step(message);
-  // The sender of a snapshot always learns what became of it.
+  // The sender of a snapshot always learns its outcome.
   if (message.type === 'MsgSnap') cluster.nodes.get(message.from)?.raft.reportSnapshot(message.to, { ok: !lost });
   cluster.collect();
 }
@@ -227,7 +227,7 @@ await t.test('no schedule of messages, timeouts, writes and crashes breaks a saf
   t.ok(applied > 20, `at most ${applied} entries applied in one run`);
 });
 
-await t.test('after any schedule, once messages arrive again, there is a leader and all are equal', async (t) => {
+await t.test('after any schedule, a healed network elects a leader and the members converge', async (t) => {
   // A change of the configuration may leave too few that are alive to it; that is another property.
   const property = fc.property(actions({ withConf: false }), (schedule) => {
     const { cluster } = runSchedule(schedule);

@@ -4,17 +4,17 @@ import type { MsgApp } from '../../src/raft/message.ts';
 import { Cluster } from './cluster.ts';
 
 await t.test('elections', async (t) => {
-  await t.test('a follower that hears of no leader for its timeout campaigns and wins with a majority', async (t) => {
+  await t.test('a follower campaigns after its election timeout, and wins with a majority', async (t) => {
     const cluster = new Cluster(3);
     cluster.tick(1, 14);
-    t.equal(cluster.raft(1).status.role, 'follower', 'timeout is drawn from [10, 20): 15 with this chance');
+    t.equal(cluster.raft(1).status.role, 'follower', 'the randomized timeout in [10, 20) is 15 here');
     cluster.tick(1);
     t.match(cluster.raft(1).status, { role: 'leader', term: 1, leaderId: 1n });
     t.match(cluster.raft(2).status, { role: 'follower', term: 1, leaderId: 1n });
     t.match(cluster.raft(3).status, { role: 'follower', term: 1, leaderId: 1n });
   });
 
-  await t.test('a single voter elects itself, after its vote and its entry are on its disk', async (t) => {
+  await t.test('a single voter elects itself once its vote and its entry are persisted', async (t) => {
     const cluster = new Cluster(1);
     const node = cluster.node(1);
     node.autoPersist = false;
@@ -55,7 +55,7 @@ await t.test('elections', async (t) => {
     t.match(node.disk.hardState, { term: 1, vote: 1n });
   });
 
-  await t.test('a candidate whose log is behind is refused', async (t) => {
+  await t.test('a candidate whose log is out of date gets no vote', async (t) => {
     const cluster = new Cluster(3);
     cluster.elect(1);
     cluster.isolate(3);
@@ -72,7 +72,7 @@ await t.test('elections', async (t) => {
   });
 
   await t.test(
-    'pre-vote: a member that was cut off does not raise the term, and does not disturb when it is back',
+    'pre-vote: a partitioned member does not raise its term, and does not disrupt the leader when it returns',
     async (t) => {
       const cluster = new Cluster(3);
       cluster.elect(1);
@@ -95,7 +95,7 @@ await t.test('elections', async (t) => {
     t.match(cluster.raft(1).status, { role: 'follower', leaderId: 0n });
   });
 
-  await t.test('members that hear the leader ignore candidates, unless the leader hands over', async (t) => {
+  await t.test('members with an active leader ignore vote requests, except in a leadership transfer', async (t) => {
     const cluster = new Cluster(3);
     cluster.elect(1);
     const request = { type: 'MsgVote', from: 3n, to: 2n, term: 9, index: 9, logTerm: 9 } as const;
@@ -106,7 +106,7 @@ await t.test('elections', async (t) => {
   });
 
   await t.test(
-    'a broken connection to the leader brings an election soon, if the leader is not heard from again',
+    'a broken connection to the leader shortens the election timeout, unless the leader is heard from again',
     async (t) => {
       const cluster = new Cluster(3);
       cluster.elect(1);
@@ -117,7 +117,7 @@ await t.test('elections', async (t) => {
     },
   );
 
-  await t.test('one member whose connection broke does not disturb a leader that the others hear', async (t) => {
+  await t.test("one member's broken connection does not disrupt a leader that reaches the others", async (t) => {
     const cluster = new Cluster(3);
     cluster.elect(1);
     cluster.raft(3).reportUnreachable(1n);
@@ -128,27 +128,24 @@ await t.test('elections', async (t) => {
     cluster.raft(3).reportUnreachable(1n);
     cluster.tick(1);
     cluster.tick(3, 9);
-    t.equal(cluster.raft(3).status.role, 'follower', 'a heartbeat takes the suspicion back');
+    t.equal(cluster.raft(3).status.role, 'follower', 'a heartbeat restores the normal election timeout');
   });
 
-  await t.test(
-    'a leader tells a member that can be reached again, without waiting for its next heartbeat',
-    async (t) => {
-      const cluster = new Cluster(3);
-      cluster.elect(1);
-      cluster.isolate(3);
-      cluster.propose(1, 'x');
-      cluster.node(3).restart();
-      cluster.isolate();
-      t.match(cluster.raft(3).status, { leaderId: 0n });
-      cluster.raft(1).reportReachable(3n);
-      cluster.settle();
-      t.match(cluster.raft(3).status, { leaderId: 1n });
-      t.equal(cluster.raft(3).commitIndex, cluster.raft(1).commitIndex);
-    },
-  );
+  await t.test('a leader contacts a reconnected member without waiting for the next heartbeat', async (t) => {
+    const cluster = new Cluster(3);
+    cluster.elect(1);
+    cluster.isolate(3);
+    cluster.propose(1, 'x');
+    cluster.node(3).restart();
+    cluster.isolate();
+    t.match(cluster.raft(3).status, { leaderId: 0n });
+    cluster.raft(1).reportReachable(3n);
+    cluster.settle();
+    t.match(cluster.raft(3).status, { leaderId: 1n });
+    t.equal(cluster.raft(3).commitIndex, cluster.raft(1).commitIndex);
+  });
 
-  await t.test('two candidates of one term: at most one wins, and a later election breaks the tie', async (t) => {
+  await t.test('a split vote elects at most one leader, and a later election breaks the tie', async (t) => {
     const cluster = new Cluster(4);
     cluster.raft(1).campaign();
     cluster.raft(2).campaign();
@@ -159,22 +156,19 @@ await t.test('elections', async (t) => {
     t.equal([1, 2, 3, 4].filter((id) => cluster.raft(id).isLeader).length, 1);
   });
 
-  await t.test(
-    'a member whose term ran ahead brings the leader to a new term instead of staying outside',
-    async (t) => {
-      const cluster = new Cluster(3);
-      cluster.elect(1);
-      cluster.isolate(3);
-      cluster.raft(3).step({ type: 'MsgApp', from: 2n, to: 3n, term: 7, index: 0, logTerm: 0, entries: [], commit: 0 });
-      t.equal(cluster.raft(3).status.term, 7);
-      cluster.isolate();
-      cluster.tickAll(60);
-      const leader = [1, 2, 3].find((id) => cluster.raft(id).isLeader);
-      t.ok(leader !== undefined);
-      t.ok(cluster.raft(3).status.term >= 7);
-      for (const id of [1, 2, 3]) t.equal(cluster.raft(id).leaderId, BigInt(leader ?? 0));
-    },
-  );
+  await t.test('a member with a higher term forces a new term, and rejoins the cluster', async (t) => {
+    const cluster = new Cluster(3);
+    cluster.elect(1);
+    cluster.isolate(3);
+    cluster.raft(3).step({ type: 'MsgApp', from: 2n, to: 3n, term: 7, index: 0, logTerm: 0, entries: [], commit: 0 });
+    t.equal(cluster.raft(3).status.term, 7);
+    cluster.isolate();
+    cluster.tickAll(60);
+    const leader = [1, 2, 3].find((id) => cluster.raft(id).isLeader);
+    t.ok(leader !== undefined);
+    t.ok(cluster.raft(3).status.term >= 7);
+    for (const id of [1, 2, 3]) t.equal(cluster.raft(id).leaderId, BigInt(leader ?? 0));
+  });
 });
 
 await t.test('replication', async (t) => {
@@ -185,7 +179,7 @@ await t.test('replication', async (t) => {
     for (const id of [1, 2, 3]) t.strictSame(cluster.node(id).appliedData, ['a', 'b', 'c']);
   });
 
-  await t.test('proposals of one turn are one message per member', async (t) => {
+  await t.test('proposals of one event loop turn are batched into one message per member', async (t) => {
     const cluster = new Cluster(3);
     cluster.elect(1);
     for (const data of ['a', 'b', 'c']) cluster.raft(1).propose([{ type: 'normal', data: Buffer.from(data) }], 0);
@@ -197,7 +191,7 @@ await t.test('replication', async (t) => {
     t.equal((appends[0] as MsgApp).entries.length, 3);
   });
 
-  await t.test('a minority is enough of a loss to go on, a majority is not', async (t) => {
+  await t.test('entries commit with a minority of the members down, but not with a majority down', async (t) => {
     const cluster = new Cluster(3);
     cluster.elect(1);
     cluster.isolate(3);
@@ -208,21 +202,24 @@ await t.test('replication', async (t) => {
     t.strictSame(cluster.node(1).appliedData, ['a']);
   });
 
-  await t.test('the leader sends while it writes, and counts itself only after its own write', async (t) => {
-    const cluster = new Cluster(3);
-    cluster.elect(1);
-    const leader = cluster.node(1);
-    leader.autoPersist = false;
-    cluster.isolate(3);
-    cluster.propose(1, 'a');
-    t.equal(cluster.raft(2).status.lastIndex, 2, 'the follower has it');
-    t.equal(leader.raft.status.commitIndex, 1, 'one acknowledgement of three');
-    cluster.queue.push(...leader.persist());
-    cluster.settle();
-    t.equal(leader.raft.status.commitIndex, 2);
-  });
+  await t.test(
+    'the leader replicates in parallel with its own disk write, and counts itself only after that write',
+    async (t) => {
+      const cluster = new Cluster(3);
+      cluster.elect(1);
+      const leader = cluster.node(1);
+      leader.autoPersist = false;
+      cluster.isolate(3);
+      cluster.propose(1, 'a');
+      t.equal(cluster.raft(2).status.lastIndex, 2, 'the follower has it');
+      t.equal(leader.raft.status.commitIndex, 1, 'one acknowledgement of three');
+      cluster.queue.push(...leader.persist());
+      cluster.settle();
+      t.equal(leader.raft.status.commitIndex, 2);
+    },
+  );
 
-  await t.test('an entry committed by others is applied only when it is on the own disk', async (t) => {
+  await t.test('a committed entry is applied only once it is persisted locally', async (t) => {
     const cluster = new Cluster(3);
     cluster.elect(1);
     const leader = cluster.node(1);
@@ -247,7 +244,7 @@ await t.test('replication', async (t) => {
     t.equal(cluster.raft(1).status.commitIndex, 2);
   });
 
-  await t.test('a rewritten entry is not acknowledged by the write of the one it replaced', async (t) => {
+  await t.test('persisting an overwritten entry does not acknowledge its replacement', async (t) => {
     const cluster = new Cluster(3);
     const node = cluster.node(3);
     node.autoPersist = false;
@@ -263,26 +260,37 @@ await t.test('replication', async (t) => {
     t.equal(node.raft.ready().committedEntries.length, 0, 'the third write is not on disk');
   });
 
-  await t.test('only entries of the own term are committed by counting (figure 8 of the paper)', async (t) => {
-    const cluster = new Cluster(3);
-    cluster.elect(1);
-    cluster.isolate(1);
-    cluster.propose(1, 'old');
-    cluster.node(1).restart();
-    cluster.isolate();
-    cluster.tick(2, 10);
-    // Whoever answers now has the old entry, but not yet the one with which the new leader opens its term.
-    cluster.drop = (message) => message.type === 'MsgApp';
-    cluster.elect(1);
-    const { raft } = cluster.node(1);
-    const answer = { type: 'MsgAppResp', from: 2n, to: 1n, term: 2, reject: false, rejectHint: 0, logTerm: 0 } as const;
-    raft.step({ ...answer, index: 2 });
-    t.equal(raft.commitIndex, 1, 'a majority has the old entry, and yet it may be replaced');
-    raft.step({ ...answer, index: 3 });
-    t.equal(raft.commitIndex, 3);
-  });
+  await t.test(
+    'only entries of the current term are committed by counting replicas (figure 8 of the Raft paper)',
+    async (t) => {
+      const cluster = new Cluster(3);
+      cluster.elect(1);
+      cluster.isolate(1);
+      cluster.propose(1, 'old');
+      cluster.node(1).restart();
+      cluster.isolate();
+      cluster.tick(2, 10);
+      // The responding member has the old entry, but not yet the first entry of the new leader's term.
+      cluster.drop = (message) => message.type === 'MsgApp';
+      cluster.elect(1);
+      const { raft } = cluster.node(1);
+      const answer = {
+        type: 'MsgAppResp',
+        from: 2n,
+        to: 1n,
+        term: 2,
+        reject: false,
+        rejectHint: 0,
+        logTerm: 0,
+      } as const;
+      raft.step({ ...answer, index: 2 });
+      t.equal(raft.commitIndex, 1, 'the old entry is on a majority, but may still be overwritten');
+      raft.step({ ...answer, index: 3 });
+      t.equal(raft.commitIndex, 3);
+    },
+  );
 
-  await t.test('a leader counts of its own log what is on disk, not what is on its way there', async (t) => {
+  await t.test('a leader counts only its persisted entries toward the quorum', async (t) => {
     const cluster = new Cluster(3);
     cluster.elect(1);
     cluster.isolate(3);
@@ -297,7 +305,7 @@ await t.test('replication', async (t) => {
     t.equal(leader.raft.commitIndex, 3);
   });
 
-  await t.test('a follower commits only what is known to match, whatever else is in its log', async (t) => {
+  await t.test("a follower commits only entries that are known to match the leader's log", async (t) => {
     const { raft } = new Cluster(3).node(3);
     const entry = (index: number) => ({ index, term: 1, type: 'normal', data: Buffer.from('x') }) as const;
     const append = { type: 'MsgApp', to: 3n, logTerm: 0, index: 0, commit: 0 } as const;
@@ -319,7 +327,7 @@ await t.test('replication', async (t) => {
     t.equal(raft.status.role, 'follower');
   });
 
-  await t.test('diverged logs are brought back with one probe per term of the divergence, not per entry', async (t) => {
+  await t.test('diverged logs are repaired with one probe per term, not per entry', async (t) => {
     const cluster = new Cluster(3);
     cluster.elect(1);
     cluster.propose(1, 'base');
@@ -342,7 +350,7 @@ await t.test('replication', async (t) => {
     t.ok(rejections.length > 0 && rejections.length <= 3, `${rejections.length} rejections`);
   });
 
-  await t.test('messages to a member are bounded in number and bytes until it answers', async (t) => {
+  await t.test('in-flight appends to a member are bounded in number and bytes', async (t) => {
     const cluster = new Cluster(3, { inflight: { messagesMax: 4, bytesMax: 1 << 20 } });
     cluster.elect(1);
     cluster.isolate(3);
@@ -354,13 +362,13 @@ await t.test('replication', async (t) => {
     };
     for (let i = 0; i < 20; i++) cluster.propose(1, `${i}`);
     t.equal(appends, 4);
-    t.equal(cluster.node(2).appliedData.length, 20, 'the others are not held up');
+    t.equal(cluster.node(2).appliedData.length, 20, 'other members are not delayed');
     cluster.isolate();
     cluster.tickAll(3);
     t.equal(cluster.node(3).appliedData.length, 20);
   });
 
-  await t.test('a lost append is found by the next heartbeat', async (t) => {
+  await t.test('a lost append is resent after the next heartbeat', async (t) => {
     const cluster = new Cluster(3);
     cluster.elect(1);
     cluster.drop = (message) => message.type === 'MsgApp' && message.to === 3n;
@@ -379,7 +387,7 @@ await t.test('replication', async (t) => {
     for (const id of [1, 2, 3]) t.strictSame(cluster.node(id).appliedData, ['a']);
   });
 
-  await t.test('a member that does not lead refuses forwarded proposals and says which', async (t) => {
+  await t.test('a non-leader rejects forwarded proposals, and identifies them', async (t) => {
     const cluster = new Cluster(3);
     cluster.elect(1);
     cluster.raft(3).step({ type: 'MsgProp', from: 2n, to: 3n, term: 0, proposals: [], context: 42 });
@@ -388,7 +396,7 @@ await t.test('replication', async (t) => {
   });
 
   await t.test(
-    'proposals beyond the bound of uncommitted bytes are dropped, and taken again after a commit',
+    'proposals are dropped at the limit of uncommitted bytes, and accepted again after a commit',
     async (t) => {
       const cluster = new Cluster(3, { uncommittedBytesMax: 1000 });
       cluster.elect(1);
@@ -411,7 +419,7 @@ await t.test('replication', async (t) => {
     t.strictSame(cluster.node(3).appliedData, ['a', 'b']);
   });
 
-  await t.test('a member whose log was cut says so, and what to do', async (t) => {
+  await t.test('a member whose log was truncated reports the loss and the remedy', async (t) => {
     const cluster = new Cluster(3);
     cluster.elect(1);
     for (const data of ['a', 'b', 'c']) cluster.propose(1, data);

@@ -100,7 +100,7 @@ const signingIn: readonly AuthStep[] = [
   step('auth/user/list', {}, 'nonsense.1'),
 ];
 
-/** What may be done as nobody, as a user without roles, as one with some, and as root. */
+/** Requests for each identity: anonymous, a user without roles, one with roles, and root. */
 const access: readonly AuthStep[] = [undefined, 'carol', 'alice', 'root'].flatMap((as) => [
   step('kv/range', { key: key('secret') }, as),
   step('kv/range', { key: key('secret'), serializable: true }, as),

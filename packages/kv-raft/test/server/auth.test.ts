@@ -27,7 +27,7 @@ async function signIn(server: TestServer, name: string, password: string): Promi
   return String((await post(server, 'auth/authenticate', { name, password })).body['token']);
 }
 
-/** root, and alice who may read and write what begins with `a/`; returns root's token. */
+/** Adds root, and alice with read and write access to the prefix `a/`. Returns root's token. */
 async function setUp(server: TestServer): Promise<string> {
   await post(server, 'auth/user/add', { name: 'root', password: 'r' });
   await post(server, 'auth/user/grant', { user: 'root', role: 'root' });
@@ -40,7 +40,7 @@ async function setUp(server: TestServer): Promise<string> {
   return await signIn(server, 'root', 'r');
 }
 
-await t.test('a permission must be given', async (t) => {
+await t.test('a role grant without a permission is refused', async (t) => {
   // etcd 3.4 ends with a nil pointer here, 3.5 answers so.
   await using server = await startTestServer({ bcryptCost: 4 });
   await post(server, 'auth/role/add', { name: 'team' });
@@ -50,22 +50,22 @@ await t.test('a permission must be given', async (t) => {
   });
 });
 
-await t.test('what reads or ends leases, watches and the cluster asks who it is', async (t) => {
+await t.test('lease, watch and maintenance requests are authenticated and authorized', async (t) => {
   await using server = await startTestServer({ bcryptCost: 4 });
   const root = await setUp(server);
   const alice = await signIn(server, 'alice', 'a');
   await post(server, 'lease/grant', { ID: '1', TTL: '1000' }, root);
   await post(server, 'kv/put', { key: base64('b'), lease: '1' }, root);
   const denied = { status: 403, body: { error: 'etcdserver: permission denied' } };
-  const nobody = { status: 400, body: { error: 'etcdserver: user name is empty' } };
+  const unauthenticated = { status: 400, body: { error: 'etcdserver: user name is empty' } };
   t.match(await post(server, 'lease/revoke', { ID: '1' }, alice), denied);
   t.match(await post(server, 'lease/timetolive', { ID: '1', keys: true }, alice), denied);
-  t.match(await post(server, 'lease/timetolive', { ID: '1', keys: true }), nobody);
+  t.match(await post(server, 'lease/timetolive', { ID: '1', keys: true }), unauthenticated);
   t.match(await post(server, 'lease/timetolive', { ID: '1' }, alice), { status: 200 });
-  t.match(await post(server, 'lease/grant', { TTL: '10' }), nobody);
-  t.match(await post(server, 'kv/compaction', { revision: '1' }), nobody);
+  t.match(await post(server, 'lease/grant', { TTL: '10' }), unauthenticated);
+  t.match(await post(server, 'kv/compaction', { revision: '1' }), unauthenticated);
   for (const path of ['maintenance/hash', 'maintenance/defragment', 'maintenance/transfer-leadership']) {
-    t.match(await post(server, path, {}), nobody, path);
+    t.match(await post(server, path, {}), unauthenticated, path);
     t.match(await post(server, path, {}, alice), denied, path);
   }
   t.match(
@@ -97,7 +97,7 @@ await t.test('what reads or ends leases, watches and the cluster asks who it is'
   t.match(await watch({ create_request: { key: base64('a/'), range_end: base64('a0') } }, alice), /"created":true\}/u);
 });
 
-await t.test('a nested txn, or a previous value, opens no way around', async (t) => {
+await t.test('nested txns and prev_kv do not bypass authorization', async (t) => {
   await using server = await startTestServer({ bcryptCost: 4 });
   const root = await setUp(server);
   const alice = await signIn(server, 'alice', 'a');
@@ -129,7 +129,7 @@ await t.test('each txn of a batch is authorized separately', async (t) => {
   t.equal((await post(server, 'kv/range', { key: base64('b') }, root)).body['kvs'], undefined);
 });
 
-await t.test('a right that was taken away while a write was on its way is gone when it is applied', async (t) => {
+await t.test('a permission that is revoked while a write is in flight is enforced at apply time', async (t) => {
   const machine = new KvStateMachine({
     now: () => 0,
     events: { changed() {}, compacted() {}, restored() {}, leadershipChanged() {} },
@@ -160,9 +160,9 @@ await t.test('a right that was taken away while a write was on its way is gone w
   t.equal(apply(put, alice), 'put');
   t.equal(apply(put, 'anonymous'), 'userEmpty');
   change({ action: 'userRevokeRole', name: 'alice', role: 'r' });
-  t.equal(apply(put, alice), 'authOldRevision', 'it was let in before');
+  t.equal(apply(put, alice), 'authOldRevision', 'the request was authorized at an older auth revision');
   t.equal(apply(put, { ...alice, revision: machine.auth.revision }), 'permissionDenied');
-  t.equal(apply(put, 'cluster'), 'put', 'the members themselves may');
+  t.equal(apply(put, 'cluster'), 'put', "the cluster's own commands need no permission");
 
   const token = apply(
     { type: 'auth', operation: { action: 'authenticate', name: 'alice', tokenPrefix: 'p' } },
@@ -170,18 +170,18 @@ await t.test('a right that was taken away while a write was on its way is gone w
   );
   t.equal(token, 'authenticated');
   t.equal(machine.tokens.use(`p.${index}`, 1), 'alice');
-  t.equal(machine.tokens.use(`p.${index}`, 300_001), undefined, 'not used for its time');
+  t.equal(machine.tokens.use(`p.${index}`, 300_001), undefined, 'an idle token expires');
 
   const copy = new KvStateMachine({
     now: () => 0,
     events: { changed() {}, compacted() {}, restored() {}, leadershipChanged() {} },
   });
   await copy.restore(machine.snapshot().chunks);
-  t.ok(copy.auth.encode().equals(machine.auth.encode()), 'a snapshot has users and rights');
+  t.ok(copy.auth.encode().equals(machine.auth.encode()), 'a snapshot includes users and permissions');
   t.equal(copy.auth.enabled, true);
 });
 
-await t.test('the ranges of a user count together: checked against single keys', async () => {
+await t.test("a user's merged permission ranges agree with a check of each key", async () => {
   const letters = fc.string({ unit: fc.constantFrom('a', 'b', 'c'), minLength: 0, maxLength: 2 });
   const ranges = fc.record({ key: letters, end: fc.oneof(letters, fc.constant('\0')) });
   // Keys of up to three letters stand for all: no bound is longer than two.
@@ -199,40 +199,43 @@ await t.test('the ranges of a user count together: checked against single keys',
   );
 });
 
-await t.test('a JWT tells who holds it, until it expires, rights change, or it was tampered with', async (t) => {
-  const { publicKey, privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
-  let now = 1000;
-  const signedTokens = new SignedTokens({
-    method: 'RS256',
-    publicKey: Buffer.from(publicKey.export({ type: 'spki', format: 'pem' })),
-    privateKey: Buffer.from(privateKey.export({ type: 'pkcs1', format: 'pem' })),
-    ttlSeconds: 60,
-    nowSeconds: () => now,
-  });
-  await using server = await startTestServer({ bcryptCost: 4, signedTokens });
-  const root = await setUp(server);
-  const alice = await signIn(server, 'alice', 'a');
-  const put = async (token: string): Promise<number> =>
-    (await post(server, 'kv/put', { key: base64('a/1') }, token)).status;
-  t.equal(await put(alice), 200);
-  t.equal(await put(`${alice.slice(0, -4)}AAAA`), 401);
-  t.equal(await put([alice.split('.')[0], root.split('.')[1], alice.split('.')[2]].join('.')), 401);
-  now += 61;
-  t.equal(await put(alice), 401);
-  const again = await signIn(server, 'root', 'r');
-  t.equal((await post(server, 'auth/role/add', { name: 'more' }, again)).status, 200);
-  t.match(await post(server, 'kv/put', { key: base64('a/1') }, again), {
-    status: 400,
-    body: { error: /revision of auth store is old/u },
-  });
-  t.throws(
-    () =>
-      new SignedTokens({
-        method: 'ES256',
-        publicKey: Buffer.from(publicKey.export({ type: 'spki', format: 'pem' })),
-        ttlSeconds: 60,
-        nowSeconds: () => now,
-      }),
-    /rsa does not match sign-method ES256/u,
-  );
-});
+await t.test(
+  'a JWT authenticates its user, unless it has expired, was tampered with, or predates a permission change',
+  async (t) => {
+    const { publicKey, privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
+    let now = 1000;
+    const signedTokens = new SignedTokens({
+      method: 'RS256',
+      publicKey: Buffer.from(publicKey.export({ type: 'spki', format: 'pem' })),
+      privateKey: Buffer.from(privateKey.export({ type: 'pkcs1', format: 'pem' })),
+      ttlSeconds: 60,
+      nowSeconds: () => now,
+    });
+    await using server = await startTestServer({ bcryptCost: 4, signedTokens });
+    const root = await setUp(server);
+    const alice = await signIn(server, 'alice', 'a');
+    const put = async (token: string): Promise<number> =>
+      (await post(server, 'kv/put', { key: base64('a/1') }, token)).status;
+    t.equal(await put(alice), 200);
+    t.equal(await put(`${alice.slice(0, -4)}AAAA`), 401);
+    t.equal(await put([alice.split('.')[0], root.split('.')[1], alice.split('.')[2]].join('.')), 401);
+    now += 61;
+    t.equal(await put(alice), 401);
+    const again = await signIn(server, 'root', 'r');
+    t.equal((await post(server, 'auth/role/add', { name: 'more' }, again)).status, 200);
+    t.match(await post(server, 'kv/put', { key: base64('a/1') }, again), {
+      status: 400,
+      body: { error: /revision of auth store is old/u },
+    });
+    t.throws(
+      () =>
+        new SignedTokens({
+          method: 'ES256',
+          publicKey: Buffer.from(publicKey.export({ type: 'spki', format: 'pem' })),
+          ttlSeconds: 60,
+          nowSeconds: () => now,
+        }),
+      /rsa does not match sign-method ES256/u,
+    );
+  },
+);

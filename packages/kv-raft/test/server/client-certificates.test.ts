@@ -75,17 +75,17 @@ async function enableUsers(url: string): Promise<void> {
 }
 
 await t.test('a trusted CA alone requires client certificates on the client, metrics and peer ports', async (t) => {
-  const folder = t.testdir({ ca, cert: member.cert, key: member.key });
+  const dir = t.testdir({ ca, cert: member.cert, key: member.key });
   const urls = ['listen-client', 'advertise-client', 'listen-metrics', 'listen-peer', 'initial-advertise-peer'];
   const argv = [
     '--name=a',
-    `--data-dir=${join(folder, 'data')}`,
+    `--data-dir=${join(dir, 'data')}`,
     '--initial-cluster=a=https://127.0.0.1:0',
     ...urls.map((each) => `--${each}-urls=https://127.0.0.1:0`),
     ...['--', '--peer-'].flatMap((side) => [
-      `${side}cert-file=${join(folder, 'cert')}`,
-      `${side}key-file=${join(folder, 'key')}`,
-      `${side}trusted-ca-file=${join(folder, 'ca')}`,
+      `${side}cert-file=${join(dir, 'cert')}`,
+      `${side}key-file=${join(dir, 'key')}`,
+      `${side}trusted-ca-file=${join(dir, 'ca')}`,
     ]),
   ];
   const ports = new Map<string, string>();
@@ -146,15 +146,19 @@ await t.test('with --client-cert-auth the common name is the user on the gateway
 
   const range = async (tls: TlsMaterial, headers: Record<string, string> = {}): Promise<string> =>
     await ask(`${url}/v3/kv/range`, tls, { key: key.toString('base64') }, headers);
-  t.match(await range(stranger), /^403 /u, 'a name that is no user');
+  t.match(await range(stranger), /^403 /u, 'the common name is not a user');
   t.same([await grpcRange(url, reader), await grpcRange(url, stranger)], ['0', '7']);
   await t.rejects(range(forged), { code: 'ECONNRESET' }, 'the name of a user, signed by another CA');
   t.match(await range(root, { authorization: 'wrong' }), /^401 /u, 'a token takes precedence');
-  t.match(await range(root, { origin: 'https://example.org' }), /user name is empty/u, 'a web page is no user');
+  t.match(
+    await range(root, { origin: 'https://example.org' }),
+    /user name is empty/u,
+    'a browser request is not authenticated by its certificate',
+  );
   t.match(await ask(`${url}/readyz`, stranger), /^200 /u, 'probes need no user');
 });
 
-await t.test('without --client-cert-auth a certificate is no user, as in etcd', async (t) => {
+await t.test('without --client-cert-auth a certificate does not authenticate a user, as in etcd', async (t) => {
   await using server = await startTestServer({ listenClient, tls: member, bcryptCost: 4 });
   const url = server.url.replace('http:', 'https:');
   await enableUsers(url);

@@ -64,7 +64,7 @@ class Fixture implements Disposable {
   }
 }
 
-await t.test('by default a differing member raises the alarm, and its removal disarms it', async (t) => {
+await t.test('by default a hash mismatch raises the CORRUPT alarm, and removing the member disarms it', async (t) => {
   using fixture = new Fixture();
   t.same(await fixture.alarmsAfterCheck(), []);
   for (const other of [{ revision: 9 }, { compactRevision: 9 }, { hashVersion: 2 }]) {
@@ -121,11 +121,19 @@ await t.test('the majority identifies the members that differ', (t) => {
   t.same(differingMembers([hash(1, 8), hash(2, 7), hash(3, 7)], 3), [1n]);
   t.same(differingMembers([hash(1, 7), hash(2, 8)], 3), [0n], 'two of three that disagree are no majority');
   t.same(differingMembers([hash(1, 7), hash(2, 8)], 2), [0n]);
-  t.same(differingMembers([hash(1, 7), hash(2, 8, 4), hash(3, 7)], 3), [], 'compacted elsewhere: nothing to compare');
+  t.same(
+    differingMembers([hash(1, 7), hash(2, 8, 4), hash(3, 7)], 3),
+    [],
+    'different compaction revisions are not comparable',
+  );
   t.same(differingMembers([hash(1, 7), hash(2, 8), hash(3, 9)], 3), [0n]);
   t.same(differingMembers([hash(1, 7), { ...hash(2, 8), revision: 10 }], 3), [], 'another revision');
   t.same(differingMembers([hash(1, 7), { ...hash(2, 8), hashVersion: 2 }], 3), [], 'another hash version');
-  t.same(differingMembers([{ ...hash(1, 7), hashVersion: 1 }, hash(2, 8), hash(3, 7)], 3), [2n], 'no version is 1');
+  t.same(
+    differingMembers([{ ...hash(1, 7), hashVersion: 1 }, hash(2, 8), hash(3, 7)], 3),
+    [2n],
+    'a missing hash version means 1',
+  );
   t.same(
     differingMembers([hash(1, 7), hash(2, 8), { ...hash(3, 8), isLearner: true }], 2),
     [0n],

@@ -25,7 +25,7 @@ interface Answer {
   readonly body: Buffer;
 }
 
-/** What came until the stream's end; status -1 if it ended without one. */
+/** The whole response of a call. The status is -1 if the stream ended without one. */
 async function answerOf(stream: ClientHttp2Stream): Promise<Answer> {
   const chunks: Buffer[] = [];
   let status = -1;
@@ -69,7 +69,7 @@ async function call(path: string, body: Uint8Array, headers: Record<string, stri
 const put = (key: string, value: Uint8Array): Buffer =>
   frame(messages.encode('PutRequest', { key: Buffer.from(key), value }));
 
-await t.test('values are bytes and ids exact; what the gateway writes gRPC reads', async (t) => {
+await t.test("gRPC reads the gateway's writes, with binary values and exact 64-bit IDs", async (t) => {
   await using client = new EtcdClient({ endpoints: [server.url] });
   const value = Buffer.from(Array.from({ length: 256 }, (_, i) => i));
   const id = 2n ** 62n + 1n;
@@ -87,7 +87,7 @@ await t.test('values are bytes and ids exact; what the gateway writes gRPC reads
   t.equal(header.member_id, String(2n ** 63n + 7n));
 });
 
-await t.test('bad calls are answered with the codes of gRPC and etcd', async (t) => {
+await t.test('invalid calls get the status codes of gRPC and etcd', async (t) => {
   const range = frame(messages.encode('RangeRequest', { key: Buffer.from('a') }));
   const cases: readonly [string, Buffer, number, RegExp, Record<string, string>?][] = [
     ['KV/Nothing', range, grpcCodes.Unimplemented, /unknown method/u],
@@ -133,7 +133,7 @@ await t.test('a server stops even if clients connect while it drains', async (t)
   await ended;
   await Promise.all(late.map(async (each) => await eventually(() => each.destroyed || each.readableEnded)));
   for (const each of [stubborn, ...late]) each.destroy();
-  t.pass('and leaves no connection open');
+  t.pass('no connection stays open');
 });
 
 /** The messages of a stream so far, decoded. */
@@ -190,7 +190,7 @@ await t.test('the gRPC health service knows the empty service name only', async 
   }
 });
 
-await t.test('a deadline ends a call that waits', async (t) => {
+await t.test('grpc-timeout ends a blocked call', async (t) => {
   let release = (): void => {};
   server.consensus.hold = new Promise((resolve) => (release = resolve));
   const answer = await call('KV/Put', put('late', Buffer.alloc(1)), { 'grpc-timeout': '50m' });
@@ -199,7 +199,7 @@ await t.test('a deadline ends a call that waits', async (t) => {
   t.equal(answer.status, grpcCodes.DeadlineExceeded);
 });
 
-await t.test('a watch whose client does not read holds up nobody, and is complete once it reads', async (t) => {
+await t.test('a watch whose client does not read blocks no other call, and later delivers every event', async (t) => {
   await using client = new EtcdClient({ endpoints: [server.url] });
   const session = connect(server.url);
   const stream = open(session, 'Watch/Watch');

@@ -88,7 +88,7 @@ await t.test('an empty store reports a size above zero', async (t) => {
   t.equal((await client.status()).dbSize, server.machine.store.sizeBytes);
 });
 
-await t.test('the leader lifts the NOSPACE alarm of a member that is gone', async (t) => {
+await t.test('the leader disarms the NOSPACE alarm of a removed member', async (t) => {
   const clock = new VirtualClock();
   await using server = await startInProcessServer({ clock });
   await raise(server, 'NOSPACE', '12345');

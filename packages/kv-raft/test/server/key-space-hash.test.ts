@@ -24,7 +24,7 @@ function filled(): MvccStore {
   return store;
 }
 
-await t.test('the hash at a revision is the same, whatever has come after it', async (t) => {
+await t.test('later writes do not change the hash at a revision', async (t) => {
   const behind = filled();
   const ahead = filled();
   // Among the others, and so many that they end a piece.
@@ -36,7 +36,7 @@ await t.test('the hash at a revision is the same, whatever has come after it', a
   t.not((await hashKeySpace(behind, 0)).hash, expected.hash);
 });
 
-await t.test('version 1 is what the releases compute: another hash needs another version', async (t) => {
+await t.test('hash version 1 keeps its released value', async (t) => {
   const store = filled();
   put(store, 'key/1', 'changed');
   store.deleteRange({ type: 'deleteRange', key: 'key/2', end: 'key/3', prevKv: false });
@@ -45,14 +45,14 @@ await t.test('version 1 is what the releases compute: another hash needs another
   t.match(await hashForPeer(store, store.revision), { hashVersion: 1, hash: 2_271_144_107 });
 });
 
-await t.test('members compare the compacted revision, too', async (t) => {
+await t.test('the peer hash also covers the compacted revision', async (t) => {
   const store = filled();
   store.compact(store.revision);
   t.equal((await hashForPeer(store, store.revision)).hash, (await hashKeySpace(store, 0)).hash);
   await t.rejects(hashForPeer(store, store.revision - 1), { code: 'compacted' });
 });
 
-await t.test('and while more comes', async (t) => {
+await t.test('concurrent writes do not change the hash', async (t) => {
   const store = filled();
   const expected = await hashKeySpace(store, 0);
   const hashing = hashKeySpace(store, 0);

@@ -72,14 +72,14 @@ await t.test('fragments are encoded as the client reads them, and other response
   t.end();
 });
 
-await t.test('a watch without fragments is canceled by a revision that no string can hold', (t) => {
+await t.test('a watch without fragments is canceled by a revision that exceeds the maximum string length', (t) => {
   const { sent, hub } = watchOf(400, {});
   t.match(sent.at(-1), { canceled: true, cancelReason: /larger than max.*fragment/u });
   t.equal(hub.watcherCount, 0);
   t.end();
 });
 
-await t.test('a response beyond the limit is refused, and the member goes on', async (t) => {
+await t.test('a response beyond the size limit is refused, and the member keeps serving', async (t) => {
   await using server = await startTestServer();
   const post = async (path: string, body: object): Promise<Response> =>
     await fetch(`${server.url}/v3/kv/${path}`, { method: 'POST', body: JSON.stringify(body) });

@@ -26,7 +26,7 @@ async function fill(client: EtcdClient, count: number, bytesEach: number): Promi
     );
 }
 
-await t.test('leases expire on the leader only, and a new leader gives them their whole time again', async (t) => {
+await t.test('leases expire on the leader only, and a new leader resets their TTLs', async (t) => {
   const clock = new VirtualClock();
   await using server = await startInProcessServer({ clock });
   await using client = new EtcdClient(server.access);
@@ -47,7 +47,7 @@ await t.test('leases expire on the leader only, and a new leader gives them thei
   await clock.advance(2000);
   const after = await client.range({ key: bytes('\0'), rangeEnd: bytes('\0') });
   t.equal(after.count, 0, 'expired');
-  t.equal(after.header.revision, before.header.revision + 1, 'all its keys in one revision');
+  t.equal(after.header.revision, before.header.revision + 1, 'its keys are deleted in one revision');
   t.equal((await client.leaseTimeToLive({ id })).ttl, -1);
 });
 
@@ -138,7 +138,7 @@ await t.test('a watch that requires a leader ends after three election timeouts 
   const next = watching.next();
   await clock.advance(2000);
   await client.put({ key: bytes('a') });
-  t.match((await next).value, { events: [{ type: 'PUT' }] }, 'it goes on as long as a leader comes back in time');
+  t.match((await next).value, { events: [{ type: 'PUT' }] }, 'the watch survives if a leader returns in time');
   const ended = t.rejects(watching.next(), { code: 'noLeader' });
   await clock.advance(1000);
   await ended;
@@ -181,12 +181,12 @@ await t.test('requests over the limits are refused', async (t) => {
   t.match(await post(server, '/v3/kv/txn', deep), { status: 400, body: { code: 3 } });
 });
 
-await t.test('a full store refuses what grows it, and recovers by deletes and compaction', async (t) => {
+await t.test('a store over its quota refuses puts, and recovers after deletes and compaction', async (t) => {
   const clock = new VirtualClock();
   await using server = await startInProcessServer({ clock, quotaBackendBytes: 100_000 });
   await using client = new EtcdClient(server.access);
   await t.rejects(fill(client, 1000, 1000), { code: 'noSpace' });
-  await t.rejects(client.put({ key: bytes('tiny') }), { code: 'noSpace' }, 'even if it would fit');
+  await t.rejects(client.put({ key: bytes('tiny') }), { code: 'noSpace' }, 'even a put that would fit is refused');
   await t.rejects(client.txn({ success: [{ requestPut: { key: bytes('tiny') } }] }), { code: 'noSpace' });
   t.match((await client.status()).errors, [/alarm:NOSPACE/u]);
   t.match(await post(server, '/v3/maintenance/alarm', '{}'), { body: { alarms: [{ alarm: 'NOSPACE' }] } });
@@ -200,7 +200,7 @@ await t.test('a full store refuses what grows it, and recovers by deletes and co
   t.equal((await server.fetch('/health')).status, 200);
 });
 
-await t.test('a client that does not read costs bounded memory and gets everything in the end', async (t) => {
+await t.test('a slow watch client uses bounded memory, and eventually receives every event', async (t) => {
   await using server = await startTestServer();
   await using client = new EtcdClient({ endpoints: [server.url] });
   const socket = connect(Number(new URL(server.url).port), '127.0.0.1');
@@ -267,7 +267,7 @@ await t.test('an idle watch gets progress notifications at the configured interv
   }
 });
 
-await t.test('watches may ask for fragments', async (t) => {
+await t.test('large watch responses are fragmented on request', async (t) => {
   await using server = await startTestServer({ requestBytesMax: 10_000 });
   await using client = new EtcdClient({ endpoints: [server.url] });
   const stream = client.watch({ key: bytes('f/'), rangeEnd: bytes('f0'), fragment: true });
@@ -313,7 +313,7 @@ await t.test('the leader compacts automatically, by time or by revisions', async
   await fill(client, 10, 1);
   await clock.advance(60_000);
   await fill(client, 10, 1);
-  t.equal(server.machine.store.compactRevision, 1, 'what was there a minute ago');
+  t.equal(server.machine.store.compactRevision, 1, 'compacted to the revision of a minute ago');
   await clock.advance(60_000);
   t.equal(server.machine.store.compactRevision, 11);
   server.machine.leadershipChanged(undefined);
@@ -365,7 +365,7 @@ await t.test('a snapshot restores another member to the same hash; a damaged one
   t.equal(await hash(copy), await hash(server));
   t.same((await reader.leaseTimeToLive({ id: 9n, keys: true })).keys, [bytes('leased')]);
   await t.rejects(reader.range({ key: bytes('a'), revision: 19 }), { code: 'compacted' });
-  t.equal((await reader.range({ key: bytes('fill/000003'), revision: 50 })).count, 1, 'history came along');
+  t.equal((await reader.range({ key: bytes('fill/000003'), revision: 50 })).count, 1, 'the history is restored too');
   watching.close();
 });
 

@@ -3,7 +3,7 @@ import { isEtcdError, type RangeResponse, type RequestOp, type TxnResponse } fro
 import type { SeededRandom, VirtualClock } from '@naru/testkit';
 import { inside } from '../mvcc/model.ts';
 import type { Host, Running } from './host.ts';
-import { clientKv, responseInModelWords } from './model-words.ts';
+import { clientKv, responseInModelWords } from './model-results.ts';
 import type { Oracle } from './oracle.ts';
 
 export const REQUEST_TIMEOUT_MS = 3000;
@@ -25,7 +25,7 @@ const usualWeights: Readonly<Record<OperationName, number>> = {
   burst: 2,
 };
 
-/** Refusals that any request may meet. Whether a write was made all the same is not known, but for the first. */
+/** Errors that any request may get. Except after the first, the outcome of a write is unknown. */
 const interruptions = [
   'noLeader',
   'leaderChanged',
@@ -44,7 +44,7 @@ export interface ClientsOptions {
 
 const bytes = (text: string): Buffer => Buffer.from(text, 'latin1');
 
-/** Clients that read and write at any member, one request after the other, and hold each answer against the oracle. */
+/** Sequential clients that read and write at any member, and check each response against the oracle. */
 export class Clients {
   readonly #options: ClientsOptions;
   readonly #oracle: Oracle;
@@ -86,7 +86,7 @@ export class Clients {
     return random.pick(this.#options.hosts()).running;
   }
 
-  /** An answer, or undefined when there is none in time or the request was interrupted. */
+  /** The response, or undefined if the request timed out or was interrupted. */
   async #ask<T>(
     running: Running | undefined,
     ask: (running: Running) => Promise<T>,
@@ -99,7 +99,7 @@ export class Clients {
       cancel = clock.after(REQUEST_TIMEOUT_MS, () => resolve(undefined));
     });
     try {
-      // A process that dies takes its answer with it.
+      // A process that dies never responds.
       return await Promise.race([ask(running), tooLate]);
     } catch (error) {
       this.counts.interrupted++;
@@ -138,7 +138,7 @@ export class Clients {
     }
   }
 
-  /** The order of the log is that of real time: what was answered before this request is at lower revisions. */
+  /** The log follows real time: every response before this request has a lower revision. */
   #acknowledged(what: string, before: number, revision: number, wrote: boolean): void {
     this.counts.acknowledged++;
     this.#oracle.note(`${what} answered at ${revision}`);
@@ -149,10 +149,10 @@ export class Clients {
     this.#oracle.acknowledgedRevision = Math.max(this.#oracle.acknowledgedRevision, revision);
   }
 
-  /** What a client is answered is what the model answers to the command that has this tag. */
+  /** Checks a response against the model's result for the command with this tag. */
   #compare(tag: string, found: unknown): void {
     const applied = this.#oracle.byTag(tag);
-    if (applied === undefined) this.#oracle.fail(`${tag} was answered, but nobody has applied it`);
+    if (applied === undefined) this.#oracle.fail(`${tag} was answered, but no member has applied it`);
     else if (!isDeepStrictEqual(found, applied.expected))
       this.#oracle.fail(`${tag} was answered by ${inspect(found)}, not ${inspect(applied.expected)}`);
   }
@@ -161,7 +161,7 @@ export class Clients {
     return bytes(`k${random.integer(0, KEYS - 1)}`);
   }
 
-  /** Many writes at one member at once: when it leads and is alone, its log gets long. */
+  /** A burst of writes at one member, which gives an isolated leader a long uncommitted log. */
   async #burst(random: SeededRandom): Promise<void> {
     const running = this.#pick(random);
     await Promise.all(Array.from({ length: BURST }, async () => await this.#put(random, running)));
@@ -265,7 +265,7 @@ export class Clients {
     await this.#ask(this.#pick(random), ({ services }) => services.kv.compact({ revision, physical }), expected);
   }
 
-  /** Takes a lease, binds a key to it, keeps it alive for a while, and leaves it to its end. */
+  /** Grants a lease, attaches a key, keeps it alive for a while, and then lets it end. */
   async #leaseLife(random: SeededRandom): Promise<void> {
     const { clock } = this.#options;
     if (this.#oracle.liveLeases.length >= LEASES_MAX) return await clock.sleep(500);
@@ -305,7 +305,7 @@ export class Clients {
     this.#acknowledged(tag, before, put.header.revision, true);
   }
 
-  /** @returns whether the lease may still live */
+  /** @returns whether the lease may still exist */
   async #keepAlive(random: SeededRandom, id: bigint): Promise<boolean> {
     const askedAt = this.#options.clock.monotonic();
     const renewed = await this.#ask(this.#pick(random), ({ services }) => services.lease.keepAlive(id));

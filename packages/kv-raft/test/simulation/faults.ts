@@ -5,7 +5,7 @@ import { recordAt } from '../../src/wal/record.ts';
 import type { Host } from './host.ts';
 import type { MemberNetwork } from './simulated-transport.ts';
 
-/** What a seed may do to its cluster; each seed leaves some out, so that the others are seen undisturbed. */
+/** The kinds of fault. Each seed disables some, so that they do not mask the others. */
 export const faultNames = [
   'loss',
   'duplicates',
@@ -32,7 +32,7 @@ export const faultNames = [
 ] as const;
 export type FaultName = (typeof faultNames)[number];
 
-/** Those that happen at a moment; the others are in force all the time. */
+/** Faults that are single events. The others apply continuously. */
 const moments = [
   'partition',
   'one-way-partition',
@@ -44,13 +44,13 @@ const moments = [
   'pause',
   'transfer',
   'snapshot-rot',
-  // Twice, because it often finds the cluster in no state to lose a member.
+  // Listed twice, because it is often skipped when the cluster cannot afford to lose a member.
   'wipe',
   'wipe',
   'restart-all',
 ] as const satisfies readonly FaultName[];
 
-/** Bounds of a sync's duration on a disk that is well. */
+/** Bounds of a sync's duration on a healthy disk. */
 export const QUICK_SYNC_MS = [0, 2] as const;
 
 export interface FaultsOptions {
@@ -59,13 +59,13 @@ export interface FaultsOptions {
   readonly random: SeededRandom;
   readonly network: MemberNetwork;
   readonly hosts: () => readonly Host[];
-  /** Starts a host's process again, if that is allowed. */
+  /** Restarts a host's process, if that is allowed. */
   readonly restart: (host: Host) => void;
   readonly onWipe: (memberId: bigint) => void;
   readonly note: (text: string) => void;
 }
 
-/** Does what a seed's faults say, at moments that its random numbers choose. */
+/** Injects a seed's faults at random times. */
 export class Faults {
   readonly #options: FaultsOptions;
   readonly #moments: readonly (typeof moments)[number][];
@@ -122,14 +122,14 @@ export class Faults {
     }
   }
 
-  /** Often the leader: there is more to break. */
+  /** Prefers the leader, whose failure exercises more code. */
   #victim(): Host {
     const { random, hosts } = this.#options;
     const leader = hosts().find(({ running }) => running?.member.isLeader === true);
     return leader !== undefined && random.chance(0.4) ? leader : random.pick(hosts());
   }
 
-  /** Some members end just when they have given their word, and come back at once. */
+  /** Sometimes crashes a member right after it sends a vote or an acknowledgment, and restarts it at once. */
   sent(host: Host, message: Message): void {
     const { enabled, random, clock } = this.#options;
     if (!this.#active || !enabled.has('crash-at-promise')) return;
@@ -143,7 +143,7 @@ export class Faults {
     });
   }
 
-  /** Everything is whole again, for good. */
+  /** Heals all faults, and injects no more. */
   healAll(): void {
     this.#active = false;
     const { network, hosts } = this.#options;
@@ -195,12 +195,12 @@ export class Faults {
   #mayDamage(host: Host): boolean {
     const { hosts, enabled } = this.#options;
     const damaged = hosts().filter(({ damage }) => damage !== undefined).length;
-    // Where members come and go, two lost disks may be two of three votes.
+    // With membership changes, two lost disks may be two of three votes.
     const most = enabled.has('membership') ? 1 : (hosts().length - 1) / 2;
     if (host.damage !== undefined || host.running === undefined || damaged + 1 > most) return false;
     const { members, memberId } = host.running.member.status();
     if (members.filter(({ isLearner }) => !isLearner).length < 3) return false;
-    // Members that have not taken part yet cannot make up for the loss: they cannot join, or take the cluster for new.
+    // Members that have never served cannot make up for the loss: they either cannot join, or bootstrap a new cluster.
     const haveStarted = members.every(({ id, name }) => id === memberId || name !== '');
     return haveStarted && hosts().every(({ hasSeenElection }) => hasSeenElection);
   }
@@ -234,7 +234,7 @@ export class Faults {
     });
   }
 
-  /** Kills a member, which nothing else may start before its time. */
+  /** Kills a member, and keeps other faults from restarting it early. */
   #stopFor(host: Host, downMs: number): void {
     this.#heldUntilMs.set(host, this.#options.clock.monotonic() + downMs);
     this.#end(host, 'kill', downMs);
@@ -254,7 +254,7 @@ export class Faults {
     host.disk.rot(path, random.integer(0, host.disk.contents(path).length - 1));
   }
 
-  /** Flips a bit of the log, but not of its last record, which is taken for torn. */
+  /** Flips a bit of the log, but not of its last record, where it would look like a torn write. */
   #rot(host: Host): void {
     const { random } = this.#options;
     if (!this.#mayDamage(host)) return;
@@ -270,9 +270,9 @@ function recordsOf(
   host: Host,
   random: SeededRandom,
 ): ({ readonly path: string; readonly offset: number } | undefined)[] {
-  const folder = join(`/${host.name}`, 'member', 'wal');
+  const dir = join(`/${host.name}`, 'member', 'wal');
   const places: { readonly path: string; readonly offset: number }[] = [];
-  for (const path of host.disk.paths().filter((each) => each.startsWith(folder) && each.endsWith('.wal'))) {
+  for (const path of host.disk.paths().filter((each) => each.startsWith(dir) && each.endsWith('.wal'))) {
     const segment = host.disk.contents(path);
     for (let offset = 0; offset < segment.length;) {
       const record = recordAt(segment, offset);

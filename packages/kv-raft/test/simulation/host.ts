@@ -9,7 +9,7 @@ import { MemoryScratch, newArchive } from '../mvcc/memory-scratch.ts';
 import { Replica, Services } from '../../src/server/services.ts';
 import type { CommandResult, KvStateMachine } from '../../src/state-machine/state-machine.ts';
 import { inspect, isDeepStrictEqual } from 'node:util';
-import { resultInModelWords } from './model-words.ts';
+import { resultInModelWords } from './model-results.ts';
 import type { Oracle } from './oracle.ts';
 import { MachineClock, ProcessClock } from './process-clock.ts';
 import { SimulatedDiscovery } from './simulated-discovery.ts';
@@ -17,7 +17,7 @@ import { SimulatedTransport, type MemberNetwork } from './simulated-transport.ts
 
 const ELECTION_TIMEOUT_MS = 1000;
 
-/** A member's state machine, under the eyes of the oracle. */
+/** A member's state machine, checked by the oracle. */
 class WatchedMachine implements StateMachine<CommandResult> {
   readonly #name: string;
   readonly #machine: KvStateMachine;
@@ -68,7 +68,7 @@ class WatchedMachine implements StateMachine<CommandResult> {
 
 export interface HostOptions {
   readonly name: string;
-  /** The member's `--initial-cluster` and `--initial-cluster-state`, asked for at each start. */
+  /** The member's `--initial-cluster` and `--initial-cluster-state`, evaluated at each start. */
   readonly initialCluster: () => { readonly names: readonly string[]; readonly state: 'new' | 'existing' };
   readonly clock: VirtualClock;
   readonly random: SeededRandom;
@@ -80,11 +80,11 @@ export interface HostOptions {
   readonly syncMs: readonly [number, number];
   readonly quotaBackendBytes: number;
   readonly onSend: (host: Host, message: Message) => void;
-  /** A life of the process ended by itself. */
+  /** Called when the process exits by itself. */
   readonly onFailure: (host: Host, error: unknown) => void;
 }
 
-/** What runs on a host while its process serves. */
+/** The parts of a member that is serving. */
 export interface Running {
   readonly life: number;
   readonly member: Member<CommandResult>;
@@ -94,7 +94,7 @@ export interface Running {
   readonly clock: ProcessClock;
 }
 
-/** A machine with a disk, on which a member's process runs, or does not. */
+/** A simulated machine with a disk, which starts and stops one member's process. */
 export class Host {
   readonly name: string;
   readonly disk: SimulatedDisk;
@@ -102,13 +102,13 @@ export class Host {
   readonly #machineClock: MachineClock;
   #clock: ProcessClock;
   running: Running | undefined;
-  /** Counts the lives of the process. */
+  /** The incarnation number of the process. */
   life = 0;
   /** The process was started and has not ended, though it may not serve yet. */
   isUp = false;
-  /** What was done to its files: a flipped bit in the log or in a snapshot, or the loss of the log or of everything. */
+  /** The injected damage: a flipped bit in the log or in a snapshot, or the loss of the log or of all files. */
   damage: 'log' | 'snapshot' | 'wiped' | undefined;
-  /** It will not serve again, for the damage of its disk. */
+  /** The member will never serve again, because its files are damaged. */
   isRefused = false;
   /** It has served before. */
   hasServed = false;
@@ -208,19 +208,19 @@ export class Host {
     this.#machineClock.resume();
   }
 
-  /** kill -9: what was given to the operating system is kept. */
+  /** kill -9: the page cache survives. */
   kill(): void {
     this.#stop();
     this.disk.kill();
   }
 
-  /** Power loss: what was not synced may be gone. */
+  /** Power loss: unsynced writes may be lost. */
   crash(): void {
     this.#stop();
     this.disk.crash();
   }
 
-  /** The machine stands still for a while. */
+  /** Pauses the process for a while. */
   pause(ms: number): void {
     this.#machineClock.pause(ms);
   }

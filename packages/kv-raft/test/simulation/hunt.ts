@@ -10,7 +10,7 @@ export interface Hunt {
   readonly seeds: number;
   readonly budget: number;
   readonly seconds: number;
-  /** The breach that gave it away, or what the run ended with. */
+  /** The violation that revealed the bug, or the run's final output. */
   readonly how: string;
 }
 

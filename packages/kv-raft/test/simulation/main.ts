@@ -1,5 +1,5 @@
 // `npm run sim [-- --seed N] …` (see --help): whole members on simulated disk, network and clock. Without a seed a fresh one
-// is drawn and printed. Prints one line of JSON for each seed; exits 1 when a promise was broken.
+// is drawn and printed. Prints one line of JSON for each seed; exits 1 when an invariant was violated.
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { parseFlags } from '@naru/component';
@@ -29,11 +29,11 @@ const flags = parseFlags(
 if (flags.plants) {
   await hunt();
 } else {
-  // Before anything of the member is imported.
+  // Must run before any of the member's modules is imported.
   if (flags.plant !== undefined) sow(plantOf(flags.plant));
   if (flags.test === undefined) await simulate();
   else {
-    // Whether there is a counterexample is asked, not which is the smallest.
+    // Any counterexample will do, so shrinking is off.
     if (flags.plant !== undefined) fc.configureGlobal({ endOnFailure: true });
     await import(join(import.meta.dirname, '..', flags.test));
   }

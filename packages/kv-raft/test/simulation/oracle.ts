@@ -7,16 +7,16 @@ import { recordPayloads } from '../../src/state-machine/snapshot.ts';
 import { wholePayloads } from '../whole-payloads.ts';
 import type { KvStateMachine } from '../../src/state-machine/state-machine.ts';
 import { ModelStore, type ModelKv } from '../mvcc/model.ts';
-import { modelKv } from './model-words.ts';
+import { modelKv } from './model-results.ts';
 
-/** A command at its place in the log, as whoever applied it first had it. */
+/** A log entry's command, recorded from the first member that applied it. */
 export interface AppliedCommand {
   readonly index: number;
   readonly content: string;
-  /** What every member must answer, in the model's words; undefined where the model does not know. */
+  /** The model's result, which every member must return. Undefined if the model does not cover the command. */
   readonly expected: unknown;
   readonly revision: number;
-  /** What is replicated besides keys, as text. */
+  /** The replicated state other than keys, as text. */
   readonly rest: string;
   /** No leader of a later term can lack this entry. */
   readonly term: number;
@@ -25,9 +25,9 @@ export interface AppliedCommand {
 interface LeaseRecord {
   /** Index of the command that granted or last renewed it. */
   renewedIndex: number;
-  /** Somebody asked for its end. */
+  /** A client has requested its revocation. */
   revokeRequested: boolean;
-  /** A client was told that it lives until then. */
+  /** The earliest expiry that was promised to a client. */
   guaranteedUntil: number;
   revokedAt: number | undefined;
 }
@@ -36,8 +36,8 @@ interface LeaseRecord {
 const FULL_CHECK_COMMANDS = 16;
 
 /**
- * Knows what is right: the one log that all members apply, and by a plain model what every command must answer and every
- * revision must hold. Everything that members and clients see is held against it.
+ * The reference for all checks: the single log that every member must apply, and a naive model that gives the result of each
+ * command and the keys at each revision.
  */
 export class Oracle {
   readonly model = new ModelStore();
@@ -51,7 +51,7 @@ export class Oracle {
   readonly #alarms = new Set<string>();
   readonly #hashes = new Map<string, number>();
   readonly #unchecked = new Map<string, number>();
-  /** The highest revision that any client was told of. */
+  /** The highest revision that any client has seen. */
   acknowledgedRevision = 1;
   breach: Error | undefined;
   #digest = 0;
@@ -63,7 +63,7 @@ export class Oracle {
   constructor(options: {
     readonly now: () => number;
     readonly clockRateMax: number;
-    /** Told of everything that is noted. */
+    /** Called with each note. */
     readonly trace?: ((line: string) => void) | undefined;
   }) {
     this.#trace = options.trace;
@@ -75,7 +75,7 @@ export class Oracle {
     this.breach ??= new Error(`at ${this.#now()} ms: ${reason}`);
   }
 
-  /** Adds to what two runs of one seed must have in common. */
+  /** Adds to the trace, which must be identical in two runs of one seed. */
   note(text: string): void {
     const line = `${this.#now()} ${text}\n`;
     this.#trace?.(line);
@@ -116,7 +116,7 @@ export class Oracle {
         this.fail(`index ${entry.index} was applied as ${inspect(known.content)}, at ${name} as ${inspect(content)}`);
       return known;
     }
-    if (entry.index <= before) this.fail(`${name} applies index ${entry.index}, which nobody else has`);
+    if (entry.index <= before) this.fail(`${name} applies index ${entry.index}, which no other member has`);
     const { command } = decodeProposal(entry.data);
     const applied: AppliedCommand = {
       index: entry.index,
@@ -201,10 +201,10 @@ export class Oracle {
     return lease;
   }
 
-  /** A client was answered that the lease, asked for or renewed at `askedAt`, has its whole time. */
+  /** Records that a grant or keep-alive, sent at `askedAt`, promised the lease's full TTL. */
   leaseRenewed(id: bigint, askedAt: number, ttl: number): void {
     const lease = this.#lease(id);
-    // A fast clock counts the time down early.
+    // A fast clock expires the lease early.
     lease.guaranteedUntil = Math.max(lease.guaranteedUntil, askedAt + (ttl * 1000) / this.#clockRateMax);
     this.#checkLease(id, lease);
   }
@@ -219,7 +219,7 @@ export class Oracle {
       this.fail(`lease ${id} expired at ${lease.revokedAt}, but was promised until ${lease.guaranteedUntil}`);
   }
 
-  /** Compares a member's whole state with the model's, every now and then, or now. */
+  /** Compares a member's whole state with the model's, periodically or on demand. */
   check(name: string, machine: KvStateMachine, options: { readonly now: boolean }): void {
     const waited = (this.#unchecked.get(name) ?? 0) + 1;
     this.#unchecked.set(name, waited);
@@ -230,7 +230,7 @@ export class Oracle {
     const { store } = machine;
     const applied = this.applied(machine.appliedIndex);
     if (applied === undefined)
-      return this.fail(`${name} is at index ${machine.appliedIndex}, which nobody has applied`);
+      return this.fail(`${name} is at index ${machine.appliedIndex}, which no member has applied`);
     const where = `${name} at index ${applied.index}`;
     if (store.revision !== applied.revision)
       return this.fail(`${where} is at revision ${store.revision}, not ${applied.revision}`);
@@ -245,7 +245,7 @@ export class Oracle {
     return undefined;
   }
 
-  /** What the member has at `revision` is what the model has. */
+  /** Checks the member's keys at `revision` against the model. */
   #checkRevision(where: string, machine: KvStateMachine, revision: number): void {
     const found: ModelKv[] = [];
     machine.store.visit({ key: '', end: NO_END }, revision, (version) => {
@@ -256,11 +256,11 @@ export class Oracle {
       this.fail(`${where} has at revision ${revision} ${inspect(found)}, not ${inspect(expected)}`);
   }
 
-  /** Members with equal revisions have equal hashes, over all that is not compacted. */
+  /** Members at the same revision must have the same hash of their uncompacted history. */
   #checkHash(where: string, { store }: KvStateMachine): void {
     const at = { revision: store.revision, compactRevision: store.compactRevision };
     let hash = 0;
-    // Where records are cut into payloads may differ.
+    // Members may split the records into payloads differently.
     for (const payload of wholePayloads(recordPayloads(store, at))) hash = crc32(payload.subarray(1), hash);
     const key = `${at.revision}/${at.compactRevision}`;
     const known = this.#hashes.get(key);
@@ -281,7 +281,7 @@ function mayPut(operation: Operation): boolean {
   return [...operation.success, ...operation.failure].some(mayPut);
 }
 
-/** Every value that a client writes is written once only. */
+/** Clients never write the same value twice. */
 function* tagsOf(command: Command | Operation): Generator<string> {
   if (command.type === 'put') yield command.value.toString();
   if (command.type === 'txn') yield* tagsOfTxn(command);

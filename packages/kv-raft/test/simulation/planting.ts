@@ -6,7 +6,7 @@ import { plants, type Plant } from './plants.ts';
 
 const sources = join(import.meta.dirname, '..', '..', 'src');
 
-/** @throws Error for a name that is none */
+/** @throws Error for an unknown name */
 export function plantOf(name: string): Plant {
   const plant = plants.find((each) => each.name === name);
   if (plant === undefined)
@@ -14,15 +14,15 @@ export function plantOf(name: string): Plant {
   return plant;
 }
 
-/** The file with the bug. @throws Error unless the snippet stands in it exactly once */
+/** The file's source with the bug. @throws Error unless the snippet occurs exactly once */
 export function plantedSource({ name, file, find, replace }: Plant): string {
   const source = readFileSync(join(sources, file), 'utf8');
   const count = source.split(find).length - 1;
-  if (count !== 1) throw new Error(`plant ${name}: ${JSON.stringify(find)} stands ${count} times in ${file}`);
+  if (count !== 1) throw new Error(`plant ${name}: ${JSON.stringify(find)} occurs ${count} times in ${file}`);
   return source.replace(find, () => replace);
 }
 
-/** Has this process run with the bug: to be called before anything of the member is imported. */
+/** Plants the bug in this process. Must be called before any of the member's modules is imported. */
 export function sow(plant: Plant): void {
   const url = pathToFileURL(join(sources, plant.file)).href;
   const source = plantedSource(plant);

@@ -1,22 +1,22 @@
 import type { FaultName } from './faults.ts';
 
-/** A bug that was planted on purpose: one snippet of one source file, and what takes its place. */
+/** A deliberate bug: a snippet of one source file, and its replacement. */
 export interface Plant {
   readonly name: string;
   /** Under packages/kv-raft/src. */
   readonly file: string;
-  /** Stands in the file exactly once. */
+  /** Must occur in the file exactly once. */
   readonly find: string;
   readonly replace: string;
   /** Seeds, from 1 on, within which the simulation must find it. */
   readonly budget: number;
-  /** Under packages/kv-raft/test: finds it instead: whole members come there never, or in too few seeds. */
+  /** A test under packages/kv-raft/test that must find the bug instead, because the simulation rarely or never reaches it. */
   readonly test?: string;
-  /** The only faults to inject, where the others would mostly keep the bug from showing. */
+  /** The only faults to inject, if the others would usually mask the bug. */
   readonly faults?: readonly FaultName[];
 }
 
-/** Each must be found by the simulation: one that is not shows that the simulation is too weak. */
+/** The simulation must find each of these bugs. A bug that survives shows a gap in its checks. */
 export const plants: readonly Plant[] = [
   {
     name: 'acknowledge-before-fsync',

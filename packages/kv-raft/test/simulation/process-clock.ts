@@ -1,6 +1,6 @@
 import type { Cancel, Clock } from '@naru/component';
 
-/** Stops a clock's timers for a while: what falls due meanwhile comes late. */
+/** Pauses a clock's timers. Those that fall due meanwhile fire late. */
 export class MachineClock implements Clock {
   readonly #clock: Clock;
   #pausedUntil = 0;
@@ -41,7 +41,7 @@ export class MachineClock implements Clock {
   }
 }
 
-/** The clock of one process: begins and ends with it, and may run fast or slow. */
+/** The clock of one process. Its timers end with the process, and it may drift. */
 export class ProcessClock implements Clock {
   readonly #clock: Clock;
   readonly #rate: number;

@@ -12,7 +12,7 @@ export interface ReconfigurationsOptions {
   readonly hosts: () => readonly Host[];
   /** Makes a host for a member that joins, and starts it. */
   readonly join: (name: string) => void;
-  /** Switches a host off for good. */
+  /** Shuts a host down permanently. */
   readonly drop: (name: string) => void;
   readonly note: (text: string) => void;
 }
@@ -51,7 +51,7 @@ export class Reconfigurations {
     }
   }
 
-  /** Members whose fate is still open: not started, not whole, removed but running. */
+  /** False while a member is not started, damaged, or removed but still running. */
   get isSettled(): boolean {
     const hosts = this.#options.hosts();
     const { running } = hosts.find((host) => host.running?.member.isLeader === true) ?? {};
@@ -69,7 +69,7 @@ export class Reconfigurations {
     );
   }
 
-  /** Whoever was added must be started: the answer to the one who asked may be lost. */
+  /** Starts every added member, because the response to the add request may have been lost. */
   #startAdded(running: Running): void {
     const { hosts, join } = this.#options;
     for (const member of running.member.status().members) {
@@ -78,7 +78,7 @@ export class Reconfigurations {
     }
   }
 
-  /** Whoever was removed before it had heard of the others cannot learn of it. */
+  /** A member that was removed before it had reached any peer cannot learn of its removal. */
   #dropRemoved({ member }: Running): void {
     if (!member.isLeader) return;
     const names = new Set(member.status().members.map(hostNameOf));
@@ -119,7 +119,7 @@ export class Reconfigurations {
     const timeout = new AbortController();
     const cancelAbort = running.clock.after(CHANGE_TIMEOUT_MS, () => timeout.abort());
     let cancel = (): void => undefined;
-    // The process may die, and its answer with it.
+    // The process may die before it responds.
     const tooLate = new Promise<void>((resolve) => {
       cancel = clock.after(2 * CHANGE_TIMEOUT_MS, resolve);
     });

@@ -5,7 +5,7 @@ import type { MemberNetwork } from './simulated-transport.ts';
 
 const ANSWER_TIMEOUT_MS = 700;
 
-/** The questions of a member without a log, over the simulated network with all its faults. */
+/** Peer discovery for a member without a log, over the faulty simulated network. */
 export class SimulatedDiscovery implements Discovery {
   readonly #name: string;
   readonly #network: MemberNetwork;
@@ -15,7 +15,7 @@ export class SimulatedDiscovery implements Discovery {
   #isAttached = false;
   #questions: number;
 
-  /** `life` of the process: the answer to a question of an earlier one must not match. */
+  /** `life` is the process's incarnation, so that responses to an earlier one are ignored. */
   constructor(options: {
     readonly name: string;
     readonly life: number;

@@ -10,7 +10,7 @@ type Payload =
   | { readonly type: 'frames'; readonly bytes: Buffer }
   | { readonly type: 'snapshot'; readonly id: number; readonly message: MsgSnap; readonly bytes: Buffer }
   | { readonly type: 'answer'; readonly id: number; readonly ok: boolean }
-  /** As a peer's status 410: the receiver is no member any more. */
+  /** Like a peer's status 410: the receiver has been removed from the cluster. */
   | { readonly type: 'removed' }
   /** Between a member without a log and its peers: see SimulatedDiscovery. */
   | { readonly type: 'question'; readonly id: number }
@@ -20,7 +20,7 @@ export type MemberNetwork = SimulatedNetwork<Payload>;
 
 const SNAPSHOT_TIMEOUT_MS = 3000;
 
-/** Members' messages over a simulated network, in the bytes that they have on a real one. */
+/** Carries Raft messages over a simulated network, in their real wire encoding. */
 export class SimulatedTransport implements Transport {
   readonly #name: string;
   readonly #network: MemberNetwork;
@@ -36,7 +36,7 @@ export class SimulatedTransport implements Transport {
     readonly name: string;
     readonly network: MemberNetwork;
     readonly clock: Clock;
-    /** Told of each message, whether it arrives or not. */
+    /** Called for each message that is sent, even if it is lost. */
     readonly onSend: (message: Message) => void;
   }) {
     this.#name = options.name;
@@ -47,7 +47,7 @@ export class SimulatedTransport implements Transport {
 
   async start(handlers: TransportHandlers): Promise<void> {
     this.#handlers = handlers;
-    // Everything arrives by the process's clock: nothing while it is paused, nothing after its end.
+    // Delivery uses the process's clock, so nothing arrives while it is paused or after it has exited.
     this.#network.attach(this.#name, (from, payload) => {
       this.#clock.after(0, () => this.#receive(from, payload));
     });
@@ -59,7 +59,7 @@ export class SimulatedTransport implements Transport {
     for (const { id, peerUrls } of peers) this.#names.set(id, (peerUrls[0] ?? '').replace('http://', ''));
   }
 
-  /** Whoever runs is connected, and has been for long. */
+  /** Every running peer counts as long connected. */
   activeSince(id: bigint): number | undefined {
     return this.#network.isAttached(this.#names.get(id) ?? '') ? Number.NEGATIVE_INFINITY : undefined;
   }

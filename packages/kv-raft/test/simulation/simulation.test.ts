@@ -25,13 +25,13 @@ await t.test('disks that are slower than the election timeout delay an election,
   const seeds = Array.from({ length: 9 }, (_, i) => i + 1);
   const slow = await Promise.all(seeds.map((seed) => timeToLeaderMs({ seed, syncMs: 2000 })));
   slow.sort((a, b) => a - b);
-  t.ok((slow[4] ?? Infinity) < 12_000, `half of them take up to ${slow[4]} ms`);
-  t.ok((slow[8] ?? Infinity) < 30_000, `all of them up to ${slow[8]} ms`);
+  t.ok((slow[4] ?? Infinity) < 12_000, `the median election takes ${slow[4]} ms`);
+  t.ok((slow[8] ?? Infinity) < 30_000, `the slowest election takes ${slow[8]} ms`);
   for (const seed of seeds)
-    t.ok((await timeToLeaderMs({ seed, syncMs: 2 })) < 2000, 'with quick disks it is soon over');
+    t.ok((await timeToLeaderMs({ seed, syncMs: 2 })) < 2000, 'with fast disks an election takes under 2 s');
 });
 
-await t.test('a leader whose disk hangs hands over to a member whose disk does not', async (t) => {
+await t.test('a leader whose disk hangs is replaced by a healthy member', async (t) => {
   using members = await ThreeMembers.start({ seed: 1, syncMs: 2 });
   await members.until(() => members.leader !== undefined);
   const { leader } = members;

@@ -16,7 +16,7 @@ export interface SimulationOptions {
   readonly faults?: readonly string[] | undefined;
   /** Virtual time under faults; default 10 s. */
   readonly durationMs?: number | undefined;
-  /** Told of everything that happens. */
+  /** Called for each event of the run. */
   readonly trace?: ((line: string) => void) | undefined;
 }
 
@@ -33,13 +33,13 @@ export interface SimulationReport {
   readonly compacted: number;
   readonly terms: number;
   readonly restarts: number;
-  /** Of the members. */
+  /** The number of membership changes. */
   readonly changes: number;
   readonly snapshotsRestored: number;
   /** Members that refused to start on damaged or lost files, and those of them that were wiped. */
   readonly refused: number;
   readonly wiped: number;
-  /** Of everything that happened, in order: the same for the same seed and code. */
+  /** A digest of all events in order, which is the same for the same seed and code. */
   readonly digest: string;
 }
 
@@ -53,7 +53,7 @@ const CLOCK_RATE = { min: 0.8, max: 1.2 };
 const EARLY_FAULTS_SHARE = 0.25;
 const FOUNDING_MS_MAX = 10_000;
 
-/** How a member may end for each kind of damage to its files. */
+/** The errors with which a member may exit, for each kind of damage to its files. */
 const refusals = {
   log: /^WalCorruptError/u,
   snapshot: /no usable snapshot|entries are missing/u,
@@ -62,13 +62,13 @@ const refusals = {
 
 /**
  * Whole members (core, driver, log, snapshots, store, leases, watches) in one process on simulated disk, network and clock.
- * The seed decides everything. Throws at the first breach of a promise, with the seed in its message.
+ * The seed determines the whole run. Throws at the first violation of an invariant, with the seed in its message.
  */
 export class Simulation {
   readonly #seed: number;
   readonly #durationMs: number;
   readonly #random: SeededRandom;
-  /** One turn for each timer: what takes more of them goes on meanwhile. */
+  /** One event loop turn for each timer. Work that needs more turns overlaps with later timers. */
   readonly #clock = new VirtualClock(undefined, { settleTurns: 1 });
   readonly #enabled: ReadonlySet<FaultName>;
   readonly #oracle: Oracle;
@@ -202,7 +202,7 @@ export class Simulation {
 
   async #advance(ms: number): Promise<void> {
     const end = this.#clock.monotonic() + ms;
-    // In short steps: what is wrong is told before it has consequences.
+    // Short steps report a violation before it causes others.
     while (this.#clock.monotonic() < end) {
       await this.#clock.advance(Math.min(50, end - this.#clock.monotonic()));
       const { breach } = this.#oracle;
@@ -213,7 +213,7 @@ export class Simulation {
     }
   }
 
-  /** A process ended by itself: only for a reason that the simulation gave it. */
+  /** A process may exit by itself only because of an injected fault or its removal. */
   #ended(host: Host, error: unknown): void {
     const reason = error instanceof Error ? error : new Error(String(error));
     this.#oracle.note(`${host.name} ended: ${reason.message}`);
@@ -223,7 +223,7 @@ export class Simulation {
       this.#hosts = this.#hosts.filter((each) => each !== host);
       return;
     }
-    // The members whom it asks may not know of it yet.
+    // The peers that it asks may not know of it yet.
     if ((!host.hasServed || host.damage === 'wiped') && /peerURLs|peer urls|local name/u.test(reason.message)) return;
     if (host.damage === undefined || !refusals[host.damage].test(`${reason.name}: ${reason.message}`))
       this.#oracle.fail(`${host.name} ends: ${reason.stack}`);
@@ -232,7 +232,7 @@ export class Simulation {
     this.#refused++;
   }
 
-  /** Somebody who runs knows that it is no member. */
+  /** Whether a running member knows that this one was removed. */
   #isRemoved(name: string): boolean {
     return this.#hosts.some(({ running }) => {
       const members = running?.member.status().members;
@@ -246,7 +246,7 @@ export class Simulation {
     host.start();
   }
 
-  /** Everything is whole again: the cluster must make progress, all members must become equal, all leases must end. */
+  /** After the faults are healed, the cluster must make progress, all members must converge, and all leases must expire. */
   async #recover(): Promise<void> {
     this.#faults.healAll();
     await this.#until('all members serve, and lost ones are replaced', () => this.#isInOrder());
@@ -261,7 +261,7 @@ export class Simulation {
     await this.#until('all leases end', () => this.#oracle.liveLeases.length === 0);
     await this.#until('all members are equal', () => {
       const applied = this.#hosts.map(({ running }) => running?.machine.appliedIndex);
-      // A change of the members whose answer nobody waited for may have been made only now.
+      // A membership change whose request was abandoned may have been applied only now.
       return this.#isInOrder() && new Set(applied).size === 1;
     });
     for (const { name, running } of this.#hosts)
@@ -272,14 +272,14 @@ export class Simulation {
     );
   }
 
-  /** Whether nothing is left to do for an operator, who begins what is. */
+  /** Whether no membership change is pending. Otherwise, starts the next one. */
   #isInOrder(): boolean {
     for (const host of this.#hosts) this.#restart(host);
     void this.#reconfigurations.change({ onlyNeeded: true });
     return this.#reconfigurations.isSettled && this.#hosts.every(({ running }) => running !== undefined);
   }
 
-  /** As an operator would: the history goes. */
+  /** Compacts the history, as an operator would. */
   async #makeRoom(): Promise<void> {
     const services = this.#hosts.find(({ running }) => running !== undefined)?.running?.services;
     await services?.kv.compact({ revision: this.#oracle.acknowledgedRevision }).catch(() => undefined);

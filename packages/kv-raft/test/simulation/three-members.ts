@@ -3,7 +3,7 @@ import { Host } from './host.ts';
 import { Oracle } from './oracle.ts';
 import type { MemberNetwork } from './simulated-transport.ts';
 
-/** Three members on simulated disks and a quick network, which have started and are left alone. */
+/** Three running members on simulated disks and a fast network, without injected faults. */
 export class ThreeMembers implements Disposable {
   readonly clock = new VirtualClock(undefined, { settleTurns: 1 });
   readonly hosts: readonly Host[];

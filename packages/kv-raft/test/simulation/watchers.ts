@@ -4,10 +4,10 @@ import type { SeededRandom, VirtualClock } from '@naru/testkit';
 import { jsonLines, WatchSession, type WatchOutput } from '../../src/server/watch-session.ts';
 import { inside, type ModelEvent, type ModelKv } from '../mvcc/model.ts';
 import type { Host, Running } from './host.ts';
-import { clientKv } from './model-words.ts';
+import { clientKv } from './model-results.ts';
 import type { Oracle } from './oracle.ts';
 
-/** A response's byte counts for this many in its socket: the simulation's sockets are small. */
+/** Each byte of a response counts as this many, so that small responses fill the simulated socket. */
 const SOCKET_SCALE = 1000;
 
 export interface WatcherOptions {
@@ -17,7 +17,7 @@ export interface WatcherOptions {
   readonly hosts: () => readonly Host[];
 }
 
-/** What a stream's responses wait in until the client reads them. */
+/** Buffers a stream's responses until the client reads them. */
 class Socket implements WatchOutput<string> {
   readonly unread: string[] = [];
   readonly writable = true;
@@ -33,8 +33,8 @@ class Socket implements WatchOutput<string> {
 }
 
 /**
- * A client that watches a range, goes to another member when its own ends, and demands what etcd promises: events are
- * ordered, unique and whole revisions, none is missing, and progress is true.
+ * A client that watches a range, fails over when its member stops, and checks etcd's guarantees: events are ordered, unique,
+ * complete and grouped in whole revisions, and progress notifications are correct.
  */
 export class Watcher {
   readonly #options: WatcherOptions;
@@ -43,13 +43,13 @@ export class Watcher {
   readonly #range: { readonly key: string; readonly end: string };
   readonly #prevKv: boolean;
   readonly #isSlow: boolean;
-  /** All events before it were seen; 0: begins with the next one. */
+  /** All events before this revision were seen. 0 starts at the next revision. */
   next = 0;
   #running: Running | undefined;
   #socket = new Socket();
   #session: WatchSession<string> | undefined;
   #responses = 0;
-  /** Reads as fast as it can, and stays where it is unless it must not. */
+  /** Reads as fast as it can, and changes members only when it must. */
   isCalm = false;
   readonly counts = { events: 0, reconnects: 0, compacted: 0 };
 
@@ -84,7 +84,7 @@ export class Watcher {
     }
   }
 
-  /** One look at the stream. */
+  /** Polls the stream once. */
   #live(random: SeededRandom): void {
     const host = this.#options.hosts().find(({ running }) => running !== undefined && running === this.#running);
     if (this.#session === undefined || host === undefined || (!this.isCalm && random.chance(0.01))) {
@@ -157,13 +157,13 @@ export class Watcher {
       this.counts.events += events.length;
       this.#oracle.note(`watched up to ${last}`);
     }
-    // The header's revision is a promise, too: nothing up to it is still to come.
+    // The header's revision also guarantees that all events up to it were delivered.
     const missing = this.#expected(last + 1, header.revision);
-    if (missing.length > 0) this.#fail(`is told of progress to ${header.revision} without ${inspect(missing)}`);
+    if (missing.length > 0) this.#fail(`was sent progress to ${header.revision} without ${inspect(missing)}`);
     this.next = Math.max(this.next, last + 1, header.revision + 1);
   }
 
-  /** What was before a compaction may or may not be told. */
+  /** Compares events. A previous value may be missing if it has been compacted. */
   #same(found: readonly Seen[], expected: readonly Seen[]): boolean {
     if (found.length !== expected.length) return false;
     return found.every((each, i) => {

@@ -13,13 +13,13 @@ interface Term {
 /** Entries that are remembered for the check that logs match. */
 const ENTRIES_KEPT = 20_000;
 
-/** Raft's own promises, seen in what members say to each other: whether it arrives or not. */
+/** Checks Raft's safety properties on every message that members send, even if it is lost. */
 export class WireOracle {
   readonly #oracle: Oracle;
   readonly #terms = new Map<number, Term>();
-  /** For whom each member voted, by term and member. */
+  /** Each member's vote, by term and member. */
   readonly #votes = new Map<string, bigint>();
-  /** By index and term: what the entry is, and the term before it. */
+  /** Each entry's content and previous term, by index and term. */
   readonly #entries = new Map<string, number>();
   readonly #before = new Map<string, number>();
 
@@ -54,7 +54,7 @@ export class WireOracle {
     }
   }
 
-  /** The member has lost its files. It cannot know its votes any more; what may come of that is still checked. */
+  /** Forgets the votes of a member that has lost its files. The consequences of a second vote are still checked. */
   forgetVotes(id: bigint): void {
     for (const key of this.#votes.keys()) if (key.endsWith(`/${id}`)) this.#votes.delete(key);
   }
@@ -92,7 +92,7 @@ export class WireOracle {
         term.firstIndex = Math.min(term.firstIndex ?? Number.POSITIVE_INFINITY, entry.index);
     }
     term.firstCommit ??= message.commit;
-    // Raft thesis, 3.6.2: a leader commits by counting only what is of its own term.
+    // Raft thesis, 3.6.2: a leader commits by counting replicas only for entries of its own term.
     if (message.commit > term.firstCommit && message.commit < (term.firstIndex ?? Number.POSITIVE_INFINITY))
       this.#oracle.fail(`the leader of term ${message.term} commits ${message.commit} of an earlier term by counting`);
     if (this.#entries.size > ENTRIES_KEPT) {
@@ -101,7 +101,7 @@ export class WireOracle {
     }
   }
 
-  /** Leader completeness (Raft thesis, 3.2): what was applied is in the log of every later leader. */
+  /** Leader completeness (Raft thesis, 3.2): every applied entry is in the log of every later leader. */
   #holds(message: MsgApp, index: number, term: number): void {
     const applied = this.#oracle.applied(index);
     if (applied === undefined || message.term <= applied.term) return;
@@ -110,7 +110,7 @@ export class WireOracle {
       this.#oracle.fail(`the leader of term ${message.term} has ${index} of term ${term}; applied was ${committed}`);
   }
 
-  /** Log matching (Raft thesis, 3.2): entries of one index and term are the same, and so is all before them. */
+  /** Log matching (Raft thesis, 3.2): entries with the same index and term are equal, and so are all earlier ones. */
   #matches(key: string, known: Map<string, number>, value: number): void {
     const other = known.get(key);
     if (other !== undefined && other !== value) this.#oracle.fail(`two logs differ at ${key} or before`);

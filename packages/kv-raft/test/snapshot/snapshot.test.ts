@@ -23,13 +23,13 @@ async function collect(pieces: AsyncIterable<Uint8Array>): Promise<Buffer> {
   return Buffer.concat(parts);
 }
 
-await t.test('the bytes of a snapshot', async (t) => {
+await t.test('snapshot encoding', async (t) => {
   const bytes = await collect(encodeSnapshot(header(7), chunks('a', 'x'.repeat(3 << 20), 'z')));
   async function* cut(size: number, of = bytes): AsyncGenerator<Uint8Array> {
     for (let at = 0; at < of.length; at += size) yield of.subarray(at, at + size);
   }
 
-  await t.test('come back however they are cut', async (t) => {
+  await t.test('a snapshot round-trips, however it is chunked', async (t) => {
     for (const size of [1000, 65_536, bytes.length]) {
       const decoded = await decodeSnapshot(cut(size));
       t.match(decoded.header, { index: 7, term: 2, confState: { voters: [1n, 2n], learners: [3n] } });
@@ -38,7 +38,7 @@ await t.test('the bytes of a snapshot', async (t) => {
     }
   });
 
-  await t.test('damaged or cut short anywhere are noticed, at the latest at their end', async (t) => {
+  await t.test('corruption or truncation at any offset is detected by the end of the stream', async (t) => {
     const small = await collect(encodeSnapshot(header(7), chunks('some', 'content')));
     const read = async (of: Buffer): Promise<void> => {
       const decoded = await decodeSnapshot(cut(10, of));
@@ -54,13 +54,13 @@ await t.test('the bytes of a snapshot', async (t) => {
   });
 });
 
-await t.test('snapshots in a folder', async (t) => {
+await t.test('the snapshot directory', async (t) => {
   const directory = await mkdtemp(join(tmpdir(), 'kv-raft-snapshot-'));
   t.teardown(() => rm(directory, { recursive: true }));
   const store = new SnapshotStore({ disk: nodeDisk, directory });
   await store.start();
 
-  await t.test('a snapshot that fails on the way leaves nothing', async (t) => {
+  await t.test('a failed save leaves no file', async (t) => {
     async function* broken(): AsyncGenerator<Uint8Array> {
       yield Buffer.from('a part');
       throw new Error('the source broke');
@@ -69,7 +69,7 @@ await t.test('snapshots in a folder', async (t) => {
     t.strictSame(await readdir(directory), []);
   });
 
-  await t.test('a snapshot whose file cannot be created ends its stream: what that pins is let go', async (t) => {
+  await t.test('a save that cannot create its file closes the source stream', async (t) => {
     let ended = false;
     const stream = chunks('x');
     const giveUp = stream.return.bind(stream);
@@ -83,7 +83,7 @@ await t.test('snapshots in a folder', async (t) => {
     t.ok(ended);
   });
 
-  await t.test('the newest of those that the log knows are kept', async (t) => {
+  await t.test('pruning keeps the newest snapshots that the WAL records', async (t) => {
     for (const index of [10, 20, 30, 40, 50]) await store.save(header(index), chunks(`state at ${index}`));
     t.strictSame(
       (await store.list()).map(({ index }) => index),
@@ -99,7 +99,7 @@ await t.test('snapshots in a folder', async (t) => {
     t.equal((await collect((await store.open({ index: 40, term: 2 })).chunks)).toString(), 'state at 40');
   });
 
-  await t.test('a damaged file is noticed; what a crash left half-written is removed at the start', async (t) => {
+  await t.test('a damaged file is detected, and partial files of a crash are removed at startup', async (t) => {
     const name = (await readdir(directory)).sort().at(-1) ?? '';
     const path = join(directory, name);
     const bytes = await readFile(path);

@@ -124,7 +124,7 @@ await t.test('no acknowledged write is lost and no event missed when leaders are
   t.same(
     all.kvs.filter((kv) => kv.version !== 1),
     [],
-    'none was done twice',
+    'no write was applied twice',
   );
   const known = new Set(wanted);
   t.same(

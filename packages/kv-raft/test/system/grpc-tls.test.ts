@@ -9,8 +9,8 @@ import { TestAuthority } from '@naru/testkit';
 import { startTestServer } from '../server/test-server.ts';
 
 await t.test('a TLS port selects gRPC or the gateway by ALPN, and requires a client certificate', async (t) => {
-  const folder = t.testdir();
-  const file = (name: string): string => join(folder, name);
+  const dir = t.testdir();
+  const file = (name: string): string => join(dir, name);
   const authority = await TestAuthority.create('ca');
   const tls = {
     ca: authority.cert,

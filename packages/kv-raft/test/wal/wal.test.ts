@@ -25,13 +25,13 @@ async function reopen(options: WalOptions): Promise<NonNullable<Awaited<ReturnTy
   return opened;
 }
 
-await t.test('CRC-32C of the check string and of parts', async (t) => {
+await t.test('CRC-32C gives the standard check value, also incrementally', async (t) => {
   t.equal(crc32c(Buffer.from('123456789')), 0xe3069283);
   t.equal(crc32c(Buffer.from('6789'), crc32c(Buffer.from('12345'))), 0xe3069283);
   t.equal(crc32c(Buffer.alloc(0)), 0);
 });
 
-await t.test('on real files', async (t) => {
+await t.test('the WAL on real files', async (t) => {
   const scratch = await mkdtemp(join(tmpdir(), 'kv-raft-wal-'));
   t.teardown(() => rm(scratch, { recursive: true }));
   let count = 0;
@@ -43,9 +43,9 @@ await t.test('on real files', async (t) => {
   const lastSegment = async ({ directory }: WalOptions): Promise<string> =>
     join(directory, (await readdir(directory)).sort().at(-1) ?? '');
 
-  await t.test('what was appended is there after opening again, in order', async (t) => {
+  await t.test('appended entries are replayed in order after reopening', async (t) => {
     const at = options();
-    t.equal(await Wal.open(at), undefined, 'there is none yet');
+    t.equal(await Wal.open(at), undefined, 'no WAL exists yet');
     const wal = await Wal.create(at, metadata);
     await wal.append({ entries: entries(1, 3), hardState: { term: 1, vote: 7n, commit: 2 } });
     await wal.append({ entries: [{ ...entry(4), type: 'conf-change' }] });
@@ -65,14 +65,14 @@ await t.test('on real files', async (t) => {
     await last.wal.close();
   });
 
-  await t.test('an empty segment is no log', async (t) => {
+  await t.test('an empty segment is reported as corruption', async (t) => {
     const at = options();
     await (await Wal.create(at, metadata)).close();
     await truncate(await lastSegment(at), 0);
     await t.rejects(Wal.open(at), { name: 'WalCorruptError', offset: 0 });
   });
 
-  await t.test('entries written again replace those after them', async (t) => {
+  await t.test('overwriting an entry truncates the entries after it', async (t) => {
     const at = options();
     const wal = await Wal.create(at, metadata);
     await wal.append({ entries: entries(1, 5, 1) });
@@ -91,7 +91,7 @@ await t.test('on real files', async (t) => {
     await again.close();
   });
 
-  await t.test('entries that a snapshot has are not kept, whatever was written when', async (t) => {
+  await t.test('replay omits the entries that a snapshot covers, including overwritten ones', async (t) => {
     const at = options();
     const wal = await Wal.create(at, metadata);
     await wal.append({ entries: entries(1, 9, 1) });
@@ -115,41 +115,41 @@ await t.test('on real files', async (t) => {
     }
   });
 
-  await t.test('a torn tail of any length is cut off, and the log goes on behind what is whole', async (t) => {
-    const at = options();
-    const wal = await Wal.create(at, metadata);
-    await wal.append({ entries: entries(1, 2) });
-    const path = await lastSegment(at);
-    const whole = (await stat(path)).size;
-    await wal.append({ entries: entries(3, 40) });
-    await wal.close();
-    const full = await readFile(path);
-    for (let size = whole; size < full.length; size += 97) {
-      await writeFile(path, full.subarray(0, size));
-      const { wal: again, replay } = await reopen(at);
-      t.equal(replay.entries.length, 2);
-      t.equal(replay.tornBytes, size - whole);
-      await again.append({ entries: entries(3, 3, 2) });
-      await again.close();
-      const last = await reopen(at);
-      t.strictSame([last.replay.entries.length, last.replay.tornBytes], [3, 0]);
-      await last.wal.close();
-    }
-  });
-
   await t.test(
-    'zeros behind the log, as a crash leaves them where only the length was written, are cut off',
+    'a torn tail of any length is truncated, and appends continue after the last whole record',
     async (t) => {
       const at = options();
       const wal = await Wal.create(at, metadata);
       await wal.append({ entries: entries(1, 2) });
+      const path = await lastSegment(at);
+      const whole = (await stat(path)).size;
+      await wal.append({ entries: entries(3, 40) });
       await wal.close();
-      await appendFile(await lastSegment(at), Buffer.alloc(5000));
-      const { wal: again, replay } = await reopen(at);
-      t.strictSame([replay.entries.length, replay.tornBytes], [2, 5000]);
-      await again.close();
+      const full = await readFile(path);
+      for (let size = whole; size < full.length; size += 97) {
+        await writeFile(path, full.subarray(0, size));
+        const { wal: again, replay } = await reopen(at);
+        t.equal(replay.entries.length, 2);
+        t.equal(replay.tornBytes, size - whole);
+        await again.append({ entries: entries(3, 3, 2) });
+        await again.close();
+        const last = await reopen(at);
+        t.strictSame([last.replay.entries.length, last.replay.tornBytes], [3, 0]);
+        await last.wal.close();
+      }
     },
   );
+
+  await t.test('trailing zeros from a crash are truncated', async (t) => {
+    const at = options();
+    const wal = await Wal.create(at, metadata);
+    await wal.append({ entries: entries(1, 2) });
+    await wal.close();
+    await appendFile(await lastSegment(at), Buffer.alloc(5000));
+    const { wal: again, replay } = await reopen(at);
+    t.strictSame([replay.entries.length, replay.tornBytes], [2, 5000]);
+    await again.close();
+  });
 
   await t.test('a damaged byte anywhere before the last record stops the member, with file and offset', async (t) => {
     const at = options();
@@ -170,11 +170,11 @@ await t.test('on real files', async (t) => {
       const error: unknown = await Wal.open(at).catch((reason: unknown) => reason);
       t.ok(error instanceof WalCorruptError, `byte ${offset}`);
       t.match(error, { path, offset: record, message: new RegExp(`${path}.* offset ${record}`, 'u') });
-      t.equal((await stat(path)).size, full.length, 'nothing was cut');
+      t.equal((await stat(path)).size, full.length, 'the file is not truncated');
     }
   });
 
-  await t.test('segments are cut, released up to a snapshot, and a missing one is noticed', async (t) => {
+  await t.test('segments are rotated and released up to a snapshot, and a missing one is detected', async (t) => {
     const at = options({ segmentBytes: 500 });
     const wal = await Wal.create(at, metadata);
     for (let i = 1; i <= 40; i++)
@@ -214,7 +214,7 @@ await t.test('on real files', async (t) => {
     await again.close();
   });
 
-  await t.test('a snapshot of the leader takes the place of the log', async (t) => {
+  await t.test('a snapshot from the leader replaces the log', async (t) => {
     const at = options();
     const wal = await Wal.create(at, metadata);
     await wal.append({ entries: entries(1, 5) });
@@ -229,7 +229,7 @@ await t.test('on real files', async (t) => {
     await again.close();
   });
 
-  await t.test('a folder is locked for one, and free again when that one is done', async (t) => {
+  await t.test('a directory lock is exclusive until it is released', async (t) => {
     const path = options().directory;
     await nodeDisk.makeDirectory(path);
     const lock = await nodeDisk.lock(path);
@@ -239,7 +239,7 @@ await t.test('on real files', async (t) => {
   });
 });
 
-/** Runs what needs the virtual clock to go on. */
+/** Advances the virtual clock until `work` settles. */
 async function run<T>(clock: VirtualClock, work: Promise<T>): Promise<T> {
   const progress = { settled: false };
   const done = work.finally(() => {
@@ -250,7 +250,7 @@ async function run<T>(clock: VirtualClock, work: Promise<T>): Promise<T> {
   return await done;
 }
 
-await t.test('on a simulated disk', async (t) => {
+await t.test('the WAL on a simulated disk', async (t) => {
   const setUp = (seed: number, syncMs: readonly [number, number] = [0, 0]) => {
     const clock = new VirtualClock(undefined, { settleTurns: 3 });
     const random = new SeededRandom(seed);
@@ -259,17 +259,17 @@ await t.test('on a simulated disk', async (t) => {
     return { clock, random, disk, options };
   };
 
-  await t.test('everything that waits shares one sync', async (t) => {
+  await t.test('queued appends share one sync (group commit)', async (t) => {
     const { clock, disk, options } = setUp(1, [5, 5]);
     const wal = await run(clock, Wal.create(options, metadata));
     const before = disk.counts.syncs;
     const first = wal.append({ entries: [entry(1)] });
     const others = entries(2, 20).map((each) => wal.append({ entries: [each] }));
     await run(clock, Promise.all([first, ...others]));
-    t.equal(disk.counts.syncs - before, 2, 'the first alone, the nineteen behind it together');
+    t.equal(disk.counts.syncs - before, 2, 'one sync for the first append, and one for the other nineteen');
   });
 
-  await t.test('what was acknowledged survives a crash at any moment', async (t) => {
+  await t.test('acknowledged entries survive a crash at any moment', async (t) => {
     for (let seed = 1; seed <= 150; seed++) {
       const { clock, random, disk, options } = setUp(seed, [0, 3]);
       const wal = await run(clock, Wal.create(options, metadata));
@@ -291,7 +291,7 @@ await t.test('on a simulated disk', async (t) => {
   });
 
   for (const fault of ['write', 'sync', 'full'] as const)
-    await t.test(`after a failed ${fault} nothing is acknowledged any more`, async (t) => {
+    await t.test(`after a "${fault}" disk fault, no later append is acknowledged`, async (t) => {
       const { clock, disk, options } = setUp(3);
       const wal = await run(clock, Wal.create(options, metadata));
       await run(clock, wal.append({ entries: [entry(1)] }));
@@ -309,7 +309,7 @@ await t.test('on a simulated disk', async (t) => {
       t.ok(replay.entries.length >= 1 && replay.entries.length <= 2);
     });
 
-  await t.test('what a failed sync left in the cache is on disk before anything is built on it', async (t) => {
+  await t.test('entries that a failed sync left in the page cache are synced before later appends', async (t) => {
     const { clock, disk, options } = setUp(5);
     const wal = await run(clock, Wal.create(options, metadata));
     await run(clock, wal.append({ entries: [entry(1)] }));
@@ -318,7 +318,7 @@ await t.test('on a simulated disk', async (t) => {
     disk.fault = undefined;
     disk.kill();
     const again = await run(clock, reopen(options));
-    t.equal(again.replay.entries.length, 2, 'the cache has it');
+    t.equal(again.replay.entries.length, 2, 'the entry is replayed from the page cache');
     await run(clock, again.wal.append({ entries: [entry(3)] }));
     disk.crash();
     const { replay } = await run(clock, reopen(options));
@@ -328,7 +328,7 @@ await t.test('on a simulated disk', async (t) => {
     );
   });
 
-  await t.test('a bit that rots before the last record is found', async (t) => {
+  await t.test('bit rot before the last record is detected', async (t) => {
     const { clock, disk, options } = setUp(4);
     const wal = await run(clock, Wal.create(options, metadata));
     for (let i = 1; i <= 3; i++) await run(clock, wal.append({ entries: [entry(i)] }));

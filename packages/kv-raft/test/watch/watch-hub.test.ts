@@ -37,7 +37,7 @@ interface Told {
   canceled: boolean;
 }
 
-/** A client: notes what it is told and checks that nothing is told twice, out of order or in parts. */
+/** A client that records its events, and checks that none is duplicated, out of order or part of a split revision. */
 class Client implements WatchSink {
   writable = true;
   readonly watches = new Map<number, Told>();
@@ -265,7 +265,7 @@ const action = fc.oneof(
 );
 type Action = typeof action extends fc.Arbitrary<infer A> ? A : never;
 
-await t.test('every watcher is told all it wants, in order, once, revisions whole, however it lags', async (t) => {
+await t.test('every watcher receives its events once, in order and in whole revisions, however it lags', async (t) => {
   fc.assert(
     fc.property(fc.array(action, { maxLength: 60 }), (actions) => {
       const world = new World();
@@ -302,7 +302,7 @@ function put(world: World, key: string, value = 'x'): void {
   world.write([{ type: 'txn', compare: [], success: [operation], failure: [] }]);
 }
 
-await t.test('a slow client is caught up in bounded steps and holds up no one', async (t) => {
+await t.test('a slow watcher catches up in bounded steps, and does not delay others', async (t) => {
   const world = new World();
   const slow = world.open();
   const fast = world.open();
@@ -319,14 +319,14 @@ await t.test('a slow client is caught up in bounded steps and holds up no one', 
   const afterOne = slow.watches.get(0)?.events.length ?? 0;
   t.ok(afterOne > 0 && afterOne < 10_000, `${afterOne} after one step`);
   world.hub.requestProgress(slow.stream as WatchStreamState);
-  t.equal(slow.progressAnswers, 0, 'progress is not told before the events');
+  t.equal(slow.progressAnswers, 0, 'no progress notification precedes the events');
   world.settle();
   t.equal(slow.progressAnswers, 1);
   t.equal(slow.watches.get(0)?.events.length, 10_000);
   t.equal(world.hub.laggingCount, 0);
 });
 
-await t.test('a client so slow that its place is compacted is told the compact revision', async (t) => {
+await t.test('a watcher that falls behind a compaction is canceled with the compact revision', async (t) => {
   const world = new World();
   const slow = world.open();
   world.create(slow, everythingFrom(0));
@@ -339,7 +339,7 @@ await t.test('a client so slow that its place is compacted is told the compact r
   t.equal(slow.watches.get(0)?.events.length, 1);
 });
 
-await t.test('a snapshot whose history begins where a quiet watcher is does not cancel it', async (t) => {
+await t.test("restoring a snapshot that is compacted at an idle watcher's revision does not cancel it", async (t) => {
   const world = new World();
   const quiet = world.open();
   world.create(quiet, { ...everythingFrom(0), range: { key: 'quiet', end: '' } });
@@ -371,7 +371,7 @@ await t.test('previous values come with events, unless they are compacted', asyn
   t.same(previous(1), [undefined, '3'], 'from revision 4 on, the compacted one');
 });
 
-await t.test('progress notifications go to quiet watchers that asked for them only', async (t) => {
+await t.test('progress notifications go only to idle watchers that requested them', async (t) => {
   const world = new World();
   const told: number[] = [];
   const sink: WatchSink = {
@@ -391,7 +391,7 @@ await t.test('progress notifications go to quiet watchers that asked for them on
   t.same(told, [7, 5, 7]);
 });
 
-await t.test('events are made once for all watchers of a range', async (t) => {
+await t.test('events are built once for all watchers of a range', async (t) => {
   const world = new World();
   const batches = new Set<EventBatch>();
   for (let i = 0; i < 1000; i++) {
@@ -408,7 +408,7 @@ await t.test('events are made once for all watchers of a range', async (t) => {
   t.equal(batches.size, 1);
 });
 
-await t.test('the range index finds what a linear search finds', async (t) => {
+await t.test('the range index agrees with a linear search', async (t) => {
   const text = fc.string({ unit: fc.constantFrom('a', 'b', 'c'), maxLength: 3 });
   const anyRange: fc.Arbitrary<KeyRange> = fc.record({ key: text, end: fc.oneof(text, fc.constant('\0')) });
   fc.assert(

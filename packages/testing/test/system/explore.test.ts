@@ -158,7 +158,7 @@ await t.test('a lagging watch catches up even if the operator and the garbage co
   t.ok(creations < 150, `${creations} creations`);
 });
 
-await t.test('an invariant finds what `ignore` hides', async (t) => {
+await t.test('an invariant catches a leak that `ignore` hides', async (t) => {
   const options = { replay: { type: 'lose-response', target: 'Secret' }, ignore: ['Secret'] } as const;
   t.equal((await explore(leaky, options)).ok, true);
   const invariant = async (): Promise<void> => assert.equal((await cluster.list('Secret')).length, 1, 'one Secret');
@@ -204,7 +204,7 @@ await t.test('a scenario that hangs is a failure, and ends the exploration', asy
   t.ok(notReached.length >= 9);
 });
 
-await t.test('a start that is cut off is not waited for, and a failing stop() fails only its trial', async (t) => {
+await t.test('an interrupted start is not awaited, and a failing stop() fails only its trial', async (t) => {
   const operator: ExploreOptions['operator'] = async ({ kubeconfigPath }) => {
     await using client = new RestClient(await loadKubeconfig(kubeconfigPath));
     const error = await client.create(configMaps, db, inDefault).then(
@@ -221,12 +221,12 @@ await t.test('a start that is cut off is not waited for, and a failing stop() fa
   });
 });
 
-await t.test('the budget ends the exploration, and the report lists what is left', async (t) => {
+await t.test('the budget ends the exploration, and the report lists the remaining faults', async (t) => {
   const report = await explore(correct, { budget: { trials: 2 }, faults: ['refuse'] });
   t.match(report, {
     ok: true,
     trials: 2,
-    summary: '0 of 2 trials failed.\nNot reached:\n  2 refuse, beyond the budget',
+    summary: '0 of 2 trials failed.\nNot reached:\n  2 refuse, beyond the budget\nIgnored, since they differ without faults too:\n  Secret/db:data.key',
   });
   t.strictSame(
     report.notReached.map(({ reason }) => reason),
@@ -236,7 +236,7 @@ await t.test('the budget ends the exploration, and the report lists what is left
   t.match(missed, { ok: false, trials: 0, notReached: [{ reason: 'not triggered' }] });
 });
 
-await t.test('it refuses what it cannot judge', async (t) => {
+await t.test('explore refuses invalid options, and scenarios that fail or vary without faults', async (t) => {
   const invariant = (): never => assert.fail('wrong');
   await t.rejects(explore(correct, { invariant }), { message: 'without any fault, the invariant threw: wrong' });
   await t.rejects(explore(correct, { faults: ['stale-list'] }), {

@@ -13,7 +13,7 @@ import { byKey, testSimulatedHistories, whole } from './simulated-histories.ts';
 
 await testSimulatedHistories(t, { correctSeeds: 4, faultySeeds: 3 });
 
-await t.test('a lease that expires before its time is found', async (t) => {
+await t.test('a lease that expires early is detected', async (t) => {
   const store = new Store();
   let time = 0;
   const done = (input: KvInput): KvOperation => {
@@ -44,7 +44,7 @@ await t.test('a lease that expires before its time is found', async (t) => {
   }
 });
 
-await t.test('a register and its classic histories', async (t) => {
+await t.test('the checker judges the classic histories of a register', async (t) => {
   type Input = { readonly write: number } | 'read';
   const register: Model<number, Input, number> = {
     initial: 0,
@@ -70,14 +70,22 @@ await t.test('a register and its classic histories', async (t) => {
   });
   t.equal(verdict(), 'linearizable');
   t.equal(verdict(write(1, 0, 10), read(0, 1, 2), read(1, 3, 4)), 'linearizable');
-  t.equal(verdict(write(1, 0, 10), read(1, 1, 2), read(0, 3, 4)), 'violation', 'new, then old');
+  t.equal(verdict(write(1, 0, 10), read(1, 1, 2), read(0, 3, 4)), 'violation', 'a stale read after a newer one');
   t.equal(verdict(write(1, 0, 1), read(0, 2, 3)), 'violation');
   t.equal(verdict(write(1, 0, 1), read(0, 1, 3)), 'linearizable', 'equal times are concurrent');
-  t.equal(verdict(write(1, 0, Infinity), read(0, 2, 3), read(1, 4, 5)), 'linearizable', 'it may be done late');
-  t.equal(verdict(write(1, 0, Infinity), read(0, 2, 3)), 'linearizable', 'or never');
-  t.equal(verdict(write(1, 4, Infinity), read(1, 2, 3)), 'violation', 'but not before it was asked for');
-  t.equal(verdict(write(1, 0, Infinity), read(1, 2, 3), read(0, 4, 5)), 'violation', 'nor undone');
-  t.equal(verdict(write(1, 0, Infinity), write(2, 1, 2), read(1, 3, 4), read(2, 5, 6)), 'violation', 'nor twice');
+  t.equal(
+    verdict(write(1, 0, Infinity), read(0, 2, 3), read(1, 4, 5)),
+    'linearizable',
+    'an unanswered write may take effect late',
+  );
+  t.equal(verdict(write(1, 0, Infinity), read(0, 2, 3)), 'linearizable', 'an unanswered write may never take effect');
+  t.equal(verdict(write(1, 4, Infinity), read(1, 2, 3)), 'violation', 'a write cannot take effect before its call');
+  t.equal(verdict(write(1, 0, Infinity), read(1, 2, 3), read(0, 4, 5)), 'violation', 'a write cannot be undone');
+  t.equal(
+    verdict(write(1, 0, Infinity), write(2, 1, 2), read(1, 3, 4), read(2, 5, 6)),
+    'violation',
+    'a write cannot take effect twice',
+  );
   t.equal(verdict(write(1, 0, 10), write(2, 0, 10), read(1, 11, 12), read(2, 13, 14)), 'violation');
 });
 

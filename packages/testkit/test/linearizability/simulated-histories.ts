@@ -66,13 +66,13 @@ const violations: Readonly<Record<string, (n: number) => Sabotage>> = {
       if (old === undefined || now === undefined || old.modRevision === now.modRevision) return undefined;
       return { revision: store.revision, succeeded: true, results: [{ type: 'range', kvs: [old], count: 1 }] };
     }),
-  'a write that is answered and not done': (n) =>
+  'a lost acknowledged write': (n) =>
     only(n, (store, input) =>
       single(input, 'put') === undefined
         ? undefined
         : { revision: store.revision + 1, succeeded: true, results: [{ type: 'put' }] },
     ),
-  'a write that is done twice': (n) =>
+  'a write that is applied twice': (n) =>
     only(n, (store, input) => {
       if (single(input, 'put') === undefined) return undefined;
       store.apply(input);
@@ -128,7 +128,7 @@ export async function testSimulatedHistories(
       t.equal(whole(history).verdict, 'linearizable', `as a whole, seed ${seed}`);
       const { problems, resolved } = checkRevisionOrder(history, store.log);
       t.same(problems, [], `by revision, seed ${seed}`);
-      t.equal(whole(resolved).verdict, 'linearizable', `with the fates from the log, seed ${seed}`);
+      t.equal(whole(resolved).verdict, 'linearizable', `with the outcomes from the log, seed ${seed}`);
       t.equal(byKey(resolved).verdict, 'linearizable');
     }
   });
@@ -159,17 +159,17 @@ export async function testSimulatedHistories(
         if (results.whole.verdict === 'violation') {
           found.whole++;
           const prefix = results.whole.counterexample?.operations ?? [];
-          t.ok(prefix.length < history.length, 'the counterexample is a part');
-          t.equal(whole(prefix, history).verdict, 'violation', 'that fails by itself');
+          t.ok(prefix.length < history.length, 'the counterexample is shorter than the history');
+          t.equal(whole(prefix, history).verdict, 'violation', 'the counterexample is itself a violation');
         }
         if (checkRevisionOrder(history, store.log).problems.length > 0) found.byRevision++;
       }
       t.comment(JSON.stringify(found));
       t.ok(seeds > (faultySeeds * 2) / 3, `${seeds} histories`);
       t.equal(found.byRevision, seeds, 'by revision');
-      if (name === 'half a txn') t.ok(found.whole > seeds / 2, 'where it was read');
+      if (name === 'half a txn') t.ok(found.whole > seeds / 2, 'detected if a client read the partial txn');
       else t.equal(found.whole, seeds, 'by the whole history with revisions');
-      // Nobody may have read the key before it was written again: then only revisions can tell.
+      // If no client read the key before it was overwritten, only revisions reveal the fault.
       t.ok(found.byKey > seeds / 3, `by key without revisions: ${found.byKey} of ${seeds}`);
       t.ok(found.undecided < seeds / 6, `${found.undecided} undecided`);
     });

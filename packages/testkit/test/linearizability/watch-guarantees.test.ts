@@ -69,7 +69,7 @@ function tell(request: Partial<WatchRequestRecord>, seed: number, log: RevisionL
   return watches;
 }
 
-await t.test('watches that keep all guarantees', async (t) => {
+await t.test('correct watches violate no guarantee', async (t) => {
   for (let seed = 1; seed <= 20; seed++)
     for (const request of [
       {},
@@ -87,7 +87,7 @@ await t.test('watches that keep all guarantees', async (t) => {
       );
 });
 
-/** Spoils what a right watcher was told; `n` is the number of a response with more than one event. */
+/** Corrupts a correct watcher's responses. `n` is the index of a response with more than one event. */
 const spoils: Readonly<
   Record<string, readonly [guarantee: RegExp, spoil: (watches: WatchRecord[], n: number) => WatchRecord[]]>
 > = {
@@ -106,12 +106,12 @@ const spoils: Readonly<
         .map((each) => (each === last ? { ...each, responses: each.responses.slice(0, at) } : each));
     },
   ],
-  'an event comes twice': [
+  'an event is duplicated': [
     /unique/u,
     (watches, n) => edit(watches, n, (each) => [{ ...each, events: [...each.events, ...each.events.slice(-1)] }]),
   ],
   'a response comes twice': [/unique/u, (watches, n) => edit(watches, n, (each) => [each, each])],
-  'events come in another order': [
+  'events are reordered': [
     /ordered/u,
     (watches, n) => edit(watches, n, (each) => [{ ...each, events: each.events.toReversed() }]),
   ],
@@ -123,18 +123,18 @@ const spoils: Readonly<
         { ...each, events: each.events.slice(1) },
       ]),
   ],
-  'progress comes too soon': [
+  'progress is reported too early': [
     /bookmarkable/u,
     (watches, n) => edit(watches, n, (each) => [{ ...each, kind: 'progress', events: [] }, each]),
   ],
-  'a watch goes on too late': [
+  'a watch resumes at too late a revision': [
     /resumable/u,
     (watches) =>
       watches.map((each, i) =>
         i === 0 ? each : { ...each, request: { ...each.request, startRevision: each.request.startRevision + 5 } },
       ),
   ],
-  'a value is another': [
+  'a value is wrong': [
     /is missing|unexpected event/u,
     (watches, n) =>
       edit(watches, n, (each) => [
@@ -144,7 +144,7 @@ const spoils: Readonly<
         },
       ]),
   ],
-  'a previous value is an older one': [
+  'a previous value is stale': [
     /previous value/u,
     (watches) =>
       edit(watches, undefined, (each) => [
@@ -156,7 +156,7 @@ const spoils: Readonly<
         },
       ]),
   ],
-  'the filter is forgotten': [
+  'the filter is ignored': [
     /unexpected event/u,
     (watches) => watches.map((each) => ({ ...each, request: { ...each.request, noPut: true } })),
   ],
@@ -178,7 +178,7 @@ function edit(
 }
 
 for (const [name, [guarantee, spoil]] of Object.entries(spoils))
-  await t.test(`${name}: found`, async (t) => {
+  await t.test(`a violation is detected: ${name}`, async (t) => {
     let found = 0;
     for (let seed = 1; seed <= 10; seed++) {
       // Both keys of one txn, so that revisions of two events are there.
@@ -194,7 +194,7 @@ for (const [name, [guarantee, spoil]] of Object.entries(spoils))
     t.ok(found > 0, `${found} histories`);
   });
 
-await t.test('the log is put together from what several were told', async (t) => {
+await t.test('the revision log is merged from several watchers, and gaps and conflicts are reported', async (t) => {
   const tellings = [...log.entries()];
   const { lastRevision } = log;
   const good = mergeRevisionLog([...tellings, ...tellings.slice(5, 20)], { lastRevision });

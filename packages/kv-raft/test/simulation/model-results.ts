@@ -3,7 +3,7 @@ import type { Version } from '../../src/mvcc/version.ts';
 import type { CommandResult } from '../../src/state-machine/state-machine.ts';
 import type { ModelKv } from '../mvcc/model.ts';
 
-/** What a state machine answered, in the model's words; undefined for what the model does not know. */
+/** Converts a state machine's result to the model's format. Undefined for results that the model does not cover. */
 export function resultInModelWords(result: CommandResult): unknown {
   switch (result.type) {
     case 'error':
@@ -34,7 +34,7 @@ function optional(version: Version | undefined): ModelKv | undefined {
   return version === undefined ? undefined : modelKv(version);
 }
 
-/** A key as a client got it. */
+/** Converts a key of a client's response to the model's format. */
 export function clientKv(kv: KeyValue): ModelKv {
   return {
     key: kv.key.toString('latin1'),
@@ -46,7 +46,7 @@ export function clientKv(kv: KeyValue): ModelKv {
   };
 }
 
-/** What a client got of one operation of a txn. */
+/** Converts the response to one operation of a txn to the model's format. */
 export function responseInModelWords(response: ResponseOp): unknown {
   if ('responsePut' in response) {
     const { header, prevKv } = response.responsePut;
