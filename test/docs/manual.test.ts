@@ -20,7 +20,8 @@ await t.test('the index links to every page', async (t) => {
 await t.test('both READMEs have the same sections, links, code and output', async (t) => {
   const outlineOf = (readme: string): unknown => ({
     sections: read(readme).match(/^#+ /gmu),
-    links: linksOf(readme).filter((each) => !each.startsWith('README')),
+    // Links to a README's own headings are translated with them.
+    links: linksOf(readme).filter((each) => !/^(?:README|#)/u.test(each)),
     blocks: read(readme)
       .match(/^```\w+\n.*?^```/gmsu)
       ?.map((block) => block.replaceAll(/ +# .*/gu, '')),
@@ -28,7 +29,17 @@ await t.test('both READMEs have the same sections, links, code and output', asyn
   t.strictSame(outlineOf('README.ko.md'), outlineOf('README.md'));
 });
 
-await t.test('a standard term is in a heading of the page on its topic', async (t) => {
+await t.test('no JavaScript example has a `using` declaration, which Node 22 cannot parse', async (t) => {
+  const files = ['README.md', ...pages.map((page) => `docs/${page}`)];
+  const examples = files.flatMap((file) => read(file).match(/^```js\n.*?^```/gmsu) ?? []);
+  t.ok(examples.length > 0);
+  t.strictSame(
+    examples.filter((code) => /\busing \w+ =/u.test(code)),
+    [],
+  );
+});
+
+await t.test('terms that readers search for are in a heading of the page on their topic', async (t) => {
   for (const [term, page] of [
     ['CA', 'guides/security'],
     ['quorum', 'reference/store'],

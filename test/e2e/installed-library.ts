@@ -4,7 +4,7 @@ import { delimiter, join } from 'node:path';
 import { containing, type Test } from '@naru/testkit/tap';
 import { runProgram, type Result } from '@naru/testkit';
 import { testInstalledExplore } from './installed-explore.ts';
-import { codeOf } from './manual.ts';
+import { codeOf, textOf } from './manual.ts';
 import { pretendPlatform } from './other-platform.ts';
 
 const NOBODY = 65_534;
@@ -22,6 +22,7 @@ exec "$@"`;
 const JEST_VERSIONS = ['29.7.0', '30.5.2'];
 /** The oldest Node that the package supports. */
 const OLD_NODE = { name: `node-linux-${process.arch}`, version: '22.19.0' };
+const OLD_NODE_BIN = join('old-node', 'node_modules', OLD_NODE.name, 'bin');
 const TYPES_CHECKER = '@arethetypeswrong/cli@0.18.5';
 
 /** A user with a new home, a temporary directory and a project. */
@@ -60,11 +61,15 @@ class UserProject {
   }
 }
 
-/** Writes the README's example as a test for each runner, and a project for each version of Jest. */
+/** Writes the README's example as a script and as a test for each runner, and a project for each version of Jest. */
 async function writeRunnerFiles(project: string): Promise<void> {
-  const [load, ...lines] = (await codeOf('README.md', 'js')).split('\n');
-  const example = `'the example', async () => {${lines.join('\n')}}`;
+  const script = await codeOf('README.md', 'js');
+  const [load, ...lines] = script.split('\n');
+  // The manual avoids `await using`, which Node 22 cannot parse. The tests use it, so that every runner disposes of a cluster.
+  const body = lines.filter((line) => !/cluster\.stop|console\.log/u.test(line)).join('\n');
+  const example = `'the example', async () => {${body.replace('const cluster', 'await using cluster')}}`;
   const files = {
+    'cron.mjs': script,
     'readme.node.mjs': `${load} import { test } from 'node:test'; test(${example});`,
     'readme.vitest.test.ts': `${load} import { test } from 'vitest'; test(${example}, ${TIMEOUT_MS});`,
     'jest/readme.test.js': `const { startCluster } = require('naru'); test(${example}, ${TIMEOUT_MS});`,
@@ -73,7 +78,6 @@ async function writeRunnerFiles(project: string): Promise<void> {
   for (const jest of JEST_VERSIONS) {
     const directory = join(project, `jest-${jest}`);
     await cp(join(project, 'jest'), directory, { recursive: true });
-    await cp(join(project, 'manifests'), join(directory, 'manifests'), { recursive: true });
     await writeFile(join(directory, 'package.json'), JSON.stringify({ devDependencies: { jest } }));
   }
 }
@@ -81,16 +85,18 @@ async function writeRunnerFiles(project: string): Promise<void> {
 /** The examples of `explore` and `runOperator`, each as a test. They explore two trials, since each starts a process. */
 async function exploreExamples(): Promise<string> {
   const guide = 'docs/guides/explore.md';
-  const start = 'await using cluster = await startCluster();';
-  const examples = [
-    start + (await codeOf('README.md', 'js', 1)),
-    await codeOf(guide, 'js'),
-    `${start} await cluster.apply('crds/'); const operator = { command: ['node', 'src/main.ts'] }; ${await codeOf(guide, 'js', 1)}`,
-  ].map((code) => code.replace('explore({', '$& budget: { trials: 2 },'));
+  const inTest = (code: string): string => `test('example', async (t) => {
+    const cluster = await startCluster();
+    t.after(() => cluster.stop());
+    ${code}});`;
   return [
-    "import assert from 'node:assert/strict'; import { test } from 'node:test'; import { startCluster } from 'naru';",
-    ...examples.map((code, index) => `test('example ${index}', async () => {${code}});`),
-  ].join('\n');
+    // The guide's first example is a whole file, whose imports the others use.
+    await codeOf(guide, 'js'),
+    inTest(await codeOf('README.md', 'js', 1)),
+    inTest(`await cluster.apply('crds/'); ${await codeOf(guide, 'js', 1)}`),
+  ]
+    .join('\n')
+    .replaceAll('explore({', '$& budget: { trials: 2 },');
 }
 
 async function install(directory: string, tarball: string, env: NodeJS.ProcessEnv): Promise<UserProject> {
@@ -138,6 +144,12 @@ export async function testInstalledLibrary(
     await passes(t, 'readme.node.mjs', 1);
   });
 
+  await t.test(`the first examples of the README and of the guide run on Node ${OLD_NODE.version}`, async (t) => {
+    const node = join(OLD_NODE_BIN, 'node');
+    t.equal((await user.run([node, 'cron.mjs'])).stdout, await textOf('README.md', 'Test an operator'));
+    t.match((await user.run([node, '--test', '--test-reporter=tap', 'web.test.mjs'])).stdout, /^# pass 1\n# fail 0$/mu);
+  });
+
   await t.test("the operator's tests pass under node:test, and a cluster works under its fake timers", async (t) => {
     await passes(t, 'test/node.test.ts', count);
     await passes(t, 'fake-timers.node.mjs', 1);
@@ -152,7 +164,7 @@ export async function testInstalledLibrary(
   await t.test(
     "vitest's vmThreads pool gets values of its own realm, and `await using` works there on Node 22",
     async (t) => {
-      const node = join('old-node', 'node_modules', OLD_NODE.name, 'bin', 'node');
+      const node = join(OLD_NODE_BIN, 'node');
       const vitest = ['node_modules/.bin/vitest', 'run', '--pool=vmThreads', 'values.vitest', 'readme.vitest'];
       t.match((await user.run([node, ...vitest])).stdout, containing('Tests  2 passed (2)'));
     },
