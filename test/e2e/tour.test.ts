@@ -173,7 +173,9 @@ await t.test('examples/apps can be applied to a hollow cluster', async (t) => {
 });
 
 await t.test('every command of "Inject faults" works', async (t) => {
-  for (const command of await commandsOf('docs/guides/cluster.md', 'Inject faults')) {
+  for (const line of await commandsOf('docs/guides/cluster.md', 'Inject faults')) {
+    // The guide makes `naru` an alias for this.
+    const command = `npx ${line}`;
     if (/ watch$| -f$/u.test(command)) {
       const follower = shell.open(asUser(command));
       cleanup.defer(async () => await follower.interrupt());
