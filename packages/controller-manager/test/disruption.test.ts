@@ -12,9 +12,11 @@ import {
 } from '@naru/api';
 import { settle } from '@naru/testkit';
 import { DisruptionController } from '../src/disruption/disruption-controller.ts';
+import { planDisruption } from '../src/disruption/plan.ts';
 import { pod } from './pods.ts';
 import { Running, serveDiscovery } from './running.ts';
 
+const NOW_MS = Date.UTC(2026, 0, 1, 12);
 const namespace = 'default';
 const widgets: Resource = {
   ...pods,
@@ -166,4 +168,57 @@ await t.test('an eviction that does not delete its pod is undone after two minut
   await clock.advance(2000);
   t.strictSame(await targets(), [['False', undefined], byKubelet]);
   t.same(await running.reasons('a'), ['NotDeleted']);
+});
+
+await t.test('disruptionsAllowed follows from minAvailable, maxUnavailable and the disrupted pods', (t) => {
+  const budget = (spec: PodDisruptionBudget['spec'], status?: PodDisruptionBudget['status']): PodDisruptionBudget => ({
+    apiVersion: 'policy/v1',
+    kind: 'PodDisruptionBudget',
+    metadata: { name: 'b', namespace: 'default', generation: 1 },
+    ...(spec === undefined ? {} : { spec }),
+    ...(status === undefined ? {} : { status }),
+  });
+  const four = [pod('a'), pod('b'), pod('c'), pod('d', { ready: false })];
+  const allowed = (each: PodDisruptionBudget): number | undefined =>
+    planDisruption({ budget: each, pods: four, expectedScale: 4, nowMs: NOW_MS, now: formatTime(NOW_MS) }).status
+      .disruptionsAllowed;
+  t.equal(allowed(budget({})), 0);
+  t.equal(allowed(budget({ minAvailable: 0 })), 3);
+  t.equal(allowed(budget({ minAvailable: 2 })), 1);
+  t.equal(allowed(budget({ minAvailable: 3 })), 0);
+  t.equal(allowed(budget({ minAvailable: '50%' })), 1);
+  t.equal(allowed(budget({ maxUnavailable: 1 })), 0);
+  t.equal(allowed(budget({ maxUnavailable: 2 })), 1);
+  t.equal(
+    planDisruption({
+      budget: budget({ maxUnavailable: 2 }),
+      pods: four,
+      expectedScale: undefined,
+      nowMs: NOW_MS,
+      now: formatTime(NOW_MS),
+    }).status.disruptionsAllowed,
+    0,
+    'no disruption is allowed while the scale is unknown',
+  );
+  const status = {
+    currentHealthy: 0,
+    desiredHealthy: 0,
+    disruptionsAllowed: 0,
+    expectedPods: 0,
+    disruptedPods: { a: formatTime(NOW_MS - 60_000), gone: formatTime(NOW_MS), b: formatTime(NOW_MS - 130_000) },
+  };
+  const plan = planDisruption({
+    budget: budget({ minAvailable: 1 }, status),
+    pods: four,
+    expectedScale: 4,
+    nowMs: NOW_MS,
+    now: formatTime(NOW_MS),
+  });
+  t.match(plan, { requeueAfterMs: 60_000, status: { currentHealthy: 2, disruptionsAllowed: 1 } });
+  t.same(
+    Object.keys(plan.status.disruptedPods ?? {}),
+    ['a'],
+    'only a recent eviction of an existing pod stays in disruptedPods',
+  );
+  t.end();
 });

@@ -1,11 +1,13 @@
 // The checks that a node applies to pods. test/interop/kubelets/lifecycle-cases.ts compares them with Kubernetes' kubelet.
 import t from '@naru/testkit/tap';
 import type { Container, Node, Pod, PodSpec } from '@naru/api';
-import { competesWithOthers, refuseAppArmor, refuseOperatingSystem } from '../src/plan/admit.ts';
+import { admit, competesWithOthers, refuseAppArmor, refuseOperatingSystem } from '../src/plan/admit.ts';
 import { containerSecurityContext, sandboxSecurityContext } from '../src/plan/security-context.ts';
 import { staticPod } from '../src/plan/static-pod.ts';
 import { refuseSysctls, sysctlPatternProblem } from '../src/plan/sysctl-allowlist.ts';
 import type { Image } from '../src/runtime-service.ts';
+
+type ContainerPort = NonNullable<Container['ports']>[number];
 
 const container = { name: 'c', image: 'a' };
 const podOf = (spec: Partial<PodSpec>, metadata: Pod['metadata'] = {}): Pod => ({
@@ -148,4 +150,80 @@ await t.test('other pods matter only for requests, host ports and a node that ma
   t.ok(competes({}, 4));
   t.ok(competes({ resources: { requests: { cpu: '1m' } } }, 2));
   t.ok(competes({ ports: [{ containerPort: 80, hostPort: 80 }] }, 2));
+});
+
+await t.test('admission rejects pods for resources, node affinity, host ports and NoExecute taints', async (t) => {
+  const node: Node = {
+    apiVersion: 'v1',
+    kind: 'Node',
+    metadata: { name: 'n', labels: { zone: 'a', size: '5' } },
+    status: { allocatable: { cpu: '2', memory: '1Gi', pods: '2' } },
+  };
+  const asks = (cpu: string): Pod => podOf({ containers: [{ name: 'c', resources: { requests: { cpu } } }] });
+  const needs = (operator: string, values: string[], key = 'size'): Pod =>
+    podOf({
+      affinity: {
+        nodeAffinity: {
+          requiredDuringSchedulingIgnoredDuringExecution: {
+            nodeSelectorTerms: [{ matchExpressions: [{ key, operator, values }] }],
+          },
+        },
+      },
+    });
+  t.equal(admit(asks('1'), node, [asks('1')]), undefined);
+  t.same(admit(asks('1500m'), node, [asks('1')]), {
+    reason: 'OutOfcpu',
+    message: "Node didn't have enough resource: cpu, requested: 1500, used: 1000, capacity: 2000",
+  });
+  t.match(admit(asks('0'), node, [asks('0'), asks('0')]), { reason: 'OutOfpods' });
+  const dongles = (count: string): Pod =>
+    podOf({ containers: [{ name: 'c', resources: { requests: { 'example.com/dongle': count } } }] });
+  const allocatable = { ...node.status?.allocatable, 'example.com/dongle': '3' };
+  const withDongles = { ...node, status: { allocatable } };
+  t.equal(admit(dongles('1'), withDongles, [dongles('2')]), undefined);
+  t.same(admit(dongles('2'), withDongles, [dongles('2')]), {
+    reason: 'OutOfexample.com/dongle',
+    message: "Node didn't have enough resource: example.com/dongle, requested: 2, used: 2, capacity: 3",
+  });
+  t.equal(admit(dongles('2'), node, []), undefined, 'an extended resource that the node lacks is ignored');
+  t.match(admit(podOf({ nodeSelector: { zone: 'b' } }), node, []), { reason: 'NodeAffinity' });
+  const operators: [string, string[], boolean][] = [
+    ['In', ['4', '5'], true],
+    ['NotIn', ['5'], false],
+    ['Exists', [], true],
+    ['DoesNotExist', [], false],
+    ['Gt', ['4'], true],
+    ['Lt', ['5'], false],
+  ];
+  for (const [operator, values, fits] of operators)
+    t.equal(admit(needs(operator, values), node, []) === undefined, fits, operator);
+
+  const withPort = (port: ContainerPort): Pod => podOf({ containers: [{ name: 'c', ports: [port] }] });
+  const port = { containerPort: 80, hostPort: 8080 };
+  t.same(admit(withPort(port), node, [withPort(port)]), {
+    reason: 'NodePorts',
+    message: "Predicate NodePorts failed: node(s) didn't have free ports for the requested pod ports",
+  });
+  const ports: [ContainerPort, ContainerPort, boolean][] = [
+    [port, { ...port, hostIP: '127.0.0.1' }, false],
+    [{ ...port, hostIP: '0.0.0.0' }, { ...port, hostIP: '127.0.0.1' }, false],
+    [{ ...port, hostIP: '127.0.0.2' }, { ...port, hostIP: '127.0.0.1' }, true],
+    [port, { ...port, protocol: 'TCP' }, false],
+    [port, { ...port, protocol: 'UDP' }, true],
+    [port, { ...port, hostPort: 8081 }, true],
+    [{ containerPort: 80 }, { containerPort: 80 }, true],
+  ];
+  for (const [wanted, taken, fits] of ports)
+    t.equal(admit(withPort(wanted), node, [withPort(taken)]) === undefined, fits, JSON.stringify([wanted, taken]));
+  const init = { name: 'i', ports: [port] };
+  t.equal(admit(withPort(port), node, [podOf({ containers: [], initContainers: [init] })]), undefined);
+  const sidecar = { ...init, restartPolicy: 'Always' };
+  t.match(admit(withPort(port), node, [podOf({ containers: [], initContainers: [sidecar] })]), {
+    reason: 'NodePorts',
+  });
+
+  const tainted = (effect: string): Node => ({ ...node, spec: { taints: [{ key: 'k', effect }] } });
+  t.match(admit(podOf({}), tainted('NoExecute'), []), { reason: 'TaintToleration' });
+  t.equal(admit(podOf({}), tainted('NoSchedule'), []), undefined);
+  t.equal(admit(podOf({ tolerations: [{ operator: 'Exists' }] }), tainted('NoExecute'), []), undefined);
 });

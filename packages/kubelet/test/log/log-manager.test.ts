@@ -1,0 +1,49 @@
+import { readdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { silentLogger } from '@naru/component';
+import { VirtualClock } from '@naru/testkit';
+import t from '@naru/testkit/tap';
+import { LogManager, removeLogs } from '../../src/log/log-manager.ts';
+import type { RuntimeService } from '../../src/runtime-service.ts';
+import { containerStatus } from '../support/container-status.ts';
+
+await t.test('removing a log removes its rotated files', (t) => {
+  const logs = t.testdir();
+  for (const name of ['0.log', '0.log.20260101-000000', '1.log']) writeFileSync(join(logs, name), '');
+  removeLogs(join(logs, '0.log'));
+  t.same(readdirSync(logs), ['1.log']);
+  t.end();
+});
+
+await t.test('logs are rotated at their size limit, and only maxFiles are kept', async (t) => {
+  const logs = t.testdir();
+  const logPath = join(logs, '0.log');
+  const entry = (text: string, second: number): string => `2026-01-01T00:00:0${second}.000000000Z stdout F ${text}\n`;
+  const clock = new VirtualClock();
+  const reopened: string[] = [];
+  const runtime = {
+    listContainers: async () => [containerStatus({ logPath })],
+    reopenContainerLog: async (id: string) => {
+      reopened.push(id);
+      writeFileSync(logPath, '');
+    },
+  } as unknown as RuntimeService;
+  const manager = new LogManager({
+    runtime,
+    clock,
+    logger: silentLogger(),
+    signal: new AbortController().signal,
+    maxBytes: 100,
+    maxFiles: 3,
+  });
+  writeFileSync(logPath, entry('short', 0));
+  await manager.rotateAll();
+  t.same(readdirSync(logs), ['0.log']);
+  for (let i = 0; i < 4; i++) {
+    writeFileSync(logPath, entry(`line ${i} ${'x'.repeat(100)}`, i));
+    await clock.advance(1000);
+    await manager.rotateAll();
+  }
+  t.equal(reopened.length, 4);
+  t.same(readdirSync(logs), ['0.log', '0.log.20260101-000003', '0.log.20260101-000004']);
+});
