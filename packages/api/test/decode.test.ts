@@ -154,7 +154,7 @@ await t.test('unknown fields are dropped and named by their paths', (t) => {
   t.end();
 });
 
-await t.test('fieldValidation decides what unknown and duplicate fields do', (t) => {
+await t.test('fieldValidation ignores, warns of or rejects unknown and duplicate fields', (t) => {
   const request = (fieldValidation: FieldValidation, body: string): string[] =>
     decodeObject(JSON.parse(body), {
       gvk: podGvk,

@@ -78,7 +78,7 @@ await t.test('merge patch: a diff reproduces its target, and patching is idempot
   t.end();
 });
 
-await t.test('JSON patch accepts what upstream accepts beyond RFC 6902', (t) => {
+await t.test('JSON patch accepts the same deviations from RFC 6902 as upstream', (t) => {
   const table: readonly (readonly [JsonObject, JsonObject])[] = [
     [{ op: 'replace', path: '/a/-1', value: 9 }, { a: [1, 9] }],
     [{ op: 'add', path: '/a/-1', value: 9 }, { a: [1, 2, 9] }],

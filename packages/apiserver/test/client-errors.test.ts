@@ -6,7 +6,7 @@ import { connect as connectTls } from 'node:tls';
 import { handleClientError, systemClock } from '@naru/component';
 import { selfSignedCertificate } from '@naru/testkit';
 import t from '@naru/testkit/tap';
-import { ApiFixture, startStore, startVirtualStore } from './api-fixture.ts';
+import { ApiFixture, etcdClientOf, startStore, startVirtualStore } from './api-fixture.ts';
 
 await t.test('a malformed request gets 400, and a connection that times out is closed silently', async (t) => {
   const server = createServer({ connectionsCheckingInterval: 50 });
@@ -38,12 +38,21 @@ await t.test('a malformed request gets 400, and a connection that times out is c
 await t.test('a large request that arrives while a large response drains is answered', async (t) => {
   const certificate = await selfSignedCertificate('api', ['localhost']);
   await using store = await startStore();
-  await using plain = await ApiFixture.start(store);
-  await using secure = await ApiFixture.start(store, { tls: { certificate } });
+  await using etcd = etcdClientOf(store);
   const path = '/api/v1/namespaces/default/configmaps';
-  const configMap = (name: string): object => ({ metadata: { name }, data: { k: 'x'.repeat(900_000) } });
+  const configMap = (name: string): object => ({
+    kind: 'ConfigMap',
+    apiVersion: 'v1',
+    metadata: { name, namespace: 'default' },
+    data: { k: 'x'.repeat(900_000) },
+  });
   // The list must exceed the kernel's socket buffers.
-  for (let i = 0; i < 12; i++) await plain.request('POST', path, { body: configMap(`listed-${i}`) });
+  for (let i = 0; i < 12; i++)
+    await etcd.put({
+      key: Buffer.from(`/registry/configmaps/default/listed-${i}`),
+      value: Buffer.from(JSON.stringify(configMap(`listed-${i}`))),
+    });
+  await using secure = await ApiFixture.start(store, { tls: { certificate } });
   const socket = connectTls({
     host: '127.0.0.1',
     port: secure.server.port,
@@ -55,7 +64,9 @@ await t.test('a large request that arrives while a large response drains is answ
   await once(socket, 'readable');
   const body = JSON.stringify(configMap('next'));
   socket.write(`POST ${path} HTTP/1.1\r\n${headers}connection: close\r\ncontent-length: ${body.length}\r\n\r\n${body}`);
-  t.same((await text(socket)).match(/HTTP\/1\.1 \d+/gu), ['HTTP/1.1 200', 'HTTP/1.1 201']);
+  const received = await text(socket);
+  t.same(received.match(/HTTP\/1\.1 \d+/gu), ['HTTP/1.1 200', 'HTTP/1.1 201']);
+  t.ok(received.length > 13 * 900_000, 'both responses are complete');
 });
 
 await t.test('oversized headers get 431, also on a reused connection and while the client still sends', async (t) => {

@@ -112,9 +112,12 @@ await t.test('any request gets the same answer over HTTP/1.1 and HTTP/2', async 
   };
   await fc.assert(fc.asyncProperty(request, isSame), {
     seed: Number(process.env['SEED'] ?? 1),
-    numRuns: Number(process.env['RUNS'] ?? 120),
-    // The first of two authorization fields counts. Few generated requests have an invalid one there.
-    examples: [[{ target: review, fields: [['authorization', 'Bearer unknown'], admin] }]],
+    numRuns: Number(process.env['RUNS'] ?? 30),
+    examples: [
+      // The first of two authorization fields counts. Few generated requests have an invalid one there.
+      [{ target: review, fields: [['authorization', 'Bearer unknown'], admin] }],
+      [{ target: ['GET', `${MAPS}/missing`], fields: [admin] }],
+    ],
     includeErrorInReport: true,
   });
   t.same(

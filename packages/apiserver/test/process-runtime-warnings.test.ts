@@ -47,7 +47,7 @@ await t.test('there is no warning where no process node can get the pod', async 
   t.equal(await count({ nodeSelector: { runtime: 'process' } }, mixed), 1);
 });
 
-await t.test('an update warns only of what it changes, and controllers are not warned', async (t) => {
+await t.test('an update warns only of changed containers, and controllers are not warned', async (t) => {
   const update = { resource: deployments, operation: 'UPDATE', object: deployment(nginx) } as const;
   const hello = { containers: [{ name: 'web', image: 'naru.dev/hello:1' }] };
   t.match(await warningsOf({ ...update, oldObject: deployment(hello) }), [cannotRun]);

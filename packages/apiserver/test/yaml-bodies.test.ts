@@ -60,8 +60,8 @@ await t.test('the pool bounds its workers and its queue, and stops idle workers'
 });
 
 await t.test("a body that exceeds a worker's heap fails alone", async (t) => {
-  await using pool = new YamlWorkerPool(new VirtualClock(), { workersMax: 1, heapMegabytesMax: 24 });
-  const huge = pool.convert(Buffer.from(`[${'a,'.repeat(500_000)}]`), { signal });
+  await using pool = new YamlWorkerPool(new VirtualClock(), { workersMax: 1, heapMegabytesMax: 16 });
+  const huge = pool.convert(Buffer.from(`[${'a,'.repeat(300_000)}]`), { signal });
   const next = pool.convert(Buffer.from('a: 1'), { signal });
   await t.rejects(huge, { code: 413 });
   t.strictSame(await next, { json: '{"a":1}', duplicates: [] });

@@ -31,7 +31,7 @@ const FILES_MORE_MAX = 20;
 const expectedFailures: readonly (readonly [number, RegExp])[] = [
   // A revision that the server has not reached in time: upstream answers 504, too.
   [504, /Too large resource version|did not complete within/u],
-  // What upstream does not classify: strategic merge patches that make no sense (a 500 without a reason), lists to apply
+  // Errors that upstream does not classify: invalid strategic merge patches (a 500 without a reason), lists to apply
   // whose elements lack their keys, and pages of a list of a revision that is still to come.
   [500, /"status":"Failure","message":"(?:[^"\\]|\\.)*","code":500\}/u],
   [500, /failed to create typed patch object|required revision is a future revision/u],
