@@ -59,6 +59,7 @@ export class PodReporter {
 
   /** Calls `report` after a delay, unless another status is reported first. */
   deferAddress(report: () => void): void {
+    this.#cancelAddressReport?.();
     this.#cancelAddressReport = this.#options.clock.after(ADDRESS_REPORT_DELAY_MS, report);
   }
 
