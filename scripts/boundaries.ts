@@ -3,6 +3,7 @@
 import { readFile, readdir } from 'node:fs/promises';
 import { basename, join, posix, relative, sep } from 'node:path';
 import { components } from '@naru/bundler';
+import { checkAssertionRules } from './assertion-rules.ts';
 import { checkComponentRules } from './component-rules.ts';
 import { checkVolumeRules } from './volume-rules.ts';
 
@@ -333,6 +334,7 @@ export async function checkBoundaries(root: string): Promise<string[]> {
         ...checkPure(path, source),
         ...checkDeletion(path, source),
         ...checkSpread(path, source),
+        ...checkAssertionRules(path, source),
       );
       const code = stripProse(source);
       problems.push(...checkComponentRules(path, code), ...checkVolumeRules(path, code, importsOf));

@@ -194,3 +194,19 @@ await t.test('code that validates requests does not spread a list into push', as
     ['packages/naru/src/a.ts', 'args.push(...more);'],
   ]);
 });
+
+await t.test('assertions that pass on wrong values are refused', async (t) => {
+  const path = 'test/e2e/a.test.ts';
+  await check(t, [
+    [path, "import t, { type Test } from 'tap';", /^test\/e2e\/a\.test\.ts:1: import t from '@naru\/testkit\/tap'/u],
+    [path, "import type { TAP } from 'tap';"],
+    [path, '\nt.has(found, []);', /:2: t\.has accepts longer arrays/u],
+    [path, 't.matchStrict(found, []);', /t\.matchStrict accepts/u],
+    [path, 't.rejects(call(a, b));', /t\.rejects without a pattern/u],
+    [path, "t.rejects(\ncall<T>(`${a}, )`, [b, c]),\n'a message',\n);", /t\.rejects without a pattern/u],
+    [path, 't.throws(() => call(),\n);', /t\.throws without a pattern/u],
+    [path, "t.rejects(call('), '), /refused/u, 'a message');"],
+    [path, 't.throws(() => call(), { code: 404 });'],
+    [path, 'set.has(a); list.throws(b);'],
+  ]);
+});
