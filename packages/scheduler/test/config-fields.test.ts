@@ -119,7 +119,7 @@ await t.test('disabling a plugin at any extension point takes effect or causes a
   t.end();
 });
 
-await t.test('a warning names what has no effect, and usual settings cause none', (t) => {
+await t.test('a warning names each setting without effect, and usual settings cause none', (t) => {
   const only = (name: string, weight?: number): object[] => [{ name, weight }];
   const off = (name: string): object => ({ disabled: only(name) });
   const cases: readonly (readonly [object, ...string[]])[] = [
