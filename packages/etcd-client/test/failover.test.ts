@@ -5,6 +5,7 @@ import t, { type Test } from '@naru/testkit/tap';
 import { EtcdClient } from '@naru/etcd-client';
 import { eventually } from '@naru/testkit';
 
+const RETURN_INTERVAL_MS = 5000;
 const key = Buffer.from('k');
 const header = '"header":{"revision":"7"}';
 const done = `{${header}}`;
@@ -100,20 +101,6 @@ concurrently('an idle watch notices that a member on another host is silent', as
   t.equal(second.writes, 1);
 });
 
-concurrently('the preferred member is used once it is no longer a learner', async (t) => {
-  const [local, remote] = [await startMember(t), await startMember(t)];
-  local.state = 'learner';
-  await using client = new EtcdClient({ endpoints: [remote.url] });
-  client.setEndpoints([local.url, remote.url], { prefersFirst: true });
-  await client.put({ key });
-  t.same([local.writes, remote.writes], [0, 1]);
-  local.state = 'serving';
-  await eventually(async () => {
-    await client.put({ key });
-    return local.writes > 0;
-  });
-});
-
 concurrently('a member that leaves the list loses its calls and watches', async (t) => {
   const [removed, kept] = [await startMember(t), await startMember(t)];
   await using client = new EtcdClient({ endpoints: [removed.url, kept.url], random: () => 0 });
@@ -162,3 +149,21 @@ for (const message of ['etcdserver: no leader', 'etcdserver: request timed out']
   });
 
 await Promise.all(running);
+
+// This test changes the clock of the process, so it runs alone.
+await t.test('the preferred member is used once it is no longer a learner', async (t) => {
+  const [local, remote] = [await startMember(t), await startMember(t)];
+  local.state = 'learner';
+  await using client = new EtcdClient({ endpoints: [remote.url] });
+  client.setEndpoints([local.url, remote.url], { prefersFirst: true });
+  await client.put({ key });
+  t.same([local.writes, remote.writes], [0, 1]);
+  local.state = 'serving';
+  // Skip the client's wait before it tries to return.
+  const now = performance.now.bind(performance);
+  t.capture(performance, 'now', () => now() + RETURN_INTERVAL_MS);
+  await eventually(async () => {
+    await client.put({ key });
+    return local.writes > 0;
+  });
+});

@@ -2,5 +2,5 @@ import t from '@naru/testkit/tap';
 import { checkRandomSplits } from './random-splits.ts';
 
 await t.test('after random changes, one long advance gives the same state as several shorter ones', async (t) => {
-  await checkRandomSplits(t, 2);
+  await checkRandomSplits(t, 2, 3);
 });

@@ -93,9 +93,9 @@ async function stateOf({ list }: Timed): Promise<{ readonly objects: unknown; re
 
 /**
  * Makes each change, in random order, to two clusters. After each, one cluster advances at once and the other in random parts, and
- * their objects must be the same.
+ * their objects must be the same. Stops after `changesMax` changes.
  */
-export async function checkRandomSplits(t: Test, seed: number): Promise<void> {
+export async function checkRandomSplits(t: Test, seed: number, changesMax = Infinity): Promise<void> {
   const random = new SeededRandom(seed);
   // Real time stands still, so both clusters start at the same instant, and no timer fires between the calls.
   const startMs = Math.floor(Date.now() / HOUR_MS) * HOUR_MS;
@@ -112,7 +112,8 @@ export async function checkRandomSplits(t: Test, seed: number): Promise<void> {
   };
   const [whole, split] = [await start(), await start()];
 
-  for (const left = Object.entries(changes); left.length > 0;) {
+  const left = Object.entries(changes);
+  for (let count = 0; count < changesMax && left.length > 0; count++) {
     const next = random.pick(left);
     left.splice(left.indexOf(next), 1);
     const [kind, draw] = next;

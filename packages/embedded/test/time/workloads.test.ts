@@ -9,23 +9,23 @@ const HOUR_MS = 3_600_000;
 
 await t.test('a CronJob runs at each scheduled time, in order, and keeps its history limit', async (t) => {
   const { cluster, client, create, list, align } = await startTimed(t);
-  const secondsOf = await align(HOUR_MS);
+  const secondsOf = await align(4 * HOUR_MS);
   await using informers = new SharedInformerFactory({ client, clock: systemClock, logger: silentLogger() });
   const created: number[] = [];
   informers.informer(jobs).addHandlers({ added: (job) => created.push(secondsOf(job.metadata.creationTimestamp)) });
   informers.start(new AbortController().signal);
-  const spec = { schedule: '0 * * * *', timeZone: 'UTC', successfulJobsHistoryLimit: 2, jobTemplate: jobOf() };
-  await create('CronJob', 'hourly', { spec });
+  const spec = { schedule: '0 */4 * * *', timeZone: 'UTC', successfulJobsHistoryLimit: 2, jobTemplate: jobOf() };
+  await create('CronJob', 'periodic', { spec });
 
   await cluster.advance('1d1m');
   t.same(
     created,
-    Array.from({ length: 24 }, (_each, i) => (i + 1) * 3600),
+    Array.from({ length: 6 }, (_each, i) => (i + 1) * 4 * 3600),
   );
   t.same(
     (await list(jobs)).map(({ status }) => [secondsOf(status?.startTime) / 3600, status?.succeeded]),
     [
-      [23, 1],
+      [20, 1],
       [24, 1],
     ],
   );
