@@ -8,6 +8,7 @@ import { definitionOf, gatewayResources } from '../../packages/ingress/test/gate
 import { portOffsets } from '../../packages/naru/src/spec/ports.ts';
 import { allRunning } from './cluster-status.ts';
 import { publishedUrls } from './hello-ingress.ts';
+import { codeOf } from './manual.ts';
 import { underTraffic } from './steady-requests.ts';
 import { crashWhileScaling, scalingComponents } from './workloads/component-crash.ts';
 import { ask, everyPodAnswers, examples, HelloDeployment, isReady } from './workloads/hello-deployment.ts';
@@ -37,6 +38,14 @@ await t.test('the pods of a Deployment answer on the NodePort and the cluster IP
   // The highest port, since one below 1024 needs root.
   const port = Math.max(...(spec?.ports ?? []).map((each) => each.port));
   await everyPodAnswers(`http://${spec?.clusterIP}:${port}/`, pods);
+});
+
+await t.test("the Ingress guide's manifest routes by host and path", async (t) => {
+  const manifest = await codeOf('docs/guides/ingress.md', 'yaml');
+  const base = `http://127.0.0.1:${cluster.portBase + portOffsets.ingressHttp}`;
+  await cluster.kubectlResult(['apply', '-f', '-'], { input: manifest });
+  await eventually(async () => (await askHost('hello.example', `${base}/greet`)).startsWith('hello from hello-'));
+  t.equal(await askHost('hello.example', `${base}/other`), 'no Ingress or HTTPRoute matches this host and path\n');
 });
 
 await t.test('an Ingress routes to the Service by host name', async (t) => {
