@@ -2,7 +2,8 @@ import { readFile } from 'node:fs/promises';
 import t from '@naru/testkit/tap';
 import { componentMain, runProgram } from '@naru/testkit';
 import { components } from '@naru/bundler';
-import { cliDoc, cliDocPath, flagsDoc, flagsDocPath } from '../../scripts/flags-doc.ts';
+import { commandHelp, commands, usage } from '../../packages/naru/src/cli/dispatch.ts';
+import { cliDocPath, flagsDoc, flagsDocPath } from '../../scripts/flags-doc.ts';
 
 /** Flags that envtest and kubeadm pass. */
 const upstreamFlags: Readonly<Record<string, readonly string[]>> = {
@@ -31,8 +32,9 @@ await t.test('docs/reference/flags.md matches the --help of the components', asy
   t.equal(await readFile(flagsDocPath, 'utf8'), await flagsDoc(), 'to update it: npm run docs');
 });
 
-await t.test('docs/reference/cli.md matches the --help of every naru command', async (t) => {
-  const page = await cliDoc();
-  t.equal(await readFile(cliDocPath, 'utf8'), page, 'to update it: npm run docs');
-  t.match(page, /^## naru up$[^]*^## naru pki$/mu, 'the commands were found in naru --help');
+// This reads the table of commands. test/compat/cli-reference.test.ts runs each command, which takes a process for each.
+await t.test('docs/reference/cli.md has the help of every naru command', async (t) => {
+  const blocks = (await readFile(cliDocPath, 'utf8')).match(/(?<=^```text\n).*?(?=\n```$)/gmsu);
+  const helps = [usage(), ...commands.values().map((each) => commandHelp(each))].map((each) => each.trimEnd());
+  t.strictSame(blocks, helps, 'to update it: npm run docs');
 });

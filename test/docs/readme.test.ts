@@ -1,4 +1,5 @@
-// The README's tour without containers. This is the default suite's only cluster of real processes.
+// The README's tour without containers. This is the default suite's only cluster of real processes. To save time, it has one API
+// server and one node; test/e2e/tour.test.ts starts the same command with two of each.
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ProcessCluster } from '@naru/testkit';
@@ -16,7 +17,13 @@ const shell = new ShellSession({
 });
 
 await using cluster = await ProcessCluster.create();
-const terminal = shell.open(`${start} -- --port-base ${cluster.portBase} --data-dir ${quote(cluster.dataDir)}`);
+
+await t.test('naru status exits with status 1 if no cluster is running', async (t) => {
+  t.match(await cluster.naruResult('status'), { code: 1, stderr: /^naru: no cluster is running in /u });
+});
+
+const flags = `--apiservers 1 --nodes 1 --port-base ${cluster.portBase} --data-dir ${quote(cluster.dataDir)}`;
+const terminal = shell.open(`${start} -- ${flags}`);
 await using _ = { [Symbol.asyncDispose]: async () => await terminal.interrupt() };
 
 /** Sends the request of the README's curl command, for a machine without curl. */
@@ -41,7 +48,7 @@ await t.test('kubectl and curl list the nodes', async (t) => {
   for (const query of queries) {
     const command = query.replace('https://127.0.0.1:6443', cluster.server).replaceAll('.naru', quote(cluster.dataDir));
     const output = command.startsWith('curl ') && !hasCurl ? await likeCurl(command) : await shell.type(command);
-    t.match(output, /node-1[^]*node-2/u, query);
+    t.match(output, /\bnode-1\b/u, query);
   }
 });
 
@@ -50,5 +57,5 @@ await t.test("writes continue after the store's leader is killed", async (t) => 
 await t.test('Ctrl-C stops the cluster', async (t) => {
   await terminal.interrupt();
   t.match(terminal.shown, /^stopping…$/mu);
-  t.match(await cluster.naruResult('status'), { code: 1 });
+  await t.rejects(request(cluster.server), { code: 'ECONNREFUSED' });
 });
