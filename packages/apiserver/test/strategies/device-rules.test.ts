@@ -3,7 +3,7 @@ import { formatFieldError } from '@naru/api';
 import t from '@naru/testkit/tap';
 import { validateClaimSpec } from '../../src/registry/strategies/resource/claim-spec.ts';
 import { validateRequestPolicy } from '../../src/registry/strategies/resource/device-capacity.ts';
-import { validatePoolName } from '../../src/registry/strategies/resource/device-rules.ts';
+import { validateBindingConditions, validatePoolName } from '../../src/registry/strategies/resource/device-rules.ts';
 
 await t.test('a constraint needs a matchAttribute or a distinctAttribute, with a domain', async (t) => {
   const errorsOf = (constraint: object): string[] =>
@@ -44,4 +44,12 @@ await t.test("a capacity's request policy needs a default that is one of its val
       errors,
       JSON.stringify(requestPolicy),
     );
+});
+
+await t.test('binding conditions and binding failure conditions must be set together, and not overlap', async (t) => {
+  const errorsOf = (device: object): string[] => validateBindingConditions('d', device).map(formatFieldError);
+  t.same(errorsOf({ bindingConditions: ['a'], bindingFailureConditions: ['b'] }), []);
+  t.match(errorsOf({ bindingConditions: ['a'] }), [/^d\.bindingFailureConditions: .* required to use bindingConditions$/u]);
+  t.match(errorsOf({ bindingFailureConditions: ['a'] }), [/^d\.bindingConditions: .* required to use bindingFailure/u]);
+  t.match(errorsOf({ bindingConditions: ['a'], bindingFailureConditions: ['a'] }), [/must not overlap/u]);
 });
