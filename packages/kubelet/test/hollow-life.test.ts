@@ -6,7 +6,12 @@ await t.test('a hollow container exits on its own only if a Job controls its pod
   const container = { name: 'c' };
   const exitOf = (kind: string, controller: boolean): unknown => {
     const ownerReferences = [{ apiVersion: 'v1', kind, name: 'o', uid: 'o', controller }];
-    const pod: Pod = { apiVersion: 'v1', kind: 'Pod', metadata: { ownerReferences }, spec: { containers: [container] } };
+    const pod: Pod = {
+      apiVersion: 'v1',
+      kind: 'Pod',
+      metadata: { ownerReferences },
+      spec: { containers: [container] },
+    };
     return hollowExit(pod, { container, attempt: 0 });
   };
   t.same(exitOf('Job', true), { runsMs: 1000, exitCode: 0 });

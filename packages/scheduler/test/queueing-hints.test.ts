@@ -23,16 +23,24 @@ await t.test("NodeResourcesFit requeues on an assigned pod's update only if its 
   }
 });
 
-await t.test("DynamicResources requeues on a claim's change only if it is the pod's claim or frees devices", async (t) => {
-  const pod = infoOf({ spec: { resourceClaims: [{ name: 'gpu', resourceClaimName: 'own' }] } });
-  for (const [namespace, name, freesDevices, wanted] of [
-    ['default', 'own', false, true],
-    ['default', 'other', false, false],
-    ['other', 'own', false, false],
-    ['other', 'other', true, true],
-  ] as const) {
-    const claim = { apiVersion: 'resource.k8s.io/v1', kind: 'ResourceClaim', metadata: { namespace, name }, spec: {} };
-    const event = { kind: 'ResourceClaimChange', claim, freesDevices } as const;
-    t.equal(requeues('DynamicResources', pod, event), wanted, `${namespace}/${name}`);
-  }
-});
+await t.test(
+  "DynamicResources requeues on a claim's change only if it is the pod's claim or frees devices",
+  async (t) => {
+    const pod = infoOf({ spec: { resourceClaims: [{ name: 'gpu', resourceClaimName: 'own' }] } });
+    for (const [namespace, name, freesDevices, wanted] of [
+      ['default', 'own', false, true],
+      ['default', 'other', false, false],
+      ['other', 'own', false, false],
+      ['other', 'other', true, true],
+    ] as const) {
+      const claim = {
+        apiVersion: 'resource.k8s.io/v1',
+        kind: 'ResourceClaim',
+        metadata: { namespace, name },
+        spec: {},
+      };
+      const event = { kind: 'ResourceClaimChange', claim, freesDevices } as const;
+      t.equal(requeues('DynamicResources', pod, event), wanted, `${namespace}/${name}`);
+    }
+  },
+);

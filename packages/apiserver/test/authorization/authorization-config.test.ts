@@ -1,4 +1,7 @@
 /** Webhook authorizers as `--authorization-config` configures them. */
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { silentLogger } from '@naru/component';
 import { VirtualClock } from '@naru/testkit';
@@ -7,9 +10,11 @@ import { parseAuthorizationConfig } from '../../src/authorization/authorization-
 import { WebhookAuthorizer, type WebhookAuthorizerOptions } from '../../src/authorization/webhook-authorizer.ts';
 import { attributes } from './attributes.ts';
 
-// No test reaches this server: each fails or ends before the call.
+/** A webhook that rejects every review. */
+await using server = createServer((_request, response) => response.writeHead(400).end()).listen(0, '127.0.0.1');
+await once(server, 'listening');
 const kubeconfig = {
-  clusters: [{ name: 'c', cluster: { server: 'https://127.0.0.1:1' } }],
+  clusters: [{ name: 'c', cluster: { server: `http://127.0.0.1:${(server.address() as AddressInfo).port}` } }],
   users: [{ name: 'u', user: {} }],
   contexts: [{ name: 'x', context: { cluster: 'c', user: 'u' } }],
   'current-context': 'x',
@@ -58,22 +63,26 @@ await t.test('an invalid timeout or match condition is reported with its field p
 });
 
 await t.test(
-  'if a match condition fails to evaluate, the failure policy decides and a warning is logged',
+  'if a match condition or the call fails, the failure policy decides and the cause is logged',
   async (t) => {
-    for (const [failurePolicy, decision] of [
-      ['Deny', 'deny'],
-      ['NoOpinion', 'no-opinion'],
-    ] as const) {
-      const logger = silentLogger();
-      const warnings = t.capture(logger, 'warn');
-      const matchConditions = [{ expression: "request.extra['team'][0] == 'a'" }];
-      const options = await parseWebhook({ failurePolicy, matchConditions });
-      await using authorizer = new WebhookAuthorizer(options, { clock: new VirtualClock(), logger });
-      t.match(await authorizer.decide(attributes()), { decision, error: /no such key: team/u }, failurePolicy);
-      t.same(
-        warnings().map(({ args }) => args.at(-1)),
-        ['failed to evaluate a match condition of the authorization webhook'],
-      );
-    }
+    const failing = [{ expression: "request.extra['team'][0] == 'a'" }];
+    for (const [matchConditions, error, warning] of [
+      [failing, /no such key: team/u, 'failed to evaluate a match condition of the authorization webhook'],
+      [[], /400/u, 'failed to call the authorization webhook'],
+    ] as const)
+      for (const [failurePolicy, decision] of [
+        ['Deny', 'deny'],
+        ['NoOpinion', 'no-opinion'],
+      ] as const) {
+        const logger = silentLogger();
+        const warnings = t.capture(logger, 'warn');
+        const options = await parseWebhook({ failurePolicy, matchConditions });
+        await using authorizer = new WebhookAuthorizer(options, { clock: new VirtualClock(), logger });
+        t.match(await authorizer.decide(attributes()), { decision, error }, failurePolicy);
+        t.same(
+          warnings().map(({ args }) => args.at(-1)),
+          [warning],
+        );
+      }
   },
 );

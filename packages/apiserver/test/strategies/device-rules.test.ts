@@ -49,7 +49,9 @@ await t.test("a capacity's request policy needs a default that is one of its val
 await t.test('binding conditions and binding failure conditions must be set together, and not overlap', async (t) => {
   const errorsOf = (device: object): string[] => validateBindingConditions('d', device).map(formatFieldError);
   t.same(errorsOf({ bindingConditions: ['a'], bindingFailureConditions: ['b'] }), []);
-  t.match(errorsOf({ bindingConditions: ['a'] }), [/^d\.bindingFailureConditions: .* required to use bindingConditions$/u]);
+  t.match(errorsOf({ bindingConditions: ['a'] }), [
+    /^d\.bindingFailureConditions: .* required to use bindingConditions$/u,
+  ]);
   t.match(errorsOf({ bindingFailureConditions: ['a'] }), [/^d\.bindingConditions: .* required to use bindingFailure/u]);
   t.match(errorsOf({ bindingConditions: ['a'], bindingFailureConditions: ['a'] }), [/must not overlap/u]);
 });
