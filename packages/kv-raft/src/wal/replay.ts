@@ -177,9 +177,10 @@ async function replaySegment(
   options: { readonly isFirst: boolean },
 ): Promise<{ readonly end: number; readonly size: number }> {
   const file = await disk.open(path);
-  const reader = new ChunkReader(readFileChunks(file, CHUNK_BYTES));
+  let reader: ChunkReader | undefined;
   try {
     const size = await file.size();
+    reader = new ChunkReader(readFileChunks(file, Math.min(size, CHUNK_BYTES)));
     let offset = 0;
     for (let record = await takeRecord(reader); record !== undefined; record = await takeRecord(reader)) {
       const isStart = options.isFirst && offset === 0;
@@ -197,7 +198,7 @@ async function replaySegment(
     }
     return { end: offset, size };
   } finally {
-    await reader.close();
+    await reader?.close();
     await file.close();
   }
 }
