@@ -1,7 +1,8 @@
 // tap with strict comparisons. Tests import `t` from here, because tap's own `t.match` accepts any longer array or string, and its
 // `t.same` compares with `==`.
-import root, { type Test } from 'tap';
+import type { Test } from 'tap';
 import { differences, mismatches } from './mismatches.ts';
+import { root } from './tap-root.ts';
 
 export type { Test };
 

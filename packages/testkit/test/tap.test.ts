@@ -61,3 +61,19 @@ await t.test('the assertions of the root and of nested tests are strict', async 
   const failed = stdout.match(/(?<=not ok \d+ - )\w+/gu);
   t.strictSame(failed, ['root', 'match', 'same', 'throws', 'rejects', 'inner', 'outer']);
 });
+
+await t.test(
+  'an uncaught error or an unhandled rejection fails the running test, and later tests still run',
+  async (t) => {
+    const script = `import t from '${new URL('../src/tap.ts', import.meta.url).href}';
+    const never = new Promise(() => {});
+    await t.test('throws', async () => { setImmediate(() => { throw new Error('thrown'); }); await never; });
+    await t.test('rejects', async () => { Promise.reject(new Error('rejected')); await never; });
+    await t.test('passes', async (t) => t.pass('runs'));`;
+    const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '-e', script]).catch(
+      (error: unknown) => error as { readonly stdout: string },
+    );
+    t.strictSame(stdout.match(/(?<=not ok \d+ - )\w+/gu), ['thrown', 'throws', 'rejected', 'rejects']);
+    t.match(stdout, /^ok 3 - passes/mu);
+  },
+);
