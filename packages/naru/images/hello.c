@@ -179,14 +179,17 @@ __attribute__((noreturn, used)) void run(long *stack) {
   unsigned long stops = SIGTERM_BIT;
   call(__NR_rt_sigprocmask, 0, (long)&stops, 0, sizeof stops, 0);
   polled[0].fd = (int)call(__NR_signalfd4, -1, (long)&stops, sizeof stops, 0, 0);
-  polled[1].fd = (int)call(__NR_socket, AF_INET, SOCK_STREAM, 0, 0, 0);
-  struct sockaddr_in at = {.sin_family = AF_INET};
+  /* One IPv6 socket serves both families. Without IPv6 in the kernel, the same bytes are IPv4's wildcard address. */
+  struct sockaddr_in6 at = {.sin6_family = AF_INET6};
+  polled[1].fd = (int)call(__NR_socket, AF_INET6, SOCK_STREAM, 0, 0, 0);
+  if (polled[1].fd < 0) polled[1].fd = (int)call(__NR_socket, at.sin6_family = AF_INET, SOCK_STREAM, 0, 0, 0);
   long port = numberOf(variable("PORT", "8080"));
-  at.sin_port = (unsigned short)((port & 255) << 8 | port >> 8);
-  int yes = 1;
+  at.sin6_port = (unsigned short)((port & 255) << 8 | port >> 8);
+  int yes = 1, no = 0;
+  call(__NR_setsockopt, polled[1].fd, IPPROTO_IPV6, IPV6_V6ONLY, (long)&no, sizeof no);
   call(__NR_setsockopt, polled[1].fd, SOL_SOCKET, SO_REUSEADDR, (long)&yes, sizeof yes);
   if (call(__NR_bind, polled[1].fd, (long)&at, sizeof at, 0, 0) < 0 || call(__NR_listen, polled[1].fd, 1000, 0, 0, 0) < 0) {
-    say("the port cannot be had\n");
+    say("failed to listen on the port\n");
     leave(1);
   }
   char line[100];

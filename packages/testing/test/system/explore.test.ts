@@ -226,7 +226,8 @@ await t.test('the budget ends the exploration, and the report lists the remainin
   t.match(report, {
     ok: true,
     trials: 2,
-    summary: '0 of 2 trials failed.\nNot reached:\n  2 refuse, beyond the budget\nIgnored, since they differ without faults too:\n  Secret/db:data.key',
+    summary:
+      '0 of 2 trials failed.\nNot reached:\n  2 refuse, beyond the budget\nIgnored, since they differ without faults too:\n  Secret/db:data.key',
   });
   t.strictSame(
     report.notReached.map(({ reason }) => reason),
