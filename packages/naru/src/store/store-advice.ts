@@ -53,7 +53,7 @@ export function describeLostQuorum(empty: readonly string[], total: number, comm
     : `${lost}, but this cluster has run before. Restore a backup, or delete the cluster:\n  ${commands.reset}`;
 }
 
-/** The message for when so many members keep exiting that there is no quorum. */
+/** The message for when so many members are down that there is no quorum. */
 export function describeFailedQuorum({ logs, recover }: StoreCommands): string {
   return `The store has no quorum.\n  To see why: ${logs('NAME')}\n  If data is damaged, rebuild the store from the remaining members: ${recover}`;
 }

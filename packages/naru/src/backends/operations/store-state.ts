@@ -6,7 +6,7 @@ import type { StoreMember } from '../../spec/store-members.ts';
 import type { Topology } from '../../spec/topology.ts';
 import { entryOf } from '../../store/replacement-plan.ts';
 import type { StoreState } from '../../store/store-admin.ts';
-import { describeCorruption, describeDegraded, storeCommands } from '../../store/store-advice.ts';
+import { describeCorruption, describeDegraded, describeFailedQuorum, storeCommands } from '../../store/store-advice.ts';
 import { describeStatus, leaderOf, quorumOf, type StoreStatus } from '../../store/store-status.ts';
 import { HealthProbe } from '../../supervisor/health.ts';
 
@@ -19,7 +19,7 @@ export function storeColumn(members: readonly StoreStatus[], name: string): stri
   return member === undefined ? '' : describeStatus(member);
 }
 
-/** Warnings, with repair commands, if the built-in store is degraded or corrupt. */
+/** Warnings, with repair commands, if the built-in store is degraded, has no quorum or is corrupt. */
 export function storeAdvice(
   topology: Topology,
   { statuses: members, members: entries }: StoreState,
@@ -33,9 +33,9 @@ export function storeAdvice(
   if (total === 0) return [];
   const commands = storeCommands(topology, context);
   const down = expected.map(({ name }) => name).filter((name) => storeColumn(members, name) === '');
-  const isDegraded = down.length > 0 && members.length >= quorumOf(total);
+  const degraded = down.length > 0 ? describeDegraded(down, total, commands) : undefined;
   return [
-    isDegraded ? describeDegraded(down, total, commands) : undefined,
+    members.length >= quorumOf(total) ? degraded : describeFailedQuorum(commands),
     describeCorruption(members, total, commands),
   ].filter((each) => each !== undefined);
 }
