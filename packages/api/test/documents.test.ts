@@ -10,6 +10,7 @@ import {
   defineResource,
   findResource,
   findResourceByKind,
+  leases,
   openApiV2Document,
   openApiV3Document,
   openApiV3Index,
@@ -296,4 +297,11 @@ await t.test('the schema of a custom resource is published in OpenAPI v2 and v3'
   t.strictSame(v3?.required, ['maybe', 'name']);
   t.match(v3?.properties?.['openPod'], { ...open, required: ['kind', 'apiVersion'], properties: objectFields });
   t.end();
+});
+
+await t.test('an OpenAPI document lists its schemas in order of name', async (t) => {
+  const document = openApiV3Document([leases], { version: 'v1' });
+  const names = Object.keys((document as { components: { schemas: object } }).components.schemas);
+  t.ok(names.includes('io.k8s.api.coordination.v1.Lease'));
+  t.same(names, names.toSorted());
 });

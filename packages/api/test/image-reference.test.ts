@@ -1,3 +1,4 @@
+import { imageReferenceProblem } from '@naru/api';
 import t from '@naru/testkit/tap';
 import { defaultPullPolicy } from '../src/image-reference.ts';
 
@@ -8,4 +9,14 @@ await t.test('only a valid reference to the latest tag is always pulled', async 
     t.equal(defaultPullPolicy(image), 'Always', image);
   for (const image of ['nginx:1', `nginx${digest}`, '', 'Upper', '/a', 'a'.repeat(64), `${'a-'.repeat(400)}!`])
     t.equal(defaultPullPolicy(image), 'IfNotPresent', image.slice(0, 40));
+});
+
+await t.test("Docker Hub's implicit library/ prefix counts toward the length of a repository name", async (t) => {
+  const tooLong = 'repository name must not be more than 255 characters';
+  const longest = 'x'.repeat(255 - 'library/'.length);
+  for (const host of ['', 'docker.io/', 'index.docker.io/']) {
+    t.equal(imageReferenceProblem(`${host}${longest}`), undefined, `the longest name after "${host}"`);
+    t.equal(imageReferenceProblem(`${host}${longest}x`), tooLong, `one more character after "${host}"`);
+  }
+  t.equal(imageReferenceProblem(`registry.example/${longest}x`), undefined, 'other registries have no prefix');
 });

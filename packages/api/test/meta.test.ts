@@ -1,6 +1,7 @@
 import {
   canonicalMicroTimeOf,
   canonicalTimeOf,
+  isWildcardDns1123Subdomain,
   type ConditionLike,
   controllerOf,
   deployments,
@@ -136,4 +137,12 @@ await t.test('conditions change their transition time only with their status', (
   t.strictSame(ready, [{ type: 'Ready', status: 'True', lastTransitionTime: 't4' }]);
   t.equal(isConditionTrue(ready, 'Ready'), true);
   t.end();
+});
+
+await t.test('a wildcard subdomain is "*." followed by a DNS subdomain, with at most 253 characters', async (t) => {
+  for (const name of ['*.example.com', '*.com', `*.${'a'.repeat(251)}`])
+    t.same(isWildcardDns1123Subdomain(name), [], name);
+  for (const name of ['example.com', '*', '*example.com', 'a.*.com', '*.*.com', '*.Example.com'])
+    t.match(isWildcardDns1123Subdomain(name), [/^a wildcard DNS-1123 subdomain must start with '\*\.'/u], name);
+  t.same(isWildcardDns1123Subdomain(`*.${'a'.repeat(252)}`), ['must be no more than 253 characters']);
 });

@@ -1,11 +1,14 @@
 /** The ingress, cluster-dns and metrics-server may write only their own objects. */
+import { addonNames, services } from '@naru/api';
 import t from '@naru/testkit/tap';
+import { addonRestriction } from '../src/admission/addon-restriction.ts';
+import { admit, cluster } from './admission-fixture.ts';
 import { ApiFixture, startVirtualStore } from './api-fixture.ts';
 
 await using store = await startVirtualStore();
 await using api = await ApiFixture.start(store);
 
-const services = (namespace: string): string => `/api/v1/namespaces/${namespace}/services`;
+const servicesIn = (namespace: string): string => `/api/v1/namespaces/${namespace}/services`;
 const slices = (namespace: string): string => `/apis/discovery.k8s.io/v1/namespaces/${namespace}/endpointslices`;
 const [own, other] = [slices('kube-system'), slices('default')];
 const LEASES = '/apis/coordination.k8s.io/v1/namespaces/kube-system/leases';
@@ -34,10 +37,10 @@ const apiService = (version: string, group: string): object => ({
 const [DNS, GATEWAY] = ['cluster-dns.naru.dev', 'gateway.naru.dev'];
 
 const existing: readonly (readonly [string, object])[] = [
-  [services('default'), service('web')],
-  [services('default'), service('g-naru', ofGateway)],
-  [services('default'), service('g-istio', ofGateway)],
-  [services('default'), service('app-naru')],
+  [servicesIn('default'), service('web')],
+  [servicesIn('default'), service('g-naru', ofGateway)],
+  [servicesIn('default'), service('g-istio', ofGateway)],
+  [servicesIn('default'), service('app-naru')],
   [other, slice('web', 'web')],
   [other, slice('orphan', 'gone-naru', GATEWAY)],
   [own, slice('foreign', 'kube-dns', 'endpointslice-controller.k8s.io')],
@@ -49,19 +52,19 @@ for (const [path, body] of existing) await api.request('POST', path, { body });
 type Write = readonly [isAllowed: boolean, method: string, path: string, body?: object];
 const writes: Readonly<Record<string, readonly Write[]>> = {
   'system:ingress': [
-    [true, 'POST', services('kube-system'), service('naru-ingress')],
-    [true, 'POST', services('default'), service('h-naru-0a1b2c3d', ofGateway)],
-    [true, 'PUT', `${services('default')}/g-naru`, service('g-naru', ofGateway)],
-    [true, 'DELETE', `${services('default')}/g-naru`],
+    [true, 'POST', servicesIn('kube-system'), service('naru-ingress')],
+    [true, 'POST', servicesIn('default'), service('h-naru-0a1b2c3d', ofGateway)],
+    [true, 'PUT', `${servicesIn('default')}/g-naru`, service('g-naru', ofGateway)],
+    [true, 'DELETE', `${servicesIn('default')}/g-naru`],
     [true, 'POST', other, slice('new', 'g-naru', GATEWAY)],
     [true, 'DELETE', `${other}/orphan`],
     [true, 'POST', CLASSES, { metadata: { name: 'a' }, spec: { controller: 'naru.dev/ingress' } }],
     [false, 'POST', CLASSES, { metadata: { name: 'a' }, spec: { controller: 'example.com/other' } }],
-    [false, 'DELETE', `${services('default')}/web`],
-    [false, 'DELETE', `${services('default')}/g-istio`],
-    [false, 'PUT', `${services('default')}/app-naru`, service('app-naru', ofGateway)],
-    [false, 'POST', services('kube-system'), service('kube-dns', ofGateway)],
-    [false, 'POST', services('default'), service('h-naru', ofGateway, { externalIPs: ['192.0.2.1'] })],
+    [false, 'DELETE', `${servicesIn('default')}/web`],
+    [false, 'DELETE', `${servicesIn('default')}/g-istio`],
+    [false, 'PUT', `${servicesIn('default')}/app-naru`, service('app-naru', ofGateway)],
+    [false, 'POST', servicesIn('kube-system'), service('kube-dns', ofGateway)],
+    [false, 'POST', servicesIn('default'), service('h-naru', ofGateway, { externalIPs: ['192.0.2.1'] })],
     [false, 'PUT', `${other}/web`, slice('web', 'g-naru', GATEWAY)],
     [false, 'POST', other, slice('new', 'web', GATEWAY)],
     [false, 'POST', other, slice('new', 'app-naru', GATEWAY)],
@@ -69,20 +72,20 @@ const writes: Readonly<Record<string, readonly Write[]>> = {
     [false, 'POST', LEASES, { metadata: { name: 'kube-scheduler' } }],
   ],
   'system:cluster-dns': [
-    [true, 'POST', services('kube-system'), service('kube-dns')],
+    [true, 'POST', servicesIn('kube-system'), service('kube-dns')],
     [true, 'POST', LEASES, { metadata: { name: 'kube-dns' } }],
     [true, 'PUT', `${own}/unlabeled`, slice('unlabeled', 'kube-dns', DNS)],
     [true, 'DELETE', `${own}/dns`],
     [false, 'DELETE', `${own}/foreign`],
     [false, 'PUT', `${own}/foreign`, slice('foreign', 'kube-dns', DNS)],
     [false, 'POST', own, slice('new', 'metrics-server', DNS)],
-    [false, 'POST', services('kube-system'), service('webhook')],
+    [false, 'POST', servicesIn('kube-system'), service('webhook')],
   ],
   'system:metrics-server': [
     [true, 'POST', API_SERVICES, apiService('v1beta1', 'metrics.k8s.io')],
-    [true, 'POST', services('kube-system'), service('metrics-server')],
+    [true, 'POST', servicesIn('kube-system'), service('metrics-server')],
     [false, 'POST', API_SERVICES, apiService('v9', 'apps')],
-    [false, 'POST', services('kube-system'), service('kube-dns')],
+    [false, 'POST', servicesIn('kube-system'), service('kube-dns')],
   ],
 };
 
@@ -97,3 +100,22 @@ for (const [user, list] of Object.entries(writes))
       );
     }
   });
+
+await t.test("an add-on may keep or clear its Service's external IPs, but not set or change them", async (t) => {
+  const service = (externalIPs: readonly string[]) => ({
+    metadata: { name: addonNames.ingress.service, namespace: 'kube-system' },
+    spec: { externalIPs },
+  });
+  const update = async (before: readonly string[], after: readonly string[]): Promise<unknown> =>
+    await admit([addonRestriction], cluster(), {
+      resource: services,
+      operation: 'UPDATE',
+      user: { name: 'system:ingress', groups: [] },
+      oldObject: service(before),
+      object: service(after),
+    });
+  await t.resolves(update(['192.0.2.1'], ['192.0.2.1']));
+  await t.resolves(update(['192.0.2.1'], []));
+  await t.rejects(update([], ['192.0.2.1']), { code: 403 });
+  await t.rejects(update(['192.0.2.1'], ['192.0.2.2']), { code: 403 });
+});

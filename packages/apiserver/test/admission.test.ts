@@ -3,6 +3,8 @@ import {
   clusterRoleBindings,
   clusterRoles,
   configMaps,
+  cronJobs,
+  events,
   ingressClasses,
   ingresses,
   limitRanges,
@@ -19,10 +21,15 @@ import {
   type KubeObject,
   type Resource,
 } from '@naru/api';
-import { signingRequestFor } from '@naru/testkit';
+import { signingRequestFor, VirtualClock } from '@naru/testkit';
 import t, { containing } from '@naru/testkit/tap';
 import { readAdmissionConfig } from '../src/admission/admission-config.ts';
+import { certificateSigning } from '../src/admission/certificates.ts';
+import { denyPrivileged } from '../src/admission/deny-privileged.ts';
+import { eventRateLimit, type EventLimit } from '../src/admission/event-rate-limit.ts';
+import { priority } from '../src/admission/priority.ts';
 import type { UserInfo } from '../src/authentication/authenticator.ts';
+import type { Authorizer } from '../src/authorization/authorizer.ts';
 import { bootstrapPolicy } from '../src/authorization/bootstrap-policy.ts';
 import { createAuthorizer } from '../src/authorization/cluster-authorizer.ts';
 import { admit, alice, clock, cluster, newPod, plugins, type AdmissionRequest } from './admission-fixture.ts';
@@ -614,3 +621,165 @@ await t.test(
     t.match(await admitAt('restricted', 'latest', overridden), /pod must not set securityContext.runAsNonRoot=false/u);
   },
 );
+
+await t.test('RBAC escalation is checked only with an authorizer, and privileged pods only on request', async (t) => {
+  const optional = (options: Parameters<typeof plugins>[0]): string[] =>
+    plugins(options)
+      .map(({ name }) => name)
+      .filter((name) => ['RBACEscalation', 'DenyPrivileged'].includes(name));
+  t.same(optional({}), []);
+  t.same(optional({ authorizer: createAuthorizer() }), ['RBACEscalation']);
+  t.same(optional({ allowsPrivileged: false }), ['DenyPrivileged']);
+});
+
+await t.test('the baseline level rejects a host in each type of probe and hook, and names the container', async (t) => {
+  const labels = { 'pod-security.kubernetes.io/enforce': 'baseline' };
+  const store = cluster().set(namespaces, { metadata: { name: 'ns', labels } });
+  const handler = { httpGet: { host: 'db', port: 80 } };
+  for (const fields of [
+    { livenessProbe: handler },
+    { readinessProbe: handler },
+    { startupProbe: handler },
+    { lifecycle: { postStart: handler } },
+    { lifecycle: { preStop: handler } },
+  ])
+    await t.rejects(
+      admit(plugins(), store, {
+        resource: pods,
+        object: newPod({ containers: [{ name: 'c', image: 'i', ...fields }] }),
+      }),
+      { code: 403, message: containing('(container "c" uses probe or lifecycle host "db")') },
+      JSON.stringify(fields),
+    );
+});
+
+const privileged = [{ name: 'x', image: 'i', securityContext: { privileged: true } }];
+
+await t.test('--allow-privileged=false rejects privileged containers of every type, also in templates', async (t) => {
+  const cronJob = {
+    metadata: { name: 'j' },
+    spec: { jobTemplate: { spec: { template: newPod({ containers: privileged }) } } },
+  };
+  const cases: readonly (readonly [list: string, AdmissionRequest])[] = [
+    ['spec.containers', { resource: pods, object: newPod({ containers: privileged }) }],
+    ['spec.initContainers', { resource: pods, object: newPod({ initContainers: privileged }) }],
+    [
+      'spec.ephemeralContainers',
+      {
+        resource: pods,
+        operation: 'UPDATE',
+        subresource: 'ephemeralcontainers',
+        object: newPod({ ephemeralContainers: privileged }),
+      },
+    ],
+    ['spec.jobTemplate.spec.template.spec.containers', { resource: cronJobs, object: cronJob }],
+  ];
+  for (const [list, request] of cases)
+    t.match(
+      await refusalOf(admit([denyPrivileged], cluster(), request)),
+      { code: 422, details: { causes: [{ field: `${list}[0].securityContext.privileged` }] } },
+      list,
+    );
+});
+
+await t.test('--allow-privileged=false admits status updates of an existing privileged pod', async (t) => {
+  const object = newPod({ containers: privileged });
+  await t.resolves(
+    admit([denyPrivileged], cluster(), { resource: pods, operation: 'UPDATE', subresource: 'status', object }),
+  );
+});
+
+/** Returns a function that creates an Event in each namespace in turn, and reports which were admitted. */
+function limited(limit: EventLimit, clock: VirtualClock): (...namespaces: string[]) => Promise<boolean[]> {
+  const plugin = eventRateLimit([limit], clock);
+  return async (...namespaces) => {
+    const admitted: boolean[] = [];
+    for (const namespace of namespaces) {
+      const request = { resource: events, object: { metadata: { name: 'e', namespace } } };
+      admitted.push(
+        await admit([plugin], cluster(), request).then(
+          () => true,
+          () => false,
+        ),
+      );
+    }
+    return admitted;
+  };
+}
+
+await t.test('a token bucket refills at its qps up to its burst, and rejected events take no token', async (t) => {
+  const clock = new VirtualClock();
+  const create = limited({ type: 'Server', qps: 1, burst: 2 }, clock);
+  t.same(await create('a', 'b', 'c', 'd'), [true, true, false, false]);
+  await clock.advance(1000);
+  t.same(await create('a', 'b'), [true, false]);
+  await clock.advance(60_000);
+  t.same(await create('a', 'b', 'c'), [true, true, false]);
+});
+
+await t.test('each namespace has a bucket, and the least recently used bucket is evicted', async (t) => {
+  const create = limited({ type: 'Namespace', qps: 1, burst: 1, cacheSize: 2 }, new VirtualClock());
+  t.same(await create('a', 'b', 'a'), [true, true, false]);
+  t.same(await create('c', 'a', 'b'), [true, false, true]);
+});
+
+await t.test('an event over the limit fails with 429, which names the limit and its key', async (t) => {
+  const plugin = eventRateLimit([{ type: 'User', qps: 1, burst: 1 }], new VirtualClock());
+  const request = { resource: events, object: { metadata: { name: 'e', namespace: 'ns' } } };
+  await admit([plugin], cluster(), request);
+  await t.rejects(admit([plugin], cluster(), request), {
+    code: 429,
+    message: 'Too many requests: limit reached on type User for key alice',
+  });
+});
+
+await t.test("a pod may set priority and preemptionPolicy only to its PriorityClass's values", async (t) => {
+  const store = cluster().set(priorityClasses, { metadata: { name: 'batch' }, value: 7, preemptionPolicy: 'Never' });
+  const create = async (spec: object) =>
+    await admit([priority], store, { resource: pods, object: newPod({ priorityClassName: 'batch', ...spec }) });
+  const computed = { priority: 7, preemptionPolicy: 'Never' };
+  t.match(await create({}), { spec: computed });
+  t.match(await create(computed), { spec: computed });
+  await t.rejects(create({ priority: 8 }), { code: 403, message: /priority \(8\) must not be .* computed 7 from/u });
+  await t.rejects(create({ preemptionPolicy: 'PreemptLowerPriority' }), {
+    code: 403,
+    message: /PreemptionPolicy \(PreemptLowerPriority\) must not be .* computed Never from/u,
+  });
+});
+
+/** Allows only the `sign` verb on this signer name. */
+const signerOf = (signer: string): Authorizer => ({
+  authorize: ({ verb, resource, name }) => ({
+    decision: verb === 'sign' && resource === 'signers' && name === signer ? 'allow' : 'no-opinion',
+    reason: '',
+  }),
+});
+
+await t.test("changing a CSR's certificate or any of its conditions requires the sign verb", async (t) => {
+  const csr = (status: object) => ({ metadata: { name: 'csr' }, spec: { signerName: 'example.com/a' }, status });
+  const update = async (signer: string, before: object, after: object): Promise<unknown> =>
+    await admit([certificateSigning(signerOf(signer))], cluster(), {
+      resource: certificateSigningRequests,
+      operation: 'UPDATE',
+      subresource: 'status',
+      object: csr(after),
+      oldObject: csr(before),
+    });
+  const withCondition = (type: string) => ({ conditions: [{ type, status: 'True' }] });
+  for (const [change, before, after] of [
+    ['a certificate', {}, { certificate: 'abc' }],
+    ['a Failed condition', {}, withCondition('Failed')],
+    ['a custom condition', {}, withCondition('Queued')],
+    ['the removal of a custom condition', withCondition('Queued'), {}],
+  ] as const) {
+    await t.rejects(
+      update('example.com/b', before, after),
+      { message: /user not permitted to sign requests with signerName "example\.com\/a"$/u },
+      `${change} is rejected for another signer`,
+    );
+    await t.resolves(update('example.com/a', before, after), `${change} is admitted for the signer`);
+    await t.resolves(update('example.com/*', before, after), `${change} is admitted for the signer's domain`);
+  }
+  await t.resolves(update('', withCondition('Queued'), withCondition('Queued')), 'an unchanged status is admitted');
+  await t.resolves(update('', {}, { conditions: [] }), 'an empty list of conditions is no change');
+});

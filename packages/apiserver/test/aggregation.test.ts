@@ -8,11 +8,14 @@ import { connect, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TLSSocket } from 'node:tls';
+import { formatFieldError } from '@naru/api';
 import t, { containing } from '@naru/testkit/tap';
 import { alternativeNames, CertificateSigner, DynamicTls, selfSign } from '@naru/component';
 import { eventually, runProgram, selfSignedCertificate } from '@naru/testkit';
+import { apiServiceStrategy } from '../src/registry/strategies/apiregistration/api-service.ts';
 import { ApiFixture, startStore, type Answer } from './api-fixture.ts';
 import { startProxy } from './kubectl-proxy.ts';
+import { objectOf } from './strategies/strategy-fixture.ts';
 
 const registration = '/apis/apiregistration.k8s.io/v1/apiservices';
 const group = 'zoo.example.com';
@@ -536,4 +539,30 @@ await t.test("the front proxy's CA and headers are published to extension API se
     'requestheader-group-headers': '["X-Remote-Group"]',
     'requestheader-extra-headers-prefix': '["X-Remote-Extra-"]',
   });
+});
+
+await t.test('an APIService needs a complete Service reference, and TLS settings only if it has one', async (t) => {
+  const service = { namespace: 'ns', name: 's' };
+  const cases: readonly (readonly [fields: object, ...errors: string[]])[] = [
+    [{}],
+    [{ service, insecureSkipTLSVerify: true }],
+    [{ service: { name: 's' } }, 'spec.service.namespace: Required value'],
+    [{ service: { namespace: 'ns' } }, 'spec.service.name: Required value'],
+    [
+      { service: { ...service, port: 0 } },
+      'spec.service.port: Invalid value: 0: port is not valid: must be between 1 and 65535, inclusive',
+    ],
+    [
+      { service, caBundle: 'YWJj', insecureSkipTLSVerify: true },
+      'spec.insecureSkipTLSVerify: Invalid value: true: may not be true if caBundle is present',
+    ],
+    [{ caBundle: 'YWJj' }, 'spec.caBundle: Invalid value: "3 bytes": local APIServices may not have a caBundle'],
+  ];
+  for (const [fields, ...errors] of cases) {
+    const object = objectOf('APIService', {
+      metadata: { name: 'v1.example.com' },
+      spec: { group: 'example.com', version: 'v1', groupPriorityMinimum: 1, versionPriority: 1, ...fields },
+    });
+    t.same(apiServiceStrategy.validate?.(object).map(formatFieldError), errors, JSON.stringify(fields));
+  }
 });

@@ -1,12 +1,36 @@
-import { findResourceByKind, parseApiVersion, type KubeObject, type PolicyRule } from '@naru/api';
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { join } from 'node:path';
+import {
+  clusterRoleBindings,
+  clusterRoles,
+  findResourceByKind,
+  parseApiVersion,
+  pods,
+  roleBindings,
+  roles,
+  type KubeObject,
+  type Pod,
+  type PolicyRule,
+} from '@naru/api';
+import { celEnvironment, compileCel } from '@naru/cel';
+import { silentLogger } from '@naru/component';
+import { VirtualClock } from '@naru/testkit';
 import t from '@naru/testkit/tap';
 import type { UserInfo } from '../src/authentication/authenticator.ts';
-import type { AuthorizationAttributes } from '../src/authorization/authorizer.ts';
+import { parseAuthorizationConfig } from '../src/authorization/authorization-config.ts';
+import type { AuthorizationAttributes, Authorizer } from '../src/authorization/authorizer.ts';
 import { bootstrapPolicy } from '../src/authorization/bootstrap-policy.ts';
 import { createAuthorizer, type ObservingAuthorizer } from '../src/authorization/cluster-authorizer.ts';
+import { expressionAuthorizer } from '../src/authorization/expression-authorizer.ts';
 import { newForbiddenRequest } from '../src/authorization/forbidden.ts';
+import { NodeAuthorizer } from '../src/authorization/node-authorizer.ts';
+import { RbacAuthorizer } from '../src/authorization/rbac-authorizer.ts';
 import { reconcilePolicy } from '../src/authorization/reconcile-policy.ts';
 import { formatRule, uncoveredRules } from '../src/authorization/rbac-rules.ts';
+import { parseSelectors, reviewedSelectors, selectorsToReview } from '../src/authorization/selectors.ts';
+import { WebhookAuthorizer, type WebhookAuthorizerOptions } from '../src/authorization/webhook-authorizer.ts';
 import { bootstrapObjects } from '../src/registry/bootstrap-objects.ts';
 import { asStored } from './object-fixture.ts';
 
@@ -326,4 +350,240 @@ await t.test('bootstrap objects are unique and of known kinds', async (t) => {
     seen.add(`${kind}/${metadata.namespace ?? ''}/${metadata.name ?? ''}`);
   }
   t.equal(seen.size, bootstrapObjects().length);
+});
+
+/** Alice's `get` of pods at the cluster scope, with these changes. */
+const attributes = (changes: Partial<AuthorizationAttributes> = {}): AuthorizationAttributes => ({
+  user: { name: 'alice', groups: [] },
+  verb: 'get',
+  isResourceRequest: true,
+  path: '',
+  group: '',
+  version: 'v1',
+  resource: 'pods',
+  subresource: '',
+  namespace: '',
+  name: '',
+  ...changes,
+});
+
+/** A webhook that rejects every review. */
+await using server = createServer((_request, response) => response.writeHead(400).end()).listen(0, '127.0.0.1');
+await once(server, 'listening');
+const kubeconfig = {
+  clusters: [{ name: 'c', cluster: { server: `http://127.0.0.1:${(server.address() as AddressInfo).port}` } }],
+  users: [{ name: 'u', user: {} }],
+  contexts: [{ name: 'x', context: { cluster: 'c', user: 'u' } }],
+  'current-context': 'x',
+};
+const kubeConfigFile = join(t.testdir({ kubeconfig: JSON.stringify(kubeconfig) }), 'kubeconfig');
+
+async function parseWebhook(fields: object): Promise<WebhookAuthorizerOptions> {
+  const webhook = {
+    timeout: '3s',
+    subjectAccessReviewVersion: 'v1',
+    matchConditionSubjectAccessReviewVersion: 'v1',
+    failurePolicy: 'Deny',
+    connectionInfo: { type: 'KubeConfigFile', kubeConfigFile },
+    ...fields,
+  };
+  const [options] = await parseAuthorizationConfig(
+    JSON.stringify({
+      apiVersion: 'apiserver.config.k8s.io/v1',
+      kind: 'AuthorizationConfiguration',
+      authorizers: [{ type: 'Webhook', name: 'w', webhook }],
+    }),
+  );
+  return options as WebhookAuthorizerOptions;
+}
+
+await t.test('by default, allowed requests are cached for 5 minutes and others for 30 seconds', async (t) => {
+  for (const [fields, authorizedTtlMs, unauthorizedTtlMs] of [
+    [{}, 300_000, 30_000],
+    [{ authorizedTTL: '0s', unauthorizedTTL: '0s' }, 300_000, 30_000],
+    [{ authorizedTTL: '1m', unauthorizedTTL: '2s' }, 60_000, 2000],
+    [{ cacheAuthorizedRequests: false }, 0, 30_000],
+    [{ cacheUnauthorizedRequests: false }, 300_000, 0],
+  ] as const)
+    t.match(await parseWebhook(fields), { authorizedTtlMs, unauthorizedTtlMs }, JSON.stringify(fields));
+});
+
+await t.test('an invalid timeout or match condition is reported with its field path', async (t) => {
+  for (const [fields, message] of [
+    [{ timeout: '31s' }, /authorizers\[0\]\.webhook\.timeout: Invalid value: must be > 0s and <= 30s$/u],
+    [
+      { matchConditions: [{ expression: 'request.user ==' }] },
+      /authorizers\[0\]\.webhook\.matchConditions\[0\]\.expression: Invalid value: "request\.user ==": /u,
+    ],
+  ] as const)
+    await t.rejects(parseWebhook(fields), { message }, JSON.stringify(fields));
+});
+
+await t.test(
+  'if a match condition or the call fails, the failure policy decides and the cause is logged',
+  async (t) => {
+    const failing = [{ expression: "request.extra['team'][0] == 'a'" }];
+    for (const [matchConditions, error, warning] of [
+      [failing, /no such key: team/u, 'failed to evaluate a match condition of the authorization webhook'],
+      [[], /400/u, 'failed to call the authorization webhook'],
+    ] as const)
+      for (const [failurePolicy, decision] of [
+        ['Deny', 'deny'],
+        ['NoOpinion', 'no-opinion'],
+      ] as const) {
+        const logger = silentLogger();
+        const warnings = t.capture(logger, 'warn');
+        const options = await parseWebhook({ failurePolicy, matchConditions });
+        await using authorizer = new WebhookAuthorizer(options, { clock: new VirtualClock(), logger });
+        t.match(await authorizer.decide(attributes()), { decision, error }, failurePolicy);
+        t.same(
+          warnings().map(({ args }) => args.at(-1)),
+          [warning],
+        );
+      }
+  },
+);
+
+await t.test("CEL's authorizer checks resources and paths, for the user or a ServiceAccount", async (t) => {
+  const environment = celEnvironment(['authorizer']);
+  const checksOf = (expression: string): AuthorizationAttributes[] => {
+    const checks: AuthorizationAttributes[] = [];
+    const recorder: Authorizer = {
+      authorize(check) {
+        checks.push(check);
+        return { decision: 'allow', reason: '' };
+      },
+    };
+    const authorizer = expressionAuthorizer(recorder, attributes().user, {});
+    compileCel(environment, `authorizer.${expression}.check('get').allowed()`).evaluate({ authorizer });
+    return checks;
+  };
+  t.same(checksOf("group('apps').resource('deployments').subresource('scale').namespace('ns').name('d')"), [
+    attributes({
+      group: 'apps',
+      version: '*',
+      resource: 'deployments',
+      subresource: 'scale',
+      namespace: 'ns',
+      name: 'd',
+    }),
+  ]);
+  t.same(checksOf("path('/healthz')"), [
+    attributes({ isResourceRequest: false, path: '/healthz', version: '', resource: '' }),
+  ]);
+  t.match(checksOf("serviceAccount('ns', 'robot').path('/healthz')"), [
+    { user: { name: 'system:serviceaccount:ns:robot' } },
+  ]);
+});
+
+await t.test("the details of a 403 have the request's resource, and its name and group if it has them", async (t) => {
+  const detailsOf = (changes: Parameters<typeof attributes>[0]): unknown =>
+    newForbiddenRequest(attributes(changes), '').status.details;
+  t.same(detailsOf({}), { kind: 'pods' });
+  t.same(detailsOf({ group: 'batch', resource: 'jobs', name: 'j' }), { name: 'j', group: 'batch', kind: 'jobs' });
+  t.same(detailsOf({ isResourceRequest: false, path: '/metrics' }), {});
+});
+
+await t.test("a node has only specific verbs and subresources on its pods' Secrets and ServiceAccounts", async (t) => {
+  const authorizer = new NodeAuthorizer();
+  const pod: Pod = {
+    apiVersion: 'v1',
+    kind: 'Pod',
+    metadata: { name: 'p', namespace: 'ns' },
+    spec: { nodeName: 'n1', serviceAccountName: 'x', imagePullSecrets: [{ name: 'x' }], containers: [] },
+  };
+  authorizer.observe({ type: 'ADDED', resource: pods, object: asStored(pod) });
+  const user = { name: 'system:node:n1', groups: ['system:nodes'] };
+  for (const [resource, subresource, wanted] of [
+    ['secrets', '', ['get', 'list', 'watch']],
+    ['secrets', 'status', []],
+    ['serviceaccounts', '', ['get']],
+    ['serviceaccounts', 'token', ['create']],
+    ['serviceaccounts', 'status', []],
+  ] as const) {
+    const allowed = ['get', 'list', 'watch', 'create', 'update', 'patch', 'delete'].filter(
+      (verb) =>
+        authorizer.authorize(attributes({ user, verb, resource, subresource, namespace: 'ns', name: 'x' })).decision ===
+        'allow',
+    );
+    t.same(allowed, wanted, `${resource}/${subresource}`);
+  }
+});
+
+await t.test('changing or deleting a role revokes its permissions, although its binding remains', async (t) => {
+  for (const [roleResource, bindingResource, namespace] of [
+    [roles, roleBindings, 'ns'],
+    [clusterRoles, clusterRoleBindings, undefined],
+  ] as const) {
+    const authorizer = new RbacAuthorizer();
+    const { kind } = roleResource;
+    const common = {
+      apiVersion: 'rbac.authorization.k8s.io/v1',
+      metadata: namespace === undefined ? { name: 'r' } : { name: 'r', namespace },
+    };
+    const binding = {
+      ...common,
+      kind: bindingResource.kind,
+      roleRef: { kind, name: 'r' },
+      subjects: [{ kind: 'User', name: 'alice' }],
+    };
+    authorizer.observe({ type: 'ADDED', resource: bindingResource, object: asStored(binding) });
+    const decisionAfter = (type: 'ADDED' | 'MODIFIED' | 'DELETED', verb: string): string => {
+      const role = { ...common, kind, rules: [{ apiGroups: [''], resources: ['pods'], verbs: [verb] }] };
+      authorizer.observe({ type, resource: roleResource, object: asStored(role) });
+      return authorizer.authorize(attributes({ namespace: 'ns' })).decision;
+    };
+    t.equal(decisionAfter('ADDED', 'get'), 'allow', `a new ${kind}`);
+    t.equal(decisionAfter('MODIFIED', 'list'), 'no-opinion', `a ${kind} without the verb`);
+    t.equal(decisionAfter('MODIFIED', 'get'), 'allow', `a ${kind} with the verb again`);
+    t.equal(decisionAfter('DELETED', 'get'), 'no-opinion', `a deleted ${kind}`);
+  }
+});
+
+await t.test('a default binding gets its missing subjects once, and keeps additional ones', async (t) => {
+  const binding = (...names: string[]) => ({
+    apiVersion: 'rbac.authorization.k8s.io/v1',
+    kind: 'ClusterRoleBinding',
+    metadata: { name: 'b', labels: {}, annotations: {} },
+    roleRef: { kind: 'ClusterRole', name: 'r' },
+    subjects: names.map((name) => ({ kind: 'Group', name })),
+  });
+  const expected = binding('a', 'b');
+  t.same(reconcilePolicy(expected, binding('b', 'extra')), { type: 'update', object: binding('b', 'extra', 'a') });
+  t.same(reconcilePolicy(expected, binding('b', 'extra', 'a')), { type: 'none' });
+});
+
+await t.test("a request's selectors become the requirements of a SubjectAccessReview", async (t) => {
+  const query = new URLSearchParams({ fieldSelector: 'x=1,y!=2', labelSelector: 'a=1,b notin (1,2),c,!d,e>1' });
+  t.same(selectorsToReview(parseSelectors(query)), {
+    fieldSelector: {
+      requirements: [
+        { key: 'x', operator: 'In', values: ['1'] },
+        { key: 'y', operator: 'NotIn', values: ['2'] },
+      ],
+    },
+    labelSelector: {
+      requirements: [
+        { key: 'a', operator: 'In', values: ['1'] },
+        { key: 'b', operator: 'NotIn', values: ['1', '2'] },
+        { key: 'c', operator: 'Exists' },
+        { key: 'd', operator: 'DoesNotExist' },
+      ],
+    },
+  });
+  t.same(parseSelectors(new URLSearchParams({ labelSelector: 'a in (' })), {}, 'an invalid selector is dropped');
+});
+
+await t.test('unsupported and invalid requirements of a SubjectAccessReview are dropped', async (t) => {
+  const supported = { key: 'a', operator: 'In', values: ['1'] };
+  const dropped = [
+    { key: 'b', operator: 'Future', values: ['1'] },
+    { key: 'c', operator: 'In', values: [] },
+  ];
+  const reviewed = reviewedSelectors({
+    fieldSelector: { requirements: [supported, ...dropped, { key: 'd', operator: 'In', values: ['1', '2'] }] },
+    labelSelector: { requirements: [supported, ...dropped] },
+  });
+  t.same(reviewed.fieldSelector, [{ field: 'a', operator: '=', value: '1' }]);
+  t.match(reviewed.labelSelector, [{ key: 'a', operator: 'in', values: ['1'] }]);
 });

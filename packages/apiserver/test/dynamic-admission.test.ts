@@ -2,8 +2,16 @@
 import { once } from 'node:events';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
+import {
+  configMaps as configMapResource,
+  validatingAdmissionPolicies,
+  validatingAdmissionPolicyBindings,
+} from '@naru/api';
 import t, { containing } from '@naru/testkit/tap';
 import { selfSignedCertificate, settle } from '@naru/testkit';
+import type { Authorizer } from '../src/authorization/authorizer.ts';
+import { createAuthorizer } from '../src/authorization/cluster-authorizer.ts';
+import { admit, cluster, plugins } from './admission-fixture.ts';
 import { ApiFixture, startStore, type Answer } from './api-fixture.ts';
 
 interface Review {
@@ -498,4 +506,41 @@ await t.test('type errors of a validating policy are reported in its status', as
     {},
   );
   await removeAll('validatingadmissionpolicies');
+});
+
+await t.test("a policy's authorizer checks reach the webhook only if its match conditions hold", async (t) => {
+  const reviewed: string[] = [];
+  const webhook: Authorizer = {
+    authorize: () => ({ decision: 'no-opinion', reason: '' }),
+    async decide({ name }) {
+      reviewed.push(name);
+      return await Promise.resolve({ decision: name === 'allowed' ? 'allow' : 'no-opinion', reason: '' });
+    },
+  };
+  const resourceRules = [{ apiGroups: [''], apiVersions: ['v1'], operations: ['CREATE'], resources: ['configmaps'] }];
+  const expression = "authorizer.group('').resource('secrets').name(object.metadata.name).check('get').allowed()";
+  const store = cluster()
+    .set(validatingAdmissionPolicies, {
+      metadata: { name: 'p' },
+      spec: {
+        failurePolicy: 'Fail',
+        matchConstraints: { resourceRules },
+        matchConditions: [{ name: 'not-exempt', expression: "object.metadata.name != 'exempt'" }],
+        validations: [{ expression, message: 'no access to the Secret' }],
+      },
+    })
+    .set(validatingAdmissionPolicyBindings, {
+      metadata: { name: 'b' },
+      spec: { policyName: 'p', validationActions: ['Deny'] },
+    });
+  const list = plugins({ authorizer: createAuthorizer({ modes: [webhook] }) });
+  const create = async (name: string): Promise<unknown> =>
+    await admit(list, store, {
+      resource: configMapResource,
+      object: { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name, namespace: 'ns' } },
+    });
+  await t.resolves(create('allowed'));
+  await t.rejects(create('other'), { message: /denied request: no access to the Secret$/u });
+  await t.resolves(create('exempt'));
+  t.same(reviewed, ['allowed', 'other']);
 });

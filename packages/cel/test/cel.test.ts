@@ -13,6 +13,7 @@ import {
   withoutMessages,
 } from '@naru/cel';
 import t from '@naru/testkit/tap';
+import { Semver } from '../src/semver-functions.ts';
 
 const environment = celEnvironment(['self', 'authorizer']);
 const self = { replicas: 3, ratio: 0.5, name: 'web', tags: ['a', 'b'], nested: { on: true }, none: null };
@@ -328,4 +329,21 @@ await t.test('invalid rules and duplicate list items are reported', (t) => {
     'map[1]: Duplicate value: {"k":"x"}',
   ]);
   t.end();
+});
+
+await t.test('in a validation rule, null has the type of an optional but not of a list', async (t) => {
+  const problemsOf = (rule: string): unknown[] =>
+    schemaRuleErrors({ type: 'object', 'x-kubernetes-validations': [{ rule }] }, '').map(({ detail }) => detail);
+  t.same(problemsOf('null.hasValue()'), []);
+  t.match(problemsOf('null.isSorted()'), [/found no matching overload for 'isSorted'/u]);
+});
+
+await t.test('numeric pre-release identifiers sort by value, and before alphanumeric ones', async (t) => {
+  const ascending = ['2', '10', '1a', 'a', 'a.1', 'a.b', 'b'].map((each) => `1.0.0-${each}`).concat('1.0.0');
+  for (const [i, a] of ascending.entries())
+    t.same(
+      ascending.map((b) => new Semver(a).compare(new Semver(b))),
+      ascending.map((_, j) => Math.sign(i - j)),
+      a,
+    );
 });

@@ -367,3 +367,13 @@ await t.test('evaluations share a budget', (t) => {
   t.equal(program.evaluate({ n }), true, 'without a budget, only the per-call limit applies');
   t.end();
 });
+
+await t.test('findAll costs the same as find, or one unit per match if that is more', async (t) => {
+  const text = `${'a'.repeat(99)}b`;
+  t.equal(costOf("self.findAll('b')", { self: text }), costOf("self.find('b')", { self: text }));
+  t.equal(costOf("self.findAll('a')", { self: text }), costOf('self', { self: text }) + 99);
+});
+
+await t.test('traversing a list costs one unit per scalar, whatever its index', async (t) => {
+  t.equal(costOf('self.isSorted()', { self: [1, 2, 3] }), costOf('self', { self: [] }) + 3);
+});

@@ -2,7 +2,7 @@ import t from '@naru/testkit/tap';
 import { daemonSets, nodes, type DaemonSet, type Node, type Pod, type Stored } from '@naru/api';
 import { settle } from '@naru/testkit';
 import { DaemonSetController } from '../src/daemonset/daemon-set-controller.ts';
-import { targetNodeOf, templateForNode } from '../src/daemonset/plan/placement.ts';
+import { placementOn, targetNodeOf, templateForNode } from '../src/daemonset/plan/placement.ts';
 import { planDaemonSet } from '../src/daemonset/plan.ts';
 import { planStatus } from '../src/daemonset/plan/status.ts';
 import { pod } from './pods.ts';
@@ -222,4 +222,20 @@ await t.test('under virtual time, a DaemonSet on many nodes needs no timer for i
   for (const each of await running.pods()) await running.report(each, pod('ready').status ?? {});
   await settle();
   t.equal((await client.get(daemonSets, 'agent', { namespace: 'default' })).status?.numberReady, 1);
+});
+
+await t.test('only a daemon pod on the host network tolerates the network-unavailable taint', async (t) => {
+  const taints = [{ key: 'node.kubernetes.io/network-unavailable', effect: 'NoSchedule' }];
+  const placement = (fields: object) =>
+    placementOn(
+      {
+        apiVersion: 'apps/v1',
+        kind: 'DaemonSet',
+        metadata: { name: 'd', uid: 'd' },
+        spec: { selector: {}, template: { spec: { containers: [], ...fields } } },
+      },
+      { apiVersion: 'v1', kind: 'Node', metadata: { name: 'n', uid: 'n' }, spec: { taints } },
+    );
+  t.same(placement({ hostNetwork: true }), { shouldRun: true, shouldContinueRunning: true });
+  t.same(placement({}), { shouldRun: false, shouldContinueRunning: true });
 });

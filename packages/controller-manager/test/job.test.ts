@@ -6,6 +6,7 @@ import { isFinished, TRACKING_FINALIZER, type JobSpec } from '../src/job/plan.ts
 import { JobController } from '../src/job/job-controller.ts';
 import { matchPodFailurePolicy } from '../src/job/plan/pod-failure-policy.ts';
 import { metSuccessRule } from '../src/job/plan/success-policy.ts';
+import { pod } from './pods.ts';
 import { Running } from './running.ts';
 
 const namespace = 'default';
@@ -400,4 +401,31 @@ await t.test('completion indexes are parsed and formatted as ranges', (t) => {
   const vast = parseIndexes('0-1999999998', 2 ** 31 - 1).union(IndexSet.of([5, 1_999_999_999]));
   t.strictSame([vast.size, vast.nextAbsent(0), vast.toString()], [2e9, 2e9, '0-1999999999'], 'a range is not expanded');
   t.end();
+});
+
+await t.test('an onExitCodes rule matches only containers that failed, and only the one that it names', async (t) => {
+  const cases: readonly (readonly [rule: object, exitCode: number | undefined, matches: boolean])[] = [
+    [{ operator: 'NotIn' }, 2, true],
+    [{ operator: 'NotIn' }, 1, false],
+    [{ operator: 'NotIn' }, 0, false],
+    [{ operator: 'NotIn' }, undefined, false],
+    [{ operator: 'In', containerName: 'c' }, 1, true],
+    [{ operator: 'In', containerName: 'other' }, 1, false],
+  ];
+  for (const [rule, exitCode, matches] of cases) {
+    const rules = [{ action: 'Ignore', onExitCodes: { operator: '', values: [1], ...rule } }];
+    const job: Job = {
+      apiVersion: 'batch/v1',
+      kind: 'Job',
+      metadata: {},
+      spec: { template: {}, podFailurePolicy: { rules } },
+    };
+    const state = exitCode === undefined ? { waiting: {} } : { terminated: { exitCode } };
+    const containerStatuses = [{ name: 'c', image: 'i', imageID: '', ready: false, restartCount: 0, state }];
+    t.equal(
+      matchPodFailurePolicy(job, { ...pod('p'), status: { containerStatuses } }).action,
+      matches ? 'Ignore' : undefined,
+      `${JSON.stringify(rule)} with exit code ${exitCode}`,
+    );
+  }
 });

@@ -1,5 +1,5 @@
 import t from '@naru/testkit/tap';
-import { endpointSlices, events, nodes, pods, services, type Node } from '@naru/api';
+import { endpointSlices, events, nodes, pods, services, wellKnownLabels, type Node } from '@naru/api';
 import { settle } from '@naru/testkit';
 import { EndpointSliceController } from '../src/endpointslice/endpoint-slice-controller.ts';
 import { assignZones, isTopologyAware } from '../src/endpointslice/plan/topology-hints.ts';
@@ -108,4 +108,15 @@ await t.test('hints and Events follow the nodes and the annotation', async (t) =
     'Warning TopologyAwareHintsDisabled: Topology Aware Hints has been disabled, addressType: IPv4',
   ]);
   t.equal(items.find(({ type }) => type === 'Normal')?.count, 2, 'once for each time that hints appeared');
+});
+
+await t.test('a zone without endpoints gets hints from several zones, each giving only its surplus', async (t) => {
+  const nodes = ['a', 'b', 'c'].map((zone): Node => ({
+    apiVersion: 'v1',
+    kind: 'Node',
+    metadata: { labels: { [wellKnownLabels.zone]: zone } },
+    status: { allocatable: { cpu: '1' }, conditions: [{ type: 'Ready', status: 'True' }] },
+  }));
+  const endpoints = 'aaaaabbbb'.split('').map((zone) => ({ zone, hint: undefined }));
+  t.same(assignZones(endpoints, nodes), { zones: 'ccaaacbbb'.split('') });
 });

@@ -1,7 +1,8 @@
 import t from '@naru/testkit/tap';
-import { applyMergePatch, type CoreEvent, type JsonObject, type Stored } from '@naru/api';
+import { applyMergePatch, type CoreEvent, type JsonObject, type Pod, type PodStatus, type Stored } from '@naru/api';
 import { describeDifference, differences } from '../src/model/object-diff.ts';
 import { PodHistories, STEPS_MAX, STEPS_PER_OBJECT_MAX } from '../src/model/pod-histories.ts';
+import { failureOf } from '../src/model/pod-progress.ts';
 import type { PodLife } from '../src/protocol.ts';
 
 /** A store that gives each write the next revision, and shows it to the histories 10 ms after the last one. */
@@ -125,4 +126,41 @@ await t.test('a diff matches list items by name, and shortens long values', asyn
     { path: 'env[A].value', after: `${'v'.repeat(200)}…` },
     { path: 'args[0]', before: 'x' },
   ]);
+});
+
+await t.test('the status write that sets startTime is the step "accepted", and no other write is', async (t) => {
+  const histories = new PodHistories();
+  const startTime = '2026-01-01T00:00:00Z';
+  const statuses: PodStatus[] = [{}, { phase: 'Pending' }, { startTime }, { startTime, podIP: '10.0.0.1' }];
+  const writes = statuses.map((status, i): Stored<Pod> => ({
+    apiVersion: 'v1',
+    kind: 'Pod',
+    metadata: { name: 'p', namespace: 'default', uid: 'p', resourceVersion: String(i + 1) },
+    spec: { nodeName: 'n', containers: [] },
+    status,
+  }));
+  for (const [i, after] of writes.entries()) histories.observe({ before: writes[i - 1], after, atMs: i });
+  t.same(
+    histories.lifeOf('p', undefined)?.steps.map(({ kind }) => kind),
+    ['created', 'updated', 'accepted', 'updated'],
+  );
+});
+
+await t.test('a waiting or terminated container is a failure unless it is starting or has succeeded', async (t) => {
+  for (const [state, reason] of [
+    [{ waiting: { reason: 'ContainerCreating' } }, undefined],
+    [{ waiting: { reason: 'PodInitializing' } }, undefined],
+    [{ waiting: { reason: 'ErrImagePull' } }, 'ErrImagePull'],
+    [{ terminated: { reason: 'Completed', exitCode: 0 } }, undefined],
+    [{ terminated: { reason: 'OOMKilled', exitCode: 137 } }, 'OOMKilled'],
+  ] as const) {
+    const pod: Pod = {
+      apiVersion: 'v1',
+      kind: 'Pod',
+      metadata: {},
+      spec: { nodeName: 'n', containers: [] },
+      status: { containerStatuses: [{ name: 'c', image: 'i', imageID: '', ready: false, restartCount: 0, state }] },
+    };
+    t.equal(failureOf(pod)?.reason, reason, JSON.stringify(state));
+  }
 });

@@ -142,3 +142,11 @@ await t.test('a change of the membership keeps the state of the members that rem
     ['kv-1 leader', 'kv-2 follower', 'kv-4 follower'],
   );
 });
+
+await t.test('a late sample of a removed member is ignored', async (t) => {
+  const history = new StoreHistory(['kv-1', 'kv-2']);
+  history.setMembers(['kv-1']);
+  const before = history.members;
+  history.addMember({ name: 'kv-2', atMs: 100, status: undefined });
+  t.same(history.members, before);
+});

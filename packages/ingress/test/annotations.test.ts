@@ -6,6 +6,7 @@ import { createServer as createTlsServer } from 'node:https';
 import { newSelfSignedCertificate } from '@naru/component/self-signed-certificate';
 import { settle } from '@naru/testkit';
 import t, { containing } from '@naru/testkit/tap';
+import { compilePattern } from '../src/plan/model/path-pattern.ts';
 import { IngressFixture, nginx, rule, type RequestOptions } from './ingress-fixture.ts';
 
 const fixture = await IngressFixture.start();
@@ -294,4 +295,10 @@ await t.test('other annotations of controllers and invalid values get events, an
   await expose('later', { canary: 'perhaps' });
   await fixture.warning('later', 'InvalidAnnotation');
   t.equal((await fixture.warnings('noisy')).length, 2, 'each warning is reported once');
+});
+
+await t.test('a path pattern may have at most 1024 characters, however simple it is', async (t) => {
+  const ofLength = (length: number): string => `[${'a'.repeat(length - 2)}]`;
+  t.type(compilePattern(ofLength(1024)), 'object');
+  t.equal(compilePattern(ofLength(1025)), 'longer than 1024 characters');
 });

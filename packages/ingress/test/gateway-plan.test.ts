@@ -13,6 +13,7 @@ import {
   type RouteRule,
 } from '../src/plan/gateway/objects.ts';
 import type { KindedRoute } from '../src/plan/gateway/route-rules.ts';
+import { compileFilters } from '../src/plan/gateway/rule-values.ts';
 import { SharedPort } from '../src/plan/gateway/shared-port.ts';
 import { gatewayStatus, routeStatus } from '../src/plan/gateway/status.ts';
 import type { RequestAttributes } from '../src/plan/model/route.ts';
@@ -448,4 +449,12 @@ await t.test('a malformed field in one object does not affect the routes of anot
     return serviceFor(planned, '/') === 'good';
   });
   t.doesNotThrow(() => fc.assert(property, { seed: 1, numRuns: 3000 }));
+});
+
+await t.test('a redirect filter needs the scheme http or https, a valid port and a redirect status', async (t) => {
+  const compile = (requestRedirect: object) => compileFilters([{ type: 'RequestRedirect', requestRedirect }], '');
+  for (const scheme of ['http', 'https']) t.match(compile({ scheme }), { redirect: { scheme, statusCode: 302 } });
+  t.throws(() => compile({ scheme: 'ftp' }), { message: 'redirect scheme ftp is not supported' });
+  t.throws(() => compile({ port: 65_536 }), { message: 'redirect port 65536 is invalid' });
+  t.throws(() => compile({ statusCode: 200 }), { message: 'redirect status code 200 is not supported' });
 });

@@ -1,5 +1,6 @@
 import t from '@naru/testkit/tap';
 import type { Service, Stored } from '@naru/api';
+import { removal } from '../src/plan/iptables-ownership.ts';
 import { planPort, type PortRules } from '../src/plan/iptables-rules.ts';
 import { IptablesTables } from '../src/plan/iptables-tables.ts';
 import { planService } from '../src/plan/service-plan.ts';
@@ -58,4 +59,19 @@ await t.test('each endpoint is as likely as the others', (t) => {
     ['0.333', '0.500', '1.000'],
   );
   t.end();
+});
+
+await t.test("cleanup deletes kube-proxy's jumps, but keeps another program's jump and its target chain", async (t) => {
+  const deletionsWith = (rule: string): string[] =>
+    removal(
+      new Map([
+        ['nat OUTPUT', [rule]],
+        ['nat KUBE-SERVICES', []],
+      ]),
+    )
+      .map(([, line]) => line)
+      .filter((line) => line.startsWith('-'));
+  for (const own of ['-j KUBE-SERVICES', '-m comment --comment "kubernetes service portals" -j KUBE-SERVICES'])
+    t.same(deletionsWith(own), [`-D OUTPUT ${own}`, '-X KUBE-SERVICES'], own);
+  t.same(deletionsWith('-i vpn0 -j KUBE-SERVICES'), []);
 });

@@ -1,8 +1,9 @@
-/** Containers whose resources change while they run. */
+/** Resizing running containers, and when a resize restarts them. */
 import type { Container, Node, Pod, PodSpec } from '@naru/api';
 import { podRequests, reservedSpec } from '@naru/api';
 import t from '@naru/testkit/tap';
 import { admitResize } from '../src/plan/admit.ts';
+import { needsRestart } from '../src/plan/resize.ts';
 import { TestNode } from './support/test-node.ts';
 
 const memory = (limit: string): Container['resources'] => ({ limits: { memory: limit }, requests: { memory: limit } });
@@ -174,4 +175,19 @@ await t.test('a running init container is resized', async (t) => {
   node.update('p', (pod) => ({ ...pod, spec: { containers: [], ...pod.spec, initContainers: init('2000') } }));
   await node.clock.advance(1000);
   t.same(calls(node), ['0 start init-0', '1 update init-0 2000']);
+});
+
+await t.test('a resize restarts a container only if a changed resource has the RestartContainer policy', async (t) => {
+  const resizePolicy = [
+    { resourceName: 'cpu', restartPolicy: 'NotRequired' },
+    { resourceName: 'memory', restartPolicy: 'RestartContainer' },
+  ];
+  const restartsFor = (cpu: string, memory: string): boolean =>
+    needsRestart(
+      { name: 'c', resizePolicy, resources: { limits: { cpu, memory } } },
+      { limits: { cpu: '1', memory: '1Gi' } },
+    );
+  t.equal(restartsFor('2', '1Gi'), false);
+  t.equal(restartsFor('1', '2Gi'), true);
+  t.equal(restartsFor('1', '1024Mi'), false, 'the same amount in another unit is no change');
 });

@@ -1,7 +1,10 @@
 // Device allocation beyond what kube-scheduler 1.34 can confirm: limits, failures, and the features that are beta in 1.36.
-import { deviceClasses, nodes, pods, resourceClaims, resourceSlices } from '@naru/api';
+import { deviceClasses, nodes, pods, resourceClaims, resourceSlices, type ResourceClaim, type Stored } from '@naru/api';
 import t, { containing } from '@naru/testkit/tap';
 import { defaultConfig } from '../src/config/config.ts';
+import type { DeviceSnapshot } from '../src/framework/plugin.ts';
+import { podClaimsOf } from '../src/plugins/dynamic-resources.ts';
+import { infoOf } from './fixtures.ts';
 import { SimulatedCluster } from './simulated-cluster.ts';
 
 const driver = 'gpu.example.com';
@@ -233,4 +236,20 @@ await t.test('listing the candidates of a huge claim counts toward the limit of 
     times(32, (i) => ({ matchAttribute: `${driver}/a${i}` })),
   );
   t.match(await cluster.outcome('p'), timedOut);
+});
+
+await t.test('a pod is unschedulable while its claim names a DeviceClass that does not exist', async (t) => {
+  const claim: Stored<ResourceClaim> = {
+    apiVersion: 'resource.k8s.io/v1',
+    kind: 'ResourceClaim',
+    metadata: { name: 'c', namespace: 'default', uid: 'c' },
+    spec: { devices: { requests: [{ name: 'r', exactly: { deviceClassName: 'gpu' } }] } },
+  };
+  const devices: Partial<DeviceSnapshot> = {
+    claim: () => claim,
+    isBeingAllocated: () => false,
+    deviceClass: () => undefined,
+  };
+  const pod = infoOf({ spec: { resourceClaims: [{ name: 'gpu', resourceClaimName: 'c' }] } });
+  t.equal(podClaimsOf(pod, devices as DeviceSnapshot), 'request r: device class gpu does not exist');
 });

@@ -1,7 +1,9 @@
 import type { ClientRequest, IncomingMessage } from 'node:http';
 import { settle } from '@naru/testkit';
 import t from '@naru/testkit/tap';
+import { priorityLevelConfigurationStrategy } from '../../src/registry/strategies/flowcontrol/priority-and-fairness.ts';
 import { ApiFixture, startVirtualStore, type Answer } from '../api-fixture.ts';
+import { objectOf, spec } from '../strategies/strategy-fixture.ts';
 
 const api = '/apis/flowcontrol.apiserver.k8s.io/v1';
 /** Longer than the delay with which the server batches changes to its configuration. */
@@ -265,4 +267,24 @@ await t.test('without priority and fairness, reads and writes have separate in-f
   t.equal(refused.headers.get('x-kubernetes-pf-flowschema-uid'), null);
   t.equal((await fixture.request('GET', '/api/v1/namespaces/default', { token: 'jim' })).status, 200);
   t.equal(await held.finish(), 201);
+});
+
+await t.test('a priority level gets the default shares and queues of its type', async (t) => {
+  const defaulted = (fields: object): unknown => {
+    const object = objectOf('PriorityLevelConfiguration', { spec: fields });
+    priorityLevelConfigurationStrategy.applyDefaults?.(object);
+    return spec(object);
+  };
+  t.same(defaulted({ type: 'Exempt', exempt: {} }), {
+    type: 'Exempt',
+    exempt: { nominalConcurrencyShares: 0, lendablePercent: 0 },
+  });
+  t.same(defaulted({ type: 'Limited', limited: { limitResponse: { type: 'Queue', queuing: {} } } }), {
+    type: 'Limited',
+    limited: {
+      nominalConcurrencyShares: 30,
+      lendablePercent: 0,
+      limitResponse: { type: 'Queue', queuing: { queues: 64, handSize: 8, queueLengthLimit: 50 } },
+    },
+  });
 });

@@ -1,6 +1,8 @@
+import { formatFieldError, validatingAdmissionPolicyBindings } from '@naru/api';
 import t from '@naru/testkit/tap';
 import { clientConfigErrors } from '../../src/registry/strategies/admissionregistration/webhook-client-config.ts';
-import { create, type Json } from './strategy-fixture.ts';
+import { strategyFor } from '../../src/registry/strategies/strategies.ts';
+import { create, objectOf, type Json } from './strategy-fixture.ts';
 
 await t.test('the review versions and rules of a webhook are validated', (t) => {
   const webhook = (fields: Json): string[] =>
@@ -50,4 +52,19 @@ await t.test("the path of a webhook's Service is validated", (t) => {
   t.same(errorsOf('//'), ['segment[0] may not be empty']);
   t.match(errorsOf('/a/B'), [/^segment\[1\]: /u]);
   t.end();
+});
+
+await t.test("a binding's validationActions must be known and distinct, and not both Deny and Warn", async (t) => {
+  const strategy = strategyFor(validatingAdmissionPolicyBindings);
+  const cases: readonly (readonly [actions: string[], ...errors: RegExp[]])[] = [
+    [['Deny', 'Audit']],
+    [[], /^spec\.validationActions: Required value/u],
+    [['deny'], /^spec\.validationActions\[0\]: Unsupported value: "deny"/u],
+    [['Warn', 'Warn'], /^spec\.validationActions\[1\]: Duplicate value: "Warn"$/u],
+    [['Deny', 'Warn'], /^spec\.validationActions: Invalid value: .* must not contain both Deny and Warn/u],
+  ];
+  for (const [validationActions, ...errors] of cases) {
+    const binding = objectOf('ValidatingAdmissionPolicyBinding', { spec: { policyName: 'p', validationActions } });
+    t.match(strategy.validate?.(binding).map(formatFieldError), errors, `[${validationActions.join()}]`);
+  }
 });

@@ -2,7 +2,7 @@ import { builtInResources, type UnstructuredObject } from '@naru/api';
 import { nameProblems, nameRuleOf } from '@naru/api/rules';
 import t from '@naru/testkit/tap';
 import { csrStrategy } from '../../src/registry/strategies/certificates/certificate-signing-request.ts';
-import { checkDefaults, checkErrors, spec } from './strategy-fixture.ts';
+import { checkDefaults, checkErrors, context, objectOf, spec, strategyOf } from './strategy-fixture.ts';
 
 const request = Buffer.from('-----BEGIN CERTIFICATE REQUEST-----').toString('base64');
 
@@ -58,3 +58,18 @@ await t.test('the conditions of a CSR get update and transition times', (t) => {
   });
   t.end();
 });
+
+await t.test(
+  "a new CSR records the authenticated user's identity in place of the one that the client sent",
+  async (t) => {
+    const kind = 'CertificateSigningRequest';
+    const identityFor = (user: typeof context.user): unknown => {
+      const object = objectOf(kind, { spec: { username: 'x', uid: 'x', groups: ['x'], extra: { x: ['x'] } } });
+      strategyOf(kind).prepareForCreate?.(object, { ...context, user });
+      return spec(object);
+    };
+    t.same(identityFor(context.user), { username: 'alice', groups: ['devs'] });
+    const details = { uid: '7', extra: { scopes: ['a'] } };
+    t.same(identityFor({ ...context.user, ...details }), { username: 'alice', groups: ['devs'], ...details });
+  },
+);

@@ -1,5 +1,6 @@
 import { formatFieldError, isDns1123Subdomain } from '@naru/api';
 import t from '@naru/testkit/tap';
+import { keepAllocatedFields } from '../../src/registry/strategies/core/service-fields.ts';
 import {
   strategyOf,
   objectOf,
@@ -430,4 +431,62 @@ await t.test('the source ranges, cluster IP and ports of a Service must suit its
     'spec.ports[0]: Invalid value: 10250: may not expose port 10250 externally since it is used by kubelet',
   ]);
   t.end();
+});
+
+await t.test("a Node's allocatable resources default to its capacity", async (t) => {
+  const allocatableOf = (status: object): unknown =>
+    (create('Node', { status }).object['status'] as { allocatable?: object }).allocatable;
+  t.same(allocatableOf({ capacity: { cpu: '2' } }), { cpu: '2' });
+  t.same(allocatableOf({ capacity: { cpu: '2' }, allocatable: { cpu: '1' } }), { cpu: '1' });
+});
+
+await t.test("a Node's providerID may be set once, and its externalID is immutable", async (t) => {
+  checkUpdates(t, [
+    ['Node', { spec: {} }, (node) => void (spec(node)['providerID'] = 'a'), []],
+    [
+      'Node',
+      { spec: { providerID: 'a' } },
+      (node) => void (spec(node)['providerID'] = 'b'),
+      ['spec.providerID: Forbidden: node updates may not change providerID except from "" to valid'],
+    ],
+    [
+      'Node',
+      { spec: {} },
+      (node) => void (spec(node)['externalID'] = 'a'),
+      ['[]: Forbidden: node updates may only change labels, taints, or capacity'],
+    ],
+  ]);
+});
+
+await t.test(
+  "a resource that a quota's scope does not support is reported once, even if the scope repeats",
+  async (t) => {
+    const scopes = ['BestEffort', 'BestEffort'];
+    checkErrors(t, [
+      ['ResourceQuota', { spec: { hard: { pods: '1' }, scopes } }, []],
+      [
+        'ResourceQuota',
+        { spec: { hard: { cpu: '1' }, scopes } },
+        [`spec.scopes: Invalid value: ${JSON.stringify(scopes)}: unsupported scope applied to resource`],
+      ],
+    ]);
+  },
+);
+
+type Spec = Parameters<typeof keepAllocatedFields>[0];
+
+await t.test('an update keeps an omitted cluster IP, unless the Service becomes an ExternalName', async (t) => {
+  const addresses = { clusterIP: '10.0.0.1', clusterIPs: ['10.0.0.1'] };
+  const updated = (spec: Spec): Spec => {
+    keepAllocatedFields(spec, { type: 'ClusterIP', ...addresses });
+    return spec;
+  };
+  t.same(updated({ type: 'NodePort' }), { type: 'NodePort', ...addresses });
+  t.same(updated({ type: 'ExternalName' }), { type: 'ExternalName' });
+  t.same(updated({ type: 'ExternalName', ...addresses }), { type: 'ExternalName' }, 'unchanged addresses are dropped');
+  t.same(
+    updated({ type: 'ExternalName', clusterIP: '10.0.0.2' }),
+    { type: 'ExternalName', clusterIP: '10.0.0.2' },
+    'a changed address is left for validation to reject',
+  );
 });

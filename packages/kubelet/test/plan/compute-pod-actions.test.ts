@@ -1,6 +1,7 @@
 import type { PodSpec } from '@naru/api';
 import t from '@naru/testkit/tap';
 import { computePodActions } from '../../src/plan/compute-pod-actions.ts';
+import { lastRestartAllAt } from '../../src/plan/restart-policy.ts';
 import type { RuntimePod } from '../../src/plan/runtime-pod.ts';
 import { annotations } from '../../src/runtime-service.ts';
 import { newPod, noProbes, ready, runtime, sandbox } from './fixtures.ts';
@@ -189,4 +190,12 @@ await t.test("pod actions follow from the spec, the runtime's state and the prob
     computePodActions({ pod: deleted, runtime: runtime(ready, [['main', 1]]), probes: noProbes }).containersToStart,
     [],
   );
+});
+
+await t.test('only the exit of a container with a matching code triggers RestartAllContainers', async (t) => {
+  const restartPolicyRules = [{ action: 'RestartAllContainers', exitCodes: { operator: 'NotIn', values: [1] } }];
+  const pod = newPod({ containers: [{ name: 'main', image: 'a', restartPolicyRules }] });
+  t.equal(lastRestartAllAt(pod, runtime(ready, [['main', 0, { finishedAt: 7 }]])), 7);
+  t.equal(lastRestartAllAt(pod, runtime(ready, [['main', 1]])), -Infinity);
+  t.equal(lastRestartAllAt(pod, runtime(ready, [['main', 'running']])), -Infinity);
 });

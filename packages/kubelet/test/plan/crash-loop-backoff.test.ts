@@ -1,5 +1,5 @@
 import t from '@naru/testkit/tap';
-import { CrashLoopBackoff, formatSeconds } from '../../src/plan/crash-loop-backoff.ts';
+import { backoffInMessage, CrashLoopBackoff, formatSeconds } from '../../src/plan/crash-loop-backoff.ts';
 import { NOW } from './fixtures.ts';
 
 await t.test('the restart backoff doubles from 10 s to 5 minutes, and resets after a long run', async (t) => {
@@ -25,4 +25,10 @@ await t.test('the restart backoff doubles from 10 s to 5 minutes, and resets aft
   backoff.forget('u/');
   t.equal(backoff.check('u/main', now + 1000, now + 1000), undefined);
   t.same([10_000, 80_000, 300_000].map(formatSeconds), ['10s', '1m20s', '5m0s']);
+});
+
+await t.test('the delay is parsed from a CrashLoopBackOff message, and from no other message', async (t) => {
+  for (const ms of [10_000, 80_000, 300_000])
+    t.equal(backoffInMessage(`back-off ${formatSeconds(ms)} restarting failed container=c`), ms);
+  t.equal(backoffInMessage('Back-off pulling image "a"'), undefined);
 });

@@ -10,6 +10,7 @@ import {
   type ConfChangeSingle,
 } from '../../src/raft/conf-change.ts';
 import type { ConfState } from '../../src/raft/message.ts';
+import { voteResult } from '../../src/raft/quorum.ts';
 import { Cluster, voters } from './cluster.ts';
 
 function change(changes: readonly ConfChangeSingle[], transition: ConfChange['transition'] = 'auto'): ConfChange {
@@ -387,4 +388,31 @@ await t.test('configuration changes', async (t) => {
       else t.match(outcome.ok ? confStateOf(outcome.config) : outcome, expected);
     }
   });
+});
+
+await t.test('a ConfChange with an unknown transition or type, or with too high a count, is rejected', async (t) => {
+  const change = { transition: 'auto', changes: [{ type: 'remove', id: 7n }], context: new Uint8Array() } as const;
+  const bytes = encodeConfChange(change);
+  t.same(decodeConfChange(bytes), change);
+  for (const [field, offset] of [
+    ['transition', 0],
+    ['count', 4],
+    ['type', 5],
+  ] as const)
+    t.throws(() => decodeConfChange(bytes.with(offset, 3)), { message: 'not a conf-change' }, field);
+});
+
+await t.test('a joint election is won with both majorities, and lost once either is out of reach', async (t) => {
+  const config = { voters: new Set([1n, 2n, 3n]), votersOutgoing: new Set([3n, 4n, 5n]) };
+  // A character for the vote of each member: granted, rejected or missing.
+  for (const [text, wanted] of [
+    ['yy.yy', 'won'],
+    ['yy...', 'pending'],
+    ['n..n.', 'pending'],
+    ['nn.yy', 'lost'],
+    ['yy.nn', 'lost'],
+  ] as const) {
+    const votes = text.split('').flatMap((vote, i) => (vote === '.' ? [] : [[BigInt(i + 1), vote === 'y'] as const]));
+    t.equal(voteResult(config, new Map(votes)), wanted, text);
+  }
 });

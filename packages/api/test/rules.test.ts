@@ -1,6 +1,21 @@
-/** Validation of a container's ports, environment, probes and security context. */
-import { formatFieldError, setPodSpecDefaults, type Container, type PodSpec } from '@naru/api';
-import { validatePod } from '@naru/api/rules';
+/** Validation of a pod's containers, volumes, annotations and scheduling constraints. */
+import {
+  formatFieldError,
+  mirrorAnnotation,
+  setPodSpecDefaults,
+  type Container,
+  type Pod,
+  type PodSpec,
+  type Taint,
+} from '@naru/api';
+import {
+  appArmorPrefix,
+  validateNodeSelector,
+  validatePod,
+  validatePodAnnotationsUpdate,
+  validateTaints,
+  validateVolumes,
+} from '@naru/api/rules';
 import t, { type Test } from '@naru/testkit/tap';
 
 function defaulted(fields: object): PodSpec {
@@ -108,4 +123,81 @@ await t.test('a Windows runAsUserName has the form USER or DOMAIN\\USER', async 
       return problem === undefined ? [fields] : [fields, `${invalid}: runAsUserName${problem}`];
     }),
   );
+});
+
+const errorsOf = (source: object): string[] =>
+  validateVolumes('volumes', [{ name: 'v', ...source }]).map(formatFieldError);
+
+await t.test('an iSCSI name must be in iqn, eui or naa format', async (t) => {
+  const errorsOfName = (iqn: string): string[] => errorsOf({ iscsi: { targetPortal: 'portal:3260', iqn, lun: 0 } });
+  for (const name of ['iqn.2015-02.example.com:test', `eui.${'0'.repeat(16)}`, `naa.${'0'.repeat(32)}`])
+    t.same(errorsOfName(name), [], name);
+  for (const name of ['iqn.2015-02.example.com', 'eui.0123', `naa.${'0'.repeat(16)}`])
+    t.same(errorsOfName(name), [`volumes[0].iscsi.iqn: Invalid value: "${name}": must be valid format`], name);
+  t.same(errorsOfName('disk'), [
+    'volumes[0].iscsi.iqn: Invalid value: "disk": must be valid format starting with iqn, eui, or naa',
+  ]);
+});
+
+await t.test('the secretRef of a Cinder volume is optional, but needs a name', async (t) => {
+  t.same(errorsOf({ cinder: { volumeID: 'id' } }), []);
+  t.same(errorsOf({ cinder: { volumeID: 'id', secretRef: { name: 's' } } }), []);
+  t.same(errorsOf({ cinder: { volumeID: 'id', secretRef: {} } }), ['volumes[0].cinder.secretRef.name: Required value']);
+});
+
+await t.test('an update may not add, change or remove the AppArmor and mirror pod annotations', async (t) => {
+  const errorsOf = (key: string, before: string | undefined, after: string | undefined): string[] => {
+    const pod = (value: string | undefined): Pod => ({
+      apiVersion: 'v1',
+      kind: 'Pod',
+      metadata: value === undefined ? {} : { annotations: { [key]: value } },
+    });
+    return validatePodAnnotationsUpdate(pod(after), pod(before)).map(formatFieldError);
+  };
+  for (const [key, subject] of [
+    [`${appArmorPrefix}c`, 'AppArmor annotations'],
+    [mirrorAnnotation, 'mirror pod annotation'],
+  ] as const) {
+    const forbidden = `metadata.annotations[${key}]: Forbidden: may not`;
+    t.same(errorsOf(key, 'a', 'a'), []);
+    t.same(errorsOf(key, undefined, 'a'), [`${forbidden} add ${subject}`]);
+    t.same(errorsOf(key, 'a', 'b'), [`${forbidden} remove or update ${subject}`]);
+    t.same(errorsOf(key, 'a', undefined), [`${forbidden} remove or update ${subject}`]);
+  }
+  t.same(errorsOf('other', 'a', 'b'), []);
+});
+
+await t.test('a taint needs an effect, and is unique by key and effect', async (t) => {
+  const errorsOf = (...effects: (string | undefined)[]): string[] =>
+    validateTaints(
+      'taints',
+      effects.map((effect) => ({ key: 'k', effect }) as Taint),
+    ).map(formatFieldError);
+  t.same(errorsOf('NoSchedule', 'NoExecute'), []);
+  t.same(errorsOf(undefined), ['taints[0].effect: Required value']);
+  t.same(errorsOf(''), ['taints[0].effect: Required value']);
+  t.match(errorsOf('Never'), [/^taints\[0\]\.effect: Unsupported value: "Never"/u]);
+  t.match(errorsOf('NoSchedule', 'NoSchedule'), [/^taints\[1\]: Duplicate value: .*unique by key and effect pair$/u]);
+});
+
+await t.test('the operator of a node selector requirement decides how many values it takes', async (t) => {
+  const none = "Forbidden: may not be specified when `operator` is 'Exists' or 'DoesNotExist'";
+  const some = "Required value: must be specified when `operator` is 'In' or 'NotIn'";
+  const one = "Required value: must be specified single value when `operator` is 'Lt' or 'Gt'";
+  const cases: readonly (readonly [operator: string, values: string[], error?: string])[] = [
+    ['Exists', []],
+    ['Exists', ['1'], none],
+    ['DoesNotExist', ['1'], none],
+    ['In', ['1', '2']],
+    ['NotIn', [], some],
+    ['Gt', ['1']],
+    ['Gt', [], one],
+    ['Lt', ['1', '2'], one],
+  ];
+  for (const [operator, values, error] of cases)
+    t.same(
+      validateNodeSelector('s', [{ matchExpressions: [{ key: 'k', operator, values }] }]).map(formatFieldError),
+      error === undefined ? [] : [`s.nodeSelectorTerms[0].matchExpressions[0].values: ${error}`],
+      `${operator} with ${values.length} values`,
+    );
 });

@@ -1,6 +1,6 @@
 import { namespaces, pods, type Resource } from '@naru/api';
 import t from '@naru/testkit/tap';
-import { deletableResources, planConditions, withoutAliases, type DeletionProgress } from '../../src/namespace/plan.ts';
+import { deletableResources, planConditions, withoutAliases, type DeletionProgress } from '../src/namespace/plan.ts';
 
 const [now, later] = ['2026-01-01T00:00:00Z', '2026-01-01T00:01:00Z'];
 const finished: DeletionProgress = { discoveryFailures: [], deletionFailures: [], remaining: [] };
