@@ -1,4 +1,4 @@
-// The boundaries of the architecture as data and a check: allowed imports, layers, import cycles, pure folders, banned
+// The boundaries of the architecture as data and a check: allowed imports, layers, import cycles, pure directories, banned
 // names, and where files may be deleted recursively. Type-only and dynamic imports count like any other.
 import { readFile, readdir } from 'node:fs/promises';
 import { basename, join, posix, relative, sep } from 'node:path';
@@ -37,7 +37,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
 const testsMayImport = ['testkit', 'naru', 'api', 'etcd', 'etcd-client', 'component', 'client', 'node'];
 
 /**
- * The layers of a package's src, lowest first. A layer is the path of a folder or file, and imports only from itself and the layers
+ * The layers of a package's src, lowest first. A layer is the path of a directory or file, and imports only from itself and the layers
  * before it. Files directly in src that are not listed wire the layers: they may import any, and no layer may import them.
  */
 const layers: Readonly<Record<string, readonly string[]>> = {
@@ -167,7 +167,7 @@ const entries: ReadonlySet<string> = new Set([
   ...components.map((name) => `@naru/${name}/program`),
 ]);
 
-/** Folders and files that do no I/O and know no clock, randomness, logger, promise or async. */
+/** Directories and files that do no I/O and know no clock, randomness, logger, promise or async. */
 const purePaths: readonly string[] = [
   'packages/api/src',
   'packages/cel/src',
@@ -218,10 +218,10 @@ const srcPrefix = /^packages\/([^/]+)\/src\//u;
 
 const bannedNames = /^(common|utils?|helpers?|shared|types|misc|lib)(\.ts)?$/u;
 
-async function* sourceFiles(folder: string): AsyncGenerator<string> {
-  for (const entry of await readdir(folder, { withFileTypes: true })) {
+async function* sourceFiles(dir: string): AsyncGenerator<string> {
+  for (const entry of await readdir(dir, { withFileTypes: true })) {
     if (entry.name === 'node_modules' || entry.name === 'generated' || entry.name.startsWith('.')) continue;
-    const path = join(folder, entry.name);
+    const path = join(dir, entry.name);
     if (entry.isDirectory()) yield* sourceFiles(path);
     else if (entry.name.endsWith('.ts')) yield path;
   }
@@ -323,8 +323,8 @@ function checkSpread(path: string, source: string): string[] {
 export async function checkBoundaries(root: string): Promise<string[]> {
   const problems: string[] = [];
   const imports = new Map<string, ReadonlySet<string>>();
-  for (const folder of ['packages', 'scripts', 'test', 'bench']) {
-    for await (const file of sourceFiles(join(root, folder))) {
+  for (const dir of ['packages', 'scripts', 'test', 'bench']) {
+    for await (const file of sourceFiles(join(root, dir))) {
       const path = relative(root, file).split(sep).join('/');
       const source = await readFile(file, 'utf8');
       if (path.split('/').some((part) => bannedNames.test(part)) || bannedNames.test(basename(path)))

@@ -1,5 +1,5 @@
-// `npm run check [-- FOLDER…]`: checks format, lint, types, boundaries, links and regular expressions in parallel.
-// It exits 1 if any check fails. With folders, it reports only the problems in them.
+// `npm run check [-- DIRECTORY…]`: checks format, lint, types, boundaries, links and regular expressions in parallel.
+// It exits 1 if any check fails. With directories, it reports only the problems in them.
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { checkBoundaries } from './boundaries.ts';
@@ -12,12 +12,12 @@ process.removeAllListeners('warning');
 const root = join(import.meta.dirname, '..');
 const bin = (name: string): string => join(root, 'node_modules', '.bin', name);
 
-const folders = process.argv.slice(2).map((folder) => folder.replace(/\/$/u, ''));
+const dirs = process.argv.slice(2).map((dir) => dir.replace(/\/$/u, ''));
 
-/** Keeps of a tool's output the lines about the chosen folders. */
-function ofFolders(lines: readonly string[]): string[] {
-  if (folders.length === 0) return [...lines];
-  return lines.filter((line) => folders.some((folder) => line.startsWith(`${folder}/`)));
+/** Keeps of a tool's output the lines about the chosen directories. */
+function inDirs(lines: readonly string[]): string[] {
+  if (dirs.length === 0) return [...lines];
+  return lines.filter((line) => dirs.some((dir) => line.startsWith(`${dir}/`)));
 }
 
 interface Outcome {
@@ -51,21 +51,21 @@ async function types(name: string, project: string): Promise<Outcome> {
     '--tsBuildInfoFile',
     `.cache/${name}.tsbuildinfo`,
   ]);
-  if (outcome.ok || folders.length === 0) return outcome;
-  const output = ofFolders(outcome.output.split('\n'));
+  if (outcome.ok || dirs.length === 0) return outcome;
+  const output = inDirs(outcome.output.split('\n'));
   return { ...outcome, ok: output.length === 0, output: output.join('\n') };
 }
 
 async function rules(name: string, check: () => readonly string[] | Promise<readonly string[]>): Promise<Outcome> {
   const start = performance.now();
-  const problems = ofFolders(await check());
+  const problems = inDirs(await check());
   const seconds = (performance.now() - start) / 1000;
   return { name, ok: problems.length === 0, output: problems.join('\n'), seconds };
 }
 
 const outcomes = await Promise.all([
-  run('format', bin('oxfmt'), ['--check', ...folders]),
-  run('lint', bin('oxlint'), ['--type-aware', '--quiet', ...folders]),
+  run('format', bin('oxfmt'), ['--check', ...dirs]),
+  run('lint', bin('oxlint'), ['--type-aware', '--quiet', ...dirs]),
   types('types', 'tsconfig.json'),
   // The dashboard's page has the browser's globals instead of Node's.
   types('page-types', 'packages/dashboard/page/tsconfig.json'),

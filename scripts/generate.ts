@@ -241,12 +241,12 @@ for (const path of [...quantities, ...Object.keys(supplement.goTypes)])
 
 /** Files are renamed into place: another process may be reading the old ones. */
 function writeGenerated(packageName: string, files: Readonly<Record<string, string>>): void {
-  const folder = join(root, 'packages', packageName, 'generated');
-  mkdirSync(folder, { recursive: true });
+  const dir = join(root, 'packages', packageName, 'generated');
+  mkdirSync(dir, { recursive: true });
   for (const [file, content] of Object.entries(files)) {
-    const temporary = join(folder, `.${file}.${process.pid}`);
+    const temporary = join(dir, `.${file}.${process.pid}`);
     writeFileSync(temporary, content);
-    renameSync(temporary, join(folder, file));
+    renameSync(temporary, join(dir, file));
   }
 }
 

@@ -14,13 +14,11 @@ interface Manifest {
 }
 
 /** @throws Error if the package declares no license */
-async function noticeOf(folder: string): Promise<string> {
-  const { name, version, license, author } = JSON.parse(
-    await readFile(join(folder, 'package.json'), 'utf8'),
-  ) as Manifest;
-  const files = (await readdir(folder)).filter((file) => /^(?:licen[cs]e|copying|(?:copyright)?notice)/iu.test(file));
+async function noticeOf(dir: string): Promise<string> {
+  const { name, version, license, author } = JSON.parse(await readFile(join(dir, 'package.json'), 'utf8')) as Manifest;
+  const files = (await readdir(dir)).filter((file) => /^(?:licen[cs]e|copying|(?:copyright)?notice)/iu.test(file));
   const texts = await Promise.all(
-    files.toSorted().map(async (file) => (await readFile(join(folder, file), 'utf8')).trim()),
+    files.toSorted().map(async (file) => (await readFile(join(dir, file), 'utf8')).trim()),
   );
   if (texts.length === 0) {
     if (license === undefined) throw new Error(`${name} is bundled but declares no license; replace the dependency`);
@@ -32,20 +30,20 @@ async function noticeOf(folder: string): Promise<string> {
   return [`${name} ${version}${license === undefined ? '' : ` (${license})`}`, ...texts].join('\n\n');
 }
 
-/** The folders of the packages in a bundle: esbuild begins each module with a comment that holds its path. */
+/** The directories of the packages in a bundle: esbuild begins each module with a comment that holds its path. */
 async function packagesIn(bundle: string): Promise<readonly string[]> {
   const comments = (await readFile(bundle, 'utf8')).matchAll(
     /^\/\/ ((?:[^:\s]*\/)?node_modules\/(?:@[^/]+\/)?[^/]+)\/\S+$/gmu,
   );
-  return [...comments].map(([, folder = '']) => folder);
+  return [...comments].map(([, dir = '']) => dir);
 }
 
 /** The notices for the bundles in `root`/dist. */
 export async function licenceNotices(root: string): Promise<string> {
   const bundles = globSync('dist/**/*.{cjs,mjs}', { cwd: root });
-  const folders = (await Promise.all(bundles.map(async (file) => await packagesIn(join(root, file))))).flat();
+  const dirs = (await Promise.all(bundles.map(async (file) => await packagesIn(join(root, file))))).flat();
   const notices = await Promise.all(
-    [...new Set([...folders, SCHEMA_SOURCE])].map(async (folder) => await noticeOf(join(root, folder))),
+    [...new Set([...dirs, SCHEMA_SOURCE])].map(async (dir) => await noticeOf(join(root, dir))),
   );
   const heading =
     'naru contains code or data from the following packages. For its .proto files, see packages/*/proto/README.md.';

@@ -41,8 +41,8 @@ async function exists(path: string): Promise<boolean> {
 
 /** The full path of a program on the PATH, or undefined. */
 export async function onPath(name: string): Promise<string | undefined> {
-  for (const folder of (process.env['PATH'] ?? '').split(delimiter)) {
-    const path = join(folder, name);
+  for (const dir of (process.env['PATH'] ?? '').split(delimiter)) {
+    const path = join(dir, name);
     if (await isExecutable(path)) return path;
   }
   return undefined;
@@ -102,25 +102,25 @@ async function unpackDebianServer(name: string): Promise<string> {
     throw new Error(`${name} is missing: install it (on Debian: apt-get install ${name})`);
   process.stderr.write(`unpacking ${name} for the tests…\n`);
   await mkdir(cache, { recursive: true });
-  const folder = await mkdtemp(`${target}-`);
-  const options = { cwd: folder, env: { ...process.env, DEBIAN_FRONTEND: 'noninteractive' } };
+  const dir = await mkdtemp(`${target}-`);
+  const options = { cwd: dir, env: { ...process.env, DEBIAN_FRONTEND: 'noninteractive' } };
   const unpack = async (): Promise<void> => {
     await run('apt-get', ['download', name], options);
-    const [archive = ''] = await Array.fromAsync(glob(join(folder, '*.deb')));
+    const [archive = ''] = await Array.fromAsync(glob(join(dir, '*.deb')));
     const { stdout } = await run('dpkg-deb', ['--field', archive, 'Depends']);
     const libraries = stdout.split(',').filter((each) => /^\s*z?lib/u.test(each));
     const flags = ['-y', '--no-install-recommends', '-o', 'DPkg::Lock::Timeout=600'];
     await run('apt-get', ['satisfy', ...flags, libraries.join(',').trim()], options);
-    await run('dpkg-deb', ['--extract', archive, join(folder, 'root')]);
+    await run('dpkg-deb', ['--extract', archive, join(dir, 'root')]);
   };
   try {
     await unpack().catch(async () => {
       await run('apt-get', ['update'], options);
       await unpack();
     });
-    if (!(await exists(target))) await rename(join(folder, 'root'), target);
+    if (!(await exists(target))) await rename(join(dir, 'root'), target);
   } finally {
-    await rm(folder, { recursive: true, force: true });
+    await rm(dir, { recursive: true, force: true });
   }
   return program;
 }
@@ -140,12 +140,12 @@ export async function ensureDnsBench(): Promise<void> {
   if ((await onPath('dnsperf')) === undefined) await installDebian('dnsperf', 'dnsperf');
 }
 
-/** nft, for faults of networks; undefined where it cannot be had: tests that need it say so and are left out. */
+/** nft, for faults of networks; undefined if it is unavailable, and the tests that need it then skip. */
 export async function ensureNft(): Promise<string | undefined> {
   return (await onPath('nft')) ?? (await installDebian('nft', 'nftables').catch(() => undefined));
 }
 
-/** What the modes of kube-proxy run that leave the work to the kernel, and namespaces to try them in; whether they can be had. */
+/** Installs the programs for the kernel modes of kube-proxy and for network namespaces. @returns whether they are available */
 export async function ensureKernelProxy(): Promise<boolean> {
   if (process.getuid?.() !== 0 || (await ensureNft()) === undefined) return false;
   for (const [program, debian] of [
@@ -170,7 +170,7 @@ export async function hasIpvs(): Promise<boolean> {
   return !(await Promise.all(['ipvsadm', 'ipset'].map(onPath))).includes(undefined);
 }
 
-/** What container nodes are made of, with a busybox for an image; undefined where they cannot be had, as `ensureNft`. */
+/** The programs of container nodes, and a busybox for an image; undefined where they are unavailable, as `ensureNft`. */
 export async function ensureContainerd(): Promise<{ readonly busybox: string } | undefined> {
   if (process.getuid?.() !== 0) return undefined;
   try {
@@ -207,24 +207,24 @@ export async function ensureRootless(): ReturnType<typeof ensureContainerd> {
 
 /**
  * A Docker engine with Compose, and what makes a Debian image, kept in the cache: unpacked, since an installed engine is a
- * service that starts by itself. @returns the folder that holds their `usr`; undefined where they cannot be had, as `ensureNft`
+ * service that starts by itself. @returns the directory that holds their `usr`; undefined where they are unavailable, as `ensureNft`
  */
 export async function ensureDocker(): Promise<string | undefined> {
   if ((await ensureContainerd()) === undefined) return undefined;
-  const folder = join(cache, 'docker-26');
-  if (await isExecutable(join(folder, 'usr', 'sbin', 'dockerd'))) return folder;
+  const dir = join(cache, 'docker-26');
+  if (await isExecutable(join(dir, 'usr', 'sbin', 'dockerd'))) return dir;
   await mkdir(cache, { recursive: true });
-  const unpacked = await mkdtemp(`${folder}.`);
+  const unpacked = await mkdtemp(`${dir}.`);
   try {
     process.stderr.write('fetching a Docker engine for the tests…\n');
     await unpackDebian(['tini', 'mmdebstrap'], unpacked);
     // Debian 12 has only Docker 20.10 and Compose 1.
     await unpackDebian(['docker.io', 'docker-cli', 'docker-buildx', 'docker-compose'], unpacked, 'trixie');
-    await rename(unpacked, folder);
-    return folder;
+    await rename(unpacked, dir);
+    return dir;
   } catch (error) {
     // Another test may have fetched it meanwhile.
-    if (await exists(folder)) return folder;
+    if (await exists(dir)) return dir;
     process.stderr.write(`${String(error)}\n`);
     return undefined;
   } finally {
@@ -234,14 +234,14 @@ export async function ensureDocker(): Promise<string | undefined> {
 
 /**
  * containerd 2 and a runc of its time, from a later release of Debian, kept in the cache: unpacked, as the machine keeps its own. They
- * come first on a PATH that begins with the folders returned. @throws Error where they cannot be had
+ * come first on a PATH that begins with the directories returned. @throws Error where they are unavailable
  */
 export async function ensureContainerd2(): Promise<readonly string[]> {
   if ((await ensureContainerd()) === undefined) throw new Error('container nodes need root and containerd');
-  const folder = join(cache, 'containerd-2');
-  const folders = ['bin', 'sbin'].map((each) => join(folder, 'usr', each));
-  if (await exists(folder)) return folders;
-  const unpacked = `${folder}.tmp`;
+  const dir = join(cache, 'containerd-2');
+  const dirs = ['bin', 'sbin'].map((each) => join(dir, 'usr', each));
+  if (await exists(dir)) return dirs;
+  const unpacked = `${dir}.tmp`;
   try {
     await mkdir(unpacked, { recursive: true });
     process.stderr.write('fetching containerd 2 for the tests…\n');
@@ -251,10 +251,10 @@ export async function ensureContainerd2(): Promise<readonly string[]> {
     const [libraries] = await Array.fromAsync(glob('usr/lib/*/libc.so.6', { cwd: unpacked }));
     const [loader] = await Array.fromAsync(glob('usr/lib/*/ld-linux-*.so.*', { cwd: unpacked }));
     if (libraries === undefined || loader === undefined) throw new Error('libc not found in the package libc6');
-    const places = ['--set-interpreter', join(folder, loader), '--set-rpath', join(folder, dirname(libraries))];
+    const places = ['--set-interpreter', join(dir, loader), '--set-rpath', join(dir, dirname(libraries))];
     await run(join(unpacked, 'usr', 'bin', 'patchelf'), [...places, join(unpacked, 'usr', 'sbin', 'runc')]);
-    await rename(unpacked, folder);
-    return folders;
+    await rename(unpacked, dir);
+    return dirs;
   } finally {
     await rm(unpacked, { recursive: true, force: true });
   }
@@ -267,7 +267,7 @@ export interface VirtualMachine {
   /** The kernel's version, by which its modules are found. */
   readonly release: string;
   /** Holds them, as `lib/modules`. */
-  readonly folder: string;
+  readonly dir: string;
 }
 
 /** qemu, Debian's newest kernel, kept in the cache, and what kube-proxy's mode ipvs runs. @throws Error that names what is missing */
@@ -280,10 +280,10 @@ export async function ensureVirtualMachine(): Promise<VirtualMachine> {
   ] as const)
     if ((await onPath(program)) === undefined) await installDebian(program, debian);
   const busybox = (await onPath('busybox')) ?? (await installDebian('busybox', 'busybox-static'));
-  const folder = join(cache, 'debian-kernel');
-  if (!(await exists(folder))) await unpackKernel(folder);
-  const [release = ''] = await readdir(join(folder, 'lib', 'modules'));
-  return { busybox, kernel: join(folder, 'boot', `vmlinuz-${release}`), release, folder };
+  const dir = join(cache, 'debian-kernel');
+  if (!(await exists(dir))) await unpackKernel(dir);
+  const [release = ''] = await readdir(join(dir, 'lib', 'modules'));
+  return { busybox, kernel: join(dir, 'boot', `vmlinuz-${release}`), release, dir };
 }
 
 /** systemd with its tools, and the D-Bus daemon. */
@@ -299,19 +299,19 @@ export async function ensureMke2fs(): Promise<string> {
 
 /** AppArmor's profile compiler. It is unpacked, because installing it would load profiles on this host. */
 export async function ensureAppArmorParser(): Promise<string> {
-  const folder = join(cache, 'debian-apparmor');
-  if (!(await exists(folder))) {
-    await mkdir(`${folder}.tmp`, { recursive: true });
-    await unpackDebian(['apparmor'], `${folder}.tmp`);
-    await rename(`${folder}.tmp`, folder);
+  const dir = join(cache, 'debian-apparmor');
+  if (!(await exists(dir))) {
+    await mkdir(`${dir}.tmp`, { recursive: true });
+    await unpackDebian(['apparmor'], `${dir}.tmp`);
+    await rename(`${dir}.tmp`, dir);
   }
-  const [parser] = await Array.fromAsync(glob(join(folder, '{,usr/}sbin', 'apparmor_parser')));
-  if (parser === undefined) throw new Error(`apparmor_parser is missing in ${folder}`);
+  const [parser] = await Array.fromAsync(glob(join(dir, '{,usr/}sbin', 'apparmor_parser')));
+  if (parser === undefined) throw new Error(`apparmor_parser is missing in ${dir}`);
   return parser;
 }
 
-async function unpackKernel(folder: string): Promise<void> {
-  const unpacked = `${folder}.tmp`;
+async function unpackKernel(dir: string): Promise<void> {
+  const unpacked = `${dir}.tmp`;
   process.stderr.write('fetching a kernel for the tests…\n');
   const { stdout } = await run('apt-cache', ['depends', 'linux-image-amd64']);
   const [, name] = /Depends: (linux-image-\S+)/u.exec(stdout) ?? [];
@@ -328,7 +328,7 @@ async function unpackKernel(folder: string): Promise<void> {
       .map((each) => join('drivers', each));
     for (const each of ['sound', ...unneeded]) await rm(join(modules, each), { recursive: true });
     await run('depmod', ['--basedir', unpacked, release]);
-    await rename(unpacked, folder);
+    await rename(unpacked, dir);
   } finally {
     await rm(unpacked, { recursive: true, force: true });
   }
@@ -345,48 +345,48 @@ export async function debianMirror(): Promise<string> {
 
 /** Unpacks Debian packages without installing them: of this machine's release, or of another one. */
 async function unpackDebian(names: readonly string[], to: string, release?: string): Promise<void> {
-  const folder = await mkdtemp(join(tmpdir(), 'naru-apt-'));
+  const dir = await mkdtemp(join(tmpdir(), 'naru-apt-'));
   try {
     const options: string[] = [];
     if (release !== undefined) {
-      const sources = join(folder, 'sources.list');
+      const sources = join(dir, 'sources.list');
       const keys = '/usr/share/keyrings/debian-archive-keyring.gpg';
       await writeFile(sources, `deb [signed-by=${keys}] ${await debianMirror()} ${release} main\n`);
-      await Promise.all(['lists', 'cache'].map(async (each) => await mkdir(join(folder, each))));
+      await Promise.all(['lists', 'cache'].map(async (each) => await mkdir(join(dir, each))));
       options.push(
         `Etc::sourcelist=${sources}`,
         'Etc::sourceparts=/dev/null',
         'State::status=/dev/null',
-        `State::lists=${join(folder, 'lists')}`,
-        `Cache=${join(folder, 'cache')}`,
+        `State::lists=${join(dir, 'lists')}`,
+        `Cache=${join(dir, 'cache')}`,
       );
     }
     const apt = async (...args: readonly string[]): Promise<unknown> =>
-      await run('apt-get', [...options.flatMap((each) => ['-o', `Dir::${each}`]), ...args], { cwd: folder });
+      await run('apt-get', [...options.flatMap((each) => ['-o', `Dir::${each}`]), ...args], { cwd: dir });
     if (release !== undefined) await apt('update');
     await apt('download', ...names).catch(async () => {
       await apt('update');
       await apt('download', ...names);
     });
-    for await (const file of glob('*.deb', { cwd: folder })) await run('dpkg', ['-x', join(folder, file), to]);
+    for await (const file of glob('*.deb', { cwd: dir })) await run('dpkg', ['-x', join(dir, file), to]);
   } finally {
-    await rm(folder, { recursive: true, force: true });
+    await rm(dir, { recursive: true, force: true });
   }
 }
 
 /** Runs `install` on a temporary directory, which then becomes `name` in the cache. @returns its path; undefined if that fails */
 async function ensureCached(name: string, install: (to: string) => Promise<void>): Promise<string | undefined> {
-  const folder = join(cache, name);
-  if (await exists(folder)) return folder;
+  const dir = join(cache, name);
+  if (await exists(dir)) return dir;
   await mkdir(cache, { recursive: true });
-  const unpacked = await mkdtemp(`${folder}.`);
+  const unpacked = await mkdtemp(`${dir}.`);
   try {
     await install(unpacked);
-    await rename(unpacked, folder);
-    return folder;
+    await rename(unpacked, dir);
+    return dir;
   } catch (error) {
     // Another test may have fetched it meanwhile.
-    if (await exists(folder)) return folder;
+    if (await exists(dir)) return dir;
     process.stderr.write(`${String(error)}\n`);
     return undefined;
   } finally {
@@ -452,13 +452,13 @@ export async function ensureClientGo(): Promise<{ readonly go: string; readonly 
 
 /** Prometheus and promtool, unpacked because installing the package would start its service. @returns their directory, if available */
 export async function ensurePrometheus(): Promise<string | undefined> {
-  const folder = await ensureCached('debian-prometheus', async (to) => {
+  const dir = await ensureCached('debian-prometheus', async (to) => {
     process.stderr.write('fetching Prometheus for the tests…\n');
     await unpackDebian(['prometheus'], to);
     // A separate package since Debian 13.
     if (!(await exists(join(to, 'usr', 'bin', 'promtool')))) await unpackDebian(['promtool'], to);
   });
-  return folder === undefined ? undefined : join(folder, 'usr', 'bin');
+  return dir === undefined ? undefined : join(dir, 'usr', 'bin');
 }
 
 /** Debian's Chromium, for the dashboard's tests. @throws Error if it is missing and cannot be installed */

@@ -30,7 +30,7 @@ interface Apiserver {
 /** A store, and apiservers on it: ours on kv-raft, or kube-apiserver 1.34 on etcd, with the same flags. */
 export class ApiSystem implements AsyncDisposable {
   readonly side: Side;
-  readonly folder: string;
+  readonly dir: string;
   /** How long the store took to start and elect itself. */
   readonly storeStartMs: number;
   readonly store: StoreCluster;
@@ -42,20 +42,20 @@ export class ApiSystem implements AsyncDisposable {
   });
   readonly #apiservers: Apiserver[] = [];
 
-  private constructor(side: Side, folder: string, store: StoreCluster, storeStartMs: number) {
+  private constructor(side: Side, dir: string, store: StoreCluster, storeStartMs: number) {
     this.side = side;
-    this.folder = folder;
+    this.dir = dir;
     this.store = store;
     this.storeStartMs = storeStartMs;
   }
 
   /** The store and certificates; no apiserver yet. */
   static async prepare(side: Side, storeMembers = 1): Promise<ApiSystem> {
-    const folder = await mkdtemp(join(tmpdir(), 'naru-bench-apiserver-'));
-    await writeCertificates(folder);
+    const dir = await mkdtemp(join(tmpdir(), 'naru-bench-apiserver-'));
+    await writeCertificates(dir);
     const startMs = performance.now();
     const store = await startStoreCluster(side === 'ours' ? 'kv-raft' : 'etcd', storeMembers);
-    return new ApiSystem(side, folder, store, performance.now() - startMs);
+    return new ApiSystem(side, dir, store, performance.now() - startMs);
   }
 
   /** With one apiserver, and the ServiceAccount that Pods need. */
@@ -93,7 +93,7 @@ export class ApiSystem implements AsyncDisposable {
         ? (await componentCommand(console.error))('apiserver')
         : ([upstreamProgram('kube-apiserver')] as const);
     const started = performance.now();
-    const program = startProgram([...command, ...flagsOf(port, this.store.urls.join())], { cwd: this.folder });
+    const program = startProgram([...command, ...flagsOf(port, this.store.urls.join())], { cwd: this.dir });
     const url = `https://127.0.0.1:${port}`;
     this.#apiservers.push({ url, program });
     while (!(await this.#isReady(url))) {
@@ -188,11 +188,11 @@ export class ApiSystem implements AsyncDisposable {
     // Only a process that exits by itself writes its CPU profile.
     if (this.side === 'ours') await this.store.stopAll('SIGTERM');
     await this.store[Symbol.asyncDispose]();
-    await rm(this.folder, { recursive: true, force: true });
+    await rm(this.dir, { recursive: true, force: true });
   }
 }
 
-async function writeCertificates(folder: string): Promise<void> {
+async function writeCertificates(dir: string): Promise<void> {
   const authority = await CertificateAuthority.create('bench');
   const hosts = ['127.0.0.1', '10.0.0.1', 'localhost', 'kubernetes.default.svc'];
   const pairs = {
@@ -201,12 +201,12 @@ async function writeCertificates(folder: string): Promise<void> {
     kubelet: await authority.issue({ commonName: 'admin', organizations: ['system:masters'], usages: ['client'] }),
   };
   for (const [name, { cert, key }] of Object.entries(pairs)) {
-    await writeFile(join(folder, `${name}.crt`), cert);
-    await writeFile(join(folder, `${name}.key`), key);
+    await writeFile(join(dir, `${name}.crt`), cert);
+    await writeFile(join(dir, `${name}.key`), key);
   }
   const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
-  await writeFile(join(folder, 'sa.key'), privateKey.export({ type: 'pkcs1', format: 'pem' }));
-  await writeFile(join(folder, 'tokens.csv'), `${TOKEN},bench,bench,system:masters\n`);
+  await writeFile(join(dir, 'sa.key'), privateKey.export({ type: 'pkcs1', format: 'pem' }));
+  await writeFile(join(dir, 'tokens.csv'), `${TOKEN},bench,bench,system:masters\n`);
 }
 
 function flagsOf(port: number, etcdServers: string): readonly string[] {

@@ -60,7 +60,7 @@ async function runRound(program: string, system: ApiSystem, load: GoLoad): Promi
 
 /** A Go client's rate of plain requests, and the server's CPU time for each, over HTTP/2 and HTTP/1.1. */
 export async function measureProtocols(systems: Systems, effort: Effort): Promise<readonly Row[]> {
-  const program = await buildLoadProgram(systems.ours.folder);
+  const program = await buildLoadProgram(systems.ours.dir);
   for (const system of Object.values(systems)) await system.call('POST', PATH, stored);
   const rows: Row[] = [];
   for (const load of loads) {

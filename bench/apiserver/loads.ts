@@ -56,7 +56,7 @@ export async function load(
   urls: readonly string[] = [system.url],
 ): Promise<Readonly<Record<string, number>>> {
   const { method, path, body, contentType, first = 0, count = 1, connections = CONNECTIONS } = requests;
-  const file = body === undefined ? '' : join(system.folder, 'body.json');
+  const file = body === undefined ? '' : join(system.dir, 'body.json');
   if (body !== undefined) await writeFile(file, JSON.stringify(body));
   const [cpu, storeCpu] = [await system.cpuSeconds(), await system.storeCpuSeconds()];
   const results = await Promise.all(
@@ -229,7 +229,7 @@ async function fanOut(system: ApiSystem, seconds: number): Promise<Readonly<Reco
     changesPerSecond: CHANGES_PER_SECOND,
   };
   const cpu = await system.cpuSeconds();
-  const file = join(system.folder, 'watch-load.json');
+  const file = join(system.dir, 'watch-load.json');
   await writeFile(file, JSON.stringify(options));
   const { stdout } = await runProgram(process.execPath, [join(import.meta.dirname, 'watch-load.ts'), file], {
     timeoutMs: 180_000,

@@ -117,8 +117,8 @@ export async function benchContainers(args: readonly string[]): Promise<void> {
     .map(({ count, rounds }) => ({ count, rounds: options.quick ? 1 : rounds }));
   if ((await ensureContainerd()) === undefined) throw new Error('container nodes need root and containerd');
   await using stack = new AsyncDisposableStack();
-  const folder = await mkdtemp(join(tmpdir(), 'naru-bench-'));
-  stack.defer(async () => await rm(folder, { recursive: true, force: true }));
+  const dir = await mkdtemp(join(tmpdir(), 'naru-bench-'));
+  stack.defer(async () => await rm(dir, { recursive: true, force: true }));
   const flags = ['--runtime=containerd', '--nodes=1'];
   const cluster = stack.use(await ProcessCluster.start({ flags }));
   await loadBusybox(async (...args) => await cluster.naru(...args));
@@ -133,7 +133,7 @@ export async function benchContainers(args: readonly string[]): Promise<void> {
   await cluster.naru('pause', 'kubelet-1');
   const theirs: { readonly plain: number; readonly secured: number }[] = [];
   {
-    await using cri = await CriPods.open({ folder, socket, image: IMAGE });
+    await using cri = await CriPods.open({ dir, socket, image: IMAGE });
     await cri.start(1);
     for (const { count, rounds } of wanted) {
       print(`starting ${count} pods through CRI`);

@@ -9,7 +9,7 @@ import type { PodSandboxConfig } from '../../packages/kubelet/src/runtime-servic
 const security = { userNamespace: { mode: 'NODE' }, seccompProfileRoot: '', image: { id: '' } } as const;
 
 interface CriPodsOptions {
-  readonly folder: string;
+  readonly dir: string;
   readonly socket: string;
   readonly image: string;
 }
@@ -28,7 +28,7 @@ export class CriPods implements AsyncDisposable {
 
   static async open(options: CriPodsOptions): Promise<CriPods> {
     const opened = openRuntime('remote', {
-      rootDir: join(options.folder, 'cri'),
+      rootDir: join(options.dir, 'cri'),
       nodeName: 'bench',
       nodeIP: '127.0.0.1',
       path: '',
@@ -59,7 +59,7 @@ export class CriPods implements AsyncDisposable {
     return {
       metadata: { name: uid, uid, namespace: 'default', attempt: 0 },
       hostname: uid,
-      logDirectory: join(this.#options.folder, 'logs', uid),
+      logDirectory: join(this.#options.dir, 'logs', uid),
       labels: { 'io.kubernetes.pod.uid': uid },
       annotations: {},
       hostNetwork: false,

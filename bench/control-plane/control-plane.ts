@@ -59,7 +59,7 @@ export async function startWithoutNodes(side: Side, layout: Layout): Promise<Con
     for (const program of [...programs.values()].toReversed()) await endProgram(program, 'SIGTERM');
   });
   const run = (name: string, command: readonly [string, ...string[]]): number | undefined => {
-    const program = startProgram([...command, `--kubeconfig=${kubeconfig}`], { cwd: system.folder });
+    const program = startProgram([...command, `--kubeconfig=${kubeconfig}`], { cwd: system.dir });
     programs.set(name, program);
     return program.child.pid;
   };
@@ -95,8 +95,7 @@ export async function startWithoutNodes(side: Side, layout: Layout): Promise<Con
     kubeconfig,
     startSeconds,
     processes,
-    startKubelet: (name, flags) =>
-      run(name, [...ours('kubelet'), ...kubeletFlags(`${system.folder}/${name}`), ...flags]),
+    startKubelet: (name, flags) => run(name, [...ours('kubelet'), ...kubeletFlags(`${system.dir}/${name}`), ...flags]),
     checkRunning,
     waitFor,
     [Symbol.asyncDispose]: async () => await running.disposeAsync(),

@@ -96,9 +96,9 @@ export const dnsBench: Bench = {
     await ensureDnsBench();
     const [seconds, rounds] = quick ? [1, 1] : [3, 3];
     await using stack = new AsyncDisposableStack();
-    const folder = await mkdtemp(join(tmpdir(), 'naru-bench-'));
-    stack.defer(async () => await rm(folder, { recursive: true, force: true }));
-    const queries = join(folder, 'queries');
+    const dir = await mkdtemp(join(tmpdir(), 'naru-bench-'));
+    stack.defer(async () => await rm(dir, { recursive: true, force: true }));
+    const queries = join(dir, 'queries');
     await writeFile(queries, records.map(({ name }) => `${hostOf(name)} A\n`).join(''));
     const servers = await startServers(stack);
     // The first queries compile code.

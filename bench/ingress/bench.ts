@@ -37,9 +37,9 @@ export async function benchIngress(args: readonly string[]): Promise<void> {
   await ensureWrk();
   const [seconds, rounds] = options.quick ? [2, 1] : [5, 3];
   await using stack = new AsyncDisposableStack();
-  const folder = await mkdtemp(join(tmpdir(), 'naru-bench-'));
-  stack.defer(async () => await rm(folder, { recursive: true, force: true }));
-  const proxies = await startProxies(stack, folder, commit);
+  const dir = await mkdtemp(join(tmpdir(), 'naru-bench-'));
+  stack.defer(async () => await rm(dir, { recursive: true, force: true }));
+  const proxies = await startProxies(stack, dir, commit);
   // The first requests compile code.
   await measure(proxies.naru, seconds);
   for (const name of names.filter((each) => only.includes(each))) {

@@ -34,42 +34,37 @@ async function start(
   return { url, pid: program.child.pid ?? 0 };
 }
 
-async function startNginx(stack: AsyncDisposableStack, folder: string, port: number, http: string) {
-  const config = join(folder, `nginx-${port}.conf`);
+async function startNginx(stack: AsyncDisposableStack, dir: string, port: number, http: string) {
+  const config = join(dir, `nginx-${port}.conf`);
   const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi']
-    .map((name) => `${name}_temp_path ${folder}/${name};`)
+    .map((name) => `${name}_temp_path ${dir}/${name};`)
     .join(' ');
   await writeFile(
     config,
-    `daemon off; master_process off; pid ${folder}/nginx-${port}.pid; events { worker_connections 1024; }
+    `daemon off; master_process off; pid ${dir}/nginx-${port}.pid; events { worker_connections 1024; }
 http { access_log off; ${temporary} keepalive_requests 1000000000; ${http} }`,
   );
-  return await start(stack, [await ensureNginx(), '-p', folder, '-e', 'stderr', '-c', config], port);
+  return await start(stack, [await ensureNginx(), '-p', dir, '-e', 'stderr', '-c', config], port);
 }
 
 /** naru's ingress, nginx and haproxy, one process each, before one backend that answers 1 KiB. They end with the stack. */
 export async function startProxies(
   stack: AsyncDisposableStack,
-  folder: string,
+  dir: string,
   commit: string | undefined,
 ): Promise<Readonly<Record<'naru' | 'nginx' | 'haproxy', RunningProxy> & { earlier: RunningProxy | undefined }>> {
   const [backend = 0, naruPort = 0, nginxPort = 0, haproxyPort = 0, earlierPort = 0] = await freePorts(5);
-  await startNginx(
-    stack,
-    folder,
-    backend,
-    `server { listen 127.0.0.1:${backend}; location / { return 200 ${BODY}; } }`,
-  );
+  await startNginx(stack, dir, backend, `server { listen 127.0.0.1:${backend}; location / { return 200 ${BODY}; } }`);
   const nginx = await startNginx(
     stack,
-    folder,
+    dir,
     nginxPort,
     `upstream web { server 127.0.0.1:${backend}; keepalive 64; keepalive_requests 1000000000; }
 server { listen 127.0.0.1:${nginxPort}; server_name web.example; location / {
   proxy_pass http://web; proxy_http_version 1.1; proxy_set_header connection ''; proxy_set_header host $host;
   proxy_set_header x-forwarded-for $remote_addr; } }`,
   );
-  const config = join(folder, 'haproxy.cfg');
+  const config = join(dir, 'haproxy.cfg');
   await writeFile(
     config,
     `global

@@ -17,7 +17,7 @@ export interface Effort {
   readonly kills: number;
 }
 
-/** Runs one of this folder's clients in a process of its own. */
+/** Runs one of this directory's clients in a process of its own. */
 export async function runClient(file: 'grpc-load.ts' | 'watch-load.ts', options: object): Promise<unknown> {
   const { stdout } = await runProgram(process.execPath, [join(import.meta.dirname, file), JSON.stringify(options)], {
     timeoutMs: 600_000,

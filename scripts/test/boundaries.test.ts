@@ -8,7 +8,7 @@ import { checkBoundaries } from '../boundaries.ts';
 async function problemsOf(files: Readonly<Record<string, string>>): Promise<string[]> {
   const root = await mkdtemp(join(tmpdir(), 'boundaries-'));
   try {
-    for (const folder of ['packages', 'scripts', 'test', 'bench']) await mkdir(join(root, folder));
+    for (const dir of ['packages', 'scripts', 'test', 'bench']) await mkdir(join(root, dir));
     for (const [path, source] of Object.entries(files)) {
       await mkdir(join(root, dirname(path)), { recursive: true });
       await writeFile(join(root, path), source);

@@ -29,8 +29,8 @@ interface Manifest {
 
 async function exportsOf(root: string): Promise<NamesByOwner> {
   const names: Record<string, string[]> = {};
-  for (const folder of await readdir(join(root, 'packages'))) {
-    const path = join(root, 'packages', folder);
+  for (const dir of await readdir(join(root, 'packages'))) {
+    const path = join(root, 'packages', dir);
     const { name, exports } = JSON.parse(await readFile(join(path, 'package.json'), 'utf8')) as Manifest;
     for (const [subpath, file] of Object.entries(typeof exports === 'string' ? { '.': exports } : exports))
       names[name + subpath.slice(1)] = Object.keys((await import(join(path, file))) as object);

@@ -44,7 +44,7 @@ async function makeInitramfs(
   await symlink('busybox', join(files, 'bin', 'sh'));
   const modules = new Set(
     ['9pnet_virtio', '9p', 'virtio_pci', 'overlay', ...(hasDisk ? ['virtio_blk', 'ext4'] : [])].flatMap((name) => {
-      const args = ['--dirname', machine.folder, '--set-version', machine.release, '--show-depends', name];
+      const args = ['--dirname', machine.dir, '--set-version', machine.release, '--show-depends', name];
       return [...execFileSync('modprobe', args, { encoding: 'utf8' }).matchAll(/^insmod (\S+)/gmu)].map(
         ([, file = '']) => file,
       );
@@ -144,7 +144,7 @@ mount -t tmpfs tmpfs /run
 # Not a tmpfs over /tmp, where the checkout may be.
 mkdir /run/tmp
 mkdir -p ${modules}
-mount --bind ${join(machine.folder, modules)} ${modules}
+mount --bind ${join(machine.dir, modules)} ${modules}
 ip link set lo up
 ${init}
 `;
