@@ -60,7 +60,7 @@ export const deviceScenarios: Readonly<Record<string, (cluster: ScenarioCluster,
     await cluster.nodeOf('other');
     t.same((await cluster.pod('p')).status?.conditions, undefined);
     await addClaim(cluster, 'late');
-    t.match(await cluster.outcome('p'), '0/1 nodes are available: request r: device class gpu does not exist.');
+    t.match(await cluster.outcome('p'), /^0\/1 nodes are available: request r: device class gpu does not exist\./u);
     await addClass(cluster);
     t.equal(await cluster.nodeOf('p'), 'a');
   },

@@ -67,7 +67,7 @@ export const scenarios: Readonly<Record<string, (cluster: ScenarioCluster, t: Te
     await cluster.addPod('first', { nodeName: 'a', spec });
     await cluster.addPod('p', { spec });
     await cluster.startScheduler();
-    t.match(await cluster.outcome('p'), 'had no available disk');
+    t.match(await cluster.outcome('p'), /had no available disk/u);
     await cluster.addNode({ name: 'b' });
     t.equal(await cluster.nodeOf('p'), 'b');
   },
@@ -102,7 +102,7 @@ export const scenarios: Readonly<Record<string, (cluster: ScenarioCluster, t: Te
     await cluster.addNode({ name: 'a', spec: { unschedulable: true } });
     await cluster.addPod('p');
     await cluster.startScheduler();
-    t.match(await cluster.outcome('p'), 'were unschedulable');
+    t.match(await cluster.outcome('p'), /were unschedulable/u);
     const { tolerations = [] } = (await cluster.pod('p')).spec ?? {};
     await cluster.patch(pods, 'p', { spec: { tolerations: [...tolerations, { operator: 'Exists' }] } });
     t.equal(await cluster.nodeOf('p'), 'a');
@@ -115,7 +115,7 @@ export const scenarios: Readonly<Record<string, (cluster: ScenarioCluster, t: Te
     await cluster.startScheduler();
     await cluster.until('big', ({ status }) => status?.nominatedNodeName === 'a');
     await cluster.addPod('small', cpu(1));
-    t.match(await cluster.outcome('small'), 'Insufficient cpu');
+    t.match(await cluster.outcome('small'), /Insufficient cpu/u);
     await cluster.delete(pods, 'big');
     t.equal(await cluster.nodeOf('small'), 'a');
   },
@@ -165,8 +165,8 @@ export const scenarios: Readonly<Record<string, (cluster: ScenarioCluster, t: Te
     await cluster.addPod('p', uses('new'));
     await cluster.addPod('same-volume', uses('old'));
     await cluster.startScheduler();
-    t.match(await cluster.outcome('p'), 'exceed max volume count');
-    t.match(await cluster.outcome('same-volume'), 'exceed max volume count');
+    t.match(await cluster.outcome('p'), /exceed max volume count/u);
+    t.match(await cluster.outcome('same-volume'), /exceed max volume count/u);
     await cluster.delete(pods, 'same-volume');
     await cluster.addPod('marker');
     // The scheduler has seen the deletion once it has bound a later pod.
