@@ -17,11 +17,13 @@ await t.test('the watch check finds missing and repeated events', async (t) => {
   const whole = telling('1', events);
   t.same(checkTellings([whole, telling('2', events)], [{ key: 'a/x', revision: 12 }]), []);
   const [first, second, third] = events as [ToldEvent, ToldEvent, ToldEvent];
-  t.match(checkTellings([whole, telling('2', [first, third])]), [/^2 was not told MODIFIED a\/x at 12/u]);
+  t.match(checkTellings([whole, telling('2', [first, third])]), [/^2 missed MODIFIED a\/x at 12/u]);
   t.match(checkTellings([whole, telling('2', [first, second, second, third])]), [
     /told MODIFIED .* after revision 12/u,
   ]);
-  t.match(checkTellings([whole], [{ key: 'a/y', revision: 13 }]), [/nobody was told of a\/y at 13/u]);
+  t.match(checkTellings([whole], [{ key: 'a/y', revision: 13 }]), [
+    /no watcher received the acknowledged write of a\/y at 13/u,
+  ]);
 });
 
 await t.test('the leadership and node checks find changes that no fault explains', async (t) => {
@@ -53,5 +55,5 @@ await t.test('the workload check finds orphaned pods and duplicate addresses', a
   const nothing = { deployments: [], replicaSets: [], jobs: [], pods: [], services: [], endpointSlices: [] };
   const orphan: Workloads = { ...nothing, pods: [pod, { ...pod, metadata: { ...metadata, name: 'q', uid: 'q' } }] };
   const problems = checkWorkloads(orphan, { mayRepeat: false });
-  t.match(problems, [/p belongs to nobody/u, /q belongs to nobody/u, /p and q have the address/u]);
+  t.match(problems, [/p has no owner/u, /q has no owner/u, /p and q have the address/u]);
 });

@@ -59,11 +59,11 @@ export function checkTellings(tellings: readonly Telling[], writes: readonly Ans
     const told = new Set(events.map(({ revision }) => revision));
     for (const event of all.values())
       if (event.revision > from && event.revision <= to && !told.has(event.revision))
-        problems.push(`${watcher} was not told ${describe(event)}`);
+        problems.push(`${watcher} missed ${describe(event)}`);
   }
   const from = Math.min(...tellings.map((each) => each.from));
   for (const { key, revision } of writes)
     if (revision > from && all.get(revision)?.key !== key)
-      problems.push(`nobody was told of ${key} at ${revision}, which was answered`);
+      problems.push(`no watcher received the acknowledged write of ${key} at ${revision}`);
   return problems;
 }

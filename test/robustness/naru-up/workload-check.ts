@@ -84,7 +84,7 @@ export function checkWorkloads(workloads: Workloads, { mayRepeat }: { readonly m
   const addresses = new Map<string, string>();
   const problems: string[] = [];
   for (const pod of pods) {
-    if (!owners.has(ownerOf(pod))) problems.push(`pod ${nameOf(pod)} belongs to nobody`);
+    if (!owners.has(ownerOf(pod))) problems.push(`pod ${nameOf(pod)} has no owner`);
     const { podIP, phase } = pod.status ?? {};
     if (podIP === undefined || phase !== 'Running') continue;
     const other = addresses.get(podIP);
