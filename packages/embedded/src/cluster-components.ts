@@ -9,6 +9,7 @@ import { LOOPBACK } from './cluster-defaults.ts';
 import type { ClusterShape } from './cluster-shape.ts';
 import { apiserverOptions, STORE_URL } from './component-options.ts';
 import { InProcessNetwork } from './in-process-network.ts';
+import { StoreFeed } from './store-feed.ts';
 import type { ClusterTime } from './time/cluster-time.ts';
 
 export const admin = { user: 'admin', groups: ['system:masters'] } as const satisfies Identity;
@@ -19,6 +20,7 @@ export interface ClusterComponents extends ClusterClients {
   readonly credentials: ClusterCredentials;
   /** For a direct connection to the store. */
   readonly store: EtcdClientOptions;
+  readonly feed: StoreFeed;
   readonly apiserver: KubeApiserver;
   /** For an in-process connection as the administrator. */
   readonly api: RestClientOptions;
@@ -40,7 +42,13 @@ export async function startComponents(
   const adminToken = credentials.newToken(admin);
   const tokens = newClientTokens(credentials);
 
-  const kv = stack.use(await startInMemory(environmentOf('kv'), (writes) => options.time.stored(writes)));
+  const feed = new StoreFeed();
+  const kv = stack.use(
+    await startInMemory(environmentOf('kv'), (writes) => {
+      options.time.stored(writes);
+      feed.publish(writes);
+    }),
+  );
   const network = stack.use(new InProcessNetwork());
   const store = { endpoints: [STORE_URL], connect: network.connectTo(kv), random: environment.random };
   const apiserver = stack.use(
@@ -61,6 +69,7 @@ export async function startComponents(
     network,
     credentials,
     store,
+    feed,
     apiserver,
     api: { ...access, bearerToken: adminToken },
     failed,

@@ -10,6 +10,7 @@ import { kubeconfigOf } from './kubeconfig.ts';
 import { OperationQueue } from './operation-queue.ts';
 import { untilUsable } from './readiness.ts';
 import { Snapshots, type EmbeddedSnapshot } from './snapshot/snapshots.ts';
+import type { StoreFeed } from './store-feed.ts';
 import { ClusterTime, type SettleOptions, type TimeOptions } from './time/cluster-time.ts';
 
 export interface EmbeddedOptions extends TimeOptions {
@@ -50,6 +51,8 @@ export interface EmbeddedCluster extends Component {
   snapshot(): Promise<EmbeddedSnapshot>;
   /** Returns the cluster to a snapshot. Time does not go back. @throws UsageError for a snapshot of another cluster. */
   restore(snapshot: EmbeddedSnapshot): Promise<void>;
+  /** Follows the store without reading it. */
+  readonly feed: Readonly<Pick<StoreFeed, 'revision' | 'subscribe'>>;
   /** The less common operations on time. `environmentOf` puts a further component in this thread on cluster time. */
   readonly time: Pick<ClusterTime, 'advanceToNextTimer' | 'attach' | 'environmentOf' | 'onChange' | 'settle'>;
 }
@@ -107,6 +110,7 @@ export async function start(options: EmbeddedOptions, environment: Environment):
     advance: async (duration, limit) => await time.advance(duration, limit),
     snapshot: async () => await snapshots.take(),
     restore: async (snapshot) => await snapshots.restore(snapshot),
+    feed: components.feed,
     time,
     [Symbol.asyncDispose]: async () => await running.disposeAsync(),
   };

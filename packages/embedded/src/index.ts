@@ -4,4 +4,5 @@ export { runsController, shapeOf } from './cluster-shape.ts';
 export { start, type EmbeddedCluster, type EmbeddedOptions } from './embedded-cluster.ts';
 export type { ClockReading, SettleOptions, TimeParticipant } from './time/cluster-time.ts';
 export type { EmbeddedSnapshot } from './snapshot/snapshots.ts';
+export type { StoreWrite } from './store-feed.ts';
 export { decodeBody, readRequest, watchFormatOf, type RequestTarget, type WatchFormat } from './wire-format.ts';
