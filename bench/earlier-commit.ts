@@ -1,15 +1,16 @@
 import { execFile } from 'node:child_process';
 import { existsSync, globSync } from 'node:fs';
 import { mkdir, rm, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { print } from './machine.ts';
 
 const run = promisify(execFile);
 const root = join(import.meta.dirname, '..');
 
-/** Checks out and builds another commit in the cache. @returns its root directory */
+/** Checks out and builds another commit in the cache, unless `commit` is the path of an installed checkout. @returns its root directory */
 export async function checkoutOf(commit: string): Promise<string> {
+  if (existsSync(join(commit, 'node_modules'))) return resolve(commit);
   const hash = (await run('git', ['rev-parse', '--verify', `${commit}^{commit}`], { cwd: root })).stdout.trim();
   const cwd = join(root, '.cache', 'commits', hash);
   const marker = join(cwd, '.built');
@@ -24,6 +25,14 @@ export async function checkoutOf(commit: string): Promise<string> {
     await run(process.execPath, [join('scripts', 'generate.ts')], { cwd });
     await writeFile(marker, '');
   }
+  return cwd;
+}
+
+/** As `checkoutOf`, with up-to-date bundles in its `dist`. */
+export async function bundledCheckoutOf(commit: string): Promise<string> {
+  const cwd = await checkoutOf(commit);
+  const script = `await (await import('@naru/bundler')).makeBundles(process.cwd());`;
+  await run(process.execPath, ['--input-type=module', '--eval', script], { cwd });
   return cwd;
 }
 

@@ -12,19 +12,21 @@ import { ApiSystem } from '../apiserver/api-system.ts';
 import type { Bench } from '../bench.ts';
 import { compareSides, none } from '../compare.ts';
 import { median, print } from '../machine.ts';
+import type { BenchOptions } from '../options.ts';
 import type { Row, Target } from '../row.ts';
+import { measureBugs, measurePlan } from './explore.ts';
 import type { Figures } from './test-process.ts';
 
 const root = join(import.meta.dirname, '..', '..');
-const names = ['start', 'nodes', 'restore', 'day', 'idle', 'explore'];
+const names = ['start', 'nodes', 'restore', 'day', 'idle', 'explore', 'explore-bugs', 'explore-go', 'explore-go-bugs'];
 const MANY_NODES = 1000;
-const example = pathToFileURL(join(root, 'examples', 'operator', '/')).href;
 
-const usage = `usage: npm run bench -- testing [--quick] [--only NAME[,NAME…]]
+const usage = `usage: npm run bench -- testing [--quick] [--only NAME[,NAME…]] [--commit COMMIT]
 
 Measures startCluster(), and compares its start with that of etcd and kube-apiserver 1.34.
 NAME: ${names.join(', ')}
---quick: one round; the figures vary more.
+--quick: one round, and only the first trials of a plan; the figures vary more.
+--commit: also runs the explore measurements on this commit, or on the installed checkout in this directory.
 `;
 
 const below = (bound: number): Target => ({ kind: 'below', bound });
@@ -33,7 +35,7 @@ const atMost = (ratio: number): Target => ({ kind: 'at most', ratio });
 /** Runs the test process in `dir`, with `cacheDir` as its home, cache and temporary directory. */
 async function run(dir: string, cacheDir: string, measurement: string, nodes = 2): Promise<Figures> {
   const entry = pathToFileURL(bundleOf(root, 'index')).href;
-  const args = [join(dir, 'test-process.mjs'), entry, measurement, example, String(nodes)];
+  const args = [join(dir, 'test-process.mjs'), entry, measurement, String(nodes)];
   const env = { HOME: cacheDir, TMPDIR: cacheDir };
   const { stdout } = await promisify(execFile)(process.execPath, args, { env });
   return JSON.parse(stdout) as Figures;
@@ -79,7 +81,9 @@ async function medians(dir: string, measurement: string, rounds: number): Promis
   return (name) => median(results.map((each) => each[name] ?? Number.NaN));
 }
 
-const measurements: Readonly<Record<string, (dir: string, rounds: number) => Promise<readonly Row[]>>> = {
+type Measurement = (dir: string, rounds: number, options: BenchOptions) => Promise<readonly Row[]>;
+
+const measurements: Readonly<Record<string, Measurement>> = {
   start: measureStart,
   async nodes(dir, rounds) {
     // Fills the code cache.
@@ -113,23 +117,20 @@ const measurements: Readonly<Record<string, (dir: string, rounds: number) => Pro
       { work: '  the first after a rollout', unit: 'ms', ours: of('first') },
     ];
   },
-  async explore(dir) {
-    // One exploration already averages over about a hundred trials.
-    const of = await medians(dir, 'explore', 1);
-    return [
-      { work: 'explore() of the example operator', unit: 'trials/s', ours: 1000 / of('trial') },
-      { work: '  one trial', unit: 'ms', ours: of('trial'), aim: below(200) },
-      { work: '  the runs without faults', unit: 'ms', ours: of('learning') },
-    ];
-  },
+  explore: async (dir, _, options) => await measurePlan('example', dir, options),
+  'explore-bugs': async (dir, _, options) => await measureBugs('example', dir, options),
+  'explore-go': async (dir, _, options) => await measurePlan('database', dir, options),
+  'explore-go-bugs': async (dir, _, options) => await measureBugs('database', dir, options),
 };
 
 /** `startCluster()` from the package's bundles, in a new process for each round. */
 export const testingBench: Bench = {
   names,
   usage,
-  sides: { ours: 'naru', theirs: 'etcd + kube-apiserver' },
-  async measure({ quick, only }, rows) {
+  takesCommit: true,
+  sides: { ours: 'naru', theirs: 'envtest or other commit' },
+  async measure(options, rows) {
+    const { quick, only } = options;
     await makeBundles(root);
     const dir = await mkdtemp(join(tmpdir(), 'naru-bench-testing-'));
     try {
@@ -138,7 +139,7 @@ export const testingBench: Bench = {
       for (const [name, measure] of Object.entries(measurements)) {
         if (!only.includes(name)) continue;
         print(`measuring ${name}`);
-        rows.push(...(await measure(dir, quick ? 1 : 5)));
+        rows.push(...(await measure(dir, quick ? 1 : 5, options)));
       }
     } finally {
       await rm(dir, { recursive: true, force: true });

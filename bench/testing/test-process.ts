@@ -1,11 +1,7 @@
 // A user's test process: takes one measurement of `startCluster()` and prints its figures as JSON. The benchmark runs it with the
 // types already stripped, because Node's type stripper would add to the time and memory.
 import assert from 'node:assert/strict';
-import { createRequire } from 'node:module';
-import { fileURLToPath } from 'node:url';
-import type * as ClientNode from '@kubernetes/client-node';
 import type * as Naru from '@naru/naru';
-import type * as Example from '../../examples/operator/src/controller.ts';
 
 export type Figures = Readonly<Record<string, number>>;
 
@@ -90,44 +86,13 @@ async function measureIdle(cluster: Naru.Cluster): Promise<Figures> {
   return firstAndMedian(times);
 }
 
-/** The scenario of the example's own test, without a budget. */
-async function measureExplore(cluster: Naru.Cluster): Promise<Figures> {
-  const pathOf = (file: string): string => fileURLToPath(new URL(file, exampleUrl));
-  const { KubeConfig } = createRequire(exampleUrl)('@kubernetes/client-node') as typeof ClientNode;
-  const { startController } = (await import(`${exampleUrl}src/controller.ts`)) as typeof Example;
-  await cluster.apply([pathOf('crds/ferries.yaml'), pathOf('rbac.yaml')]);
-  const spec = { route: 'Mapo to Jamsil', image: 'naru.dev/hello:1', replicas: 1 };
-  const progressMs: number[] = [];
-  const beginMs = performance.now();
-  const { ok, trials, unconfirmed, summary } = await cluster.explore({
-    identity: { serviceAccount: 'ferry-system/ferry-operator' },
-    async operator({ kubeconfig }) {
-      const config = new KubeConfig();
-      config.loadFromString(kubeconfig);
-      return await startController(config, () => undefined);
-    },
-    async scenario() {
-      await cluster.apply(pathOf('ferry.yaml'));
-      await cluster.settle();
-      await cluster.apply({ apiVersion: 'example.com/v1', kind: 'Ferry', metadata: { name: 'one' }, spec });
-      await cluster.settle();
-      await cluster.delete('Ferry/one');
-    },
-    onProgress: () => progressMs.push(performance.now()),
-  });
-  assert.ok(ok && unconfirmed.length === 0, summary);
-  const [firstMs = Number.NaN, lastMs = Number.NaN] = [progressMs[0], progressMs.at(-1)];
-  return { learning: firstMs - beginMs, trial: (lastMs - firstMs) / trials };
-}
-
 const measurements: Readonly<Record<string, (cluster: Naru.Cluster) => Promise<Figures>>> = {
   restore: measureRestore,
   day: measureDay,
   idle: measureIdle,
-  explore: measureExplore,
 };
 
-const [entryUrl = '', measurement = '', exampleUrl = '', nodes = ''] = process.argv.slice(2);
+const [entryUrl = '', measurement = '', nodes = ''] = process.argv.slice(2);
 const startMs = performance.now();
 const { startCluster } = (await import(entryUrl)) as typeof Naru;
 await using cluster = await startCluster({ nodes: Number(nodes) });
