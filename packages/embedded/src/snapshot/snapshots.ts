@@ -58,7 +58,7 @@ export class Snapshots implements AsyncDisposable {
       time.settle(),
       operations.run(async () => ({
         apiserverPort: components.apiserver.port,
-        entries: await readContents(this.#client()),
+        entries: await readContents(this.#client(), components.feed),
         failedNodes: [...components.kubelets].filter(([, { current }]) => current === undefined).map(([name]) => name),
       })),
     ]);
@@ -74,7 +74,12 @@ export class Snapshots implements AsyncDisposable {
       try {
         try {
           await this.#quiesce(snapshot.failedNodes);
-          await replaceContents(this.#client(), snapshot.entries, async () => await apiserver.caughtUp());
+          await replaceContents(
+            this.#client(),
+            components.feed,
+            snapshot.entries,
+            async () => await apiserver.caughtUp(),
+          );
           apiserver.writes.setRule(holdUsers);
           // The informers must have the restored state before anything acts on their caches.
           await this.#idle();

@@ -1,23 +1,20 @@
 import { toStoredJson } from '@naru/apiserver';
-import type { KeyValue } from '@naru/etcd';
 import type { EtcdClient } from '@naru/etcd-client';
-import { isClusterState, KEY_PREFIX, planRestore, type Entry } from './plan.ts';
+import type { StoreFeed } from '../store-feed.ts';
+import { planRestore, type Entry } from './plan.ts';
 
-const PAGE_KEYS = 500;
 const CONCURRENT_WRITES = 16;
-/** `0` follows `/`. */
-const rangeEnd = Buffer.from(`${KEY_PREFIX.slice(0, -1)}0`);
 
 /** Reads the cluster's state at one revision. */
-export async function readContents(store: EtcdClient): Promise<readonly Entry[]> {
-  const kvs = await readKeys(store);
+export async function readContents(store: EtcdClient, feed: StoreFeed): Promise<readonly Entry[]> {
+  const entries = feed.entries();
   const ttls = new Map<bigint, number>();
-  for (const id of new Set(kvs.map(({ lease }) => lease)))
+  for (const id of new Set(entries.map(({ lease }) => lease)))
     if (id !== 0n) ttls.set(id, (await store.leaseTimeToLive({ id })).grantedTtl);
   // A lease that has expired since the read has no TTL, and its keys are gone.
-  return kvs
+  return entries
     .filter(({ lease }) => ttls.get(lease) !== 0)
-    .map((kv) => ({ ...entryOf(kv), ttlSeconds: ttls.get(kv.lease) }));
+    .map(({ lease, ...entry }) => ({ ...entry, ttlSeconds: ttls.get(lease) }));
 }
 
 /**
@@ -26,6 +23,7 @@ export async function readContents(store: EtcdClient): Promise<readonly Entry[]>
  */
 export async function replaceContents(
   store: EtcdClient,
+  feed: StoreFeed,
   wanted: readonly Entry[],
   caughtUp: () => Promise<void>,
 ): Promise<void> {
@@ -37,29 +35,11 @@ export async function replaceContents(
     return await store.put({ key: Buffer.from(key), value, lease: (await lease).id });
   };
   const remove = async ({ key }: Entry): Promise<unknown> => await store.deleteRange({ key: Buffer.from(key) });
-  for (const { type, entries } of planRestore((await readKeys(store)).map(entryOf), wanted, uidOf)) {
+  for (const { type, entries } of planRestore(feed.entries(), wanted, uidOf)) {
     for (let i = 0; i < entries.length; i += CONCURRENT_WRITES)
       await Promise.all(entries.slice(i, i + CONCURRENT_WRITES).map(type === 'put' ? put : remove));
     await caughtUp();
   }
-}
-
-async function readKeys(store: EtcdClient): Promise<readonly KeyValue[]> {
-  const all: KeyValue[] = [];
-  let key = Buffer.from(KEY_PREFIX);
-  let revision: number | undefined;
-  for (;;) {
-    const { kvs, more, header } = await store.range({ key, rangeEnd, limit: PAGE_KEYS, revision });
-    revision ??= header.revision;
-    all.push(...kvs.filter((kv) => isClusterState(kv.key.toString())));
-    const last = kvs.at(-1);
-    if (!more || last === undefined) return all;
-    key = Buffer.concat([last.key, Buffer.alloc(1)]);
-  }
-}
-
-function entryOf({ key, value, createRevision }: KeyValue): Entry {
-  return { key: key.toString(), value, createRevision };
 }
 
 function uidOf(value: Buffer): string | undefined {
