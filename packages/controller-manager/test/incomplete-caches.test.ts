@@ -176,6 +176,27 @@ await t.test("the garbage collector watches the resources of a new APIService's 
   t.same((await client.list(widgets)).items, []);
 });
 
+await t.test('APIServices that are cached at the start cause no second discovery', async (t) => {
+  await using running = await Running.start(({ informers }) => {
+    informers.informer(apiServices, { metadataOnly: true });
+    informers.informer(customResourceDefinitions, { metadataOnly: true });
+    return [];
+  });
+  serveDiscovery(running.server, [configMaps, apiServices]);
+  await create(running, apiServices, { name: 'v1.example.org' });
+  await running.clock.settle();
+  await using collector = new GarbageCollector(running.context);
+  const stop = new AbortController();
+  using _ = { [Symbol.dispose]: () => stop.abort() };
+  collector.start(stop.signal);
+  const discoveries = (): number => running.server.requests.filter(({ path }) => path === '/apis').length;
+  await running.clock.advance(60_000);
+  t.equal(discoveries(), 1);
+  await create(running, apiServices, { name: 'v1.example.com' });
+  await running.clock.advance(60_000);
+  t.equal(discoveries(), 2, 'a new one does');
+});
+
 await t.test('a slow discovery does not stop the watch of a resource that a later one has found', async (t) => {
   await using running = await startCollector((server) => serveDiscovery(server, [configMaps]));
   const { client, clock, server } = running;

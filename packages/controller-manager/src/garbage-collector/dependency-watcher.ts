@@ -50,9 +50,14 @@ export class DependencyWatcher implements AsyncDisposable {
     this.#context = context;
     this.#handlers = handlers;
     this.#definitions = context.informers.informer(customResourceDefinitions, { metadataOnly: true });
+    // Before `start` this does nothing, so the objects that are already cached cause no second discovery.
+    const rediscover = (): void => this.#scheduleDiscovery(REDISCOVER_DELAY_MS);
+    context.informers
+      .informer(apiServices, { metadataOnly: true, transform: metadataOnly })
+      .addHandlers({ added: rediscover, updated: rediscover, deleted: rediscover });
     const changed = (): void => {
       this.#definitionChanges++;
-      this.#scheduleDiscovery(REDISCOVER_DELAY_MS);
+      rediscover();
     };
     this.#definitions.addHandlers({ added: changed, updated: changed, deleted: changed });
     this.#definitions.addHandlers({ deleted: ({ metadata }) => this.#deletedDefinitions.add(metadata.name) });
@@ -150,7 +155,6 @@ export class DependencyWatcher implements AsyncDisposable {
       if (shared !== undefined) {
         this.#shared.set(name, shared);
         this.#watch(resource, shared);
-        if (name === `${apiServices.group}/${apiServices.resource}`) this.#rediscoverOnChange(shared);
         continue;
       }
       const informer = new SharedInformer<KubeObject>(
@@ -181,13 +185,6 @@ export class DependencyWatcher implements AsyncDisposable {
     const unwatched = (): void => this.#handlers.unwatched(informer.resource);
     if (successor === undefined) unwatched();
     else successor.synced().then(unwatched, unwatched);
-  }
-
-  #rediscoverOnChange(informer: Informer<KubeObject>): void {
-    const changed = (): void => {
-      if (informer.hasSynced) this.#scheduleDiscovery(REDISCOVER_DELAY_MS);
-    };
-    informer.addHandlers({ added: changed, updated: changed, deleted: changed });
   }
 
   /** A built-in resource is never removed, so its informer can be a shared one, which outlives a suspension. */
