@@ -3,7 +3,15 @@
  * types, so they depend on neither.
  */
 /// <reference lib="esnext.disposable" preserve="true" />
-import type { ExploreOptions, ExploreReport, Identity, RunningOperator, RunOperatorOptions } from './operators.ts';
+import type {
+  ExploreProgress,
+  ExploreReport,
+  ExploreSettings,
+  ExploreSubject,
+  Identity,
+  RunningOperator,
+  RunOperatorOptions,
+} from './operators.ts';
 
 export type LogLevel = 'fatal' | 'error' | 'warn' | 'info' | 'debug' | 'trace' | 'silent';
 
@@ -170,6 +178,20 @@ export interface Snapshot {
   readonly [Symbol.toStringTag]: 'Snapshot';
 }
 
+export interface ExploreOptions extends ExploreSubject, ExploreSettings {
+  /** Runs trials on several clusters at once. Their operators and scenarios must share no port, file or variable. */
+  readonly parallel?:
+    | {
+        /** The number of clusters, including this one. The others get its options of `startCluster`, and are stopped at the end. */
+        readonly clusters: number;
+        /** Prepares one of the other clusters as this one was prepared. */
+        readonly setUp: (cluster: Cluster) => ExploreSubject | Promise<ExploreSubject>;
+      }
+    | undefined;
+  /** Called before the first trial and after each. Default: progress, warnings, failures and the totals go to stderr. */
+  readonly onProgress?: ((progress: ExploreProgress) => unknown) | undefined;
+}
+
 /** A running cluster. Its methods act as the cluster's administrator, and reject with a `ClusterError`. */
 export interface Cluster {
   /** The administrator's kubeconfig. */
@@ -239,7 +261,7 @@ export interface Cluster {
   /** Starts an operator behind a proxy that can inject faults. Resolves when the operator has made its first request. */
   runOperator(options: RunOperatorOptions): Promise<RunningOperator>;
   /**
-   * Runs a scenario without faults, and then once for each fault at each request of the operator. The cluster is restored before
+   * Runs a scenario without faults, and then with each fault that the operator's requests and events can suffer. The cluster is restored before
    * each run, and at the end. It resolves even if trials fail, so assert `report.ok`.
    */
   explore(options: ExploreOptions): Promise<ExploreReport>;

@@ -1,7 +1,8 @@
 import { spawn } from 'node:child_process';
+import { appendFileSync } from 'node:fs';
 import { KubeconfigFile } from './kubeconfig-file.ts';
 import type { OperatorCommand, RunOperatorOptions, Stoppable } from './operators.ts';
-import { checkOptions, checkValue, record, text, type Rule } from './option-rules.ts';
+import { arrayOf, checkOptions, checkValue, integer, record, text, type Rule } from './option-rules.ts';
 
 const OUTPUT_CHARACTERS_MAX = 2000;
 
@@ -14,8 +15,21 @@ const GUARD_SCRIPT = 'exec 3<&0; (read -r line <&3; kill -KILL 0) >/dev/null 2>&
 export interface OperatorStatus {
   /** How a command has ended, if it did so by itself. */
   readonly exit?: string | undefined;
+  /** Whether that exit is one of `allowedExitCodes`. */
+  readonly isAllowed: boolean;
   readonly output: string;
 }
+
+interface StartOrder {
+  readonly type: 'start';
+  readonly kubeconfig: string;
+  readonly server: string;
+  /** A command's output is appended to it. */
+  readonly outputFile?: string | undefined;
+}
+
+export type OperatorOrder = StartOrder | { readonly type: 'stop' | 'status' };
+export type OperatorControl = (order: OperatorOrder) => Promise<OperatorStatus>;
 
 function checkOperator(operator: RunOperatorOptions['operator']): void {
   if (typeof operator === 'function') return;
@@ -26,7 +40,8 @@ function checkOperator(operator: RunOperatorOptions['operator']): void {
       Array.isArray(value) && text.accepts(value[0]) && value.every((each) => typeof each === 'string'),
   };
   checkValue('the option "command"', operator.command, command);
-  checkOptions(operator, { command, env: record, cwd: text });
+  const allowedExitCodes = arrayOf(integer(0, 255), 'integers from 0 to 255');
+  checkOptions(operator, { command, env: record, cwd: text, allowedExitCodes });
 }
 
 /** Starts and stops the user's operator in the caller's thread, as the worker tells it. */
@@ -34,6 +49,7 @@ export class Launcher {
   readonly #operator: RunOperatorOptions['operator'];
   #current: { readonly file: KubeconfigFile; readonly started: Promise<Stoppable>; hasStarted: boolean } | undefined;
   #exit: string | undefined;
+  #isAllowed = false;
   #output = '';
 
   /** @throws ClusterError */
@@ -44,14 +60,15 @@ export class Launcher {
 
   get status(): OperatorStatus {
     const isCut = this.#output.length === OUTPUT_CHARACTERS_MAX;
-    return { exit: this.#exit, output: isCut ? this.#output.replace(/^.*\n(?=.)/u, '') : this.#output };
+    const output = isCut ? this.#output.replace(/^.*\n(?=.)/u, '') : this.#output;
+    return { exit: this.#exit, isAllowed: this.#isAllowed, output };
   }
 
-  async start(kubeconfig: string, server: string): Promise<void> {
+  async start({ kubeconfig, server, outputFile }: StartOrder): Promise<void> {
     const operator = this.#operator;
     const file = new KubeconfigFile(kubeconfig);
     const launch = async (): Promise<Stoppable> => {
-      if (typeof operator !== 'function') return this.#spawn(operator, file.path);
+      if (typeof operator !== 'function') return this.#spawn(operator, file.path, outputFile);
       const running = await operator({
         kubeconfig,
         server,
@@ -85,7 +102,8 @@ export class Launcher {
     }
   }
 
-  #spawn({ command, env, cwd }: OperatorCommand, kubeconfigPath: string): Stoppable {
+  #spawn(operator: OperatorCommand, kubeconfigPath: string, outputFile: string | undefined): Stoppable {
+    const { command, env, cwd, allowedExitCodes = [] } = operator;
     [this.#exit, this.#output] = [undefined, ''];
     const child = spawn('/bin/sh', ['-c', GUARD_SCRIPT, 'operator', ...command], {
       cwd,
@@ -95,13 +113,20 @@ export class Launcher {
     for (const stream of [child.stdout, child.stderr])
       stream.setEncoding('utf8').on('data', (chunk: string) => {
         this.#output = (this.#output + chunk).slice(-OUTPUT_CHARACTERS_MAX);
+        try {
+          if (outputFile !== undefined) appendFileSync(outputFile, chunk, { mode: 0o600 });
+        } catch {
+          // A full disk must not end the test process.
+        }
       });
     let isStopped = false;
     const ended = new Promise<string>((resolve) => {
       child.once('error', ({ message }) => resolve(`could not start in ${cwd ?? process.cwd()}: ${message}`));
       child.once('close', (code, signal) => resolve(`exited with ${signal ?? `status ${code}`}`));
     }).then((exit) => {
-      if (!isStopped) this.#exit = `${command[0]} ${exit}`;
+      if (isStopped) return;
+      this.#exit = `${command[0]} ${exit}`;
+      this.#isAllowed = allowedExitCodes.some((code) => code === child.exitCode);
     });
     return {
       async stop() {
@@ -112,4 +137,13 @@ export class Launcher {
       },
     };
   }
+}
+
+/** Lets the worker start and stop the operator. */
+export function controlOf(launcher: Launcher): OperatorControl {
+  return async (order) => {
+    if (order.type === 'start') await launcher.start(order);
+    if (order.type === 'stop') await launcher.stop();
+    return launcher.status;
+  };
 }

@@ -20,6 +20,8 @@ export interface OperatorCommand {
   /** Added to the test's environment. */
   readonly env?: Readonly<Record<string, string>> | undefined;
   readonly cwd?: string | undefined;
+  /** The statuses with which it exits on purpose, to be started again. In `explore`, any other exit is a failure. */
+  readonly allowedExitCodes?: readonly number[] | undefined;
 }
 
 export interface Stoppable {
@@ -39,33 +41,47 @@ export interface RunOperatorOptions {
  * - `refuse`: the write fails with `code`.
  * - `lose-response`: the write is applied, and the connection breaks.
  * - `restart`: the write is applied, and the operator is cut off, stopped and started again.
+ * - `pause`: the write is applied, and the operator gets no response or event until the cluster has reacted.
+ * - `fail-read`: the get or list fails with 500.
  * - `lag-watch`: the watches on one kind deliver this event and those after it late.
  * - `expire-watch`: they never deliver them, and end with 410.
  * - `stale-list`: at its next restart, the operator first lists the state from before this write. That affects only lists with
  *   `resourceVersion=0`, as client-go's informers send them unless they use streaming lists.
  */
-export type FaultType = 'refuse' | 'lose-response' | 'restart' | 'lag-watch' | 'expire-watch' | 'stale-list';
+export type FaultType =
+  | 'refuse'
+  | 'lose-response'
+  | 'restart'
+  | 'pause'
+  | 'fail-read'
+  | 'lag-watch'
+  | 'expire-watch'
+  | 'stale-list';
 
-/** A fault, and the write or watch event that triggers it. It is plain JSON. */
+/** A fault, and the request or watch event that triggers it. It is plain JSON. */
 export interface Fault {
   readonly type: FaultType;
   /** For `refuse`. 409 applies only to a write with a `resourceVersion`, whose object then really changes first. Default: 500. */
   readonly code?: 409 | 429 | 500 | undefined;
   /** `KIND`, `KIND/NAME` or `KIND/NAME/SUBRESOURCE`, where the name may be `*`. Default: any, or for `stale-list` this moment. */
   readonly target?: string | undefined;
-  readonly verb?: 'create' | 'update' | 'patch' | 'delete' | 'deletecollection' | undefined;
-  /** Which of the matching writes or events triggers it. Default: 1. */
+  readonly verb?: 'create' | 'update' | 'patch' | 'delete' | 'deletecollection' | 'get' | 'list' | undefined;
+  /** For `lag-watch` and `expire-watch`: the type of the event. Default: any. */
+  readonly event?: 'ADDED' | 'MODIFIED' | 'DELETED' | undefined;
+  /** Which of the matching requests or events triggers it. Default: 1. */
   readonly occurrence?: number | undefined;
   /** Only in `explore`: the step in which occurrences are counted. Step 0 is the operator's start; `settle()` ends a step. */
   readonly step?: number | undefined;
   /** Only in `explore`, for `stale-list`: the operator is restarted after this step. */
   readonly restartStep?: number | undefined;
+  /** Only in `explore`, for `lag-watch` and `expire-watch`: the watch is held back until the changes of this later step are made. */
+  readonly releaseStep?: number | undefined;
 }
 
 export interface InjectedFault {
   /** Waits until the fault has happened, and describes it. Rejects after the operator's `timeout`. */
   triggered(): Promise<string>;
-  /** Ends a `lag-watch`, `expire-watch` or `stale-list`. A fault that has not happened yet is canceled. */
+  /** Ends a `pause`, `lag-watch`, `expire-watch` or `stale-list`. A fault that has not happened yet is canceled. */
   release(): Promise<void>;
 }
 
@@ -82,15 +98,26 @@ export interface ExploreProgress {
   readonly done: number;
   readonly planned: number;
   readonly failed: number;
+  /** The failure that has just been found, if any. */
+  readonly failure?: ExploreFailure;
 }
 
-export interface ExploreOptions extends RunOperatorOptions {
+/** The options of `explore` that belong to one cluster. */
+export interface ExploreSubject extends Pick<RunOperatorOptions, 'operator'> {
   /** Changes the cluster. Each `cluster.settle()` in it waits for the operator, and compares the objects with the fault-free run. */
   readonly scenario: () => unknown;
   /** Runs after the scenario, and throws if the result is wrong. */
   readonly invariant?: (() => unknown) | undefined;
+}
+
+/** The options of `explore` that all of its clusters share. */
+export interface ExploreSettings extends Omit<RunOperatorOptions, 'operator'> {
   /** Default: all. */
   readonly faults?: readonly FaultType[] | undefined;
+  /** Only faults at these objects are tried: `KIND`, `KIND/NAME` or `KIND/NAME/SUBRESOURCE`. Default: all. */
+  readonly targets?: readonly string[] | undefined;
+  /** Runs one part of the plan, such as `2/4` for the second of four. */
+  readonly shard?: string | undefined;
   /** Excluded from the comparison: `KIND` or `KIND/NAME`, optionally followed by `:PATH`, as in `Ferry:status.attempts`. */
   readonly ignore?: readonly string[] | undefined;
   /** No further trial starts after this many trials, this much real time, or this many failures. Default: 3 failures. */
@@ -101,14 +128,15 @@ export interface ExploreOptions extends RunOperatorOptions {
         readonly failures?: number | undefined;
       }
     | undefined;
-  /** An integer that decides the order of the trials. Default: 0. */
+  /** An integer that shuffles equally promising trials. Default: 0, which keeps them in the scenario's order. */
   readonly seed?: number | undefined;
-  /** The operator counts as finished when it has made no progress for this long. It must exceed its retry delays. Default: 3 s. */
+  /**
+   * The operator counts as finished when it has made no progress for this long. It must exceed its retry delays. If it is set, every
+   * trial also waits this long for late damage. Default: 3 s, and only trials with a new kind of ending wait.
+   */
   readonly patience?: number | string | undefined;
-  /** Runs only this trial: the `replay` of a failure. It overrides `faults` and `seed`. */
+  /** Runs only this trial: the `replay` of a failure. It overrides `faults`, `targets`, `shard`, `parallel` and `seed`. */
   readonly replay?: Fault | undefined;
-  /** Called before the first trial and after each. Default: a line on stderr every five seconds. */
-  readonly onProgress?: ((progress: ExploreProgress) => unknown) | undefined;
 }
 
 export interface ExploreFailure {
@@ -118,15 +146,17 @@ export interface ExploreFailure {
   readonly reason: string;
   /** How the objects differ from the fault-free run. */
   readonly differences: string[];
-  /** The operator's requests and watch events around the fault, and its last ones. */
+  /** The operator's requests and watch events around the fault, the writes that did the damage, and its last ones. */
   readonly requests: string[];
-  /** The end of a command's output. */
+  /** A part of a command's output: its crash, else its first error after the fault, else its end. */
   readonly output: string;
+  /** A temporary file with the command's whole output in this trial. It is not deleted. */
+  readonly outputFile?: string;
   readonly replay: Fault;
 }
 
 export interface ExploreReport {
-  /** Whether at least one fault happened, and no trial failed. */
+  /** Whether no trial failed, and at least one fault happened or the shard is empty. It says nothing about `notReached`. */
   readonly ok: boolean;
   /** The whole report as text. */
   readonly summary: string;
@@ -135,8 +165,17 @@ export interface ExploreReport {
   readonly failures: ExploreFailure[];
   /** Trials that failed once, and passed when they were repeated. */
   readonly unconfirmed: ExploreFailure[];
-  /** Faults that the budget left out, or whose request did not occur in their trial. */
-  readonly notReached: { readonly reason: 'budget' | 'not triggered'; readonly replay: Fault }[];
+  /** Faults that `budget`, `targets` or `shard` left out, or that did not happen in any attempt. */
+  readonly notReached: {
+    readonly reason: 'budget' | 'targets' | 'shard' | 'not triggered';
+    /** Why the fault was not triggered. */
+    readonly detail?: string;
+    readonly replay: Fault;
+  }[];
+  /** The number of faults that are not in the plan, because an equivalent one is. */
+  readonly merged: number;
+  /** Signs that the operator is not healthy even without faults. Failures may then be false alarms. */
+  readonly warnings: string[];
   /** The types of fault that no request or event of the operator can suffer. */
   readonly inapplicable: FaultType[];
   /** The fields that differed between fault-free runs, and were therefore not compared. */

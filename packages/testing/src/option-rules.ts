@@ -34,6 +34,11 @@ export const oneOf = (values: readonly (string | number)[]): Rule => ({
   accepts: (value) => values.includes(value as string),
 });
 
+export const arrayOf = (item: Rule, items = item.expected): Rule => ({
+  expected: `an array of ${items}`,
+  accepts: (value) => Array.isArray(value) && value.every(item.accepts),
+});
+
 /** @throws ClusterError */
 export function checkValue(name: string, value: unknown, { expected, accepts }: Rule): void {
   if (!accepts(value)) throw new ClusterError(`${name} must be ${expected}, but is ${inspect(value, { depth: 1 })}`);

@@ -1,9 +1,21 @@
 import { ClusterError } from './cluster-error.ts';
 import type { Cluster, NodeGroup, Snapshot, StartClusterOptions } from './cluster.ts';
+import { explore, type ConnectedCluster } from './explore/explore.ts';
 import { KubeconfigFile } from './kubeconfig-file.ts';
 import { cloneableReference, objectMethods } from './object-methods.ts';
-import { operatorMethods } from './operator-methods.ts';
-import { boolean, checkOptions, checkValue, integer, oneOf, record, text, texts, type Rule } from './option-rules.ts';
+import {
+  arrayOf,
+  boolean,
+  checkOptions,
+  checkValue,
+  integer,
+  oneOf,
+  record,
+  text,
+  texts,
+  type Rule,
+} from './option-rules.ts';
+import { runOperator } from './run-operator.ts';
 import { timeMethods } from './time-methods.ts';
 import { WorkerConnection } from './worker-connection.ts';
 
@@ -14,10 +26,7 @@ const textsByName: Rule = {
   expected: 'an object whose values are strings',
   accepts: (value) => record.accepts(value) && Object.values(value as object).every((each) => typeof each === 'string'),
 };
-const records: Rule = {
-  expected: 'an array of objects',
-  accepts: (value) => Array.isArray(value) && value.every(record.accepts),
-};
+const records = arrayOf(record, 'objects');
 
 /** Checks the types; the worker checks the values. */
 function checkNodeGroup(group: NodeGroup): void {
@@ -86,6 +95,10 @@ function whyInvalid(value: unknown): string {
 
 /** Starts a cluster in a worker thread, whose entry point `workerFile` must call `serve`. */
 export async function startCluster(workerFile: string, options: StartClusterOptions): Promise<Cluster> {
+  return (await connect(workerFile, options)).cluster;
+}
+
+async function connect(workerFile: string, options: StartClusterOptions): Promise<ConnectedCluster> {
   // npm only warns of `engines`, and the worker would fail with an obscure error.
   if (Number.parseInt(process.versions.node, 10) < 22)
     throw new ClusterError(`startCluster() requires Node 22.19 or later, but found ${process.versions.node}`);
@@ -110,7 +123,7 @@ export async function startCluster(workerFile: string, options: StartClusterOpti
     throw signal?.aborted === true ? signal.reason : error;
   });
   const kubeconfigFile = (file = new KubeconfigFile(kubeconfig));
-  return {
+  const cluster: Cluster = {
     kubeconfig,
     server,
     get kubeconfigPath() {
@@ -120,7 +133,8 @@ export async function startCluster(workerFile: string, options: StartClusterOpti
     ...timeMethods(connection, clock),
     failPod: async (reference, more = {}) => await connection.call('failPod', cloneableReference(reference), more),
     ...snapshotMethods(connection),
-    ...operatorMethods(connection),
+    runOperator: async (more) => await runOperator(connection, more),
+    explore: async (more) => await explore(connection, more, async () => await connect(workerFile, options)),
     failNode: async (name) => await connection.call('failNode', name),
     recoverNode: async (name) => await connection.call('recoverNode', name),
     kubeconfigFor: async (identity) => await connection.call('kubeconfigFor', identity),
@@ -130,4 +144,5 @@ export async function startCluster(workerFile: string, options: StartClusterOpti
     stop,
     [Symbol.asyncDispose]: stop,
   };
+  return { cluster, connection };
 }

@@ -1,6 +1,8 @@
 import type { Stored } from '@naru/api';
 import t from '@naru/testkit/tap';
 import { Comparison, type State } from '../src/worker/explore/comparison.ts';
+import { History } from '../src/worker/explore/history.ts';
+import { Journal } from '../src/worker/explore/journal.ts';
 
 interface Given {
   readonly metadata?: object;
@@ -16,14 +18,18 @@ function object(reference: string, { metadata, ...rest }: Given = {}): Stored {
 function state(objects: readonly Stored[], written: readonly string[] = []): State {
   const entries = objects.map((each) => {
     const { created = 'in step 1', ...rest } = each as Stored & Given;
-    return [`${each.kind}/${each.metadata.name}`, { object: rest, created }] as const;
+    return [`${each.kind}/${each.metadata.name}`, { object: rest, created, versions: () => [rest] }] as const;
   });
-  return { changed: new Map(entries), written: new Set(written) };
+  return { changed: new Map(entries), deleted: [], written: new Set(written) };
 }
 
 /** Learns from the fault-free states as `explore` does, and compares the last of them with `actual`. */
 function compare(faultFree: readonly [State, ...State[]], actual: State, ignore: readonly string[] = []): string[] {
-  const initial = { object: object('ConfigMap/initial', { data: { a: '1' } }), created: 'in step 1' };
+  const initial = {
+    object: object('ConfigMap/initial', { data: { a: '1' } }),
+    created: 'in step 1',
+    versions: () => [],
+  };
   const comparison = new Comparison((key) => (key === 'ConfigMap/initial' ? initial : undefined), ignore);
   let [reference] = faultFree;
   for (const each of faultFree) {
@@ -52,7 +58,7 @@ await t.test('extra, missing, changed and recreated objects are differences', as
 });
 
 await t.test("an object that one run leaves alone has the snapshot's state there", async (t) => {
-  const deleted = { changed: new Map([['ConfigMap/initial', undefined]]), written: new Set<string>() };
+  const deleted = { changed: new Map([['ConfigMap/initial', undefined]]), deleted: [], written: new Set<string>() };
   t.strictSame(compare([state([])], deleted), ['ConfigMap/initial is missing']);
   t.strictSame(compare([state([])], one('ConfigMap/initial', { data: { a: '1' } })), []);
   t.strictSame(compare([one('ConfigMap/initial', { data: { a: '2' } })], state([])), [
@@ -140,4 +146,102 @@ await t.test('users can ignore a kind, an object or a path', async (t) => {
   ] as const)
     t.strictSame(compare([ferry(1)], ferry(2), [rule]), expected, rule);
   t.strictSame(compare([state([])], one('Secret/leak'), ['Secret/leak']), []);
+});
+
+await t.test('after a step that the operator has not seen, only lasting damage is a difference', async (t) => {
+  const afterSkip = (skipped: State, expected: State, actual: State): string[] => {
+    const comparison = new Comparison(() => undefined, []);
+    comparison.learnNames([skipped, expected, actual]);
+    return comparison
+      .despiteSkipped(expected, actual, comparison.differences(state([]), skipped))
+      .map(({ text }) => text);
+  };
+  const none = state([]);
+  t.strictSame(afterSkip(one('Job/a'), one('Job/a'), none), [], 'an object of the skipped step may be missing');
+  t.strictSame(afterSkip(none, one('Job/a'), none), ['Job/a is missing']);
+  t.strictSame(afterSkip(one('Job/a'), one('Job/a'), one('Job/old')), [], 'its predecessor may remain');
+  t.strictSame(afterSkip(none, none, one('Job/old')), ['Job/old should not exist']);
+  const ferry = (n: number): State => one('Ferry/a', { metadata: { annotations: { n } }, spec: { n }, status: { n } });
+  t.strictSame(afterSkip(none, ferry(3), ferry(2)), ['Ferry/a:spec.n is 2 instead of 3']);
+});
+
+/** A version of an object, or its deletion. */
+type Write = Stored | { readonly deleted: string };
+
+/** Learns from two fault-free runs as `explore` does. Each run has one step. @returns the damage in a third */
+function damageOf(
+  faultFree: (run: number) => readonly Write[],
+  actual: readonly Write[],
+  ignore: readonly string[] = [],
+): string[] {
+  const journal = new Journal({ apiserverPort: 0, entries: [], failedNodes: [] });
+  const keys = new Set<string>();
+  const run = (writes: readonly Write[]): State => {
+    for (const key of keys) journal.record({ key, value: undefined });
+    journal.reset();
+    for (const each of writes) {
+      const key = `/registry/${'deleted' in each ? each.deleted : `${each.kind}/${each.metadata.name}`}`;
+      journal.record({ key, value: 'deleted' in each ? undefined : Buffer.from(JSON.stringify(each)) });
+      keys.add(key);
+    }
+    return { ...journal.state, written: new Set() };
+  };
+  const comparison = new Comparison(() => undefined, ignore);
+  const [first, second] = [run(faultFree(1)), run(faultFree(2))];
+  for (const each of [first, second]) comparison.learnNames([each]);
+  comparison.learnFields(comparison.differences(first, second));
+  return new History(comparison, [[first], [second]]).differences(0, run(actual)).map(({ text }) => text);
+}
+
+const stored = (reference: string, rest: object = {}, metadata: object = {}): Stored =>
+  object(reference, { ...rest, metadata: { uid: reference, ...metadata } });
+
+await t.test(
+  'a value that differs between runs must not change within one, unless it does without faults',
+  async (t) => {
+    const secret = (key: unknown): Stored => stored('Secret/a', { data: { key } });
+    const changed = ['Secret/a:data.key has changed, but never does without faults'];
+    const constant = (run: number): Write[] => [secret(run), secret(run)];
+    t.strictSame(damageOf(constant, [secret(3), secret(4)]), changed);
+    t.strictSame(damageOf(constant, [secret(3), secret(undefined), secret(4)]), changed);
+    t.strictSame(damageOf(constant, [secret(undefined), secret(3), secret(3)]), []);
+    t.strictSame(damageOf(constant, [secret(3), secret(4)], ['Secret:data']), []);
+    t.strictSame(damageOf(constant, [secret(1_800_000_000), secret(1_800_000_001)]), [], 'a Unix time may change');
+    t.strictSame(
+      damageOf((run) => [secret(run), secret(-run)], [secret(3), secret(4)]),
+      [],
+    );
+    const uuid = (n: number): Stored => secret(`0000000${n}-0000-4000-8000-000000000000`);
+    t.strictSame(
+      damageOf((run) => [uuid(run)], [uuid(3), uuid(4)]),
+      changed,
+      'a UUID is never compared between runs',
+    );
+  },
+);
+
+await t.test('an extra deletion is damage, unless it follows that of an owner', async (t) => {
+  const job = [stored('Job/a'), { deleted: 'Job/a' }];
+  t.strictSame(
+    damageOf(() => job, job),
+    [],
+  );
+  t.strictSame(
+    damageOf(() => job, [...job, ...job]),
+    ['Job/a was deleted 2 times instead of once'],
+  );
+  t.strictSame(
+    damageOf(() => [stored('Job/a')], [...job, stored('Job/a')]),
+    ['Job/a was deleted once, but never without faults'],
+  );
+  const child = [stored('Secret/b', {}, { ownerReferences: [{ name: 'a', uid: 'Job/a' }] }), { deleted: 'Secret/b' }];
+  const terminating = stored('Job/a', {}, { deletionTimestamp: '2026-01-01T00:00:00Z' });
+  t.strictSame(
+    damageOf(() => [...job, ...child], [...job, ...child, ...child]),
+    [],
+  );
+  t.strictSame(
+    damageOf(() => [terminating, ...child], [terminating, ...child, ...child]),
+    [],
+  );
 });

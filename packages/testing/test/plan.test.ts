@@ -1,4 +1,6 @@
 import t from '@naru/testkit/tap';
+import { Schedule, type Budget, type Outcome } from '../src/explore/schedule.ts';
+import type { Fault } from '../src/operators.ts';
 import { planTrials, writeAfter, type PlanOptions } from '../src/worker/explore/plan.ts';
 import { faultTypes, matches, type Call } from '../src/worker/faults/fault.ts';
 
@@ -7,37 +9,120 @@ function call(step: number, verb: string, target: string, more: Partial<Call> = 
   return { step, verb, kind, name, subresource, isConditional: false, acceptsStale: false, ...more };
 }
 
+const [create, update, remove] = [{ effect: 'create' }, { effect: 'update' }, { effect: 'delete' }] as const;
 const calls = [
   call(0, 'list', 'Ferry'),
   call(1, 'ADDED', 'Ferry/one'),
-  call(1, 'patch', 'Ferry/one'),
-  call(1, 'patch', 'Ferry/one', { isConditional: true }),
-  call(1, 'patch', 'Ferry/one/status'),
-  call(1, 'create', 'Event/one'),
-  call(1, 'update', 'Lease/one'),
-  call(2, 'delete', 'Pod/one'),
-  call(2, 'delete', 'Pod/x7k2p'),
+  call(1, 'patch', 'Ferry/one', update),
+  call(1, 'patch', 'Ferry/one', { ...update, isConditional: true }),
+  call(1, 'patch', 'Ferry/one/status', update),
+  call(1, 'create', 'Event/one', create),
+  call(1, 'update', 'Lease/one', update),
+  call(2, 'delete', 'Pod/one', remove),
+  call(2, 'delete', 'Pod/x7k2p', remove),
 ];
-const plan = (options: Partial<PlanOptions> = {}): ReturnType<typeof planTrials> =>
-  planTrials({ calls, lastStep: 2, isStable: (name) => name === 'one', types: faultTypes, seed: 0, ...options });
+const isStable = (name: string): boolean => ['one', 'two'].includes(name);
+const planOf = (options: Partial<PlanOptions> = {}): ReturnType<typeof planTrials> =>
+  planTrials({ calls, isStable, types: faultTypes, seed: 0, ...options });
+const plan = (options: Partial<PlanOptions> = {}): readonly Fault[] => planOf(options).faults;
+
+/** For each planned fault, the index of the call that triggers it. */
+function triggersOf(given: readonly Call[], types: PlanOptions['types']): string[] {
+  return plan({ calls: given, types }).map((fault) => {
+    const trigger = given.filter((each) => matches(fault, each))[(fault.occurrence ?? 1) - 1];
+    const step = fault.restartStep ?? fault.releaseStep;
+    return `${given.findIndex((each) => each === trigger)} ${fault.code ?? fault.type}${step === undefined ? '' : ` ${step}`}`;
+  });
+}
 
 await t.test('each fault that a call can suffer is planned once, and is triggered by that call', async (t) => {
-  const triggers = plan().map((fault) => {
-    const trigger = calls.filter((each) => matches(fault, each))[(fault.occurrence ?? 1) - 1];
-    return `${calls.findIndex((each) => each === trigger)} ${fault.code ?? fault.type}`;
-  });
-  const writes = [2, 3, 4, 7, 8].flatMap((i) => [429, 500, 'lose-response', 'restart'].map((each) => `${i} ${each}`));
-  t.strictSame(triggers.toSorted(), [...writes, '3 409', '1 lag-watch', '1 expire-watch'].toSorted());
+  const writes = [2, 3, 4, 7, 8].flatMap((i) =>
+    [500, 'lose-response', 'restart', 'pause'].map((each) => `${i} ${each}`),
+  );
+  const others = ['0 fail-read', '1 lag-watch', '1 expire-watch', '2 429', '3 409'];
+  t.strictSame(triggersOf(calls, faultTypes).toSorted(), [...writes, ...others].toSorted());
 });
 
-await t.test('a stale list is planned only for an operator that accepts one, after each later step', async (t) => {
-  const stale = [call(0, 'list', 'Ferry', { acceptsStale: true }), call(1, 'create', 'Pod'), call(2, 'create', 'Pod')];
-  const steps = plan({ calls: stale, types: ['stale-list'] }).map(({ step, restartStep }) => `${step} ${restartStep}`);
-  t.strictSame(steps.toSorted(), ['1 1', '1 2', '2 2']);
+await t.test('writes that change nothing, and overwritten status updates, are merged', async (t) => {
+  const status = call(1, 'patch', 'Ferry/one/status', update);
+  const idle = [1, 2].map((step) => call(step, 'patch', 'Service/one'));
+  const given = [
+    call(1, 'patch', 'Secret/one', create),
+    call(1, 'patch', 'Secret/one'),
+    status,
+    { ...status },
+    { ...status },
+    ...idle,
+  ];
+  t.strictSame(
+    triggersOf(given, ['lose-response']).toSorted(),
+    [0, 2, 4, 5].map((i) => `${i} lose-response`),
+  );
+  t.strictSame(
+    triggersOf(given, ['restart']).toSorted(),
+    [0, 2, 3, 4, 5].map((i) => `${i} restart`),
+  );
+  t.equal(planOf({ calls: given, types: ['restart'] }).merged, 2);
 });
+
+await t.test('a read fails once for each result in a step, and discovery never does', async (t) => {
+  const reads = ['404', '404', '200', '200'].map((outcome) => call(1, 'get', 'Secret/one', { outcome }));
+  const given = [...reads, { ...call(1, 'get', ''), kind: '/apis' }];
+  t.strictSame(triggersOf(given, ['fail-read']).toSorted(), ['0 fail-read', '2 fail-read']);
+});
+
+await t.test("a watch lags from a step's first event, its first deletion and the operator's own write", async (t) => {
+  const given = [
+    call(1, 'ADDED', 'Pod/one', { revision: 1 }),
+    call(1, 'MODIFIED', 'Pod/one', { revision: 2 }),
+    call(1, 'patch', 'Pod/one', { ...update, revision: 3 }),
+    call(1, 'MODIFIED', 'Pod/one', { revision: 3 }),
+    call(1, 'DELETED', 'Pod/one', { revision: 4 }),
+    call(1, 'DELETED', 'Pod/two', { revision: 5 }),
+    call(2, 'ADDED', 'Pod/one', { revision: 6 }),
+  ];
+  t.strictSame(
+    triggersOf(given, ['lag-watch']).toSorted(),
+    [0, 3, 4, 6].map((i) => `${i} lag-watch`),
+  );
+  t.strictSame(triggersOf(given, ['expire-watch']), ['0 expire-watch'], 'one expiry hides all states of the step');
+});
+
+await t.test('a watch fault spans two changes of the user, unless the second needs the operator', async (t) => {
+  const spansOf = (...given: readonly Call[]): string[] =>
+    triggersOf(given, ['expire-watch']).filter((each) => /\d$/u.test(each));
+  const [first, second] = [call(1, 'MODIFIED', 'Ferry/one'), call(2, 'MODIFIED', 'Ferry/one')];
+  t.strictSame(spansOf(first, call(1, 'patch', 'Ferry/one/status', update), second), ['0 expire-watch 2']);
+  t.strictSame(spansOf(first, call(1, 'patch', 'Ferry/one', remove), second), [], 'a finalizer');
+  t.strictSame(spansOf(call(1, 'ADDED', 'Ferry/one'), second), [], 'a creation');
+  t.strictSame(spansOf(first, call(2, 'create', 'Pod/one', create), second), [], "the operator's own change");
+});
+
+await t.test(
+  'a stale list is planned for the start of each step, and for writes that a later step undoes',
+  async (t) => {
+    const given = [
+      call(0, 'list', 'Ferry', { acceptsStale: true }),
+      call(1, 'patch', 'Ferry/one', update),
+      call(1, 'create', 'Pod', create),
+      call(1, 'delete', 'Secret/one', remove),
+      call(1, 'create', 'Service/one', create),
+      call(2, 'create', 'Secret/one', create),
+    ];
+    const expected = [
+      [1, 1],
+      [1, 2],
+      [2, 1],
+      [3, 2],
+      [5, 2],
+    ].map(([i, step]) => `${i} stale-list ${step}`);
+    t.strictSame(triggersOf(given, ['stale-list']).toSorted(), expected);
+    t.strictSame(triggersOf(given.slice(1), ['stale-list']), [], 'none if the operator accepts no stale list');
+  },
+);
 
 await t.test('the write after a fault is named only if its name is the same in every run', async (t) => {
-  const reference = { calls, isStable: (name: string) => name === 'one' };
+  const reference = { calls, isStable };
   t.match(writeAfter({ type: 'restart', target: 'Ferry/one', occurrence: 2 }, reference), {
     name: 'one',
     subresource: 'status',
@@ -46,15 +131,95 @@ await t.test('the write after a fault is named only if its name is the same in e
   t.equal(writeAfter({ type: 'restart', target: 'Ferry/one/status' }, reference), undefined);
 });
 
-await t.test('the seed decides the order, and the first trials cover every type', async (t) => {
+await t.test('creates and deletes come first, repeated status updates last, and the seed breaks ties', async (t) => {
+  const status = call(1, 'patch', 'Ferry/one/status', update);
+  const given = [status, { ...status }, call(1, 'patch', 'Ferry/one', update), call(1, 'patch', 'Secret/one', create)];
+  t.strictSame(
+    triggersOf(given, ['restart', 'lose-response']).map((each) => Number.parseInt(each, 10)),
+    [3, 3, 2, 2, 0, 0, 1, 1],
+  );
+  t.equal(plan({ calls: given })[0]?.type, 'restart');
   t.strictSame(plan({ seed: 1 }), plan({ seed: 1 }));
   t.strictNotSame(plan({ seed: 1 }), plan({ seed: 2 }));
-  t.equal(
-    new Set(
-      plan()
-        .slice(0, 5)
-        .map(({ type }) => type),
-    ).size,
-    5,
+});
+
+await t.test('targets and shards divide the plan, and the rest is reported', async (t) => {
+  const targetsOf = (...targets: readonly string[]): unknown[] =>
+    [...new Set(plan({ targets }).map(({ target = '' }) => target))].toSorted();
+  t.strictSame(targetsOf('Pod'), ['Pod/*', 'Pod/one']);
+  t.strictSame(targetsOf('Pod/one', 'Ferry/*/status'), ['Ferry/one/status', 'Pod/one']);
+  t.ok(
+    planOf({ targets: ['Pod'] }).omitted.every(
+      ({ reason, replay }) => reason === 'targets' && replay.target?.startsWith('Ferry/'),
+    ),
   );
+  const shards = [1, 2, 3].map((index) => planOf({ shard: `${index}/3`, seed: index }));
+  const sorted = (faults: readonly Fault[]): string[] => faults.map((each) => JSON.stringify(each)).toSorted();
+  t.strictSame(sorted(shards.flatMap(({ faults }) => faults)), sorted(plan()));
+  for (const { faults, omitted } of shards)
+    t.strictSame([faults.length > 0, faults.length + omitted.length], [true, plan().length]);
+});
+
+const at = (step: number, type: Fault['type'], more: Partial<Fault> = {}): Fault => ({
+  type,
+  step,
+  target: type,
+  ...more,
+});
+const failure = { fault: '', reason: '', differences: [], requests: [], output: '', replay: at(1, 'restart') };
+
+/** Runs a whole plan. @returns each run, as indexes into the plan, and the results */
+function runAll(
+  faults: readonly Fault[],
+  outcomesOf: (run: readonly number[]) => readonly Outcome[] = (run) => run.map(() => ({ type: 'passed' })),
+  budget: Budget = {},
+): { readonly runs: string[] } & ReturnType<Schedule['results']> {
+  const schedule = new Schedule(faults, budget, 0);
+  const runs: string[] = [];
+  while (!schedule.isFinished && runs.length < 20) {
+    const taken = schedule.take();
+    const run = taken.map((each) => faults.indexOf(each));
+    runs.push(run.join());
+    schedule.finish(taken, { outcomes: outcomesOf(run), isAbandoned: false, elapsedMs: runs.length });
+  }
+  return { runs, ...schedule.results() };
+}
+
+await t.test('a run has one fault in each step, and no restart that could hide an earlier fault', async (t) => {
+  t.strictSame(runAll([at(2, 'refuse'), at(2, 'pause'), at(1, 'restart'), at(3, 'restart'), at(3, 'pause')]).runs, [
+    '2,0,4',
+    '1',
+    '3',
+  ]);
+  t.strictSame(runAll([at(1, 'stale-list', { restartStep: 2 }), at(2, 'pause'), at(3, 'restart')]).runs, ['0,2', '1']);
+  t.strictSame(runAll([at(2, 'expire-watch', { releaseStep: 3 }), at(1, 'restart'), at(4, 'pause')]).runs, [
+    '0',
+    '1,2',
+  ]);
+});
+
+await t.test('after a failure, the other faults of its run are repeated, and similar ones wait', async (t) => {
+  const faults = [
+    at(1, 'restart'),
+    at(2, 'restart'),
+    at(2, 'refuse', { target: 'restart' }),
+    at(2, 'pause'),
+    at(1, 'pause'),
+  ];
+  const outcomesOf = (run: readonly number[]): Outcome[] =>
+    run.map((i) => (i === 1 ? { type: 'failed', failure } : { type: run.includes(1) ? 'interrupted' : 'passed' }));
+  t.match(runAll(faults, outcomesOf), { runs: ['0,1', '4,3', '0,2'], trials: 5, failures: [failure], notReached: [] });
+  t.match(runAll(faults, outcomesOf, { failures: 1 }), { runs: ['0,1'], trials: 1 });
+});
+
+await t.test('a fault that is not triggered is tried three times, and the budgets end a plan', async (t) => {
+  const faults = [at(1, 'restart'), at(1, 'pause')];
+  const missed = ([i]: readonly number[]): Outcome[] => [{ type: 'not triggered', detail: 'why', isFinal: i === 1 }];
+  t.match(runAll(faults, missed), {
+    runs: ['0', '0', '0', '1'],
+    trials: 0,
+    notReached: faults.map((replay) => ({ reason: 'not triggered', detail: 'why', replay })),
+  });
+  for (const budget of [{ trials: 1 }, { timeMs: 1 }])
+    t.match(runAll(faults, undefined, budget), { runs: ['0'], notReached: [{ reason: 'budget', replay: faults[1] }] });
 });

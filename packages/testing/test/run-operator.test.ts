@@ -100,6 +100,35 @@ for (const [protocol, options] of [
   });
 }
 
+await t.test('only the matching read fails', async (t) => {
+  const { operator, client } = await drive(t);
+  const fault = await operator.inject({ type: 'fail-read', verb: 'get' });
+  await client.create(configMaps, configMap('a'), inDefault);
+  await client.list(configMaps, inDefault);
+  await client.raw('GET', '/version');
+  await t.rejects(client.get(configMaps, 'a', inDefault), { code: 500 });
+  t.equal(await fault.triggered(), 'getting ConfigMap/a failed with 500');
+  await client.get(configMaps, 'a', inDefault);
+});
+
+await t.test('a paused operator gets no response or event, and its requests wait', async (t) => {
+  const { operator, client } = await drive(t);
+  const next = await watch(client, configMaps);
+  const fault = await operator.inject({ type: 'pause' });
+  const received: unknown[] = [];
+  const pending = [next(), client.create(configMaps, configMap('a'), inDefault)].map(async (each) =>
+    received.push(await each),
+  );
+  t.equal(await fault.triggered(), 'paused after creating ConfigMap/a, until the cluster had reacted');
+  const second = client.create(configMaps, configMap('b'), inDefault);
+  await cluster.settle();
+  t.strictSame([received, await stored()], [[], ['a']]);
+  await fault.release();
+  await Promise.all([...pending, second]);
+  t.ok(received.includes('ADDED a'));
+  t.strictSame(await stored(), ['a', 'b']);
+});
+
 await t.test('429 comes with Retry-After', async (t) => {
   const { operator, client } = await drive(t);
   await operator.inject({ type: 'refuse', code: 429 });
@@ -245,6 +274,9 @@ await t.test('invalid faults and misuse of the operator are reported', async (t)
     [{ type: 'lag-watch', verb: 'create' }, /"verb" does not apply/u],
     [{ type: 'lag-watch', target: 'Pod/a/status' }, /cannot be a subresource/u],
     [{ type: 'refuse', code: 409, verb: 'create' }, /a create never has/u],
+    [{ type: 'fail-read', verb: 'create' }, /"verb" must be one of get, list/u],
+    [{ type: 'restart', event: 'DELETED' }, /"event" does not apply/u],
+    [{ type: 'lag-watch', releaseStep: 1 }, /"releaseStep" does not apply/u],
     [{ type: 'restart', step: 1 }, /"step" does not apply to a fault of type restart in inject/u],
     [{ type: 'restart', target: 'Boat/one' }, /doesn't have a resource type "Boat"/u],
   ] as const)

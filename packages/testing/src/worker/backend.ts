@@ -2,7 +2,9 @@ import type { Client, RestClientOptions } from '@naru/client';
 import type { EmbeddedCluster, IssuedCertificate } from '@naru/embedded';
 import { ClusterError } from '../cluster-error.ts';
 import type { StartClusterOptions } from '../cluster.ts';
+import type { RunResult } from '../explore/schedule.ts';
 import type { Invoke } from '../messages.ts';
+import type { Fault } from '../operators.ts';
 import type { Discovery } from './discovery.ts';
 import type { Operator } from './faults/operator.ts';
 
@@ -48,6 +50,14 @@ export interface Backend extends AsyncDisposable {
   whileWaiting?(wait: PendingWait): Promise<void>;
 }
 
+/** How a run of `explore` changes the calls of its scenario. */
+export interface ScenarioHooks {
+  /** Replaces `settle`. */
+  readonly checkpoint: (timeoutMs: number | undefined) => Promise<void>;
+  /** Rejects when the run has failed, which ends the scenario's waits. */
+  readonly failed: Promise<never>;
+}
+
 /** The first argument of every entry of `calls`. */
 export interface CallContext {
   readonly backend: Backend;
@@ -56,8 +66,12 @@ export interface CallContext {
   readonly discovery: Discovery;
   /** The results of `runOperator`, by the ID of their callback. */
   readonly operators: Map<number, Operator>;
-  /** Set while `explore` runs. While it runs the scenario, `checkpoint` replaces `settle`. */
-  exploration: { checkpoint?: ((timeoutMs: number | undefined) => Promise<void>) | undefined } | undefined;
+  /** Set while `explore` runs. It has its methods after the runs without faults. */
+  exploration:
+    | { readonly runTrials?: (faults: readonly Fault[]) => Promise<RunResult>; readonly end?: () => Promise<void> }
+    | undefined;
+  /** Set while `explore` runs its scenario. */
+  scenario?: ScenarioHooks | undefined;
   /** Aborts when the cluster stops. */
   readonly signal: AbortSignal;
   readonly invoke: Invoke;

@@ -7,7 +7,7 @@ import type { EmbeddedSnapshot } from '@naru/embedded';
 import { checkValue, text } from '../option-rules.ts';
 import { apply } from './apply.ts';
 import { embeddedOf, processesOf, type CallContext } from './backend.ts';
-import { explore } from './explore/explore.ts';
+import { explorationCalls } from './explore/exploration.ts';
 import { failPod } from './fail-pod.ts';
 import { operatorCalls } from './faults/operator-calls.ts';
 import { kubeconfigFor, webhookCertificate } from './identities.ts';
@@ -42,7 +42,7 @@ export const calls = {
   restore: async ({ backend }, data: Uint8Array) =>
     await embeddedOf(backend, 'restore').restore(deserialize(data) as EmbeddedSnapshot),
   ...operatorCalls,
-  explore,
+  ...explorationCalls,
   kill: async ({ backend }, name: string) => [...(await processesOf(backend, 'kill').kill(checkName(name)))],
   restart: async ({ backend }, name: string) => [...(await processesOf(backend, 'restart').restart(checkName(name)))],
 } satisfies Record<string, (context: CallContext, ...args: never[]) => unknown>;

@@ -17,10 +17,10 @@ export function sharedClockOf({ embedded }: Backend): BigInt64Array {
   return clock;
 }
 
-export async function settle({ backend, exploration }: CallContext, options: SettleOptions): Promise<void> {
+export async function settle({ backend, scenario }: CallContext, options: SettleOptions): Promise<void> {
   checkOptions(options, { timeout: timeoutRule });
-  if (exploration?.checkpoint === undefined) await embeddedOf(backend, 'settle').settle(options);
-  else await exploration.checkpoint(options.timeout === undefined ? undefined : timeoutMsOf(options.timeout));
+  if (scenario === undefined) await embeddedOf(backend, 'settle').settle(options);
+  else await scenario.checkpoint(options.timeout === undefined ? undefined : timeoutMsOf(options.timeout));
 }
 
 export async function advance(

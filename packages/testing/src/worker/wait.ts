@@ -117,6 +117,7 @@ export async function waitUntil(context: CallContext, wait: Wait): Promise<Store
   const result = await new Promise<typeof last>((resolve, reject) => {
     follow().then(resolve, reject);
     expire().then(resolve, reject);
+    context.scenario?.failed.catch(reject);
     context.backend.whileWaiting?.({ signal, timeoutMs, checked }).catch(reject);
   }).finally(() => {
     over.abort();

@@ -93,8 +93,8 @@ await t.test('a correct operator passes every fault, and its random data is igno
   t.strictSame([report.failures, report.unconfirmed, report.ok], [[], [], true]);
   t.strictSame(report.inapplicable, ['stale-list']);
   t.strictSame(report.ignored, ['Secret/db:data.key']);
-  // Two writes with four faults each, and at least the first event with two.
-  t.ok(report.trials >= 10, `${report.trials} trials`);
+  // Two writes with four faults each, a read, and at least the first event with two.
+  t.ok(report.trials >= 11, `${report.trials} trials`);
   const planned = report.trials + report.notReached.length;
   t.strictSame(
     [progress[0], progress.at(-1)],
@@ -154,8 +154,7 @@ await t.test('a lagging watch catches up even if the operator and the garbage co
   };
   const replay = { type: 'lag-watch', target: 'ConfigMap/db', occurrence: 2 } as const;
   t.match(await explore(correct, { operator, scenario, replay }), { ok: true, trials: 1 });
-  // A replay that passes runs three times.
-  t.ok(creations < 150, `${creations} creations`);
+  t.ok(creations < 60, `${creations} creations`);
 });
 
 await t.test('an invariant catches a leak that `ignore` hides', async (t) => {
@@ -227,11 +226,11 @@ await t.test('the budget ends the exploration, and the report lists the remainin
     ok: true,
     trials: 2,
     summary:
-      '0 of 2 trials failed.\nNot reached:\n  2 refuse, beyond the budget\nIgnored, since they differ without faults too:\n  Secret/db:data.key',
+      '0 of 2 trials failed.\nNot reached:\n  1 refuse, beyond the budget\nIgnored, since they differ without faults too:\n  Secret/db:data.key',
   });
   t.strictSame(
     report.notReached.map(({ reason }) => reason),
-    ['budget', 'budget'],
+    ['budget'],
   );
   const missed = await explore(correct, { replay: { type: 'restart', target: 'Pod' } });
   t.match(missed, { ok: false, trials: 0, notReached: [{ reason: 'not triggered' }] });
@@ -256,6 +255,11 @@ await t.test('explore refuses invalid options, and scenarios that fail or vary w
     [{ ignore: ['status.x'] }, /"ignore" must be/u],
     [{ budget: 5 }, /"budget" must be an object/u],
     [{ budget: { runs: 5 } }, /unknown option "runs"/u],
+    [{ targets: ['a/b/c/d'] }, /"targets" must be an array of KIND/u],
+    [{ targets: ['Pod'] }, /^no fault matches the option "targets"; this scenario has .*Secret\/db/u],
+    [{ shard: '3/2' }, /"shard" must be INDEX\/COUNT/u],
+    [{ parallel: { clusters: 2 } }, /"setUp" must be a function/u],
+    [{ replay: { type: 'lag-watch', step: 1, releaseStep: 1 } }, /"releaseStep" requires an earlier "step"/u],
     [{ replay: { type: 'stale-list' } }, /"restartStep" must be/u],
   ] as const)
     await t.rejects(explore(correct, options as never), { message });

@@ -16,8 +16,11 @@ import { loadKubeconfig, RestClient } from '@naru/client';
 appendFileSync(process.env.LOG, process.pid + ' ' + process.env.KUBECONFIG + '\\n');
 const client = new RestClient(await loadKubeconfig(process.env.KUBECONFIG));
 const body = { metadata: { name: 'made' } };
+console.error('starting');
 await client.raw('POST', '/api/v1/namespaces/default/configmaps', { body }).catch((error) => {
-  if (error.code !== 409) throw error;
+  if (error.code === 409) return;
+  console.error(new Error(error.message), '\\n' + 'a long shutdown\\n'.repeat(500));
+  process.exit(1);
 });
 setInterval(() => {}, 1000);`;
 
@@ -40,11 +43,37 @@ async function untilEnded(log: string): Promise<void> {
   });
 }
 
-await t.test('a command that exits after a fault is started again, and nothing of it is left', async (t) => {
+const scenario = async (): Promise<unknown> => await cluster.waitFor('ConfigMap/made');
+
+await t.test('a crash is a failure, which is printed at once and has its whole output in a file', async (t) => {
+  const operator = operatorOf(join(t.testdir(), 'log'));
+  const printed: string[] = [];
+  t.capture(process.stderr, 'write', (text: unknown) => printed.push(String(text)) > 0);
+  const options = { operator, scenario, patience: 1000, budget: { failures: 1 } };
+  const { failures, summary } = await cluster.explore({ ...options, faults: ['refuse'] });
+  const [{ reason, output, outputFile = '', replay } = assert.fail(summary)] = failures;
+  t.teardown(() => rmSync(outputFile, { force: true }));
+  t.match(reason, /^the operator crashed: sh exited with status 1;/u);
+  t.match(output, /^Error: Internal error occurred: injected fault\n {4}at /u);
+  t.match(readFileSync(outputFile, 'utf8'), /^starting\n.*\n(?:a long shutdown\n){500}/su);
+  t.match(
+    printed.filter((each) => !/^explore: \d+ of \d+ trials, /u.test(each)),
+    [
+      /^explore: Failed: creating ConfigMap\/made was refused with 500\n/u,
+      /^explore: 1 of 1 trials failed\.\nNot reached:\n {2}1 refuse, beyond the budget\n/u,
+    ],
+  );
+  const again = await cluster.explore({ ...options, replay });
+  rmSync(again.failures[0]?.outputFile ?? '');
+  t.match(again.failures, [{ reason }]);
+});
+
+await t.test('a command that exits on purpose is started again, and nothing of it is left', async (t) => {
   const log = join(t.testdir(), 'log');
-  const scenario = async (): Promise<unknown> => await cluster.waitFor('ConfigMap/made');
-  const report = await cluster.explore({ operator: operatorOf(log), scenario, patience: 1000 });
-  t.match(report, { ok: true, trials: 4, failures: [] });
+  const operator = { ...operatorOf(log), allowedExitCodes: [1] };
+  const faults = ['refuse', 'lose-response'] as const;
+  const report = await cluster.explore({ operator, scenario, faults, patience: 1000, onProgress: () => undefined });
+  t.match(report, { ok: true, trials: 3, failures: [] });
   await untilEnded(log);
   t.strictSame(
     startsIn(log).filter(([, kubeconfig = '']) => existsSync(kubeconfig)),

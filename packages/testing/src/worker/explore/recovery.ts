@@ -1,10 +1,10 @@
-/** The recovery after a trial's fault: the operator gets time to act on it, and then a held watch is released. */
+/** The recovery after a fault: the operator gets time to act on it, and then a held watch is released. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { isEvent, isIncidental, isWrite, targetOf, type Call } from '../faults/fault.ts';
 import type { ArmedFault } from '../faults/injector.ts';
 import { until, type Operator } from '../faults/operator.ts';
 
-/** How long the operator gets to react to a refused write. It is longer than `Retry-After`. */
+/** How long the operator gets to react to a failed request. It is longer than `Retry-After`. */
 const RETRY_MS_MAX = 1500;
 /** client-go checks every 100 ms whether its caches have synced. */
 const CACHE_SYNC_MS = 100;
@@ -21,6 +21,23 @@ export interface Pace {
   /** The kinds that it watches after its start. */
   readonly watched: ReadonlySet<string>;
   readonly calls: readonly Call[];
+  /** Whether an object has this name in every run. */
+  readonly isStable: (name: string) => boolean;
+  /** The results of `endingOf` after which it has been seen to do nothing new for the whole patience. */
+  readonly finalEndings: ReadonlySet<string>;
+}
+
+const isRequest = (call: Call): boolean => !isEvent(call) && !isIncidental(call.kind);
+
+/** An operator that has just opened a watch has no reason to go on. */
+export const WATCH_ENDING = 'watch';
+
+/** The operator's latest request, without the object's name. */
+export function endingOf({ injector }: Operator): string {
+  const { verb = 'watch', kind, subresource, outcome } = injector.calls.findLast(isRequest) ?? {};
+  // An operator that is ahead of its cache gets these for any object.
+  if (outcome === '404' || outcome === '409') return `${verb === 'get' ? verb : 'write'} ${outcome}`;
+  return verb === 'watch' ? WATCH_ENDING : [verb, kind, subresource, outcome].join(' ');
 }
 
 export const watchedBy = ({ injector }: Operator): ReadonlySet<string> =>
@@ -30,7 +47,7 @@ export async function untilWatching(operator: Operator, { watched, patienceMs }:
   await until(() => watched.isSubsetOf(watchedBy(operator)), patienceMs);
 }
 
-export async function untilSilent(operator: Operator, { silenceMs }: Pace): Promise<void> {
+export async function untilSilent(operator: Operator, { silenceMs }: Pick<Pace, 'silenceMs'>): Promise<void> {
   const { injector } = operator;
   const isSilent = (): boolean => injector.inFlight === 0 && performance.now() >= injector.activeMs + silenceMs;
   // An operator that polls is never silent.
@@ -39,40 +56,53 @@ export async function untilSilent(operator: Operator, { silenceMs }: Pace): Prom
 
 /** Waits for a request after the first `count` calls, for any kind or the given one. */
 async function untilRequest({ injector }: Operator, count: number, ms: number, kind?: string): Promise<void> {
-  const isMatch = (call: Call): boolean =>
-    !isEvent(call) && !isIncidental(call.kind) && (kind ?? call.kind) === call.kind;
-  await until(() => injector.calls.slice(count).some(isMatch), ms);
+  await until(
+    () => injector.calls.slice(count).some((call) => isRequest(call) && (kind ?? call.kind) === call.kind),
+    ms,
+  );
 }
 
-/** Waits until a watch has missed all events of the fault-free step, so that no intermediate state is left for the next list. */
+/** Waits until a watch has missed the deletions of the fault-free step, so that no terminating object is left for the next list. */
 async function untilMissed({ injector }: Operator, { step, kind }: Call, pace: Pace): Promise<void> {
   const countIn = (calls: readonly Call[]): number =>
-    calls.filter((each) => isEvent(each) && each.step === step && each.kind === kind).length;
-  const expected = countIn(pace.calls);
-  // Some events never come, since they follow from the operator's reaction.
+    calls.filter((each) => each.verb === 'DELETED' && each.step === step && each.kind === kind).length;
+  // A deletion never comes if it follows from the operator's reaction.
+  const isOwn = pace.calls.some(
+    (each) => each.effect === 'delete' && each.step === step && each.kind === kind && each.verb !== 'delete',
+  );
+  const expected = isOwn ? 0 : countIn(pace.calls);
   const hasMissedAll = (): boolean =>
     countIn(injector.calls) >= expected || performance.now() >= injector.activeMs + CLUSTER_PAUSE_MS_MAX;
   await until(hasMissedAll, pace.patienceMs);
 }
 
+function release({ injector }: Operator, armed: ArmedFault): void {
+  armed.release();
+  injector.activeMs = performance.now();
+}
+
 /** Call it once, when the cluster is idle after the fault. @param callsAtFault the number of calls when the fault happened */
 export async function recover(operator: Operator, armed: ArmedFault, pace: Pace, callsAtFault: number): Promise<void> {
   const { injector } = operator;
-  const { type } = armed.fault;
-  const kind = armed.trigger?.kind;
+  const { fault, trigger } = armed;
+  const { type } = fault;
+  const kind = trigger?.kind;
+  if (type === 'pause') release(operator, armed);
   await operator.ready();
   if (type === 'restart' || type === 'stale-list') {
     await untilWatching(operator, pace);
     await delay(CACHE_SYNC_MS);
   }
-  if (type === 'refuse') await untilRequest(operator, callsAtFault, RETRY_MS_MAX);
   // The objects may match already, and still a retry would add a duplicate.
-  if (type === 'lose-response') await untilRequest(operator, callsAtFault, pace.patienceMs, kind);
-  if (type === 'expire-watch' && armed.trigger !== undefined) await untilMissed(operator, armed.trigger, pace);
+  if (type === 'lose-response' && trigger?.effect === 'create' && !pace.isStable(trigger.name))
+    await untilRequest(operator, callsAtFault, pace.patienceMs, kind);
+  else if (['refuse', 'lose-response', 'fail-read'].includes(type) && !pace.finalEndings.has(endingOf(operator)))
+    await untilRequest(operator, callsAtFault, RETRY_MS_MAX);
+  if (type === 'fail-read' && trigger?.verb === 'list') await untilWatching(operator, pace);
+  if (type === 'expire-watch' && trigger !== undefined) await untilMissed(operator, trigger, pace);
   await untilSilent(operator, pace);
-  if (armed.heldKinds.size === 0) return;
-  armed.release();
-  injector.activeMs = performance.now();
+  if (!armed.isHolding) return;
+  release(operator, armed);
   // client-go waits for about a second before it lists again.
   if (type === 'expire-watch') await untilRequest(operator, injector.calls.length, pace.patienceMs, kind);
   await untilWatching(operator, pace);
@@ -89,6 +119,6 @@ export async function releaseIfLooping({ injector: { calls }, options }: Operato
     Map.groupBy(calls.slice(length).filter(isWrite), (call) => `${call.verb} ${targetOf(call)}`)
       .values()
       .some((each) => each.length >= REPEATED_WRITES_MAX);
-  await until(() => armed.heldKinds.size === 0 || isLooping(), options.timeoutMs);
+  await until(() => !armed.isHolding || isLooping(), options.timeoutMs);
   if (isLooping()) armed.release();
 }

@@ -1,7 +1,7 @@
 /** The triggers and descriptions of faults. */
 import { ClusterError } from '../../cluster-error.ts';
 import type { Fault, FaultType } from '../../operators.ts';
-import { checkOptions, checkValue, integer, oneOf } from '../../option-rules.ts';
+import { checkOptions, checkValue, integer, oneOf, type Rule } from '../../option-rules.ts';
 
 /** A request of the operator, or an event on one of its watches. */
 export interface Call {
@@ -18,12 +18,20 @@ export interface Call {
   readonly acceptsStale: boolean;
   /** The status code, or the effect of a fault. */
   outcome?: string;
+  /** What a write has done to its object, whichever its verb. Undefined if it has changed nothing. */
+  effect?: 'create' | 'update' | 'delete' | undefined;
+  /** The `resourceVersion` of an event's object, or of the object that a write has returned. */
+  revision?: number;
+  /** Whether it is a list that a fault has answered with an older state. */
+  isStale?: true;
 }
 
 export const faultTypes = [
   'refuse',
   'lose-response',
   'restart',
+  'pause',
+  'fail-read',
   'lag-watch',
   'expire-watch',
   'stale-list',
@@ -33,6 +41,8 @@ export const refusalCodes = [409, 429, 500] as const;
 /** The label that an object has for a moment, to cause a conflict. */
 export const TOUCH_LABEL = 'naru.dev/concurrent-write';
 
+const readVerbs = ['get', 'list'];
+const eventTypes = ['ADDED', 'MODIFIED', 'DELETED'];
 const gerunds: Readonly<Record<string, string>> = {
   create: 'creating',
   update: 'updating',
@@ -42,11 +52,18 @@ const gerunds: Readonly<Record<string, string>> = {
 };
 
 export const isWrite = ({ verb }: Call): boolean => Object.hasOwn(gerunds, verb);
-export const isEvent = ({ verb }: Call): boolean => ['ADDED', 'MODIFIED', 'DELETED'].includes(verb);
+/** Discovery documents and other paths without a resource do not count. */
+export const isRead = ({ verb, kind }: Call): boolean => readVerbs.includes(verb) && !kind.startsWith('/');
+export const isEvent = ({ verb }: Call): boolean => eventTypes.includes(verb);
 export const isWatchFault = ({ type }: Fault): boolean => type === 'lag-watch' || type === 'expire-watch';
 
 /** These come and go at their own pace, so they are neither progress nor part of the result. */
 export const isIncidental = (kind: string): boolean => kind === 'Event' || kind === 'Lease';
+
+export const targetRule: Rule = {
+  expected: 'KIND, KIND/NAME or KIND/NAME/SUBRESOURCE',
+  accepts: (value) => typeof value === 'string' && /^[^/]+(?:\/[^/]+){0,2}$/u.test(value),
+};
 
 /** @throws ClusterError */
 export function checkFault(fault: Fault, method: 'inject' | 'explore'): void {
@@ -54,14 +71,13 @@ export function checkFault(fault: Fault, method: 'inject' | 'explore'): void {
   checkOptions(fault, {
     type: oneOf(faultTypes),
     code: oneOf(refusalCodes),
-    target: {
-      expected: 'KIND, KIND/NAME or KIND/NAME/SUBRESOURCE',
-      accepts: (value) => typeof value === 'string' && /^[^/]+(?:\/[^/]+){0,2}$/u.test(value),
-    },
-    verb: oneOf(Object.keys(gerunds)),
+    target: targetRule,
+    verb: oneOf(fault?.type === 'fail-read' ? readVerbs : Object.keys(gerunds)),
+    event: oneOf(eventTypes),
     occurrence: integer(1, Number.MAX_SAFE_INTEGER),
     step: count,
     restartStep: count,
+    releaseStep: count,
   });
   checkValue('the option "type"', fault.type, oneOf(faultTypes));
   if (fault.code === 409 && fault.verb === 'create')
@@ -73,18 +89,23 @@ export function checkFault(fault: Fault, method: 'inject' | 'explore'): void {
   const applies = {
     code: fault.type === 'refuse',
     verb: !isWatchFault(fault),
+    event: isWatchFault(fault),
     step: method === 'explore',
     restartStep: needsStep,
+    releaseStep: method === 'explore' && isWatchFault(fault),
   };
   for (const [name, isValid] of Object.entries(applies))
     if (!isValid && fault[name as keyof Fault] !== undefined)
       throw new ClusterError(`the option "${name}" does not apply to a fault of type ${fault.type} in ${method}()`);
+  if (fault.releaseStep !== undefined && fault.releaseStep <= (fault.step ?? Infinity))
+    throw new ClusterError('the option "releaseStep" requires an earlier "step"');
 }
 
 /** Whether a call counts toward the fault's `occurrence`. */
 export function matches(fault: Fault, call: Call): boolean {
-  if (!(isWatchFault(fault) ? isEvent(call) : isWrite(call))) return false;
-  if ((fault.step ?? call.step) !== call.step || (fault.verb ?? call.verb) !== call.verb) return false;
+  const isTrigger = isWatchFault(fault) ? isEvent : fault.type === 'fail-read' ? isRead : isWrite;
+  if (!isTrigger(call)) return false;
+  if ((fault.step ?? call.step) !== call.step || (fault.verb ?? fault.event ?? call.verb) !== call.verb) return false;
   if (fault.code === 409 && !call.isConditional) return false;
   if (fault.target === undefined) return !isIncidental(call.kind);
   const [kind, name = '*', subresource = ''] = fault.target.split('/');
@@ -107,6 +128,7 @@ export const describeCall = (call: Call): string =>
 export function describeFault(fault: Fault, trigger: Call | undefined, next?: Call): string {
   if (trigger === undefined) return 'restarted, and first listed an older state';
   const event = `${trigger.verb} ${targetOf(trigger)}`;
+  const span = fault.releaseStep === undefined ? '' : ` in step ${trigger.step} until step ${fault.releaseStep}`;
   switch (fault.type) {
     case 'refuse':
       return fault.code === 409
@@ -116,10 +138,14 @@ export function describeFault(fault: Fault, trigger: Call | undefined, next?: Ca
       return `the response to ${describeWrite(trigger)} was lost`;
     case 'restart':
       return `stopped after ${describeWrite(trigger)}${next === undefined ? '' : `, before ${describeWrite(next)}`}`;
+    case 'pause':
+      return `paused after ${describeWrite(trigger)}, until the cluster had reacted`;
+    case 'fail-read':
+      return `${trigger.verb === 'get' ? 'getting' : 'listing'} ${targetOf(trigger)} failed with 500`;
     case 'lag-watch':
-      return `the ${trigger.kind} watch lagged behind the others, from the event ${event}`;
+      return `the ${trigger.kind} watch lagged behind the others, from the event ${event}${span}`;
     case 'expire-watch':
-      return `the ${trigger.kind} watch missed the events from ${event}, and ended with 410`;
+      return `the ${trigger.kind} watch missed the events from ${event}${span}, and ended with 410`;
     case 'stale-list':
       return `restarted${fault.restartStep === undefined ? '' : ` after step ${fault.restartStep}`}, and first listed the state from before ${describeWrite(trigger)}`;
     default:

@@ -1,16 +1,20 @@
 /** Records an operator's traffic, and applies faults to it. Each fault is something that a real cluster can do to a client. */
+import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
-import { finished } from 'node:stream/promises';
-import { namespaces, newExpired, newInternalError, newStatusError, type Resource } from '@naru/api';
+import { buffer } from 'node:stream/consumers';
+import { newExpired, newInternalError, newStatusError, type Resource } from '@naru/api';
 import type { Client } from '@naru/client';
 import { decodeBody, watchFormatOf, type RequestTarget, type WatchFormat } from '@naru/embedded';
 import type { Fault } from '../../operators.ts';
 import type { Discovery } from '../discovery.ts';
 import { isIncidental, isWrite, matches, TOUCH_LABEL, type Call } from './fault.ts';
-import type { Exchange } from './proxy.ts';
+import type { Exchange, Proxy } from './proxy.ts';
 
 /** The number of calls that are kept. An operator that loops would otherwise fill the memory. */
 const CALLS_MAX = 100_000;
+const BODIES_MAX = 1000;
+
+const streamingSubresources: ReadonlySet<string> = new Set(['proxy', 'exec', 'attach', 'portforward']);
 
 export interface Administrator {
   readonly client: Client;
@@ -18,7 +22,12 @@ export interface Administrator {
 }
 
 interface Body {
-  readonly metadata?: { readonly name?: unknown; readonly resourceVersion?: unknown };
+  readonly metadata?: {
+    readonly name?: unknown;
+    readonly resourceVersion?: unknown;
+    readonly deletionGracePeriodSeconds?: unknown;
+    readonly finalizers?: readonly unknown[];
+  };
   readonly preconditions?: { readonly resourceVersion?: unknown };
 }
 
@@ -37,6 +46,19 @@ function nameOf(object: unknown): string {
   return typeof name === 'string' ? name : '';
 }
 
+const revisionOf = (object: unknown): number => Number((object as Body | null | undefined)?.metadata?.resourceVersion);
+
+/** @param before the store's revision when the write began */
+function effectOf(call: Call, code: number, result: unknown, before: number): Call['effect'] {
+  if (code >= 300) return undefined;
+  if (code === 201) return 'create';
+  if (call.verb.startsWith('delete')) return 'delete';
+  const { deletionGracePeriodSeconds, finalizers = [] } = (result as Body | null | undefined)?.metadata ?? {};
+  // Removing the last finalizer returns the object without storing it.
+  if (deletionGracePeriodSeconds === 0 && finalizers.length === 0 && call.subresource === '') return 'delete';
+  return revisionOf(result) > before ? 'update' : undefined;
+}
+
 const expiry = (format: WatchFormat): Buffer =>
   format.write('ERROR', { ...newExpired('too old resource version').status });
 
@@ -48,25 +70,35 @@ export class ArmedFault {
   /** Whether the operator has been affected. A `stale-list` is triggered long before that. */
   hasHappened = false;
   isReleased = false;
+  /** The number of calls that have matched. */
+  matched = 0;
   /** The kinds whose watches wait for the release. */
   readonly heldKinds = new Set<string>();
   /** For `stale-list`: the state to list, and whether the operator has been restarted since. */
-  stale: { readonly revision: string; isDue: boolean } | undefined;
-  #left: number;
+  stale: { readonly revision: number; isDue: boolean } | undefined;
   readonly #release = Promise.withResolvers<void>();
 
   constructor(fault: Fault) {
     this.fault = fault;
-    this.#left = fault.occurrence ?? 1;
   }
 
   get released(): Promise<void> {
     return this.#release.promise;
   }
 
+  /** Whether the operator is waiting for the release. */
+  get isHolding(): boolean {
+    return this.heldKinds.size > 0 || this.isPausing;
+  }
+
+  get isPausing(): boolean {
+    return this.fault.type === 'pause' && this.trigger !== undefined && !this.isReleased;
+  }
+
   /** Counts the call. @returns whether it triggers the fault */
   count(call: Call): boolean {
-    if (this.isReleased || this.stale !== undefined || !matches(this.fault, call) || --this.#left !== 0) return false;
+    if (this.isReleased || this.stale !== undefined || !matches(this.fault, call)) return false;
+    if (++this.matched !== (this.fault.occurrence ?? 1)) return false;
     this.trigger = call;
     return true;
   }
@@ -93,19 +125,23 @@ export class Injector {
   reactionMs = 0;
   /** By kind, the revision before which watches get 410, as after a compaction. */
   readonly #compacted = new Map<string, number>();
+  /** By step and path, the body of the last successful write. */
+  readonly #lastBodies = new Map<string, Buffer>();
   readonly #admin: Administrator;
+  readonly #store: Pick<Proxy, 'revision'>;
   readonly #onFault: (armed: ArmedFault) => void;
 
   /** @param onFault called when a fault happens; for `restart`, it must cut the operator off */
-  constructor(admin: Administrator, onFault: (armed: ArmedFault) => void) {
+  constructor(admin: Administrator, store: Pick<Proxy, 'revision'>, onFault: (armed: ArmedFault) => void) {
     this.#admin = admin;
+    this.#store = store;
     this.#onFault = onFault;
   }
 
-  async arm(fault: Fault): Promise<ArmedFault> {
+  arm(fault: Fault): ArmedFault {
     const armed = new ArmedFault(fault);
     if (fault.type === 'stale-list' && [fault.target, fault.verb, fault.occurrence].every((each) => each === undefined))
-      await this.#markRevision(armed);
+      this.#markRevision(armed);
     this.faults.push(armed);
     return armed;
   }
@@ -113,6 +149,7 @@ export class Injector {
   async handle(exchange: Exchange): Promise<void> {
     const { target } = exchange;
     const resource = target.isResourceRequest ? await this.#admin.discovery.byRequest(target) : undefined;
+    await this.#whilePaused(exchange.signal);
     const body = decodeBody(exchange.body);
     const call: Call = {
       step: this.step,
@@ -130,8 +167,10 @@ export class Injector {
     if (call.verb === 'watch') return await this.#watch(exchange, call);
     this.inFlight++;
     try {
-      if (armed !== undefined && resource !== undefined && isWrite(call))
-        await this.#write(exchange, call, armed, resource);
+      const { type, code = 500 } = armed?.fault ?? {};
+      if (armed !== undefined && (type === 'fail-read' || (type === 'refuse' && code !== 409)))
+        await this.#refuse(exchange, call, armed, code);
+      else if (resource !== undefined && isWrite(call)) await this.#write(exchange, call, armed, resource);
       else await this.#relay(exchange, call, await this.#read(exchange, call));
     } finally {
       this.inFlight--;
@@ -160,26 +199,54 @@ export class Injector {
     await exchange.respond(response.statusCode ?? 502, response.headers, response);
   }
 
-  async #write(exchange: Exchange, call: Call, armed: ArmedFault, resource: Resource): Promise<void> {
-    const { type, code = 500 } = armed.fault;
-    if (type === 'refuse' && code !== 409) {
-      const error =
-        code === 429
-          ? newStatusError('TooManyRequests', 'Too many requests, please try again later.', { retryAfterSeconds: 1 })
-          : newInternalError('injected fault');
-      const headers = { 'content-type': 'application/json', ...(code === 429 && { 'retry-after': '1' }) };
-      call.outcome = String(code);
-      this.#happen(armed);
-      return await exchange.respond(code, headers, [Buffer.from(JSON.stringify(error.status))]);
-    }
-    if (type === 'stale-list') await this.#markRevision(armed);
-    if (type === 'refuse' && (await this.#changeObject(resource, exchange.target))) this.#happen(armed);
-    const response = await exchange.forward();
-    if (type === 'stale-list' || type === 'refuse') return await this.#relay(exchange, call, response);
-    await finished(response.resume());
-    call.outcome = `${response.statusCode}, ${type === 'restart' ? 'and the operator is stopped' : 'response lost'}`;
+  async #whilePaused(signal: AbortSignal): Promise<void> {
+    const armed = this.faults.find(({ isPausing }) => isPausing);
+    if (armed === undefined) return;
+    if (!signal.aborted) await Promise.race([armed.released, once(signal, 'abort')]);
+    signal.throwIfAborted();
+  }
+
+  async #refuse(exchange: Exchange, call: Call, armed: ArmedFault, code: number): Promise<void> {
+    const error =
+      code === 429
+        ? newStatusError('TooManyRequests', 'Too many requests, please try again later.', { retryAfterSeconds: 1 })
+        : newInternalError('injected fault');
+    const headers = { 'content-type': 'application/json', ...(code === 429 && { 'retry-after': '1' }) };
+    call.outcome = String(code);
     this.#happen(armed);
-    return exchange.drop();
+    await exchange.respond(code, headers, [Buffer.from(JSON.stringify(error.status))]);
+  }
+
+  async #write(exchange: Exchange, call: Call, armed: ArmedFault | undefined, resource: Resource): Promise<void> {
+    const type = armed?.fault.type;
+    if (armed !== undefined && type === 'stale-list') this.#markRevision(armed);
+    if (armed !== undefined && type === 'refuse' && (await this.#changeObject(resource, exchange.target)))
+      this.#happen(armed);
+    const before = this.#store.revision;
+    const response = await exchange.forward();
+    // The response to `proxy` or `exec` may be a stream.
+    if (streamingSubresources.has(call.subresource) && armed === undefined)
+      return await this.#relay(exchange, call, response);
+    const { statusCode: code = 502, headers } = response;
+    const body = await buffer(response);
+    const result = decodeBody(body);
+    call.outcome = String(code);
+    call.revision = revisionOf(result);
+    const effect = this.#store.revision > before ? effectOf(call, code, result, before) : undefined;
+    // A new revision may come from another client's write in the meantime.
+    const key = `${call.step} ${exchange.target.path}`;
+    const isRepeated = this.#lastBodies.get(key)?.equals(exchange.body) === true;
+    call.effect = effect === 'update' && isRepeated ? undefined : effect;
+    if (this.#lastBodies.size >= BODIES_MAX) this.#lastBodies.clear();
+    if (code < 300) this.#lastBodies.set(key, exchange.body);
+    if (armed !== undefined && type !== 'stale-list' && type !== 'refuse') {
+      const remarks = { restart: 'and the operator is stopped', pause: 'and the operator is paused' };
+      call.outcome += `, ${type === 'restart' || type === 'pause' ? remarks[type] : 'response lost'}`;
+      this.#happen(armed);
+      if (type !== 'pause') return exchange.drop();
+    }
+    await this.#whilePaused(exchange.signal);
+    return await exchange.respond(code, headers, [body]);
   }
 
   /**
@@ -206,9 +273,8 @@ export class Injector {
     }
   }
 
-  async #markRevision(armed: ArmedFault): Promise<void> {
-    const { metadata } = await this.#admin.client.list(namespaces, { limit: 1 });
-    armed.stale = { revision: metadata.resourceVersion ?? '', isDue: false };
+  #markRevision(armed: ArmedFault): void {
+    armed.stale = { revision: this.#store.revision, isDue: false };
   }
 
   /** Forwards a request. A list that accepts any state gets an old one, as from an API server whose cache lags. */
@@ -216,7 +282,7 @@ export class Injector {
     const armed = this.faults.find(({ stale, isReleased }) => stale?.isDue === true && !isReleased);
     if (armed?.stale === undefined || !call.acceptsStale) return await exchange.forward();
     const query = new URLSearchParams(exchange.target.query);
-    query.set('resourceVersion', armed.stale.revision);
+    query.set('resourceVersion', String(armed.stale.revision));
     query.set('resourceVersionMatch', 'Exact');
     query.delete('limit');
     const response = await exchange.forward(query);
@@ -225,6 +291,7 @@ export class Injector {
       response.resume();
       return await exchange.forward();
     }
+    call.isStale = true;
     if (!armed.isReleased) armed.heldKinds.add(call.kind);
     this.#happen(armed);
     return response;
@@ -251,7 +318,8 @@ export class Injector {
     const format = watchFormatOf(response.headers['content-type']);
     const closed = new Promise((resolve) => signal.addEventListener('abort', resolve));
     const events = this.#readEvents(response, format, kind);
-    for await (const { call, object, frame } of events) {
+    for await (const { call, frame } of events) {
+      await this.#whilePaused(signal);
       const holder = this.faults.find(({ heldKinds }) => heldKinds.has(kind));
       const isMissed = holder?.fault.type === 'expire-watch';
       if (holder !== undefined) {
@@ -263,7 +331,7 @@ export class Injector {
       }
       if (isMissed) {
         response.destroy();
-        this.#compacted.set(kind, Number((object as Body | undefined)?.metadata?.resourceVersion));
+        this.#compacted.set(kind, call.revision ?? 0);
         yield expiry(format);
         return;
       }
@@ -276,7 +344,7 @@ export class Injector {
     response: IncomingMessage,
     format: WatchFormat,
     kind: string,
-  ): AsyncGenerator<{ readonly call: Call; readonly object: unknown; readonly frame: Buffer }> {
+  ): AsyncGenerator<{ readonly call: Call; readonly frame: Buffer }> {
     let bytes = Buffer.alloc(0);
     for await (const chunk of response) {
       bytes = Buffer.concat([bytes, chunk as Buffer]);
@@ -291,13 +359,14 @@ export class Injector {
           subresource: '',
           isConditional: false,
           acceptsStale: false,
+          revision: revisionOf(object),
         };
         const armed = verb === 'BOOKMARK' ? undefined : this.#record(call);
         if (armed !== undefined) {
           armed.heldKinds.add(kind);
           this.#happen(armed);
         }
-        yield { call, object, frame: bytes.subarray(0, length) };
+        yield { call, frame: bytes.subarray(0, length) };
         bytes = bytes.subarray(length);
       }
     }

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { admin } from '@naru/embedded';
 import { ClusterError } from '../../cluster-error.ts';
+import type { OperatorControl } from '../../launcher.ts';
 import type { Callback } from '../../messages.ts';
 import type { Fault, RunOperatorOptions } from '../../operators.ts';
 import { checkOptions, record } from '../../option-rules.ts';
@@ -10,7 +11,7 @@ import { userOf } from '../identities.ts';
 import { timeoutMsOf, timeoutRule } from '../wait.ts';
 import { checkFault, describeCall, describeFault } from './fault.ts';
 import type { ArmedFault } from './injector.ts';
-import { Operator, until, type OperatorControl } from './operator.ts';
+import { Operator, until } from './operator.ts';
 import { Proxy } from './proxy.ts';
 
 const CALLS_SHOWN = 10;
@@ -61,7 +62,7 @@ export const operatorCalls = {
     const { injector } = operatorOf(context, id);
     const [name, ...rest] = fault.target?.split('/') ?? [];
     const target = name === undefined ? undefined : [(await context.discovery.byName(name)).kind, ...rest].join('/');
-    const armed = await injector.arm({ ...fault, target });
+    const armed = injector.arm({ ...fault, target });
     return injector.faults.indexOf(armed);
   },
 

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { messageOf } from '@naru/component/message-of';
 import { ClusterError } from '../../cluster-error.ts';
-import type { OperatorStatus } from '../../launcher.ts';
+import type { OperatorControl, OperatorOrder, OperatorStatus } from '../../launcher.ts';
 import type { Callback, Invoke } from '../../messages.ts';
 import { Injector, type Administrator, type ArmedFault } from './injector.ts';
 import type { Listener, Proxy } from './proxy.ts';
@@ -10,16 +10,14 @@ const POLL_MS = 4;
 /** How often an operator that gives up after a fault is started again, as its pod would be. */
 const RESTARTS_MAX = 3;
 
-export type OperatorOrder =
-  | { readonly type: 'start'; readonly kubeconfig: string; readonly server: string }
-  | { readonly type: 'stop' | 'status' };
-export type OperatorControl = (order: OperatorOrder) => Promise<OperatorStatus>;
-
 export interface OperatorOptions {
   readonly context: Administrator & { readonly invoke: Invoke };
   readonly proxy: Proxy;
   readonly control: Callback<OperatorControl>;
   readonly timeoutMs: number;
+  /** Whether a command that exits after a fault has crashed, unless its status is allowed. Otherwise it is started again. */
+  readonly reportsCrashes?: true;
+  readonly outputFile?: string;
   /** Called when a fault happens. */
   readonly onFault?: (armed: ArmedFault) => void;
 }
@@ -37,6 +35,7 @@ export class Operator implements AsyncDisposable {
   readonly options: OperatorOptions;
   /** The end of a command's output, as of the last order. */
   output = '';
+  hasCrashed = false;
   #listener: Listener | undefined;
   #queue = Promise.resolve();
   #restarts = 0;
@@ -44,7 +43,8 @@ export class Operator implements AsyncDisposable {
 
   constructor(options: OperatorOptions) {
     this.options = options;
-    this.injector = new Injector(options.context, (armed) => {
+    this.injector = new Injector(options.context, options.proxy, (armed) => {
+      this.#restarts = 0;
       if (armed.fault.type === 'restart') this.restart();
       options.onFault?.(armed);
     });
@@ -67,13 +67,13 @@ export class Operator implements AsyncDisposable {
 
   /**
    * Resolves when the operator runs and has made a request, and its thread has handled what it was sent.
-   * @throws ClusterError if it cannot start, or has exited without a fault
+   * @throws ClusterError if it cannot start, or has crashed
    */
   async ready(): Promise<void> {
     for (let queue: Promise<void> | undefined; queue !== this.#queue;) {
       await (queue = this.#queue);
-      const { exit } = await this.#order({ type: 'status' });
-      if (exit !== undefined && queue === this.#queue) this.#failed(exit);
+      const { exit, isAllowed } = await this.#order({ type: 'status' });
+      if (exit !== undefined && queue === this.#queue) this.#exited(exit, isAllowed);
     }
   }
 
@@ -88,7 +88,7 @@ export class Operator implements AsyncDisposable {
   }
 
   async #start(): Promise<void> {
-    const { proxy, timeoutMs } = this.options;
+    const { proxy, timeoutMs, outputFile } = this.options;
     let hasRequested = false;
     const listener = await proxy.listen(async (exchange) => {
       hasRequested = true;
@@ -98,10 +98,11 @@ export class Operator implements AsyncDisposable {
     try {
       const { kubeconfig, server, closed } = listener;
       // A start that has been cut off may never finish.
-      await this.#order({ type: 'start', kubeconfig, server }, closed);
+      await this.#order({ type: 'start', kubeconfig, server, outputFile }, closed);
     } catch (error) {
       // If a fault has cut it off, the next start is already queued.
-      if (!listener.isClosed) this.#failed(`the operator did not start: ${messageOf(error)}`, error);
+      if (!listener.isClosed)
+        this.#retry(`the operator did not start: ${messageOf(error)}`, this.#isAfterFault(), error);
       return;
     }
     const hasBegun = async (): Promise<boolean> =>
@@ -114,9 +115,20 @@ export class Operator implements AsyncDisposable {
       );
   }
 
-  #failed(message: string, cause?: unknown): void {
-    const isAfterFault = this.injector.faults.some(({ hasHappened }) => hasHappened);
-    if (!isAfterFault || ++this.#restarts > RESTARTS_MAX) throw new ClusterError(this.#withOutput(message), { cause });
+  #isAfterFault(): boolean {
+    return this.injector.faults.some(({ hasHappened }) => hasHappened);
+  }
+
+  #exited(exit: string, isAllowed: boolean): void {
+    const isAfterFault = this.#isAfterFault();
+    this.hasCrashed = !isAllowed && isAfterFault && this.options.reportsCrashes === true;
+    if (this.hasCrashed)
+      throw new ClusterError(`the operator crashed: ${exit}; if that is on purpose, set "allowedExitCodes"`);
+    this.#retry(exit, isAllowed || isAfterFault);
+  }
+
+  #retry(message: string, isExpected: boolean, cause?: unknown): void {
+    if (!isExpected || ++this.#restarts > RESTARTS_MAX) throw new ClusterError(this.#withOutput(message), { cause });
     this.restart();
   }
 

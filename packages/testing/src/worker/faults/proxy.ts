@@ -53,24 +53,31 @@ function endToEnd(headers: IncomingHttpHeaders): IncomingHttpHeaders {
  * is forwarded.
  */
 export class Proxy implements Disposable {
-  readonly #server: string;
+  readonly #cluster: EmbeddedCluster;
   readonly #user: string;
   readonly #serving: IssuedCertificate;
   readonly #token = randomUUID();
   readonly #authenticated: Agent;
   readonly #anonymous: Agent;
 
-  private constructor(server: string, user: string, serving: IssuedCertificate, client: IssuedCertificate) {
-    this.#server = server;
+  private constructor(cluster: EmbeddedCluster, user: string, serving: IssuedCertificate, client: IssuedCertificate) {
+    this.#cluster = cluster;
     this.#user = user;
     this.#serving = serving;
-    this.#authenticated = new https.Agent({ keepAlive: true, secureContext: createSecureContext(client) });
+    // Each watch opens a connection, and the default post-quantum key exchange would nearly double the cost of that.
+    const secureContext = createSecureContext({ ...client, ecdhCurve: 'X25519' });
+    this.#authenticated = new https.Agent({ keepAlive: true, secureContext });
     this.#anonymous = new https.Agent({ keepAlive: true, ca: serving.ca });
   }
 
   static async create(cluster: EmbeddedCluster, identity: Identity): Promise<Proxy> {
     const serving = await cluster.issueCertificate({ hosts: [LOOPBACK] });
-    return new Proxy(cluster.server, identity.user, serving, await cluster.issueCertificate(identity));
+    return new Proxy(cluster, identity.user, serving, await cluster.issueCertificate(identity));
+  }
+
+  /** The current revision of the store behind the proxy. */
+  get revision(): number {
+    return this.#cluster.feed.revision;
   }
 
   async listen(handle: (exchange: Exchange) => Promise<void>): Promise<Listener> {
@@ -140,7 +147,7 @@ export class Proxy implements Disposable {
           ...(method === 'GET' && { signal }),
         };
         return await new Promise((resolve, reject) => {
-          https.request(this.#server, options, resolve).on('error', reject).end(body);
+          https.request(this.#cluster.server, options, resolve).on('error', reject).end(body);
         });
       },
       async respond(code, fields, chunks) {

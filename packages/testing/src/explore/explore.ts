@@ -1,0 +1,171 @@
+/** `explore()` in the caller's thread: it hands the plan's trials to the workers of one or more clusters. */
+import { EventEmitter, once } from 'node:events';
+import type { Cluster, ExploreOptions } from '../cluster.ts';
+import { controlOf, Launcher } from '../launcher.ts';
+import type { ExploreProgress, ExploreReport, ExploreSettings, ExploreSubject, Fault } from '../operators.ts';
+import { callable, checkOptions, checkValue, integer, record } from '../option-rules.ts';
+import type { WorkerConnection } from '../worker-connection.ts';
+import type { Learned } from '../worker/explore/exploration.ts';
+import { Schedule, type RunResult } from './schedule.ts';
+import { describeFailure, describeTotals, summaryOf } from './summary.ts';
+
+const PROGRESS_INTERVAL_MS = 5000;
+const CLUSTERS_MAX = 64;
+
+export interface ConnectedCluster {
+  readonly cluster: Cluster;
+  readonly connection: WorkerConnection;
+}
+
+/** A cluster that has had its runs without faults. */
+interface Runner {
+  readonly learned: Learned;
+  run(faults: readonly Fault[]): Promise<RunResult>;
+}
+
+/** Node 22 has no `AsyncDisposableStack` in this thread. They run in reverse order. */
+type Cleanups = (() => unknown)[];
+
+async function withCleanups<T>(work: (cleanups: Cleanups) => Promise<T>): Promise<T> {
+  const cleanups: Cleanups = [];
+  const unwind = async (): Promise<void> => {
+    try {
+      await cleanups.pop()?.();
+    } finally {
+      if (cleanups.length > 0) await unwind();
+    }
+  };
+  try {
+    return await work(cleanups);
+  } finally {
+    await unwind();
+  }
+}
+
+async function begin(
+  connection: WorkerConnection,
+  { operator, scenario, invariant }: ExploreSubject,
+  options: ExploreSettings,
+  cleanups: Cleanups,
+): Promise<Runner> {
+  checkValue('the option "scenario"', scenario, callable);
+  checkOptions({ invariant }, { invariant: callable });
+  const launcher = new Launcher(operator);
+  const callbacks = {
+    control: connection.register(controlOf(launcher)),
+    scenario: connection.register(async () => {
+      await scenario();
+    }),
+    invariant: connection.register(async () => {
+      await invariant?.();
+    }),
+  };
+  cleanups.push(async () => {
+    for (const callback of Object.values(callbacks)) connection.release(callback);
+    await launcher.stop();
+  });
+  const learned = await connection.call('beginExploration', callbacks, options);
+  cleanups.push(async () => connection.isClosed || (await connection.call('endExploration')));
+  return { learned, run: async (faults) => await connection.call('runTrials', faults) };
+}
+
+const print = (text: string): unknown => process.stderr.write(`explore: ${text}\n`);
+
+function printProgress(): (progress: ExploreProgress, elapsedMs: number) => unknown {
+  let printedMs = 0;
+  return ({ done, planned, failed, failure }, elapsedMs) => {
+    if (failure !== undefined) print(describeFailure('Failed', failure));
+    if (elapsedMs < printedMs + PROGRESS_INTERVAL_MS) return;
+    printedMs = elapsedMs;
+    print(`${done} of ${planned} trials, ${failed} failed`);
+  };
+}
+
+function checkParallel(parallel: ExploreOptions['parallel']): void {
+  if (parallel === undefined) return;
+  const clusters = integer(1, CLUSTERS_MAX);
+  checkOptions(parallel, { clusters, setUp: callable });
+  checkValue('the option "clusters"', parallel.clusters, clusters);
+  checkValue('the option "setUp"', parallel.setUp, callable);
+}
+
+/** @param startAnother starts a cluster with the options of the first */
+export async function explore(
+  connection: WorkerConnection,
+  options: ExploreOptions,
+  startAnother: () => Promise<ConnectedCluster>,
+): Promise<ExploreReport> {
+  checkValue('the options', options, record);
+  const { operator, scenario, invariant, onProgress, parallel, ...shared } = options;
+  checkOptions({ onProgress, parallel }, { onProgress: callable, parallel: record });
+  checkParallel(parallel);
+  const report = onProgress === undefined ? printProgress() : (progress: ExploreProgress) => onProgress(progress);
+  const planned = Promise.withResolvers<Schedule>();
+  planned.promise.catch(() => undefined);
+  const events = new EventEmitter().setMaxListeners(CLUSTERS_MAX);
+  const ignored = new Set<string>();
+  const errors: unknown[] = [];
+
+  /** Each cluster compares with its own runs without faults, and all follow the plan of the first. */
+  async function work(runner: Runner): Promise<void> {
+    for (const each of runner.learned.ignored) ignored.add(each);
+    const schedule = await planned.promise;
+    while (errors.length === 0 && !schedule.isFinished) {
+      const faults = schedule.take();
+      // Another cluster may yet return a fault that it has not reached.
+      if (faults.length === 0) await once(events, 'change');
+      else {
+        const result = await runner.run(faults);
+        const progress = schedule.finish(faults, result);
+        events.emit('change');
+        for (const each of progress) await report(each, result.elapsedMs);
+      }
+    }
+  }
+
+  async function lead(cleanups: Cleanups): Promise<Learned> {
+    const runner = await begin(connection, { operator, scenario, invariant }, shared, cleanups);
+    const { faults, budget, elapsedMs, warnings } = runner.learned;
+    const schedule = new Schedule(faults, budget, elapsedMs);
+    if (onProgress === undefined) for (const each of warnings) print(`warning: ${each}`);
+    await report(schedule.progress, elapsedMs);
+    planned.resolve(schedule);
+    await work(runner);
+    return runner.learned;
+  }
+
+  async function assist(cleanups: Cleanups): Promise<undefined> {
+    const other = await startAnother();
+    cleanups.push(async () => await other.cluster.stop());
+    const subject = await parallel?.setUp(other.cluster);
+    checkValue('the result of setUp', subject, { ...record, expected: '{ operator, scenario }' });
+    await work(await begin(other.connection, subject as ExploreSubject, shared, cleanups));
+    return undefined;
+  }
+
+  const others = shared.replay === undefined ? (parallel?.clusters ?? 1) - 1 : 0;
+  const [learned] = await Promise.all(
+    [lead, ...Array.from({ length: others }, () => assist)].map(
+      async (each) =>
+        await withCleanups<Learned | undefined>(each).catch((error: unknown) => {
+          errors.push(error);
+          planned.reject(error);
+          events.emit('change');
+        }),
+    ),
+  );
+  if (learned === undefined || errors.length > 0) throw errors[0];
+  const { notReached, ...outcomes } = (await planned.promise).results();
+  const { faults, omitted, inapplicable, merged, warnings } = learned;
+  const results = {
+    ...outcomes,
+    notReached: [...notReached, ...omitted],
+    inapplicable,
+    merged,
+    warnings,
+    ignored: [...ignored].toSorted(),
+  };
+  if (onProgress === undefined) print(describeTotals(results).join('\n'));
+  const ok = results.failures.length === 0 && (results.trials > 0 || faults.length === 0);
+  return { ok, summary: summaryOf(results), ...results };
+}

@@ -1,0 +1,59 @@
+/** The text of an exploration's report. */
+import type { ExploreFailure, ExploreReport } from '../operators.ts';
+
+const LINES_MAX = 20;
+const omissions = {
+  budget: 'beyond the budget',
+  targets: 'outside the targets',
+  shard: 'in other shards',
+  'not triggered': 'not triggered',
+} as const;
+
+export type Results = Omit<ExploreReport, 'ok' | 'summary'>;
+
+/** A heading with indented lines, or nothing if there are none. */
+export function section(heading: string, lines: readonly string[], linesMax = LINES_MAX): string[] {
+  if (lines.length === 0) return [];
+  const more = lines.length > linesMax ? [`and ${lines.length - linesMax} more`] : [];
+  return [heading, ...[...lines.slice(0, linesMax), ...more].map((line) => `  ${line}`)];
+}
+
+export function describeFailure(label: string, failure: ExploreFailure): string {
+  const { fault, reason, differences, requests, output, outputFile, replay } = failure;
+  const details = [
+    ...reason.split('\n'),
+    ...section('Differences:', differences),
+    ...section('Requests and events:', requests, Infinity),
+    ...section(`Output, from ${outputFile}:`, output === '' ? [] : output.split('\n'), Infinity),
+    `replay: ${JSON.stringify(replay)}`,
+  ];
+  return [`${label}: ${fault}`, ...details.map((line) => `  ${line}`)].join('\n');
+}
+
+/** The counts, always together with the faults that were not tried. */
+export function describeTotals({ trials, failures, notReached, inapplicable }: Results): string[] {
+  const omitted = Map.groupBy(notReached, ({ reason, replay }) => `${replay.type}, ${omissions[reason]}`);
+  const details = notReached.flatMap(({ detail, replay }) =>
+    detail === undefined ? [] : `${JSON.stringify(replay)}: ${detail}`,
+  );
+  return [
+    `${failures.length} of ${trials} trials failed.`,
+    ...section('Not reached:', Array.from(omitted, ([what, { length }]) => `${length} ${what}`).toSorted(), Infinity),
+    ...section('Not triggered:', details),
+    ...section('Not applicable to any request of the operator:', inapplicable),
+  ];
+}
+
+export function summaryOf(results: Results): string {
+  const { failures, unconfirmed, ignored, warnings } = results;
+  const notes = [
+    ...describeTotals(results),
+    ...section('Ignored, since they differ without faults too:', ignored),
+    ...section('Warnings:', warnings),
+  ];
+  return [
+    notes.join('\n'),
+    ...failures.map((each) => describeFailure('Failed', each)),
+    ...unconfirmed.map((each) => describeFailure('Failed once, and passed when repeated', each)),
+  ].join('\n\n');
+}

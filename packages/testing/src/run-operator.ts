@@ -1,0 +1,42 @@
+/** `runOperator()` in the caller's thread. The worker drives the operator; this thread runs the user's functions. */
+import { controlOf, Launcher } from './launcher.ts';
+import type { RunningOperator, RunOperatorOptions } from './operators.ts';
+import { checkValue, record } from './option-rules.ts';
+import type { WorkerConnection } from './worker-connection.ts';
+
+export async function runOperator(connection: WorkerConnection, options: RunOperatorOptions): Promise<RunningOperator> {
+  checkValue('the options', options, record);
+  const { operator, ...rest } = options;
+  const launcher = new Launcher(operator);
+  const control = connection.register(controlOf(launcher));
+  const id = control.callbackId;
+  let isStopped = false;
+  const stop = async (): Promise<void> => {
+    if (isStopped) return;
+    isStopped = true;
+    try {
+      if (!connection.isClosed) await connection.call('stopOperator', id);
+    } finally {
+      connection.release(control);
+      await launcher.stop();
+    }
+  };
+  // Nothing could receive an error here.
+  connection.exited.then(stop).catch(() => undefined);
+  await connection.call('runOperator', control, rest).catch(async (error: unknown) => {
+    await stop();
+    throw error;
+  });
+  return {
+    async inject(fault) {
+      const index = await connection.call('injectFault', id, fault);
+      return {
+        triggered: async () => await connection.call('faultTriggered', id, index),
+        release: async () => await connection.call('releaseFault', id, index),
+      };
+    },
+    restart: async () => await connection.call('restartOperator', id),
+    stop,
+    [Symbol.asyncDispose]: stop,
+  };
+}

@@ -1,0 +1,138 @@
+/** The calls behind `explore()`. The caller's thread decides which trials this cluster runs. */
+import assert from 'node:assert/strict';
+import { ClusterError } from '../../cluster-error.ts';
+import type { Budget, RunResult } from '../../explore/schedule.ts';
+import type { OperatorControl } from '../../launcher.ts';
+import type { Callback } from '../../messages.ts';
+import type { ExploreReport, ExploreSettings, Fault } from '../../operators.ts';
+import { arrayOf, checkOptions, integer, oneOf, record, texts } from '../../option-rules.ts';
+import { embeddedOf, type CallContext } from '../backend.ts';
+import { checkFault, faultTypes, targetRule } from '../faults/fault.ts';
+import { operatorRules, proxyFor } from '../faults/operator-calls.ts';
+import { timeoutMsOf, timeoutRule } from '../wait.ts';
+import { Comparison } from './comparison.ts';
+import { Journal } from './journal.ts';
+import { planTrials, type Plan } from './plan.ts';
+import { WATCH_ENDING } from './recovery.ts';
+import { learn, type Reference } from './reference.ts';
+import type { RunOptions } from './run.ts';
+import { runTrials } from './trials.ts';
+
+const DEFAULT_PATIENCE_MS = 3000;
+
+/** The result of the runs without faults. */
+export interface Learned extends Plan, Pick<ExploreReport, 'inapplicable' | 'ignored' | 'warnings'> {
+  readonly budget: Budget;
+  readonly elapsedMs: number;
+}
+
+interface Callbacks {
+  readonly control: Callback<OperatorControl>;
+  readonly scenario: Callback<() => Promise<void>>;
+  readonly invariant: Callback<() => Promise<void>>;
+}
+
+function isShard(value: unknown): boolean {
+  const [, index, count] = /^([1-9]\d{0,5})\/([1-9]\d{0,5})$/u.exec(typeof value === 'string' ? value : '') ?? [];
+  return Number(index) <= Number(count);
+}
+
+function checkExploreOptions(options: ExploreSettings): void {
+  checkOptions(options, {
+    ...operatorRules,
+    faults: arrayOf(oneOf(faultTypes), faultTypes.join(', ')),
+    targets: arrayOf(targetRule),
+    shard: { expected: "INDEX/COUNT, from '1/4' to '4/4' for four shards", accepts: isShard },
+    ignore: {
+      expected: 'an array of KIND or KIND/NAME, each optionally followed by :PATH',
+      accepts: (value) =>
+        texts.accepts(value) && (value as string[]).every((each) => /^[A-Z]\w*(?:[/:].+)?$/u.test(each)),
+    },
+    budget: record,
+    seed: integer(Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER),
+    patience: timeoutRule,
+    replay: record,
+  });
+  const count = integer(1, Number.MAX_SAFE_INTEGER);
+  checkOptions(options.budget ?? {}, { trials: count, time: timeoutRule, failures: count });
+  if (options.replay !== undefined) checkFault(options.replay, 'explore');
+}
+
+/** @throws ClusterError if there is nothing to try */
+function planOf(reference: Reference, options: ExploreSettings): Plan & Pick<Learned, 'inapplicable'> {
+  const { faults: types = faultTypes, seed = 0, targets, shard, replay } = options;
+  if (replay !== undefined) return { faults: [replay], omitted: [], merged: 0, inapplicable: [] };
+  const plan = planTrials({ ...reference, types, seed, targets, shard });
+  const all = [...plan.faults, ...plan.omitted.map((each) => each.replay)];
+  if (plan.faults.length === 0 && !plan.omitted.some(({ reason }) => reason === 'shard')) {
+    const known = [...new Set(all.map(({ target = '' }) => target))].toSorted().join(', ');
+    throw new ClusterError(
+      all.length === 0
+        ? `the operator makes no request in this scenario that ${types.join(', ')} could affect`
+        : `no fault matches the option "targets"; this scenario has ${known}`,
+    );
+  }
+  return { ...plan, inapplicable: types.filter((type) => !all.some((each) => each.type === type)) };
+}
+
+async function beginExploration(
+  context: CallContext,
+  callbacks: Callbacks,
+  options: ExploreSettings,
+): Promise<Learned> {
+  checkExploreOptions(options);
+  const { backend, invoke } = context;
+  const cluster = embeddedOf(backend, 'explore');
+  if (context.exploration !== undefined) throw new ClusterError('explore() is already running on this cluster');
+  await using stack = new AsyncDisposableStack();
+  context.exploration = {};
+  stack.defer(() => void (context.exploration = context.scenario = undefined));
+  const startMs = performance.now();
+  const proxy = stack.use(await proxyFor(context, options, 'explore'));
+  const snapshot = await cluster.snapshot();
+  const journal = new Journal(snapshot);
+  stack.defer(async () => await cluster.restore(snapshot));
+  stack.use(cluster.feed.subscribe((write) => journal.record(write)));
+  const comparison = new Comparison((key) => journal.initial(key), options.ignore ?? []);
+  const base: RunOptions = {
+    context,
+    cluster,
+    proxy,
+    snapshot,
+    journal,
+    comparison,
+    control: callbacks.control,
+    scenario: async () => await invoke(callbacks.scenario),
+    invariant: async () => await invoke(callbacks.invariant),
+    timeoutMs: timeoutMsOf(options.timeout),
+    patienceMs: timeoutMsOf(options.patience ?? DEFAULT_PATIENCE_MS),
+    isPatient: options.patience !== undefined,
+    finalEndings: new Set([WATCH_ENDING]),
+  };
+  const reference = await learn(base);
+  const plan = planOf(reference, options);
+  const running = stack.move();
+  context.exploration = {
+    async runTrials(faults) {
+      const result = await runTrials(base, reference, faults, options.replay !== undefined);
+      return { ...result, elapsedMs: performance.now() - startMs };
+    },
+    end: async () => await running.disposeAsync(),
+  };
+  const { time, ...counts } = options.budget ?? {};
+  return {
+    ...plan,
+    ignored: [...comparison.learned],
+    warnings: reference.warnings,
+    budget: { ...counts, timeMs: time === undefined ? undefined : timeoutMsOf(time) },
+    elapsedMs: performance.now() - startMs,
+  };
+}
+
+export const explorationCalls = {
+  beginExploration,
+  runTrials: async ({ exploration }: CallContext, faults: readonly Fault[]): Promise<RunResult> =>
+    await (exploration?.runTrials ?? assert.fail('no exploration is running'))(faults),
+  /** Restores the cluster. */
+  endExploration: async ({ exploration }: CallContext): Promise<void> => await exploration?.end?.(),
+};
