@@ -15,11 +15,13 @@ export interface Exploration {
   readonly bug?: string;
   /** Default: the whole plan. */
   readonly trials?: number | undefined;
+  /** Default: one, without the option `parallel`, which older commits refuse. */
+  readonly clusters?: number;
 }
 
 const faults = ['refuse', 'lose-response', 'restart', 'lag-watch', 'expire-watch', 'stale-list'] as const;
 
-const { checkout, subject, program, bug, trials } = JSON.parse(process.argv[2] ?? '') as Exploration;
+const { checkout, subject, program, bug, trials, clusters } = JSON.parse(process.argv[2] ?? '') as Exploration;
 const { identity, setUp }: Subject =
   subject === 'example'
     ? await (await import('./example-subject.ts')).exampleSubject(bug)
@@ -34,6 +36,7 @@ const report = await cluster.explore({
   ...prepared,
   identity,
   faults,
+  ...(clusters !== undefined && { parallel: { clusters, setUp } }),
   budget: { trials, failures: 1 },
   onProgress: () => undefined,
 });

@@ -14,6 +14,8 @@ import type { Figures } from './test-process.ts';
 const root = join(import.meta.dirname, '..', '..');
 const BUILD_TIMEOUT_MS = 900_000;
 const QUICK_TRIALS = 12;
+/** A trial waits for most of its time, so there are more clusters than the two cores of the published figures. */
+const CLUSTERS = 3;
 
 /** @returns the path of the executable, in `dir` */
 async function buildDatabaseOperator(dir: string): Promise<string> {
@@ -32,17 +34,23 @@ async function explore(exploration: Exploration): Promise<Figures> {
   return JSON.parse(stdout) as Figures;
 }
 
-/** Explores once on this commit, and once on the other if there is one. @returns a function that gives a row's figures */
+interface Compared {
+  /** A row's figures. */
+  readonly of: (name: string) => Required<Pick<Row, 'ours' | 'theirs'>>;
+  readonly program: string;
+}
+
+/** Explores once on this commit, and once on the other if there is one. */
 async function compare(
   exploration: Pick<Exploration, 'subject' | 'bug' | 'trials'>,
   dir: string,
   commit: string | undefined,
-): Promise<(name: string) => Pick<Row, 'ours' | 'theirs'>> {
+): Promise<Compared> {
   const program = exploration.subject === 'database' ? await buildDatabaseOperator(dir) : '';
   const other = commit === undefined ? undefined : await bundledCheckoutOf(commit);
   const ours = await explore({ ...exploration, program, checkout: root });
   const theirs = other === undefined ? {} : await explore({ ...exploration, program, checkout: other });
-  return (name) => ({ ours: ours[name] ?? Number.NaN, theirs: theirs[name] ?? Number.NaN });
+  return { of: (name) => ({ ours: ours[name] ?? Number.NaN, theirs: theirs[name] ?? Number.NaN }), program };
 }
 
 /** One exploration already averages over about a hundred trials, so there are no rounds. */
@@ -51,11 +59,20 @@ export async function measurePlan(
   dir: string,
   { quick, commit }: BenchOptions,
 ): Promise<readonly Row[]> {
-  const of = await compare({ subject, trials: quick ? QUICK_TRIALS : undefined }, dir, commit);
+  const exploration = { subject, trials: quick ? QUICK_TRIALS : undefined };
+  const { of, program } = await compare(exploration, dir, commit);
+  const parallel = await explore({ ...exploration, program, checkout: root, clusters: CLUSTERS });
   const target = quick || commit === undefined ? {} : ({ must: { kind: 'at most', ratio: 0.33 } } as const);
   const work = `explore() of the ${subject} operator, ${quick ? `${QUICK_TRIALS} trials` : 'whole plan'}`;
   return [
-    { work, unit: 's', ...of('seconds'), ...target },
+    { work, unit: 's', ...of('seconds') },
+    {
+      work: `  on ${CLUSTERS} clusters, where the commit can`,
+      unit: 's',
+      ...of('seconds'),
+      ours: parallel['seconds'] ?? Number.NaN,
+      ...target,
+    },
     { work: '  CPU time of the test process', unit: 's', ...of('cpuSeconds') },
     { work: '  trials whose fault happened', unit: 'trials', ...of('trials') },
   ];
@@ -68,7 +85,7 @@ export async function measureBugs(
 ): Promise<readonly Row[]> {
   const rows: Row[] = [];
   for (const bug of plantedBugs[subject]) {
-    const of = await compare({ subject, bug }, dir, commit);
+    const { of } = await compare({ subject, bug }, dir, commit);
     rows.push(
       { work: `the bug ${bug} in the ${subject} operator`, unit: 'found', ...of('found') },
       { work: '  until it is found, or the plan ends', unit: 's', ...of('seconds') },
