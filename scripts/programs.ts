@@ -417,14 +417,18 @@ export async function ensureUpstreamKubectl(): Promise<string | undefined> {
   return prefix === undefined ? undefined : join(prefix, 'bin', 'kubectl');
 }
 
-/** client-go and the libraries that its clients and informers import, as Debian's `golang-NAME-dev`. */
-const goLibraries =
-  `k8s-client-go k8s-api k8s-apimachinery k8s-klog k8s-utils k8s-sigs-json k8s-sigs-yaml k8s-sigs-structured-merge-diff
-  github-davecgh-go-spew github-fxamacker-cbor github-go-logr-logr github-gogo-protobuf github-google-go-cmp github-google-gofuzz
-  github-json-iterator-go github-modern-go-concurrent github-modern-go-reflect2 github-munnerz-goautoneg github-spf13-pflag
-  github-x448-float16 golang-x-net golang-x-oauth2 golang-x-sys golang-x-term golang-x-text golang-x-time gopkg-inf.v0`
-    .split(/\s+/u)
-    .map((name) => `golang-${name}-dev`);
+/** Debian's `golang-NAME-dev`, by their directory in the cache. */
+const goLibraries = {
+  // client-go, and the libraries that its REST clients and informers import.
+  'client-go-0.32': `k8s-client-go k8s-api k8s-apimachinery k8s-klog k8s-utils k8s-sigs-json k8s-sigs-yaml k8s-sigs-structured-merge-diff
+    github-davecgh-go-spew github-fxamacker-cbor github-go-logr-logr github-gogo-protobuf github-google-go-cmp github-google-gofuzz
+    github-json-iterator-go github-modern-go-concurrent github-modern-go-reflect2 github-munnerz-goautoneg github-spf13-pflag
+    github-x448-float16 golang-x-net golang-x-oauth2 golang-x-sys golang-x-term golang-x-text golang-x-time gopkg-inf.v0`,
+  // Leader election imports the generated clientset, which also needs these.
+  'client-go-0.32-clientset': `k8s-kube-openapi github-emicklei-go-restful github-evanphx-json-patch github-go-openapi-jsonpointer
+    github-go-openapi-jsonreference github-go-openapi-swag github-golang-protobuf-1-5 github-google-gnostic-models github-google-uuid
+    github-josharian-intern github-mailru-easyjson github-pkg-errors google-protobuf gopkg-yaml.v3`,
+};
 
 /**
  * Go from conda-forge and client-go from Debian trixie, kept in the cache. @returns the `go` command and an environment in which it
@@ -433,15 +437,20 @@ const goLibraries =
 export async function ensureClientGo(): Promise<{ readonly go: string; readonly env: NodeJS.ProcessEnv } | undefined> {
   const prefix = await ensureConda(['go-nocgo=1.26.3']);
   if (prefix === undefined) return undefined;
-  const libraries = await ensureCached('client-go-0.32', async (to) => {
-    process.stderr.write('fetching client-go for the tests…\n');
-    await unpackDebian(goLibraries, to, 'trixie');
-  });
-  if (libraries === undefined) return undefined;
+  const paths: string[] = [];
+  for (const [name, list] of Object.entries(goLibraries)) {
+    const libraries = await ensureCached(name, async (to) => {
+      process.stderr.write(`fetching ${name} for the tests…\n`);
+      const packages = list.split(/\s+/u).map((each) => `golang-${each}-dev`);
+      await unpackDebian(packages, to, 'trixie');
+    });
+    if (libraries === undefined) return undefined;
+    paths.push(join(libraries, 'usr', 'share', 'gocode'));
+  }
   const root = join(prefix, 'go');
   const env = {
     GOROOT: root,
-    GOPATH: join(libraries, 'usr', 'share', 'gocode'),
+    GOPATH: paths.join(delimiter),
     GOCACHE: join(cache, 'go-build'),
     GO111MODULE: 'off',
     GOTOOLCHAIN: 'local',

@@ -4,30 +4,21 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t, { containing, type Test } from '@naru/testkit/tap';
 import { startCluster, type ExploreOptions, type ExploreReport, type Fault, type RunOperatorOptions } from '@naru/naru';
-import { runProgram } from '@naru/testkit';
-import { ensureClientGo } from '../../scripts/programs.ts';
+import { buildGoOperator, skip } from './go-operator/build.ts';
 
-const BUILD_TIMEOUT_MS = 400_000;
 const PROTOBUF = 'application/vnd.kubernetes.protobuf';
 const UPDATE = 'PUT /apis/apps/v1/namespaces/default/deployments/one HTTP/2.0';
 
-const toolchain = await ensureClientGo();
-const skip = toolchain === undefined && 'Go and client-go cannot be fetched; that needs micromamba and apt';
-const sources = join(import.meta.dirname, 'go-operator');
 const directory = t.testdir();
 const program = join(directory, 'operator');
-
-if (toolchain !== undefined) {
-  // The compiler flags are those of client-go.test.ts, so that both share the build cache.
-  const build = ['build', '-gcflags=all=-N -l', '-o', program, join(sources, 'main.go')];
-  await runProgram(toolchain.go, build, { env: toolchain.env, timeoutMs: BUILD_TIMEOUT_MS });
-}
+await buildGoOperator(program);
 
 await using cluster = await startCluster();
-await cluster.apply([
-  join(import.meta.dirname, '..', '..', 'examples', 'operator', 'crds'),
-  join(sources, 'rbac.yaml'),
-]);
+// Here the operator runs without its pod, so it needs only the CRD and its permissions.
+const manifests = await readFile(join(import.meta.dirname, 'go-operator', 'install.yaml'), 'utf8');
+const isNeeded = (manifest: string): boolean =>
+  /^kind: (?:Namespace|CustomResourceDefinition|ServiceAccount|\w*Role\w*)$/mu.test(manifest);
+await cluster.apply(manifests.split('---\n').filter(isNeeded));
 
 async function applyFerry(replicas: number): Promise<void> {
   const spec = { route: 'Mapo to Yeouido', image: 'naru.dev/hello:1', replicas };
@@ -110,14 +101,27 @@ await t.test('client-go handles the errors and lost responses that the fault pro
 });
 
 // A report does not count its trials by type, so each type is explored by itself.
-for (const type of ['refuse', 'lose-response', 'restart', 'lag-watch', 'expire-watch', 'stale-list'] as const)
+for (const type of [
+  'refuse',
+  'lose-response',
+  'restart',
+  'pause',
+  'fail-read',
+  'lag-watch',
+  'expire-watch',
+  'stale-list',
+] as const)
   await t.test(`the operator passes every fault of type ${type}`, { skip }, async (t) => {
     const { options, log } = operatorOf(type);
     const report = await explore({ ...options, faults: [type] });
     passes(t, report);
     t.ok(report.trials > report.notReached.length, `${report.notReached.length} faults are not reached`);
     const logged = await log();
-    if (type === 'refuse') for (const code of [409, 429, 500]) t.ok(logged.includes(`${UPDATE} ${code}`), `${code}`);
+    if (type === 'refuse') {
+      for (const code of [409, 500]) t.ok(logged.includes(`${UPDATE} ${code}`), `the update gets a ${code}`);
+      t.match(logged, / HTTP\/2\.0 429 /u, 'some write gets a 429, which stands for all');
+    }
+    if (type === 'fail-read') t.match(logged, /GET \S+\/ferries\/one HTTP\/2\.0 500 /u, 'the uncached get fails');
     if (type === 'stale-list') t.ok(logged.includes('the cached Ferry is stale'), 'the operator sees a stale Ferry');
   });
 
@@ -139,7 +143,7 @@ await t.test('a wrong delete from a stale cache is found and replayed', { skip }
   t.strictSame(differences, ['Secret/default.one in ferry-system was created after the restart instead of in step 4']);
   t.match(
     requests.join('\n'),
-    /^list \w+: 200 {3}<- the fault$.*^delete Secret\/default\.one: 200$/msu,
+    /^list \w+: 200 {3}<- the fault$.*^delete Secret\/default\.one: 200 {3}<- the damage$/msu,
     'the report shows the stale list, and then the wrong delete',
   );
   t.match(await explore({ ...options, replay }), { trials: 1, failures: [{ fault, differences }] });

@@ -1,7 +1,7 @@
 // An operator for the Ferry of examples/operator. Each Ferry gets a Deployment, which it owns, and a Secret with a random key. The
 // Secret is in the operator's namespace, where an owner reference cannot reach, so a finalizer deletes it.
 //
-// Built-in kinds use protobuf, and Ferries JSON. With -v=4 it logs each response.
+// Built-in kinds use protobuf, and Ferries JSON. With -v=4 it logs each response. The flags in install.yaml turn on manager.go.
 package main
 
 import (
@@ -11,7 +11,6 @@ import (
 	"fmt"
 	"log"
 	"net/http"
-	"os"
 	"slices"
 
 	apps "k8s.io/api/apps/v1"
@@ -30,7 +29,6 @@ import (
 	corelisters "k8s.io/client-go/listers/core/v1"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/cache"
-	"k8s.io/client-go/tools/clientcmd"
 	"k8s.io/client-go/util/workqueue"
 	"k8s.io/klog" // Without modules, this is the path of klog/v2.
 	"k8s.io/utils/ptr"
@@ -62,10 +60,14 @@ type operator struct {
 func main() {
 	klog.InitFlags(nil)
 	flag.Parse()
-	config := must(clientcmd.BuildConfigFromFlags("", os.Getenv("KUBECONFIG")))
+	config := loadConfig()
 	config.Wrap(func(next http.RoundTripper) http.RoundTripper { return responseLogger{next} })
 	// The defaults of kube-controller-manager.
 	config.QPS, config.Burst = 20, 30
+	manage(config, func() { control(config) })
+}
+
+func control(config *rest.Config) {
 	o := operator{
 		ferries: dynamic.NewForConfigOrDie(config).Resource(ferryResource),
 		apps:    protobufClient(*config, "/apis", apps.SchemeGroupVersion, apps.AddToScheme),
@@ -226,7 +228,7 @@ func secretName(ferry *object) string {
 	return ferry.GetNamespace() + "." + ferry.GetName()
 }
 
-// The generated clientset has every group and version, and would take much longer to compile.
+// protobufClient has a scheme with one group version.
 func protobufClient(config rest.Config, path string, version schema.GroupVersion, addTypes func(*runtime.Scheme) error) rest.Interface {
 	scheme := runtime.NewScheme()
 	if err := addTypes(scheme); err != nil {
