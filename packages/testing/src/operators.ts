@@ -86,6 +86,10 @@ export interface InjectedFault {
 }
 
 export interface RunningOperator {
+  /** The end of a command's output. */
+  readonly output: string;
+  /** How a command has ended, if it did so by itself. */
+  readonly exit: string | undefined;
   /** Arms a fault, which happens once. */
   inject(fault: Fault): Promise<InjectedFault>;
   /** Cuts the operator off, stops it and starts it again. */
@@ -100,6 +104,10 @@ export interface ExploreProgress {
   readonly failed: number;
   /** The failure that has just been found, if any. */
   readonly failure?: ExploreFailure;
+  /** The trial that has just failed once, and passed when it was repeated, if any. */
+  readonly unconfirmed?: ExploreFailure;
+  /** The report's `warnings`. Only the call before the first trial has them, if there are any. */
+  readonly warnings?: readonly string[];
 }
 
 /** The options of `explore` that belong to one cluster. */
@@ -162,6 +170,8 @@ export interface ExploreReport {
   readonly summary: string;
   /** The number of trials, without those that passed before their fault could happen. */
   readonly trials: number;
+  /** The faults from which the operator has recovered. */
+  readonly passed: Fault[];
   readonly failures: ExploreFailure[];
   /** Trials that failed once, and passed when they were repeated. */
   readonly unconfirmed: ExploreFailure[];

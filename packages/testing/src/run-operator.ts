@@ -28,6 +28,12 @@ export async function runOperator(connection: WorkerConnection, options: RunOper
     throw error;
   });
   return {
+    get output() {
+      return launcher.status.output;
+    },
+    get exit() {
+      return launcher.status.exit;
+    },
     async inject(fault) {
       const index = await connection.call('injectFault', id, fault);
       return {

@@ -73,7 +73,8 @@ const print = (text: string): unknown => process.stderr.write(`explore: ${text}\
 
 function printProgress(): (progress: ExploreProgress, elapsedMs: number) => unknown {
   let printedMs = 0;
-  return ({ done, planned, failed, failure }, elapsedMs) => {
+  return ({ done, planned, failed, failure, warnings = [] }, elapsedMs) => {
+    for (const each of warnings) print(`warning: ${each}`);
     if (failure !== undefined) print(describeFailure('Failed', failure));
     if (elapsedMs < printedMs + PROGRESS_INTERVAL_MS) return;
     printedMs = elapsedMs;
@@ -127,8 +128,7 @@ export async function explore(
     const runner = await begin(connection, { operator, scenario, invariant }, shared, cleanups);
     const { faults, budget, elapsedMs, warnings } = runner.learned;
     const schedule = new Schedule(faults, budget, elapsedMs);
-    if (onProgress === undefined) for (const each of warnings) print(`warning: ${each}`);
-    await report(schedule.progress, elapsedMs);
+    await report({ ...schedule.progress, ...(warnings.length > 0 && { warnings }) }, elapsedMs);
     planned.resolve(schedule);
     await work(runner);
     return runner.learned;

@@ -96,6 +96,7 @@ export class Schedule {
       this.#attempts.set(fault, attempts);
       if (outcome.type === 'not triggered' && !outcome.isFinal && attempts < ATTEMPTS_MAX) return [];
       this.#outcomes.set(fault, outcome);
+      if (outcome.type === 'unconfirmed') return { ...this.progress, unconfirmed: outcome.failure };
       if (outcome.type !== 'failed') return this.progress;
       for (const other of this.#plan) if (isSimilar(fault, other)) this.#postponed.add(other);
       this.#isOver ||= ++this.#failed >= (this.#budget.failures ?? DEFAULT_FAILURES);
@@ -103,12 +104,13 @@ export class Schedule {
     });
   }
 
-  results(): Pick<ExploreReport, 'trials' | 'failures' | 'unconfirmed' | 'notReached'> {
+  results(): Pick<ExploreReport, 'trials' | 'passed' | 'failures' | 'unconfirmed' | 'notReached'> {
     const outcomes = [...this.#outcomes.values()];
     const failuresOf = (type: 'failed' | 'unconfirmed'): ExploreFailure[] =>
       outcomes.flatMap((each) => (each.type === type ? each.failure : []));
     return {
       trials: outcomes.filter(({ type }) => type !== 'not triggered').length,
+      passed: this.#plan.filter((each) => this.#outcomes.get(each)?.type === 'passed'),
       failures: failuresOf('failed'),
       unconfirmed: failuresOf('unconfirmed'),
       notReached: this.#plan.flatMap((replay): ExploreReport['notReached'] => {

@@ -18,14 +18,21 @@ export function section(heading: string, lines: readonly string[], linesMax = LI
   return [heading, ...[...lines.slice(0, linesMax), ...more].map((line) => `  ${line}`)];
 }
 
-export function describeFailure(label: string, failure: ExploreFailure): string {
-  const { fault, reason, differences, requests, output, outputFile, replay } = failure;
+export const UNCONFIRMED_LABEL = 'Failed once, and passed when repeated';
+
+/** @param replay how to run the trial again */
+export function describeFailure(
+  label: string,
+  failure: ExploreFailure,
+  replay = JSON.stringify(failure.replay),
+): string {
+  const { fault, reason, differences, requests, output, outputFile } = failure;
   const details = [
     ...reason.split('\n'),
     ...section('Differences:', differences),
     ...section('Requests and events:', requests, Infinity),
     ...section(`Output, from ${outputFile}:`, output === '' ? [] : output.split('\n'), Infinity),
-    `replay: ${JSON.stringify(replay)}`,
+    `replay: ${replay}`,
   ];
   return [`${label}: ${fault}`, ...details.map((line) => `  ${line}`)].join('\n');
 }
@@ -54,6 +61,6 @@ export function summaryOf(results: Results): string {
   return [
     notes.join('\n'),
     ...failures.map((each) => describeFailure('Failed', each)),
-    ...unconfirmed.map((each) => describeFailure('Failed once, and passed when repeated', each)),
+    ...unconfirmed.map((each) => describeFailure(UNCONFIRMED_LABEL, each)),
   ].join('\n\n');
 }
