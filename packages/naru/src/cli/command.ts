@@ -5,6 +5,8 @@ import { DEFAULT_DATA_DIR, type CommandContext } from '../base/terminal.ts';
 
 /** A parsed command line. */
 export interface Call<T extends FlagTable> {
+  /** The arguments after the command's name, as they were typed. */
+  readonly argv: readonly string[];
   readonly words: readonly string[];
   readonly values: FlagValues<T>;
   readonly context: CommandContext;

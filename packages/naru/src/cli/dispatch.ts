@@ -23,6 +23,7 @@ import type { Command } from './command.ts';
 import { runComposeService } from './compose-entrypoint.ts';
 import { doctorCommand } from './doctor-command.ts';
 import { envtestCommand } from './envtest-command.ts';
+import { exploreCommand } from './explore-command.ts';
 import { joinCommand, loadCommand, tokenCommand } from './node-commands.ts';
 import { pkiCommand } from './pki-command.ts';
 import { backupCommand, leaderCommand, memberCommand, restoreCommand, watchCommand } from './store-commands.ts';
@@ -49,7 +50,7 @@ const groups: Readonly<Record<string, Readonly<Record<string, Command>>>> = {
   },
   Node: { load: loadCommand, token: tokenCommand, join: joinCommand },
   'Fault injection': { kill: killCommand, pause: pauseCommand, resume: resumeCommand, restart: restartCommand },
-  Testing: { envtest: envtestCommand },
+  Testing: { explore: exploreCommand, envtest: envtestCommand },
   Advanced: { pki: pkiCommand },
 };
 
@@ -125,6 +126,13 @@ export async function dispatch(
   if (words.length > max) throw new UsageError(`unexpected argument: ${words[max]}\n${usageError().message}`);
   if (words.length < min) throw usageError();
   return (
-    (await definition.run({ words, values, context, usageError, backend: async () => await openBackend(context) })) ?? 0
+    (await definition.run({
+      argv,
+      words,
+      values,
+      context,
+      usageError,
+      backend: async () => await openBackend(context),
+    })) ?? 0
   );
 }

@@ -66,7 +66,7 @@ function decodeYamlDocuments(text: string): unknown[] {
 }
 
 /** As in kubectl, YAML may follow one JSON value, but several of them make the whole text JSON. */
-function decodeDocuments(text: string): unknown[] {
+export function decodeDocuments(text: string): unknown[] {
   const { values, end } = leadingJson(text);
   if (text.slice(end).trim() === '') return values;
   const rest = blankOut(text.slice(0, end)) + text.slice(end);

@@ -1,0 +1,258 @@
+import { existsSync } from 'node:fs';
+import { mkdir, writeFile } from 'node:fs/promises';
+import { dirname } from 'node:path';
+import { buffer } from 'node:stream/consumers';
+import { parseDuration, splitCommandLine, UsageError, type FlagTable, type FlagValues } from '@naru/component';
+import { messageOf } from '@naru/component/message-of';
+import type { Fault, FaultType } from '@naru/testing';
+import { checkFault, faultTypes } from '@naru/testing/command';
+import { invocation } from '../base/installation.ts';
+import { shellWord } from '../base/shell.ts';
+import type { CommandContext } from '../base/terminal.ts';
+import type { Settings } from '../explore/explore-test.ts';
+import { exitStatusOf, jsonReport, junitReport } from '../explore/results.ts';
+import { runSuite, type SuiteOptions } from '../explore/run-suite.ts';
+import { loadSuite } from '../kuttl/load-suite.ts';
+import { command } from './command.ts';
+
+const INTERRUPTED_EXIT = 130;
+/** For a repeatable flag whose values may contain commas. No argument contains this character. */
+const UNSPLIT = '\0';
+
+const exploreFlags = {
+  install: {
+    type: 'list',
+    separator: UNSPLIT,
+    description: 'Manifests to apply first: a file, a directory, or - for stdin. Repeatable.',
+  },
+  deployment: {
+    type: 'string',
+    description:
+      'The Deployment whose pod the command stands in for, as NAME or NAMESPACE/NAME. (default the only one in --install)',
+  },
+  container: { type: 'string', description: "The operator's container in that Deployment, if it has several." },
+  test: { type: 'list', separator: UNSPLIT, description: 'Run only the test with this name. Repeatable.' },
+  faults: {
+    type: 'list',
+    description: `The types of fault to try: ${faultTypes.join(', ')}. With none, each test runs once. (default all)`,
+  },
+  target: { type: 'list', description: 'Try faults only at these objects: KIND, KIND/NAME or KIND/NAME/SUBRESOURCE.' },
+  ignore: {
+    type: 'list',
+    description: 'Kinds, objects or fields not to compare: KIND or KIND/NAME, optionally followed by :PATH.',
+  },
+  budget: {
+    type: 'list',
+    description:
+      'When to start no further trial: a duration for all tests, such as 10m, and trials=N or failures=N for each test. (default failures=3)',
+  },
+  shard: { type: 'string', description: "The part of each test's trials to run, such as 2/4." },
+  seed: { type: 'integer', description: 'Shuffles equally promising trials. (default 0, which keeps their order)' },
+  replay: {
+    type: 'string',
+    description:
+      'Run only this trial, given as the JSON that a failure prints. Overrides --faults, --target, --shard, --seed and --parallel.',
+  },
+  patience: {
+    type: 'duration',
+    min: 1,
+    description:
+      "How long to wait for the operator's progress; must exceed its retry delays. If set, every trial also waits this long for late damage. (default 3s)",
+  },
+  timeout: {
+    type: 'duration',
+    min: 1,
+    description:
+      "Limits the operator's start, and the wait for the cluster to settle after a step. (default 30s, or more if a step's timeouts need it)",
+  },
+  'allowed-exit-code': {
+    type: 'list',
+    description: 'Statuses with which the operator exits on purpose, to be started again. Any other exit is a failure.',
+  },
+  parallel: {
+    type: 'integer',
+    min: 1,
+    max: 64,
+    description: 'Number of clusters that run trials at once. Their operators must share no port or file. (default 1)',
+  },
+  nodes: { type: 'integer', min: 0, max: 2000, default: 1, description: 'Number of hollow nodes.' },
+  junit: { type: 'string', description: 'Write a JUnit XML report to this file.' },
+  json: { type: 'string', description: 'Write a JSON report to this file.' },
+  verbose: {
+    type: 'boolean',
+    default: false,
+    description: "Print the output of the steps' commands, also if they succeed.",
+  },
+} as const satisfies FlagTable;
+
+type Values = FlagValues<typeof exploreFlags>;
+type FlagName = keyof Values;
+
+const trialFlags: readonly FlagName[] = [
+  'target',
+  'ignore',
+  'budget',
+  'shard',
+  'seed',
+  'replay',
+  'patience',
+  'parallel',
+  'allowed-exit-code',
+];
+const operatorFlags: readonly FlagName[] = ['deployment', 'container'];
+/** They choose the trials or their reports, so a replay's command line leaves them out. */
+const planFlags: readonly string[] = [
+  'test',
+  'faults',
+  'target',
+  'budget',
+  'shard',
+  'seed',
+  'replay',
+  'parallel',
+  'junit',
+  'json',
+];
+
+const invalid = (flag: FlagName, value: string, problem: string): UsageError =>
+  new UsageError(`invalid argument ${JSON.stringify(value)} for "--${flag}" flag: ${problem}`);
+
+function parseBudget(items: readonly string[]): NonNullable<Settings['budget']> {
+  const entries = items.map((item): readonly [string, number] => {
+    const [, name = 'trials', count] = /^(?:(trials|failures)=)?([1-9]\d{0,8})$/u.exec(item) ?? [];
+    if (count !== undefined) return [name, Number(count)];
+    const ms = parseDuration(item.replace(/^time=/u, '')) ?? 0;
+    if (ms > 0) return ['time', ms];
+    throw invalid('budget', item, 'must be a duration such as 10m, trials=N or failures=N');
+  });
+  return Object.fromEntries(entries);
+}
+
+function parseReplay(text: string): Fault {
+  try {
+    const replay = JSON.parse(text) as Fault;
+    checkFault(replay, 'explore');
+    return replay;
+  } catch (error) {
+    throw invalid('replay', text, messageOf(error));
+  }
+}
+
+function settingsOf({ faults, target, ignore, budget, shard, seed, replay, patience, timeout }: Values): Settings {
+  const unknown = faults?.find((name) => !faultTypes.some((each) => each === name));
+  if (unknown !== undefined || faults?.length === 0)
+    throw invalid('faults', unknown ?? '', `must be none, or some of ${faultTypes.join(', ')}`);
+  return {
+    faults: faults as readonly FaultType[] | undefined,
+    targets: target,
+    ignore,
+    budget: parseBudget(budget ?? []),
+    shard,
+    seed,
+    replay: replay === undefined ? undefined : parseReplay(replay),
+    patience,
+    timeout,
+  };
+}
+
+function operatorOf(words: readonly string[], values: Values): SuiteOptions['operator'] {
+  const allowedExitCodes = values['allowed-exit-code']?.map((each) => {
+    if (/^\d{1,3}$/u.test(each) && Number(each) <= 255) return Number(each);
+    throw invalid('allowed-exit-code', each, 'must be an integer from 0 to 255');
+  });
+  const { deployment, container } = values;
+  return words.length === 0 ? undefined : { command: words, deployment, container, allowedExitCodes };
+}
+
+async function readInstall(paths: readonly string[], { stdin }: CommandContext): Promise<(string | Uint8Array)[]> {
+  const missing = paths.find((each) => each !== '-' && !existsSync(each));
+  if (missing !== undefined) throw invalid('install', missing, 'no such file or directory');
+  if (!paths.includes('-')) return [...paths];
+  const input = await buffer(stdin());
+  if (input.toString().trim() === '') throw invalid('install', '-', 'stdin is empty');
+  return paths.map((each) => (each === '-' ? input : each));
+}
+
+async function writeReport(flag: 'junit' | 'json', file: string | undefined, text: string): Promise<void> {
+  if (file === undefined) return;
+  try {
+    await mkdir(dirname(file), { recursive: true });
+    await writeFile(file, text);
+  } catch (error) {
+    throw invalid(flag, file, messageOf(error));
+  }
+}
+
+export const exploreCommand = command({
+  summary: "Run an operator's kuttl tests, with a fault at each of its requests",
+  details: `Starts a cluster in this process, applies the manifests of --install, and runs COMMAND in place of
+their Deployment's pod. Each test runs without faults, and then with crashes, failed requests and late
+watch events. A trial fails if the objects end up different.
+
+  naru explore tests/scale-down --install dist/install.yaml -- ./bin/manager
+
+TESTS is a directory with kuttl's numbered steps, a directory of those, or a kuttl-test.yaml or its
+directory. With --faults none, COMMAND is optional.
+
+The exit status is 1 if a trial fails, or a test with --faults none. It is 2 if the arguments are
+invalid or a test cannot be explored, for example because it fails without faults.`,
+  usage: 'naru explore TESTS... [flags] [-- COMMAND...]',
+  flags: exploreFlags,
+  words: [1, Infinity],
+  async run({ argv, words, values, context, usageError }) {
+    const { env, signal, print, remark } = context;
+    const { words: paths, flags } = splitCommandLine(
+      exploreFlags,
+      argv.includes('--') ? argv.slice(0, argv.indexOf('--')) : argv,
+    );
+    if (paths.length === 0) throw usageError();
+    const operator = operatorOf(words.slice(paths.length), values);
+    const hasFaults = values.faults?.join() !== 'none';
+    if (hasFaults && operator === undefined)
+      throw new UsageError("name the operator's command after --, or run the tests once with --faults none");
+    const refuse = (names: readonly FlagName[], reason: string): void => {
+      const name = names.find((each) => values[each] !== undefined);
+      if (name !== undefined) throw new UsageError(`--${name} has no effect ${reason}`);
+    };
+    if (!hasFaults) refuse(trialFlags, 'with --faults none');
+    if (operator === undefined) refuse(operatorFlags, 'without a command after --');
+    const settings = settingsOf(hasFaults ? values : { ...values, faults: undefined });
+    try {
+      const suite = loadSuite(paths, values.test ?? [], env);
+      if (settings.replay !== undefined && suite.tests.length > 1)
+        throw new UsageError('--replay needs one test; name it with --test');
+      for (const each of suite.warnings) remark(`warning: ${each}`);
+      const install = await readInstall(values.install ?? [], context);
+      // A path that cannot be written fails now, and no report of an earlier run outlasts an interruption.
+      for (const flag of ['junit', 'json'] as const) await writeReport(flag, values[flag], '');
+      const kept = flags
+        .filter(({ name }) => !planFlags.includes(name))
+        .flatMap(({ name, value }) => (name === 'verbose' ? `--${name}=${value}` : [`--${name}`, value]));
+      const results = await runSuite(suite, {
+        install,
+        operator,
+        hasFaults,
+        settings,
+        nodes: values.nodes,
+        clusters: values.parallel ?? 1,
+        isVerbose: values.verbose,
+        env,
+        signal,
+        print,
+        remark,
+        replayCommand({ name }, fault) {
+          const selection = [...(suite.hasSeveralTests ? ['--test', name] : []), '--replay', JSON.stringify(fault)];
+          const args = ['explore', ...paths, ...kept, ...selection, '--', ...(operator?.command ?? [])];
+          return [invocation(context), ...args.map(shellWord)].join(' ');
+        },
+      });
+      await writeReport('junit', values.junit, junitReport(results));
+      await writeReport('json', values.json, jsonReport(results));
+      return exitStatusOf(results);
+    } catch (error) {
+      if (signal.aborted) return INTERRUPTED_EXIT;
+      // Status 1 would look like a finding.
+      throw error instanceof UsageError ? error : new UsageError(messageOf(error), { cause: error });
+    }
+  },
+});

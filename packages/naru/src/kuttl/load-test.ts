@@ -1,0 +1,210 @@
+/** Reads the numbered steps of one kuttl test. */
+import { readdirSync, statSync } from 'node:fs';
+import { basename, isAbsolute, join, matchesGlob } from 'node:path';
+import { messageOf } from '@naru/component/message-of';
+import { boolean, integer, texts } from '@naru/testing/command';
+import { expandVariables, splitWords, type Variables } from './command-words.ts';
+import {
+  headerRules,
+  KUTTL_API_VERSION,
+  labels,
+  readDocuments,
+  readFields,
+  records,
+  string,
+  type Document,
+  type FieldRules,
+  type Header,
+  type Problems,
+} from './documents.ts';
+
+/** One day, which keeps the sum of a step's timeouts within the range of a timer. */
+const TIMEOUT_SECONDS_MAX = 86_400;
+export const timeoutSeconds = integer(0, TIMEOUT_SECONDS_MAX);
+
+export interface KuttlCommand {
+  readonly command?: string;
+  readonly script?: string;
+  readonly namespaced?: boolean;
+  readonly skipLogOutput?: boolean;
+  readonly ignoreFailure?: boolean;
+  readonly background?: boolean;
+  /** Seconds. 0 means the suite's timeout, and a negative number means none. */
+  readonly timeout?: number;
+}
+
+export interface Step {
+  /** The number and name of its first file to apply, such as `01-scale`. */
+  readonly name: string;
+  /** Without a name, a reference selects by its labels. */
+  readonly delete: readonly Document[];
+  readonly commands: readonly KuttlCommand[];
+  readonly apply: readonly Document[];
+  readonly asserts: readonly Document[];
+  readonly assertCommands: readonly KuttlCommand[];
+  readonly errors: readonly Document[];
+  /** Limits the wait for the deletions, and that for the asserts. */
+  readonly timeoutMs: number;
+}
+
+export interface LoadContext {
+  readonly problems: Problems;
+  readonly env: Variables;
+  /** The suite's timeout. */
+  readonly timeoutMs: number;
+  readonly ignoreFiles: readonly string[];
+}
+
+type Role = 'apply' | 'assert' | 'error';
+type Objects = readonly object[];
+
+const assertCommandRules = { command: string, script: string, namespaced: boolean, skipLogOutput: boolean };
+const commandRules = {
+  ...assertCommandRules,
+  ignoreFailure: boolean,
+  background: boolean,
+  timeout: integer(-TIMEOUT_SECONDS_MAX, TIMEOUT_SECONDS_MAX),
+};
+const stepRules: FieldRules<Header & Record<Role, readonly string[]> & Record<'delete' | 'commands', Objects>> = {
+  supported: { ...headerRules, apply: texts, assert: texts, error: texts, delete: records, commands: records },
+  refused: ['kubeconfig', 'kubeconfigLoading', 'context'],
+  ignored: ['index', 'unitTest'],
+};
+const assertRules: FieldRules<Header & { timeout: number; commands: Objects }> = {
+  supported: { ...headerRules, timeout: timeoutSeconds, commands: records },
+  refused: ['resourceRefs', 'assertAny', 'assertAll'],
+  ignored: ['collectors'],
+};
+const referenceRules: FieldRules<
+  Record<'apiVersion' | 'kind' | 'name' | 'namespace', string> & { labels: Record<string, string> }
+> = {
+  supported: { apiVersion: string, kind: string, name: string, namespace: string, labels },
+  ignored: ['uid', 'resourceVersion', 'fieldPath'],
+};
+
+export const isDirectory = (path: string): boolean => statSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
+export const isUrl = (path: string): boolean => /^https?:\/\//u.test(path);
+export const pathFrom = (dir: string, path: string): string => (isAbsolute(path) ? path : join(dir, path));
+export const entriesOf = (dir: string): string[] =>
+  readdirSync(dir)
+    .toSorted()
+    .map((name) => join(dir, name));
+
+/** The meaning of a name of the form `[NUMBER-]NAME[.yaml]`, or undefined if kuttl would skip it. */
+export function parseFileName(path: string): { readonly index: number | undefined; readonly role: Role } | undefined {
+  const [, stem] = /^([^-.][^.]*)(?:(?:\.gotmpl)?\.yaml)?$/u.exec(basename(path)) ?? [];
+  if (stem === undefined) return undefined;
+  const [, number, word = ''] = /^(\d+)-([^-]+)/u.exec(stem) ?? [stem, undefined, stem.split('-')[0]];
+  const role = word.toLowerCase() === 'assert' ? 'assert' : word.toLowerCase() === 'errors' ? 'error' : 'apply';
+  return { index: number === undefined ? undefined : Number(number), role };
+}
+
+export function readCommands(
+  values: Objects,
+  place: { readonly file: string; readonly path: string; readonly problems: Problems },
+  supported: typeof assertCommandRules = commandRules,
+): KuttlCommand[] {
+  return values.map((value, i) => {
+    const path = `${place.path}.commands[${i}]`;
+    const fields: KuttlCommand = readFields<Pick<KuttlCommand, keyof typeof supported>>(
+      value,
+      { supported },
+      { ...place, path },
+    );
+    const refuse = (message: string): void => place.problems.error(place.file, `${path} ${message}`);
+    if ((fields.command === undefined) === (fields.script === undefined)) refuse('needs either command or script');
+    else if (fields.script !== undefined && fields.namespaced === true)
+      refuse('cannot have both script and namespaced; use $NAMESPACE');
+    try {
+      splitWords(fields.command ?? '');
+    } catch (error) {
+      refuse(`is invalid: ${messageOf(error)}`);
+    }
+    return fields;
+  });
+}
+
+function readReferences(values: Objects, file: string, problems: Problems): Document[] {
+  return values.map((value, i) => {
+    const path = `TestStep.delete[${i}]`;
+    const { apiVersion = '', kind = '', ...metadata } = readFields(value, referenceRules, { file, path, problems });
+    if (apiVersion === '' || kind === '') problems.error(file, `${path} needs apiVersion and kind`);
+    return { file, object: { apiVersion, kind, metadata } };
+  });
+}
+
+/** The documents of an entry of a TestStep's `apply`, `assert` or `error`. */
+function readIncluded(entry: string, dir: string, file: string, { env, problems }: LoadContext): Document[] {
+  const expanded = expandVariables(entry, env);
+  if (isUrl(expanded)) {
+    problems.error(file, `URLs are not supported; download ${expanded}`);
+    return [];
+  }
+  const path = pathFrom(dir, expanded);
+  const files = isDirectory(path)
+    ? entriesOf(path).filter((each) => each.endsWith('.yaml') && !isDirectory(each))
+    : [path];
+  return files.flatMap((each) => readDocuments(each, problems));
+}
+
+function readStep(entries: readonly string[], dir: string, context: LoadContext): Step {
+  const { problems } = context;
+  const documents: Record<Role, Document[]> = { apply: [], assert: [], error: [] };
+  for (const file of entries.flatMap((each) => (isDirectory(each) ? entriesOf(each) : each))) {
+    const { role } = parseFileName(file) ?? {};
+    if (role === undefined) problems.error(file, "a file in a step's directory must be named NAME.yaml");
+    else if (file.endsWith('.gotmpl.yaml')) problems.error(file, 'templates are not supported');
+    else documents[role].push(...readDocuments(file, problems));
+  }
+  /** Removes the one object of a kuttl kind from the documents, and returns its fields. */
+  const take = <T extends object>(role: Role, kind: string, rules: FieldRules<T>): Partial<T> & { file: string } => {
+    const found = documents[role].filter(
+      ({ object }) => object.apiVersion === KUTTL_API_VERSION && object.kind === kind,
+    );
+    documents[role] = documents[role].filter((each) => !found.includes(each));
+    const { file = '', object = {} } = found.at(-1) ?? {};
+    if (found.length > 1 && kind === 'TestStep') problems.error(file, 'a step can have only one TestStep');
+    else if (found.length > 1) problems.warn(file, `ignoring the earlier ${kind} of this step, as kuttl does`);
+    return { ...readFields(object, rules, { file, path: kind, problems }), file };
+  };
+  const step = take('apply', 'TestStep', stepRules);
+  for (const role of ['apply', 'assert', 'error'] as const)
+    for (const entry of step[role] ?? []) documents[role].push(...readIncluded(entry, dir, step.file, context));
+  const assert = take('assert', 'TestAssert', assertRules);
+  for (const { file, object } of Object.values(documents).flat())
+    if (object.apiVersion === KUTTL_API_VERSION)
+      problems.error(file, `${object.kind} is not supported${object.kind === 'TestFile' ? '' : ' in this file'}`);
+  for (const { file, object } of documents.apply)
+    if (object.apiVersion !== KUTTL_API_VERSION && !object.metadata?.name && !object.metadata?.generateName)
+      problems.error(file, `a ${object.kind} has no metadata.name`);
+  const first = entries.find((each) => parseFileName(each)?.role === 'apply') ?? entries[0] ?? '';
+  const name = basename(first, '.yaml');
+  return {
+    name: step.metadata?.name ? `${name.split('-')[0]}-${step.metadata.name}` : name,
+    delete: readReferences(step.delete ?? [], step.file, problems),
+    commands: readCommands(step.commands ?? [], { file: step.file, path: 'TestStep', problems }),
+    apply: documents.apply,
+    asserts: documents.assert,
+    assertCommands: readCommands(
+      assert.commands ?? [],
+      { file: assert.file, path: 'TestAssert', problems },
+      assertCommandRules,
+    ),
+    errors: documents.error,
+    timeoutMs: (assert.timeout ?? 0) * 1000 || context.timeoutMs,
+  };
+}
+
+export function loadSteps(dir: string, context: LoadContext): Step[] {
+  const entries = entriesOf(dir).filter(
+    (each) => !context.ignoreFiles.some((glob) => matchesGlob(basename(each), glob)),
+  );
+  const byIndex = Map.groupBy(entries, (each) => parseFileName(each)?.index ?? -1);
+  // Files without a number are usual, as input for commands.
+  for (const each of byIndex.get(-1) ?? [])
+    if (/^\d/u.test(basename(each))) context.problems.warn(each, 'ignoring it, since a step is named NUMBER-NAME.yaml');
+  return [...byIndex]
+    .filter(([index]) => index >= 0)
+    .toSorted(([a], [b]) => a - b)
+    .map(([, each]) => readStep(each, dir, context));
+}
