@@ -118,6 +118,8 @@ export const mainScenarios: readonly Scenario[] = [
   {
     name: 'a Deployment rolls out, rolls back and prunes its history',
     controller: 'deployment-controller',
+    // As upstream, the message keeps the previous ReplicaSet's name if every status update during a rollout meets a conflict.
+    ignore: ['Deployment:status.conditions[Progressing].message'],
     async run(cluster) {
       const spec = { replicas: 2, revisionHistoryLimit: 1 };
       await cluster.apply(workload('Deployment', 'v1', spec));

@@ -34,12 +34,17 @@ const hashOf = (value: unknown): string => createHash('sha256').update(JSON.stri
 const isStatus = ({ subresource }: Call): boolean => subresource === 'status';
 const isSameObject = (a: Call, b: Call): boolean => a.kind === b.kind && a.name === b.name;
 
+/** Writes whose names differ only in an ordinal probably come from one loop. */
+const loopOf = ({ effect, kind, name }: Call): string =>
+  [effect, kind, ...name.split('-').filter((part) => Number.isNaN(Number(part)))].join(' ');
+
 class Planner {
   readonly #calls: readonly Call[];
   readonly #isStable: PlanOptions['isStable'];
   /** The writes that have changed something. */
   readonly #changes: readonly Call[];
   readonly #changesBySite: ReadonlyMap<string, readonly Call[]>;
+  readonly #changesByLoop: ReadonlyMap<string, readonly Call[]>;
   readonly #changesByStep: ReadonlyMap<number, readonly Call[]>;
   readonly #changesByRevision: ReadonlyMap<number | undefined, Call>;
   readonly #steps: readonly number[];
@@ -54,6 +59,7 @@ class Planner {
     this.#isStable = isStable;
     this.#changes = this.#calls.filter(({ effect }) => effect !== undefined);
     this.#changesBySite = Map.groupBy(this.#changes, (each) => this.#siteOf(each));
+    this.#changesByLoop = Map.groupBy(this.#changes, loopOf);
     this.#changesByStep = Map.groupBy(this.#changes, ({ step }) => step);
     this.#changesByRevision = new Map(this.#changes.map((each) => [each.revision, each]));
     const byStep = Map.groupBy(this.#calls, ({ step }) => step);
@@ -142,16 +148,9 @@ class Planner {
 
   #rankOf(call: Call, inStep: readonly Call[]): Candidate['rank'] {
     if (call.effect === undefined) return 'repetition';
-    const isFirstIn = (calls: readonly Call[]): boolean => calls.find(({ effect }) => effect === call.effect) === call;
-    if (!isFirstIn(inStep)) return isStatus(call) ? 'repetition' : 'status';
+    if (inStep.find(({ effect }) => effect === call.effect) !== call) return isStatus(call) ? 'repetition' : 'status';
     if (isStatus(call)) return 'status';
-    // Names that differ only in their ordinal come from a loop.
-    const stemOf = ({ kind, name }: Call): string =>
-      `${kind}/${name
-        .split('-')
-        .filter((part) => Number.isNaN(Number(part)))
-        .join('-')}`;
-    const isNew = call.effect !== 'update' && isFirstIn(this.#changes.filter((each) => stemOf(each) === stemOf(call)));
+    const isNew = call.effect !== 'update' && this.#changesByLoop.get(loopOf(call))?.[0] === call;
     return isNew ? 'create or delete' : 'change';
   }
 

@@ -12,11 +12,10 @@ import { converge, stateOf, type ConvergenceOptions, type Goal, type Idleness } 
 import type { History } from './history.ts';
 import { newOutputFile, sizeOf } from './output.ts';
 import { endingOf, recover, releaseIfLooping, untilSilent, untilWatching, watchedBy, type Pace } from './recovery.ts';
+import { Span } from './span.ts';
 
 /** An operator that watches, has written nothing and has been silent for this long has finished its start. */
 const START_SILENCE_MS = 500;
-/** A scenario that keeps control for this long while a watch is held back across steps is waiting for the operator. */
-const SPAN_WAIT_MS = 500;
 /** How often a command is checked for an exit while the scenario has control. */
 const EXIT_POLL_MS = 100;
 /** Stands for the start of an operator that finds its objects already there. */
@@ -67,6 +66,8 @@ class Runner {
   readonly #outputFile = newOutputFile();
   readonly #operator: Operator;
   readonly #pace: Pace;
+  /** Such a fault is alone in its run. */
+  readonly #span: Span | undefined;
   readonly #states: State[] = [];
   readonly #idleness: Idleness[] = [];
   /** The fields that have differed for the whole patience. A run without faults does not wait for them again. */
@@ -85,11 +86,6 @@ class Runner {
   #background: AbortController | undefined;
   /** The fault that has happened since the objects last matched. */
   #pending: ArmedFault | undefined;
-  /** The watch fault that is waiting for its `releaseStep`. */
-  #spanning: ArmedFault | undefined;
-  /** How the steps that the operator has not seen changed the objects in the fault-free run. */
-  #skipped: readonly Difference[] | undefined;
-  #needsEachStep = false;
   /** Kept here, since the scenario may catch the rejection of `settle`. */
   #failure: Run['failure'];
 
@@ -101,6 +97,8 @@ class Runner {
     const onFault = (armed: ArmedFault): void => this.#onFault(armed);
     this.#operator = new Operator({ ...options, reportsCrashes: true, outputFile: this.#outputFile, onFault });
     this.#failed.promise.catch(() => undefined);
+    const spanning = options.faults?.find(({ releaseStep }) => releaseStep !== undefined);
+    this.#span = spanning && new Span(spanning, (armed) => this.#beginRecovery(armed));
   }
 
   async run(): Promise<Run> {
@@ -130,11 +128,12 @@ class Runner {
       async () => await scenario().catch((error: unknown) => this.#scenarioThrew(error)),
     );
     context.scenario = undefined;
-    if (!this.#needsEachStep) await this.#attempt('', async () => await this.#endStep({ isLast: true }));
-    if (!this.#needsEachStep) await this.#runUsers('the invariant', invariant);
+    if (this.#span?.hasScenarioFailed !== true) {
+      await this.#attempt('', async () => await this.#endStep({ isLast: true }));
+      await this.#runUsers('the invariant', invariant);
+    }
     // The operator's actions during its shutdown are not part of the run.
     const calls = [...injector.calls];
-    this.#spanning = undefined;
     for (const each of armed) each.release();
     await this.#operator[Symbol.asyncDispose]().catch((error: unknown) =>
       this.#fail('the operator did not stop: ', error),
@@ -151,11 +150,7 @@ class Runner {
       failure: this.#failure,
       differences: this.#differences,
       hasCrashed: this.#operator.hasCrashed,
-      needsEachStep:
-        this.#needsEachStep ||
-        (faults.some(({ releaseStep }) => releaseStep !== undefined) &&
-          this.#happened.size > 0 &&
-          this.#skipped === undefined),
+      needsEachStep: this.#span?.isImpossible === true,
       isAbandoned: this.#isAbandoned,
     };
   }
@@ -169,8 +164,8 @@ class Runner {
 
   /** A scenario may assert the results of a step that the operator has never seen. */
   #scenarioThrew(error: unknown): void {
-    if (this.#failure !== undefined || (this.#skipped ?? this.#spanning) === undefined) throw error;
-    this.#needsEachStep = true;
+    if (this.#failure !== undefined || this.#span?.hasHidden !== true) throw error;
+    this.#span.hasScenarioFailed = true;
   }
 
   #onFault(armed: ArmedFault): void {
@@ -179,15 +174,8 @@ class Runner {
     this.#happened.add(armed);
     this.#outputAtFault = sizeOf(this.#outputFile);
     void releaseIfLooping(this.#operator, armed);
-    if (armed.fault.releaseStep === undefined) return this.#beginRecovery(armed);
-    this.#spanning = armed;
-    const isWaiting = (): boolean => performance.now() > this.#resumedMs + SPAN_WAIT_MS;
-    void until(() => this.#spanning === undefined || isWaiting(), Infinity).then(() => this.#endSpan());
-  }
-
-  #endSpan(): void {
-    if (this.#spanning !== undefined) this.#beginRecovery(this.#spanning);
-    this.#spanning = undefined;
+    if (this.#span === undefined) this.#beginRecovery(armed);
+    else this.#span.begin(armed, () => this.#resumedMs);
   }
 
   #beginRecovery(armed: ArmedFault): void {
@@ -250,27 +238,14 @@ class Runner {
   }
 
   /** Ends a step without the operator, if a watch is to be held back beyond it. */
-  async #skipStep({ isLast, timeoutMs = this.#options.timeoutMs }: Step): Promise<State | undefined> {
-    const { cluster, journal, comparison, reference, faults = [] } = this.#options;
+  async #skipStep({ timeoutMs = this.#options.timeoutMs }: Step): Promise<State | undefined> {
+    const { cluster, journal, comparison, reference } = this.#options;
     const { step } = this.#operator.injector;
-    const [{ step: first = Infinity, releaseStep = -1 } = {}] = faults;
-    if (step < first || step > releaseStep) return undefined;
+    if (this.#span?.covers(step) !== true) return undefined;
     // The fault happens when the proxy gets the event.
     await cluster.settle({ timeout: timeoutMs });
     await untilSilent(this.#operator, this.#pace);
-    const [before, after] = [reference?.states[Math.max(first - 1, 0)], reference?.states[step]];
-    if (
-      this.#spanning?.isHolding !== true ||
-      isLast ||
-      step === releaseStep ||
-      before === undefined ||
-      after === undefined
-    ) {
-      this.#endSpan();
-      return undefined;
-    }
-    this.#skipped = comparison.differences(before, after);
-    return stateOf(this.#operator, journal);
+    return this.#span.skips(step, reference?.states ?? [], comparison) ? stateOf(this.#operator, journal) : undefined;
   }
 
   async #finishStep(step: Step): Promise<State> {
@@ -281,8 +256,8 @@ class Runner {
     // The operator may still be repeating writes. If those counted toward the next step, a fault would hit another request.
     const isNear = ({ fault, trigger }: ArmedFault): boolean =>
       trigger === undefined && [index, index + 1].includes(fault.step ?? index);
-    const isSilent = reference === undefined;
-    if (!isSilent && (faults.length === 0 || injector.faults.some(isNear) || this.#skipped !== undefined)) {
+    const needsSilence = faults.length === 0 || injector.faults.some(isNear) || this.#span?.skipped !== undefined;
+    if (reference !== undefined && needsSilence) {
       const { length } = injector.calls;
       await untilSilent(this.#operator, this.#pace);
       if (injector.calls.length > length || this.#pending !== undefined) state = await this.#converge(step);
@@ -301,9 +276,10 @@ class Runner {
       this.#differences = differences;
       throw error;
     }
-    // The first run does not wait for everything that follows from the start, so step 1 may include some of it.
-    if (differences.length > 0 && faults.length > 0 && this.#operator.injector.step > 0)
-      this.#differ(differences, step);
+    // The first run has waited for the end of the start only if the operator wrote early in it.
+    const isKnown =
+      this.#operator.injector.step > 0 || this.#pace.calls.some((each) => each.step === 0 && isWrite(each));
+    if (differences.length > 0 && faults.length > 0 && isKnown) this.#differ(differences, step);
     for (const { label, path } of differences) if (path !== undefined) this.#lasting.add(`${label}:${path}`);
     if (idleness !== undefined) this.#idleness.push(idleness);
     if (idleness !== undefined && differences.length === 0) for (const each of this.#endings()) finalEndings.add(each);
@@ -327,9 +303,9 @@ class Runner {
     const isNew = ({ label, path }: Difference): boolean => faults.length > 0 || !this.#lasting.has(`${label}:${path}`);
     return {
       differencesOf: (state) =>
-        this.#skipped === undefined
+        this.#span?.skipped === undefined
           ? comparison.differences(expected, state).filter(isNew)
-          : comparison.despiteSkipped(expected, state, this.#skipped),
+          : comparison.despiteSkipped(expected, state, this.#span.skipped),
       isOver: (differences, state) => {
         // Nothing undoes a deletion, so there is no need to wait once the objects are back.
         const hasDeleted = (): boolean =>
