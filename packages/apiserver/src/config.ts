@@ -92,6 +92,8 @@ export interface ApiserverConfig<Tls = DynamicTls> {
   readonly aggregator: {
     readonly certificate?: Tls | undefined;
     readonly endpointRouting: boolean;
+    /** Returns the address at which an endpoint of a webhook or an extension API server really listens. Default: its own. */
+    readonly redirect?: ((endpoint: HostPort) => HostPort) | undefined;
   };
   /** Audit policy and log; undefined disables auditing. */
   readonly audit: { readonly policy: AuditPolicy; readonly log: Omit<AuditLogOptions, 'clock' | 'logger'> } | undefined;

@@ -179,6 +179,7 @@ export class KubeApiserver implements Component {
     });
     this.#webhooks = new WebhookClient({
       endpointRouting: config.aggregator.endpointRouting,
+      redirect: config.aggregator.redirect,
       random,
       uuid,
       now: () => realTime(clock).now(),
@@ -313,8 +314,8 @@ export class KubeApiserver implements Component {
 
   #newAggregator(): Aggregator {
     const { config, logger, clock, random } = this.#options;
-    const { endpointRouting, certificate = new DynamicTls({}) } = config.aggregator;
-    const resolver = new ServiceResolver({ store: this.#stack.caches, endpointRouting, random });
+    const { endpointRouting, redirect, certificate = new DynamicTls({}) } = config.aggregator;
+    const resolver = new ServiceResolver({ store: this.#stack.caches, endpointRouting, redirect, random });
     const onChange = (): void => this.#documents.invalidate();
     const isIdentityHeader = identityHeaders(config.requestHeader);
     return new Aggregator({

@@ -1,6 +1,6 @@
 import { start as startApiserver, type KubeApiserver } from '@naru/apiserver';
 import type { RestClientOptions } from '@naru/client';
-import type { Environment } from '@naru/component';
+import type { Environment, HostPort } from '@naru/component';
 import type { EtcdClientOptions } from '@naru/etcd-client';
 import { startInMemory } from '@naru/kv-raft';
 import { componentFailure, newClientTokens, startClients, type ClusterClients } from './cluster-clients.ts';
@@ -22,6 +22,8 @@ export interface ClusterComponents extends ClusterClients {
   readonly store: EtcdClientOptions;
   readonly feed: StoreFeed;
   readonly apiserver: KubeApiserver;
+  /** By an endpoint's `HOST:PORT`, the address that the API server calls instead. */
+  readonly redirects: Map<string, HostPort>;
   /** For an in-process connection as the administrator. */
   readonly api: RestClientOptions;
 }
@@ -51,8 +53,12 @@ export async function startComponents(
   );
   const network = stack.use(new InProcessNetwork());
   const store = { endpoints: [STORE_URL], connect: network.connectTo(kv), random: environment.random };
+  const redirects = new Map<string, HostPort>();
   const apiserver = stack.use(
-    await startApiserver(await apiserverOptions(credentials, store.connect, options), environmentOf('apiserver')),
+    await startApiserver(
+      await apiserverOptions(credentials, store.connect, options, redirects),
+      environmentOf('apiserver'),
+    ),
   );
   environment.signal.throwIfAborted();
   const access = { server: `http://${LOOPBACK}:${apiserver.port}`, connect: network.connectTo(apiserver) };
@@ -71,6 +77,7 @@ export async function startComponents(
     store,
     feed,
     apiserver,
+    redirects,
     api: { ...access, bearerToken: adminToken },
     failed,
     [Symbol.asyncDispose]: async () => await running.disposeAsync(),

@@ -16,19 +16,27 @@ export interface IssuedCertificate extends KeyPairPem {
 }
 
 /** Valid at every time that a real or virtual clock can show. The end is RFC 5280's value for "no expiry". */
-const profile = { notBeforeMs: 0, notAfterMs: Date.UTC(9999, 11, 31, 23, 59, 59), hasKeyIdentifier: true };
+export const timelessProfile = {
+  notBeforeMs: 0,
+  notAfterMs: Date.UTC(9999, 11, 31, 23, 59, 59),
+  hasKeyIdentifier: true,
+};
 
 /** The keys and tokens of one cluster. They are new at each start, and exist only in memory. */
 export class ClusterCredentials {
-  readonly ca = newCertificate({
-    ...profile,
-    subject: [{ CN: ['naru-ca'] }],
-    isCa: true,
-    usages: ['digital signature', 'cert sign'],
-  });
+  readonly ca: KeyPairPem;
   /** The private key that signs ServiceAccount tokens, in PEM. */
   readonly serviceAccountKey = newPrivateKey();
   readonly #tokenLines: string[] = [];
+
+  constructor(caName = 'naru-ca') {
+    this.ca = newCertificate({
+      ...timelessProfile,
+      subject: [{ CN: [caName] }],
+      isCa: true,
+      usages: ['digital signature', 'cert sign'],
+    });
+  }
 
   /** @throws UsageError if the subject has no name. */
   issue(subject: CertificateSubject): IssuedCertificate {
@@ -36,7 +44,7 @@ export class ClusterCredentials {
     const { user, groups = [] }: Identity = 'hosts' in subject ? { user: hosts[0] ?? '' } : subject;
     if (user === '') throw new UsageError('a certificate needs a user name or a host');
     const template = {
-      ...profile,
+      ...timelessProfile,
       subject: [...groups.map((each) => ({ O: [each] })), { CN: [user] }],
       names: alternativeNames(hosts),
       isCa: false,

@@ -2,11 +2,11 @@
 import { formatCidr, parseCidrs, signerNames, splitDualStack, subnetAt } from '@naru/api';
 import { apiserverFlags, toOptions, type ApiserverStartOptions } from '@naru/apiserver';
 import { defaultLeaderElection, type RestClientOptions } from '@naru/client';
-import { parseFlags, type Connect } from '@naru/component';
+import { formatHostPort, parseFlags, type Connect, type HostPort } from '@naru/component';
 import type { ServerOptions as ControllerManagerOptions } from '@naru/controller-manager';
 import { hollowNodeOptions, type HollowNodesOptions } from '@naru/kubelet';
 import { defaultConfig, type SchedulerOptions } from '@naru/scheduler';
-import type { ClusterCredentials } from './cluster-credentials.ts';
+import { ClusterCredentials } from './cluster-credentials.ts';
 import {
   apiserverPolicyFlags,
   DEFAULT_STORAGE_CLASS,
@@ -35,6 +35,15 @@ const controllerOfPlugin = {
 /** The API server's identity towards the kubelets. */
 export const kubeletClient = { user: 'kube-apiserver-kubelet-client', groups: ['system:masters'] } as const;
 
+/** The API server's identity towards extension API servers, and the headers in which it names the user. */
+const FRONT_PROXY_USER = 'front-proxy-client';
+const frontProxyHeaders = {
+  usernameHeaders: ['X-Remote-User'],
+  uidHeaders: ['X-Remote-Uid'],
+  groupHeaders: ['X-Remote-Group'],
+  extraHeadersPrefix: ['X-Remote-Extra-'],
+};
+
 const apiserverHosts: readonly string[] = [
   LOOPBACK,
   'localhost',
@@ -48,6 +57,7 @@ export async function apiserverOptions(
   credentials: ClusterCredentials,
   etcdConnect: Connect,
   shape: ClusterShape,
+  redirects: ReadonlyMap<string, HostPort>,
 ): Promise<ApiserverStartOptions> {
   const ranges = rangesOf(shape);
   const flags = {
@@ -65,8 +75,16 @@ export async function apiserverOptions(
   const base = await toOptions(parseFlags(apiserverFlags, args));
   const { cert, key, ca } = credentials.issue({ hosts: [...apiserverHosts, ranges.kubernetesServiceIp] });
   const { serviceAccountKey } = credentials;
+  // Its own CA, since a certificate of the front proxy's CA may claim any identity.
+  const frontProxy = new ClusterCredentials('front-proxy-ca').issue({ user: FRONT_PROXY_USER });
   return {
     ...base,
+    requestHeader: { ...frontProxyHeaders, clientCa: { ca: frontProxy.ca }, allowedNames: [FRONT_PROXY_USER] },
+    aggregator: {
+      ...base.aggregator,
+      certificate: { cert: frontProxy.cert, key: frontProxy.key },
+      redirect: (endpoint) => redirects.get(formatHostPort(endpoint)) ?? endpoint,
+    },
     etcdConnect,
     tls: { certificate: { cert, key }, clientCa: { ca } },
     tokens: credentials.tokenFile,

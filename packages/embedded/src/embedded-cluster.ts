@@ -1,7 +1,14 @@
 import { networkInterfaces } from 'node:os';
 import type { NodeGroup } from '@naru/api';
 import { RestClient, type RestClientOptions } from '@naru/client';
-import { UsageError, type Component, type Environment, type Restartable } from '@naru/component';
+import {
+  UsageError,
+  type Component,
+  type Environment,
+  type HostPort,
+  type Restartable,
+  type Suspendable,
+} from '@naru/component';
 import { admin, startComponents } from './cluster-components.ts';
 import type { CertificateSubject, Identity, IssuedCertificate } from './cluster-credentials.ts';
 import { LOOPBACK, type IpFamilyMode } from './cluster-defaults.ts';
@@ -51,10 +58,17 @@ export interface EmbeddedCluster extends Component {
   snapshot(): Promise<EmbeddedSnapshot>;
   /** Returns the cluster to a snapshot. Time does not go back. @throws UsageError for a snapshot of another cluster. */
   restore(snapshot: EmbeddedSnapshot): Promise<void>;
+  /** Suspends a further controller during each restore, until the result is disposed. */
+  addController(controller: Suspendable): Disposable;
+  /** By an endpoint's `HOST:PORT`, the address that the API server calls instead, for webhooks and APIServices. */
+  readonly redirects: Map<string, HostPort>;
   /** Follows the store without reading it. */
   readonly feed: Readonly<Pick<StoreFeed, 'revision' | 'subscribe'>>;
   /** The less common operations on time. `environmentOf` puts a further component in this thread on cluster time. */
-  readonly time: Pick<ClusterTime, 'advanceToNextTimer' | 'attach' | 'environmentOf' | 'onChange' | 'settle'>;
+  readonly time: Pick<
+    ClusterTime,
+    'advanceToNextTimer' | 'attach' | 'environmentOf' | 'fireRetries' | 'onChange' | 'settle'
+  >;
 }
 
 /**
@@ -110,6 +124,8 @@ export async function start(options: EmbeddedOptions, environment: Environment):
     advance: async (duration, limit) => await time.advance(duration, limit),
     snapshot: async () => await snapshots.take(),
     restore: async (snapshot) => await snapshots.restore(snapshot),
+    addController: (controller) => snapshots.addController(controller),
+    redirects: components.redirects,
     feed: components.feed,
     time,
     [Symbol.asyncDispose]: async () => await running.disposeAsync(),

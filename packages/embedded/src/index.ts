@@ -1,4 +1,16 @@
-export type { CertificateSubject, Identity, IssuedCertificate } from './cluster-credentials.ts';
+export {
+  ExternalContainer,
+  hollowAnnotations,
+  referencedObjects,
+  type ContainerLaunch,
+  type VolumeMountPoint,
+} from '@naru/kubelet';
+export {
+  timelessProfile,
+  type CertificateSubject,
+  type Identity,
+  type IssuedCertificate,
+} from './cluster-credentials.ts';
 export { admin } from './cluster-components.ts';
 export { runsController, shapeOf } from './cluster-shape.ts';
 export { start, type EmbeddedCluster, type EmbeddedOptions } from './embedded-cluster.ts';

@@ -28,6 +28,8 @@ export interface ServiceResolverOptions {
   readonly store: StoredObjects;
   /** Whether to connect to endpoints instead of the ClusterIP (`--enable-aggregator-routing`). */
   readonly endpointRouting: boolean;
+  /** Returns the address at which an endpoint really listens. Default: its own. */
+  readonly redirect?: ((endpoint: ServiceAddress) => ServiceAddress) | undefined;
   readonly random: () => number;
 }
 
@@ -43,7 +45,7 @@ export class ServiceResolver {
    * ServiceUnavailable.
    */
   resolve({ namespace, name, port }: ServiceReference): ServiceAddress {
-    const { store, endpointRouting, random } = this.#options;
+    const { store, endpointRouting, redirect, random } = this.#options;
     const service = store.get(services, namespace, name);
     if (service === undefined) throw newNotFound({ group: '', resource: 'service' }, name);
     const { type = 'ClusterIP', externalName = '', ports = [] } = service.spec ?? {};
@@ -57,7 +59,7 @@ export class ServiceResolver {
     const chosen = all[Math.floor(random() * all.length)];
     if (chosen === undefined)
       throw newStatusError('ServiceUnavailable', `no endpoints available for service ${JSON.stringify(name)}`);
-    return chosen;
+    return redirect?.(chosen) ?? chosen;
   }
 }
 

@@ -44,10 +44,17 @@ interface SnapshotsOptions {
  */
 export class Snapshots implements AsyncDisposable {
   readonly #options: SnapshotsOptions;
+  readonly #added = new Set<Suspendable>();
   #store: EtcdClient | undefined;
 
   constructor(options: SnapshotsOptions) {
     this.#options = options;
+  }
+
+  /** Suspends a controller that acts as a user during each restore, until the result is disposed. */
+  addController(controller: Suspendable): Disposable {
+    this.#added.add(controller);
+    return { [Symbol.dispose]: () => void this.#added.delete(controller) };
   }
 
   /** Waits for the cluster to settle, and reads its state. @throws Error if it does not settle. */
@@ -89,6 +96,7 @@ export class Snapshots implements AsyncDisposable {
         await this.#idle();
       } finally {
         apiserver.writes.setRule(undefined);
+        await Promise.all([...this.#added].map(async (each) => await each.resume()));
       }
     });
   }
@@ -105,6 +113,7 @@ export class Snapshots implements AsyncDisposable {
     const interrupt = (): void =>
       void cleanup.use(apiserver.interruptWebhooks(new Error('the cluster is being restored')));
     cleanup.defer(clock.after(WEBHOOK_GRACE_MS, interrupt));
+    await Promise.all([...this.#added].map(async (each) => await each.suspend()));
     // Components stop only when their requests have been answered, so those must still pass.
     apiserver.writes.setRule(holdUsers);
     await Promise.all(this.#controllers().map(async (each) => await each.suspend()));

@@ -139,6 +139,11 @@ export class ClusterTime implements Disposable {
     this.#changes.nodeChanged();
   }
 
+  /** Ends the backoff of every pending retry. Call it when the reason for their failures has gone. */
+  fireRetries(): void {
+    this.#timeline.fireEarly(({ kind }) => kind === 'retry');
+  }
+
   /** Makes `settle` wait for the participant, and `advance` stop at its timers. Disposing the result ends that. */
   attach(participant: TimeParticipant): Disposable {
     this.#participants.add(participant);

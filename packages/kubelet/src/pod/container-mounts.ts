@@ -99,7 +99,7 @@ const propagations: Readonly<Record<string, Mount['propagation']>> = {
 type VolumeMount = NonNullable<Container['volumeMounts']>[number];
 
 /** Expands and validates a mount's subPath or subPathExpr. @throws StartError with upstream's message */
-function subPathOf({ subPath = '', subPathExpr = '' }: VolumeMount, lookup: MountSources['lookup']): string {
+export function subPathOf({ subPath = '', subPathExpr = '' }: VolumeMount, lookup: MountSources['lookup']): string {
   const missing = new Set<string>();
   const path =
     subPathExpr === ''

@@ -26,7 +26,7 @@ export interface Probed {
 type HttpGet = NonNullable<Probe['httpGet']>;
 
 /** Resolves a port number, or the name of one of the container's ports. */
-function resolvePort(port: number | string | object, container: Container): number {
+export function resolvePort(port: number | string | object, container: Container): number {
   const number = Number(port);
   if (Number.isInteger(number) && number > 0 && number < 65_536) return number;
   const named = container.ports?.find(({ name }) => name === port)?.containerPort;
@@ -47,11 +47,11 @@ export function httpTarget(action: HttpGet, target: Pick<ProbeTarget, 'container
 
 /** Runs a single exec, HTTP, TCP or gRPC probe. */
 export class Prober implements AsyncDisposable {
-  readonly #runtime: RuntimeService;
+  readonly #runtime: Pick<RuntimeService, 'execSync'>;
   readonly #http: HttpProber;
   readonly #userAgent: string;
 
-  constructor(options: { readonly runtime: RuntimeService; readonly userAgent: string }) {
+  constructor(options: { readonly runtime: Pick<RuntimeService, 'execSync'>; readonly userAgent: string }) {
     this.#runtime = options.runtime;
     this.#userAgent = options.userAgent;
     this.#http = new HttpProber({ userAgent: options.userAgent });

@@ -10,7 +10,7 @@ const DEFAULT_MODE = 0o644;
 const SOURCES_PER_TURN = 8;
 
 interface ProjectedFilesOptions {
-  readonly objects: ObjectCache;
+  readonly objects: Pick<ObjectCache, 'configMap' | 'secret'>;
   readonly tokens: Pick<ServiceAccountTokens, 'token'>;
   /** Whether containers run as the users and groups in the pod's security context. */
   readonly isolates: boolean;

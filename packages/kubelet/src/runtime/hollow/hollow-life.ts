@@ -6,7 +6,7 @@
 import { allContainers, isSidecar, parseGoDurationMs, parseQuantity, type Container, type Pod } from '@naru/api';
 import { isInitContainer } from '../../plan/pod-spec.ts';
 
-const hollowAnnotations = {
+export const hollowAnnotations = {
   /** How long containers run, as a Go duration. */
   runsFor: 'hollow.naru.dev/runs-for',
   /** The containers' exit code. Without `runs-for`, they exit after a second. */
