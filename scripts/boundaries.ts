@@ -29,7 +29,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   'metrics-server': ['api', 'client', 'component'],
   dashboard: ['api', 'client', 'component'],
   embedded: ['api', 'client', 'component', 'etcd', 'etcd-client', ...components],
-  testing: ['api', 'client', 'component', 'embedded'],
+  testing: ['api', 'client', 'component', 'embedded', 'node'],
   naru: ['api', 'bundler', 'client', 'component', 'dashboard', 'embedded', 'etcd', 'etcd-client', 'node', 'testing'],
 };
 

@@ -258,7 +258,8 @@ export interface Cluster {
    */
   restore(snapshot: Snapshot): Promise<void>;
 
-  /** Starts an operator behind a proxy that can inject faults. Resolves when the operator has made its first request. */
+  /** Starts an operator behind a proxy that can inject faults. Resolves when the operator has made its first request, or with a
+   * `deployment`, when its pod is Ready. */
   runOperator(options: RunOperatorOptions): Promise<RunningOperator>;
   /**
    * Runs a scenario without faults, and then with each fault that the operator's requests and events can suffer. The cluster is restored before

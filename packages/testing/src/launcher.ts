@@ -1,7 +1,9 @@
 import { spawn } from 'node:child_process';
 import { appendFileSync } from 'node:fs';
+import { resolve as resolvePath } from 'node:path';
+import { ClusterError } from './cluster-error.ts';
 import { KubeconfigFile } from './kubeconfig-file.ts';
-import type { OperatorCommand, RunOperatorOptions, Stoppable } from './operators.ts';
+import type { OperatorCommand, OperatorDeployment, RunOperatorOptions, Stoppable } from './operators.ts';
 import { arrayOf, checkOptions, checkValue, integer, record, text, type Rule } from './option-rules.ts';
 
 const OUTPUT_CHARACTERS_MAX = 2000;
@@ -20,12 +22,26 @@ export interface OperatorStatus {
   readonly output: string;
 }
 
+/** The operator's `deployment`, with an absolute working directory. */
+export interface StandInSpec extends Omit<OperatorDeployment, 'allowedExitCodes'> {
+  readonly cwd: string;
+}
+
+/** The process that stands in for a container. */
+export interface StandInProcess {
+  /** Replaces the user's command. */
+  readonly command: readonly string[];
+  /** Overrides the test's environment. An undefined value removes a variable. */
+  readonly env: Readonly<Record<string, string | undefined>>;
+}
+
 interface StartOrder {
   readonly type: 'start';
   readonly kubeconfig: string;
   readonly server: string;
   /** A command's output is appended to it. */
   readonly outputFile?: string | undefined;
+  readonly standIn?: StandInProcess | undefined;
 }
 
 export type OperatorOrder = StartOrder | { readonly type: 'stop' | 'status' };
@@ -41,7 +57,14 @@ function checkOperator(operator: RunOperatorOptions['operator']): void {
   };
   checkValue('the option "command"', operator.command, command);
   const allowedExitCodes = arrayOf(integer(0, 255), 'integers from 0 to 255');
-  checkOptions(operator, { command, env: record, cwd: text, allowedExitCodes });
+  const deployment: Rule = {
+    expected: 'NAMESPACE/NAME or NAME',
+    accepts: (value) => typeof value === 'string' && /^(?:[a-z\d-]+\/)?[a-z\d][a-z\d.-]*$/u.test(value),
+  };
+  const given: Partial<OperatorDeployment> = operator;
+  checkOptions(given, { command, env: record, cwd: text, allowedExitCodes, deployment, container: text });
+  if (given.container !== undefined && given.deployment === undefined)
+    throw new ClusterError('the option "container" requires the option "deployment"');
 }
 
 /** Starts and stops the user's operator in the caller's thread, as the worker tells it. */
@@ -64,11 +87,27 @@ export class Launcher {
     return { exit: this.#exit, isAllowed: this.#isAllowed, output };
   }
 
-  async start({ kubeconfig, server, outputFile }: StartOrder): Promise<void> {
+  /** Undefined unless the operator has a `deployment`. */
+  get standIn(): StandInSpec | undefined {
+    if (typeof this.#operator === 'function') return undefined;
+    const {
+      command,
+      env,
+      cwd = '.',
+      deployment,
+      container,
+    }: OperatorCommand & Partial<OperatorDeployment> = this.#operator;
+    return deployment === undefined
+      ? undefined
+      : { deployment, container, command, env: { ...env }, cwd: resolvePath(cwd) };
+  }
+
+  async start(order: StartOrder): Promise<void> {
+    const { kubeconfig, server } = order;
     const operator = this.#operator;
     const file = new KubeconfigFile(kubeconfig);
     const launch = async (): Promise<Stoppable> => {
-      if (typeof operator !== 'function') return this.#spawn(operator, file.path, outputFile);
+      if (typeof operator !== 'function') return this.#spawn(operator, file, order);
       const running = await operator({
         kubeconfig,
         server,
@@ -102,12 +141,12 @@ export class Launcher {
     }
   }
 
-  #spawn(operator: OperatorCommand, kubeconfigPath: string, outputFile: string | undefined): Stoppable {
+  #spawn(operator: OperatorCommand, kubeconfig: KubeconfigFile, { outputFile, standIn }: StartOrder): Stoppable {
     const { command, env, cwd, allowedExitCodes = [] } = operator;
     [this.#exit, this.#output] = [undefined, ''];
-    const child = spawn('/bin/sh', ['-c', GUARD_SCRIPT, 'operator', ...command], {
+    const child = spawn('/bin/sh', ['-c', GUARD_SCRIPT, 'operator', ...(standIn?.command ?? command)], {
       cwd,
-      env: { ...process.env, ...env, KUBECONFIG: kubeconfigPath },
+      env: { ...process.env, ...(standIn?.env ?? { ...env, KUBECONFIG: kubeconfig.path }) },
       detached: true,
     });
     for (const stream of [child.stdout, child.stderr])

@@ -24,14 +24,28 @@ export interface OperatorCommand {
   readonly allowedExitCodes?: readonly number[] | undefined;
 }
 
+/**
+ * A program that stands in for the pod of a Deployment in the cluster. It gets the container's arguments, environment, volumes and
+ * ServiceAccount, and the API server's calls to the pod's Services.
+ */
+export interface OperatorDeployment extends OperatorCommand {
+  /** `NAMESPACE/NAME`, or `NAME` if only one namespace has such a Deployment. */
+  readonly deployment: string;
+  /** Default: the only container, else the one that `kubectl.kubernetes.io/default-container` names, else `manager`. */
+  readonly container?: string | undefined;
+}
+
 export interface Stoppable {
   stop(): unknown;
 }
 
 export interface RunOperatorOptions {
   /** A function that starts the operator, or a command. Each start must begin with empty memory. */
-  readonly operator: ((access: OperatorAccess) => Stoppable | Promise<Stoppable>) | OperatorCommand;
-  /** Default: the administrator. */
+  readonly operator:
+    | ((access: OperatorAccess) => Stoppable | Promise<Stoppable>)
+    | OperatorCommand
+    | OperatorDeployment;
+  /** Default: the ServiceAccount of the operator's `deployment`, or else the administrator. */
   readonly identity?: Identity | undefined;
   /** The real time that a start, a stop or a `settle()` may take. A scenario gets twice this for each step. Default: 30 s. */
   readonly timeout?: number | string | undefined;
@@ -90,6 +104,8 @@ export interface RunningOperator {
   readonly output: string;
   /** How a command has ended, if it did so by itself. */
   readonly exit: string | undefined;
+  /** What the command lacks, compared with the container of its `deployment`. They are also printed to stderr. */
+  readonly warnings: string[];
   /** Arms a fault, which happens once. */
   inject(fault: Fault): Promise<InjectedFault>;
   /** Cuts the operator off, stops it and starts it again. */

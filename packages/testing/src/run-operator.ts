@@ -23,10 +23,13 @@ export async function runOperator(connection: WorkerConnection, options: RunOper
   };
   // Nothing could receive an error here.
   connection.exited.then(stop).catch(() => undefined);
-  await connection.call('runOperator', control, rest).catch(async (error: unknown) => {
-    await stop();
-    throw error;
-  });
+  const warnings = await connection
+    .call('runOperator', control, rest, launcher.standIn)
+    .catch(async (error: unknown) => {
+      await stop();
+      throw error;
+    });
+  for (const each of warnings) process.stderr.write(`runOperator: warning: ${each}\n`);
   return {
     get output() {
       return launcher.status.output;
@@ -34,6 +37,7 @@ export async function runOperator(connection: WorkerConnection, options: RunOper
     get exit() {
       return launcher.status.exit;
     },
+    warnings,
     async inject(fault) {
       const index = await connection.call('injectFault', id, fault);
       return {

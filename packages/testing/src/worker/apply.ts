@@ -18,6 +18,7 @@ import { checkOptions, text } from '../option-rules.ts';
 import type { CallContext } from './backend.ts';
 import { isBlank, readManifests, type Manifest, type ManifestSource } from './manifests.ts';
 import { chooseNamespace, plainJson } from './objects.ts';
+import { retrying } from './stand-in/retry.ts';
 
 const FIELD_MANAGER = 'naru-test';
 /** As in controller-runtime's envtest. */
@@ -93,18 +94,22 @@ export async function apply(
     const type = `${object.apiVersion} ${object.kind}`;
     const resource = resources.get(type) ?? (await context.discovery.byKind(object.apiVersion, object.kind));
     resources.set(type, resource);
-    return await write(context, resource, object, options);
+    return await retrying(write)(context, resource, object, options);
   };
   const run = async (selected: readonly Manifest[], action: (manifest: Manifest) => Promise<object>): Promise<void> => {
     for (const each of selected) results.set(each, await wrapApplyErrors(each, async () => await action(each)));
   };
 
-  const definitions = manifests.filter(({ object }) => isDefinition(object));
+  const provided = await context.certManager.missingDefinitions(manifests.map(({ object }) => object));
+  const definitions = [...provided.map((object) => ({ object, file: undefined })), ...manifests].filter(({ object }) =>
+    isDefinition(object),
+  );
   await run([...manifests.filter(({ object }) => isNamespace(object)), ...definitions], applyOne);
   await run(definitions, async ({ object }) => await waitUntilServed(context, object.metadata.name ?? ''));
   await run(
     manifests.filter((each) => !results.has(each)),
     applyOne,
   );
+  await context.certManager.applied();
   return plainJson(manifests.flatMap((each) => results.get(each) ?? []));
 }

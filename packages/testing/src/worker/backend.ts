@@ -5,8 +5,10 @@ import type { StartClusterOptions } from '../cluster.ts';
 import type { RunResult } from '../explore/schedule.ts';
 import type { Invoke } from '../messages.ts';
 import type { Fault } from '../operators.ts';
+import type { CertManager } from './cert-manager/cert-manager.ts';
 import type { Discovery } from './discovery.ts';
 import type { Operator } from './faults/operator.ts';
+import type { StandIn } from './stand-in/stand-in.ts';
 
 /** The validated options of `startCluster()`. */
 export type WorkerOptions = Omit<StartClusterOptions, 'signal' | 'nodes'> & { readonly nodes: number };
@@ -66,6 +68,9 @@ export interface CallContext {
   readonly discovery: Discovery;
   /** The results of `runOperator`, by the ID of their callback. */
   readonly operators: Map<number, Operator>;
+  /** The open stand-ins of `runOperator` and `explore`. */
+  readonly standIns: Set<StandIn>;
+  readonly certManager: CertManager;
   /** Set while `explore` runs. It has its methods after the runs without faults. */
   exploration:
     | { readonly runTrials?: (faults: readonly Fault[]) => Promise<RunResult>; readonly end?: () => Promise<void> }

@@ -12,6 +12,7 @@ import { failPod } from './fail-pod.ts';
 import { operatorCalls } from './faults/operator-calls.ts';
 import { kubeconfigFor, webhookCertificate } from './identities.ts';
 import { deleteObject, getObject, listObjects } from './objects.ts';
+import { retrying } from './stand-in/retry.ts';
 import { advance, attach, settle, sharedClockOf } from './time.ts';
 import { waitFor, waitForDeletion } from './wait.ts';
 
@@ -24,9 +25,9 @@ export const calls = {
   /** Every call waits for the cluster to start; this one does nothing else. */
   start: ({ backend }) => ({ kubeconfig: backend.kubeconfig, server: backend.server, clock: sharedClockOf(backend) }),
   apply,
-  get: getObject,
-  list: listObjects,
-  delete: deleteObject,
+  get: retrying(getObject),
+  list: retrying(listObjects),
+  delete: retrying(deleteObject),
   waitFor,
   waitForDeletion,
   settle,

@@ -9,6 +9,7 @@ import { ClusterError } from '../cluster-error.ts';
 import { plainError, type Failure, type FromWorker, type Reply, type ToWorker } from '../messages.ts';
 import type { Backend, CallContext, WorkerOptions } from './backend.ts';
 import { calls, type CallName } from './calls.ts';
+import { CertManager } from './cert-manager/cert-manager.ts';
 import { Discovery } from './discovery.ts';
 import { advanceWhileWaiting } from './time.ts';
 
@@ -67,7 +68,18 @@ export function serve(startBackend: (options: WorkerOptions, signal: AbortSignal
     backend.failed.then(crash, crash);
     const client = new RestClient({ ...backend.api, userAgent: 'naru-test' });
     const discovery = new Discovery(client);
-    return { backend, client, discovery, operators: new Map(), exploration: undefined, signal, invoke };
+    const certManager = new CertManager(client, backend.embedded);
+    return {
+      backend,
+      client,
+      discovery,
+      certManager,
+      standIns: new Set(),
+      operators: new Map(),
+      exploration: undefined,
+      signal,
+      invoke,
+    };
   })();
   // The `start` call reports the error.
   started.catch(() => undefined);
@@ -92,7 +104,10 @@ export function serve(startBackend: (options: WorkerOptions, signal: AbortSignal
   async function shutDown(): Promise<void> {
     if (signal.aborted) return;
     stop.abort();
-    const disposed = started.then(async ({ backend }) => await backend[Symbol.asyncDispose]());
+    const disposed = started.then(async ({ backend, standIns }) => {
+      await Promise.allSettled([...standIns].map(async (each) => await each[Symbol.asyncDispose]()));
+      await backend[Symbol.asyncDispose]();
+    });
     await Promise.race([disposed.catch(() => undefined), delay(STOP_TIMEOUT_MS)]);
     send({ type: 'stopped' });
   }

@@ -2,12 +2,13 @@
 import assert from 'node:assert/strict';
 import { admin } from '@naru/embedded';
 import { ClusterError } from '../../cluster-error.ts';
-import type { OperatorControl } from '../../launcher.ts';
+import type { OperatorControl, StandInSpec } from '../../launcher.ts';
 import type { Callback } from '../../messages.ts';
 import type { Fault, RunOperatorOptions } from '../../operators.ts';
 import { checkOptions, record } from '../../option-rules.ts';
 import { embeddedOf, type CallContext } from '../backend.ts';
 import { userOf } from '../identities.ts';
+import { StandIn } from '../stand-in/stand-in.ts';
 import { timeoutMsOf, timeoutRule } from '../wait.ts';
 import { checkFault, describeCall, describeFault } from './fault.ts';
 import type { ArmedFault } from './injector.ts';
@@ -20,9 +21,28 @@ type Options = Omit<RunOperatorOptions, 'operator'>;
 
 export const operatorRules = { identity: record, timeout: timeoutRule };
 
+/** What all starts of an operator share. */
+interface Connection extends AsyncDisposable {
+  readonly proxy: Proxy;
+  readonly standIn: StandIn | undefined;
+}
+
 /** @throws ClusterError */
-export async function proxyFor({ backend }: CallContext, { identity }: Options, method: string): Promise<Proxy> {
-  return await Proxy.create(embeddedOf(backend, method), identity === undefined ? admin : userOf(identity));
+export async function connectOperator(
+  context: CallContext,
+  options: Options & { readonly standIn: StandInSpec | undefined },
+  method: string,
+): Promise<Connection> {
+  const cluster = embeddedOf(context.backend, method);
+  await using stack = new AsyncDisposableStack();
+  const standIn = stack.use(
+    options.standIn &&
+      (await StandIn.open({ context, cluster, spec: options.standIn, timeoutMs: timeoutMsOf(options.timeout) })),
+  );
+  const identity = options.identity ?? standIn?.identity;
+  const proxy = stack.use(await Proxy.create(cluster, identity === undefined ? admin : userOf(identity)));
+  const open = stack.move();
+  return { proxy, standIn, [Symbol.asyncDispose]: async () => await open.disposeAsync() };
 }
 
 function operatorOf({ operators }: CallContext, id: number): Operator {
@@ -35,13 +55,20 @@ const faultOf = ({ injector }: Operator, index: number): ArmedFault =>
   injector.faults[index] ?? assert.fail('no such fault');
 
 export const operatorCalls = {
-  async runOperator(context: CallContext, control: Callback<OperatorControl>, options: Options): Promise<void> {
+  /** @returns the warnings */
+  async runOperator(
+    context: CallContext,
+    control: Callback<OperatorControl>,
+    options: Options,
+    spec: StandInSpec | undefined,
+  ): Promise<string[]> {
     checkOptions(options, operatorRules);
-    const proxy = await proxyFor(context, options, 'runOperator');
-    const operator = new Operator({ context, proxy, control, timeoutMs: timeoutMsOf(options.timeout) });
+    const { proxy, standIn } = await connectOperator(context, { ...options, standIn: spec }, 'runOperator');
+    const operator = new Operator({ context, proxy, standIn, control, timeoutMs: timeoutMsOf(options.timeout) });
     context.operators.set(control.callbackId, operator);
     operator.restart();
     await operator.ready();
+    return [...(standIn?.warnings ?? [])];
   },
 
   async restartOperator(context: CallContext, id: number): Promise<void> {
@@ -54,6 +81,7 @@ export const operatorCalls = {
     const operator = operators.get(id);
     operators.delete(id);
     using _ = operator?.options.proxy;
+    await using _standIn = operator?.options.standIn;
     await operator?.[Symbol.asyncDispose]();
   },
 
@@ -83,3 +111,6 @@ export const operatorCalls = {
   releaseFault: (context: CallContext, id: number, index: number): void =>
     faultOf(operatorOf(context, id), index).release(),
 };
+
+export const proxyFor = async (context: CallContext, options: Options, method: string): Promise<Proxy> =>
+  (await connectOperator(context, { ...options, standIn: undefined }, method)).proxy;

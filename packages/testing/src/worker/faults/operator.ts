@@ -1,18 +1,24 @@
-import { setTimeout as delay } from 'node:timers/promises';
 import { messageOf } from '@naru/component/message-of';
 import { ClusterError } from '../../cluster-error.ts';
 import type { OperatorControl, OperatorOrder, OperatorStatus } from '../../launcher.ts';
 import type { Callback, Invoke } from '../../messages.ts';
+import type { PodProcess } from '../stand-in/pod-process.ts';
+import type { StandIn } from '../stand-in/stand-in.ts';
+import { until } from '../until.ts';
+import { isWrite } from './fault.ts';
 import { Injector, type Administrator, type ArmedFault } from './injector.ts';
 import type { Listener, Proxy } from './proxy.ts';
 
-const POLL_MS = 4;
+export { until };
+
 /** How often an operator that gives up after a fault is started again, as its pod would be. */
 const RESTARTS_MAX = 3;
 
 export interface OperatorOptions {
   readonly context: Administrator & { readonly invoke: Invoke };
   readonly proxy: Proxy;
+  /** Set if the operator has a `deployment`. */
+  readonly standIn?: StandIn | undefined;
   readonly control: Callback<OperatorControl>;
   readonly timeoutMs: number;
   /** Whether a command that exits after a fault has crashed, unless its status is allowed. Otherwise it is started again. */
@@ -20,13 +26,6 @@ export interface OperatorOptions {
   readonly outputFile?: string;
   /** Called when a fault happens. */
   readonly onFault?: (armed: ArmedFault) => void;
-}
-
-/** Polls in real time. @returns whether the condition held in time */
-export async function until(condition: () => boolean | Promise<boolean>, ms: number): Promise<boolean> {
-  for (const endMs = performance.now() + ms; !(await condition()); await delay(POLL_MS))
-    if (performance.now() >= endMs) return false;
-  return true;
 }
 
 /** Runs the user's operator behind the proxy. Starts and stops take effect in the order in which they were asked for. */
@@ -37,6 +36,7 @@ export class Operator implements AsyncDisposable {
   output = '';
   hasCrashed = false;
   #listener: Listener | undefined;
+  #process: PodProcess | undefined;
   #queue = Promise.resolve();
   #restarts = 0;
   #isStopped = false;
@@ -57,7 +57,7 @@ export class Operator implements AsyncDisposable {
       await closed;
       // The listener is another one if a restart was already queued.
       await this.#listener?.close();
-      await this.#order({ type: 'stop' });
+      await this.#stop();
       for (const { stale } of this.injector.faults) if (stale !== undefined) stale.isDue = true;
       if (!this.#isStopped) await this.#start();
     });
@@ -66,12 +66,13 @@ export class Operator implements AsyncDisposable {
   }
 
   /**
-   * Resolves when the operator runs and has made a request, and its thread has handled what it was sent.
+   * Resolves when the operator runs and has made a request or its pod is Ready, and its thread has handled what it was sent.
    * @throws ClusterError if it cannot start, or has crashed
    */
   async ready(): Promise<void> {
     for (let queue: Promise<void> | undefined; queue !== this.#queue;) {
       await (queue = this.#queue);
+      await this.#untilPodReady();
       const { exit, isAllowed } = await this.#order({ type: 'status' });
       if (exit !== undefined && queue === this.#queue) this.#exited(exit, isAllowed);
     }
@@ -81,30 +82,49 @@ export class Operator implements AsyncDisposable {
     this.#isStopped = true;
     await this.#queue.catch(() => undefined);
     try {
-      await this.#order({ type: 'stop' });
+      await this.#stop();
     } finally {
       await this.#listener?.close();
     }
   }
 
+  async #stop(): Promise<void> {
+    try {
+      await this.#order({ type: 'stop' });
+    } finally {
+      await this.#process?.stopped();
+    }
+  }
+
   async #start(): Promise<void> {
-    const { proxy, timeoutMs, outputFile } = this.options;
+    const { proxy, standIn, timeoutMs, outputFile } = this.options;
     let hasRequested = false;
     const listener = await proxy.listen(async (exchange) => {
       hasRequested = true;
       await this.injector.handle(exchange);
-    });
+    }, standIn?.namespace);
     this.#listener = listener;
+    const isRestart = this.#process !== undefined;
+    const writtenLeases = (): ReadonlySet<string> =>
+      new Set(this.injector.calls.flatMap((call) => (call.kind === 'Lease' && isWrite(call) ? call.name : [])));
+    this.#process = await standIn?.prepare({
+      proxy,
+      listener,
+      isRestart,
+      hasRequested: () => hasRequested,
+      writtenLeases,
+    });
     try {
       const { kubeconfig, server, closed } = listener;
       // A start that has been cut off may never finish.
-      await this.#order({ type: 'start', kubeconfig, server, outputFile }, closed);
+      await this.#order({ type: 'start', kubeconfig, server, outputFile, standIn: this.#process?.launch }, closed);
     } catch (error) {
       // If a fault has cut it off, the next start is already queued.
       if (!listener.isClosed)
         this.#retry(`the operator did not start: ${messageOf(error)}`, this.#isAfterFault(), error);
       return;
     }
+    if (this.#process !== undefined) return this.#process.started();
     const hasBegun = async (): Promise<boolean> =>
       hasRequested || (await this.#order({ type: 'status' })).exit !== undefined;
     if (!(await until(hasBegun, timeoutMs)))
@@ -113,6 +133,20 @@ export class Operator implements AsyncDisposable {
           `the operator made no request within ${timeoutMs} ms; it must use the kubeconfig that it is given`,
         ),
       );
+  }
+
+  /** It is not part of the start, because a fault may hold back an event that the readiness probe depends on. */
+  async #untilPodReady(): Promise<void> {
+    const [pod, listener] = [this.#process, this.#listener];
+    if (pod === undefined) return;
+    const isOver = async (): Promise<boolean> =>
+      pod.hasBeenReady ||
+      listener?.isClosed === true ||
+      (pod.isLate && this.injector.faults.some(({ isHolding }) => isHolding)) ||
+      (await this.#order({ type: 'status' })).exit !== undefined;
+    const { timeoutMs } = this.options;
+    if (!(await until(isOver, timeoutMs)))
+      throw new ClusterError(this.#withOutput(`the operator's pod is not Ready after ${timeoutMs} ms: ${pod.problem}`));
   }
 
   #isAfterFault(): boolean {
@@ -133,7 +167,8 @@ export class Operator implements AsyncDisposable {
   }
 
   #withOutput(message: string): string {
-    return `${message}\n${this.output}`.trimEnd();
+    const warnings = this.options.standIn?.warnings.map((each) => `warning: ${each}`) ?? [];
+    return [message, this.output.trimEnd(), ...warnings].filter((each) => each !== '').join('\n');
   }
 
   async #order(order: OperatorOrder, canceled?: Promise<unknown>): Promise<OperatorStatus> {

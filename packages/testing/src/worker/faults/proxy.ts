@@ -36,6 +36,8 @@ export interface Listener {
   readonly server: string;
   readonly kubeconfig: string;
   readonly isClosed: boolean;
+  /** Serves a connection that was made to another address. */
+  accept(socket: Socket): void;
   readonly closed: Promise<unknown>;
   /** Closes all connections at once, and resolves when the API server has answered the requests that were in flight. */
   close(): Promise<void>;
@@ -57,6 +59,8 @@ export class Proxy implements Disposable {
   readonly #user: string;
   readonly #serving: IssuedCertificate;
   readonly #token = randomUUID();
+  /** The `authorization` headers that stand for the operator. */
+  readonly #own = new Set([`Bearer ${this.#token}`]);
   readonly #authenticated: Agent;
   readonly #anonymous: Agent;
 
@@ -80,7 +84,13 @@ export class Proxy implements Disposable {
     return this.#cluster.feed.revision;
   }
 
-  async listen(handle: (exchange: Exchange) => Promise<void>): Promise<Listener> {
+  /** Makes a further token stand for the operator's identity. */
+  addToken(token: string): void {
+    this.#own.add(`Bearer ${token}`);
+  }
+
+  /** @param namespace that of the kubeconfig's context */
+  async listen(handle: (exchange: Exchange) => Promise<void>, namespace?: string): Promise<Listener> {
     const { cert, key, ca } = this.#serving;
     const options = { cert, key, allowHTTP1: true };
     const sockets = new Set<Socket>();
@@ -101,10 +111,17 @@ export class Proxy implements Disposable {
     return {
       server,
       kubeconfig: JSON.stringify(
-        newKubeconfig({ cluster: CLUSTER_NAME, user: this.#user }, { server, tls: { ca }, token: this.#token }),
+        newKubeconfig(
+          { cluster: CLUSTER_NAME, user: this.#user },
+          { server, tls: { ca }, token: this.#token, namespace },
+        ),
       ),
       get isClosed() {
         return !listening.listening;
+      },
+      accept(socket) {
+        if (listening.listening) listening.emit('connection', socket);
+        else socket.destroy();
       },
       closed: once(listening, 'close'),
       async close() {
@@ -128,7 +145,7 @@ export class Proxy implements Disposable {
     const target = readRequest(method, url);
     const body = await buffer(request);
     const headers = endToEnd(request.headers);
-    const isOwn = headers.authorization === `Bearer ${this.#token}`;
+    const isOwn = this.#own.has(headers.authorization ?? '');
     if (isOwn) delete headers.authorization;
     if (body.length > 0) headers['content-length'] = String(body.length);
     const agent = isOwn ? this.#authenticated : this.#anonymous;
