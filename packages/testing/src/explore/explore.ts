@@ -64,7 +64,7 @@ async function begin(
     for (const callback of Object.values(callbacks)) connection.release(callback);
     await launcher.stop();
   });
-  const learned = await connection.call('beginExploration', callbacks, options);
+  const learned = await connection.call('beginExploration', callbacks, options, launcher.standIn);
   cleanups.push(async () => connection.isClosed || (await connection.call('endExploration')));
   return { learned, run: async (faults) => await connection.call('runTrials', faults) };
 }

@@ -2,13 +2,14 @@
 import assert from 'node:assert/strict';
 import { ClusterError } from '../../cluster-error.ts';
 import type { Budget, RunResult } from '../../explore/schedule.ts';
-import type { OperatorControl } from '../../launcher.ts';
+import type { OperatorControl, StandInSpec } from '../../launcher.ts';
 import type { Callback } from '../../messages.ts';
 import type { ExploreReport, ExploreSettings, Fault } from '../../operators.ts';
 import { arrayOf, checkOptions, integer, oneOf, record, texts } from '../../option-rules.ts';
 import { embeddedOf, type CallContext } from '../backend.ts';
 import { checkFault, faultTypes, targetRule } from '../faults/fault.ts';
-import { operatorRules, proxyFor } from '../faults/operator-calls.ts';
+import { connectOperator, operatorRules } from '../faults/operator-calls.ts';
+import { startingPoint } from '../stand-in/starting-point.ts';
 import { timeoutMsOf, timeoutRule } from '../wait.ts';
 import { Comparison } from './comparison.ts';
 import { Journal } from './journal.ts';
@@ -79,6 +80,7 @@ async function beginExploration(
   context: CallContext,
   callbacks: Callbacks,
   options: ExploreSettings,
+  spec: StandInSpec | undefined,
 ): Promise<Learned> {
   checkExploreOptions(options);
   const { backend, invoke } = context;
@@ -88,23 +90,32 @@ async function beginExploration(
   context.exploration = {};
   stack.defer(() => void (context.exploration = context.scenario = undefined));
   const startMs = performance.now();
-  const proxy = stack.use(await proxyFor(context, options, 'explore'));
-  const snapshot = await cluster.snapshot();
+  const { proxy, standIn } = stack.use(await connectOperator(context, { ...options, standIn: spec }, 'explore'));
+  const timeoutMs = timeoutMsOf(options.timeout);
+  const original = await cluster.snapshot();
+  stack.defer(async () => await cluster.restore(original));
+  const snapshot =
+    standIn === undefined
+      ? original
+      : await startingPoint(cluster, { context, proxy, standIn, control: callbacks.control, timeoutMs });
   const journal = new Journal(snapshot);
-  stack.defer(async () => await cluster.restore(snapshot));
   stack.use(cluster.feed.subscribe((write) => journal.record(write)));
-  const comparison = new Comparison((key) => journal.initial(key), options.ignore ?? []);
+  const comparison = new Comparison(
+    (key) => journal.initial(key),
+    [...(options.ignore ?? []), ...((await standIn?.ownObjects()) ?? [])],
+  );
   const base: RunOptions = {
     context,
     cluster,
     proxy,
+    standIn,
     snapshot,
     journal,
     comparison,
     control: callbacks.control,
     scenario: async () => await invoke(callbacks.scenario),
     invariant: async () => await invoke(callbacks.invariant),
-    timeoutMs: timeoutMsOf(options.timeout),
+    timeoutMs,
     patienceMs: timeoutMsOf(options.patience ?? DEFAULT_PATIENCE_MS),
     isPatient: options.patience !== undefined,
     finalEndings: new Set([WATCH_ENDING]),
@@ -123,7 +134,7 @@ async function beginExploration(
   return {
     ...plan,
     ignored: [...comparison.learned],
-    warnings: reference.warnings,
+    warnings: [...(standIn?.warnings ?? []), ...reference.warnings],
     budget: { ...counts, timeMs: time === undefined ? undefined : timeoutMsOf(time) },
     elapsedMs: performance.now() - startMs,
   };

@@ -21,7 +21,7 @@ const EXIT_POLL_MS = 100;
 /** Stands for the start of an operator that finds its objects already there. */
 const RESTART_ENDING = 'restart';
 
-export interface RunOptions extends ConvergenceOptions, Pick<OperatorOptions, 'proxy' | 'control'> {
+export interface RunOptions extends ConvergenceOptions, Pick<OperatorOptions, 'proxy' | 'standIn' | 'control'> {
   readonly context: CallContext;
   readonly snapshot: EmbeddedSnapshot;
   readonly scenario: () => Promise<void>;

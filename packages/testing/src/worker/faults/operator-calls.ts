@@ -111,6 +111,3 @@ export const operatorCalls = {
   releaseFault: (context: CallContext, id: number, index: number): void =>
     faultOf(operatorOf(context, id), index).release(),
 };
-
-export const proxyFor = async (context: CallContext, options: Options, method: string): Promise<Proxy> =>
-  (await connectOperator(context, { ...options, standIn: undefined }, method)).proxy;
