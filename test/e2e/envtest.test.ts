@@ -1,6 +1,8 @@
 // `naru envtest`, and its launchers as controller-runtime's envtest runs them. interop/envtest.test.ts does the same from Go.
+import assert from 'node:assert/strict';
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
+import { existsSync, readFileSync } from 'node:fs';
 import { chmod, mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { delimiter, dirname, join } from 'node:path';
@@ -37,8 +39,11 @@ async function assetsOf(flags: readonly string[], env: NodeJS.ProcessEnv = {}): 
   return stdout.replace(/\n$/u, '');
 }
 
+/** Stands for the test process: it runs its arguments as a child, and stays their parent. */
+const PARENT = ['/bin/sh', '-c', '"$@"; exit', 'parent'];
+
 /** Starts a launcher in a process group of its own, and waits until `healthUrl` responds with 200. */
-async function launch(t: Test, program: string, args: readonly string[], healthUrl: string): Promise<ChildProcess> {
+async function launch(t: Test, [program = '', ...args]: readonly string[], healthUrl: string): Promise<ChildProcess> {
   const child = spawn(program, args, { detached: true });
   let output = '';
   for (const each of [child.stdout, child.stderr]) each.on('data', (chunk) => (output += String(chunk)));
@@ -59,8 +64,8 @@ async function stops(t: Test, child: ChildProcess): Promise<void> {
   t.throws(() => process.kill(-Number(child.pid), 0), { code: 'ESRCH' }, 'the process group is empty');
 }
 
-/** Starts etcd, and writes envtest's files. `startApiserver` takes the flags that a user appends. */
-async function startPlane(t: Test, assets: string) {
+/** Starts etcd, and writes envtest's files. `startApiserver` takes the flags that a user appends. Each launcher runs under `parent`. */
+async function startPlane(t: Test, assets: string, parent: readonly string[] = []) {
   const dir = await mkdtemp(join(directory, 'plane-'));
   const etcdUrl = `http://127.0.0.1:${await freePort()}`;
   const etcdFlags = [
@@ -71,7 +76,7 @@ async function startPlane(t: Test, assets: string) {
     '--listen-peer-urls=http://localhost:0',
     '--unsafe-no-fsync=true',
   ];
-  const etcd = await launch(t, join(assets, 'etcd'), etcdFlags, `${etcdUrl}/health`);
+  const etcd = await launch(t, [...parent, join(assets, 'etcd'), ...etcdFlags], `${etcdUrl}/health`);
 
   const [servingCa, clientCa] = [await TestAuthority.create('envtest'), await TestAuthority.create('envtest')];
   const pairs = {
@@ -104,7 +109,7 @@ async function startPlane(t: Test, assets: string) {
   return {
     etcd,
     startApiserver: async (...more: readonly string[]) =>
-      await launch(t, join(assets, 'kube-apiserver'), [...flags, ...more], `${server}healthz`),
+      await launch(t, [...parent, join(assets, 'kube-apiserver'), ...flags, ...more], `${server}healthz`),
     async kubectl(command: string, input = '') {
       const user = command.includes('--token') ? [] : ['--client-certificate=admin.crt', '--client-key=admin.key'];
       const args = [...access, ...user, ...command.split(' ')];
@@ -174,6 +179,20 @@ await t.test('without --controllers, the launchers run only the store and the AP
   t.equal(await kubectl('get nodes,serviceaccounts --output=name'), '');
   await stops(t, apiserver);
   await stops(t, etcd);
+});
+
+await t.test('the programs end when the test process is killed', async (t) => {
+  const { etcd, startApiserver } = await startPlane(t, await assetsOf([]), PARENT);
+  const parents = [etcd, await startApiserver()];
+  const pids = parents.map(({ pid }) => Number(readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8')));
+  const isRunning = (pid: number): boolean =>
+    existsSync(`/proc/${pid}`) && !readFileSync(`/proc/${pid}/stat`, 'utf8').includes(') Z ');
+  t.teardown(() => {
+    for (const pid of pids.filter(isRunning)) process.kill(pid, 'SIGKILL');
+  });
+  t.strictSame(pids.map(isRunning), [true, true]);
+  for (const each of parents) each.kill('SIGKILL');
+  await t.resolves(eventually(() => assert.deepEqual(pids.filter(isRunning), [])));
 });
 
 await t.test('with --controllers, the cluster is usable once it is healthy', async (t) => {

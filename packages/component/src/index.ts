@@ -79,6 +79,7 @@ export { openLog } from './process/log-destination.ts';
 export { createLogger, logLevels, silentLogger, type Logger, type LogLevel } from './process/logger.ts';
 export {
   logFlags,
+  PARENT_PID_VARIABLE,
   parseProgramFlags,
   runMain,
   StopRequest,

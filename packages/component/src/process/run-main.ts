@@ -104,6 +104,19 @@ function answerQuery<T extends FlagTable>(options: MainOptions<T>, argv: readonl
 /** How long a graceful shutdown may take before the process exits with an error. */
 const SHUTDOWN_TIMEOUT_MS = 20_000;
 
+/** If this environment variable is set, a component exits as soon as its parent is no longer the process with that ID. */
+export const PARENT_PID_VARIABLE = 'NARU_PARENT_PID';
+const PARENT_POLL_MS = 250;
+
+/** There is no graceful shutdown, which would wait for the other components while they exit too. */
+function exitWithParent(): void {
+  const pid = process.env[PARENT_PID_VARIABLE];
+  if (pid === undefined) return;
+  setInterval(() => {
+    if (String(process.ppid) !== pid) process.exit(1);
+  }, PARENT_POLL_MS).unref();
+}
+
 /**
  * Runs a component's process: parses flags, starts the component, and disposes of it on SIGTERM or SIGINT. Only `src/main.ts`
  * calls it. Exits with 0 after a graceful shutdown, 2 on a usage error (printed to stderr) and 1 if the component fails. An
@@ -111,6 +124,7 @@ const SHUTDOWN_TIMEOUT_MS = 20_000;
  */
 export async function runMain<const T extends FlagTable>(options: MainOptions<T>): Promise<void> {
   setV8Flags();
+  exitWithParent();
   const argv = process.argv.slice(2);
   const logger = (level: LogLevel): Logger => createLogger({ name: options.name, level });
   let log = logger('info');
