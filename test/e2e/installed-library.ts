@@ -1,18 +1,14 @@
 /** `startCluster()` as its users get it: the tarball, installed by a user without root into a copy of examples/operator. */
-import { copyFile, cp, mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
-import { delimiter, join } from 'node:path';
+import { cp, readFile, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { containing, type Test } from '@naru/testkit/tap';
-import { runProgram, type Result } from '@naru/testkit';
 import { testInstalledExplore } from './installed-explore.ts';
 import { codeOf, textOf } from './manual.ts';
 import { pretendPlatform } from './other-platform.ts';
+import { isRoot, TIMEOUT_MS, UserProject } from './user-project.ts';
 
-const NOBODY = 65_534;
-const TIMEOUT_MS = 600_000;
 /** A hundred trials on an overloaded machine. */
 const EXPLORE_TIMEOUT_MS = 1_800_000;
-const isRoot = process.getuid?.() === 0;
-const asUser = isRoot ? ['setpriv', `--reuid=${NOBODY}`, `--regid=${NOBODY}`, '--clear-groups'] : [];
 /** Runs its arguments with empty /proc and /sys, and with 127.0.0.1 as the only address. */
 const ISOLATE = `mount -t tmpfs none /proc; mount -t tmpfs none /sys
 ip link set lo up; ip address flush dev lo; ip address add 127.0.0.1/32 dev lo
@@ -24,42 +20,6 @@ const JEST_VERSIONS = ['29.7.0', '30.5.2'];
 const OLD_NODE = { name: `node-linux-${process.arch}`, version: '22.19.0' };
 const OLD_NODE_BIN = join('old-node', 'node_modules', OLD_NODE.name, 'bin');
 const TYPES_CHECKER = '@arethetypeswrong/cli@0.18.5';
-
-/** A user with a new home, a temporary directory and a project. */
-class UserProject {
-  readonly #directory: string;
-  readonly #env: NodeJS.ProcessEnv;
-
-  constructor(directory: string, env: NodeJS.ProcessEnv) {
-    this.#directory = directory;
-    this.#env = {
-      ...Object.fromEntries(
-        Object.entries(env).filter(([name]) => !/^(?:NARU_|TAP|XDG_|NODE_COMPILE_CACHE)/u.test(name)),
-      ),
-      HOME: this.path('home'),
-      TMPDIR: this.path('npm-tmp'),
-      PATH: [this.path('bin'), env['PATH']].join(delimiter),
-      NO_COLOR: '1',
-    };
-  }
-
-  path(...parts: readonly string[]): string {
-    return join(this.#directory, ...parts);
-  }
-
-  /** @param wrapper a command that starts the user's command, with the privileges of this process */
-  async run(command: readonly string[], wrapper: readonly string[] = [], timeoutMs = TIMEOUT_MS): Promise<Result> {
-    const [program = '', ...args] = [...wrapper, ...asUser, ...command];
-    return await runProgram(program, args, { cwd: this.path('project'), env: this.#env, timeoutMs });
-  }
-
-  /** Runs Node with an empty temporary directory, and checks that it is empty afterwards. */
-  async node(t: Test, args: readonly string[], wrapper?: readonly string[]): Promise<Result> {
-    const result = await this.run(['env', `TMPDIR=${this.path('tmp')}`, 'node', ...args], wrapper);
-    t.strictSame(await readdir(this.path('tmp')), [], 'no temporary file is left');
-    return result;
-  }
-}
 
 /** Writes the README's example as a script and as a test for each runner, and a project for each version of Jest. */
 async function writeRunnerFiles(project: string): Promise<void> {
@@ -99,38 +59,28 @@ async function exploreExamples(): Promise<string> {
     .replaceAll('explore({', '$& budget: { trials: 2 },');
 }
 
-async function install(directory: string, tarball: string, env: NodeJS.ProcessEnv): Promise<UserProject> {
-  const user = new UserProject(directory, env);
-  for (const each of ['bin', 'home', 'npm-tmp', 'tmp', 'project']) await mkdir(user.path(each));
-  // The checkout may be in a directory that the user cannot read.
-  await copyFile(process.execPath, user.path('bin', 'node'));
-  await copyFile(tarball, user.path('naru.tgz'));
+async function addFiles(user: UserProject): Promise<void> {
   await cp(join(import.meta.dirname, 'installed-library'), user.path('project'), { recursive: true });
   await writeFile(user.path('project', 'web.test.mjs'), await codeOf('docs/guides/testing.md', 'js'));
   await writeFile(user.path('project', 'explore.node.mjs'), await exploreExamples());
   await writeRunnerFiles(user.path('project'));
-  if (isRoot) await runProgram('chown', ['-R', `${NOBODY}:${NOBODY}`, directory]);
+}
+
+async function install(directory: string, tarball: string): Promise<UserProject> {
+  const user = await UserProject.create(directory, tarball, addFiles);
   await user.run(['tar', '-xzf', '../naru.tgz', '--strip-components=3', 'package/examples/operator']);
-  const registry = (await runProgram('npm', ['config', 'get', 'registry'], { env })).stdout.trim();
   const installs = [
     ['--save-dev', '../naru.tgz', TYPES_CHECKER],
     ['--prefix=old-node', `${OLD_NODE.name}@${OLD_NODE.version}`],
     ...JEST_VERSIONS.map((each) => [`--prefix=jest-${each}`]),
   ];
-  await Promise.all(
-    installs.map(async (args) => await user.run(['npm', 'install', '--no-audit', `--registry=${registry}`, ...args])),
-  );
+  await Promise.all(installs.map(async (args) => await user.npmInstall(args)));
   return user;
 }
 
 /** @param directory empty, and reachable by all users */
-export async function testInstalledLibrary(
-  t: Test,
-  directory: string,
-  tarball: string,
-  env: NodeJS.ProcessEnv,
-): Promise<void> {
-  const user = await install(directory, tarball, env);
+export async function testInstalledLibrary(t: Test, directory: string, tarball: string): Promise<void> {
+  const user = await install(directory, tarball);
   const source = await readFile(user.path('project', 'test', 'operator-tests.ts'), 'utf8');
   const count = source.match(/^ {2}test\(/gmu)?.length ?? 0;
   t.ok(count > 0, `the example has ${count} tests`);
@@ -207,7 +157,8 @@ export async function testInstalledLibrary(
     await testInstalledExplore(
       t,
       user.path('project'),
-      async (cwd, args) => (await user.run(['env', `--chdir=${cwd}`, 'node', ...args], [], EXPLORE_TIMEOUT_MS)).stdout,
+      async (cwd, args) =>
+        (await user.run(['env', `--chdir=${cwd}`, 'node', ...args], { timeoutMs: EXPLORE_TIMEOUT_MS })).stdout,
     );
   });
 

@@ -1,13 +1,14 @@
 /** naru as a package: installed from its tarball and from its git URL into empty directories, far from any checkout. */
 import { chmod, mkdir, mkdtemp, readFile, readdir, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { delimiter, dirname, join, resolve } from 'node:path';
+import { join, resolve } from 'node:path';
 import t, { type Test } from '@naru/testkit/tap';
 import { commitOf } from '@naru/bundler';
 import { naruVersion } from '@naru/component';
 import { reservePortBase, runProgram } from '@naru/testkit';
 import { testInstalledLibrary } from './installed-library.ts';
 import { nodePortOf } from './node-port.ts';
+import { env, pack } from './tarball.ts';
 
 const root = join(import.meta.dirname, '..', '..');
 const { portBase } = await reservePortBase();
@@ -16,12 +17,6 @@ const INSTALL_TIMEOUT_MS = 600_000;
 
 const dir = await mkdtemp(join(tmpdir(), 'naru-package-'));
 t.teardown(async () => await rm(dir, { recursive: true, force: true }));
-
-/** Without the variables that npm sets for this checkout's scripts. */
-const env: NodeJS.ProcessEnv = {
-  ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^npm_/iu.test(name))),
-  PATH: [dirname(process.execPath), process.env['PATH']].join(delimiter),
-};
 
 async function run(cwd: string, program: string, ...args: readonly string[]): Promise<string> {
   return (await runProgram(program, args, { cwd, env, timeoutMs: INSTALL_TIMEOUT_MS })).stdout;
@@ -75,9 +70,7 @@ async function useCluster(
 }
 
 const commit = (await commitOf(root)).replace(/(?<=^\w{8})\w+/u, '');
-const packed = await run(root, 'npm', 'pack', '--json', `--pack-destination=${dir}`);
-const [{ filename }] = JSON.parse(packed.slice(packed.indexOf('[\n'))) as [{ readonly filename: string }];
-const tarball = join(dir, filename);
+const tarball = await pack(dir);
 
 await t.test('the tarball, installed globally, runs a cluster', async (t) => {
   t.ok((await stat(tarball)).size < PACKED_BYTES_MAX, 'the tarball is within its size limit');
@@ -118,7 +111,7 @@ await t.test('the tarball, installed globally, runs a cluster', async (t) => {
 
 await t.test('the tarball, installed into a project without root, tests an operator', async (t) => {
   await chmod(dir, 0o711);
-  await testInstalledLibrary(t, await emptyDir('user'), tarball, env);
+  await testInstalledLibrary(t, await emptyDir('user'), tarball);
 });
 
 await t.test('the git URL, installed into a project, runs a cluster and has types', async (t) => {
