@@ -27,7 +27,7 @@ export interface Learned extends Plan, Pick<ExploreReport, 'inapplicable' | 'ign
   readonly elapsedMs: number;
 }
 
-interface Callbacks {
+export interface Callbacks {
   readonly control: Callback<OperatorControl>;
   readonly scenario: Callback<() => Promise<void>>;
   readonly invariant: Callback<() => Promise<void>>;
