@@ -1,39 +1,11 @@
 /** Copies a CA into the webhook configurations, CRDs and APIServices whose annotations ask for it. */
-import {
-  apiServices,
-  customResourceDefinitions,
-  keyOf,
-  mutatingWebhookConfigurations,
-  namespaceOf,
-  validatingWebhookConfigurations,
-  type Resource,
-  type Stored,
-} from '@naru/api';
+import { keyOf, namespaceOf, type Stored } from '@naru/api';
 import { unlessGone } from '@naru/client';
+import { callingResources, clientConfigsOf } from '../client-configs.ts';
 import type { IssuingContext } from './issuing.ts';
 import { GROUP, type Certificate } from './kinds.ts';
 
 export const INJECT_ANNOTATION = `${GROUP}/inject-ca-from`;
-
-interface Trust {
-  caBundle?: string;
-}
-
-interface Injectable extends Stored {
-  readonly webhooks?: readonly { readonly clientConfig: Trust }[];
-  readonly spec?: Trust & { readonly conversion?: { readonly webhook?: { readonly clientConfig?: Trust } } };
-}
-
-const ofWebhooks = ({ webhooks = [] }: Injectable): readonly Trust[] =>
-  webhooks.map(({ clientConfig }) => clientConfig);
-
-/** The parts of each kind that have a `caBundle`. */
-const injectables: readonly (readonly [Resource, (object: Injectable) => readonly (Trust | undefined)[]])[] = [
-  [mutatingWebhookConfigurations, ofWebhooks],
-  [validatingWebhookConfigurations, ofWebhooks],
-  [customResourceDefinitions, ({ spec }) => [spec?.conversion?.webhook?.clientConfig]],
-  [apiServices, ({ spec }) => [spec]],
-];
 
 /** The CA in base64; undefined if the object asks for none, or it has not been issued. */
 async function bundleFor(
@@ -54,16 +26,13 @@ async function bundleFor(
 
 export async function injectAll(context: IssuingContext, all: readonly Stored<Certificate>[]): Promise<void> {
   const { client } = context;
-  for (const [resource, trustsOf] of injectables)
+  for (const resource of callingResources)
     // CRDs are large, so only those with an annotation are read whole.
     for (const listed of (await client.list(resource, { metadataOnly: true })).items) {
       const caBundle = await bundleFor(context, listed, all);
-      const object: Injectable | undefined =
-        caBundle === undefined ? undefined : await unlessGone(client.get(resource, listed.metadata.name));
+      const object = caBundle === undefined ? undefined : await unlessGone(client.get(resource, listed.metadata.name));
       if (caBundle === undefined || object === undefined) continue;
-      const outdated = trustsOf(object).flatMap((each) =>
-        each === undefined || each.caBundle === caBundle ? [] : each,
-      );
+      const outdated = clientConfigsOf(resource, object).filter((each) => each.caBundle !== caBundle);
       for (const each of outdated) each.caBundle = caBundle;
       if (outdated.length > 0) await unlessGone(client.update(resource, object));
     }

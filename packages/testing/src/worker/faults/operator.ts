@@ -124,7 +124,7 @@ export class Operator implements AsyncDisposable {
         this.#retry(`the operator did not start: ${messageOf(error)}`, this.#isAfterFault(), error);
       return;
     }
-    if (this.#process !== undefined) return this.#process.started();
+    if (this.#process !== undefined) return this.#process.launched();
     const hasBegun = async (): Promise<boolean> =>
       hasRequested || (await this.#order({ type: 'status' })).exit !== undefined;
     if (!(await until(hasBegun, timeoutMs)))
@@ -140,7 +140,7 @@ export class Operator implements AsyncDisposable {
     const [pod, listener] = [this.#process, this.#listener];
     if (pod === undefined) return;
     const isOver = async (): Promise<boolean> =>
-      pod.hasBeenReady ||
+      pod.hasStarted ||
       listener?.isClosed === true ||
       (pod.isLate && this.injector.faults.some(({ isHolding }) => isHolding)) ||
       (await this.#order({ type: 'status' })).exit !== undefined;

@@ -22,8 +22,10 @@ import {
 import { unlessGone, type Client } from '@naru/client';
 import { hollowAnnotations } from '@naru/embedded';
 import { ClusterError } from '../../cluster-error.ts';
+import { callingResources, clientConfigsOf } from '../client-configs.ts';
 import { describeEvents } from '../describe-events.ts';
 
+const HTTPS_PORT = 443;
 const DEFAULT_CONTAINER = 'kubectl.kubernetes.io/default-container';
 
 /** @throws ClusterError */
@@ -90,6 +92,30 @@ export class DeploymentPods {
     const { items } = await this.#client.list(services, { namespace: this.namespace });
     return items.filter(
       ({ spec }) => spec?.selector !== undefined && selectorFromSet(spec.selector).matches(pod.metadata.labels),
+    );
+  }
+
+  /** The container's ports that the API server calls, for webhooks and APIServices. */
+  async calledPorts(pod: Stored<Pod>, container: Container): Promise<ReadonlySet<number>> {
+    const configs = await Promise.all(
+      callingResources.map(async (resource) =>
+        (await this.#client.list(resource)).items.flatMap((each) => clientConfigsOf(resource, each)),
+      ),
+    );
+    const called = new Set(
+      configs
+        .flat()
+        .map(({ service }) => service && `${service.namespace}/${service.name}:${service.port ?? HTTPS_PORT}`),
+    );
+    const targets = (await this.servicesOf(pod)).flatMap((service) =>
+      (service.spec?.ports ?? [])
+        .filter(({ port }) => called.has(`${keyOf(service)}:${port}`))
+        .map(({ targetPort }) => targetPort),
+    );
+    return new Set(
+      targets.flatMap((each) =>
+        typeof each === 'number' ? each : (container.ports?.find(({ name }) => name === each)?.containerPort ?? []),
+      ),
     );
   }
 

@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { pipeline } from 'node:stream';
+import { connect as connectTls } from 'node:tls';
 import type { Pod } from '@naru/api';
 import { formatHostPort, type HostPort } from '@naru/component';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
@@ -11,6 +12,7 @@ import type { Namespaces } from './namespaces.ts';
 
 /** How long the previous process gets to release its ports. */
 const RELEASE_MS = 1000;
+const HANDSHAKE_MS_MAX = 1000;
 
 async function isListening(port: number): Promise<boolean> {
   const socket = connect({ host: LOOPBACK, port });
@@ -69,6 +71,27 @@ export class PodNetwork implements Disposable {
         );
   }
 
+  /** Why a port does not accept connections; undefined if it does. A forwarder accepts every connection, so it cannot tell. */
+  async refusalAt(port: number): Promise<string | undefined> {
+    const socket = await this.#namespaces?.connect({ host: this.#host, port }).catch(() => 'refused' as const);
+    if (socket === 'refused') return `no process listens on the port ${port}`;
+    socket?.destroy();
+    return undefined;
+  }
+
+  /** Whether a port completes a TLS handshake. A server would log a connection that ends before one. */
+  async servesTls(port: number): Promise<boolean> {
+    const socket = connectTls({ ...this.addressOf(port), rejectUnauthorized: false }).on('error', () => undefined);
+    try {
+      await once(socket, 'secureConnect', { signal: AbortSignal.timeout(HANDSHAKE_MS_MAX) });
+      socket.destroySoon();
+      return true;
+    } catch {
+      socket.destroy();
+      return false;
+    }
+  }
+
   /** Serves the listener at the same address in the process's network, until it closes. */
   async expose(listener: Listener, address: HostPort): Promise<void> {
     const server = await this.#namespaces?.listen(address);
@@ -100,13 +123,5 @@ export class PodNetwork implements Disposable {
     });
     await once(server.listen(0, LOOPBACK), 'listening');
     this.#forwarders.set(port, server);
-  }
-
-  /** Why a port does not accept connections; undefined if it does. A forwarder accepts every connection, so it cannot tell. */
-  async refusalAt(port: number): Promise<string | undefined> {
-    const socket = await this.#namespaces?.connect({ host: this.#host, port }).catch(() => 'refused' as const);
-    if (socket === 'refused') return `no process listens on the port ${port}`;
-    socket?.destroy();
-    return undefined;
   }
 }

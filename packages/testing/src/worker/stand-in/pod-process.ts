@@ -16,12 +16,15 @@ interface PodProcessOptions {
   readonly check: () => Promise<string | undefined>;
   /** Resolves when the cluster shows the change. */
   readonly onReadiness: (readiness: { readonly isReady: boolean }) => Promise<void>;
+  /** Is polled once the pod is Ready, since a probe often passes before the webhooks are served. */
+  readonly isServing: (ageMs: number) => Promise<boolean>;
+  readonly onStarted: () => void;
   readonly onStopped: () => Promise<void>;
 }
 
 /** One start of a stand-in. It probes the process, without an initial delay, and at the probe's period only while it passes. */
 export class PodProcess {
-  /** The time from the start until the pod was first Ready. */
+  /** The time until the pod was first Ready and serving. */
   startMs: number | undefined;
   /** Why the pod is not Ready. */
   problem = 'it has not been probed';
@@ -38,7 +41,7 @@ export class PodProcess {
     return this.#options.launch;
   }
 
-  get hasBeenReady(): boolean {
+  get hasStarted(): boolean {
     return this.startMs !== undefined;
   }
 
@@ -46,7 +49,7 @@ export class PodProcess {
     return performance.now() > this.#startedAtMs + this.#options.usualStartMs;
   }
 
-  started(): void {
+  launched(): void {
     this.#startedAtMs = performance.now();
     this.#probing = this.#probe();
   }
@@ -60,7 +63,13 @@ export class PodProcess {
   }
 
   async #probe(): Promise<void> {
-    const { probe: { periodSeconds = 10, failureThreshold = 3 } = {}, check, onReadiness } = this.#options;
+    const {
+      probe: { periodSeconds = 10, failureThreshold = 3 } = {},
+      check,
+      onReadiness,
+      isServing,
+      onStarted,
+    } = this.#options;
     const { signal } = this.#stop;
     const ageMs = (): number => performance.now() - this.#startedAtMs;
     for (let [isReady, failures] = [false, 0]; !signal.aborted;) {
@@ -71,11 +80,17 @@ export class PodProcess {
         const passes: boolean = failures < (isReady ? failureThreshold : 1);
         if (passes !== isReady && !signal.aborted) await onReadiness({ isReady: passes });
         isReady = passes;
-        if (isReady) this.startMs ??= ageMs();
+        if (isReady && !this.hasStarted && (await isServing(ageMs()))) {
+          this.startMs = ageMs();
+          onStarted();
+        }
       } catch (error) {
         this.problem = messageOf(error);
       }
-      const waitMs = isReady ? periodSeconds * 1000 : Math.min(Math.max(ageMs() / 10, PROBE_MS_MIN), PROBE_MS_MAX);
+      const waitMs =
+        isReady && this.hasStarted
+          ? periodSeconds * 1000
+          : Math.min(Math.max(ageMs() / 10, PROBE_MS_MIN), PROBE_MS_MAX);
       await delay(waitMs, undefined, { signal }).catch(() => undefined);
     }
   }

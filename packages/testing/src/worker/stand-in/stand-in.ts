@@ -16,7 +16,7 @@ import { Sandbox } from './sandbox.ts';
 
 /** How long a pod's status and endpoints get to follow its probe. They never do if its node has failed. */
 const READINESS_MS_MAX = 2000;
-/** How long after the pod is Ready its servers may still be starting. A probe often checks less than that. */
+/** How long after its start the API server's calls may still fail, for example until a CA has been injected. */
 const SERVING_MS_MAX = 5000;
 
 interface StandInOptions {
@@ -41,6 +41,7 @@ interface Parts {
   readonly pod: Stored<Pod>;
   readonly container: Container;
   readonly sandbox: Sandbox;
+  readonly calledPorts: ReadonlySet<number>;
 }
 
 /** Makes a local process stand in for the pods of a Deployment, through all of its starts. */
@@ -57,16 +58,20 @@ export class StandIn implements AsyncDisposable {
   #pod: Stored<Pod>;
   #proxy: Proxy | undefined;
   #process: PodProcess | undefined;
-  /** When the pod became Ready; undefined while it is not. */
-  #readyMs: number | undefined;
+  /** The ports that a start waits for. */
+  readonly #calledPorts: Set<number>;
+  #isReady = false;
+  /** When the current start ended. */
+  #startedMs = Infinity;
   #slowestStartMs = 0;
 
-  private constructor(options: StandInOptions, { pods, pod, container, sandbox }: Parts) {
+  private constructor(options: StandInOptions, { pods, pod, container, sandbox, calledPorts }: Parts) {
     const { context, cluster } = options;
     this.#options = options;
     this.#pods = pods;
     this.#pod = pod;
     this.#spec = container;
+    this.#calledPorts = new Set(calledPorts);
     this.#sandbox = this.#resources.use(sandbox);
     this.#network = this.#resources.use(new PodNetwork(cluster.redirects, sandbox.namespaces));
     const { clock } = cluster.time.environmentOf('stand-in');
@@ -92,8 +97,9 @@ export class StandIn implements AsyncDisposable {
     const container = containerOf(pod, spec.container);
     if ([...context.standIns].some((each) => each.#pods.name === pods.name && each.namespace === pods.namespace))
       throw new ClusterError(`another operator already stands in for the Deployment ${spec.deployment}`);
+    const calledPorts = await pods.calledPorts(pod, container);
     const sandbox = await Sandbox.open({ hostNetwork: pod.spec?.hostNetwork === true });
-    return new StandIn(options, { pods, pod, container, sandbox });
+    return new StandIn(options, { pods, pod, container, sandbox, calledPorts });
   }
 
   get namespace(): string {
@@ -115,7 +121,7 @@ export class StandIn implements AsyncDisposable {
 
   /** Whether a call to the process may fail only because it is being started. */
   get isStarting(): boolean {
-    return this.#process !== undefined && performance.now() < (this.#readyMs ?? Infinity) + SERVING_MS_MAX;
+    return this.#process !== undefined && performance.now() < this.#startedMs + SERVING_MS_MAX;
   }
 
   /** The names of the Secrets in the container's volumes. */
@@ -136,13 +142,15 @@ export class StandIn implements AsyncDisposable {
 
   /** Makes the pods unready, as they are while no process runs. */
   async markStopped(): Promise<void> {
-    this.#readyMs = undefined;
+    this.#isReady = false;
+    this.#startedMs = Infinity;
     await this.#pods.setReady(await this.#pods.running(), { isReady: false });
     await this.#untilShown({ isReady: false });
   }
 
   /** Prepares one start. The previous one must have been stopped. @throws ClusterError */
-  async prepare({ proxy, listener, isRestart, hasRequested, writtenLeases }: Start): Promise<PodProcess> {
+  async prepare(start: Start): Promise<PodProcess> {
+    const { proxy, listener, isRestart, hasRequested, writtenLeases } = start;
     const { context, cluster, spec } = this.#options;
     this.#proxy = proxy;
     const running = await this.#pods.running();
@@ -180,11 +188,15 @@ export class StandIn implements AsyncDisposable {
       usualStartMs: 2 * this.#slowestStartMs,
       check: async () => await this.#check(hasRequested),
       onReadiness: async ({ isReady }) => {
-        this.#readyMs = isReady ? performance.now() : undefined;
+        this.#isReady = isReady;
         await follower.sync();
         await this.#untilShown({ isReady });
+      },
+      isServing: async (ageMs) => await this.#isServing(ageMs),
+      onStarted: () => {
+        this.#startedMs = performance.now();
         // The controllers' backoff has grown while their calls to the operator's webhooks failed.
-        if (isReady) cluster.time.fireRetries();
+        cluster.time.fireRetries();
       },
       onStopped: async () => {
         this.#slowestStartMs = Math.max(this.#slowestStartMs, process.startMs ?? 0);
@@ -211,6 +223,17 @@ export class StandIn implements AsyncDisposable {
     return problem && `its readiness probe fails: ${problem}`;
   }
 
+  /** A port that stays closed for half of the timeout is not waited for again. */
+  async #isServing(ageMs: number): Promise<boolean> {
+    for (const port of this.#calledPorts) {
+      if (await this.#network.servesTls(port)) continue;
+      if (ageMs < this.timeoutMs / 2) return false;
+      this.#calledPorts.delete(port);
+      this.#warnings.add(`the operator does not serve TLS on the port ${port}, which a webhook or an APIService calls`);
+    }
+    return true;
+  }
+
   async #untilShown(readiness: { readonly isReady: boolean }): Promise<void> {
     await until(async () => await this.#pods.shows(this.#pod.metadata.name, readiness), READINESS_MS_MAX);
   }
@@ -231,7 +254,7 @@ export class StandIn implements AsyncDisposable {
         const running = await this.#pods.running();
         this.#pod = running.find(({ metadata }) => metadata.uid === this.#pod.metadata.uid) ?? this.#pod;
         await Promise.all([this.#container.writeVolumes(this.#pod, this.#sandbox.volumes), this.#route(running)]);
-        await this.#pods.setReady(running, { isReady: this.#readyMs !== undefined });
+        await this.#pods.setReady(running, { isReady: this.#isReady });
       },
     });
   }
