@@ -4,3 +4,4 @@ export { arrayOf, boolean, integer, record, text, texts, type Rule } from './opt
 export { Discovery } from './worker/discovery.ts';
 export { decodeDocuments } from './worker/manifests.ts';
 export { checkFault, faultTypes } from './worker/faults/fault.ts';
+export { isUnreachable, WEBHOOK_DOWN } from './worker/stand-in/retry.ts';

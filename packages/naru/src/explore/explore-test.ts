@@ -37,11 +37,21 @@ const flagsByOption: Readonly<Record<string, string>> = {
   timeout: '--timeout',
 };
 
-/** Names flags instead of the library's options. */
+/** Names flags instead of the library's options, and no scenario. */
 export function inFlagTerms(message: string): string {
-  return message.replaceAll(/(the option|set|raise) "(\w+)"/gu, (all, before: string, name: string) =>
-    Object.hasOwn(flagsByOption, name) ? `${before === 'the option' ? '' : `${before} `}${flagsByOption[name]}` : all,
-  );
+  return message
+    .replace('the scenario threw: ', '')
+    .replaceAll(/(the option|set|raise) "(\w+)"/gu, (all, before: string, name: string) =>
+      Object.hasOwn(flagsByOption, name) ? `${before === 'the option' ? '' : `${before} `}${flagsByOption[name]}` : all,
+    );
+}
+
+/** The library counts the steps from 1, whatever their files are named. */
+function withStepNames(message: string, { steps }: Test): string {
+  return message.replaceAll(/(?<=\b(?:after|in) step )\d+/gu, (number) => {
+    const step = steps[Number(number) - 1];
+    return step === undefined ? number : `${number} (${step.name})`;
+  });
 }
 
 export interface Settings extends ExploreSettings {
@@ -120,8 +130,9 @@ export async function exploreTest(
   const endMs = performance.now() + time;
   const findingOf = (failure: ExploreFailure): Finding => ({
     ...failure,
-    // The library counts the steps from 1, whatever their files are named.
-    reason: inFlagTerms(failure.reason).replace(/(?<=after step )\d+/u, (n) => test.steps[Number(n) - 1]?.name ?? n),
+    fault: withStepNames(failure.fault, test),
+    reason: withStepNames(inFlagTerms(failure.reason), test),
+    differences: failure.differences.map((each) => withStepNames(each, test)),
     replayCommand: context.replayCommand(test, failure.replay),
   });
   let latest: { readonly progress: ExploreProgress; readonly sinceMs: number } | undefined;

@@ -4,7 +4,7 @@ import { pathToFileURL } from 'node:url';
 import { loadKubeconfig, RestClient } from '@naru/client';
 import { UsageError } from '@naru/component';
 import { messageOf } from '@naru/component/message-of';
-import type { Cluster, ClusterObject, OperatorCommand } from '@naru/testing';
+import type { Cluster, ClusterObject, OperatorCommand, OperatorDeployment } from '@naru/testing';
 import { Discovery } from '@naru/testing/command';
 import { runCommands } from '../kuttl/commands.ts';
 import type { Suite } from '../kuttl/load-suite.ts';
@@ -34,9 +34,12 @@ export interface SuiteOptions extends Pick<TestContext, 'clusters' | 'print' | '
 const sourceOf = (each: string | Uint8Array): object => (typeof each === 'string' ? pathToFileURL(each) : each);
 
 /** @throws UsageError if the manifests have several Deployments, and none is named */
-function withDeployment(given: GivenOperator, installed: readonly ClusterObject[]): OperatorCommand {
+function withDeployment(
+  given: GivenOperator,
+  installed: readonly ClusterObject[],
+): OperatorCommand | OperatorDeployment {
   const { deployment: named, container, ...operator } = given;
-  if (named !== undefined) return given;
+  if (named !== undefined) return { ...given, deployment: named };
   const deployments = installed.filter(({ apiVersion, kind }) => apiVersion === 'apps/v1' && kind === 'Deployment');
   const [deployment, ...others] = new Set(deployments.map(({ metadata }) => `${metadata.namespace}/${metadata.name}`));
   if (others.length > 0)
@@ -47,8 +50,7 @@ function withDeployment(given: GivenOperator, installed: readonly ClusterObject[
     );
   if (deployment === undefined && container !== undefined)
     throw new UsageError('--container needs a Deployment, but the manifests of --install have none');
-  const found = { ...given, deployment };
-  return deployment === undefined ? operator : found;
+  return deployment === undefined ? operator : { ...given, deployment };
 }
 
 /** @param stack ends the suite's background commands, and the client */
@@ -133,7 +135,10 @@ export async function runSuite(suite: Suite, options: SuiteOptions): Promise<Tes
       const message = inFlagTerms(messageOf(error));
       // It would be the same for every test.
       if (message.startsWith('--')) throw new UsageError(message);
-      return { status: 'error', message };
+      const hint = message.startsWith('without any fault, step ')
+        ? "\nRun it with --faults none to see the operator's output."
+        : '';
+      return { status: 'error', message: message + hint };
     });
     signal.throwIfAborted();
     const result = { name: test.name, seconds: Math.round((performance.now() - startMs) / 100) / 10, ...outcome };

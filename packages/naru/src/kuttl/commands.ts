@@ -1,11 +1,11 @@
 /** Runs the commands of a suite, a step or an assert. */
 import { spawn } from 'node:child_process';
 import { delimiter, resolve } from 'node:path';
-import { section } from '@naru/testing/command';
+import { section, WEBHOOK_DOWN } from '@naru/testing/command';
 import { hasProgram } from '../base/programs.ts';
 import { expandVariables, splitWords, withNamespace } from './command-words.ts';
 import type { KuttlCommand } from './load-test.ts';
-import { retry, WEBHOOK_DOWN } from './retry.ts';
+import { retry } from './retry.ts';
 
 const OUTPUT_CHARACTERS_MAX = 4000;
 /** An assert's last attempt gets this long, so that the failure shows its output instead of a timeout. */

@@ -3,9 +3,9 @@ import { basename } from 'node:path';
 import { isAlreadyExists, isConflict, isNotFound, type KubeObject, type Resource, type Stored } from '@naru/api';
 import { listAll, type Client } from '@naru/client';
 import { messageOf } from '@naru/component/message-of';
-import { section, type Discovery } from '@naru/testing/command';
+import { isUnreachable, section, type Discovery } from '@naru/testing/command';
 import type { Document } from './documents.ts';
-import { retry, WEBHOOK_DOWN } from './retry.ts';
+import { retry } from './retry.ts';
 import { mismatches } from './subset.ts';
 
 /** Of the objects that fail to match a pattern without a name, the closest are shown. */
@@ -55,15 +55,14 @@ async function find(document: Document, options: ObjectOptions): Promise<readonl
   }
 }
 
-/** Repeats a write while a webhook is down, another write interferes, or the CRD that the step has just created is not yet served. */
+/** Repeats a write while a webhook is down, or another write interferes. */
 async function write(
   verb: string,
   document: Document,
   options: ObjectOptions,
   attempt: () => Promise<void>,
 ): Promise<void> {
-  const isTransient = (error: unknown): boolean =>
-    isConflict(error) || isAlreadyExists(error) || WEBHOOK_DOWN.test(messageOf(error));
+  const isTransient = (error: unknown): boolean => isConflict(error) || isAlreadyExists(error) || isUnreachable(error);
   const failure = await retry(
     async () =>
       await attempt().then(
@@ -82,8 +81,8 @@ export async function applyObject(document: Document, options: ObjectOptions): P
   const { client } = options;
   await write('apply', document, options, async () => {
     const { resource, namespace } = await placeOf(document, options);
-    const { metadata = {} } = document.object;
-    const [stored] = metadata.name ? await find(document, options) : [];
+    const { metadata } = document.object;
+    const [stored] = metadata?.name ? await find(document, options) : [];
     // The patch is unconditional, also for an object that was saved from a cluster.
     const body = { ...document.object, metadata: { ...metadata, namespace, resourceVersion: undefined } };
     if (stored === undefined) await client.create(resource, body as unknown as KubeObject, { namespace });

@@ -3,9 +3,6 @@ import { setTimeout as delay } from 'node:timers/promises';
 const FIRST_DELAY_MS = 5;
 const DELAY_MS_MAX = 100;
 
-/** The API server's messages for a webhook that it could not reach, as opposed to one that has denied the request. */
-export const WEBHOOK_DOWN = /failed calling webhook|conversion webhook for /u;
-
 /**
  * Repeats an attempt, at least once, until its result is final or the time is up.
  * @returns the last result

@@ -4,10 +4,12 @@ import type { CallContext } from '../backend.ts';
 
 const RETRY_MS = 25;
 
+/** The API server's messages for a webhook that it could not reach, as opposed to one that has denied the request. */
+export const WEBHOOK_DOWN = /failed calling webhook|conversion webhook for/u;
+
 /** Whether the API server could not reach a webhook or an extension API server. */
-const isUnreachable = (error: unknown): boolean =>
-  isStatusError(error) &&
-  (error.code === 503 || (error.code === 500 && /failed calling webhook|conversion webhook for/u.test(error.message)));
+export const isUnreachable = (error: unknown): boolean =>
+  isStatusError(error) && (error.code === 503 || (error.code === 500 && WEBHOOK_DOWN.test(error.message)));
 
 /** Makes a call repeat while it fails because a stand-in is down, for at most that operator's timeout. */
 export function retrying<Args extends unknown[], Result>(

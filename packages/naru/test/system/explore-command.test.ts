@@ -1,0 +1,186 @@
+// `naru explore` as a process, with small kuttl tests and a small operator.
+import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { componentMain, eventually, runProgram, type Result } from '@naru/testkit';
+import t from '@naru/testkit/tap';
+import type { TestResult } from '../../src/explore/results.ts';
+
+const map = (metadata: string, data = '{}'): string =>
+  `apiVersion: v1\nkind: ConfigMap\nmetadata: { ${metadata} }\ndata: ${data}\n---\n`;
+const kuttl = (kind: string, fields: string): string =>
+  `apiVersion: kuttl.dev/v1beta1\nkind: ${kind}\n${fields}\n---\n`;
+const deployment = (name: string): string => `
+apiVersion: apps/v1
+kind: Deployment
+metadata: { name: ${name} }
+spec:
+  selector: { matchLabels: { app: ${name} } }
+  template:
+    metadata: { labels: { app: ${name} } }
+    spec: { containers: [{ name: main, image: unused, args: [from-${name}] }] }
+---`;
+
+/** Marks the ConfigMap `wish` as done, and only then creates `result`, so a crash between the two writes loses that. */
+const OPERATOR = `
+import { readFileSync } from 'node:fs';
+import { request } from 'node:https';
+import { createInterface } from 'node:readline';
+const field = (name) => new RegExp(name + '"?: *"?([^"\\\\s]+)').exec(readFileSync(process.env.KUBECONFIG, 'utf8'))?.[1];
+const pem = (name) => field(name + '-data') && atob(field(name + '-data'));
+const tls = { ca: pem('certificate-authority'), cert: pem('client-certificate'), key: pem('client-key') };
+const headers = { 'content-type': 'application/json', ...(field('token') && { authorization: 'Bearer ' + field('token') }) };
+const url = field('server') + '/api/v1/namespaces/kuttl-test/configmaps';
+const call = (method, path, body) => new Promise((resolve) =>
+  request(url + path, { method, headers, ...tls }, resolve).on('error', () => {}).end(JSON.stringify(body)));
+console.error('started', ...process.argv.slice(2));
+setInterval(() => {}, 1000);
+const input = await call('GET', '?watch=true&fieldSelector=metadata.name%3Dwish');
+createInterface({ input }).on('error', () => {}).on('line', async (line) => {
+  const { type, object } = JSON.parse(line);
+  if (type !== 'ADDED' || object.data?.done) return;
+  (await call('PUT', '/wish', { ...object, data: { done: 'yes' } })).resume();
+  (await call('POST', '', { metadata: { name: 'result' } })).resume();
+});`;
+const wish = { '00-wish.yaml': map('name: wish'), '00-assert.yaml': map('name: result').replace('data: {}', '') };
+const operator = ['--', process.execPath, 'operator.mjs'];
+const envIn = (cwd: string): NodeJS.ProcessEnv => ({ ...process.env, TMPDIR: join(cwd, 'tmp') });
+
+async function explore(cwd: string, args: readonly string[], input = ''): Promise<Result> {
+  const options = { cwd, env: envIn(cwd), input, allowFailure: true };
+  return await runProgram(process.execPath, [componentMain('naru'), 'explore', ...args], options);
+}
+
+const testsIn = (file: string): TestResult[] =>
+  (JSON.parse(readFileSync(file, 'utf8')) as { tests: TestResult[] }).tests;
+function isRunning(pidFile: string): boolean {
+  const stat = `/proc/${readFileSync(pidFile, 'utf8').trim()}/stat`;
+  return existsSync(stat) && !readFileSync(stat, 'utf8').includes(') Z ');
+}
+
+await t.test("--faults none runs a suite by kuttl's rules, and shows why a test fails", async (t) => {
+  const cwd = t.testdir({
+    tmp: {},
+    'kuttl-test.yaml': kuttl(
+      'TestSuite',
+      "testDirs: [tests]\ntimeout: 1\ncommands: [{ script: 'echo $NAMESPACE > setup' }]",
+    ),
+    tests: {
+      'a-steps': {
+        '00-create.yaml':
+          map('name: a, labels: { app: x }', '{ kept: "1", removed: "2" }') + map('name: b') + map('name: c'),
+        '01-patch.yaml': map('name: a', '{ removed: null, added: "3" }'),
+        '01-assert.yaml': map('labels: { app: x }', '{ kept: "1", added: "3" }'),
+        '01-errors.yaml': map('name: a', '{ removed: "2" }') + map('name: absent'),
+        '02-step.yaml': kuttl(
+          'TestStep',
+          `delete: [{ apiVersion: v1, kind: ConfigMap, labels: { app: x } }, { apiVersion: v1, kind: ConfigMap, name: b }]
+commands:
+  - { script: 'echo $$ > pid; exec sleep 600', background: true }
+  - { command: 'false', ignoreFailure: true }
+  - { command: sh -c 'kubectl get configmap "$$@" > left' sh --output=name --cache-dir=cache, namespaced: true, timeout: 60 }`,
+        ),
+        '02-assert.yaml': kuttl('TestAssert', "timeout: 60\ncommands: [{ script: 'test -e once || ! touch once' }]"),
+      },
+      'b-asserts': {
+        '00-create.yaml': map('name: a', '{ size: "1" }'),
+        '00-assert.yaml': map('name: a', '{ size: "2" }') + map('name: c') + map('labels: { app: other }'),
+        '00-errors.yaml': map('', '{ size: "1" }'),
+      },
+      'c-command': { '00-run.yaml': kuttl('TestStep', "commands: [{ script: 'echo $NAMESPACE; exit 3' }]") },
+      'd-timeout': {
+        '00-run.yaml': kuttl('TestStep', "commands: [{ script: 'echo secret; sleep 600', skipLogOutput: true }]"),
+      },
+    },
+  });
+  const { code, stdout } = await explore(cwd, ['.', '--faults=none', '--json=out/report.json']);
+  t.equal(code, 1);
+  t.match(stdout, /^PASS a-steps \(.*\n1 of 4 tests passed\.\n {2}FAIL b-asserts, c-command, d-timeout\n$/su);
+  t.strictSame(
+    testsIn(join(cwd, 'out/report.json')).map(({ message }) => message),
+    [
+      undefined,
+      `step 00-create: the asserts did not pass within 1s:
+  00-assert.yaml: ConfigMap/a does not match:
+    data.size is "1" instead of "2"
+  00-assert.yaml: ConfigMap/c does not exist
+  00-assert.yaml: there is no ConfigMap with app=other
+  00-errors.yaml: ConfigMap/a matches, but must not`,
+      'step 00-run: the script "echo $NAMESPACE; exit 3" exited with status 3:\n  kuttl-test',
+      'step 00-run: the script "echo secret; sleep 600" did not finish within 1s',
+    ],
+  );
+  t.equal(readFileSync(join(cwd, 'setup'), 'utf8'), 'default\n');
+  t.equal(readFileSync(join(cwd, 'tests/a-steps/left'), 'utf8'), 'configmap/c\nconfigmap/kube-root-ca.crt\n');
+  await eventually(() => assert.ok(!isRunning(join(cwd, 'tests/a-steps/pid'))));
+});
+
+await t.test('a finding has exit status 1, reports, and a command line that replays it', async (t) => {
+  const cwd = t.testdir({ tmp: {}, 'operator.mjs': OPERATOR, "it's": wish });
+  const flags = [
+    '--faults=restart',
+    '--budget=failures=1',
+    '--target=ConfigMap/wish',
+    '--patience=500ms',
+    '--nodes=0',
+    '--junit=a.xml',
+    '--json=a.json',
+  ];
+  const { code, stdout, stderr } = await explore(cwd, ["it's", ...flags, ...operator]);
+  t.equal(code, 1, stderr);
+  t.match(stderr, /^it's: 0 of 1 trials, 0 failed$/mu);
+  t.match(
+    stdout,
+    /^Failed: stopped after updating ConfigMap\/wish.*\n.* after step 1 \(00-wish\)\n.*\n.*ConfigMap\/result/mu,
+  );
+  t.match(stdout, /^1 of 1 trials failed\.\nNot reached:\n {2}1 restart, outside the targets\n/mu);
+  t.match(readFileSync(join(cwd, 'a.xml'), 'utf8'), /<testsuite name="it's" tests="3" failures="1" /u);
+  const { replayCommand } = testsIn(join(cwd, 'a.json'))[0]?.exploration?.failures[0] ?? assert.fail(stdout);
+  t.ok(stdout.includes(`\n  replay: ${replayCommand}\n`));
+  const again = await runProgram('sh', ['-c', replayCommand], { cwd, env: envIn(cwd), allowFailure: true });
+  t.match(again, { code: 1, stdout: /^Failed: stopped after updating ConfigMap\/wish.*\n1 of 1 trials failed\.\n/su });
+});
+
+await t.test(
+  'the command stands in for the only Deployment, and a run that cannot be explored has exit status 2',
+  async (t) => {
+    const cwd = t.testdir({
+      tmp: {},
+      'operator.mjs': OPERATOR,
+      'two.yaml': deployment('two'),
+      test: { '00-run.yaml': kuttl('TestStep', "commands: [{ command: 'false' }]") },
+    });
+    const [failed, ambiguous, broken] = await Promise.all([
+      explore(cwd, ['test', '--install=-', '--faults=none', ...operator], deployment('one')),
+      explore(cwd, ['test', '--install=-', '--install=two.yaml', ...operator], deployment('one')),
+      explore(cwd, ['test', '--patience=100ms', ...operator]),
+    ]);
+    t.match(failed, { code: 1, stdout: /The end of the operator's output:\n {4}started from-one\n/u });
+    t.match(ambiguous, { code: 2, stderr: /with --deployment:\n {2}default\/one\n {2}default\/two\n$/u });
+    t.match(broken, {
+      code: 2,
+      stdout: /^ERROR test .*\n {2}without any fault, step 00-run: the command "false" exited/u,
+    });
+  },
+);
+
+await t.test('Ctrl-C leaves no process or file behind', async (t) => {
+  const cwd = t.testdir({
+    tmp: {},
+    'operator.mjs': OPERATOR,
+    'one.yaml': deployment('one'),
+    test: { '00-run.yaml': kuttl('TestStep', "commands: [{ script: 'echo $$ > new; mv new pid; exec sleep 600' }]") },
+  });
+  const command = ['--', 'sh', '-c', 'echo $$ > pid; exec "$0" operator.mjs', process.execPath];
+  const args = [componentMain('naru'), 'explore', 'test', '--install=one.yaml', '--patience=100ms', ...command];
+  const child = spawn(process.execPath, args, { cwd, env: envIn(cwd), stdio: 'ignore' });
+  t.teardown(() => void child.kill('SIGKILL'));
+  const pidFiles = [join(cwd, 'pid'), join(cwd, 'test/pid')];
+  await eventually(() => assert.deepEqual(pidFiles.map(isRunning), [true, true]));
+  child.kill('SIGINT');
+  t.strictSame(await once(child, 'exit'), [130, null]);
+  await eventually(() => assert.deepEqual(pidFiles.map(isRunning), [false, false]));
+  t.strictSame(readdirSync(join(cwd, 'tmp')), []);
+});
