@@ -38,6 +38,8 @@ export type ToWorker =
 
 export type FromWorker =
   | { readonly type: 'callback'; readonly id: number; readonly callbackId: number; readonly args: readonly unknown[] }
+  /** The caller's thread must delete this directory when the worker has exited, if it is still there. */
+  | { readonly type: 'temporary'; readonly path: string }
   /** The worker has released the cluster, and can be terminated. */
   | { readonly type: 'stopped' }
   | Reply;

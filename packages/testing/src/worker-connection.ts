@@ -1,6 +1,7 @@
 import { types } from 'node:util';
 import { Worker } from 'node:worker_threads';
 import { messageOf } from '@naru/component/message-of';
+import { removeTree } from '@naru/node';
 import { ClusterError } from './cluster-error.ts';
 import { plainError, type Callback, type Failure, type FromWorker, type ToWorker } from './messages.ts';
 import type { CallArguments, CallName, CallResult } from './worker/calls.ts';
@@ -49,6 +50,7 @@ export class WorkerConnection {
   readonly #worker: Worker;
   readonly #pending = new Map<number, PendingCall>();
   readonly #callbacks = new Map<number, AnyFunction>();
+  readonly #temporary: string[] = [];
   #lastId = 0;
   /** Why the worker takes no more calls. */
   #closed: Failure | undefined;
@@ -62,7 +64,7 @@ export class WorkerConnection {
     this.exited = new Promise((resolve) => {
       this.#worker.once('exit', (code) => {
         this.#close({ message: `the cluster has failed: its thread exited with code ${code}` });
-        resolve();
+        void Promise.allSettled(this.#temporary.map(removeTree)).then(() => resolve());
       });
     });
   }
@@ -128,6 +130,8 @@ export class WorkerConnection {
         return this.#pending.get(message.id)?.reject(message.failure);
       case 'callback':
         return void this.#runCallback(message);
+      case 'temporary':
+        return void this.#temporary.push(message.path);
       case 'stopped':
         return void this.#worker.terminate();
       default:

@@ -1,7 +1,8 @@
 /** `explore()` in the caller's thread: it hands the plan's trials to the workers of one or more clusters. */
 import { EventEmitter, once } from 'node:events';
+import { rmSync } from 'node:fs';
 import type { Cluster, ExploreOptions } from '../cluster.ts';
-import { controlOf, Launcher } from '../launcher.ts';
+import { controlOf, Launcher, type OperatorControl } from '../launcher.ts';
 import type { ExploreProgress, ExploreReport, ExploreSettings, ExploreSubject, Fault } from '../operators.ts';
 import { callable, checkOptions, checkValue, integer, record } from '../option-rules.ts';
 import type { WorkerConnection } from '../worker-connection.ts';
@@ -51,8 +52,17 @@ async function begin(
   checkValue('the option "scenario"', scenario, callable);
   checkOptions({ invariant }, { invariant: callable });
   const launcher = new Launcher(operator);
+  // The worker deletes those that no failure names, unless the cluster is stopped during a run.
+  const outputFiles = new Set<string>();
+  const control: OperatorControl = async (order) => {
+    if (order.type === 'start' && order.outputFile !== undefined) outputFiles.add(order.outputFile);
+    return await controlOf(launcher)(order);
+  };
+  cleanups.push(() => {
+    for (const file of outputFiles) rmSync(file, { force: true });
+  });
   const callbacks = {
-    control: connection.register(controlOf(launcher)),
+    control: connection.register(control),
     scenario: connection.register(async () => {
       await scenario();
     }),
@@ -66,7 +76,12 @@ async function begin(
   });
   const learned = await connection.call('beginExploration', callbacks, options, launcher.standIn);
   cleanups.push(async () => connection.isClosed || (await connection.call('endExploration')));
-  return { learned, run: async (faults) => await connection.call('runTrials', faults) };
+  const run: Runner['run'] = async (faults) => {
+    const result = await connection.call('runTrials', faults);
+    outputFiles.clear();
+    return result;
+  };
+  return { learned, run };
 }
 
 const print = (text: string): unknown => process.stderr.write(`explore: ${text}\n`);

@@ -80,6 +80,8 @@ export interface CallContext {
   /** Aborts when the cluster stops. */
   readonly signal: AbortSignal;
   readonly invoke: Invoke;
+  /** Deletes a temporary directory after this thread's end. Until then, a call that a stop has interrupted may write to it. */
+  readonly removeAtExit: (path: string) => void;
 }
 
 /** @throws ClusterError if the cluster runs as processes */

@@ -79,6 +79,7 @@ export function serve(startBackend: (options: WorkerOptions, signal: AbortSignal
       exploration: undefined,
       signal,
       invoke,
+      removeAtExit: (path) => send({ type: 'temporary', path }),
     };
   })();
   // The `start` call reports the error.

@@ -23,8 +23,12 @@ export class Sandbox implements AsyncDisposable {
     this.#reason = typeof namespaces === 'string' ? namespaces : '';
   }
 
-  static async open(options: { readonly hostNetwork: boolean }): Promise<Sandbox> {
+  static async open(
+    options: { readonly hostNetwork: boolean },
+    removeAtExit: (path: string) => void,
+  ): Promise<Sandbox> {
     const directory = realpathSync(mkdtempSync(join(tmpdir(), 'naru-pod-')));
+    removeAtExit(directory);
     return new Sandbox(directory, await Namespaces.open({ ...options, directory }).catch(messageOf));
   }
 

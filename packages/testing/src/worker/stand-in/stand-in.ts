@@ -20,7 +20,11 @@ const READINESS_MS_MAX = 2000;
 const SERVING_MS_MAX = 5000;
 
 interface StandInOptions {
-  readonly context: { readonly client: Client; readonly standIns: Set<StandIn> };
+  readonly context: {
+    readonly client: Client;
+    readonly standIns: Set<StandIn>;
+    readonly removeAtExit: (path: string) => void;
+  };
   readonly cluster: EmbeddedCluster;
   readonly spec: StandInSpec;
   readonly timeoutMs: number;
@@ -98,7 +102,7 @@ export class StandIn implements AsyncDisposable {
     if ([...context.standIns].some((each) => each.#pods.name === pods.name && each.namespace === pods.namespace))
       throw new ClusterError(`another operator already stands in for the Deployment ${spec.deployment}`);
     const calledPorts = await pods.calledPorts(pod, container);
-    const sandbox = await Sandbox.open({ hostNetwork: pod.spec?.hostNetwork === true });
+    const sandbox = await Sandbox.open({ hostNetwork: pod.spec?.hostNetwork === true }, context.removeAtExit);
     return new StandIn(options, { pods, pod, container, sandbox, calledPorts });
   }
 
