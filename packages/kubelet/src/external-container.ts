@@ -19,7 +19,7 @@ import { podNames } from './plan/pod-network.ts';
 import { specOf } from './plan/pod-spec.ts';
 import { subPathOf } from './pod/container-mounts.ts';
 import { readEnvironmentObjects } from './pod/environment-objects.ts';
-import { Prober, resolvePort } from './probe/prober.ts';
+import { Prober, probeUserAgent, resolvePort } from './probe/prober.ts';
 import { writeAtomically } from './volume/atomic-writer.ts';
 import { ProjectedFiles } from './volume/projected-files.ts';
 import { ServiceAccountTokens } from './volume/service-account-token.ts';
@@ -60,7 +60,7 @@ export class ExternalContainer implements AsyncDisposable {
   readonly #files: ProjectedFiles;
   readonly #prober = new Prober({
     runtime: { execSync: async () => await Promise.reject(new Error("the container's programs are not available")) },
-    userAgent: 'kube-probe/1.34',
+    userAgent: probeUserAgent,
   });
   #allocatable: DownwardFacts['allocatable'] | undefined;
 

@@ -1,4 +1,5 @@
 import type { Container, Pod, Probe, Stored } from '@naru/api';
+import { kubernetesRelease } from '@naru/component';
 import { goMessageOf, RuntimeError } from '../errors.ts';
 import { formatSeconds } from '../plan/crash-loop-backoff.ts';
 import { expand } from '../plan/expansion.ts';
@@ -9,6 +10,8 @@ import { probeTcp } from './tcp-probe.ts';
 
 /** The number of attempts before a probe that cannot be run counts as an error, as upstream. */
 const TRIES_MAX = 3;
+
+export const probeUserAgent = `kube-probe/${kubernetesRelease.major}.${kubernetesRelease.minor}`;
 
 export interface ProbeTarget {
   readonly pod: Stored<Pod>;

@@ -24,7 +24,7 @@ import type { PodSetup } from '../pod/pod-setup.ts';
 import { DiskPodStorage } from '../pod/pod-storage.ts';
 import { ProbeManager } from '../probe/probe-manager.ts';
 import { ProbeMetrics } from '../probe/probe-metrics.ts';
-import { Prober } from '../probe/prober.ts';
+import { Prober, probeUserAgent } from '../probe/prober.ts';
 import type { ImageStore, RuntimeService } from '../runtime-service.ts';
 import { StreamTargets } from '../streaming/stream-targets.ts';
 import type { VolumeAccess } from '../volume/access/volume-access.ts';
@@ -36,7 +36,6 @@ import { VolumeManager } from '../volume/volume-manager.ts';
 import type { PartsDependencies, RuntimeParts } from './runtime-parts.ts';
 
 /** The User-Agent of HTTP and gRPC probes. */
-const userAgent = `kube-probe/${kubernetesRelease.major}.${kubernetesRelease.minor}`;
 /** Pods are synced this often even without an event, in case a change to a volume's source was missed. */
 const RESYNC_MS = 60_000;
 /** How soon the death of a sandbox's pause process is noticed. */
@@ -125,7 +124,7 @@ export function createHostParts(
     logger,
     signal,
   });
-  const prober = new Prober({ runtime, userAgent });
+  const prober = new Prober({ runtime, userAgent: probeUserAgent });
   const probeMetrics = new ProbeMetrics();
   const probes = new ProbeManager({
     metrics: probeMetrics,

@@ -165,6 +165,7 @@ await t.test("a command has its container's inputs, and gets the calls to its Se
 
   await t.rejects(cluster.apply(checked('bad', { deny: 'yes' })), { message: /denied the request/u });
   const restarted = running.restart();
+  await eventually(async () => assert.deepEqual(await readiness(), [false, false]));
   await cluster.apply([checked('good'), { apiVersion: 'example.com/v2', kind: 'Boat', metadata: { name: 'one' } }]);
   await restarted;
   t.match(await cluster.get('boats.v1.example.com/one'), { converted: true });

@@ -19,6 +19,9 @@ const READINESS_MS_MAX = 2000;
 /** How long after its start the API server's calls may still fail, for example until a CA has been injected. */
 const SERVING_MS_MAX = 5000;
 
+/** A generated name keeps this much of its prefix. */
+const POD_PREFIX_MAX = 58;
+
 interface StandInOptions {
   readonly context: {
     readonly client: Client;
@@ -250,7 +253,10 @@ export class StandIn implements AsyncDisposable {
       ...Array.from(configMaps, (each) => `/registry/configmaps/${namespace}/${each}`),
       ...Array.from(secrets, (each) => `/registry/secrets/${namespace}/${each}`),
     ]);
-    const prefixes = [`/registry/pods/${namespace}/${name.slice(0, 58)}`, `/registry/services/specs/${namespace}/`];
+    const prefixes = [
+      `/registry/pods/${namespace}/${name.slice(0, POD_PREFIX_MAX)}`,
+      `/registry/services/specs/${namespace}/`,
+    ];
     return new StoreFollower({
       cluster: this.#options.cluster,
       isRelevant: ({ key }) => sources.has(key) || prefixes.some((each) => key.startsWith(each)),
