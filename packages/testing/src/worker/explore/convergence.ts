@@ -5,7 +5,8 @@
 import type { EmbeddedCluster } from '@naru/embedded';
 import { ClusterError } from '../../cluster-error.ts';
 import { describeCall, isEvent, isIncidental, isWrite, type Call } from '../faults/fault.ts';
-import { until, type Operator } from '../faults/operator.ts';
+import type { Operator } from '../faults/operator.ts';
+import { until } from '../until.ts';
 import type { Comparison, Difference, State } from './comparison.ts';
 import type { Journal } from './journal.ts';
 import { sizeOf } from './output.ts';

@@ -2,7 +2,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { isEvent, isIncidental, isWrite, targetOf, type Call } from '../faults/fault.ts';
 import type { ArmedFault } from '../faults/injector.ts';
-import { until, type Operator } from '../faults/operator.ts';
+import type { Operator } from '../faults/operator.ts';
+import { until } from '../until.ts';
 
 /** How long the operator gets to react to a failed request. It is longer than `Retry-After`. */
 const RETRY_MS_MAX = 1500;

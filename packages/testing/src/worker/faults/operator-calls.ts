@@ -12,7 +12,8 @@ import { StandIn } from '../stand-in/stand-in.ts';
 import { timeoutMsOf, timeoutRule } from '../wait.ts';
 import { checkFault, describeCall, describeFault } from './fault.ts';
 import type { ArmedFault } from './injector.ts';
-import { Operator, until } from './operator.ts';
+import { Operator } from './operator.ts';
+import { until } from '../until.ts';
 import { Proxy } from './proxy.ts';
 
 const CALLS_SHOWN = 10;

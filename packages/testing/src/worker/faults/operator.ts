@@ -9,8 +9,6 @@ import { isWrite } from './fault.ts';
 import { Injector, type Administrator, type ArmedFault } from './injector.ts';
 import type { Listener, Proxy } from './proxy.ts';
 
-export { until };
-
 /** How often an operator that gives up after a fault is started again, as its pod would be. */
 const RESTARTS_MAX = 3;
 
