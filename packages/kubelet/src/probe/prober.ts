@@ -11,6 +11,7 @@ import { probeTcp } from './tcp-probe.ts';
 /** The number of attempts before a probe that cannot be run counts as an error, as upstream. */
 const TRIES_MAX = 3;
 
+/** The User-Agent of HTTP and gRPC probes. */
 export const probeUserAgent = `kube-probe/${kubernetesRelease.major}.${kubernetesRelease.minor}`;
 
 export interface ProbeTarget {

@@ -1,6 +1,5 @@
 import { join } from 'node:path';
 import type { Pod, Stored } from '@naru/api';
-import { kubernetesRelease } from '@naru/component';
 import { DeviceManager } from '../devices/device-manager.ts';
 import { DraDrivers } from '../dra/dra-drivers.ts';
 import { DraManager } from '../dra/dra-manager.ts';
@@ -35,7 +34,6 @@ import { NodePaths } from '../volume/node-paths.ts';
 import { VolumeManager } from '../volume/volume-manager.ts';
 import type { PartsDependencies, RuntimeParts } from './runtime-parts.ts';
 
-/** The User-Agent of HTTP and gRPC probes. */
 /** Pods are synced this often even without an event, in case a change to a volume's source was missed. */
 const RESYNC_MS = 60_000;
 /** How soon the death of a sandbox's pause process is noticed. */
