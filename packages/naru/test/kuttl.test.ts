@@ -138,6 +138,21 @@ await t.test('a suite has its tests in subdirectories, or where kuttl-test.yaml 
   });
 });
 
+await t.test('a repeated error is named once, with the tests that it affects', async (t) => {
+  const file = kuttl('TestAssert', 'assertAny: []');
+  const dir = t.testdir({
+    a: { '00-assert.yaml': file },
+    b: { '00-assert.yaml': file },
+    c: { '00-create.yaml': map('c') },
+  });
+  t.throws(() => loadSuite([dir], [], {}), {
+    message: `cannot run these tests:
+  ${dir}/a/00-assert.yaml and 1 more: TestAssert.assertAny is not supported
+That affects a, b. Select other tests with --test.`,
+  });
+  t.equal(loadSuite([dir], ['c'], {}).tests.length, 1);
+});
+
 await t.test('invalid arguments are usage errors', async (t) => {
   const cwd = t.testdir({ a: { '00-create.yaml': map('a') }, b: { '00-create.yaml': map('b') } });
   for (const [line, message] of [

@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { addAbortSignal } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { parseDuration, splitCommandLine, UsageError, type FlagTable, type FlagValues } from '@naru/component';
 import { messageOf } from '@naru/component/message-of';
@@ -164,11 +165,14 @@ function operatorOf(words: readonly string[], values: Values): SuiteOptions['ope
   return words.length === 0 ? undefined : { command: words, deployment, container, allowedExitCodes };
 }
 
-async function readInstall(paths: readonly string[], { stdin }: CommandContext): Promise<(string | Uint8Array)[]> {
+async function readInstall(
+  paths: readonly string[],
+  { stdin, signal }: CommandContext,
+): Promise<(string | Uint8Array)[]> {
   const missing = paths.find((each) => each !== '-' && !existsSync(each));
   if (missing !== undefined) throw invalid('install', missing, 'no such file or directory');
   if (!paths.includes('-')) return [...paths];
-  const input = await buffer(stdin());
+  const input = await buffer(addAbortSignal(signal, stdin()));
   if (input.toString().trim() === '') throw invalid('install', '-', 'stdin is empty');
   return paths.map((each) => (each === '-' ? input : each));
 }

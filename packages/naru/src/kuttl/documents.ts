@@ -4,7 +4,7 @@ import { isJsonObject, type JsonObject } from '@naru/api';
 import { UsageError } from '@naru/component';
 import { decodeText } from '@naru/component/configuration';
 import { messageOf } from '@naru/component/message-of';
-import { arrayOf, decodeDocuments, record, type Rule } from '@naru/testing/command';
+import { arrayOf, decodeDocuments, record, section, type Rule } from '@naru/testing/command';
 
 export const KUTTL_API_VERSION = 'kuttl.dev/v1beta1';
 
@@ -25,24 +25,49 @@ export interface Document {
   readonly object: KuttlObject;
 }
 
+interface Problem {
+  readonly file: string;
+  readonly message: string;
+}
+
+/** One line for each message, since a large suite repeats it in many files. */
+function linesOf(problems: readonly Problem[]): string[] {
+  return Array.from(
+    Map.groupBy(problems, ({ message }) => message),
+    ([message, group]) => {
+      const [first, ...others] = new Set(group.map(({ file }) => file));
+      return `${first}${others.length > 0 ? ` and ${others.length} more` : ''}: ${message}`;
+    },
+  );
+}
+
 /** Collects all that is wrong with the files, so that one message can name it. */
 export class Problems {
-  readonly #errors: string[] = [];
-  readonly warnings: string[] = [];
+  readonly #errors: Problem[] = [];
+  readonly #warnings: Problem[] = [];
+
+  get errorCount(): number {
+    return this.#errors.length;
+  }
+
+  get warnings(): string[] {
+    return linesOf(this.#warnings);
+  }
 
   error(file: string, message: string): void {
-    this.#errors.push(`${file}: ${message}`);
+    this.#errors.push({ file, message });
   }
 
   warn(file: string, message: string): void {
-    this.warnings.push(`${file}: ${message}`);
+    this.#warnings.push({ file, message });
   }
 
-  /** @throws UsageError */
-  throwErrors(): void {
-    const errors = [...new Set(this.#errors)];
-    if (errors.length > 1) throw new UsageError(['cannot run these tests:', ...errors].join('\n  '));
-    if (errors.length > 0) throw new UsageError(errors[0]);
+  /** @param advice lines that follow the errors @throws UsageError */
+  throwErrors(advice: readonly string[]): void {
+    if (this.#errors.length > 0)
+      throw new UsageError(
+        [...section('cannot run these tests:', linesOf(this.#errors), Infinity), ...advice].join('\n'),
+      );
   }
 }
 

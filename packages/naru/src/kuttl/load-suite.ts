@@ -162,6 +162,15 @@ export function loadSuite(paths: readonly string[], only: readonly string[], env
     dirs.some((other) => other !== path && baseOf(other) === baseOf(path)) ? path : baseOf(path);
   const timeoutMs = (fields.timeout ?? 0) * 1000 || DEFAULT_TIMEOUT_MS;
   const context = { problems, env, timeoutMs, ignoreFiles: fields.ignoreFiles ?? [] };
+  const invalid: string[] = [];
+  const tests = dirs
+    .filter((each) => only.length === 0 || only.includes(nameOf(each)))
+    .map((each) => {
+      const { errorCount } = problems;
+      const test = { name: nameOf(each), dir: each, steps: loadSteps(each, context) };
+      if (problems.errorCount > errorCount) invalid.push(test.name);
+      return test;
+    });
   const suite = {
     dir,
     crdFiles: locate('crdDir', fields.crdDir === undefined ? [] : [fields.crdDir]).flatMap(manifestsBelow),
@@ -169,18 +178,17 @@ export function loadSuite(paths: readonly string[], only: readonly string[], env
     commands: readCommands(fields.commands ?? [], { file: file ?? '', path: 'TestSuite', problems }),
     namespace: fields.namespace ?? DEFAULT_NAMESPACE,
     timeoutMs,
-    tests: dirs
-      .filter((each) => only.length === 0 || only.includes(nameOf(each)))
-      .map((each) => ({ name: nameOf(each), dir: each, steps: loadSteps(each, context) })),
+    tests,
     hasSeveralTests: dirs.length > 1,
-    warnings: [...new Set(problems.warnings)],
+    warnings: problems.warnings,
   };
-  problems.throwErrors();
+  const isPartial = invalid.length > 0 && invalid.length < tests.length;
+  problems.throwErrors(isPartial ? [`That affects ${invalid.join(', ')}. Select other tests with --test.`] : []);
   if (dirs.length === 0)
     throw new UsageError(
       `no tests in ${parents.join(', ')}; a test is a directory with files such as 00-create.yaml and 00-assert.yaml`,
     );
-  const unknown = only.find((name) => !suite.tests.some((each) => each.name === name));
+  const unknown = only.find((name) => !tests.some((each) => each.name === name));
   if (unknown !== undefined) throw new UsageError(`--test ${unknown}: the tests are ${dirs.map(nameOf).join(', ')}`);
   return suite;
 }

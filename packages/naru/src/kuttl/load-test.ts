@@ -92,9 +92,9 @@ export const entriesOf = (dir: string): string[] =>
 
 /** The meaning of a name of the form `[NUMBER-]NAME[.yaml]`, or undefined if kuttl would skip it. */
 export function parseFileName(path: string): { readonly index: number | undefined; readonly role: Role } | undefined {
-  const [, stem] = /^([^-.][^.]*)(?:(?:\.gotmpl)?\.yaml)?$/u.exec(basename(path)) ?? [];
-  if (stem === undefined) return undefined;
-  const [, number, word = ''] = /^(\d+)-([^-]+)/u.exec(stem) ?? [stem, undefined, stem.split('-')[0]];
+  const stem = basename(path).replace(/(?:\.gotmpl)?\.yaml$/u, '');
+  const [, number, word] = /^(?:(\d+)-)?([^-.]+)(?:-[^.]+)?$/u.exec(stem) ?? [];
+  if (word === undefined) return undefined;
   const role = word.toLowerCase() === 'assert' ? 'assert' : word.toLowerCase() === 'errors' ? 'error' : 'apply';
   return { index: number === undefined ? undefined : Number(number), role };
 }

@@ -117,6 +117,36 @@ commands:
   await eventually(() => assert.ok(!isRunning(join(cwd, 'tests/a-steps/pid'))));
 });
 
+await t.test("a step's writes and commands are repeated while a webhook is down", async (t) => {
+  const webhook = `
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingWebhookConfiguration
+metadata: { name: down }
+webhooks:
+  - name: down.example.com
+    admissionReviewVersions: [v1]
+    sideEffects: None
+    clientConfig: { service: { namespace: default, name: missing } }
+    rules: [{ apiGroups: [''], apiVersions: [v1], resources: [configmaps], operations: [CREATE] }]`;
+  const repairAfter = (wait: string): string =>
+    `{ script: '${wait}; kubectl delete validatingwebhookconfiguration down --cache-dir=cache', background: true }`;
+  const create = '{ script: kubectl create configmap b --namespace=$NAMESPACE --cache-dir=cache || ! touch failed }';
+  const cwd = t.testdir({
+    tmp: {},
+    '00-break.yaml': webhook,
+    '01-write.yaml': kuttl('TestStep', `commands: [${repairAfter('sleep 0.5')}]`) + map('name: a'),
+    '02-break.yaml': webhook,
+    '03-run.yaml': kuttl(
+      'TestStep',
+      `commands: [${repairAfter('until test -e failed; do sleep 0.1; done')}, ${create}]`,
+    ),
+  });
+  t.match(await explore(cwd, ['.', '--faults=none', '--nodes=0', '--verbose']), {
+    code: 0,
+    stderr: /failed calling webhook.*\nconfigmap\/b created\n/su,
+  });
+});
+
 await t.test('a finding has exit status 1, reports, and a command line that replays it', async (t) => {
   const cwd = t.testdir({ tmp: {}, 'operator.mjs': OPERATOR, "it's": wish });
   const flags = [
