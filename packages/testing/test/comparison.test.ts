@@ -235,6 +235,13 @@ await t.test('an extra deletion is damage, unless it follows that of an owner', 
     ['Job/a was deleted once, but never without faults'],
   );
   const child = [stored('Secret/b', {}, { ownerReferences: [{ name: 'a', uid: 'Job/a' }] }), { deleted: 'Secret/b' }];
+  const pod = [stored('Pod/c', {}, { ownerReferences: [{ name: 'b', uid: 'Secret/b' }] }), { deleted: 'Pod/c' }];
+  const orphaned = [...job, ...child.slice(0, 1), ...pod];
+  t.strictSame(
+    damageOf(() => orphaned, [...orphaned, ...pod]),
+    [],
+    "an owner's owner counts too",
+  );
   const terminating = stored('Job/a', {}, { deletionTimestamp: '2026-01-01T00:00:00Z' });
   t.strictSame(
     damageOf(() => [...job, ...child], [...job, ...child, ...child]),
@@ -244,4 +251,17 @@ await t.test('an extra deletion is damage, unless it follows that of an owner', 
     damageOf(() => [terminating, ...child], [terminating, ...child, ...child]),
     [],
   );
+});
+
+await t.test('a kind that the operator writes only after a fault keeps its usual deletions', async (t) => {
+  const pod = stored('Pod/a', {}, { ownerReferences: [{ controller: true }] });
+  const usual = { ...state([]), deleted: [pod] };
+  const comparison = new Comparison(() => undefined, []);
+  comparison.learnNames([usual]);
+  const history = new History(comparison, [[usual]]);
+  const written = new Set(['Pod']);
+  t.strictSame(history.differences(0, { ...usual, written }), []);
+  t.match(history.differences(0, { ...usual, written, deleted: [pod, pod] }), [
+    { text: 'Pod/a was deleted 2 times instead of once' },
+  ]);
 });

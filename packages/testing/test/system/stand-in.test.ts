@@ -237,7 +237,7 @@ await t.test('without namespaces, a command gets KUBECONFIG, copies of the volum
   const servers = [createServer().listen(0), createServer().listen(0)];
   await Promise.all(servers.map(async (each) => await once(each, 'listening')));
   const [port, probePort] = servers.map((each) => (each.address() as AddressInfo).port);
-  await other.apply([manifests(port, probePort), CERTIFICATE]);
+  await other.apply([manifests(port, probePort), CERTIFICATE.replace('secretName:', 'duration: 1h, secretName:')]);
   await t.rejects(other.runOperator({ operator }), {
     message: new RegExp(`port ${probePort} is in use on this host`, 'u'),
   });
@@ -245,6 +245,7 @@ await t.test('without namespaces, a command gets KUBECONFIG, copies of the volum
   t.capture(process.stderr, 'write', () => true);
   await using running = await other.runOperator({ operator });
   t.match(running.warnings, [
+    'without cert-manager, the Certificate system/serving is issued regardless of spec.duration',
     /will not find \/tmp\/naru-stand-in\/certs \(the volume certs\), .*serviceaccount \(in-cluster/u,
   ]);
   await t.rejects(other.apply(checked('bad', { deny: 'yes' })), { message: /denied the request/u });

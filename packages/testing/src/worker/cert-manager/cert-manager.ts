@@ -14,6 +14,8 @@ const CONFLICTS_MAX = 5;
  * it leaves a real cert-manager alone.
  */
 export class CertManager {
+  /** The fields of Certificates that have had no effect. */
+  readonly warnings = new Set<string>();
   readonly #client: Client;
   readonly #cluster: EmbeddedCluster | undefined;
   /** The store keys of the Secrets that have been read. */
@@ -66,7 +68,8 @@ export class CertManager {
       this.#secrets.add(`/registry/secrets/${namespace}/${name}`);
       return await unlessGone(client.get(secrets, name, { namespace }));
     };
-    const context = { client, readSecret, now: formatTime(this.#cluster?.now() ?? Date.now()) };
+    const warn = (warning: string): void => void this.warnings.add(warning);
+    const context = { client, readSecret, warn, now: formatTime(this.#cluster?.now() ?? Date.now()) };
     try {
       await injectAll(context, await issueAll(context));
     } catch (error) {

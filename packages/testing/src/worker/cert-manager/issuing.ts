@@ -1,6 +1,6 @@
 /** Issues the Secrets of Certificates, for self-signed and CA issuers. */
 import { createHash } from 'node:crypto';
-import { namespaceOf, secrets, setCondition, type Resource, type Secret, type Stored } from '@naru/api';
+import { keyOf, namespaceOf, secrets, setCondition, type Resource, type Secret, type Stored } from '@naru/api';
 import { unlessGone, type Client } from '@naru/client';
 import { newCertificate, type KeyPairPem } from '@naru/component';
 import { messageOf } from '@naru/component/message-of';
@@ -15,6 +15,18 @@ const NAME_ANNOTATION = `${GROUP}/certificate-name`;
 /** Each of these asks for a key in the Secret that is not written. */
 const unsupportedFields = ['keystores', 'additionalOutputFormats'];
 
+/** Certificates have one type of key and one form of subject, and never expire. */
+const ineffectiveFields = [
+  'privateKey',
+  'duration',
+  'renewBefore',
+  'renewBeforePercentage',
+  'literalSubject',
+  'otherNames',
+  'nameConstraints',
+  'signatureAlgorithm',
+];
+
 /** Reads a Secret. The caller follows its changes from then on. */
 export type SecretReader = (namespace: string, name: string) => Promise<Stored<Secret> | undefined>;
 
@@ -22,6 +34,7 @@ export interface IssuingContext {
   readonly client: Client;
   readonly readSecret: SecretReader;
   readonly now: string;
+  readonly warn: (warning: string) => void;
 }
 
 const encode = (text: string): string => Buffer.from(text).toString('base64');
@@ -81,6 +94,11 @@ async function issue(
   if (secretName === undefined) throw new Error('spec.secretName is required');
   const unsupported = unsupportedFields.find((each) => each in spec);
   if (unsupported !== undefined) throw new Error(`without cert-manager, spec.${unsupported} is not supported`);
+  const ineffective = ineffectiveFields.filter((each) => each in spec).map((each) => `spec.${each}`);
+  if (ineffective.length > 0)
+    context.warn(
+      `without cert-manager, the Certificate ${keyOf(certificate)} is issued regardless of ${ineffective.join(', ')}`,
+    );
   const existing = await readSecret(namespace, secretName);
   const { [SPEC_ANNOTATION]: issuedFor, [NAME_ANNOTATION]: owner = metadata.name } =
     existing?.metadata.annotations ?? {};

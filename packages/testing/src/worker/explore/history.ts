@@ -19,17 +19,19 @@ interface Past {
 export class History {
   readonly #comparison: Comparison;
   /** By run and step. */
-  readonly #faultFree: readonly (readonly Past[])[];
+  readonly #faultFree: readonly (readonly State[])[];
+  /** By step and written kinds. */
+  readonly #usual = new Map<string, readonly Past[]>();
 
   /** @param runs the states of the fault-free runs, from which the comparison has learned */
   constructor(comparison: Comparison, runs: readonly (readonly State[])[]) {
     this.#comparison = comparison;
-    this.#faultFree = runs.map((states) => states.map((state) => this.#pastOf(state)));
+    this.#faultFree = runs;
   }
 
   /** What has happened up to this step, and in none of the fault-free runs. */
   differences(step: number, state: State): readonly Difference[] {
-    const usual = this.#faultFree.flatMap((run) => run[step] ?? run.at(-1) ?? []);
+    const usual = this.#usualAt(step, state.written);
     const { changed, deletions } = this.#pastOf(state);
     const replaced = [...changed].flatMap(([field, each]) =>
       usual.some((past) => past.changed.has(field)) ? [] : (each ?? []),
@@ -41,6 +43,18 @@ export class History {
       return { label: first.label, path: undefined, text };
     });
     return [...replaced, ...deleted];
+  }
+
+  /** A kind that the operator writes only after a fault is then compared, so it must count in the fault-free runs too. */
+  #usualAt(step: number, written: State['written']): readonly Past[] {
+    const key = [step, ...[...written].toSorted()].join();
+    const usual =
+      this.#usual.get(key) ??
+      this.#faultFree
+        .flatMap((run) => run[step] ?? run.at(-1) ?? [])
+        .map((state) => this.#pastOf({ ...state, written: state.written.union(written) }));
+    this.#usual.set(key, usual);
+    return usual;
   }
 
   #pastOf({ changed, deleted, written }: State): Past {

@@ -71,14 +71,20 @@ export class Journal {
     if (!this.#followsOwner(object)) this.#deleted.push(object);
   }
 
-  /** Whether an object is deleted because its owner is. */
-  #followsOwner({ metadata: { ownerReferences = [] } }: Stored): boolean {
-    const isTerminating = (name: string, uid: string): boolean =>
-      this.#changed.entries().some(([key, life]) => {
-        const metadata = key.endsWith(`/${name}`) ? this.#observe(life)?.object.metadata : undefined;
-        return metadata?.uid === uid && metadata.deletionTimestamp !== undefined;
-      });
-    return ownerReferences.some(({ name, uid }) => this.#endedUids.has(uid) || isTerminating(name, uid));
+  /** Whether an object is deleted because an owner is, or an owner's owner. @param seen ends a cycle of owners */
+  #followsOwner({ metadata: { ownerReferences = [] } }: Stored, seen = new Set<string>()): boolean {
+    return ownerReferences.some(({ name, uid }) => {
+      if (this.#endedUids.has(uid)) return true;
+      if (seen.has(uid)) return false;
+      const owner = this.#changed
+        .entries()
+        .map(([key, life]) => (key.endsWith(`/${name}`) ? this.#observe(life)?.object : undefined))
+        .find((each) => each?.metadata.uid === uid);
+      return (
+        owner !== undefined &&
+        (owner.metadata.deletionTimestamp !== undefined || this.#followsOwner(owner, seen.add(uid)))
+      );
+    });
   }
 
   #observe(life: Life | undefined): Observed | undefined {

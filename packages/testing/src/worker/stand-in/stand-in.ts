@@ -26,6 +26,7 @@ interface StandInOptions {
   readonly context: {
     readonly client: Client;
     readonly standIns: Set<StandIn>;
+    readonly certManager: { readonly warnings: ReadonlySet<string> };
     readonly removeAtExit: (path: string) => void;
   };
   readonly cluster: EmbeddedCluster;
@@ -119,7 +120,7 @@ export class StandIn implements AsyncDisposable {
 
   /** What the process lacks. It is complete after the first start. */
   get warnings(): readonly string[] {
-    return [...this.#warnings];
+    return [...this.#options.context.certManager.warnings, ...this.#warnings];
   }
 
   get timeoutMs(): number {
