@@ -154,7 +154,10 @@ That affects a, b. Select other tests with --test.`,
 });
 
 await t.test('invalid arguments are usage errors', async (t) => {
-  const cwd = t.testdir({ a: { '00-create.yaml': map('a') }, b: { '00-create.yaml': map('b') } });
+  const cwd = t.testdir({
+    a: { '00-create.yaml': map('a') },
+    b: { '00-create.yaml': map('b'), 'kustomization.yaml': '' },
+  });
   for (const [line, message] of [
     ['', /^name the operator's command after --/u],
     ['manager --faults=none', 'manager does not exist'],
@@ -166,6 +169,8 @@ await t.test('invalid arguments are usage errors', async (t) => {
     ['--replay={"type":"restart"} -- x', '--replay needs one test; name it with --test'],
     ['--allowed-exit-code=256 -- x', /must be an integer from 0 to 255$/u],
     ['--install=missing.yaml -- x', /"--install" flag: no such file or directory$/u],
+    [`--install=${cwd}/b -- x`, /it is a kustomization; pipe the output of/u],
+    ['-- ./missing', 'the operator\'s program "./missing" was not found, or is not executable'],
     ['--install=- -- x', /stdin is empty$/u],
     ['--junit=/dev/null/a.xml -- x', /^invalid argument "\/dev\/null\/a\.xml" for "--junit" flag/u],
   ] as const)

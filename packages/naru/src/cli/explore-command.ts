@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { mkdir, writeFile } from 'node:fs/promises';
-import { dirname } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { addAbortSignal } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { parseDuration, splitCommandLine, UsageError, type FlagTable, type FlagValues } from '@naru/component';
@@ -8,6 +8,7 @@ import { messageOf } from '@naru/component/message-of';
 import type { Fault, FaultType } from '@naru/testing';
 import { checkFault, faultTypes } from '@naru/testing/command';
 import { invocation } from '../base/installation.ts';
+import { canRun } from '../base/programs.ts';
 import { shellWord } from '../base/shell.ts';
 import type { CommandContext } from '../base/terminal.ts';
 import type { Settings } from '../explore/explore-test.ts';
@@ -17,6 +18,7 @@ import { loadSuite } from '../kuttl/load-suite.ts';
 import { command } from './command.ts';
 
 const INTERRUPTED_EXIT = 130;
+const KUSTOMIZATION_FILES = ['kustomization.yaml', 'kustomization.yml', 'Kustomization'];
 /** For a repeatable flag whose values may contain commas. No argument contains this character. */
 const UNSPLIT = '\0';
 
@@ -171,6 +173,15 @@ async function readInstall(
 ): Promise<(string | Uint8Array)[]> {
   const missing = paths.find((each) => each !== '-' && !existsSync(each));
   if (missing !== undefined) throw invalid('install', missing, 'no such file or directory');
+  const kustomized = paths.find((each) =>
+    KUSTOMIZATION_FILES.some((name) => basename(each) === name || existsSync(join(each, name))),
+  );
+  if (kustomized !== undefined)
+    throw invalid(
+      'install',
+      kustomized,
+      'it is a kustomization; pipe the output of `kubectl kustomize` to --install -',
+    );
   if (!paths.includes('-')) return [...paths];
   const input = await buffer(addAbortSignal(signal, stdin()));
   if (input.toString().trim() === '') throw invalid('install', '-', 'stdin is empty');
@@ -229,6 +240,9 @@ invalid or a test cannot be explored, for example because it fails without fault
       const install = await readInstall(values.install ?? [], context);
       // A path that cannot be written fails now, and no report of an earlier run outlasts an interruption.
       for (const flag of ['junit', 'json'] as const) await writeReport(flag, values[flag], '');
+      const [program] = operator?.command ?? [];
+      if (program !== undefined && !canRun(program, context.cwd, env['PATH'] ?? ''))
+        throw new UsageError(`the operator's program "${program}" was not found, or is not executable`);
       const kept = flags
         .filter(({ name }) => !planFlags.includes(name))
         .flatMap(({ name, value }) => (name === 'verbose' ? `--${name}=${value}` : [`--${name}`, value]));

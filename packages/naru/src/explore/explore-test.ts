@@ -34,6 +34,7 @@ const flagsByOption: Readonly<Record<string, string>> = {
   replay: '--replay',
   shard: '--shard',
   targets: '--target',
+  time: '--budget',
   timeout: '--timeout',
 };
 

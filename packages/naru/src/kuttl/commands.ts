@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process';
 import { delimiter, resolve } from 'node:path';
 import { section, WEBHOOK_DOWN } from '@naru/testing/command';
-import { hasProgram } from '../base/programs.ts';
+import { canRun } from '../base/programs.ts';
 import { expandVariables, splitWords, withNamespace } from './command-words.ts';
 import type { KuttlCommand } from './load-test.ts';
 import { retry } from './retry.ts';
@@ -58,7 +58,7 @@ async function execute(command: KuttlCommand, options: CommandOptions, timeoutMs
       ? splitWords(expandVariables(command.command ?? '', env))
       : ['/bin/sh', '-c', command.script];
   const [program = ''] = words;
-  if (program === '' || !(program.includes('/') ? hasProgram(resolve(dir, program), '') : hasProgram(program, PATH)))
+  if (!canRun(program, dir, PATH))
     throw new Error(`${titleOf(command)} cannot start: the program "${program}" was not found, or is not executable`);
   const args = command.namespaced === true ? withNamespace(words, namespace) : words;
   const child = spawn('/bin/sh', ['-c', GUARD_SCRIPT, 'naru', ...args], {
