@@ -24,30 +24,16 @@ interface Runner {
   run(faults: readonly Fault[]): Promise<RunResult>;
 }
 
-/** Node 22 has no `AsyncDisposableStack` in this thread. They run in reverse order. */
-type Cleanups = (() => unknown)[];
-
-async function withCleanups<T>(work: (cleanups: Cleanups) => Promise<T>): Promise<T> {
-  const cleanups: Cleanups = [];
-  const unwind = async (): Promise<void> => {
-    try {
-      await cleanups.pop()?.();
-    } finally {
-      if (cleanups.length > 0) await unwind();
-    }
-  };
-  try {
-    return await work(cleanups);
-  } finally {
-    await unwind();
-  }
+async function withCleanups<T>(work: (cleanups: AsyncDisposableStack) => Promise<T>): Promise<T> {
+  await using cleanups = new AsyncDisposableStack();
+  return await work(cleanups);
 }
 
 async function begin(
   connection: WorkerConnection,
   { operator, scenario, invariant }: ExploreSubject,
   options: ExploreSettings,
-  cleanups: Cleanups,
+  cleanups: AsyncDisposableStack,
 ): Promise<Runner> {
   checkValue('the option "scenario"', scenario, callable);
   checkOptions({ invariant }, { invariant: callable });
@@ -58,7 +44,7 @@ async function begin(
     if (order.type === 'start' && order.outputFile !== undefined) outputFiles.add(order.outputFile);
     return await controlOf(launcher)(order);
   };
-  cleanups.push(() => {
+  cleanups.defer(() => {
     for (const file of outputFiles) rmSync(file, { force: true });
   });
   const callbacks = {
@@ -70,12 +56,14 @@ async function begin(
       await invariant?.();
     }),
   };
-  cleanups.push(async () => {
+  cleanups.defer(async () => {
     for (const callback of Object.values(callbacks)) connection.release(callback);
     await launcher.stop();
   });
   const learned = await connection.call('beginExploration', callbacks, options, launcher.standIn);
-  cleanups.push(async () => connection.isClosed || (await connection.call('endExploration')));
+  cleanups.defer(async () => {
+    if (!connection.isClosed) await connection.call('endExploration');
+  });
   const run: Runner['run'] = async (faults) => {
     const result = await connection.call('runTrials', faults);
     outputFiles.clear();
@@ -139,7 +127,7 @@ export async function explore(
     }
   }
 
-  async function lead(cleanups: Cleanups): Promise<Learned> {
+  async function lead(cleanups: AsyncDisposableStack): Promise<Learned> {
     const runner = await begin(connection, { operator, scenario, invariant }, shared, cleanups);
     const { faults, budget, elapsedMs, warnings } = runner.learned;
     const schedule = new Schedule(faults, budget, elapsedMs);
@@ -149,9 +137,9 @@ export async function explore(
     return runner.learned;
   }
 
-  async function assist(cleanups: Cleanups): Promise<undefined> {
+  async function assist(cleanups: AsyncDisposableStack): Promise<undefined> {
     const other = await startAnother();
-    cleanups.push(async () => await other.cluster.stop());
+    cleanups.defer(async () => await other.cluster.stop());
     const subject = await parallel?.setUp(other.cluster);
     checkValue('the result of setUp', subject, { ...record, expected: '{ operator, scenario }' });
     await work(await begin(other.connection, subject as ExploreSubject, shared, cleanups));
