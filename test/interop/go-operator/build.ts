@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { runProgram } from '@naru/testkit';
 import { ensureClientGo } from '../../../scripts/programs.ts';
 
-const BUILD_TIMEOUT_MS = 400_000;
+const BUILD_TIMEOUT_MS = 900_000;
 
 const toolchain = await ensureClientGo();
 export const skip = toolchain === undefined && 'Go and client-go cannot be fetched; that needs micromamba and apt';
