@@ -1,7 +1,7 @@
 // The licence notices of third-party packages whose code or data the npm package contains.
-import { globSync } from 'node:fs';
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { bundledFilesOf } from '@naru/bundler';
 
 /** The API schemas in packages/api/generated are derived from this package's models. */
 const SCHEMA_SOURCE = 'node_modules/@kubernetes/client-node';
@@ -30,18 +30,12 @@ async function noticeOf(dir: string): Promise<string> {
   return [`${name} ${version}${license === undefined ? '' : ` (${license})`}`, ...texts].join('\n\n');
 }
 
-/** The directories of the packages in a bundle: esbuild begins each module with a comment that holds its path. */
-async function packagesIn(bundle: string): Promise<readonly string[]> {
-  const comments = (await readFile(bundle, 'utf8')).matchAll(
-    /^\/\/ ((?:[^:\s]*\/)?node_modules\/(?:@[^/]+\/)?[^/]+)\/\S+$/gmu,
-  );
-  return [...comments].map(([, dir = '']) => dir);
-}
-
 /** The notices for the bundles in `root`/dist. */
 export async function licenceNotices(root: string): Promise<string> {
-  const bundles = globSync('dist/**/*.{cjs,mjs}', { cwd: root });
-  const dirs = (await Promise.all(bundles.map(async (file) => await packagesIn(join(root, file))))).flat();
+  // A colon marks a module that the bundler has replaced with a stub.
+  const dirs = bundledFilesOf(root).flatMap(
+    (file) => /^(?:[^:]*\/)?node_modules\/(?:@[^/]+\/)?[^/]+(?=\/)/u.exec(file) ?? [],
+  );
   const notices = await Promise.all(
     [...new Set([...dirs, SCHEMA_SOURCE])].map(async (dir) => await noticeOf(join(root, dir))),
   );

@@ -23,8 +23,11 @@ for (const [file, text] of Object.entries(files)) {
 }
 
 async function noticesOf(inputs: readonly string[]): Promise<string> {
-  await mkdir(join(root, 'dist', 'internal'), { recursive: true });
-  await writeFile(join(root, 'dist', 'internal', 'a.cjs'), inputs.map((each) => `// ${each}\ncode();\n`).join(''));
+  await mkdir(join(root, 'dist'), { recursive: true });
+  await writeFile(
+    join(root, 'dist', 'inputs.json'),
+    JSON.stringify(Object.fromEntries(inputs.map((each) => [each, 1]))),
+  );
   return await licenceNotices(root);
 }
 

@@ -150,11 +150,16 @@ function changedMs(file: string): number | undefined {
   return statSync(file, { throwIfNoEntry: false })?.mtimeMs;
 }
 
+const readInputs = (root: string): Inputs => JSON.parse(readFileSync(inputsOf(root), 'utf8')) as Inputs;
+
+/** The files that the bundles were built from, relative to `root`. @throws Error if there are no bundles */
+export const bundledFilesOf = (root: string): readonly string[] => Object.keys(readInputs(root));
+
 /** Whether the checkout at `root` has bundles and none of their input files has changed since the build. */
 export function hasFreshBundles(root: string): boolean {
   let inputs: Inputs;
   try {
-    inputs = JSON.parse(readFileSync(inputsOf(root), 'utf8')) as Inputs;
+    inputs = readInputs(root);
   } catch {
     return false;
   }
@@ -247,6 +252,9 @@ export async function makeBundles(root: string, onStart?: () => void): Promise<v
         ...asFunction,
         entryPoints: programs.map((each) => ({ ...each, out: join('internal', each.out) })),
         outExtension: { '.js': '.cjs' },
+        // Comments and indentation would add a tenth to the package. Names stay, for stack traces.
+        minifyWhitespace: true,
+        lineLimit: 120,
         define: { ...define, ...asFunction.define },
       },
       {
