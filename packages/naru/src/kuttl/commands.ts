@@ -11,7 +11,10 @@ const OUTPUT_CHARACTERS_MAX = 4000;
 /** An assert's last attempt gets this long, so that the failure shows its output instead of a timeout. */
 const ATTEMPT_MS_MIN = 2000;
 
-/** Runs its arguments in a process group that is killed when descriptor 3 closes, which also happens if naru is killed. */
+/**
+ * Runs its arguments in a process group that is killed when descriptor 3 closes, which also happens if naru is killed. An operator's
+ * guard uses stdin instead, but Node closes that when the command exits, which would end a script's background processes.
+ */
 const GUARD_SCRIPT = '(read -r line <&3; kill -KILL 0) >/dev/null 2>&1 & exec "$@" 3<&-';
 
 export interface CommandOptions {

@@ -79,7 +79,9 @@ await t.test("--faults none runs a suite by kuttl's rules, and shows why a test 
           `delete: [{ apiVersion: v1, kind: ConfigMap, labels: { app: x } }, { apiVersion: v1, kind: ConfigMap, name: b }]
 commands:
   - { script: 'echo $$ > pid; exec sleep 600', background: true }
+  - { script: '(until test -e go; do sleep 0.1; done; touch survived) >/dev/null 2>&1 &' }
   - { command: 'false', ignoreFailure: true }
+  - { script: 'touch go; until test -e survived; do sleep 0.1; done', timeout: 20 }
   - { command: sh -c 'kubectl get configmap "$$@" > left' sh --output=name --cache-dir=cache, namespaced: true, timeout: 60 }`,
         ),
         '02-assert.yaml': kuttl('TestAssert', "timeout: 60\ncommands: [{ script: 'test -e once || ! touch once' }]"),
