@@ -164,6 +164,7 @@ const entries: ReadonlySet<string> = new Set([
   '@naru/embedded/stored-data',
   '@naru/kv-raft/snapshot-files',
   '@naru/naru/port-base',
+  '@naru/node/host-paths',
   '@naru/testing/command',
   '@naru/testing/worker',
   '@naru/testkit/tap',
@@ -203,6 +204,7 @@ const purePaths: readonly string[] = [
   'packages/kubelet/src/plan',
   'packages/kubelet/src/runtime/hollow/hollow-life.ts',
   'packages/naru/src/spec',
+  'packages/node/src/host-paths.ts',
   'packages/testkit/src/linearizability',
 ];
 /** Reads the generated schemas, two files of its own package, at first use: everything else of packages/api is pure. */

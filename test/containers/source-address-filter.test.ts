@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t from '@naru/testkit/tap';
 import {
+  installSourceAddressFilter,
   removeSourceAddressFilter,
-  withSourceAddressFilter,
 } from '../../packages/naru/src/host/containerd/source-address-filter.ts';
 import { findCniPluginDir } from '../../packages/naru/src/host/requirements.ts';
 import { ensureContainerd, ensureNft } from '../../scripts/programs.ts';
@@ -19,7 +19,8 @@ if ((await ensureContainerd()) === undefined) {
 const realNft = await ensureNft();
 rerunUnshared(['--net', '--mount', 'sh', '-c', 'mount -t tmpfs run /run && exec "$@"', 'sh']);
 
-const dir = await withSourceAddressFilter(findCniPluginDir() ?? '', '/run/cni bin', (message) => void t.fail(message));
+const [plugins, dir] = [findCniPluginDir() ?? '', '/run/cni bin'];
+await installSourceAddressFilter(plugins, dir, (message) => void t.fail(message));
 const nft = (command: string): string => execFileSync('nft', [command], { encoding: 'utf8' });
 const countChains = (): number => nft('list chains').match(/^\tchain /gmu)?.length ?? 0;
 /** Replaces the nft that the wrapper runs. */
@@ -28,7 +29,13 @@ const replaceNft = (script: string): void => writeFileSync('/run/nft', `#!/bin/s
 async function cni(command: 'ADD' | 'DEL', id: string): Promise<void> {
   const namespace = `/run/netns/${id}`;
   if (!existsSync(namespace)) execFileSync('ip', ['netns', 'add', id]);
-  const env = { CNI_COMMAND: command, CNI_CONTAINERID: id, CNI_NETNS: namespace, CNI_IFNAME: 'eth0', CNI_PATH: dir };
+  const env = {
+    CNI_COMMAND: command,
+    CNI_CONTAINERID: id,
+    CNI_NETNS: namespace,
+    CNI_IFNAME: 'eth0',
+    CNI_PATH: plugins,
+  };
   const call = promisify(execFile)(join(dir, 'bridge'), { env: { ...env, PATH: `/run:${process.env['PATH']}` } });
   const ipam = { type: 'host-local', dataDir: '/run/addresses', subnet: '10.244.0.0/24' };
   call.child.stdin?.end(JSON.stringify({ cniVersion: '0.3.1', name: 'test', type: 'bridge', ipam }));

@@ -44,6 +44,7 @@ import { sysctlPatternProblem } from './plan/sysctl-allowlist.ts';
 import { hollowCapacity } from './runtime/hollow/hollow-machine.ts';
 import { runtimeNames, type RuntimeName } from './runtime/open-runtime.ts';
 import type { StartOptions } from './server.ts';
+import { sharedHostFlags, sharedHostOptions } from './shared-host-flags.ts';
 import { sharedRuntimeFlags, sharedRuntimeOptions } from './shared-runtime-flags.ts';
 import { TOKEN_TTL_MS } from './server/kubelet-authenticator.ts';
 import { ALLOWED_TTL_MS, DENIED_TTL_MS } from './server/kubelet-authorizer.ts';
@@ -332,6 +333,7 @@ export const flags = {
       "With --cleanup, the maximum time for pods to terminate; default: each pod's grace period. 0 kills them immediately.",
   },
   ...sharedRuntimeFlags,
+  ...sharedHostFlags,
   ...featureGateFlags,
 } as const satisfies FlagTable;
 
@@ -543,6 +545,7 @@ function nodeOptions(values: Values) {
     ...runtime,
     ...imageOptions(values),
     ...sharedRuntimeOptions(values),
+    ...sharedHostOptions(values),
     eviction: evictionPolicy(values),
     shutdown: shutdownPolicy(values),
     systemLogFolder: values['enable-system-log-handler'] && runtime.runtime !== 'hollow' ? '/var/log' : undefined,

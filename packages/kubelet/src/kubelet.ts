@@ -47,6 +47,7 @@ import { StaticPods } from './pod/static-pods.ts';
 import type { PodWorkers } from './pod/pod-workers.ts';
 import { StatusManager } from './pod/status-manager.ts';
 import type { SharedRuntimeOptions } from './runtime/cri/shared-runtime.ts';
+import type { SharedHostOptions } from './volume/node-paths.ts';
 import { openRuntime, type OpenedRuntime, type RuntimeName } from './runtime/open-runtime.ts';
 import type { RuntimeParts } from './runtime/runtime-parts.ts';
 import type { StoredImage } from './runtime-service.ts';
@@ -72,7 +73,7 @@ export interface SharedParts {
   readonly registrationClient: Client;
 }
 
-export interface KubeletOptions extends SharedRuntimeOptions {
+export interface KubeletOptions extends SharedRuntimeOptions, SharedHostOptions {
   readonly client: Client;
   /** A separate client for the Node and its Lease, so that other requests cannot delay heartbeats. */
   readonly heartbeatClient: Client;

@@ -11,6 +11,7 @@ import { CniConfigFile } from '../src/node/cni-config-file.ts';
 import { parseResolvConf } from '../src/plan/pod-network.ts';
 import { NodeMounts } from '../src/pod/node-mounts.ts';
 import { nodeResolver } from '../src/pod/node-resolver.ts';
+import { sharedHostPathWarnings } from '../src/pod/shared-host-paths.ts';
 import { labels, type ContainerStatus, type Mount } from '../src/runtime-service.ts';
 import { NodePaths } from '../src/volume/node-paths.ts';
 import { VolumeAccess } from '../src/volume/access/volume-access.ts';
@@ -31,6 +32,45 @@ await t.test("only the standard paths of a node's directories are redirected", a
   t.strictSame(paths.locateSubPath('/var', 'log/pods/a'), { directory: '/data/n/pod-logs', subPath: 'a' });
   t.equal(new NodePaths({ rootDir: '/var/lib/kubelet/n' }).locate('/var/lib/kubelet/n/a'), '/var/lib/kubelet/n/a');
   t.strictSame(new NodePaths({ rootDir: '/var/lib/kubelet', podLogsDir: '/logs' }).below('/'), []);
+});
+
+const hostPathRedirections = ['/run/agent', '/var/log', '/var/lib/kubelet/plugins'].map((standard) => ({
+  standard,
+  actual: `/own${standard}`,
+}));
+
+await t.test("a private directory is redirected once, and does not hide the kubelet's directories", async (t) => {
+  const paths = new NodePaths({ rootDir: '/data/n', hostPathRedirections });
+  const redirected = {
+    '/run/agent/a': '/own/run/agent/a',
+    '/var/run/agent/': '/own/run/agent',
+    '/var/log/a': '/own/var/log/a',
+    '/var/log/pods/a': '/data/n/pod-logs/a',
+    '/var/lib/kubelet/plugins': '/data/n/plugins',
+  };
+  for (const [path, actual] of Object.entries(redirected))
+    t.same([paths.locate(path), paths.locate(actual)], [actual, actual]);
+  const below = (directory: string): readonly string[] => paths.below(directory).map(({ subPath }) => subPath);
+  t.same(below('/own/var/log'), ['pods', 'containers']);
+  t.same(below('/var/run'), ['agent']);
+});
+
+await t.test('only a DaemonSet that can write to a shared directory gets a warning', async (t) => {
+  const paths = new NodePaths({ rootDir: '/data/n', hostPathRedirections });
+  const warnings = (hostPath: { path: string; type?: string }, mount: object = {}, kind = 'DaemonSet') => {
+    const container = { name: 'c', volumeMounts: [{ name: 'v', mountPath: '/v', ...mount }] };
+    const metadata = { ownerReferences: [{ apiVersion: 'apps/v1', kind, name: 'o', uid: 'u', controller: true }] };
+    const spec = { containers: [container], volumes: [{ name: 'v', hostPath }] };
+    return sharedHostPathWarnings({ apiVersion: 'v1', kind: 'Pod', metadata, spec }, container, paths);
+  };
+  const state = { path: '/var/lib/state/', type: 'DirectoryOrCreate' };
+  t.match(warnings(state), [/--private-host-path \/var\/lib\/state$/u]);
+  t.match(warnings({ path: '/' }, { subPath: 'srv' }), [/--private-host-path \/srv$/u]);
+  t.same(warnings(state, { readOnly: true }), []);
+  t.same(warnings(state, {}, 'ReplicaSet'), []);
+  t.same(warnings({ ...state, type: 'Socket' }), []);
+  for (const path of ['/', '/dev', '/lib/modules', '/run/xtables.lock', '/var/run/agent', '/var/lib/kubelet/pods'])
+    t.same(warnings({ path }), [], path);
 });
 
 await t.test('no mount is added where it would propagate to the host or hide a volume', async (t) => {

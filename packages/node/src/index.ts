@@ -24,7 +24,6 @@ export { listeningSockets, socketInodesOf } from './listening-sockets.ts';
 export { ensurePropagation, restorePropagation } from './mount-propagation.ts';
 export {
   isMountPoint,
-  isWithin,
   mountsAt,
   mountsBelow,
   readMounts,
@@ -32,6 +31,7 @@ export {
   unmountTree,
   type MountEntry,
 } from './mounts.ts';
+export { isWithin } from './host-paths.ts';
 export { readNetworkPolicyState, writeNetworkPolicyState, type NetworkPolicyState } from './network-policy-state.ts';
 export { allowPortCommand, hasCapability, lowestBindablePort } from './privileges.ts';
 export { readOrEmpty } from './read-or-empty.ts';

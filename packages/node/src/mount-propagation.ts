@@ -8,7 +8,8 @@ import { existsSync, mkdirSync, readdirSync, rmSync, statSync, writeFileSync } f
 import { realpath, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { isWithin, readMounts, type MountEntry } from './mounts.ts';
+import { isWithin } from './host-paths.ts';
+import { readMounts, type MountEntry } from './mounts.ts';
 import { readOrEmpty } from './read-or-empty.ts';
 
 const run = promisify(execFile);

@@ -22,11 +22,6 @@ export interface MountEntry {
   readonly isSlave: boolean;
 }
 
-/** Whether `path` is `directory` or lies below it. Both must be absolute and normalized. */
-export function isWithin(path: string, directory: string): boolean {
-  return path === directory || directory === '/' || path.startsWith(`${directory}/`);
-}
-
 const decode = (field = ''): string =>
   field.replaceAll(/\\([0-7]{3})/gu, (_, octal: string) => String.fromCharCode(parseInt(octal, 8)));
 

@@ -14,6 +14,7 @@ import { readEnvironmentFiles } from './environment-files.ts';
 import { readEnvironmentObjects } from './environment-objects.ts';
 import type { NodeMounts } from './node-mounts.ts';
 import type { ContainerRequest, RuntimeContainerConfig } from './pod-setup.ts';
+import { sharedHostPathWarnings } from './shared-host-paths.ts';
 import { terminationMessageMount } from './termination-message.ts';
 
 interface ContainerInputsOptions {
@@ -26,6 +27,7 @@ interface ContainerInputsOptions {
   readonly directApiAccess?: DirectApiAccess | undefined;
   /** Undefined if the runtime mounts nothing. */
   readonly nodeMounts?: NodeMounts | undefined;
+  readonly warnsOfSharedHostPaths?: boolean | undefined;
   readonly podsDir: string;
   readonly signal: AbortSignal;
 }
@@ -78,7 +80,10 @@ export class ContainerInputs {
         const dir = join(this.#options.podsDir, pod.metadata.uid);
         const values = new Map(envs.map(({ key, value }) => [key, value]));
         const sources = { pod, hostPaths: volumes, images, readOnly: readOnlyVolumesOf(pod) };
-        const { access, nodeMounts } = this.#options;
+        const { access, nodeMounts, warnsOfSharedHostPaths } = this.#options;
+        if (warnsOfSharedHostPaths === true && nodeMounts !== undefined)
+          for (const message of sharedHostPathWarnings(pod, container, nodeMounts.paths))
+            emit({ type: 'Warning', reason: 'SharedHostPath', message });
         const devices = [...devicesOf(container, sources), ...plugins.flatMap((each) => each.devices)];
         const volumeMounts = await mountsOf(container, {
           ...sources,

@@ -19,6 +19,8 @@ export interface LinuxPodsOptions extends ClusterNames {
   readonly cgroups?: CgroupPolicy;
   /** Path of the node's resolv.conf; '' for none. */
   readonly resolvConf: string;
+  /** Lines to append to the host's /etc/hosts for hostNetwork pods. */
+  readonly extraNodeHosts?: string;
   readonly seccompProfileRoot: string;
   readonly seccompDefault?: boolean;
 }
@@ -86,7 +88,7 @@ export class LinuxPods {
     const text = hostsFile(pod, {
       names: podNames(pod, this.#options),
       podIPs: at.podIPs,
-      nodeHosts: readOrEmpty(HOSTS_PATH),
+      nodeHosts: readOrEmpty(HOSTS_PATH) + (this.#options.extraNodeHosts ?? ''),
     });
     const hostPath = join(at.podDir, 'etc-hosts');
     mkdirSync(at.podDir, { recursive: true });

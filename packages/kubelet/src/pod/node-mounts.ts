@@ -46,9 +46,11 @@ export class NodeMounts {
       if (isStandard && acceptsMountPoint(enclosing(hostPath), hostPath)) add({ ...mount, containerPath: hostPath });
       // A mount within a Bidirectional mount would propagate to the host.
       if (mount.propagation === 'PROPAGATION_BIDIRECTIONAL') continue;
-      for (const { standard, actual } of this.paths.below(hostPath)) {
-        const nested = join(containerPath, relative(hostPath, standard));
-        if (enclosing(nested) !== mount || !this.#makeMountPoint(standard)) continue;
+      for (const { subPath, actual } of this.paths.below(hostPath)) {
+        const nested = join(containerPath, subPath);
+        const parent = enclosing(nested);
+        if (parent === undefined || (parent !== mount && !added.includes(parent))) continue;
+        if (!this.#makeMountPoint(join(parent.hostPath, relative(parent.containerPath, nested)))) continue;
         await this.allowPropagation(actual, mount.propagation);
         add({ ...mount, containerPath: nested, hostPath: actual });
       }

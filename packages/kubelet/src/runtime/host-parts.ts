@@ -30,7 +30,7 @@ import type { VolumeAccess } from '../volume/access/volume-access.ts';
 import { CsiDrivers } from '../volume/csi/csi-drivers.ts';
 import { CsiNodeRecord } from '../volume/csi/csi-node-record.ts';
 import { LOCAL_VOLUMES_DIRECTORY, LocalVolumes } from '../volume/local-volumes.ts';
-import { NodePaths } from '../volume/node-paths.ts';
+import { NodePaths, type SharedHostOptions } from '../volume/node-paths.ts';
 import { VolumeManager } from '../volume/volume-manager.ts';
 import type { PartsDependencies, RuntimeParts } from './runtime-parts.ts';
 
@@ -51,7 +51,7 @@ interface HostRuntime {
 /** Creates the parts for a runtime whose containers really run on the machine: the process runtime and CRI runtimes. */
 export function createHostParts(
   { runtime, access, imageStore, isolates, relistMs, createSetup }: HostRuntime,
-  options: LogLocation & NodeIPs & { readonly nodeName: string },
+  options: LogLocation & SharedHostOptions & NodeIPs & { readonly nodeName: string },
   dependencies: PartsDependencies,
 ): RuntimeParts {
   const { rootDir, nodeName } = options;
@@ -142,6 +142,7 @@ export function createHostParts(
     downwardFacts,
     directApiAccess,
     nodeMounts: nodePaths && new NodeMounts(nodePaths, access, logger),
+    warnsOfSharedHostPaths: options.warnsOfSharedHostPaths,
     podsDir,
     signal,
   });

@@ -28,11 +28,12 @@ import { repairRecords } from './process/record-repair.ts';
 import type { PartsDependencies, RuntimeParts } from './runtime-parts.ts';
 import type { ImageStore, PodNetwork, RuntimeFeatures, RuntimeService } from '../runtime-service.ts';
 import { VolumeAccess } from '../volume/access/volume-access.ts';
+import type { SharedHostOptions } from '../volume/node-paths.ts';
 
 export const runtimeNames = ['process', 'hollow', 'remote'] as const;
 export type RuntimeName = (typeof runtimeNames)[number];
 
-export interface OpenRuntimeOptions extends SharedRuntimeOptions, LogLocation, NodeIPs {
+export interface OpenRuntimeOptions extends SharedRuntimeOptions, SharedHostOptions, LogLocation, NodeIPs {
   readonly nodeName: string;
   readonly path: string;
   readonly runtimeVersion: string;
@@ -187,6 +188,7 @@ function openRemote(options: OpenRuntimeOptions): OpenedRuntime {
     createParts(dependencies) {
       const { client: api, recorder, clock, signal } = dependencies;
       const podsDir = join(options.rootDir, 'pods');
+      const extraNodeHosts = options.addsNodeHostEntry === true ? `\n${options.nodeIP}\t${options.nodeName}\n` : '';
       const cgroups = new PodCgroups({
         ...dependencies.linux.cgroups,
         root: dependencies.linux.cgroupRoot,
@@ -205,7 +207,7 @@ function openRemote(options: OpenRuntimeOptions): OpenedRuntime {
             new CriPodSetup({
               runtime,
               features: () => status.features,
-              linux: new LinuxPods(dependencies.linux, podsDir, cgroups),
+              linux: new LinuxPods({ ...dependencies.linux, extraNodeHosts }, podsDir, cgroups),
               refreshDriver,
               puller: new ImagePuller({ images, objects, clock, rootDir: options.rootDir }),
               inputs,

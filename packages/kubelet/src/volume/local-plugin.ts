@@ -3,6 +3,7 @@ import { allContainers, type PersistentVolume, type Pod, type Stored } from '@na
 import { isMountPoint } from '@naru/node';
 import type { LocalVolumes } from './local-volumes.ts';
 import { setUpHostPath } from './host-path.ts';
+import type { NodePaths } from './node-paths.ts';
 import type { VolumeAccess } from './access/volume-access.ts';
 import type { FileFacts } from './calls/files.ts';
 import { createMountPoint, directoriesIn, removeMountPoint } from './volume-directories.ts';
@@ -22,6 +23,7 @@ interface LocalPluginOptions {
   readonly podsDir: string;
   readonly actual: ActualState;
   readonly access: VolumeAccess;
+  readonly nodePaths?: NodePaths | undefined;
   readonly localVolumes: Pick<LocalVolumes, 'pathOf'>;
   /** Whether the runtime isolates containers, so that the kubelet bind-mounts volumes and applies fsGroup. */
   readonly isolates: boolean;
@@ -60,8 +62,9 @@ export class LocalPlugin {
     const { name } = volume.metadata;
     const { hostPath, volumeMode, mountOptions = [] } = volume.spec ?? {};
     const { uid } = request.pod.metadata;
-    const { access, localVolumes } = this.#options;
-    const source = hostPath === undefined ? localVolumes.pathOf(volume) : await setUpHostPath(access, hostPath);
+    const { access, localVolumes, nodePaths } = this.#options;
+    const source =
+      hostPath === undefined ? localVolumes.pathOf(volume) : await setUpHostPath(access, hostPath, nodePaths);
     const local = hostPath === undefined ? await this.#inspect(volume, source) : undefined;
     const directory = join(this.#options.podsDir, uid, PLUGIN_DIRECTORY, name);
     this.#record(uid, directory);

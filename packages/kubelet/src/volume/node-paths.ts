@@ -1,13 +1,16 @@
-import { join, relative, resolve } from 'node:path';
-import { isWithin } from '@naru/node';
+import { join, relative } from 'node:path';
+import { canonicalHostPath, isWithin, redirectionOf, type Redirection } from '@naru/node/host-paths';
 import { logDirectories, standardLogDirectories, type LogLocation } from '../log/log-path.ts';
 
 const STANDARD_ROOT_DIR = '/var/lib/kubelet';
 
-interface Redirection {
-  /** The path that manifests use. */
-  readonly standard: string;
-  readonly actual: string;
+/** The settings of a node that does not have its host to itself. */
+export interface SharedHostOptions {
+  /** In addition to those of the root and log directories. */
+  readonly hostPathRedirections?: readonly Redirection[] | undefined;
+  readonly warnsOfSharedHostPaths?: boolean | undefined;
+  /** Whether the hosts file of a hostNetwork pod resolves the node's name. */
+  readonly addsNodeHostEntry?: boolean | undefined;
 }
 
 /**
@@ -19,15 +22,25 @@ export class NodePaths {
   readonly rootDir: string;
   readonly #redirections: readonly Redirection[];
 
-  constructor(location: LogLocation) {
-    this.rootDir = location.rootDir;
-    const { pods, links, isRedirected } = logDirectories(location);
+  constructor(options: LogLocation & SharedHostOptions) {
+    const { rootDir, hostPathRedirections = [] } = options;
+    this.rootDir = rootDir;
+    const { pods, links, isRedirected } = logDirectories(options);
     const logs = [
       { standard: standardLogDirectories.pods, actual: pods },
       { standard: standardLogDirectories.links, actual: links },
     ];
-    const root = { standard: STANDARD_ROOT_DIR, actual: location.rootDir };
-    this.#redirections = [root, ...(isRedirected ? logs : [])].filter(({ standard, actual }) => standard !== actual);
+    const own = [{ standard: STANDARD_ROOT_DIR, actual: rootDir }, ...(isRedirected ? logs : [])];
+    // The kubelet would not find a plugin's socket in a part of its own directories that led elsewhere.
+    const others = hostPathRedirections.filter(({ standard }) => redirectionOf(own, standard) === undefined);
+    this.#redirections = [...own, ...others]
+      .filter(({ standard, actual }) => standard !== actual)
+      .toSorted((a, b) => a.standard.length - b.standard.length);
+  }
+
+  /** Whether a path on the host is in one of the node's directories. */
+  isOwn(path: string): boolean {
+    return isWithin(path, this.rootDir) || this.#redirections.some(({ actual }) => isWithin(path, actual));
   }
 
   /** The host path that a hostPath stands for. */
@@ -38,15 +51,21 @@ export class NodePaths {
 
   /** Like `locate`, for a subPath of a volume. The result's subPath must still be resolved safely within its directory. */
   locateSubPath(volume: string, subPath: string): { readonly directory: string; readonly subPath: string } {
-    const path = resolve('/', volume, subPath);
-    const found = this.#redirections.find(({ standard }) => isWithin(path, standard));
-    if (found === undefined || isWithin(path, this.rootDir)) return { directory: volume, subPath };
+    const path = canonicalHostPath(join(volume, subPath));
+    const found = redirectionOf(this.#redirections, path);
+    if (found === undefined || this.isOwn(path)) return { directory: volume, subPath };
     return { directory: found.actual, subPath: relative(found.standard, path) };
   }
 
-  /** The redirected directories strictly below a host directory. */
-  below(directory: string): readonly Redirection[] {
-    const parent = resolve('/', directory);
-    return this.#redirections.filter(({ standard }) => standard !== parent && isWithin(standard, parent));
+  /** The node's directories that belong strictly below a host directory, parents first. */
+  below(directory: string): readonly { readonly subPath: string; readonly actual: string }[] {
+    const path = canonicalHostPath(directory);
+    const [own] = this.#redirections
+      .filter(({ actual }) => isWithin(path, actual))
+      .toSorted((a, b) => b.actual.length - a.actual.length);
+    const parent = own === undefined ? path : join(own.standard, relative(own.actual, path));
+    return this.#redirections
+      .filter(({ standard }) => standard !== parent && isWithin(standard, parent))
+      .map(({ standard, actual }) => ({ subPath: relative(parent, standard), actual }));
   }
 }

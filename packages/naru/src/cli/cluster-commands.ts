@@ -64,7 +64,7 @@ export const upCommand = command({
 gracefully; a second Ctrl-C kills the pods. The admin kubeconfig is admin.kubeconfig in the data directory.
 
 Cluster options are saved in cluster.json in the data directory, and apply to later starts until a flag
-overrides them; an empty value removes one. --port-base, --kv and --runtime are fixed when the cluster is created.
+overrides them; an empty value removes one. --port-base, --kv, --runtime and --cni are fixed when the cluster is created.
 
 The components of --extra-config are kv, apiserver, controller-manager, scheduler, cluster-dns, ingress,
 metrics-server, kubelet and kube-proxy.

@@ -47,7 +47,9 @@ async function findMissing(endpoints: ClusterEndpoints, { processes, nodes }: Re
 }
 
 async function missingNodes(probe: HealthProbe, nodes: number): Promise<readonly string[]> {
-  const ready = (await probe.nodeStates()).filter(({ state }) => state === 'running').length;
+  const ready = (await probe.nodeStates()).filter(
+    ({ state }) => state === 'running' || state === 'no network plugin',
+  ).length;
   if (ready < nodes) return [`${nodes - ready} of ${nodes} nodes`];
   return nodes === 0 || (await probe.admitsPods()) ? [] : ['the default ServiceAccount'];
 }

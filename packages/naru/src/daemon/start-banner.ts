@@ -49,8 +49,12 @@ export function backgroundLines(context: CommandContext): readonly string[] {
   ];
 }
 
-/** The port of kube-dns, the lowest among the built-in Services. */
+export function networkPluginNotice({ options, podCidr }: Topology): readonly string[] {
+  if (options.cni !== 'none') return [];
+  return [`Nodes are NotReady until a network plugin is installed. Its pod CIDR must be ${podCidr}.`];
+}
 
+/** DNS has the lowest port among the built-in Services. */
 function lowPortNotice(lowestPort: number): readonly string[] {
   if (lowestPort <= DNS_PORT) return [];
   return [
@@ -146,6 +150,11 @@ export function printReady(
     lowestPort: lowestBindablePort(),
     imageCommand: imageClusterCommand(context),
   });
-  for (const line of [...exampleCommands({ dataDir, server, seconds: status.readySeconds, last }), ...notice, ''])
+  for (const line of [
+    ...exampleCommands({ dataDir, server, seconds: status.readySeconds, last }),
+    ...notice,
+    ...networkPluginNotice(topology),
+    '',
+  ])
     print(line);
 }

@@ -1,6 +1,6 @@
 import type { HostContext } from '../base/terminal.ts';
 import type { ContainerNodes } from '../spec/cluster-spec.ts';
-import { containerdDirOf } from '../spec/node-processes.ts';
+import { withDirectories } from '../spec/node-directories.ts';
 import { portOffsets } from '../spec/ports.ts';
 import { ContainerRuntimes, requireContainers } from './containerd/container-runtimes.ts';
 import { killStrayContainers } from './containerd/stray-containers.ts';
@@ -17,7 +17,7 @@ import { clusterRoot } from './rootless/namespace-processes.ts';
 
 /** The host resources of container nodes. */
 export function containerNodesHost({ network, options }: ContainerNodes, { env, print }: HostContext): NodeHost {
-  const { dataDir, portBase, listen, rootless, registries = {} } = options;
+  const { dataDir, portBase, listen, rootless, cni, registries = {} } = options;
   const claimant = { runDir: network.runFolder, dataDir };
   const markRoutesOfEarlierRelease = async (): Promise<void> => {
     if (isFromEarlierRelease(network.runFolder))
@@ -45,14 +45,15 @@ export function containerNodesHost({ network, options }: ContainerNodes, { env, 
       await createNetwork(network, {
         dnsPort: portBase + portOffsets.clusterDns,
         hasEgress: options.egress === true,
+        needsDefaultRoute: cni === 'none',
         machines: options.joinable === true ? listen : undefined,
         poolHost: options.loadBalancerPool === undefined ? undefined : listen,
       });
-      const nodes = network.nodes.map((node, i) => ({ ...node, containerdDir: containerdDirOf(dataDir, i + 1) }));
+      const nodes = network.nodes.map((node, i) => withDirectories(node, i + 1, options));
       const namespaces = nodes.map(({ namespace }) => namespace);
       resources.use(await relayLoopback(namespaces, loopbackPorts(registries), env));
       const disableCgroup = rootless?.cgroups === 'none';
-      resources.use(await ContainerRuntimes.prepare(nodes, { plugins, registries, disableCgroup, print }));
+      resources.use(await ContainerRuntimes.prepare(nodes, { plugins, cni, registries, disableCgroup, print }));
       return resources.move();
     },
     release: async () => await releaseResources(claimant, removeAll),

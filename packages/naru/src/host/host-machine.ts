@@ -28,6 +28,7 @@ const BRIDGED = 'net.bridge.bridge-nf-call-iptables';
  * Accepts forwarded pod traffic, and masquerades it when it leaves the pod CIDR, since outside hosts have no route to pod IPs.
  */
 function rulesOf({ bridge, options: { network } }: HostNode): readonly Rule[] {
+  if (network.cni === 'none') return [];
   return splitDualStack(network.podCidr).flatMap((podCidr) =>
     rulesIn(familyOf(podCidr), [
       `FORWARD -i ${bridge} -j ACCEPT`,
@@ -58,6 +59,7 @@ async function prepareNetwork(node: HostNode): Promise<void> {
 export function hostNodeHost(node: HostNode, { env, print }: HostContext): NodeHost {
   const { name, runFolder } = node;
   const { dataDir, hostRuntime, registries } = node.options;
+  const { cni } = node.options.network;
   const claimant = { runDir: runFolder, dataDir };
   const remover = async (): Promise<() => Promise<void>> => {
     const kubeProxy = (await componentCommand(print))('kube-proxy');
@@ -75,7 +77,7 @@ export function hostNodeHost(node: HostNode, { env, print }: HostContext): NodeH
       await claimMachine(claimant, remove);
       await prepareNetwork(node);
       if (hostRuntime !== undefined) await prepareHostRuntime(hostRuntime, node, print);
-      const runtimes = plugins && (await ContainerRuntimes.prepare([node], { plugins, registries, print }));
+      const runtimes = plugins && (await ContainerRuntimes.prepare([node], { plugins, cni, registries, print }));
       // Only now: a failure above must not kill the pods that an earlier supervisor has left running.
       const resources = releasedAtExit(claimant, remove);
       if (runtimes) resources.use(runtimes);

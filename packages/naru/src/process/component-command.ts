@@ -18,6 +18,10 @@ const nodeFlags = [
 /** containerd's umask applies to the root directory of every container, which the container's user must be able to enter. */
 const withDefaultUmask = ['sh', '-c', 'umask 022 && exec "$@"', 'sh'] as const;
 
+/** A hostNetwork pod gets the host name of its containerd. Not every host has `hostname`, and only root may use sysctl for it. */
+const withHostname = (name: string) =>
+  ['unshare', '--uts', 'sh', '-c', 'hostname "$0" || sysctl -qw kernel.hostname="$0"; exec "$@"', name] as const;
+
 /** Program and first arguments that run a component (`kv-raft`, `apiserver`, …); its flags follow. */
 export type ComponentCommand = (component: string) => readonly [string, ...string[]];
 
@@ -43,8 +47,10 @@ export async function componentCommand(print: (message: string) => void): Promis
  */
 export function processCommand(spec: ProcessSpec, command: ComponentCommand): readonly [string, ...string[]] {
   const own = spec.role === 'containerd' ? ([...withDefaultUmask, spec.package] as const) : command(spec.package);
-  const { networkNamespace } = spec;
-  return networkNamespace === undefined ? own : ['nsenter', `--net=${namespaceFile(networkNamespace)}`, '--', ...own];
+  const { networkNamespace, role, node } = spec;
+  if (networkNamespace === undefined) return own;
+  const named = role === 'containerd' && node !== undefined ? withHostname(node) : [];
+  return ['nsenter', `--net=${namespaceFile(networkNamespace)}`, '--', ...named, ...own];
 }
 
 /**

@@ -33,6 +33,8 @@ export interface Link {
   /** A second address of `hostInterface`. Only the ingress uses it, so NetworkPolicies can tell it from the host's other programs. */
   readonly ingressAddress: string;
   readonly nodeAddresses: readonly string[];
+  /** An address that no interface has. */
+  readonly unusedAddress: string;
 }
 
 /** The fields that it has in common with a link are those of IPv4. */
@@ -79,6 +81,7 @@ export const addressBlockOf = (portBase: number): number =>
 
 const HOST_OFFSET = 254;
 const INGRESS_OFFSET = 253;
+const UNUSED_OFFSET = 252;
 
 function linkOf(family: Link['family'], block: number, nodes: number): Link {
   const cidrs = parseCidrs({ IPv4: `172.30.${block}.0/24`, IPv6: `fd00:172:30:${block}::/64` }[family]);
@@ -88,6 +91,7 @@ function linkOf(family: Link['family'], block: number, nodes: number): Link {
     nodeCidr: cidrs.map(formatCidr).join(),
     hostAddress: at(HOST_OFFSET),
     ingressAddress: at(INGRESS_OFFSET),
+    unusedAddress: at(UNUSED_OFFSET),
     nodeAddresses: Array.from({ length: nodes }, (_, i) => at(i + 1)),
   };
 }

@@ -17,12 +17,13 @@ export type Entry = 'file' | 'tree' | 'tree-with-mounts' | Layout;
 
 const kubeletRoot: Layout = {
   'pods|plugins|runtime': 'tree-with-mounts',
-  'container-logs|device-plugins|dra|image-pulls|local-volumes|network|pki|plugins_registry|pod-logs': 'tree',
+  'container-logs|device-plugins|dra|host-paths|image-pulls|local-volumes|network|pki|plugins_registry|pod-logs':
+    'tree',
 };
 
 const containerd: Layout = {
   root: 'tree-with-mounts',
-  'addresses|cni|cni-bin': 'tree',
+  'addresses|cni|cni-bin|cni-installed': 'tree',
   'config\\.toml|cni\\.template': 'file',
 };
 

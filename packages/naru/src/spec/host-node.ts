@@ -60,7 +60,7 @@ export function describeHostNode(options: ClusterOptions): LocalHostNode {
   const { dataDir, hostRuntime, registries, machine, listenIpv6 } = options;
   const own = containerNetwork({ ...options, nodes: 0 });
   const { hostInterface, hostAddress, links, runFolder, cgroup } = own;
-  const network = sharedNetwork(own);
+  const network = { ...sharedNetwork(own), ...(options.cni && { cni: options.cni }) };
   if (machine !== undefined)
     return {
       options: { dataDir, nodeIp: machine.address, nodeIpv6: listenIpv6, network, hostRuntime, registries },
@@ -81,7 +81,7 @@ export function describeHostNode(options: ClusterOptions): LocalHostNode {
   };
 }
 
-/** The cluster network settings that a joining node needs. All but `dnsServiceIp` are dual-stack lists. */
+/** The cluster network settings that a joining node needs. The CIDRs are dual-stack lists. */
 export type ClusterNetwork = Readonly<
   Record<'podCidr' | 'serviceCidr' | 'loadBalancerCidr' | 'dnsServiceIp', string>
 > & {
@@ -89,4 +89,6 @@ export type ClusterNetwork = Readonly<
   readonly nodeCidr?: string;
   /** The address of the machine that hosts `nodeCidr`. Default: the address of the server that the node joined. */
   readonly nodeGateway?: string;
+  /** `none` if the user's network plugin connects the pods. */
+  readonly cni?: ClusterOptions['cni'];
 };

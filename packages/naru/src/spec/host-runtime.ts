@@ -22,16 +22,6 @@ export const cniTemplateOf = (dir: string): string => join(dir, 'cni.template');
 /** An archive of the built-in images, for the user to load. */
 export const builtInImagesOf = (runDir: string): string => join(runDir, 'built-in-images.tar');
 
-/** The kubelet flags that replace those for naru's own containerd. */
-export function hostRuntimeKubeletFlags(runtime: HostRuntime, runDir: string): Readonly<Record<string, string>> {
-  return {
-    'container-runtime-endpoint': `unix://${runtime.socket}`,
-    'runtime-owner': ownerOf(runDir),
-    'cni-config-template': cniTemplateOf(runDir),
-    'cni-config-file': cniConfigOf(runtime, runDir),
-  };
-}
-
 const loadCommands: Readonly<Record<string, string>> = {
   containerd: 'ctr --namespace k8s.io images import',
   docker: 'docker load --input',
@@ -48,6 +38,8 @@ export const pauseImageName = 'naru.dev/pause:1';
 
 export const containerdSocket = (runDir: string): string => join(runDir, 'containerd.sock');
 
+export const cniConfDirOf = (containerdDir: string): string => join(containerdDir, 'cni');
+
 /** The CNI configuration that the kubelet generates from the template. */
 export const cniConfigFile = (containerdDir: string): string =>
-  join(containerdDir, 'cni', '10-containerd-net.conflist');
+  join(cniConfDirOf(containerdDir), '10-containerd-net.conflist');

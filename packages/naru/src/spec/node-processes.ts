@@ -6,9 +6,12 @@ import {
   cniConfigFile,
   cniTemplateOf,
   containerdSocket,
-  hostRuntimeKubeletFlags,
+  cniConfigOf,
+  ownerOf,
   pauseImageName,
+  type HostRuntime,
 } from './host-runtime.ts';
+import { redirectionsOf, type NodeDirectories } from './node-directories.ts';
 import { KUBE_PROXY_HEALTH_PORT, KUBELET_HEALTH_PORT, KUBELET_PORT } from './ports.ts';
 import { toArgs, type ProcessSpec, type Role } from './process-spec.ts';
 
@@ -23,16 +26,21 @@ export function containerNodeFlags(
     bridge,
     containerdDir,
   }: Pick<ContainerNode, 'runFolder' | 'cgroup' | 'bridge'> & { readonly containerdDir: string },
-  { dnsServiceIp, podCidr }: Pick<ClusterNetwork, 'dnsServiceIp' | 'podCidr'>,
-  { pulls }: { readonly pulls: boolean },
+  { dnsServiceIp, podCidr, cni }: Pick<ClusterNetwork, 'dnsServiceIp' | 'podCidr' | 'cni'>,
+  { pulls, hostRuntime }: { readonly pulls: boolean; readonly hostRuntime?: HostRuntime | undefined },
 ) {
   const policyState = { 'network-policy-state-file': join(runFolder, 'network-policy-state.json') };
+  const unlessReplaced = (flags: Flags): Flags => (cni === 'none' ? {} : flags);
   return {
     kubelet: {
-      'container-runtime-endpoint': `unix://${containerdSocket(runFolder)}`,
+      'container-runtime-endpoint': `unix://${hostRuntime?.socket ?? containerdSocket(runFolder)}`,
+      ...(hostRuntime && { 'runtime-owner': ownerOf(runFolder) }),
       'cgroup-root': cgroup,
-      'cni-config-file': cniConfigFile(containerdDir),
-      'cni-config-template': cniTemplateOf(containerdDir),
+      ...unlessReplaced({
+        'cni-config-file': hostRuntime ? cniConfigOf(hostRuntime, runFolder) : cniConfigFile(containerdDir),
+        'cni-config-template': cniTemplateOf(hostRuntime ? runFolder : containerdDir),
+        ...policyState,
+      }),
       'cluster-dns': dnsServiceIp,
       ...(pulls ? {} : { 'image-gc-high-threshold': '100' }),
       'keep-imported-images': 'true',
@@ -40,14 +48,15 @@ export function containerNodeFlags(
       'cluster-domain': 'cluster.local',
       'fail-swap-on': 'false',
       'pod-infra-container-image': pauseImageName,
-      ...policyState,
     },
     kubeProxy: {
-      'route-pods': 'true',
       'proxy-mode': 'auto',
-      'network-policies': 'enforce',
-      'pod-bridge-interface': bridge,
-      ...policyState,
+      ...unlessReplaced({
+        'route-pods': 'true',
+        'network-policies': 'enforce',
+        'pod-bridge-interface': bridge,
+        ...policyState,
+      }),
       'cluster-cidr': podCidr,
     },
   };
@@ -56,18 +65,15 @@ export function containerNodeFlags(
 /** The settings of a node that is the host itself. It uses the host's network, so it can pull images. */
 export function hostNodeSettings(node: HostNode): RuntimeSettings {
   const { network, hostRuntime } = node.options;
-  const { kubelet, kubeProxy } = containerNodeFlags(node, network, { pulls: true });
+  const { kubelet, kubeProxy } = containerNodeFlags(node, network, { pulls: true, hostRuntime });
   return {
-    kubelet: { ...kubelet, ...(hostRuntime && hostRuntimeKubeletFlags(hostRuntime, node.runFolder)) },
+    kubelet,
     kubeProxy: { ...kubeProxy, 'announce-load-balancers': 'true' },
     containerd: hostRuntime === undefined ? node : undefined,
     // The standard health ports reveal another kubelet or kube-proxy on this host, whose rules would conflict.
     healthAddress: LOOPBACK,
   };
 }
-
-/** The directory in which a node's containerd stores images and containers. */
-export const containerdDirOf = (dataDir: string, i: number): string => join(dataDir, `containerd-${i}`);
 
 type Flags = Readonly<Record<string, string>>;
 
@@ -76,7 +82,7 @@ export interface RuntimeSettings {
   readonly kubelet: Flags;
   readonly kubeProxy: Flags;
   /** Set if the node has a containerd of its own. */
-  readonly containerd?: Pick<HostNode, 'containerdDir' | 'runFolder'> | undefined;
+  readonly containerd?: NodeDirectories | undefined;
   readonly networkNamespace?: string;
   /** An IPv4 address. Default: the node's. */
   readonly healthAddress?: string;
@@ -123,6 +129,9 @@ export function nodeProcesses(settings: NodeSettings): readonly ProcessSpec[] {
     ...identity,
     'healthz-bind-address': proxyHealth,
   };
+  const redirections = (containerd === undefined ? [] : redirectionsOf(containerd)).map(
+    ({ standard, actual }) => `--redirect-host-path=${standard}=${actual}`,
+  );
   return [
     containerd &&
       spec(
@@ -130,7 +139,7 @@ export function nodeProcesses(settings: NodeSettings): readonly ProcessSpec[] {
         ['--config', join(containerd.containerdDir, 'config.toml')],
         `unix:${containerdSocket(containerd.runFolder)}`,
       ),
-    spec('kubelet', toArgs(kubelet), `http://${kubeletHealth}/healthz`),
+    spec('kubelet', [...toArgs(kubelet), ...redirections], `http://${kubeletHealth}/healthz`),
     spec('kube-proxy', toArgs({ ...proxy, ...settings.kubeProxy }), `http://${proxyHealth}/livez`),
   ].filter((each) => each !== undefined);
 }

@@ -11,11 +11,14 @@ import {
 } from '@naru/api';
 import type { FlagDefinition } from '@naru/component';
 import { ipFamilyModes } from '@naru/embedded/cluster-defaults';
+import { canonicalHostPath, isSystemPath } from '@naru/node/host-paths';
 import type { LauncherSettings } from '../base/launcher-settings.ts';
 import type { HostRuntime } from './host-runtime.ts';
 import type { MachineList } from './machines.ts';
 
 export const containerRuntimes = ['process', 'hollow', 'containerd', 'remote'] as const;
+
+export const cniModes = ['bridge', 'none'] as const;
 
 type ContainerRuntime = (typeof containerRuntimes)[number];
 
@@ -89,6 +92,10 @@ export interface ClusterOptions {
   readonly loadBalancerPool?: string | undefined;
   /** Whether container nodes can reach external networks through NAT. */
   readonly egress?: boolean | undefined;
+  /** With `none`, the user's network plugin connects the pods. Default: `bridge`. */
+  readonly cni?: 'bridge' | 'none' | undefined;
+  /** The hostPath directories of which each container node has its own, separated by commas. */
+  readonly privateHostPaths?: string | undefined;
   readonly registries?: RegistryOptions | undefined;
   /**
    * Set if container nodes run without root, in a user namespace. `cgroups` is decided at each start: a new scope of the user's
@@ -249,6 +256,24 @@ export const optionFlags = {
     type: 'boolean',
     description:
       'Allow container nodes and their pods to reach external networks through NAT. Required to pull images. (default true with --runtime docker)',
+  },
+  cni: {
+    option: 'cni',
+    isShared: true,
+    type: 'string',
+    values: cniModes,
+    description:
+      'Pod network of nodes that run images: bridge (built in), or none, with which nodes are NotReady until you install a network plugin. (default bridge)',
+  },
+  'private-host-path': {
+    option: 'privateHostPaths',
+    type: 'list',
+    check(value) {
+      if (!/^\/[^\n=]*$/u.test(value)) return 'must be an absolute path without "="';
+      return isSystemPath(canonicalHostPath(value)) ? 'nodes need the contents of this system directory' : undefined;
+    },
+    description:
+      "hostPath directories of which each container node gets its own, initially empty one, instead of the host's. Replaces the saved list.",
   },
   'node-capacity': {
     option: 'nodeCapacity',

@@ -27,13 +27,8 @@ import { specOf } from './cluster-spec.ts';
 import { primaryOf, resolvConfOf, type ContainerNetwork } from './container-network.ts';
 import { files } from './data-dir-layout.ts';
 import type { LocalHostNode } from './host-node.ts';
-import {
-  containerdDirOf,
-  containerNodeFlags,
-  hostNodeSettings,
-  nodeProcesses,
-  type RuntimeSettings,
-} from './node-processes.ts';
+import { withDirectories } from './node-directories.ts';
+import { containerNodeFlags, hostNodeSettings, nodeProcesses, type RuntimeSettings } from './node-processes.ts';
 import type { ClusterOptions, EtcdOptions } from './options.ts';
 import { machinePlacement, sharedNodesAddress, type Placement } from './placement.ts';
 import { ANY_ADDRESS, KUBE_PROXY_HEALTH_PORT, KUBELET_HEALTH_PORT, KUBELET_PORT, portOffsets } from './ports.ts';
@@ -381,10 +376,12 @@ function runtimeSettings(base: Placement, i: number, address: string): RuntimeSe
       return assert.fail('no such node starts with the cluster');
     default: {
       const node = nodes.network.nodes[i - 1] ?? assert.fail('the node is in the network');
-      const containerd = { ...node, containerdDir: containerdDirOf(options.dataDir, i) };
-      const own = containerNodeFlags(containerd, base, { pulls: options.egress === true });
+      const containerd = withDirectories(node, i, options);
+      const own = containerNodeFlags(containerd, { ...base, cni: options.cni }, { pulls: options.egress === true });
       const kubelet = {
         ...own.kubelet,
+        'add-node-host-entry': 'true',
+        'warn-shared-host-paths': String(options.nodes > 1),
         // Without egress, the host's resolvers are unreachable.
         ...(options.egress === true ? {} : { 'resolv-conf': resolvConfOf(nodes.network) }),
         ...(place.kind === 'rootless' && place.cgroups === 'none' ? { 'cgroup-driver': 'none' } : {}),

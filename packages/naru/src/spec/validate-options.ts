@@ -1,7 +1,9 @@
 /** The rules for the options of a start. Pure. */
 import { HOLLOW_NODES_MAX } from '@naru/api';
 import { UsageError } from '@naru/component';
+import { isWithin } from '@naru/node/host-paths';
 import { CONTAINER_NODES_MAX } from './container-network.ts';
+import { chosenPrivatePaths } from './node-directories.ts';
 import type { ClusterOptions, EtcdOptions } from './options.ts';
 import { ANY_ADDRESS } from './ports.ts';
 import { nodeCount, savedGroups, SEPARATE_NODES_MAX } from './shared-nodes.ts';
@@ -107,6 +109,20 @@ function familyProblems({ ipFamily = 'ipv4', runtime, loadBalancerPool }: Cluste
   ];
 }
 
+function addonProblems(options: ClusterOptions): readonly Problem[] {
+  const { runtime, cni, privateHostPaths, machine, dataDir } = options;
+  const overlapping = chosenPrivatePaths(options).find((each) => isWithin(dataDir, each) || isWithin(each, dataDir));
+  return [
+    cni === 'none' &&
+      (runtime === 'process' || runtime === 'hollow') &&
+      '--cni none requires a runtime that runs images; see `naru doctor`',
+    privateHostPaths &&
+      (runtime !== 'containerd' || machine !== undefined) &&
+      '--private-host-path applies only to the nodes that --runtime containerd or docker creates on one machine',
+    overlapping && `--private-host-path ${overlapping} overlaps the data directory ${dataDir}`,
+  ];
+}
+
 function machineProblems({ machine, machines, nodes, listen }: ClusterOptions): readonly Problem[] {
   const address = machines?.self.address ?? machine?.address;
   return [
@@ -137,6 +153,7 @@ export function validateOptions(options: ClusterOptions, given: Given): void {
     ...nodeProblems(options, given),
     ...sharedNodeProblems(options),
     ...familyProblems(options),
+    ...addonProblems(options),
     ...(options.rootless === undefined ? [] : rootlessProblems(options)),
   ].find((each) => typeof each === 'string');
   if (problem !== undefined) throw new UsageError(problem);

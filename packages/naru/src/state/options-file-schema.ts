@@ -4,7 +4,7 @@
  */
 import { jsonSchema } from '@naru/component/configuration';
 import { ipFamilyModes } from '@naru/embedded/cluster-defaults';
-import { containerRuntimes } from '../spec/options.ts';
+import { cniModes, containerRuntimes } from '../spec/options.ts';
 
 const { array, boolean, enumOf, integer, named, nonEmptyString, number, object, string, strings } = jsonSchema;
 
@@ -46,6 +46,8 @@ export const clusterFileSchema = named(
       joinable: boolean,
       loadBalancerPool: string,
       egress: boolean,
+      cni: enumOf(cniModes),
+      privateHostPaths: string,
       registries,
       rootless: object(
         { cgroups: enumOf(['systemd', 'current', 'none'] as const) },
@@ -70,7 +72,14 @@ export const clusterFileSchema = named(
 );
 
 const network = object(
-  { podCidr: string, serviceCidr: string, loadBalancerCidr: string, dnsServiceIp: string, nodeCidr: string },
+  {
+    podCidr: string,
+    serviceCidr: string,
+    loadBalancerCidr: string,
+    dnsServiceIp: string,
+    nodeCidr: string,
+    cni: enumOf(cniModes),
+  },
   { required: ['podCidr', 'serviceCidr', 'loadBalancerCidr', 'dnsServiceIp'], additionalProperties: true },
 );
 

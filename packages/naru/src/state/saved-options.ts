@@ -39,6 +39,8 @@ export async function resolveOptions(dataDir: string, chosen: ChosenOptions): Pr
   const before = made && merge(dataDir, {}, made);
   if (before !== undefined && !canChangeFamily(before, options))
     throw fixedOptionError(dataDir, 'ip-family', before.ipFamily ?? 'ipv4');
+  if (before !== undefined && before.cni !== options.cni)
+    throw fixedOptionError(dataDir, 'cni', before.cni ?? 'bridge');
   if (options.runtime === 'hollow' && before !== undefined && !canGrow(before, options))
     throw new UsageError(
       `the ${nodeCount(before)} existing nodes leave too few pod addresses for ${nodeCount(options)}; choose another --data-dir, or start with --nodes 0 --node-group '' and delete the Nodes first`,
@@ -81,7 +83,11 @@ function merge(dataDir: string, chosen: ChosenOptions, made: ChosenOptions = {})
     launcher: chosen.launcher,
   } as ClusterOptions;
   // The default has one spelling, so that control-plane machines agree.
-  const named = options.ipFamily === 'ipv4' ? { ...options, ipFamily: undefined } : options;
+  const named = {
+    ...options,
+    ...(options.ipFamily === 'ipv4' && { ipFamily: undefined }),
+    ...(options.cni === 'bridge' && { cni: undefined }),
+  };
   return named.listen ? named : { ...named, listen: undefined, joinable: undefined };
 }
 

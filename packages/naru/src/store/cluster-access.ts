@@ -13,7 +13,7 @@ import {
 import { NotRunningError, RefusedError } from '../base/errors.ts';
 import { damagedCredentials, isPair, parses } from '../pki/pem-files.ts';
 import { files } from '../spec/data-dir-layout.ts';
-import type { EtcdOptions } from '../spec/options.ts';
+import type { ClusterOptions, EtcdOptions } from '../spec/options.ts';
 import { storeTlsFiles } from '../spec/topology.ts';
 import type { MemberEndpoint } from '../store/store-admin.ts';
 
@@ -25,6 +25,7 @@ export interface ClusterEndpoints {
   /** Names the members, if they are not numbered in the order of `storeEndpoints`. */
   readonly allMembers?: readonly { readonly name: string }[];
   readonly pki: string;
+  readonly options?: Pick<ClusterOptions, 'cni'>;
   /** Set if the cluster uses an external etcd. */
   readonly etcd?: EtcdOptions | undefined;
 }

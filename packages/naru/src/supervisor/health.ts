@@ -1,8 +1,9 @@
 import { once } from 'node:events';
 import { connect, type NetConnectOpts } from 'node:net';
-import { wellKnownTaints, type Node as NodeObject, type Stored } from '@naru/api';
+import { findCondition, wellKnownTaints, type Node as NodeObject, type Stored } from '@naru/api';
 import { messageOf, RenewedConnections, timeoutSignal } from '@naru/component';
 import { Agent, request } from 'undici';
+import type { ClusterOptions } from '../spec/options.ts';
 import type { ProcessSpec } from '../spec/process-spec.ts';
 import { storeMembersOf, watchCredentials, type ClusterEndpoints } from '../store/cluster-access.ts';
 import { StoreAdmin } from '../store/store-admin.ts';
@@ -12,7 +13,7 @@ const HEALTH_TIMEOUT_MS = 2_000;
 
 interface NodeState {
   readonly name: string;
-  readonly state: 'running' | 'not ready' | 'unavailable';
+  readonly state: 'running' | 'no network plugin' | 'not ready' | 'unavailable';
 }
 
 /** Runs health checks against a cluster's processes, using the cluster's certificates. */
@@ -92,9 +93,11 @@ export class HealthProbe implements AsyncDisposable {
     return await this.#succeeds('namespaces/default/serviceaccounts/default');
   }
 
-  /** The names of the Ready nodes; empty until the cluster admits pods. */
+  /** The names of the nodes that have started; empty until the cluster admits pods. */
   async readyNodes(): Promise<string[]> {
-    const ready = (await this.#nodes()).filter(isReady).map(({ metadata }) => metadata.name);
+    const ready = (await this.#nodes())
+      .filter((each) => hasStarted(each, this.#endpoints.options?.cni))
+      .map(({ metadata }) => metadata.name);
     return (await this.admitsPods()) ? ready : [];
   }
 
@@ -108,6 +111,7 @@ export class HealthProbe implements AsyncDisposable {
         // After a restart, a node's last address may belong to another node.
         const isUnique = addresses.filter((each) => each === addresses[i]).length === 1;
         if (!isUnique || !(await this.#succeeds(`nodes/${name}/proxy/healthz`))) return { name, state: 'unavailable' };
+        if (awaitsNetworkPlugin(node, this.#endpoints.options?.cni)) return { name, state: 'no network plugin' };
         const isTainted = node.spec?.taints?.some(({ key }) => notReadyTaints.includes(key)) === true;
         return { name, state: isReady(node) && !isTainted ? 'running' : 'not ready' };
       }),
@@ -176,3 +180,10 @@ const notReadyTaints: readonly string[] = [wellKnownTaints.notReady, wellKnownTa
 
 const isReady = ({ status }: NodeObject): boolean =>
   status?.conditions?.some((each) => each.type === 'Ready' && each.status === 'True') === true;
+
+const awaitsNetworkPlugin = ({ status }: NodeObject, cni: ClusterOptions['cni']): boolean =>
+  cni === 'none' && findCondition(status?.conditions, 'Ready')?.message?.includes('NetworkReady=false') === true;
+
+/** Whether a node is Ready, or lacks only the network plugin that the user has chosen to install. */
+export const hasStarted = (node: NodeObject, cni: ClusterOptions['cni']): boolean =>
+  isReady(node) || awaitsNetworkPlugin(node, cni);

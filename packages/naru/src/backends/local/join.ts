@@ -117,7 +117,7 @@ async function resolveStart(
 ): Promise<JoinOptions> {
   const again = request.server === undefined ? before : undefined;
   const runDir = runDirOf(again?.nodeName ?? nodeNameOf(request, before));
-  const hostRuntime = choice && (await checkHostRuntime(choice, runDir, context));
+  const hostRuntime = choice && (await checkHostRuntime(choice, runDir, context, before?.network.cni));
   if (again !== undefined) await checkIdentityFiles(again);
   const options = { ...withChosen(again ?? (await bootstrap(request, before, context)), request), hostRuntime };
   // The host's address may have changed since the last start.

@@ -64,7 +64,7 @@ async function withHostRuntime(
   if (choice === undefined) return options;
   const runDir = describeHostNode(options).runFolder;
   refuseOtherOwner({ runDir, dataDir: context.dataDir });
-  return { ...options, hostRuntime: await checkHostRuntime(choice, runDir, context) };
+  return { ...options, hostRuntime: await checkHostRuntime(choice, runDir, context, options.cni) };
 }
 
 /**

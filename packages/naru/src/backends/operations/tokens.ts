@@ -61,7 +61,7 @@ export function ownCluster(topology: Topology): JoinableCluster {
     server: `https://${address}:${apiserverPort}`,
     pki,
     topology,
-    network: { ...sharedNetwork(containerNetwork(options)), nodeGateway },
+    network: { ...sharedNetwork(containerNetwork(options)), nodeGateway, cni: options.cni },
     registries: options.registries,
     async open() {
       if (nodes.kind === 'containerd') await openToJoinedHosts(nodes.network, options.listen ?? '');

@@ -9,14 +9,15 @@ import { promisify } from 'node:util';
 import { writeDurably } from '@naru/component';
 import { locateImage } from '@naru/node';
 import { containerdSocket } from '../../spec/host-runtime.ts';
-import type { RegistryOptions } from '../../spec/options.ts';
+import { redirectionsOf, type NodeDirectories } from '../../spec/node-directories.ts';
+import type { ClusterOptions, RegistryOptions } from '../../spec/options.ts';
 import { builtInImages } from '../images/built-in-images.ts';
 import { prepareHostsDirectory } from '../registries/hosts-directory.ts';
 import { findCniPluginDir, mayLowerOomScore, missingAsRoot, refuseMissing } from '../requirements.ts';
 import { writeCniConfig } from './cni-config.ts';
+import { linkCniPlugins, pluginDirOf } from './cni-plugins.ts';
 import { containerdConfig } from './containerd-config.ts';
 import { withDropIn } from './containerd-drop-in.ts';
-import { withSourceAddressFilter } from './source-address-filter.ts';
 
 const run = promisify(execFile);
 /** The containerd namespace that CRI uses. */
@@ -68,10 +69,7 @@ export function requireContainers(env: NodeJS.ProcessEnv, wish: string): string 
   return findCniPluginDir() ?? '';
 }
 
-interface RuntimeDirs {
-  /** Holds the images and containers. */
-  readonly containerdDir: string;
-  readonly runFolder: string;
+interface RuntimeDirs extends NodeDirectories {
   /** The name of the bridge interface for the node's pods. */
   readonly bridge: string;
 }
@@ -80,8 +78,10 @@ interface RuntimeDirs {
 export class ContainerRuntimes implements AsyncDisposable {
   readonly #stop = new AbortController();
   readonly #imports: Promise<unknown>;
+  readonly #pluginLinks: Disposable;
 
-  private constructor(nodes: readonly RuntimeDirs[], images: Buffer) {
+  private constructor(nodes: readonly RuntimeDirs[], images: Buffer, pluginLinks: Disposable) {
+    this.#pluginLinks = pluginLinks;
     this.#imports = Promise.all(nodes.map(async ({ runFolder }) => await this.#import(runFolder, images)));
   }
 
@@ -90,34 +90,43 @@ export class ContainerRuntimes implements AsyncDisposable {
     nodes: readonly RuntimeDirs[],
     {
       plugins,
+      cni,
       registries = {},
       disableCgroup,
       print,
     }: {
       readonly print: (line: string) => void;
       readonly plugins: string;
+      readonly cni?: ClusterOptions['cni'];
       readonly disableCgroup?: boolean;
       readonly registries?: RegistryOptions | undefined;
     },
   ): Promise<ContainerRuntimes> {
-    for (const { containerdDir, runFolder, bridge } of nodes) {
+    const hasBuiltInNetwork = cni !== 'none';
+    using pluginLinks = new DisposableStack();
+    for (const node of nodes) {
+      const { containerdDir, runFolder, bridge } = node;
       await mkdir(containerdDir, { recursive: true, mode: 0o711 });
       await mkdir(runFolder, { recursive: true, mode: 0o711 });
       // Pods with a user namespace reach their root file systems through it, whatever the umask.
       await chmod(runFolder, 0o711);
-      const cniPluginDir = await withSourceAddressFilter(plugins, join(containerdDir, 'cni-bin'), print);
-      const config = { containerdDir, runFolder, cniPluginDir, restrictOomScoreAdj: !mayLowerOomScore() };
+      for (const { actual } of redirectionsOf(node))
+        if ((await mkdir(actual, { recursive: true, mode: 0o750 })) !== undefined) await chmod(actual, 0o755);
+      pluginLinks.use(await linkCniPlugins(node, { plugins, hasBuiltInNetwork, print }));
+      const cniPluginDir = pluginDirOf(containerdDir);
+      const config = { ...node, cniPluginDir, hasBuiltInNetwork, restrictOomScoreAdj: !mayLowerOomScore() };
       const hostsDir = await prepareHostsDirectory(registries, config);
       const text = withDropIn(containerdConfig({ ...config, hostsDir, disableCgroup }), registries.containerdConfig);
       // The drop-in may have registry credentials.
       await writeDurably(join(containerdDir, 'config.toml'), text, { mode: 0o600 });
-      await writeCniConfig(containerdDir, { bridge, plugins });
+      if (hasBuiltInNetwork) await writeCniConfig(containerdDir, { bridge, plugins });
     }
-    return new ContainerRuntimes(nodes, builtInImages());
+    return new ContainerRuntimes(nodes, builtInImages(), pluginLinks.move());
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#stop.abort();
+    this.#pluginLinks[Symbol.dispose]();
     await this.#imports;
   }
 

@@ -1,12 +1,12 @@
-import { join } from 'node:path';
+import { join, relative } from 'node:path';
 import { canLoadAppArmorProfiles } from '@naru/node';
-import { cniTemplateOf, containerdSocket, pauseImageName } from '../../spec/host-runtime.ts';
+import { redirectionOf } from '@naru/node/host-paths';
+import { cniConfDirOf, cniTemplateOf, containerdSocket, pauseImageName } from '../../spec/host-runtime.ts';
+import type { NodeDirectories } from '../../spec/node-directories.ts';
 
-interface ContainerdOptions {
-  /** Holds the images and containers of one node. */
-  readonly containerdDir: string;
-  /** Holds containerd's socket and the state that does not survive a reboot. */
-  readonly runFolder: string;
+interface ContainerdOptions extends NodeDirectories {
+  /** False if the user's network plugin writes the CNI configuration. */
+  readonly hasBuiltInNetwork: boolean;
   readonly cniPluginDir: string;
   /** Holds a hosts.toml for each configured registry. */
   readonly hostsDir: string;
@@ -26,12 +26,18 @@ const quote = (text: string): string => JSON.stringify(text);
 export function containerdConfig({
   containerdDir,
   runFolder,
+  privatePaths = [],
+  hasBuiltInNetwork,
   cniPluginDir,
   hostsDir,
   restrictOomScoreAdj,
   disableCgroup = false,
 }: ContainerdOptions): string {
   const cri = 'plugins."io.containerd.grpc.v1.cri"';
+  const cdiDirs = ['/etc/cdi', '/run/cdi'].map((path) => {
+    const own = redirectionOf(privatePaths, path);
+    return quote(own === undefined ? path : join(own.actual, relative(own.standard, path)));
+  });
   return `version = 2
 root = ${quote(join(containerdDir, 'root'))}
 state = ${quote(join(runFolder, 'state'))}
@@ -48,6 +54,7 @@ disabled_plugins = [
   disable_apparmor = ${!canLoadAppArmorProfiles()}
   disable_cgroup = ${disableCgroup}
   enable_cdi = true
+  cdi_spec_dirs = [${cdiDirs.join(', ')}]
   enable_unprivileged_ports = true
   enable_unprivileged_icmp = true
   restrict_oom_score_adj = ${restrictOomScoreAdj}
@@ -60,8 +67,8 @@ disabled_plugins = [
         Root = ${quote(join(runFolder, 'runc'))}
   [${cri}.cni]
     bin_dir = ${quote(cniPluginDir)}
-    conf_dir = ${quote(join(containerdDir, 'cni'))}
-    conf_template = ${quote(cniTemplateOf(containerdDir))}
+    conf_dir = ${quote(cniConfDirOf(containerdDir))}
+    conf_template = ${quote(hasBuiltInNetwork ? cniTemplateOf(containerdDir) : '')}
   [${cri}.registry]
     config_path = ${quote(hostsDir)}
 `;

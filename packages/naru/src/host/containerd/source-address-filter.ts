@@ -6,10 +6,11 @@
  * pods share one table, their rules have no sets, not even anonymous ones, and a lock admits one nft at a time.
  */
 import { execFile } from 'node:child_process';
-import { appendFile, mkdir, readdir, rm, symlink } from 'node:fs/promises';
+import { appendFile, mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { writeDurably } from '@naru/component';
+import { shellWord } from '../../base/shell.ts';
 
 const run = promisify(execFile);
 /** Ends an nft that hangs while it holds the lock. */
@@ -37,7 +38,7 @@ const rules = `table $table {
 function wrapperScript(bridgePlugin: string): string {
   return `#!/bin/sh
 PATH=$PATH:/usr/sbin:/sbin
-plugin='${bridgePlugin.replaceAll("'", String.raw`'\''`)}'
+plugin=${shellWord(bridgePlugin)}
 table='${TABLE}'
 chain=pod-$(printf %.12s "$CNI_CONTAINERID")
 # This shell starts nft itself, so a call that the runtime kills while it waits changes nothing.
@@ -60,6 +61,8 @@ if [ "$1" = check ]; then
   filter --check
   exit
 fi
+# An additional interface belongs to the network of another plugin.
+[ "$CNI_IFNAME" = eth0 ] || exec "$plugin"
 # A pod that release 65c707a0 started has a table of its own.
 [ "$CNI_COMMAND" = DEL ] && write "add table $table; add chain $table $chain; delete chain $table $chain
   add table netdev naru-$chain; delete table netdev naru-$chain"
@@ -85,34 +88,26 @@ printf '%s\\n' "$result"
 `;
 }
 
-/**
- * Fills a directory with the wrapper and with links to the other plugins.
- * @returns the directory that containerd should use: `plugins` itself, after a warning, if this host cannot filter
- */
-export async function withSourceAddressFilter(
+/** Writes the wrapper into `dir`. @returns false, after a warning, if this host cannot filter */
+export async function installSourceAddressFilter(
   plugins: string,
   dir: string,
   warn: (message: string) => void,
-): Promise<string> {
+): Promise<boolean> {
   await mkdir(dir, { recursive: true });
-  for (const name of await readdir(plugins)) {
-    if (name === 'bridge') continue;
-    await rm(join(dir, name), { force: true });
-    await symlink(join(plugins, name), join(dir, name));
-  }
   const wrapper = join(dir, 'bridge');
   await writeDurably(wrapper, wrapperScript(join(plugins, 'bridge')), { mode: 0o755 });
   // Any user who can open the file can take the lock.
   await appendFile(`${wrapper}.lock`, '', { mode: 0o600 });
   try {
     await run(wrapper, ['check']);
-    return dir;
+    return true;
   } catch (error) {
     const { stderr = '', message } = error as Error & { readonly stderr?: string };
     warn(
       `warning: pods can forge source addresses, because the filter needs flock, nft and the kernel's netdev family: ${(stderr || message).split('\n')[0]}`,
     );
-    return plugins;
+    return false;
   }
 }
 

@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { promisify } from 'node:util';
-import { splitDualStack } from '@naru/api';
+import { allAddresses, splitDualStack } from '@naru/api';
 import { announcementTag, removeAnnouncements, removeRoutes, setRoute } from '@naru/node';
 import {
   namespaceFile,
@@ -34,6 +34,8 @@ interface ExternalAccess {
   /** The port of cluster-dns. */
   readonly dnsPort: number;
   readonly hasEgress: boolean;
+  /** Network plugins find a node's interface by its default route. Without egress, that route leads nowhere. */
+  readonly needsDefaultRoute?: boolean;
   /** The address on which this host listens for joined nodes; undefined if the cluster is not joinable. */
   readonly machines: string | undefined;
   /** This host's address on the network of the load balancer pool, if there is a pool. */
@@ -52,6 +54,9 @@ export async function createNetwork(network: ContainerNetwork, access: ExternalA
   }
   for (const [i, node] of network.nodes.entries()) {
     await createNode(network, node, i);
+    if (access.needsDefaultRoute === true && !hasEgress)
+      for (const { family, unusedAddress } of links)
+        await ip('-n', node.namespace, 'route', 'replace', allAddresses[family], 'via', unusedAddress);
     await redirectHostDns(node, { host: primaryHostAddress(network), port: dnsPort });
   }
   await (hasEgress ? openEgress(network, dnsPort) : writeResolvConf(network));

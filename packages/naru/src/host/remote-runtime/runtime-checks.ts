@@ -6,6 +6,7 @@ import { UsageError } from '@naru/component';
 import { RefusedError } from '../../base/errors.ts';
 import type { HostContext } from '../../base/terminal.ts';
 import { cniConfigOf, type HostRuntime } from '../../spec/host-runtime.ts';
+import type { ClusterOptions } from '../../spec/options.ts';
 import { cniPlugins, findCniPluginDir, missingForHostRuntime, refuseMissing } from '../requirements.ts';
 import { readRuntimeReport, type RuntimeReport } from './runtime-report.ts';
 
@@ -94,6 +95,7 @@ export async function checkHostRuntime(
   { socket, cniConfDir: given, before }: HostRuntimeChoice,
   runDir: string,
   context: HostContext,
+  cni?: ClusterOptions['cni'],
 ): Promise<HostRuntime> {
   refuseMissing('--container-runtime-endpoint', missingForHostRuntime(context.env));
   const report = await readRuntimeReport({ socket, runDir }, context);
@@ -104,7 +106,7 @@ export async function checkHostRuntime(
   if (given !== undefined && reported !== undefined && given !== reported)
     throw new UsageError(`--cni-conf-dir: ${name} reads its CNI configuration from ${reported}, not from ${given}`);
   const runtime = { socket, name, cniConfDir: given ?? reported ?? before?.cniConfDir ?? DEFAULT_CNI_CONF_DIR };
-  await refuseForeignNetwork(runtime.cniConfDir, cniConfigOf(runtime, runDir));
+  if (cni !== 'none') await refuseForeignNetwork(runtime.cniConfDir, cniConfigOf(runtime, runDir));
   if (before !== undefined && before.cniConfDir !== runtime.cniConfDir)
     await rm(cniConfigOf(before, runDir), { force: true });
   return runtime;

@@ -21,6 +21,7 @@ const EVACUATION_ATTEMPTS = 10;
 
 /** Paths that nodes write to. In a copied-up directory each is a link to the host's file, which only the host's root may write. */
 const nodePaths = [
+  '/etc/cni',
   '/run/containerd',
   '/run/netns',
   '/run/nri',

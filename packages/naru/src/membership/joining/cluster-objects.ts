@@ -32,7 +32,8 @@ export interface ClusterSettings {
 
 /** The data of the `NETWORK` ConfigMap. The containerd configuration is left out, because it refers to one host's programs. */
 function encodeSettings({ network, registries = {} }: ClusterSettings): Readonly<Record<string, string>> {
-  return { ...network, registries: JSON.stringify({ ...registries, containerdConfig: undefined }) };
+  const { cni, ...ranges } = network;
+  return { ...ranges, ...(cni && { cni }), registries: JSON.stringify({ ...registries, containerdConfig: undefined }) };
 }
 
 export function decodeSettings({ registries = '{}', ...network }: Readonly<Record<string, string>>): ClusterSettings {

@@ -1,7 +1,7 @@
 import { nodes } from '@naru/api';
 import type { JoinedNode } from '../../spec/joined-node.ts';
 import type { ProcessSpec } from '../../spec/process-spec.ts';
-import { healthCheckFailure, passesHealthCheck } from '../../supervisor/health.ts';
+import { hasStarted, healthCheckFailure, passesHealthCheck } from '../../supervisor/health.ts';
 import type { Probe } from '../../supervisor/supervisor.ts';
 import type { NodeClient } from './node-client.ts';
 
@@ -24,14 +24,11 @@ export class NodeProbe implements Probe {
   }
 
   async readyNodes(): Promise<readonly string[]> {
-    const { nodeName } = this.#node.options;
+    const { nodeName, network } = this.#node.options;
     const client = await this.#client.get();
     if (client === undefined) return [];
     try {
-      const { status } = await client.get(nodes, nodeName);
-      return status?.conditions?.some(({ type, status: is }) => type === 'Ready' && is === 'True') === true
-        ? [nodeName]
-        : [];
+      return hasStarted(await client.get(nodes, nodeName), network.cni) ? [nodeName] : [];
     } catch {
       return [];
     }
