@@ -1,13 +1,13 @@
 # The image `naru` holds every component. The target `node` adds containerd, runc and the CNI plugins.
 
 # Only the manifests, so that a source change does not invalidate the `npm ci` layer.
-FROM node:24-bookworm-slim AS manifests
+FROM node:24-trixie-slim AS manifests
 WORKDIR /opt/naru
 COPY package.json package-lock.json ./
 COPY packages packages
 RUN find packages -type f ! -name package.json -delete && find packages -type d -empty -delete
 
-FROM node:24-bookworm-slim AS build
+FROM node:24-trixie-slim AS build
 WORKDIR /opt/naru
 COPY --from=manifests /opt/naru ./
 # The base image provides Node, so the pinned one is removed.
@@ -17,7 +17,7 @@ COPY . .
 RUN node scripts/generate.ts && node scripts/bundle.ts \
   && find node_modules -mindepth 1 -maxdepth 1 ! -name @node-rs -exec rm -r {} +
 
-FROM node:24-bookworm-slim AS runtime
+FROM node:24-trixie-slim AS runtime
 ENV XDG_CACHE_HOME=/var/cache NODE_COMPILE_CACHE=/var/cache/naru/compile
 ENV NODE_OPTIONS=--max-semi-space-size=8 MALLOC_MMAP_THRESHOLD_=131072
 RUN ln -s /opt/naru/scripts/naru.sh /usr/local/bin/naru

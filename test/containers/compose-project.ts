@@ -134,7 +134,7 @@ export class ComposeProject implements AsyncDisposable {
     for (const file of stdout.trim().split('\n'))
       if (existsSync(join(root, file))) await cp(join(root, file), join(this.dir, file));
     await this.override([]);
-    await this.engine?.importNodeImage('node:24-bookworm-slim');
+    await this.engine?.importNodeImage('node:24-trixie-slim');
     await Promise.all([
       this.build('docker compose build'),
       prepareRegistry(this.build, { dir: join(this.dir, 'registry'), flags: this.buildFlags }),

@@ -126,15 +126,19 @@ export class DockerEngine implements AsyncDisposable {
   }
 
   /**
-   * Makes an image like Docker Hub's of that name: Debian with this Node and npm, and with this machine's registry and
+   * Makes an image like Docker Hub's `node:24-SUITE-slim`: Debian with this Node and npm, and with this machine's registry and
    * certificates for npm.
    */
   async importNodeImage(name: string): Promise<void> {
-    const archive = await cachedArchive(`node-${process.version}`, async (file) => await this.#writeNodeImage(file));
+    const [, suite = ''] = name.split('-');
+    const archive = await cachedArchive(
+      `node-${process.version}-${suite}`,
+      async (file) => await this.#writeNodeImage(file, suite),
+    );
     await run('docker', ['import', '--change', 'CMD ["node"]', archive, name], { env: this.env });
   }
 
-  async #writeNodeImage(archive: string): Promise<void> {
+  async #writeNodeImage(archive: string, suite: string): Promise<void> {
     const layer = join(this.dir, 'layer');
     const local = join(layer, 'usr', 'local');
     const npm = dirname(dirname(await realpath((await onPath('npm')) ?? '')));
@@ -153,7 +157,7 @@ export class DockerEngine implements AsyncDisposable {
     await mkdir(join(local, 'etc'), { recursive: true });
     await writeFile(join(local, 'etc', 'npmrc'), `${settings.join('\n')}\n`);
     const flags = `--verbose --mode=root --variant=apt --include=libstdc++6 --customize-hook='sync-in ${layer} /'`;
-    await runBuild(`exec mmdebstrap ${flags} bookworm '${archive}' '${await debianMirror()}'`, {
+    await runBuild(`exec mmdebstrap ${flags} ${suite} '${archive}' '${await debianMirror()}'`, {
       env: this.env,
       signal: this.#stop.signal,
     });

@@ -44,7 +44,7 @@ export async function prepareRegistry(
   const { cert, key } = await ca.issue({ commonName: HOST, hosts: [HOST], usages: ['server'] }, Date.now());
   for (const [name, text] of Object.entries({ 'ca.crt': ca.pem.cert, 'tls.crt': cert, 'tls.key': key }))
     await writeFile(join(dir, name), text);
-  await type(`docker run --rm ${flags} node:24-bookworm-slim sh -c '${INSTALL}' | tar -x -C ${tree}`);
+  await type(`docker run --rm ${flags} node:24-trixie-slim sh -c '${INSTALL}' | tar -x -C ${tree}`);
   const entries = await readdir(tree, { recursive: true, withFileTypes: true });
   const paths = entries.filter((each) => each.isFile()).map(({ parentPath, name }) => join(parentPath, name));
   const files = await Promise.all(

@@ -17,7 +17,7 @@ export async function prepareImages(engine: DockerEngine): Promise<string> {
   const shell = new ShellSession({ cwd: engine.dir, env: engine.env });
   const base = baseRecipe();
   let imported: Promise<void> | undefined;
-  const importNode = async (): Promise<void> => await (imported ??= engine.importNodeImage('node:24-bookworm-slim'));
+  const importNode = async (): Promise<void> => await (imported ??= engine.importNodeImage('node:24-trixie-slim'));
   const [baseArchive, nginx] = await Promise.all([
     cachedArchive(base.tag.replace(':', '-'), async (file) => {
       await importNode();

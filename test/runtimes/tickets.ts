@@ -11,7 +11,7 @@ const DEADLINE_MS = 120_000;
 
 /** A stand-in for Docker Hub's postgres image, built from Debian's packages. It takes the same variables. */
 const postgres = {
-  Dockerfile: `FROM node:24-bookworm-slim
+  Dockerfile: `FROM node:24-trixie-slim
 RUN groupadd --gid 999 postgres && useradd --uid 999 --gid 999 --home-dir /var/lib/postgresql postgres
 RUN apt-get update && apt-get install -y --no-install-recommends postgresql-15 \\
   && rm -rf /usr/lib/*/libLLVM* /usr/share/doc /usr/share/locale /var/lib/apt/lists /var/cache/apt

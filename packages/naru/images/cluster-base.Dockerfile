@@ -1,5 +1,5 @@
 # The base image of `naru up --runtime docker`. The launcher adds naru's own files on top of it.
-FROM node:24-bookworm-slim
+FROM node:24-trixie-slim
 RUN apt-get update \
   && apt-get install -y --no-install-recommends \
     ca-certificates conntrack containerd containernetworking-plugins iproute2 iptables kmod mount nftables procps runc \
