@@ -242,7 +242,7 @@ await t.test('LimitRanges set defaults and enforce bounds', async (t) => {
     operation: 'UPDATE',
     subresource: 'resize',
     object: grown,
-    oldObject: grown,
+    oldObject: newPod({ containers: [{ name: 'c', image: 'i', resources: { limits: { cpu: '1' } } }] }),
   } as const;
   await t.rejects(admit(plugins(), store, resize), /maximum cpu usage per Container is 1, but limit is 3/u);
 });

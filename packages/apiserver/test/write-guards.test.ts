@@ -234,7 +234,7 @@ await t.test('a namespace that is over its quota can lower its usage', async (t)
   t.equal(await outcome(patch(`${services}/s`, { spec: { type: 'ClusterIP' } })), 'ok');
 });
 
-await t.test('a newer LimitRange does not block the deletion of a claim', async (t) => {
+await t.test('a newer LimitRange does not block an update or the deletion of a claim', async (t) => {
   await must(post('/api/v1/namespaces', 'limited'));
   const claims = `${core('limited')}/persistentvolumeclaims`;
   const spec = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '2Gi' } } };
@@ -242,9 +242,20 @@ await t.test('a newer LimitRange does not block the deletion of a claim', async 
   const limits = [{ type: 'PersistentVolumeClaim', max: { storage: '1Gi' } }];
   await must(post(`${core('limited')}/limitranges`, 'l', { spec: { limits } }));
   t.match(await settledOutcome(async () => await post(`${claims}?dryRun=All`, 'other', { spec })), /^403/u);
+  t.equal(await outcome(patch(`${claims}/c`, { metadata: { labels: { a: 'b' } } })), 'ok');
   await must(api.request('DELETE', `${claims}/c`));
   t.equal(await outcome(patch(`${claims}/c`, { metadata: { finalizers: null } })), 'ok');
   t.equal((await api.request('GET', `${claims}/c`)).status, 404);
+});
+
+await t.test("a pod's binding and claim statuses must have valid names", async (t) => {
+  const resourceClaims = [{ name: 'a', resourceClaimTemplateName: 't' }];
+  await must(post(`${core()}/pods`, 'unbound', { spec: { containers, resourceClaims } }));
+  const path = `${core()}/pods/unbound`;
+  const binding = { apiVersion: 'v1', kind: 'Binding', target: { name: 'A_' } };
+  t.match(await outcome(post(`${path}/binding`, 'unbound', binding)), /target\.name: Invalid value: "A_"/u);
+  const status = { resourceClaimStatuses: [{ name: 'a', resourceClaimName: 'A_' }] };
+  t.match(await outcome(patch(`${path}/status`, { status })), /\[0\]\.resourceClaimName: Invalid value: "A_"/u);
 });
 
 await t.test('only an approver of the signer can approve a certificate request', async (t) => {

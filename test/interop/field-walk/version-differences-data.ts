@@ -26,11 +26,20 @@ interface ListedFinding {
   readonly finding: RegExp;
 }
 
-/** Findings of the field walk that are due to changes between Kubernetes 1.34 and 1.36. */
+/** Findings of the field walk that are due to changes since Kubernetes 1.34. */
 export const versionDifferences: readonly ListedFinding[] = [
   {
     reason: 'Since 1.35, shared counters are in another slice than the devices that consume them.',
     finding: /^ResourceSlice\b.*: .*(must reference a counterSet defined|only one of `sharedCounters` or `devices`)/u,
+  },
+  {
+    reason: "Since 1.37, the range of a capacity's request policy must not be negative.",
+    finding: /^ResourceSlice\b.*\.validRange\.(min|step) = "-1" => only naru refuses/u,
+  },
+  {
+    reason: "Since 1.38, a device's node selector has only one term.",
+    finding:
+      /^ResourceSlice\b.* spec\.devices\[0\]\.nodeSelector\.nodeSelectorTerms = \[\{.*\},\{.* => only naru refuses/u,
   },
 ];
 

@@ -75,24 +75,35 @@ function setDefaults(container: Container, limits: Resources, requests: Resource
   });
 }
 
-function problemsOf(attributes: AdmissionAttributes, limit: Limit): string[] {
-  if (attributes.resource.resource === 'persistentvolumeclaims') {
-    if (limit.type !== 'PersistentVolumeClaim') return [];
-    const spec = (attributes.object as PersistentVolumeClaim | undefined)?.spec;
-    return check(limit, spec?.resources?.requests ?? {}, {});
-  }
-  const spec = (attributes.object as Pod | undefined)?.spec;
+/** The requests and limits that a LimitRange item of this type restricts. */
+function subjectsOf(resource: string, object: unknown, type: string): readonly NonNullable<Container['resources']>[] {
+  if (resource === 'persistentvolumeclaims')
+    return type === 'PersistentVolumeClaim'
+      ? [{ requests: (object as PersistentVolumeClaim).spec?.resources?.requests ?? {} }]
+      : [];
+  const { spec } = object as Pod;
   if (spec === undefined) return [];
-  switch (limit.type) {
+  switch (type) {
     case 'Container':
-      return [...(spec.containers ?? []), ...(spec.initContainers ?? [])].flatMap(({ resources }) =>
-        check(limit, (resources?.requests ?? {}) as Resources, (resources?.limits ?? {}) as Resources),
-      );
+      return [...(spec.containers ?? []), ...(spec.initContainers ?? [])].map(({ resources = {} }) => resources);
     case 'Pod':
-      return check(limit, textsOf(podRequests(withoutOverhead(spec))), textsOf(podLimits(withoutOverhead(spec))));
+      return [
+        { requests: textsOf(podRequests(withoutOverhead(spec))), limits: textsOf(podLimits(withoutOverhead(spec))) },
+      ];
     default:
       return [];
   }
+}
+
+/** An update is checked only for the resources that it changes, since the object may be older than the LimitRange. */
+function problemsOf({ resource: { resource }, object, oldObject }: AdmissionAttributes, limit: Limit): string[] {
+  const before = oldObject === undefined ? [] : subjectsOf(resource, oldObject, limit.type);
+  return subjectsOf(resource, object, limit.type).flatMap(({ requests = {}, limits = {} }, i) => {
+    const old = before[i];
+    const isChanged = (name: string): boolean =>
+      old === undefined || requests[name] !== old.requests?.[name] || limits[name] !== old.limits?.[name];
+    return check(limit, requests, limits, isChanged);
+  });
 }
 
 function withoutOverhead({ overhead: _overhead, ...spec }: PodSpec): PodSpec {
@@ -103,16 +114,17 @@ function textsOf(amounts: Amounts): Resources {
   return Object.fromEntries([...amounts].map(([name, quantity]) => [name, quantity.toString()]));
 }
 
-function check(limit: Limit, requests: Resources, limits: Resources): string[] {
+function check(limit: Limit, requests: Resources, limits: Resources, isChanged: (name: string) => boolean): string[] {
   const { type } = limit;
+  const changed = (bounds: Resources = {}) => Object.entries(bounds).filter(([name]) => isChanged(name));
   const problems: string[] = [];
-  for (const [name, min] of Object.entries((limit.min ?? {}) as Resources)) {
+  for (const [name, min] of changed(limit.min)) {
     const text = requests[name];
     const base = `minimum ${name} usage per ${type} is ${min}`;
     if (text === undefined) problems.push(`${base}.  No request is specified`);
     else if (parseQuantity(text).compare(parseQuantity(min)) < 0) problems.push(`${base}, but request is ${text}`);
   }
-  for (const [name, max] of Object.entries((limit.max ?? {}) as Resources)) {
+  for (const [name, max] of changed(limit.max)) {
     const isClaim = type === 'PersistentVolumeClaim';
     const text = isClaim ? requests[name] : limits[name];
     const word = isClaim ? 'request' : 'limit';
@@ -120,7 +132,7 @@ function check(limit: Limit, requests: Resources, limits: Resources): string[] {
     if (text === undefined) problems.push(`${base}.  No ${word} is specified`);
     else if (parseQuantity(text).compare(parseQuantity(max)) > 0) problems.push(`${base}, but ${word} is ${text}`);
   }
-  for (const [name, ratio] of Object.entries((limit.maxLimitRequestRatio ?? {}) as Resources)) {
+  for (const [name, ratio] of changed(limit.maxLimitRequestRatio)) {
     const problem = ratioProblem(
       `${name} max limit to request ratio per ${type} is ${ratio}`,
       ratio,

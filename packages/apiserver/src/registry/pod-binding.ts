@@ -6,11 +6,13 @@ import {
   formatTime,
   newConflict,
   newUnknownError,
+  pushAll,
   setCondition,
   type ConditionLike,
   type FieldError,
   type UnstructuredObject,
 } from '@naru/api';
+import { dnsSubdomain } from '@naru/api/rules';
 import { checkPreconditions, type GenericRegistry, type WrittenObject } from './generic-registry.ts';
 import type { RequestContext } from '../request/request-context.ts';
 
@@ -39,6 +41,7 @@ export async function bindPod(
   const kind = target?.kind ?? '';
   if (kind !== '' && kind !== 'Node') errors.push(fieldNotSupported('target.kind', kind, ['Node', '<empty>']));
   if (node === '') errors.push(fieldRequired('target.name'));
+  else pushAll(errors, dnsSubdomain('target.name', node));
   // Upstream reports an invalid binding as an internal server error.
   const texts = errors.map(formatFieldError);
   if (texts.length > 0) throw newUnknownError(texts.length === 1 ? (texts[0] ?? '') : `[${texts.join(', ')}]`);

@@ -44,6 +44,15 @@ await t.test('a ResourceSlice must select its nodes', (t) => {
   t.end();
 });
 
+await t.test("a device's node selector has only one term", async (t) => {
+  const term = { matchExpressions: [{ key: 'a', operator: 'Exists' }] };
+  const devices = [{ name: 'a', nodeSelector: { nodeSelectorTerms: [term, term] } }];
+  const slice = { driver: 'd', pool: { name: 'p', resourceSliceCount: 1 }, perDeviceNodeSelection: true, devices };
+  t.match(create('ResourceSlice', { spec: slice }).errors, [
+    /^spec\.devices\[0\]\.nodeSelector\..* exactly one node selector term$/u,
+  ]);
+});
+
 await t.test('a constraint needs a matchAttribute or a distinctAttribute, with a domain', async (t) => {
   const errorsOf = (constraint: object): string[] =>
     validateClaimSpec({ devices: { constraints: [constraint] } }, 'spec').map(formatFieldError);
@@ -73,6 +82,8 @@ await t.test("a capacity's request policy needs a default that is one of its val
     [{ default: '3', validValues: ['2', '4'] }, /default value is not valid according to the requestPolicy$/u],
     [{ default: '2', validValues: ['4', '2'] }, /^p\.validValues\[1\]: .* sorted in ascending order$/u],
     [{ default: '2', validValues: ['2', '9'] }, /^p\.validValues\[1\]: .* larger than capacity value: 8$/u],
+    [{ default: '1', validRange: { min: '-1' } }, /^p\.validRange\.min: .* greater than or equal to 0$/u],
+    [{ default: '1', validRange: { min: '1', step: '-1' } }, /^p\.validRange\.step: .* greater than zero$/u],
     [{ default: '1', validRange: { min: '2' } }, /default is less than min: 2$/u],
     [{ default: '5', validRange: { min: '2', max: '4' } }, /default is more than max: 4$/u],
     [{ default: '3', validRange: { min: '2', step: '2' } }, /not a multiple of a given step \(2\) from \(2\)$/u],

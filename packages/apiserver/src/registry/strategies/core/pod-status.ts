@@ -117,7 +117,7 @@ function validateClaimStatuses({ spec, status }: Pod): FieldError[] {
   const seen = new Set<string>();
   return status.resourceClaimStatuses.flatMap(({ name, resourceClaimName }, i) => {
     const at = `status.resourceClaimStatuses[${i}]`;
-    const errors = resourceClaimName === undefined ? [] : dnsSubdomain(`${at}.name`, resourceClaimName);
+    const errors = resourceClaimName === undefined ? [] : dnsSubdomain(`${at}.resourceClaimName`, resourceClaimName);
     if (!claims.has(name))
       errors.push(fieldInvalid(`${at}.name`, name, 'must match the name of an entry in `spec.resourceClaims`'));
     if (seen.has(name)) errors.push(fieldDuplicate(`${at}.name`, name));

@@ -1,5 +1,12 @@
 /** Validates the policy by which claims share a device's capacity. */
-import { fieldForbidden, fieldInvalid, fieldRequired, parseQuantity, type FieldError } from '@naru/api';
+import {
+  fieldForbidden,
+  fieldInvalid,
+  fieldRequired,
+  isNegativeErrorMessage,
+  parseQuantity,
+  type FieldError,
+} from '@naru/api';
 import { boundedList } from './device-rules.ts';
 
 const VALID_VALUES_MAX = 10;
@@ -64,6 +71,7 @@ function validateRange(path: string, { min, max, step }: ValidRange, { capacity,
   const order = (field: string, low: string, high: string, detail: string): void => {
     if (exceeds(low, high)) errors.push(fieldInvalid(`${path}.${field}`, low, detail));
   };
+  if (exceeds('0', min)) errors.push(fieldInvalid(`${path}.min`, min, isNegativeErrorMessage));
   order('min', min, capacity, `min is larger than capacity value: ${capacity}`);
   order('min', min, preset, `default is less than min: ${min}`);
   if (max !== undefined) {
@@ -72,6 +80,7 @@ function validateRange(path: string, { min, max, step }: ValidRange, { capacity,
     order('max', preset, max, `default is more than max: ${max}`);
   }
   if (step === undefined) return errors;
+  if (!exceeds(step, '0')) return [...errors, fieldInvalid(`${path}.step`, step, 'must be greater than zero')];
   const second = parseQuantity(min).add(parseQuantity(step)).toString();
   order('step', second, capacity, `one step ${second} is larger than capacity value: ${capacity}`);
   for (const each of [preset, max ?? min])

@@ -80,7 +80,7 @@ const deviceSelections = ['nodeName', 'nodeSelector', 'allNodes'] as const;
 
 function validateSlice(object: UnstructuredObject): FieldError[] {
   const spec = sliceOf(object);
-  const { pool = {}, devices, sharedCounters, nodeSelector } = spec;
+  const { pool = {}, devices, sharedCounters } = spec;
   const { generation = 0, resourceSliceCount = 0 } = pool;
   const errors = [...driverName('spec.driver', spec.driver), ...validatePoolName('spec.pool.name', pool.name)];
   if (resourceSliceCount <= 0)
@@ -88,9 +88,6 @@ function validateSlice(object: UnstructuredObject): FieldError[] {
   if (generation < 0)
     errors.push(fieldInvalid('spec.pool.generation', generation, 'must be greater than or equal to zero'));
   pushAll(errors, validateNodeSelection('spec', spec, [...deviceSelections, 'perDeviceNodeSelection']));
-  const terms = nodeSelector?.nodeSelectorTerms ?? [];
-  if (terms.length > 1)
-    errors.push(fieldInvalid('spec.nodeSelector.nodeSelectorTerms', terms, 'must have exactly one node selector term'));
   if (devices !== undefined && sharedCounters !== undefined)
     errors.push(fieldInvalid('spec', '', 'only one of `sharedCounters` or `devices` is allowed'));
   const hasLarge = devices?.some((each) => each.taints !== undefined || each.consumesCounters !== undefined) === true;
@@ -123,6 +120,11 @@ function validateNodeSelection(
       .filter((field) => selection[field] === false)
       .map((field) => fieldInvalid(`${path}.${field}`, false, 'must be either unset or set to true')),
   ];
+  const terms = nodeSelector?.nodeSelectorTerms ?? [];
+  if (terms.length > 1)
+    errors.push(
+      fieldInvalid(`${path}.nodeSelector.nodeSelectorTerms`, terms, 'must have exactly one node selector term'),
+    );
   const count = fields.filter((field) => selection[field]).length;
   const choice = `exactly one of ${fields.map((field) => `\`${field}\``).join(', ')} is required`;
   if (count === 0) errors.push(fieldRequired(path, choice));
