@@ -1,12 +1,15 @@
-import { formatTime, isNotFound, pods, type Pod, type Stored } from '@naru/api';
+import { formatTime, isConflict, isNotFound, pods, type Pod, type Stored } from '@naru/api';
 import type { Client, EventRecorder } from '@naru/client';
 import type { Clock, Logger } from '@naru/component';
+import { isAssigned } from './cluster-state.ts';
 import { podKey, PREEMPTION_BY_SCHEDULER, type PodInfo } from './framework/pod-info.ts';
 import { TaskPool } from './task-pool.ts';
 
 const WRITES_MAX = 16;
 /** Maximum number of queued writes. Further status updates are dropped until the pod's next scheduling attempt. */
 const WRITES_WAITING_MAX = 10_000;
+/** Maximum attempts of a status update that conflicts with other writes. */
+const WRITE_TRIES_MAX = 5;
 
 interface PodStatusWriterOptions {
   readonly client: Client;
@@ -109,19 +112,27 @@ export class PodStatusWriter implements AsyncDisposable {
     if (!this.#writes.run(async () => await this.#send(key))) this.#pending.delete(key);
   }
 
+  /** The write is conditional, because a later attempt may bind the pod before it arrives. */
+  async #patchUnlessBound({ metadata }: Stored<Pod>, status: object, triesLeft = WRITE_TRIES_MAX): Promise<void> {
+    const { client } = this.#options;
+    const { name, namespace, uid, resourceVersion } = metadata;
+    try {
+      const patch = { metadata: { uid, resourceVersion }, status };
+      await client.patch(pods, name, 'strategic', patch, { namespace, subresource: 'status' });
+    } catch (error) {
+      if (!isConflict(error) || triesLeft === 1) throw error;
+      const current = await client.get(pods, name, { namespace });
+      if (current.metadata.uid === uid && !isAssigned(current))
+        await this.#patchUnlessBound(current, status, triesLeft - 1);
+    }
+  }
+
   async #send(key: string): Promise<void> {
     const pending = this.#pending.get(key);
     this.#pending.delete(key);
     if (pending === undefined) return;
-    const { name, namespace, uid } = pending.pod.metadata;
     try {
-      await this.#options.client.patch(
-        pods,
-        name,
-        'strategic',
-        { metadata: { uid }, status: pending.status },
-        { namespace, subresource: 'status' },
-      );
+      await this.#patchUnlessBound(pending.pod, pending.status);
     } catch (error) {
       if (!isNotFound(error)) this.#options.logger.warn({ err: error, pod: key }, 'failed to update pod status');
     }

@@ -1,8 +1,11 @@
 // The whole scheduler against an in-process API server, on a virtual clock: binding, failures, preemption and leader election.
-import { leases, pods } from '@naru/api';
+import { leases, pods, type Pod, type Stored } from '@naru/api';
+import { EventRecorder } from '@naru/client';
+import { silentLogger } from '@naru/component';
 import { settle } from '@naru/testkit';
 import t from '@naru/testkit/tap';
 import { defaultConfig } from '../src/config/config.ts';
+import { PodStatusWriter } from '../src/pod-status-writer.ts';
 import { newCluster } from './cluster.ts';
 
 const { podInitialBackoffMs, podMaxBackoffMs, leaderElection } = defaultConfig();
@@ -161,3 +164,21 @@ await t.test('a scheduler that loses its Lease stops scheduling, and resumes und
   t.equal(await holder(), before);
   t.equal(end, '');
 });
+
+await t.test(
+  'PodScheduled=False is written after a concurrent update, but not after a concurrent binding',
+  async (t) => {
+    await using cluster = newCluster();
+    const { client, clock } = cluster;
+    const stale = [await cluster.createPod({ name: 'bound' }), await cluster.createPod({ name: 'updated' })];
+    await cluster.bind('bound', 'a');
+    await client.patch(pods, 'updated', 'merge', { metadata: { labels: { a: 'b' } } }, { namespace: 'default' });
+    const logger = silentLogger();
+    await using recorder = new EventRecorder({ client, component: 'test', clock, logger });
+    await using writer = new PodStatusWriter({ client, recorder, clock, logger, onEvictionFailed: () => undefined });
+    for (const pod of stale) writer.setUnscheduled(pod as Stored<Pod>, { reason: 'Unschedulable', message: 'full' });
+    await settle();
+    t.equal((await cluster.pod('bound')).status?.conditions, undefined);
+    t.match((await cluster.pod('updated')).status?.conditions, [{ message: 'full' }]);
+  },
+);
