@@ -122,7 +122,8 @@ for (const [name, run] of Object.entries(scenarios))
   await t.test(name, async (t) => {
     await using cluster = new ScenarioCluster(
       client,
-      async () => await Promise.resolve(runScheduler('--leader-elect=false')),
+      async () =>
+        await Promise.resolve(runScheduler('--leader-elect=false', '--feature-gates=DRAExtendedResource=true')),
     );
     await run(cluster, t);
   });

@@ -5,6 +5,7 @@ export * from './decode.ts';
 export * from './discovery.ts';
 export * from './duplicate-fields.ts';
 export * from './equality.ts';
+export * from './extended-resources.ts';
 export * from './field-error.ts';
 export * from './field-selector.ts';
 export * from './field-validation.ts';

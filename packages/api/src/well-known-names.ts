@@ -28,6 +28,8 @@ export const wellKnownAnnotations = {
   /** On Endpoints and EndpointSlices: the time of the change that caused the last write, for measuring latency. */
   lastChangeTriggerTime: 'endpoints.kubernetes.io/last-change-trigger-time',
   deploymentRevision: 'deployment.kubernetes.io/revision',
+  /** On the ResourceClaim that the scheduler creates for a pod's extended resources. */
+  extendedResourceClaim: 'resource.kubernetes.io/extended-resource-claim',
   ingressClass: 'kubernetes.io/ingress.class',
   isDefaultIngressClass: 'ingressclass.kubernetes.io/is-default-class',
   serviceAccountName: 'kubernetes.io/service-account.name',

@@ -202,6 +202,12 @@ await t.test('devices of a plugin are allocated, and allocations survive a kubel
   await t.rejects(manager.allocate(podOf('two', [container('main', 1)])), {
     message: `cannot allocate unregistered device ${RESOURCE}`,
   });
+  const requestMappings = [{ containerName: 'main', resourceName: RESOURCE, requestName: 'r' }];
+  const status = { extendedResourceClaimStatus: { resourceClaimName: 'c', requestMappings } };
+  await t.resolves(
+    manager.allocate({ ...podOf('dra', [container('main', 1)]), status }),
+    'a resource that comes from a ResourceClaim needs no plugin',
+  );
   {
     await using plugin = await TestPlugin.start(dir, [['cam-2', 'Healthy']]);
     await plugin.register();

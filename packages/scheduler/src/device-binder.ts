@@ -1,28 +1,34 @@
 import {
   equalJson,
+  extendedClaimOwner,
   formatTime,
   isNotFound,
   keyOf,
+  pods,
   resourceClaims,
   wellKnownFinalizers,
-  type Node,
-  type Stored,
 } from '@naru/api';
-import type { Client, EventRecorder } from '@naru/client';
+import { unlessGone, type Client, type EventRecorder } from '@naru/client';
 import type { Clock, Logger } from '@naru/component';
 import type { DeviceCache } from './cache/device-cache.ts';
 import { ChangeWaiter } from './change-waiter.ts';
 import { allocationOf, type Allocation } from './devices/allocation-result.ts';
+import type { ExtendedClaim } from './devices/extended-resources.ts';
 import { bindingStateOf, isReservedFor, type Claim } from './devices/pod-claims.ts';
 import type { Diagnosis } from './framework/diagnosis.ts';
+import type { NodeInfo } from './framework/node-info.ts';
 import type { PodInfo } from './framework/pod-info.ts';
 import { podClaimsOf, type ClaimRejection } from './plugins/dynamic-resources.ts';
+
+/** How long a new claim may take to reach the informer, as upstream. */
+const NEW_CLAIM_TIMEOUT_MS = 120_000;
 
 /** The claims of an assumed pod. */
 export interface AssumedDevices {
   readonly nodeName: string;
-  /** Each claim, with its new allocation if it had none. */
-  readonly claims: readonly { readonly claim: Claim; readonly allocation?: Allocation }[];
+  /** Each claim, with its new allocation if it had none. `bind` replaces the placeholder of `extended` with the real claim. */
+  readonly claims: readonly { claim: Claim; readonly allocation?: Allocation }[];
+  readonly extended: ExtendedClaim | undefined;
   /** Whether a driver must report conditions before the pod can be bound. */
   readonly mayWait: boolean;
 }
@@ -55,15 +61,15 @@ export class DeviceBinder {
   }
 
   /** Picks devices on a node that has passed the filter, and counts them as used. Undefined if the pod has no claims. */
-  assume(pod: PodInfo, node: Stored<Node>): AssumedDevices | undefined {
+  assume(pod: PodInfo, node: NodeInfo): AssumedDevices | undefined {
     const { cache, clock, uuid } = this.#options;
     const state = podClaimsOf(pod, cache);
     if (state === undefined) return undefined;
     if (typeof state === 'string') throw new Error(state);
-    const outcome = state.allocator.allocate(node);
+    const { outcome, extended } = state.allocate(node);
     if (typeof outcome === 'string') throw new Error('claim allocation not found for node');
-    const [nodeName, allocationTimestamp] = [node.metadata.name, formatTime(clock.now())];
-    const fresh = state.unallocated.map((claim, i) => ({
+    const [nodeName, allocationTimestamp] = [node.name, formatTime(clock.now())];
+    const fresh = [...state.unallocated, ...(extended ? [extended.claim] : [])].map((claim, i) => ({
       claim,
       allocation: { ...allocationOf(claim, outcome[i] ?? [], { nodeName, uuid }), allocationTimestamp },
     }));
@@ -71,12 +77,13 @@ export class DeviceBinder {
     const mayWait = [...fresh, ...state.allocated.map(({ status }) => status)].some((each) =>
       each?.allocation?.devices?.results?.some(({ bindingConditions }) => bindingConditions !== undefined),
     );
-    return { nodeName, claims: [...fresh, ...state.allocated.map((claim) => ({ claim }))], mayWait };
+    return { nodeName, claims: [...fresh, ...state.allocated.map((claim) => ({ claim }))], extended, mayWait };
   }
 
   /** Writes the allocations and reservations, and waits for binding conditions. @throws Error on failure or timeout */
   async bind(pod: PodInfo, assumed: AssumedDevices, options: { readonly timeoutMs: number }): Promise<void> {
     const { cache, recorder } = this.#options;
+    await this.#createExtendedClaim(pod, assumed);
     const reservedFor = [{ resource: 'pods', name: pod.name, uid: pod.pod.metadata.uid }];
     for (const { claim, allocation } of assumed.claims) {
       if (allocation === undefined) {
@@ -113,10 +120,39 @@ export class DeviceBinder {
     const status = { reservedFor: [{ $patch: 'delete', uid: pod.metadata.uid }] };
     for (const { claim } of claims) {
       const latest = this.#latest(claim);
+      // The binding may have succeeded after all. If not, `discardExtendedClaims` cleans up.
+      if (extendedClaimOwner(claim)?.uid === info.uid) continue;
       if (latest !== undefined && isReservedFor(latest, pod))
         await this.#patch(latest, { status }).catch((err: unknown) =>
           logger.warn({ claim: keyOf(claim), err }, 'failed to remove the reservation of a claim'),
         );
+    }
+  }
+
+  /** Whether an earlier attempt to bind the pod has left a claim for its extended resources, which suits only one node. */
+  hasExtendedClaim(info: PodInfo): boolean {
+    if (info.requests.scalars.size === 0) return false;
+    return (
+      info.pod.status?.extendedResourceClaimStatus !== undefined ||
+      this.#options.cache.extendedClaimsOf(info).length > 0
+    );
+  }
+
+  /** Deletes those claims, unless the pod has changed: it may be bound by now. */
+  async discardExtendedClaims(info: PodInfo): Promise<void> {
+    const { client, cache, logger } = this.#options;
+    const { namespace, pod } = info;
+    const claims = cache.extendedClaimsOf(info);
+    const metadata = { '$deleteFromPrimitiveList/finalizers': [wellKnownFinalizers.claimProtection] };
+    try {
+      await this.#setExtendedStatus(info, null, pod.metadata.resourceVersion);
+      for (const claim of claims) {
+        const { name, uid } = claim.metadata;
+        await unlessGone(this.#patch(claim, { metadata }));
+        await unlessGone(client.delete(resourceClaims, name, { namespace, body: { preconditions: { uid } } }));
+      }
+    } catch (err) {
+      logger.warn({ pod: keyOf(pod), err }, 'failed to delete the claim for extended resources');
     }
   }
 
@@ -133,6 +169,33 @@ export class DeviceBinder {
     const { resourceVersion } = claim.metadata;
     const status = { allocation: null, reservedFor: null, devices: null };
     await this.#patch(claim, { metadata: { resourceVersion }, status });
+  }
+
+  async #createExtendedClaim(pod: PodInfo, { claims, extended }: AssumedDevices): Promise<void> {
+    const { client, cache, clock, podExists } = this.#options;
+    const entry = claims.find(({ claim }) => claim === extended?.claim);
+    if (extended === undefined || entry?.allocation === undefined) return;
+    const { claim: placeholder, requestMappings } = extended;
+    const { name: _name, uid: _uid, ...metadata } = placeholder.metadata;
+    entry.claim = await client.create(resourceClaims, { ...placeholder, metadata }, { namespace: pod.namespace });
+    cache.moveInFlight(placeholder, entry.claim, entry.allocation);
+    await this.#setExtendedStatus(pod, { requestMappings, resourceClaimName: entry.claim.metadata.name });
+    // The cache counts the written allocation only of a claim that the informer has.
+    const deadlineMs = clock.monotonic() + NEW_CLAIM_TIMEOUT_MS;
+    while (this.#latest(entry.claim) === undefined) {
+      if (!podExists(pod) || clock.monotonic() >= deadlineMs)
+        throw new Error(`claim ${keyOf(entry.claim)} was created, but has not appeared in the cache`);
+      await this.#changes.wait();
+    }
+  }
+
+  async #setExtendedStatus(
+    { name, namespace, uid }: PodInfo,
+    value: object | null,
+    resourceVersion?: string,
+  ): Promise<void> {
+    const patch = { metadata: { uid, resourceVersion }, status: { extendedResourceClaimStatus: value } };
+    await this.#options.client.patch(pods, name, 'strategic', patch, { namespace, subresource: 'status' });
   }
 
   /** A write that failed may have been applied, so its devices are not released until the claim has been read. */

@@ -13,7 +13,7 @@ import type { SchedulerMetrics } from './metrics.ts';
 import type { Nominator } from './nominator.ts';
 import { PodStatusWriter } from './pod-status-writer.ts';
 import type { QueuedPod, SchedulingQueue } from './queue/scheduling-queue.ts';
-import { DYNAMIC_RESOURCES } from './plugins/dynamic-resources.ts';
+import { DYNAMIC_RESOURCES, needsDevices } from './plugins/dynamic-resources.ts';
 import { VOLUME_BINDING } from './plugins/volume-binding.ts';
 import { TaskPool } from './task-pool.ts';
 import { VolumeBinder, type AssumedVolumes } from './volume-binder.ts';
@@ -130,13 +130,18 @@ export class Scheduler implements AsyncDisposable {
   }
 
   #scheduleOne(queued: QueuedPod): void {
-    const { state, frameworks, clock, recorder } = this.#options;
+    const { state, queue, frameworks, clock, recorder } = this.#options;
     const { info } = queued;
     const framework = frameworks.get(info.pod.spec?.schedulerName ?? '');
     if (framework === undefined || state.cache.isPlaced(info.uid)) return;
     if (info.terminating) {
       const message = `skip schedule deleting pod: ${queued.key}`;
       recorder.event(info.pod, { type: 'Warning', reason: 'FailedScheduling', message });
+      return;
+    }
+    if (this.#devices.hasExtendedClaim(info)) {
+      queue.addBackoff(queued);
+      this.#bindings.run(async () => await this.#devices.discardExtendedClaims(info));
       return;
     }
     const startMs = clock.monotonic();
@@ -250,9 +255,10 @@ export class Scheduler implements AsyncDisposable {
     state.cache.assumePod(info, nodeName);
     nominator.delete(info.uid);
     logger.debug({ pod: queued.key, node: nodeName, evaluatedNodes: result.evaluatedNodes }, 'pod assumed');
-    const { node } = state.cache.node(nodeName) ?? {};
+    const target = state.cache.node(nodeName);
+    const node = target?.node;
     const uses = (plugin: string): boolean => framework.profile.filters.some(({ name }) => name === plugin);
-    const devices = node !== undefined && uses(DYNAMIC_RESOURCES) ? this.#devices.assume(info, node) : undefined;
+    const devices = target !== undefined && uses(DYNAMIC_RESOURCES) ? this.#devices.assume(info, target) : undefined;
     const volumes = node !== undefined && uses(VOLUME_BINDING) ? this.#volumes.assume(info, node) : undefined;
     const pool = volumes !== undefined || devices?.mayWait === true ? this.#slowBindings : this.#bindings;
     pool.run(async () => await this.#bind(queued, { nodeName, volumes, devices }, framework, startMs));
@@ -363,8 +369,8 @@ export class Scheduler implements AsyncDisposable {
 
   /** Frees a claim whose allocation may be what keeps the pod pending. Returns upstream's message about that attempt. */
   #deallocateIdleClaim(info: PodInfo, diagnosis: Diagnosis): string {
-    const { queue, logger } = this.#options;
-    if (info.pod.spec?.resourceClaims === undefined || diagnosis.preFilterMessage !== undefined) return '';
+    const { state, queue, logger } = this.#options;
+    if (!needsDevices(info, state.devices) || diagnosis.preFilterMessage !== undefined) return '';
     const claim = this.#devices.idleClaim(info, diagnosis);
     if (claim === undefined) return 'still not schedulable';
     this.#bindings.run(async () => {

@@ -136,7 +136,8 @@ await t.test('arguments of plugins take effect', (t) => {
   const packer = profileWith('NodeResourcesFit', packing);
   const fit = packer.scorers.find(({ plugin }) => plugin.name === 'NodeResourcesFit')?.plugin;
   const cache = cacheOf(nodes, [{ nodeName: 'a', requests: { cpu: '2', memory: '2Gi' } }]);
-  const scores = cache.nodes.map((node) => fit?.score?.(infoOf({ requests: { cpu: '1', memory: '1Gi' } }), node, true));
+  const pod = infoOf({ requests: { cpu: '1', memory: '1Gi' } });
+  const scores = cache.nodes.map((node) => fit?.score?.(pod, node, fit.preScore?.(pod, cache.nodes, cache)));
   t.same(scores, [75, 25]);
 
   const preemption = { minCandidateNodesPercentage: 0, minCandidateNodesAbsolute: 7 };

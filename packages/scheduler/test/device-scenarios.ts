@@ -5,6 +5,11 @@ import type { PodShorthand } from './fixtures.ts';
 import type { ScenarioCluster } from './scenario-cluster.ts';
 
 const driver = 'gpu.example.com';
+const gpu = 'example.com/gpu';
+const requestingGpu: PodShorthand = {
+  spec: { containers: [{ name: 'c', image: 'app', resources: { limits: { cpu: '1m', [gpu]: '1' } } }] },
+};
+const extendedAnnotation = { 'resource.kubernetes.io/extended-resource-claim': 'true' };
 const onNode = (name: string) => ({
   nodeSelectorTerms: [{ matchFields: [{ key: 'metadata.name', operator: 'In', values: [name] }] }],
 });
@@ -25,7 +30,7 @@ async function addClaim(cluster: ScenarioCluster, name: string, fields: object =
 }
 
 const addClass = async (cluster: ScenarioCluster): Promise<void> =>
-  await cluster.create(deviceClasses, 'gpu', { spec: {} });
+  await cluster.create(deviceClasses, 'gpu', { spec: { extendedResourceName: gpu } });
 
 export const deviceScenarios: Readonly<Record<string, (cluster: ScenarioCluster, t: Test) => Promise<void>>> = {
   async 'a device is allocated to one claim, which pods share, and is free again after deallocation'(cluster, t) {
@@ -50,6 +55,62 @@ export const deviceScenarios: Readonly<Record<string, (cluster: ScenarioCluster,
     );
     await cluster.patch(resourceClaims, 'first', { status: { allocation: null, reservedFor: null } }, 'status');
     t.equal(await cluster.nodeOf('waiting'), 'a');
+  },
+
+  async 'an extended resource comes from a generated claim, or from a node that advertises it'(cluster, t) {
+    await addGpuNode(cluster, 'a');
+    await addClass(cluster);
+    await cluster.addPod('p', requestingGpu);
+    await cluster.startScheduler();
+    t.equal(await cluster.nodeOf('p'), 'a');
+    const request = 'container-0-request-1';
+    t.same((await cluster.pod('p')).status?.extendedResourceClaimStatus?.requestMappings, [
+      { containerName: 'c', resourceName: gpu, requestName: request },
+    ]);
+    t.match(await cluster.extendedClaim('p'), {
+      metadata: {
+        generateName: 'p-extended-resources-',
+        annotations: extendedAnnotation,
+        finalizers: ['resource.kubernetes.io/delete-protection'],
+        ownerReferences: [{ kind: 'Pod', name: 'p', controller: true }],
+      },
+      spec: { devices: { requests: [{ name: request, exactly: { deviceClassName: 'gpu', count: 1 } }] } },
+      status: {
+        allocation: { devices: { results: [{ request, device: 'gpu-0' }] }, nodeSelector: onNode('a') },
+        reservedFor: [{ name: 'p' }],
+      },
+    });
+    await cluster.addPod('q', requestingGpu);
+    t.match(
+      await cluster.outcome('q'),
+      /^0\/1 nodes are available: 1 cannot allocate all claims\. still not schedulable/u,
+    );
+    await cluster.addNode({ name: 'plugin', allocatable: { cpu: '2', [gpu]: '1' } });
+    t.equal(await cluster.nodeOf('q'), 'plugin');
+    t.equal((await cluster.pod('q')).status?.extendedResourceClaimStatus, undefined);
+  },
+
+  async 'a claim for extended resources that is left from a failed binding is replaced'(cluster, t) {
+    await addGpuNode(cluster, 'a');
+    await addClass(cluster);
+    await cluster.addPod('p', requestingGpu);
+    const { uid } = (await cluster.pod('p')).metadata;
+    await cluster.create(resourceClaims, 'stale', {
+      metadata: {
+        annotations: extendedAnnotation,
+        finalizers: ['resource.kubernetes.io/delete-protection'],
+        ownerReferences: [{ apiVersion: 'v1', kind: 'Pod', name: 'p', uid, controller: true }],
+      },
+      spec: { devices: { requests: [{ name: 'r', exactly: { deviceClassName: 'gpu' } }] } },
+    });
+    const allocation = { devices: { results: [{ request: 'r', driver, pool: 'a', device: 'gpu-0' }] } };
+    await cluster.patch(resourceClaims, 'stale', { status: { allocation } }, 'status');
+    await cluster.startScheduler();
+    await cluster.untilClaimIsGone('stale');
+    // kube-scheduler 1.34 retries only after another event.
+    await cluster.addNode({ name: 'plain' });
+    t.equal(await cluster.nodeOf('p'), 'a');
+    t.match((await cluster.extendedClaim('p')).metadata.name, /^p-extended-resources-/u);
   },
 
   async 'a pod waits silently for its claim, and then reports the missing class'(cluster, t) {

@@ -1,26 +1,27 @@
 // Device allocation beyond what kube-scheduler 1.34 can confirm: limits, failures, and the features that are beta in 1.36.
 import { deviceClasses, nodes, pods, resourceClaims, resourceSlices, type ResourceClaim, type Stored } from '@naru/api';
 import t, { containing } from '@naru/testkit/tap';
-import { defaultConfig } from '../src/config/config.ts';
+import { defaultConfig, parseConfig } from '../src/config/config.ts';
 import type { DeviceSnapshot } from '../src/framework/plugin.ts';
 import { podClaimsOf } from '../src/plugins/dynamic-resources.ts';
 import { infoOf } from './fixtures.ts';
 import { SimulatedCluster } from './simulated-cluster.ts';
 
 const driver = 'gpu.example.com';
+const extendedResourceName = 'example.com/gpu';
 const times = <T>(count: number, make: (i: number) => T): T[] => Array.from({ length: count }, (_, i) => make(i));
 const exactly = (fields: object = {}) => ({ exactly: { deviceClassName: 'gpu', ...fields } });
 const numa = (int: number) => ({ attributes: { numa: { int } } });
 const cannotAllocate = /^0\/1 nodes are available: 1 cannot allocate all claims\. /u;
-const timedOut = /^0\/1 nodes are available: 1 timed out trying to allocate devices\. /u;
+const timedOut = /node a: timed out trying to allocate devices$/u;
 
 class GpuCluster extends SimulatedCluster implements AsyncDisposable {
   readonly #cleanup = new AsyncDisposableStack();
 
-  constructor() {
+  constructor({ backoffMs = 100, config = defaultConfig() } = {}) {
     // A pod whose claim causes an error is retried after each backoff.
-    super(defaultConfig(), 100);
-    this.write(deviceClasses, 'gpu', { spec: {} });
+    super(config, backoffMs);
+    this.write(deviceClasses, 'gpu', { spec: { extendedResourceName } });
     this.startScheduler(this.#cleanup);
   }
 
@@ -40,12 +41,19 @@ class GpuCluster extends SimulatedCluster implements AsyncDisposable {
     this.write(pods, name, { spec: { schedulerName: 'default-scheduler', containers: [], resourceClaims: claims } });
   }
 
+  /** Adds a pod that requests devices as an extended resource. */
+  addPlainPod(name: string, count = 1): void {
+    const containers = [{ name: 'c', resources: { requests: { [extendedResourceName]: String(count) } } }];
+    this.write(pods, name, { spec: { schedulerName: 'default-scheduler', containers } });
+  }
+
   /** The pod's node and devices, or why it is pending. */
   async outcome(name: string): Promise<string | undefined> {
     await this.settle();
     const { spec, status } = this.get(pods, name) ?? {};
     if (spec?.nodeName === undefined) return status?.conditions?.[0]?.message;
-    const results = this.get(resourceClaims, name)?.status?.allocation?.devices?.results ?? [];
+    const claimName = status?.extendedResourceClaimStatus?.resourceClaimName ?? name;
+    const results = this.get(resourceClaims, claimName)?.status?.allocation?.devices?.results ?? [];
     return [spec.nodeName, ...results.map(({ device }) => device)].join(' ');
   }
 
@@ -90,8 +98,8 @@ await t.test('asking for one device too many does not try every permutation', as
   t.match(await cluster.outcome('p'), cannotAllocate);
 });
 
-await t.test('a search that hits its limit gives up on that node, and continues with the next', async (t) => {
-  await using cluster = new GpuCluster();
+await t.test('a search that hits its limit is an error, unless another node fits', async (t) => {
+  await using cluster = new GpuCluster({ backoffMs: 1500 });
   cluster.addDevices('a', times(15, numa));
   cluster.addPod(
     'p',
@@ -99,8 +107,55 @@ await t.test('a search that hits its limit gives up on that node, and continues 
     [{ distinctAttribute: `${driver}/numa` }],
   );
   t.match(await cluster.outcome('p'), timedOut);
+  t.match(cluster.get(pods, 'p')?.status?.conditions, [{ reason: 'SchedulerError' }]);
   cluster.addDevices('b', times(16, numa));
   t.match(await cluster.outcome('p'), /^b d0 /u);
+});
+
+/** Adds nodes on which a search for 16 distinct NUMA nodes never ends, then the given node, and a pod with that claim. */
+function addDifficultNodes(cluster: GpuCluster, last: readonly object[], spec = {}): void {
+  for (const name of times(14, (i) => `difficult-${i}`)) cluster.addDevices(name, times(15, numa));
+  cluster.addDevices('last', last, { spec });
+  cluster.addPod(
+    'p',
+    times(16, () => exactly()),
+    [{ distinctAttribute: `${driver}/numa` }],
+  );
+}
+
+await t.test('a node that fits at once is found after difficult nodes have used up the reserve', async (t) => {
+  await using cluster = new GpuCluster({ backoffMs: 10_000 });
+  addDifficultNodes(cluster, times(64, numa));
+  t.match(await cluster.outcome('p'), /^last d0 /u);
+});
+
+await t.test('a timeout is retried after the backoff, beginning with a node that has timed out', async (t) => {
+  await using cluster = new GpuCluster({ backoffMs: 1500 });
+  cluster.random = () => 0.99;
+  // The first device leaves room for only three more, so the search must backtrack.
+  const taking = (value: number, i: number) => ({
+    ...numa(i),
+    consumesCounters: [{ counterSet: 's', counters: { c: { value: String(value) } } }],
+  });
+  addDifficultNodes(cluster, [taking(13, 99), ...times(16, (i) => taking(1, i))], {
+    sharedCounters: [{ name: 's', counters: { c: { value: '16' } } }],
+  });
+  t.match(await cluster.outcome('p'), containing('node last: timed out'));
+  t.match(await cluster.outcome('p'), /^last d1 /u);
+});
+
+await t.test('allocationMode All waits until every matching device has enough capacity left', async (t) => {
+  await using cluster = new GpuCluster();
+  cluster.addDevices(
+    'a',
+    times(2, () => ({ allowMultipleAllocations: true, capacity: { lanes: { value: '4' } } })),
+  );
+  cluster.addPod('one', [exactly()]);
+  t.equal(await cluster.outcome('one'), 'a d0');
+  cluster.addPod('all', [exactly({ allocationMode: 'All' })]);
+  t.match(await cluster.outcome('all'), cannotAllocate);
+  cluster.delete(resourceClaims, 'one');
+  t.equal(await cluster.outcome('all'), 'a d0 d1');
 });
 
 await t.test('a claim holds at most 32 devices', async (t) => {
@@ -224,7 +279,7 @@ await t.test('identical shared devices are not tried in every order', async (t) 
 });
 
 await t.test('listing the candidates of a huge claim counts toward the limit of the search', async (t) => {
-  await using cluster = new GpuCluster();
+  await using cluster = new GpuCluster({ backoffMs: 10_000 });
   cluster.addDevices(
     'a',
     times(128, () => ({})),
@@ -252,4 +307,51 @@ await t.test('a pod is unschedulable while its claim names a DeviceClass that do
   };
   const pod = infoOf({ spec: { resourceClaims: [{ name: 'gpu', resourceClaimName: 'c' }] } });
   t.equal(podClaimsOf(pod, devices as DeviceSnapshot), 'request r: device class gpu does not exist');
+});
+
+await t.test('a burst of pods with extended resources gets each device once, whichever write fails', async (t) => {
+  for (let writes = 0; writes < 8; writes++) {
+    await using cluster = new GpuCluster();
+    cluster.addDevices('a', [{}, {}]);
+    Object.assign(cluster, { failsNextWrite: true, writesBeforeFailure: writes });
+    for (const name of ['p', 'q', 'r']) cluster.addPlainPod(name);
+    const outcomes = [];
+    for (const name of ['p', 'q', 'r']) outcomes.push(await cluster.outcome(name));
+    t.match(outcomes.map(String).sort(), [cannotAllocate, 'a d0', 'a d1']);
+    t.same([cluster.failsNextWrite, cluster.list(resourceClaims).length], [false, 2]);
+  }
+});
+
+await t.test('the newest class provides an extended resource, until it is deleted', async (t) => {
+  await using cluster = new GpuCluster();
+  cluster.addDevices('a', [{}]);
+  cluster.write(deviceClasses, 'gpu', { metadata: { creationTimestamp: '2026-01-01T00:00:00Z' } });
+  cluster.write(deviceClasses, 'newer', {
+    metadata: { creationTimestamp: '2026-01-02T00:00:00Z' },
+    spec: { extendedResourceName, selectors: [{ cel: { expression: 'false' } }] },
+  });
+  cluster.addPlainPod('p');
+  t.match(await cluster.outcome('p'), cannotAllocate);
+  cluster.delete(deviceClasses, 'newer');
+  t.equal(await cluster.outcome('p'), 'a d0');
+});
+
+await t.test('MostAllocated counts the devices behind an extended resource', async (t) => {
+  const config = parseConfig(`
+apiVersion: kubescheduler.config.k8s.io/v1
+kind: KubeSchedulerConfiguration
+profiles:
+  - pluginConfig:
+      - name: NodeResourcesFit
+        args: { scoringStrategy: { type: MostAllocated, resources: [{ name: ${extendedResourceName}, weight: 1 }] } }
+`);
+  await using cluster = new GpuCluster({ config });
+  for (const node of ['a', 'b', 'c'])
+    cluster.addDevices(
+      node,
+      times(node === 'b' ? 4 : 2, () => ({})),
+    );
+  cluster.addPlainPod('large', 3);
+  cluster.addPlainPod('small');
+  t.equal(await cluster.outcome('small'), 'b d3');
 });

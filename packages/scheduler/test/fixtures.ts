@@ -100,8 +100,8 @@ export function newCache(sources: Partial<CacheSources> = {}): SchedulerCache {
   return new SchedulerCache({
     namespaceLabels: () => ({}),
     defaultSelector: () => undefined,
-    // These pods have no claims, so nothing reads the devices.
-    devices: {} as DeviceSnapshot,
+    // These pods have no claims, and there are no DeviceClasses.
+    devices: { providerOf: () => undefined } as Partial<DeviceSnapshot> as DeviceSnapshot,
     volumes: volumesOf(),
     ...sources,
   });

@@ -7,7 +7,7 @@ import { newPodInfo } from '../src/framework/pod-info.ts';
 import { preempt } from '../src/framework/preemption.ts';
 import { newCache, newFramework, newNode } from './fixtures.ts';
 
-const noClaims: Partial<DeviceSnapshot> = { claim: () => undefined };
+const noClaims: Partial<DeviceSnapshot> = { claim: () => undefined, providerOf: () => undefined };
 
 export interface Cycle {
   readonly pod: Stored<Pod>;

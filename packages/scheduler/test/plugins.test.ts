@@ -228,7 +228,13 @@ await t.test('nodes are scored by LeastAllocated, MostAllocated and balanced all
     ],
   });
   t.same(scoreAll(most, { nodes, pod: { requests } }), { a: 62, b: 50 });
-  t.same(scoreAll(nodeResourcesBalancedAllocation(), { nodes, pod: { requests } }), { a: 87, b: 100 });
+  t.same(scoreAll(nodeResourcesBalancedAllocation(), { nodes, pod: { requests } }), { a: 68, b: 75 });
+  const existing = [{ nodeName: 'a', requests: { memory: '4000Mi' } }];
+  t.same(
+    scoreAll(nodeResourcesBalancedAllocation(), { nodes, existing, pod: { requests } }),
+    { a: 81, b: 75 },
+    'the score is the change in balance',
+  );
   t.equal(scoreAll(nodeResourcesBalancedAllocation(), { nodes, pod: {} }), undefined, 'best effort is not scored');
   const empty = scoreAll(nodeResourcesFit(), { nodes, existing: [{ nodeName: 'b' }], pod: {} });
   t.same(empty, { a: 97, b: 96 }, 'pods without requests count too');
@@ -242,6 +248,12 @@ await t.test('ImageLocality prefers nodes that have the images', (t) => {
     { name: 'b', images: { 'other:1': 900 * MIB } },
   ];
   t.same(scoreAll(imageLocality, { nodes, pod: {} }), { a: 24, b: 0 });
+  const volumes = [{ name: 'v', image: { reference: 'other:1' } }];
+  t.same(
+    scoreAll(imageLocality, { nodes, pod: { spec: { volumes } } }),
+    { a: 12, b: 21 },
+    'an image volume counts like a container',
+  );
   t.equal(scoreAll(imageLocality, { nodes: [{ name: 'a' }], pod: {} }), undefined);
   t.end();
 });
@@ -275,6 +287,11 @@ await t.test('PodTopologySpread filters by skew', (t) => {
   const unlabelled = `${skewed} (missing required label)`;
   t.same(verdicts([], constraint()), { a: 'fits', b: 'fits', x: 'fits', none: unlabelled });
   t.same(verdicts([on('a')], constraint()), { a: skewed, b: skewed, x: 'fits', none: unlabelled });
+  t.same(
+    verdicts([{ nodeName: 'a' }], constraint({ labelSelector: {} }))['b'],
+    skewed,
+    'an empty selector counts all pods',
+  );
   t.same(verdicts([on('a')], constraint({ maxSkew: 2 }))['b'], 'fits');
   t.same(verdicts([on('a', { namespace: 'other' })], constraint())['b'], 'fits', 'other namespaces do not count');
   t.same(verdicts([on('none')], constraint())['a'], 'fits', 'nodes without the key do not count');

@@ -121,6 +121,30 @@ export const features: Readonly<Record<string, Feature>> = {
       patching(nodes, NODES, (random) => ({ status: { allocatable: { cpu: random.pick(['1', '2', '3']) } } })),
     ],
   },
+  extendedResources: {
+    spec: (random) => ({
+      containers: [{ name: 'c', resources: { requests: { 'example.com/tpu': random.pick(['1', '2']) } } }],
+    }),
+    changes: [
+      patching(nodes, NODES, (random) => ({
+        status: { allocatable: { 'example.com/tpu': random.pick([null, '0', '1', '2']) } },
+      })),
+      churning(deviceClasses, ['tpu', 'other-tpu'], (random) => ({
+        spec: {
+          extendedResourceName: 'example.com/tpu',
+          selectors: [{ cel: { expression: String(random.chance(0.8)) } }],
+        },
+      })),
+      churning(resourceSlices, ['tpus'], (random) => ({
+        spec: {
+          driver,
+          pool: { name: 'tpus', generation: 0, resourceSliceCount: 1 },
+          nodeSelector: inZone(random),
+          devices: ['a', 'b', 'c', 'd', 'e', 'f'].map((name) => ({ name })),
+        },
+      })),
+    ],
+  },
   preemption: { spec: (random) => ({ ...requests(random), priority: random.integer(0, 2) }) },
   gates: {
     spec: () => ({ schedulingGates: [{ name: 'g' }] }),

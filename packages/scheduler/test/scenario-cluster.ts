@@ -95,6 +95,17 @@ export class ScenarioCluster implements AsyncDisposable {
     return await this.#client.get(resourceClaims, name, { namespace: 'default' });
   }
 
+  /** The claim that the scheduler has created for the pod's extended resources. Disposal deletes it too. */
+  async extendedClaim(podName: string): Promise<ResourceClaim> {
+    const name = (await this.pod(podName)).status?.extendedResourceClaimStatus?.resourceClaimName ?? 'none';
+    this.#created.push([resourceClaims, name]);
+    return await this.claim(name);
+  }
+
+  async untilClaimIsGone(name: string): Promise<void> {
+    await this.#wait(async () => await this.claim(name).then(() => false, isNotFound));
+  }
+
   async until(name: string, holds: (pod: Pod) => boolean): Promise<void> {
     await this.#wait(async () => holds(await this.pod(name)));
   }

@@ -14,7 +14,6 @@ import type { PodShorthand } from './fixtures.ts';
 import type { ScenarioCluster } from './scenario-cluster.ts';
 
 const driver = 'd.example.com';
-const hostname = 'kubernetes.io/hostname';
 const cpu = (count: number) => ({ requests: { cpu: String(count) } });
 const uses = (claimName: string): PodShorthand => ({
   spec: { volumes: [{ name: 'v', persistentVolumeClaim: { claimName } }] },
@@ -86,16 +85,6 @@ export const scenarios: Readonly<Record<string, (cluster: ScenarioCluster, t: Te
     await cluster.startScheduler();
     t.equal(await cluster.outcome('two'), 'bound to worker');
     t.equal(await cluster.outcome('three'), 'bound to worker');
-  },
-
-  async 'an empty spread selector counts no pods'(cluster, t) {
-    await cluster.addNode({ name: 'a' });
-    await cluster.addNode({ name: 'b', spec: { taints: [{ key: 't', effect: 'NoSchedule' }] } });
-    await cluster.addPod('unrelated', { nodeName: 'a' });
-    const constraint = { maxSkew: 1, topologyKey: hostname, whenUnsatisfiable: 'DoNotSchedule', labelSelector: {} };
-    await cluster.addPod('p', { spec: { topologySpreadConstraints: [constraint] } });
-    await cluster.startScheduler();
-    t.equal(await cluster.outcome('p'), 'bound to a');
   },
 
   async 'a pod that gains a toleration is bound to a cordoned node'(cluster, t) {

@@ -77,6 +77,9 @@ export class SimulatedCluster {
   #revision = 0;
   /** Whether the scheduler's next binding, volume update or eviction fails. */
   failsNextWrite = false;
+  /** Delays that failure by this many writes. */
+  writesBeforeFailure = 0;
+  random = (): number => 0;
 
   constructor(config: SchedulerConfig, backoffMs = 1) {
     this.#config = { ...config, podInitialBackoffMs: backoffMs, podMaxBackoffMs: backoffMs };
@@ -84,6 +87,10 @@ export class SimulatedCluster {
 
   get<T extends KubeObject>(resource: Resource<T>, name: string): Stored<T> | undefined {
     return this.#informer(resource).get(resource.namespaced ? 'default' : '', name) as Stored<T> | undefined;
+  }
+
+  list(resource: Resource): readonly Item[] {
+    return this.#informer(resource).list();
   }
 
   pendingPods(): readonly string[] {
@@ -164,7 +171,7 @@ export class SimulatedCluster {
       recorder: { event: () => undefined } as unknown as EventRecorder,
       registry: new Registry(),
       clock: this.clock,
-      random: () => 0,
+      random: () => this.random(),
       uuid: () => `share-${++this.#revision}`,
       logger: silentLogger(),
     };
@@ -173,13 +180,15 @@ export class SimulatedCluster {
 
   /** The requests that the scheduler makes. Evicted pods terminate gracefully, and claims are bound at once. */
   #client(): Client {
+    const mayFail = (): void => {
+      if (!this.failsNextWrite || this.writesBeforeFailure-- > 0) return;
+      this.failsNextWrite = false;
+      throw new Error('injected failure');
+    };
     const request = async (resource: Resource, name: string, patch: object): Promise<Item> => {
       await Promise.resolve();
       if (this.get(resource, name) === undefined) throw newNotFound(resource, name);
-      if (this.failsNextWrite && !('status' in patch && resource === pods)) {
-        this.failsNextWrite = false;
-        throw new Error('injected failure');
-      }
+      if (!('status' in patch && resource === pods)) mayFail();
       return this.write(resource, name, patch);
     };
     return {
@@ -187,6 +196,13 @@ export class SimulatedCluster {
         await (this.get(resource, name)
           ? Promise.resolve(this.get(resource, name))
           : Promise.reject(newNotFound(resource, name))),
+      // A failed create has lost its response.
+      create: async (resource: Resource, object: KubeObject) => {
+        await Promise.resolve();
+        const created = this.write(resource, `${object.metadata.generateName ?? ''}${this.#revision}`, object);
+        mayFail();
+        return created;
+      },
       createSubresource: async (_resource: Resource, name: string, _subresource: string, { target }: Binding) =>
         await request(pods, name, { spec: { nodeName: target.name } }),
       patch: async (resource: Resource, name: string, _type: string, patch: ResourceClaim) => {
@@ -196,8 +212,10 @@ export class SimulatedCluster {
         const reservedFor = [...(others ?? []), ...('$patch' in consumer ? [] : [consumer])];
         return await request(resource, name, { status: { ...patch.status, reservedFor } });
       },
-      delete: async (_resource: Resource, name: string) =>
-        await request(pods, name, { metadata: { deletionTimestamp: '2026-01-01T00:00:00Z' } }),
+      delete: async (resource: Resource, name: string) =>
+        resource === resourceClaims
+          ? this.delete(resource, name)
+          : await request(pods, name, { metadata: { deletionTimestamp: '2026-01-01T00:00:00Z' } }),
       update: async (resource: Resource, object: Item) => {
         const { name } = object.metadata;
         const updated = await request(resource, name, object);

@@ -2,13 +2,21 @@
  * Computes the ResourceQuota usage of objects (k8s.io/kubernetes/pkg/quota/v1/evaluator/core and generic). Pods, Services,
  * PersistentVolumeClaims and ResourceClaims have dedicated evaluators. All other kinds support only object counts.
  */
-import type { KubeObject, PersistentVolumeClaim, Pod, ResourceClaim, ResourceQuota, Service } from '../object.ts';
+import { extendedClaimOwner, isDeviceResource, resourceNamesOfClass } from '../extended-resources.ts';
+import type {
+  DeviceClass,
+  KubeObject,
+  PersistentVolumeClaim,
+  Pod,
+  ResourceClaim,
+  ResourceQuota,
+  Service,
+} from '../object.ts';
 import { volumeAnnotations } from '../persistent-volume.ts';
 import { initAndRegularContainers } from '../pod-containers.ts';
 import {
   addAmounts,
   hasPodLevelRequests,
-  isExtendedResource,
   podLimits,
   podRequests,
   raiseAmounts,
@@ -21,6 +29,27 @@ import { claimMatchesScope, podMatchesScope, scopesOf, type ScopeRequirement } f
 
 type GroupResource = Pick<Resource, 'group' | 'resource'>;
 
+/** The objects that the usage of a namespace's ResourceClaims depends on. */
+export interface RelatedObjects {
+  deviceClass(name: string): DeviceClass | undefined;
+  pod(name: string): Pod | undefined;
+  /** The oldest claim for the extended resources of the pod with this UID. */
+  firstExtendedClaim(podUid: string): ResourceClaim | undefined;
+}
+
+/** Implements `firstExtendedClaim`. The claims are listed on first use. */
+export function firstExtendedClaimAmong(list: () => readonly ResourceClaim[]): RelatedObjects['firstExtendedClaim'] {
+  const rank = ({ metadata }: ResourceClaim): string => [metadata.creationTimestamp, metadata.name].join();
+  let byPod: ReadonlyMap<string | undefined, readonly ResourceClaim[]> | undefined;
+  return (podUid) => {
+    byPod ??= Map.groupBy(
+      list().toSorted((a, b) => (rank(a) < rank(b) ? -1 : 1)),
+      (claim) => extendedClaimOwner(claim)?.uid,
+    );
+    return byPod.get(podUid)?.[0];
+  };
+}
+
 export interface QuotaEvaluator {
   /** Whether usage can be computed from metadata alone. */
   readonly countsOnly?: boolean;
@@ -31,7 +60,7 @@ export interface QuotaEvaluator {
   matchingResources(names: Iterable<string>): string[];
   meets(object: KubeObject, requirement: ScopeRequirement): boolean;
   /** The object's usage. `nowMs` is needed to exclude terminating pods that are past their grace period. */
-  usage(object: KubeObject, nowMs: number): Map<string, Quantity>;
+  usage(object: KubeObject, nowMs: number, related?: RelatedObjects): Map<string, Quantity>;
   /** Returns an error message if the object omits a request or limit that the `required` quota resources depend on. */
   constraintProblem?(required: readonly string[], object: KubeObject): string | undefined;
 }
@@ -115,13 +144,16 @@ const explicitResources: ReadonlySet<string> = new Set([
 const HUGE_PAGES = 'hugepages-';
 const REQUESTS = 'requests.';
 
+const limitsDeviceResource = (name: string): boolean =>
+  name.startsWith(REQUESTS) && isDeviceResource(name.slice(REQUESTS.length));
+
 function computeUsage(requests: Amounts, limits: Amounts): Map<string, Quantity> {
   const usage = new Map<string, Quantity>([['pods', one]]);
   for (const [name, amount] of requests) {
     if (name === 'cpu' || name === 'memory' || name === 'ephemeral-storage' || name.startsWith(HUGE_PAGES)) {
       usage.set(name, amount);
       usage.set(`${REQUESTS}${name}`, amount);
-    } else if (isExtendedResource(name)) usage.set(`${REQUESTS}${name}`, amount);
+    } else if (isDeviceResource(name)) usage.set(`${REQUESTS}${name}`, amount);
   }
   for (const name of ['cpu', 'memory', 'ephemeral-storage']) {
     const limit = limits.get(name);
@@ -147,7 +179,7 @@ const podEvaluator: QuotaEvaluator = {
         podResources.has(name) ||
         name.startsWith(HUGE_PAGES) ||
         name.startsWith(`${REQUESTS}${HUGE_PAGES}`) ||
-        (name.startsWith(REQUESTS) && isExtendedResource(name.slice(REQUESTS.length))),
+        limitsDeviceResource(name),
     ),
   meets: (object, requirement) => podMatchesScope(object, requirement),
   usage(object, nowMs) {
@@ -255,22 +287,42 @@ const RESOURCE_CLAIM_COUNT = 'count/resourceclaims.resource.k8s.io';
 /** The most devices that a claim can get. A request for all devices is charged this many. */
 const ALLOCATED_DEVICES_MAX = 32;
 
+/** The pod that is already charged for the claim's extended resources. Only one claim of each pod gets this credit. */
+function payerOf(claim: ResourceClaim, related: RelatedObjects): Pod | undefined {
+  const owner = extendedClaimOwner(claim);
+  const pod = owner && related.pod(owner.name);
+  if (owner === undefined || pod?.metadata.uid !== owner.uid) return undefined;
+  const name =
+    pod.status?.extendedResourceClaimStatus?.resourceClaimName ??
+    (related.firstExtendedClaim(owner.uid) ?? claim).metadata.name;
+  return name === claim.metadata.name ? pod : undefined;
+}
+
 const resourceClaimEvaluator: QuotaEvaluator = {
   resource: { group: 'resource.k8s.io', resource: 'resourceclaims' },
   handles: writesOf(),
   matchingResources: (names) =>
-    [...names].filter((name) => name === RESOURCE_CLAIM_COUNT || name.endsWith(DEVICES_SUFFIX)),
+    [...names].filter(
+      (name) => name === RESOURCE_CLAIM_COUNT || name.endsWith(DEVICES_SUFFIX) || limitsDeviceResource(name),
+    ),
   meets: () => false,
-  usage(object) {
+  usage(object, nowMs, related) {
     const usage = new Map([[RESOURCE_CLAIM_COUNT, one]]);
     for (const { exactly, firstAvailable = [] } of (object as ResourceClaim).spec?.devices?.requests ?? []) {
       // Any alternative may be chosen, so each class is charged its largest one.
       const largest = new Map<string, Quantity>();
       for (const { deviceClassName, allocationMode, count = 1 } of exactly === undefined ? firstAvailable : [exactly]) {
         const devices = tryParseQuantity(String(allocationMode === 'All' ? ALLOCATED_DEVICES_MAX : count));
-        raiseAmounts(largest, new Map([[`${deviceClassName}${DEVICES_SUFFIX}`, devices ?? zeroQuantity]]));
+        const extended = resourceNamesOfClass(deviceClassName, related?.deviceClass(deviceClassName)?.spec);
+        const names = [deviceClassName + DEVICES_SUFFIX, ...extended.map((name) => REQUESTS + name)];
+        raiseAmounts(largest, new Map(names.map((name) => [name, devices ?? zeroQuantity])));
       }
       addAmounts(usage, largest);
+    }
+    const payer = related && payerOf(object as ResourceClaim, related);
+    for (const [name, paid] of payer === undefined ? [] : podEvaluator.usage(payer, nowMs)) {
+      const rest = usage.get(name)?.add(paid.negate());
+      if (rest !== undefined) usage.set(name, rest.sign > 0 ? rest : zeroQuantity);
     }
     return usage;
   },
@@ -296,6 +348,7 @@ export function quotaUsage(
   evaluator: QuotaEvaluator,
   objects: Iterable<KubeObject>,
   nowMs: number,
+  related?: RelatedObjects,
 ): Map<string, Quantity> {
   const names = evaluator.matchingResources(Object.keys(quota.spec?.hard ?? {}));
   const total = new Map<string, Quantity>(names.map((name) => [name, zeroQuantity]));
@@ -303,7 +356,7 @@ export function quotaUsage(
   const scopes = scopesOf(quota);
   for (const object of objects) {
     if (!scopes.every((requirement) => evaluator.meets(object, requirement))) continue;
-    const usage = evaluator.usage(object, nowMs);
+    const usage = evaluator.usage(object, nowMs, related);
     for (const name of names) {
       const amount = usage.get(name);
       if (amount !== undefined) addAmounts(total, new Map([[name, amount]]));

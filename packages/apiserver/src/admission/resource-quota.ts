@@ -1,12 +1,17 @@
 import {
   addAmounts,
   amountsOf,
+  deviceClasses,
+  firstExtendedClaimAmong,
+  pods,
   quotaEvaluator,
   quotaMatches,
+  resourceClaims,
   resourceQuotas,
   type Amounts,
   type Quantity,
   type QuotaEvaluator,
+  type RelatedObjects,
   type ResourceQuota,
   type Stored,
 } from '@naru/api';
@@ -38,10 +43,20 @@ export function resourceQuotaPlugin(clock: Clock): AdmissionPlugin {
       const { namespace, object } = attributes;
       if (object === undefined) return;
       const evaluator = quotaEvaluator(attributes.resource);
+      const related: RelatedObjects = {
+        deviceClass: (name) => store.get(deviceClasses, '', name),
+        pod: (name) => store.get(pods, namespace, name),
+        firstExtendedClaim: firstExtendedClaimAmong(() => store.list(resourceClaims, namespace)),
+      };
       const charges = store
         .list(resourceQuotas, namespace)
         .filter((quota) => quotaMatches(quota, evaluator, object))
-        .map((quota) => ({ quota, attributes, evaluator, delta: deltaOf(quota, attributes, evaluator, clock.now()) }))
+        .map((quota) => ({
+          quota,
+          attributes,
+          evaluator,
+          delta: deltaOf(quota, attributes, evaluator, clock.now(), related),
+        }))
         // Other updates that add no usage pass even if the object does not satisfy the quota.
         .filter(
           ({ delta }) => delta.size > 0 || attributes.operation === 'CREATE' || attributes.subresource === 'resize',
@@ -63,12 +78,16 @@ function deltaOf(
   attributes: AdmissionAttributes,
   evaluator: QuotaEvaluator,
   nowMs: number,
+  related: RelatedObjects,
 ): Amounts {
   const { object, oldObject } = attributes;
   if (object === undefined) return new Map();
-  const delta = evaluator.usage(object, nowMs);
+  const delta = evaluator.usage(object, nowMs, related);
   if (oldObject !== undefined && quotaMatches(quota, evaluator, oldObject))
-    addAmounts(delta, new Map([...evaluator.usage(oldObject, nowMs)].map(([name, amount]) => [name, amount.negate()])));
+    addAmounts(
+      delta,
+      new Map([...evaluator.usage(oldObject, nowMs, related)].map(([name, amount]) => [name, amount.negate()])),
+    );
   for (const [name, amount] of delta) if (amount.sign <= 0) delta.delete(name);
   return delta;
 }

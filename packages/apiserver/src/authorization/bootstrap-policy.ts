@@ -145,7 +145,7 @@ const schedulerRules: readonly PolicyRule[] = [
   rule(read, 'core', 'namespaces'),
   rule(read, 'storage.k8s.io', 'csidrivers csistoragecapacities storageclasses volumeattachments'),
   rule('get list watch', 'resource.k8s.io', 'deviceclasses resourceslices'),
-  rule('get list watch patch update', 'resource.k8s.io', 'resourceclaims'),
+  rule('create delete get list watch patch update', 'resource.k8s.io', 'resourceclaims'),
   rule('get patch update', 'resource.k8s.io', 'resourceclaims/status'),
 ];
 

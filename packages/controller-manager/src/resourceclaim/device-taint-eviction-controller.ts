@@ -53,8 +53,7 @@ export class DeviceTaintEvictionController extends KeyedLoop {
     const claimChanged = (claim: ResourceClaim): void => enqueue([claim]);
     const sliceChanged = (slice: ResourceSlice): void => enqueue(this.#claims.byIndex(BY_POOL, poolOf(slice)));
     const podChanged = (pod: Stored<Pod>, old?: Pod): void => {
-      if (pod.spec?.resourceClaims !== undefined && pod.spec.nodeName !== old?.spec?.nodeName)
-        enqueue(this.#claims.byIndex(BY_CONSUMER, pod.metadata.uid));
+      if (pod.spec?.nodeName !== old?.spec?.nodeName) enqueue(this.#claims.byIndex(BY_CONSUMER, pod.metadata.uid));
     };
     this.#claims.addHandlers({ added: claimChanged, updated: claimChanged });
     this.#slices.addHandlers({ added: sliceChanged, updated: sliceChanged });

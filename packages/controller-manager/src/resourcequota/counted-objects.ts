@@ -1,4 +1,4 @@
-import { builtInResources, quotaEvaluator, type KubeObject, type Resource } from '@naru/api';
+import { builtInResources, deviceClasses, quotaEvaluator, type KubeObject, type Resource } from '@naru/api';
 import { SharedInformer, type Informer } from '@naru/client';
 import { realTime } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
@@ -14,6 +14,7 @@ interface CountedObjectsHandlers {
   deleted(resource: GroupResource, object: KubeObject): void;
   /** The resource's version is no longer served, so its objects must be counted again. */
   unserved(resource: GroupResource): void;
+  deviceClassChanged(): void;
 }
 
 const keyOf = ({ group, resource }: GroupResource): string => `${group}/${resource}`;
@@ -24,6 +25,7 @@ export class CountedObjects implements AsyncDisposable {
   readonly #handlers: CountedObjectsHandlers;
   readonly #informers = new Map<string, Informer<KubeObject>>();
   readonly #own = new Set<SharedInformer<KubeObject>>();
+  #classes: Informer<KubeObject> | undefined;
 
   constructor(context: ControllerContext, handlers: CountedObjectsHandlers) {
     this.#context = context;
@@ -34,14 +36,28 @@ export class CountedObjects implements AsyncDisposable {
   async list(kind: GroupResource, namespace: string, signal: AbortSignal): Promise<readonly KubeObject[]> {
     const informer = await this.#informerOf(kind, signal);
     if (informer === undefined) return [];
-    if (!informer.hasSynced) {
-      const late = new AbortController();
-      const cancel = realTime(this.#context.clock).after(SYNC_TIMEOUT_MS, () =>
-        late.abort(new Error(`the cache of ${kind.resource} has not synced`)),
-      );
-      await informer.synced({ signal: AbortSignal.any([signal, late.signal]) }).finally(cancel);
-    }
+    await this.#synced(informer, signal);
     return informer.list(namespace);
+  }
+
+  /** The DeviceClasses, which say which extended resources a ResourceClaim uses. @throws Error if they are unknown */
+  async listDeviceClasses(signal: AbortSignal): Promise<readonly KubeObject[]> {
+    if (this.#classes === undefined) {
+      const changed = (): void => this.#handlers.deviceClassChanged();
+      this.#classes = this.#newInformer(deviceClasses, signal);
+      this.#classes.addHandlers({ added: changed, updated: changed, deleted: changed });
+    }
+    await this.#synced(this.#classes, signal);
+    return this.#classes.list();
+  }
+
+  async #synced(informer: Informer<KubeObject>, signal: AbortSignal): Promise<void> {
+    if (informer.hasSynced) return;
+    const late = new AbortController();
+    const cancel = realTime(this.#context.clock).after(SYNC_TIMEOUT_MS, () =>
+      late.abort(new Error(`the cache of ${informer.resource.resource} has not synced`)),
+    );
+    await informer.synced({ signal: AbortSignal.any([signal, late.signal]) }).finally(cancel);
   }
 
   async #informerOf(kind: GroupResource, signal: AbortSignal): Promise<Informer<KubeObject> | undefined> {
@@ -65,7 +81,7 @@ export class CountedObjects implements AsyncDisposable {
 
   #newInformer(resource: Resource, signal: AbortSignal): Informer<KubeObject> {
     const { client, clock, logger } = this.#context;
-    const metadataOnly = quotaEvaluator(resource).countsOnly === true;
+    const metadataOnly = resource !== deviceClasses && quotaEvaluator(resource).countsOnly === true;
     // A built-in resource has no other version to move to.
     const onUnserved = (): void => {
       if (!builtInResources.includes(resource)) void this.#discard(informer);

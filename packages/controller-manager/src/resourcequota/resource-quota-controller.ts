@@ -2,14 +2,20 @@ import {
   addAmounts,
   customResourceDefinitions,
   equalJson,
+  firstExtendedClaimAmong,
   keyOf,
+  pods,
   quotaEvaluator,
   quotaUsage,
+  resourceClaims,
   resourceQuotas,
   splitKey,
+  type DeviceClass,
   type KubeObject,
   type Quantity,
+  type RelatedObjects,
   type Resource,
+  type ResourceClaim,
   type ResourceQuota,
 } from '@naru/api';
 import { unlessGone, type Informer, type ReconcileResult } from '@naru/client';
@@ -38,6 +44,7 @@ export class ResourceQuotaController extends KeyedLoop {
       updated: (kind, object, old) => this.#recountChanged(kind, object, old),
       deleted: (kind, object) => this.#recount(kind, object.metadata.namespace),
       unserved: (kind) => this.#recount(kind),
+      deviceClassChanged: () => this.#recount(resourceClaims),
     });
     const { queue } = this;
     this.#quotas.addHandlers({
@@ -90,6 +97,17 @@ export class ResourceQuotaController extends KeyedLoop {
     }
   }
 
+  async #relatedTo(claims: readonly KubeObject[], namespace: string, signal: AbortSignal): Promise<RelatedObjects> {
+    const byName = (list: readonly KubeObject[]) => new Map(list.map((each) => [each.metadata.name, each]));
+    const classes = byName(await this.#objects.listDeviceClasses(signal));
+    const owners = byName(await this.#objects.list(pods, namespace, signal));
+    return {
+      deviceClass: (name) => classes.get(name) as DeviceClass | undefined,
+      pod: (name) => owners.get(name),
+      firstExtendedClaim: firstExtendedClaimAmong(() => claims as readonly ResourceClaim[]),
+    };
+  }
+
   protected async reconcile(key: string): Promise<ReconcileResult> {
     // Use the controller's signal, because informers outlive the reconcile that starts them.
     const signal = this.#signal;
@@ -103,12 +121,14 @@ export class ResourceQuotaController extends KeyedLoop {
     let counted = 0;
     for (const kind of countedKinds(quota)) {
       const objects = await this.#objects.list(kind, namespace, signal);
+      const areClaims = quotaEvaluator(kind) === quotaEvaluator(resourceClaims);
+      const related = areClaims ? await this.#relatedTo(objects, namespace, signal) : undefined;
       // Each kind costs a pass over `hard`, which may name thousands of kinds that do not exist.
       if (objects.length === 0) continue;
       counted += objects.length;
       const evaluator = quotaEvaluator(kind);
       const nowMs = clock.now();
-      addAmounts(usage, quotaUsage(quota, evaluator, objects, nowMs));
+      addAmounts(usage, quotaUsage(quota, evaluator, objects, nowMs, related));
       // A terminating pod stops counting after its grace period, without a change to any object.
       const terminating = objects.filter(({ metadata }) => metadata.deletionTimestamp !== undefined);
       const usageAt = (ms: number): unknown => textsOf(quotaUsage(quota, evaluator, terminating, ms));

@@ -3,6 +3,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync } from 'node:f
 import { join } from 'node:path';
 import {
   initAndRegularContainers,
+  isBackedByClaim,
   isExtendedResource,
   isSidecar,
   type Container,
@@ -151,7 +152,7 @@ export class DeviceManager implements PluginHandler, AsyncDisposable {
 
   /** Allocates devices to the pod's containers, keeping existing allocations. @throws Error with upstream's message */
   async allocate(pod: Stored<Pod>): Promise<void> {
-    if (!initAndRegularContainers(pod.spec).some((each) => this.#requested(each).length > 0)) return;
+    if (!initAndRegularContainers(pod.spec).some((each) => this.#requested(pod, each).length > 0)) return;
     const run = this.#last.then(async () => await this.#allocateAll(pod));
     this.#last = run.catch(() => undefined);
     await run;
@@ -166,10 +167,11 @@ export class DeviceManager implements PluginHandler, AsyncDisposable {
     return own.map(({ access }) => access);
   }
 
-  #requested(container: Container): ReturnType<typeof requestedDevices> {
+  #requested(pod: Pod, container: Container): ReturnType<typeof requestedDevices> {
     return requestedDevices(
       container,
-      (resource) => this.#plugins.has(resource) || this.#removedResources.has(resource),
+      (resource) =>
+        (this.#plugins.has(resource) || this.#removedResources.has(resource)) && !isBackedByClaim(pod, resource),
     );
   }
 
@@ -178,8 +180,8 @@ export class DeviceManager implements PluginHandler, AsyncDisposable {
     const uid = pod.metadata.uid;
     this.#allocations = this.#allocations.filter(({ podUid }) => podUid === uid || active?.has(podUid) !== false);
     const { initContainers = [], containers } = specOf(pod);
-    for (const container of initContainers) await this.#allocateContainer(uid, container, initContainers);
-    for (const container of containers) await this.#allocateContainer(uid, container, initContainers);
+    for (const container of initContainers) await this.#allocateContainer(pod, container, initContainers);
+    for (const container of containers) await this.#allocateContainer(pod, container, initContainers);
     this.#save();
   }
 
@@ -191,9 +193,14 @@ export class DeviceManager implements PluginHandler, AsyncDisposable {
     writeDurablySync(join(this.#options.dir, STATE), JSON.stringify(state), { mode: 0o600, createDirectory: false });
   }
 
-  async #allocateContainer(podUid: string, container: Container, initContainers: readonly Container[]): Promise<void> {
+  async #allocateContainer(
+    pod: Stored<Pod>,
+    container: Container,
+    initContainers: readonly Container[],
+  ): Promise<void> {
+    const podUid = pod.metadata.uid;
     const ended = initContainers.filter((each) => !isSidecar(each) && each.name !== container.name);
-    for (const [resource, required] of this.#requested(container)) {
+    for (const [resource, required] of this.#requested(pod, container)) {
       const ofResource = this.#allocations.filter((each) => each.resource === resource);
       const ofPod = ofResource.filter((each) => each.podUid === podUid);
       const idsOf = (these: readonly Allocation[]): DeviceIds => [...new Set(these.flatMap(({ ids }) => ids))];

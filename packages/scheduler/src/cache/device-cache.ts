@@ -1,12 +1,15 @@
 import {
   deviceClasses,
+  extendedClaimOwner,
   keyOf,
   resourceClaims,
+  resourceNamesOfClass,
   resourceSlices,
   type DeviceClass,
   type Node,
   type ResourceClaim,
   type ResourceSlice,
+  type Stored,
 } from '@naru/api';
 import type { Informer, InformerFactory } from '@naru/client';
 import type { Clock, Logger } from '@naru/component';
@@ -15,14 +18,20 @@ import type { Claim } from '../devices/pod-claims.ts';
 import { comparePools, deviceId, newPool, poolId, selectsNode, type Pool, type PoolDevice } from '../devices/pool.ts';
 import { DeviceSelectors, type SelectorResult } from '../devices/selectors.ts';
 import type { DeviceSnapshot } from '../framework/plugin.ts';
+import type { PodInfo } from '../framework/pod-info.ts';
 import type { SchedulingQueue } from '../queue/scheduling-queue.ts';
 import { isLater } from './volume-cache.ts';
 
 const BY_POOL = 'pool';
 /** Index of the slices by their node. Those that are not local to a node have the key ''. */
 const BY_NODE = 'node';
+/** Index of the classes by the extended resources that they provide. */
+const BY_RESOURCE = 'resource';
+/** Index of the claims for extended resources by their pod's UID. */
+const BY_POD = 'pod';
 
 const poolOf = ({ spec }: ResourceSlice): string => poolId(spec.driver, spec.pool.name);
+const createdMs = ({ metadata }: DeviceClass): number => Date.parse(metadata.creationTimestamp ?? '');
 
 /** The objects of dynamic resource allocation, overlaid with the scheduler's own allocations, and the consumers of each device. */
 export class DeviceCache implements DeviceSnapshot {
@@ -42,21 +51,35 @@ export class DeviceCache implements DeviceSnapshot {
   readonly #listeners: ((claim: Claim, freesDevices: boolean) => void)[] = [];
   #poolsByNode = new WeakMap<Node, readonly Pool[]>();
   #selectors: DeviceSelectors | undefined;
-  #hasSeenClaim = false;
+  #hasStartedLoading = false;
 
   constructor(informers: InformerFactory, { clock, logger }: { readonly clock: Clock; readonly logger: Logger }) {
     this.#logger = logger;
     this.#clock = clock;
-    this.#claims = informers.informer(resourceClaims);
-    this.#classes = informers.informer(deviceClasses);
+    this.#claims = informers.informer(resourceClaims, {
+      indexers: { [BY_POD]: (claim) => [extendedClaimOwner(claim)?.uid ?? []].flat() },
+    });
+    this.#classes = informers.informer(deviceClasses, {
+      indexers: { [BY_RESOURCE]: ({ metadata, spec }) => resourceNamesOfClass(metadata.name ?? '', spec) },
+    });
     this.#slices = informers.informer(resourceSlices, {
       indexers: { [BY_POOL]: (slice) => [poolOf(slice)], [BY_NODE]: ({ spec }) => [spec.nodeName ?? ''] },
     });
   }
 
-  /** Until all objects are listed, no claim is visible, because devices that are in use might look free. */
+  get isReady(): boolean {
+    return this.#selectors !== undefined;
+  }
+
   claim(namespace: string, name: string): Claim | undefined {
-    return this.#selectors === undefined ? undefined : this.#latest(namespace, name);
+    return this.isReady ? this.#latest(namespace, name) : undefined;
+  }
+
+  /** The claims that were created for the pod's extended resources, and are not being deleted. */
+  extendedClaimsOf({ uid, namespace }: PodInfo): readonly Claim[] {
+    return this.#claims
+      .byIndex(BY_POD, uid)
+      .filter(({ metadata }) => metadata.namespace === namespace && metadata.deletionTimestamp === undefined);
   }
 
   isBeingAllocated(claim: Claim): boolean {
@@ -65,6 +88,13 @@ export class DeviceCache implements DeviceSnapshot {
 
   deviceClass(name: string): DeviceClass | undefined {
     return this.#classes.get('', name);
+  }
+
+  /** Among several classes, the newest wins, and then the first by name. */
+  providerOf(resourceName: string): Stored<DeviceClass> | undefined {
+    return this.#classes
+      .byIndex(BY_RESOURCE, resourceName)
+      .toSorted((a, b) => createdMs(b) - createdMs(a) || (a.metadata.name < b.metadata.name ? -1 : 1))[0];
   }
 
   poolsOf(node: Node): readonly Pool[] {
@@ -98,6 +128,13 @@ export class DeviceCache implements DeviceSnapshot {
     this.#changed(claim);
   }
 
+  /** Hands the devices of a placeholder to the claim that was created from it. They are never reported as free. */
+  moveInFlight(placeholder: Claim, claim: Claim, allocation: Allocation): void {
+    this.#inFlight.delete(placeholder.metadata.uid);
+    this.#recount(placeholder);
+    this.addInFlight(claim, allocation);
+  }
+
   /** Does nothing if the claim has since been deallocated and assumed for another pod. */
   removeInFlight(claim: Claim, allocation: Allocation): void {
     if (this.#inFlight.get(claim.metadata.uid) !== allocation) return;
@@ -122,16 +159,22 @@ export class DeviceCache implements DeviceSnapshot {
     this.onClaimChange((claim, freesDevices) =>
       queue.moveOnEvent({ kind: 'ResourceClaimChange', claim, freesDevices }),
     );
-    const classChanged = (): void => queue.moveOnEvent({ kind: 'DeviceClassChange' });
+    const load = (): void => {
+      if (this.#hasStartedLoading) return;
+      this.#hasStartedLoading = true;
+      this.#load().then(classChanged, (err: unknown) => this.#logger.error({ err }, 'cannot allocate devices'));
+    };
+    const classChanged = (): void => {
+      load();
+      queue.moveOnEvent({ kind: 'DeviceClassChange' });
+    };
     const sliceChanged = (slice: ResourceSlice, old = slice): void => {
       for (const each of [slice, old]) this.#pools.delete(poolOf(each));
       this.#poolsByNode = new WeakMap();
       queue.moveOnEvent({ kind: 'ResourceSliceChange' });
     };
     const claimChanged = (claim: Claim, old = claim): void => {
-      if (!this.#hasSeenClaim)
-        this.#load().then(classChanged, (err: unknown) => this.#logger.error({ err }, 'cannot allocate devices'));
-      this.#hasSeenClaim = true;
+      load();
       const key = keyOf(claim);
       const written = this.#written.get(key);
       const cached = this.#claims.get(claim.metadata.namespace ?? '', claim.metadata.name);
@@ -139,12 +182,12 @@ export class DeviceCache implements DeviceSnapshot {
       if (old.metadata.uid !== claim.metadata.uid) this.#changed(old);
       this.#changed(claim);
     };
-    this.#classes.addHandlers({ added: classChanged, updated: classChanged });
+    this.#classes.addHandlers({ added: classChanged, updated: classChanged, deleted: classChanged });
     this.#slices.addHandlers({ added: sliceChanged, updated: sliceChanged, deleted: sliceChanged });
     this.#claims.addHandlers({ added: claimChanged, updated: claimChanged, deleted: claimChanged });
   }
 
-  /** Runs when the first claim appears, so that a cluster without any does not pay for loading CEL. */
+  /** Runs when the first claim or class appears, so that a cluster without any does not pay for loading CEL. */
   async #load(): Promise<void> {
     const informers = [this.#claims, this.#slices, this.#classes];
     const [cel] = await Promise.all([import('@naru/cel'), ...informers.map(async (each) => await each.synced())]);
@@ -161,8 +204,13 @@ export class DeviceCache implements DeviceSnapshot {
     return this.#pools.get(id);
   }
 
-  /** Recounts the devices of a claim, and notifies the listeners. */
   #changed(claim: Claim): void {
+    const freesDevices = this.#recount(claim);
+    for (const listener of this.#listeners) listener(claim, freesDevices);
+  }
+
+  /** Recounts the devices of a claim, and returns whether it has freed any. */
+  #recount(claim: Claim): boolean {
     const { uid, namespace = '', name } = claim.metadata;
     const latest = this.#latest(namespace, name);
     const stored = latest?.metadata.uid === uid ? latest.status?.allocation : undefined;
@@ -177,7 +225,6 @@ export class DeviceCache implements DeviceSnapshot {
     if (results === undefined) this.#counted.delete(uid);
     else this.#counted.set(uid, results);
     const idOf = (result: DeviceResult): string => `${deviceId(result)} ${result.shareID ?? ''}`;
-    const freesDevices = !new Set(before.map(idOf)).isSubsetOf(new Set(results?.map(idOf)));
-    for (const listener of this.#listeners) listener(claim, freesDevices);
+    return !new Set(before.map(idOf)).isSubsetOf(new Set(results?.map(idOf)));
   }
 }

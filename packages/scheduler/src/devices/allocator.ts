@@ -9,10 +9,11 @@ import { consumptionOf, hasCapacityFor, lookUp, type Amounts } from './capacity.
 import { selectsNode, type Pool, type PoolDevice } from './pool.ts';
 import { appliesTo, requestsOf, type Alternative } from './requests.ts';
 
-const CLAIM_DEVICES_MAX = 32;
+export const CLAIM_DEVICES_MAX = 32;
 /**
  * The search blocks the event loop, so it is limited by steps instead of upstream's ten seconds per node. Each node has a few
  * steps of its own, and may use half of what is left of the scheduling attempt's reserve. A step takes about a microsecond.
+ * Backtracking has a separate reserve, so that difficult nodes cannot use up the steps of a node that fits at once.
  */
 const NODE_STEPS = 1000;
 const RESERVE_STEPS = 2_000_000;
@@ -43,45 +44,73 @@ interface Claim {
 
 class OutOfSteps extends Error {}
 
-/** Allocates the same claims on one node after another, within one budget. */
-export class Allocator {
-  readonly #claims: readonly ResourceClaim[];
-  readonly #snapshot: DeviceSnapshot;
-  /** By the parts of pools that a node can reach, because nodes with the same devices have the same outcome. */
-  readonly #outcomes = new Map<string, Outcome>();
+/** The steps of one scheduling attempt, for one phase of the search. */
+class Budget {
   #reserve = RESERVE_STEPS;
+  #nodeSteps = 0;
 
-  /** The claims' device classes must exist. */
-  constructor(claims: readonly ResourceClaim[], snapshot: DeviceSnapshot) {
-    this.#claims = claims;
+  startNode(): void {
+    this.#reserve /= 2;
+    this.#nodeSteps = NODE_STEPS + this.#reserve;
+  }
+
+  /** Returns the steps that the node has not used to the reserve. */
+  endNode(): void {
+    this.#reserve += Math.min(this.#reserve, Math.max(0, this.#nodeSteps));
+  }
+
+  spend(steps: number): void {
+    this.#nodeSteps -= steps;
+    if (this.#nodeSteps < 0) throw new OutOfSteps();
+  }
+}
+
+type Budgets = Readonly<Record<'firstFit' | 'backtracking', Budget>>;
+
+/** Allocates a pod's claims on one node after another, within the budgets of one scheduling attempt. */
+export class Allocator {
+  readonly #snapshot: DeviceSnapshot;
+  /** By the claims and the parts of pools that a node can reach, because nodes with the same devices have the same outcome. */
+  readonly #outcomes = new Map<string, Outcome>();
+  readonly #budgets: Budgets = { firstFit: new Budget(), backtracking: new Budget() };
+
+  constructor(snapshot: DeviceSnapshot) {
     this.#snapshot = snapshot;
   }
 
-  /** @throws Error if a claim or a class is at fault, so that no node can help */
-  allocate(node: Node): Outcome {
-    const pools = this.#claims.length === 0 ? [] : this.#snapshot.poolsOf(node);
-    const key = pools.map(({ id, reach }) => `${id} ${reach.map((each) => selectsNode(each, node)).join()}`).join();
-    const outcome = this.#outcomes.get(key) ?? this.#search(node, pools);
+  /**
+   * The claims' device classes must exist.
+   * @throws Error if a claim or a class is at fault, so that no node can help
+   */
+  allocate(node: Node, claims: readonly ResourceClaim[]): Outcome {
+    if (claims.length === 0) return [];
+    const pools = this.#snapshot.poolsOf(node);
+    const key = [
+      claims.map(({ metadata }) => metadata.uid),
+      pools.map(({ id, reach }) => `${id} ${reach.map((each) => selectsNode(each, node)).join()}`),
+    ].join();
+    const outcome = this.#outcomes.get(key) ?? this.#search(node, pools, claims);
     this.#outcomes.set(key, outcome);
     return outcome;
   }
 
-  #search(node: Node, pools: readonly Pool[]): Outcome {
-    const extra = this.#reserve / 2;
-    const search = new Search(node, pools, this.#snapshot, NODE_STEPS + extra);
+  #search(node: Node, pools: readonly Pool[], claims: readonly ResourceClaim[]): Outcome {
+    const budgets = Object.values(this.#budgets);
+    for (const each of budgets) each.startNode();
     try {
-      return search.run(this.#claims) ?? 'unavailable';
+      return new Search(node, pools, this.#snapshot, this.#budgets).run(claims) ?? 'unavailable';
     } catch (error) {
       if (error instanceof OutOfSteps) return 'timeout';
       throw error;
     } finally {
-      this.#reserve -= Math.max(0, extra - Math.max(0, search.stepsLeft));
+      for (const each of budgets) each.endNode();
     }
   }
 }
 
 class Search {
-  stepsLeft: number;
+  readonly #budgets: Budgets;
+  #phase: keyof Budgets = 'firstFit';
   readonly #snapshot: DeviceSnapshot;
   readonly #pools: readonly Pool[];
   readonly #devices: readonly PoolDevice[];
@@ -91,8 +120,8 @@ class Search {
   readonly #freeCounters = new Map<Pool, Map<string, bigint>>();
   #kinds: ReadonlyMap<PoolDevice, string> | undefined;
 
-  constructor(node: Node, pools: readonly Pool[], snapshot: DeviceSnapshot, steps: number) {
-    this.stepsLeft = steps;
+  constructor(node: Node, pools: readonly Pool[], snapshot: DeviceSnapshot, budgets: Budgets) {
+    this.#budgets = budgets;
     this.#snapshot = snapshot;
     this.#pools = pools;
     this.#devices = pools
@@ -118,8 +147,7 @@ class Search {
   }
 
   #spend(steps: number): void {
-    this.stepsLeft -= steps;
-    if (this.stepsLeft < 0) throw new OutOfSteps();
+    this.#budgets[this.#phase].spend(steps);
   }
 
   #optionOf(claim: ResourceClaim, alternative: Alternative): Option {
@@ -132,8 +160,7 @@ class Search {
         `claim ${keyOf(claim)}, request ${alternative.name}: asks for all devices, but resource pool ${unusable.id} is currently ${unusable.problem ?? ''}`,
       );
     for (const { error } of candidates) if (error !== undefined) throw error;
-    const all = candidates.filter((each) => this.#hasCapacity(each));
-    return { alternative, candidates: all, count: all.length };
+    return { alternative, candidates, count: candidates.length };
   }
 
   #candidateOf(claim: ResourceClaim, alternative: Alternative, target: PoolDevice): Candidate | undefined {
@@ -319,6 +346,7 @@ class Search {
   }
 
   #undo({ target }: Candidate, claim: Claim): void {
+    this.#phase = 'backtracking';
     claim.chosen.pop();
     this.#taken.get(target)?.pop();
     if (this.#needsCounters(target)) this.#count(target, 1n);

@@ -143,6 +143,7 @@ export class Framework {
   /**
    * Selects a node for the pod. It is synchronous, so the snapshot cannot change. `allowed` restricts the choice to its nodes and
    * adds its scores to the plugins' scores.
+   * @throws Error if a plugin fails, or if no node fits and a filter has timed out
    */
   schedule(pod: PodInfo, snapshot: Snapshot, allowed?: ReadonlyMap<string, number>): ScheduleResult {
     const numAllNodes = snapshot.nodes.length;
@@ -160,7 +161,10 @@ export class Framework {
     const search = this.#findFeasible(pod, snapshot, narrowed(prepared, allowed));
     const { feasible, rejected, skipped } = search;
     const diagnose = (): Diagnosis => this.#diagnose(pod, numAllNodes, prepared, search);
-    if (feasible.length === 0) return { kind: 'unschedulable', diagnosis: diagnose() };
+    if (feasible.length === 0) {
+      this.#failOnTimeout(search, snapshot);
+      return { kind: 'unschedulable', diagnosis: diagnose() };
+    }
     const best = feasible.length === 1 ? feasible[0] : this.#best(pod, feasible, snapshot, allowed);
     const evaluatedNodes = feasible.length + rejected.length + skipped.length;
     return { kind: 'fits', nodeName: best?.name ?? '', evaluatedNodes, feasible, diagnose };
@@ -245,6 +249,16 @@ export class Framework {
     }
     if (all.length > 0) this.#nextStartNodeIndex = (this.#nextStartNodeIndex + looked) % all.length;
     return search;
+  }
+
+  #failOnTimeout({ rejected }: Search, { nodes }: Snapshot): void {
+    const timeouts = rejected.filter(([, { rejection }]) => rejection.isTimeout);
+    const chosen = timeouts.length === 0 ? undefined : timeouts[Math.floor(this.#random() * timeouts.length)];
+    if (chosen === undefined) return;
+    const [node, { rejection }] = chosen;
+    // The first nodes get most of an attempt's budget, so a retry in the same order would time out on the same nodes.
+    this.#nextStartNodeIndex = nodes.indexOf(node);
+    throw new Error(`node ${node.name}: ${rejection.reasons.join(', ')}`);
   }
 
   #diagnose(

@@ -26,6 +26,8 @@ import type { LabelMatcher, Labels } from './selector.ts';
 export interface Rejection {
   readonly code: 'Unschedulable' | 'UnschedulableAndUnresolvable';
   readonly reasons: readonly string[];
+  /** The filter gave up, so the pod may fit after all. If no other node fits, the attempt is an error and is retried. */
+  readonly isTimeout?: true;
 }
 
 export const unschedulable = (...reasons: readonly string[]): Rejection => ({ code: 'Unschedulable', reasons });
@@ -71,10 +73,14 @@ export interface VolumeSnapshot {
 
 /** Read access to the objects of dynamic resource allocation. */
 export interface DeviceSnapshot {
+  /** False until all objects are listed, because devices that are in use might look free. */
+  readonly isReady: boolean;
   claim(namespace: string, name: string): Stored<ResourceClaim> | undefined;
   /** Whether the scheduler is writing an allocation for the claim. */
   isBeingAllocated(claim: Stored<ResourceClaim>): boolean;
   deviceClass(name: string): DeviceClass | undefined;
+  /** The class that provides an extended resource. */
+  providerOf(resourceName: string): Stored<DeviceClass> | undefined;
   /** The pools with a slice that the node can reach, in the order of allocation. */
   poolsOf(node: Node): readonly Pool[];
   /** The allocations of a device, including those being written, but not those with admin access. */

@@ -12,7 +12,7 @@ export type { Labels };
 
 /** A label selector compiled for repeated matching. */
 export interface LabelMatcher {
-  /** A cache key that is equal for identical selectors. It is '' for the empty selector. */
+  /** A cache key that is equal for identical selectors. */
   readonly key: string;
   /** Every matching set of labels meets these. They serve to narrow a search. */
   readonly requirements: readonly LabelRequirement[];

@@ -1,8 +1,10 @@
 import { equalJson, keyOf } from '@naru/api';
-import { Allocator } from '../devices/allocator.ts';
+import { Allocator, type Outcome } from '../devices/allocator.ts';
+import { extendedClaimOf, isProvidedOn, providersOf, type ExtendedClaim } from '../devices/extended-resources.ts';
 import { bindingStateOf, claimsOf, isReservedFor, type Claim } from '../devices/pod-claims.ts';
 import { selectsNode } from '../devices/pool.ts';
 import { requestsOf } from '../devices/requests.ts';
+import type { NodeInfo } from '../framework/node-info.ts';
 import {
   normalizeScores,
   unresolvable,
@@ -20,8 +22,8 @@ const SUBREQUESTS_MAX = 8;
 
 const rejections = {
   unavailable: unresolvable('cannot allocate all claims'),
-  timeout: unresolvable('timed out trying to allocate devices'),
-};
+  timeout: { ...unresolvable('timed out trying to allocate devices'), isTimeout: true },
+} as const;
 
 /** The rejection of a node that cannot use these allocated claims. Deallocating one of them may help. */
 export interface ClaimRejection extends Rejection {
@@ -44,21 +46,37 @@ function obstacleOf(claim: Claim, { pod }: PodInfo, snapshot: DeviceSnapshot): s
 interface PodClaims {
   readonly allocated: readonly Claim[];
   readonly unallocated: readonly Claim[];
-  /** Finds devices for the unallocated claims. */
-  readonly allocator: Allocator;
+  /** Finds devices for the unallocated claims, and then for the claim of the extended resources, if the node needs one. */
+  allocate(node: NodeInfo): { readonly outcome: Outcome; readonly extended: ExtendedClaim | undefined };
   readonly nowMs: number;
 }
 
-/** Undefined if the pod has no claims; a string says why no node will do. */
+/** Whether the pod has claims, or requests an extended resource that a DeviceClass provides. */
+export function needsDevices(pod: PodInfo, snapshot: DeviceSnapshot): boolean {
+  return pod.pod.spec?.resourceClaims !== undefined || providersOf(pod, snapshot).size > 0;
+}
+
+/** Undefined if the pod needs no devices; a string says why no node will do. */
 export function podClaimsOf(pod: PodInfo, snapshot: DeviceSnapshot): PodClaims | string | undefined {
-  if (pod.pod.spec?.resourceClaims === undefined) return undefined;
+  if (!needsDevices(pod, snapshot)) return undefined;
   const claims = claimsOf(pod.pod, snapshot);
   if (typeof claims === 'string') return claims;
   const obstacle = claims.map((each) => obstacleOf(each, pod, snapshot)).find((each) => each !== undefined);
   if (obstacle !== undefined) return obstacle;
   const allocated = claims.filter(({ status }) => status?.allocation !== undefined);
   const unallocated = claims.filter(({ status }) => status?.allocation === undefined);
-  return { allocated, unallocated, allocator: new Allocator(unallocated, snapshot), nowMs: snapshot.now() };
+  // A class can appear after the pod has passed preEnqueue.
+  if (!snapshot.isReady) return 'devices are not listed yet';
+  const [allocator, providers] = [new Allocator(snapshot), providersOf(pod, snapshot)];
+  const variants = new Map<string, ExtendedClaim | undefined>();
+  const allocate: PodClaims['allocate'] = (info) => {
+    const names = [...providers.keys()].filter((name) => isProvidedOn(info, name, providers));
+    if (!variants.has(names.join())) variants.set(names.join(), extendedClaimOf(pod.pod, names, providers));
+    const extended = variants.get(names.join());
+    const all = extended === undefined ? unallocated : [...unallocated, extended.claim];
+    return { outcome: info.node === undefined ? 'unavailable' : allocator.allocate(info.node, all), extended };
+  };
+  return { allocated, unallocated, allocate, nowMs: snapshot.now() };
 }
 
 const mayBecomeSchedulable: QueueingHint = ({ pod, namespace }, event) => {
@@ -75,7 +93,10 @@ const mayBecomeSchedulable: QueueingHint = ({ pod, namespace }, event) => {
     case 'PodUpdate':
       return !equalJson(event.pod.pod.status?.resourceClaimStatuses, event.old.pod.status?.resourceClaimStatuses);
     case 'NodeUpdate':
-      return !equalJson(event.node.metadata.labels, event.old.metadata.labels);
+      return (
+        !equalJson(event.node.metadata.labels, event.old.metadata.labels) ||
+        !equalJson(event.node.status?.allocatable, event.old.status?.allocatable)
+      );
     default:
       return true;
   }
@@ -98,8 +119,8 @@ export function dynamicResources(bindingTimeoutMs = DEFAULT_BINDING_TIMEOUT_MS):
   return {
     name: DYNAMIC_RESOURCES,
     events: eventKinds.map((kind) => ({ kind, hint: mayBecomeSchedulable })),
-    preEnqueue: ({ pod }, { devices }) =>
-      pod.spec?.resourceClaims === undefined || typeof claimsOf(pod, devices) !== 'string',
+    preEnqueue: (pod, { devices }) =>
+      !needsDevices(pod, devices) || (devices.isReady && typeof claimsOf(pod.pod, devices) !== 'string'),
     preFilter(pod, { devices }) {
       const state = podClaimsOf(pod, devices);
       if (state === undefined) return { kind: 'skip' };
@@ -107,9 +128,10 @@ export function dynamicResources(bindingTimeoutMs = DEFAULT_BINDING_TIMEOUT_MS):
         ? { kind: 'rejected', rejection: unresolvable(state) }
         : { kind: 'filter', state };
     },
-    filter(_pod, { node }, state): Rejection | ClaimRejection | undefined {
+    filter(_pod, info, state): Rejection | ClaimRejection | undefined {
+      const { node } = info;
       if (node === undefined) return rejections.unavailable;
-      const outcome = state.allocator.allocate(node);
+      const { outcome } = state.allocate(info);
       if (typeof outcome === 'string') return rejections[outcome];
       const time = { nowMs: state.nowMs, timeoutMs: bindingTimeoutMs };
       const claims = state.allocated.filter(
@@ -125,8 +147,8 @@ export function dynamicResources(bindingTimeoutMs = DEFAULT_BINDING_TIMEOUT_MS):
         typeof state === 'object' && state.unallocated.flatMap(requestsOf).some(({ length }) => length > 1);
       return hasChoice ? state : undefined;
     },
-    score(_pod, { node }, state) {
-      const outcome = node && state.allocator.allocate(node);
+    score(_pod, node, state) {
+      const { outcome } = state.allocate(node);
       if (typeof outcome !== 'object') return 0;
       let score = 0;
       for (const [i, claim] of state.unallocated.entries()) {

@@ -4,11 +4,10 @@ import { MAX_NODE_SCORE, type Plugin } from '../framework/plugin.ts';
 const MIB = 1024 * 1024;
 /** A total image size up to this threshold scores 0, because such images pull quickly. */
 const MIN_THRESHOLD_BYTES = 23 * MIB;
-/** The image size per container at which the score reaches its maximum. */
+/** The image size per container or image volume at which the score reaches its maximum. */
 const MAX_CONTAINER_THRESHOLD_BYTES = 1000 * MIB;
 
 interface WantedImages {
-  readonly containers: number;
   /** The fraction of nodes that have each image, by normalized image name. */
   readonly spread: ReadonlyMap<string, number>;
   readonly images: readonly string[];
@@ -25,18 +24,20 @@ export const imageLocality: Plugin<undefined, WantedImages> = {
   events: [],
   preScore(pod, _nodes, snapshot) {
     const spec = pod.pod.spec;
-    const containers = initAndRegularContainers(spec);
-    const images = containers.flatMap(({ image }) => (image === undefined ? [] : [normalizeImageName(image)]));
+    const images = [
+      ...initAndRegularContainers(spec).map(({ image }) => image),
+      ...(spec?.volumes ?? []).map(({ image }) => image?.reference),
+    ].flatMap((image) => (image === undefined ? [] : normalizeImageName(image)));
     const spread = new Map(
       images.map((image) => [image, snapshot.nodesWithImage(image) / Math.max(1, snapshot.nodes.length)] as const),
     );
     const known = images.some((image) => (spread.get(image) ?? 0) > 0);
-    return known ? { containers: containers.length, spread, images } : undefined;
+    return known ? { spread, images } : undefined;
   },
-  score(_pod, node, { containers, spread, images }) {
+  score(_pod, node, { spread, images }) {
     let sum = 0;
     for (const image of images) sum += Math.trunc((node.images.get(image) ?? 0) * (spread.get(image) ?? 0));
-    const max = MAX_CONTAINER_THRESHOLD_BYTES * containers;
+    const max = MAX_CONTAINER_THRESHOLD_BYTES * images.length;
     const clamped = Math.min(Math.max(sum, MIN_THRESHOLD_BYTES), max);
     return Math.trunc((MAX_NODE_SCORE * (clamped - MIN_THRESHOLD_BYTES)) / (max - MIN_THRESHOLD_BYTES));
   },

@@ -1,3 +1,11 @@
+import { isDeviceResource, type Node } from '@naru/api';
+import {
+  deviceCounter,
+  isProvidedOn,
+  providersOf,
+  type DeviceCounter,
+  type Providers,
+} from '../devices/extended-resources.ts';
 import type { NodeInfo } from '../framework/node-info.ts';
 import { MAX_NODE_SCORE, type Plugin, type QueueingHint, type Rejection } from '../framework/plugin.ts';
 import type { PodInfo } from '../framework/pod-info.ts';
@@ -38,7 +46,12 @@ interface Shortage {
   readonly isUnresolvable: boolean;
 }
 
-function findShortages(requests: Resources, node: NodeInfo, isIgnored: (name: string) => boolean): Shortage[] {
+function findShortages(
+  requests: Resources,
+  node: NodeInfo,
+  isIgnored: (name: string) => boolean,
+  providers: Providers,
+): Shortage[] {
   const { allocatable, requested } = node;
   const shortages: Shortage[] = [];
   if (node.pods.size + 1 > allocatable.pods)
@@ -52,7 +65,8 @@ function findShortages(requests: Resources, node: NodeInfo, isIgnored: (name: st
   check('ephemeral-storage', requests.ephemeralStorage, allocatable.ephemeralStorage, requested.ephemeralStorage);
   if (requests.scalars.size > 0)
     for (const [name, wanted] of requests.scalars)
-      if (!isIgnored(name)) check(name, wanted, allocatable.scalars.get(name) ?? 0, requested.scalars.get(name) ?? 0);
+      if (!isIgnored(name) && !isProvidedOn(node, name, providers))
+        check(name, wanted, allocatable.scalars.get(name) ?? 0, requested.scalars.get(name) ?? 0);
   return shortages;
 }
 
@@ -60,13 +74,18 @@ function findShortages(requests: Resources, node: NodeInfo, isIgnored: (name: st
 function growsEnough(isIgnored: (name: string) => boolean): QueueingHint {
   return ({ requests }, event) => {
     if (event.kind !== 'NodeAdd' && event.kind !== 'NodeUpdate') return false;
-    const now = resourcesOf(event.node.status?.allocatable);
     const scalars = requests.scalars.keys().filter((name) => !isIgnored(name));
     const names = ['cpu', 'memory', 'ephemeral-storage', ...scalars];
-    if (now.pods < 1 || names.some((name) => amountOf(requests, name) > amountOf(now, name))) return false;
+    const roomOn = ({ status }: Node) => {
+      const allocatable = resourcesOf(status?.allocatable);
+      // A DeviceClass may provide an extended resource that the node lacks.
+      return (name: string): number => amountOf(allocatable, name) || (isDeviceResource(name) ? Infinity : 0);
+    };
+    const now = roomOn(event.node);
+    if (now('pods') < 1 || names.some((name) => amountOf(requests, name) > now(name))) return false;
     if (event.kind === 'NodeAdd') return true;
-    const old = resourcesOf(event.old.status?.allocatable);
-    return [...names, 'pods'].some((name) => amountOf(now, name) > amountOf(old, name));
+    const old = roomOn(event.old);
+    return [...names, 'pods'].some((name) => now(name) > old(name) || (old(name) === Infinity && now(name) < Infinity));
   };
 }
 
@@ -94,7 +113,9 @@ function scoreOf({ strategy, shape = [] }: NodeResourcesFitOptions, used: number
 }
 
 /** Rejects nodes without room for the pod's requests, and scores the others by utilization. */
-export function nodeResourcesFit(options: NodeResourcesFitOptions = defaultFitOptions): Plugin<undefined, true> {
+export function nodeResourcesFit(
+  options: NodeResourcesFitOptions = defaultFitOptions,
+): Plugin<Providers, DeviceCounter> {
   const { ignoredResources = [], ignoredResourceGroups = [] } = options;
   const isShaped = options.strategy === 'RequestedToCapacityRatio';
   const isIgnored = (name: string): boolean =>
@@ -107,26 +128,29 @@ export function nodeResourcesFit(options: NodeResourcesFitOptions = defaultFitOp
       { kind: 'PodUpdate', hint: (_pod, event) => event.kind === 'PodUpdate' && shrank(event) },
       { kind: 'NodeAdd', hint: growsEnough(isIgnored) },
       { kind: 'NodeUpdate', hint: growsEnough(isIgnored) },
+      { kind: 'DeviceClassChange', hint: ({ requests }) => requests.scalars.size > 0 },
     ],
-    filter(pod, node): Rejection | undefined {
-      const shortages = findShortages(pod.requests, node, isIgnored);
+    preFilter: (pod, { devices }) => ({ kind: 'filter', state: providersOf(pod, devices) }),
+    filter(pod, node, providers): Rejection | undefined {
+      const shortages = findShortages(pod.requests, node, isIgnored, providers);
       if (shortages.length === 0) return undefined;
       return {
         code: shortages.some(({ isUnresolvable }) => isUnresolvable) ? 'UnschedulableAndUnresolvable' : 'Unschedulable',
         reasons: shortages.map(({ reason }) => reason),
       };
     },
-    preScore: () => true,
-    score(pod, node) {
+    preScore: (pod, _nodes, { devices }) => deviceCounter(pod, devices),
+    score(pod, node, countDevices) {
       let sum = 0;
       let weights = 0;
       for (const { name, weight } of options.resources) {
-        const total = amountOf(node.allocatable, name);
+        const devices = countDevices(node, name);
+        const total = devices?.total ?? amountOf(node.allocatable, name);
         if (total === 0) continue;
         const byDefault = name === 'cpu' || name === 'memory';
         const wanted = amountOf(pod.nonZeroRequests, name);
         if (!byDefault && wanted === 0) continue;
-        const used = amountOf(byDefault ? node.nonZeroRequested : node.requested, name) + wanted;
+        const used = (devices?.used ?? amountOf(byDefault ? node.nonZeroRequested : node.requested, name)) + wanted;
         const score = scoreOf(options, used, total);
         // As upstream, RequestedToCapacityRatio leaves resources that score 0 out of the weighted average.
         if (isShaped && score === 0) continue;

@@ -190,14 +190,13 @@ function nodeCounts(constraint: Constraint, pod: PodInfo, node: NodeInfo): boole
   return !constraint.honorsTaints || findUntoleratedTaint(node.taints, pod.pod.spec?.tolerations) === undefined;
 }
 
-/** The query for matching pods in the pod's own namespace, excluding terminating pods. An empty selector counts no pods. */
+/** The query for matching pods in the pod's own namespace, excluding terminating pods. */
 function queryOf(selector: LabelMatcher, { namespace }: PodInfo): PodQuery {
   return {
     key: `spread|${namespace}|${selector.key}`,
     namespace,
     requirements: selector.requirements,
-    matches: (other) =>
-      selector.key !== '' && other.namespace === namespace && !other.terminating && selector.matches(other.labels),
+    matches: (other) => other.namespace === namespace && !other.terminating && selector.matches(other.labels),
   };
 }
 

@@ -51,9 +51,6 @@ const unusedFields: Readonly<Record<string, readonly UnusedField[]>> = {
     dropped('spec.strategy', 'CoordinatedLeaderElection'),
     dropped('spec.preferredHolder', 'CoordinatedLeaderElection'),
   ],
-  'deviceclasses.resource.k8s.io': [
-    { path: 'spec.extendedResourceName', why: 'extended resources are not backed by devices; use a ResourceClaim' },
-  ],
   'resourceslices.resource.k8s.io': [
     dropped('spec.devices[].nodeAllocatableResourceMappings', 'DRANodeAllocatableResources'),
   ],
