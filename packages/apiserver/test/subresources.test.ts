@@ -147,6 +147,7 @@ await t.test('ephemeral containers can be added, but not changed', async (t) => 
 });
 
 await t.test('resize changes CPU and memory within the QoS class', async (t) => {
+  await created('/api/v1/nodes', { metadata: { name: 'n1' }, status: { allocatable: { cpu: '2', memory: '1Gi' } } });
   await runningPod('resized', true);
   const resize = async (resources: object): Promise<Answer> =>
     await api.request('PATCH', `${pods}/resized/resize`, {

@@ -36,7 +36,7 @@ import { measureVolumes } from './node/volume-usage.ts';
 import { UsageReader } from './node/usage-reader.ts';
 import type { SharedObjects } from './object-cache.ts';
 import type { DirectApiAccess } from './plan/api-endpoint.ts';
-import { admit, admitResize, competesWithOthers, refuseOperatingSystem, type Refusal } from './plan/admit.ts';
+import { admit, admitResizeInTurn, competesWithOthers, refuseOperatingSystem, type Refusal } from './plan/admit.ts';
 import { nodeIPsOf } from './plan/pod-network.ts';
 import { refuseSysctls } from './plan/sysctl-allowlist.ts';
 import type { Reserved } from './plan/node-allocatable.ts';
@@ -537,7 +537,10 @@ export class Kubelet implements AsyncDisposable, Suspendable {
 
   #admitResize(pod: Stored<Pod>): Refusal | undefined {
     const node = this.#nodeAgent?.node;
-    return node === undefined ? undefined : admitResize(pod, node, this.#others(pod));
+    // After a restart, pods hold their resources before they are admitted again.
+    const started = this.#workers.active.filter((each) => each.isAdmitted || each.status.startTime !== undefined);
+    const sizes = started.map(({ resizing }) => resizing);
+    return node && admitResizeInTurn(pod, node, sizes);
   }
 
   /** The other admitted, active pods on this node, with their allocated resources. */

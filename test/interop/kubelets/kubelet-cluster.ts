@@ -73,6 +73,8 @@ export class KubeletCluster implements AsyncDisposable {
       '--detach',
       `--listen=${machines.addressOf(CONTROL)}`,
       `--registry-mirror=${REGISTRY}=http://${REGISTRY}`,
+      // Lets an infeasible resize reach the kubelets.
+      '--extra-config=apiserver.disable-admission-plugins=PodResizeValidator',
       ...flags,
     );
     this.#spawn(CONTROL, 'kubectl', [this.#kubeconfigFlag, 'proxy', `--unix-socket=${this.#socket}`]).stderr?.resume();

@@ -10,6 +10,7 @@ import { namespaceLifecycle } from './namespace-lifecycle.ts';
 import { nodeRestriction } from './node-restriction.ts';
 import { mutatingPolicies } from './policies/mutating-policies.ts';
 import { validatingPolicies } from './policies/validating-policies.ts';
+import { podResizeValidator } from './pod-resize-validator.ts';
 import { podSecurity } from './pod-security/pod-security.ts';
 import { podTopologyLabels } from './pod-topology-labels.ts';
 import { priority } from './priority.ts';
@@ -119,6 +120,7 @@ function inTreePlugins(options: AdmissionOptions): readonly Entry[] {
     { plugin: defaultIngressClass, isDefault: true },
     { plugin: denyServiceExternalIps, isDefault: false },
     { plugin: podTopologyLabels, isDefault: true },
+    { plugin: podResizeValidator, isDefault: true },
   ];
 }
 

@@ -1,9 +1,11 @@
 import {
   allContainers,
+  isBackedByClaim,
   isTolerated,
   longRunningContainers,
   matchesNodeAffinity,
   parseQuantity,
+  podQosClass,
   podRequests,
   zeroQuantity,
   type Container,
@@ -11,6 +13,7 @@ import {
   type Pod,
 } from '@naru/api';
 import { appArmorProfileOf } from '@naru/api/rules';
+import { specOf } from './pod-spec.ts';
 
 type ContainerPort = NonNullable<Container['ports']>[number];
 
@@ -19,11 +22,12 @@ export interface Refusal {
   readonly message: string;
 }
 
-/** A pod's request for a resource: millicores for cpu, whole units otherwise. */
 /** Each admission adds up the requests of all other pods on the node, so they are parsed once per version of a pod. */
 const parsedRequests = new WeakMap<Pod, ReturnType<typeof podRequests>>();
 
+/** What a pod takes of the node's allocatable: millicores for cpu, whole units otherwise. */
 function requested(pod: Pod, resource: string): number {
+  if (isBackedByClaim(pod, resource)) return 0;
   let requests = parsedRequests.get(pod);
   if (requests === undefined) parsedRequests.set(pod, (requests = podRequests(pod.spec)));
   const quantity = requests.get(resource) ?? zeroQuantity;
@@ -113,6 +117,50 @@ export function admitResize(pod: Pod, node: Node, others: readonly Pod[]): Refus
   }
   const insufficient = insufficientResource(pod, node, others);
   return insufficient === undefined ? undefined : { reason: 'Deferred', message: insufficient.message };
+}
+
+/** A pod on the node. Unless it waits for a resize, `desired` is the same object as `allocated`. */
+export interface ResizingPod {
+  readonly allocated: Pod;
+  readonly desired: Pod;
+  /** When its PodResizePending condition was set; Infinity if it has none. */
+  readonly pendingSinceMs: number;
+}
+
+/** Upstream's order: resizes that raise no request, then by priority, QoS class and waiting time. */
+function compareResizes(a: ResizingPod, b: ResizingPod): number {
+  const grows = ({ allocated, desired }: ResizingPod): number =>
+    Number(['cpu', 'memory'].some((name) => requested(desired, name) > requested(allocated, name)));
+  const priority = ({ desired }: ResizingPod): number => desired.spec?.priority ?? 0;
+  const guaranteed = ({ desired }: ResizingPod): number => Number(podQosClass(specOf(desired)) === 'Guaranteed');
+  return (
+    grows(a) - grows(b) ||
+    priority(b) - priority(a) ||
+    guaranteed(b) - guaranteed(a) ||
+    a.pendingSinceMs - b.pendingSinceMs ||
+    0
+  );
+}
+
+/**
+ * Like `admitResize`, but leaves room for the pending resizes that rank higher and fit. Each pod's worker applies its own resize,
+ * so this makes the result independent of which worker asks first. `pods` are all pods on the node, in a stable order.
+ */
+export function admitResizeInTurn(pod: Pod, node: Node, pods: readonly ResizingPod[]): Refusal | undefined {
+  const sizes = new Map(pods.map(({ allocated }) => [allocated.metadata.uid, allocated]));
+  const check = (resized: Pod): Refusal | undefined =>
+    admitResize(
+      resized,
+      node,
+      [...sizes.values()].filter(({ metadata }) => metadata.uid !== resized.metadata.uid),
+    );
+  const refusal = check(pod);
+  if (refusal !== undefined) return refusal;
+  for (const { desired } of pods.filter((each) => each.desired !== each.allocated).sort(compareResizes)) {
+    if (desired.metadata.uid === pod.metadata.uid) break;
+    if (check(desired) === undefined) sizes.set(desired.metadata.uid, desired);
+  }
+  return check(pod);
 }
 
 const amountOf = (resource: string, text: string): number =>

@@ -67,7 +67,10 @@ export function createPodWorkers(
   const killer = new ContainerKiller({ runtime, hooks, recorder, clock, logger, signal });
   const starter = new ContainerStarter({ runtime, setup, sandboxes, killer, hooks, logger, signal });
   const policyGate = policyChannel && new NetworkPolicyGate({ channel: policyChannel, recorder, clock });
-  const resizerOptions = { runtime, limits: setup.limits, admitResize, recorder, clock };
+  const onResourcesChanged = (): void => {
+    for (const worker of podWorkers.workers) worker.retryDeferredResize();
+  };
+  const resizerOptions = { runtime, limits: setup.limits, admitResize, onResourcesChanged, recorder, clock };
   const runtimeName = (): string => runtime.version.runtimeName;
   const reporterOptions = { statuses, probes, storage, runtimeName, features, hostIPs, clock };
   const admitAndAllocate = async (pod: Stored<Pod>): Promise<Refusal | undefined> =>
@@ -87,6 +90,7 @@ export function createPodWorkers(
       recorder,
       reporter: new PodReporter(reporterOptions),
       resizer: new PodResizer(resizerOptions, pod),
+      onResourcesChanged,
       admit: admitAndAllocate,
       setup,
       syncPolicy,
@@ -96,7 +100,8 @@ export function createPodWorkers(
       logger,
       signal,
     });
-  return new PodWorkers({ runtime, statuses, storage, dra, syncPolicy, newWorker, clock, logger, signal });
+  const podWorkers = new PodWorkers({ runtime, statuses, storage, dra, syncPolicy, newWorker, clock, logger, signal });
+  return podWorkers;
 }
 
 async function allocateDevices(pod: Stored<Pod>, devices: PodParts['devices']): Promise<Refusal | undefined> {

@@ -28,6 +28,8 @@ interface PodResizerOptions {
   readonly limits: ResourceLimits | undefined;
   /** Why the node cannot grant the pod's new resources, or undefined if it can. */
   readonly admitResize: (pod: Stored<Pod>) => Refusal | undefined;
+  /** Called when the resources that the pod holds or waits for have changed. */
+  readonly onResourcesChanged: () => void;
   readonly recorder: PodRecorder;
   readonly clock: Clock;
 }
@@ -83,6 +85,8 @@ export class PodResizer {
     for (const id of this.#outdated.keys()) if (!this.#runningIds.includes(id)) this.#outdated.delete(id);
     const before = this.allocated(wanted);
     const refusal = before === wanted ? undefined : this.#options.admitResize(wanted);
+    const isGranted = before !== wanted && refusal === undefined;
+    if (isGranted || refusal?.reason !== this.#pending?.reason) this.#options.onResourcesChanged();
     if (refusal !== undefined) {
       const { reason, message } = refusal;
       if (this.#pending?.message !== message)

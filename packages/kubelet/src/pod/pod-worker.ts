@@ -1,7 +1,7 @@
 import { equalJson, isTerminalPhase, parseTime, type Pod, type PodStatus, type Stored } from '@naru/api';
 import { messageOf, type Environment } from '@naru/component';
 import type { DraManager } from '../dra/dra-manager.ts';
-import type { Refusal } from '../plan/admit.ts';
+import type { Refusal, ResizingPod } from '../plan/admit.ts';
 import { computePodActions, type ContainerToKill, type PodActions } from '../plan/compute-pod-actions.ts';
 import {
   afterFailure,
@@ -43,6 +43,8 @@ interface PodWorkerOptions extends Omit<Environment, 'uuid'> {
   readonly policyGate: Pick<NetworkPolicyGate, 'wait'> | undefined;
   readonly killer: ContainerKiller;
   readonly resizer: PodResizer;
+  /** Called when the pod has released its share of the node. */
+  readonly onResourcesChanged: () => void;
   readonly probes: Probes;
   readonly storage: PodStorage;
   readonly dra?: Pick<DraManager, 'isUsedBy' | 'unprepare'> | undefined;
@@ -129,6 +131,15 @@ export class PodWorker {
     return this.#isAdmitted;
   }
 
+  get resizing(): ResizingPod {
+    const pending = this.status.conditions?.find(({ type }) => type === 'PodResizePending');
+    return {
+      allocated: this.#pod,
+      desired: this.#state.name === 'syncing' ? this.#desired : this.#pod,
+      pendingSinceMs: Date.parse(pending?.lastTransitionTime ?? '') || Infinity,
+    };
+  }
+
   get #failure(): PodFailure | undefined {
     return killOf(this.#state)?.failure;
   }
@@ -185,6 +196,10 @@ export class PodWorker {
   retry(): void {
     this.#allowRetries();
     this.wake();
+  }
+
+  retryDeferredResize(): void {
+    if (this.#state.name === 'syncing' && this.#options.resizer.progress.pending?.reason === 'Deferred') this.wake();
   }
 
   #allowRetries(): void {
@@ -295,8 +310,10 @@ export class PodWorker {
       failure: runtime.containers.some(isRunning) ? undefined : this.#failure,
       isTerminated,
     });
+    if (wasTerminal || !isTerminalPhase(this.status.phase) || isTerminated) return;
     // The pod has just reached a terminal phase: another sync stops its remaining containers and its sandbox.
-    if (!wasTerminal && isTerminalPhase(this.status.phase) && !isTerminated) this.#loop.requeue();
+    this.#loop.requeue();
+    this.#options.onResourcesChanged();
   }
 
   /** Runs admission once. Pods that have already started on this node skip it. */
@@ -501,6 +518,7 @@ export class PodWorker {
     await sandboxes.stop(runtime);
     if (!this.isGone) this.#report(await this.#readRuntime(), { isTerminated: true });
     this.#state = { name: 'terminated', isGone: this.isGone };
+    this.#options.onResourcesChanged();
     this.#starts.forgetFailures();
     this.#loop.requeue();
   }
