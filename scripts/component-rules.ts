@@ -51,6 +51,7 @@ const systemUsers: Readonly<Record<string, readonly string[]>> = {
     'etcd-client/txn-batcher.ts',
     'etcd-client/watch-stream.ts',
     'kube-proxy/userspace/userspace-proxier.ts',
+    'kubelet/grpc/grpc-client.ts',
     'kubelet/log/log-reader.ts',
     'kubelet/runtime/process/terminal-size.ts',
     'kubelet/streaming/spdy-remote-command.ts',

@@ -109,3 +109,20 @@ await t.test('a probe of a hung server times out and closes its socket', async (
   });
   await closed.promise;
 });
+
+await t.test('a call sends its deadline, and an error at the deadline is not taken for a final status', async (t) => {
+  const timeouts: unknown[] = [];
+  const server = createHttp2Server().on('stream', (stream: ServerHttp2Stream, headers) => {
+    timeouts.push(headers['grpc-timeout']);
+    // Blocking lets the answer arrive after the deadline, but before the client's timer has run.
+    if (headers['grpc-timeout'] === '200m') Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 200);
+    stream.respond({ ':status': 200, 'content-type': 'application/grpc', 'grpc-status': '13' }, { endStream: true });
+  });
+  t.teardown(() => server.close());
+  await once(server.listen(path), 'listening');
+  using client = newClient();
+  for (const options of [{}, { timeoutMs: 0 }, { timeoutMs: 120_000_000 }])
+    await t.rejects(getInfo(client, options), { code: 'internal' });
+  t.same(timeouts, ['120000m', undefined, '2000M']);
+  await t.rejects(getInfo(client, { timeoutMs: 200 }), { code: 'deadline-exceeded' });
+});

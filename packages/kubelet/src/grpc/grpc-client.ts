@@ -19,6 +19,8 @@ const codes: Readonly<Record<number, RuntimeErrorCode>> = {
 };
 /** Upstream's runtime-request-timeout. */
 const TIMEOUT_MS = 120_000;
+/** How early a server's timer may fire. */
+const TIMER_ERROR_MS = 2;
 /** How long `isReachable` waits for a server that accepts the connection but does not answer. */
 const CONNECT_MS = 5000;
 /** The limit of a Unix socket's path on Linux. */
@@ -28,6 +30,11 @@ const brokenResponse =
   /^(?:Connection dropped|Call cancelled|Cancelled on client|Received (?:RST_STREAM|message larger)|Response message parsing|(?:read|write) E[A-Z]+$)/u;
 /** Captures the cause of a failed connection, without the timestamp that would keep events from being aggregated. */
 const connectionFailure = /^No connection established\. Last error: (?:Error: )?(.*?)(?: \(\d{4}-\S+\))?\. Resolution/u;
+
+/** The number in a grpc-timeout header has at most eight digits. */
+const DIGITS_MAX = 99_999_999;
+const formatTimeout = (ms: number): string =>
+  ms <= DIGITS_MAX ? `${Math.ceil(ms)}m` : `${Math.min(Math.ceil(ms / 60_000), DIGITS_MAX)}M`;
 
 export interface CallOptions {
   /** 0 means no deadline. */
@@ -89,14 +96,23 @@ export class GrpcClient<Service extends string = string> implements Disposable {
     // Serialized here because grpc-js would report an invalid request as a failure of the call.
     const bytes = method.request.serialize(request);
     const client = this.#connect();
-    const call = client.makeServerStreamRequest(method.path, () => bytes, method.response.deserialize, request);
     const { timeoutMs = TIMEOUT_MS, signal, onMessage } = options;
+    // The deadline option of grpc-js would also start a timer that counts a stall of this process against the server.
+    const headers = new (grpcLibrary().Metadata)();
+    if (timeoutMs > 0) headers.set('grpc-timeout', formatTimeout(timeoutMs));
+    const startedAt = performance.now();
+    const call = client.makeServerStreamRequest(
+      method.path,
+      () => bytes,
+      method.response.deserialize,
+      request,
+      headers,
+    );
     let [hasHeaders, isAborted] = [false, false];
     const abort = (): void => {
       isAborted = true;
       call.cancel();
     };
-    // Not a gRPC deadline: the server would race this timer with an error of its own.
     const cancelTimeout = timeoutMs === 0 ? undefined : startTimeout(timeoutMs, abort);
     signal?.addEventListener('abort', abort);
     if (signal?.aborted === true) abort();
@@ -112,9 +128,11 @@ export class GrpcClient<Service extends string = string> implements Disposable {
     const status: number = code;
     if (status === 0) return;
     const isTrailersOnly = metadata.get('content-type').length > 0;
-    if (isTrailersOnly || (hasHeaders && !brokenResponse.test(details)))
+    // At the deadline the server may fail the call with any status, which says nothing about the operation's outcome.
+    const isLate = timeoutMs > 0 && performance.now() - startedAt >= timeoutMs - TIMER_ERROR_MS;
+    if (!isLate && (isTrailersOnly || (hasHeaders && !brokenResponse.test(details))))
       throw new GrpcStatusError(status, codes[status] ?? 'internal', details || `${name} failed`);
-    if (isAborted) throw new RuntimeError('deadline-exceeded', `${name}: deadline exceeded`);
+    if (isAborted || isLate) throw new RuntimeError('deadline-exceeded', `${name}: deadline exceeded`);
     this.#discardFailedChannel();
     const cause = new Error(connectionFailure.exec(details)?.[1] ?? details);
     throw new RuntimeError('unavailable', `${peer} is down: ${name}: ${cause.message}`, { cause });

@@ -3,13 +3,14 @@ import { rmSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
 import type * as Grpc from '@grpc/grpc-js';
 import { messageOf } from '@naru/component';
+import { GrpcStatusError } from '../errors.ts';
 import { commonOptions, grpcLibrary } from './grpc-library.ts';
 import { methodsOf, type GrpcService } from './grpc-service.ts';
 
 type Request = Record<string, unknown>;
 type Answer = object | AsyncIterable<object>;
 
-/** A streaming method returns an async iterable. A thrown error becomes the status Unknown. */
+/** A streaming method returns an async iterable. A thrown error becomes the status Unknown, unless it is a GrpcStatusError. */
 type Handler = (request: Request) => Answer | Promise<Answer>;
 
 /** Serves one gRPC service on a Unix socket. grpc-js is loaded at the first connection: most nodes have no device plugin. */
@@ -72,6 +73,9 @@ async function respond(call: Grpc.ServerWritableStream<Request, object>, handler
     }
     call.end();
   } catch (error) {
-    call.emit('error', new Error(messageOf(error)));
+    call.emit(
+      'error',
+      Object.assign(new Error(messageOf(error)), error instanceof GrpcStatusError && { code: error.status }),
+    );
   }
 }
