@@ -1,6 +1,6 @@
 import { mkdirSync, readdirSync, statSync, watch } from 'node:fs';
 import { join } from 'node:path';
-import { backoffMs, messageOf, type Clock, type Logger } from '@naru/component';
+import { backoffMs, messageOf, type Cancel, type Clock, type Logger } from '@naru/component';
 import { GrpcClient } from '../grpc/grpc-client.ts';
 
 /** A plugin's GetInfo response. */
@@ -30,13 +30,14 @@ interface PluginWatcherOptions {
   readonly signal: AbortSignal;
 }
 
-interface Registered {
-  /** The socket's inode. A new inode at the same path means that the plugin was restarted or replaced. */
-  readonly inode: number;
-  readonly info?: PluginInfo;
-  readonly failures: number;
-  /** The earliest time of the next registration attempt. */
-  readonly nextAt: number;
+interface Socket {
+  /** Identifies the file that is at the path now; undefined if it is gone. */
+  id: string | undefined;
+  /** The plugin that a handler has accepted. */
+  registered?: PluginInfo | undefined;
+  running?: Promise<void> | undefined;
+  failures: number;
+  cancelRetry?: Cancel | undefined;
 }
 
 const RESCAN_MS = 10_000;
@@ -44,12 +45,13 @@ const CALL_MS = 10_000;
 /** Upstream's delays between attempts. */
 const retry = { baseMs: 500, maxMs: 122_000, jitter: 0 };
 
-/** Watches the plugin registry directory for sockets, and registers each plugin with GetInfo and NotifyRegistrationStatus. */
+/**
+ * Watches the plugin registry directory for sockets, and registers each plugin with GetInfo and NotifyRegistrationStatus. Each
+ * socket is handled on its own, so a plugin that hangs delays no other.
+ */
 export class PluginWatcher {
   readonly #options: PluginWatcherOptions;
-  readonly #plugins = new Map<string, Registered>();
-  #running: Promise<void> | undefined;
-  #again = false;
+  readonly #sockets = new Map<string, Socket>();
 
   constructor(options: PluginWatcherOptions) {
     this.#options = options;
@@ -59,63 +61,65 @@ export class PluginWatcher {
   start(): Promise<void> {
     const { dir, signal, clock } = this.#options;
     mkdirSync(dir, { recursive: true, mode: 0o750 });
-    watch(dir, { signal, persistent: false }, () => this.#wake());
-    const rescan = (): void => {
+    watch(dir, { signal, persistent: false }, () => void this.scanOnce());
+    const rescan = async (): Promise<void> => {
       if (signal.aborted) return;
-      this.#wake();
-      clock.after(RESCAN_MS, rescan);
+      clock.after(RESCAN_MS, () => void rescan());
+      await this.scanOnce();
     };
-    rescan();
-    return this.#running ?? Promise.resolve();
+    return rescan();
   }
 
   /** Registers the plugins that are there now, without watching for others. Never rejects. */
   async scanOnce(): Promise<void> {
-    this.#again = true;
-    await this.#run();
-  }
-
-  #wake(): void {
-    this.#again = true;
-    this.#running ??= this.#run().finally(() => (this.#running = undefined));
-  }
-
-  async #run(): Promise<void> {
-    const { signal, logger } = this.#options;
-    while (this.#again && !signal.aborted) {
-      this.#again = false;
-      try {
-        await this.#scan();
-      } catch (error) {
-        if (!signal.aborted) logger.warn({ err: messageOf(error) }, 'failed to scan the plugin directory');
+    const { dir, logger } = this.#options;
+    try {
+      const found = socketsBelow(dir);
+      for (const path of new Set([...this.#sockets.keys(), ...found.keys()])) {
+        const socket = this.#sockets.get(path) ?? { id: undefined, failures: 0 };
+        if (socket.id === found.get(path)) continue;
+        this.#sockets.set(path, Object.assign(socket, { id: found.get(path), failures: 0 }));
+        this.#sync(path, socket);
       }
+    } catch (error) {
+      logger.warn({ err: messageOf(error) }, 'failed to scan the plugin directory');
     }
+    await Promise.all([...this.#sockets.values()].flatMap(({ running }) => running ?? []));
   }
 
-  async #scan(): Promise<void> {
-    const { clock } = this.#options;
-    const sockets = socketsBelow(this.#options.dir);
-    for (const [path, plugin] of this.#plugins)
-      if (sockets.get(path) !== plugin.inode) {
-        // A plugin whose socket was replaced is registered again without being deregistered first.
-        if (!sockets.has(path)) await this.#deregister(path, plugin);
-        this.#plugins.delete(path);
-      }
-    for (const [path, inode] of sockets) {
-      const known = this.#plugins.get(path);
-      if (known === undefined || (known.info === undefined && known.nextAt <= clock.now()))
-        await this.#register(path, { inode, failures: known?.failures ?? 0 });
-    }
-  }
-
-  async #deregister(path: string, { info }: Registered): Promise<void> {
-    if (info === undefined) return;
-    await this.#options.handlers[info.type]?.deregister(info.name, path);
-    this.#options.logger.info({ plugin: info.name, type: info.type }, 'plugin deregistered');
-  }
-
-  async #register(path: string, { inode, failures }: Pick<Registered, 'inode' | 'failures'>): Promise<void> {
+  /** Starts an attempt unless one is running. It is repeated at once if the file changes meanwhile, and with backoff if it fails. */
+  #sync(path: string, socket: Socket): void {
     const { clock, logger, signal } = this.#options;
+    if (socket.running !== undefined || signal.aborted) return;
+    socket.cancelRetry?.();
+    const { id } = socket;
+    const attempt = async (): Promise<void> => {
+      await this.#deregister(path, socket);
+      if (id !== undefined) await this.#register(path, socket);
+      else if (socket.id === undefined) this.#sockets.delete(path);
+    };
+    socket.running = attempt()
+      .catch((error: unknown) => {
+        if (signal.aborted) return;
+        logger.warn({ socket: path, err: messageOf(error) }, 'failed to update plugin registration, retrying');
+        socket.cancelRetry = clock.after(backoffMs(socket.failures++, retry), () => this.#sync(path, socket));
+      })
+      .finally(() => {
+        socket.running = undefined;
+        if (socket.id !== id) this.#sync(path, socket);
+      });
+  }
+
+  async #deregister(path: string, socket: Socket): Promise<void> {
+    if (socket.registered === undefined) return;
+    const { name, type } = socket.registered;
+    await this.#options.handlers[type]?.deregister(name, path);
+    socket.registered = undefined;
+    this.#options.logger.info({ plugin: name, type }, 'plugin deregistered');
+  }
+
+  async #register(path: string, socket: Socket): Promise<void> {
+    const { logger, signal } = this.#options;
     using client = new GrpcClient<'Registration'>({
       path,
       proto: 'plugin-registration-v1.proto',
@@ -123,24 +127,22 @@ export class PluginWatcher {
       peer: 'plugin',
     });
     const options = { timeoutMs: CALL_MS, signal };
+    const info = await client.call<PluginInfo>('Registration', 'GetInfo', {}, options);
+    const refusal = await this.#registerWithHandler(path, {
+      ...info,
+      endpoint: info.endpoint === '' ? path : (this.#options.nodePaths?.locate(info.endpoint) ?? info.endpoint),
+    });
+    const status = { pluginRegistered: refusal === undefined, error: refusal ?? '' };
+    if (refusal === undefined) socket.registered = info;
     try {
-      const info = await client.call<PluginInfo>('Registration', 'GetInfo', {}, options);
-      const refusal = await this.#registerWithHandler(path, {
-        ...info,
-        endpoint: info.endpoint === '' ? path : (this.#options.nodePaths?.locate(info.endpoint) ?? info.endpoint),
-      });
-      const status = { pluginRegistered: refusal === undefined, error: refusal ?? '' };
       await client.call('Registration', 'NotifyRegistrationStatus', status, options);
-      if (refusal !== undefined) throw new Error(refusal);
-      this.#plugins.set(path, { inode, info, failures: 0, nextAt: 0 });
-      logger.info({ plugin: info.name, type: info.type }, 'plugin registered');
     } catch (error) {
-      if (signal.aborted) return;
-      const delayMs = backoffMs(failures, retry);
-      this.#plugins.set(path, { inode, failures: failures + 1, nextAt: clock.now() + delayMs });
-      logger.warn({ socket: path, err: messageOf(error) }, 'failed to register plugin, retrying');
-      clock.after(delayMs, () => this.#wake());
+      if (!signal.aborted) await this.#deregister(path, socket);
+      // node-driver-registrar exits without an answer when it is refused.
+      if (refusal === undefined) throw error;
     }
+    if (refusal !== undefined) throw new Error(refusal);
+    logger.info({ plugin: info.name, type: info.type }, 'plugin registered');
   }
 
   /** Passes the plugin to its handler. Returns the error message if it is refused. */
@@ -156,14 +158,15 @@ export class PluginWatcher {
   }
 }
 
-/** Finds sockets in a directory tree, skipping hidden files. Returns their inodes by path. */
-function socketsBelow(dir: string): ReadonlyMap<string, number> {
-  const found = new Map<string, number>();
+/** Finds sockets in a directory tree, skipping hidden files. Returns an id of each file, by path. */
+function socketsBelow(dir: string): ReadonlyMap<string, string> {
+  const found = new Map<string, string>();
   for (const entry of readdirSync(dir, { recursive: true, withFileTypes: true })) {
     if (!entry.isSocket() || entry.name.startsWith('.')) continue;
     const path = join(entry.parentPath, entry.name);
-    const stat = statSync(path, { throwIfNoEntry: false });
-    if (stat !== undefined) found.set(path, stat.ino);
+    const stat = statSync(path, { throwIfNoEntry: false, bigint: true });
+    // A new socket often gets the inode of the one that it replaces. Its mtime is the time of its creation.
+    if (stat !== undefined) found.set(path, `${stat.ino}:${stat.mtimeNs}`);
   }
   return found;
 }
