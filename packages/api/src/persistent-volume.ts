@@ -20,6 +20,10 @@ export const volumeAnnotations = {
   /** On a claim: the provisioner that should create its volume. */
   storageProvisioner: 'volume.kubernetes.io/storage-provisioner',
   betaStorageProvisioner: 'volume.beta.kubernetes.io/storage-provisioner',
+  /** On a volume that still needs expansion on a node: the size of its file system. */
+  preResizeCapacity: 'volume.alpha.kubernetes.io/pre-resize-capacity',
+  /** On a claim: the driver's controller completes an expansion alone. */
+  nodeExpansionNotRequired: 'volume.kubernetes.io/node-expansion-not-required',
   isDefaultClass: 'storageclass.kubernetes.io/is-default-class',
   /** Predates `spec.storageClassName` and overrides it. */
   betaStorageClass: 'volume.beta.kubernetes.io/storage-class',

@@ -117,6 +117,7 @@ await t.test('terminated pods release their volumes, and Multi-Attach errors nam
   t.equal(isPodTerminated({ ...pod('p', 'n'), status: { phase: 'Failed' } }), true);
   const deleted = pod('p', 'n', { deletionTimestamp });
   t.equal(isPodTerminated({ ...deleted, status: { containerStatuses: running } }), false);
+  t.equal(isPodTerminated({ ...deleted, status: { initContainerStatuses: running } }), false, 'a sidecar still runs');
   t.equal(isPodTerminated(deleted), true);
   const others = [pod('a', 'n1'), pod('b', 'n1', { namespace: 'secret' })];
   const told = (holders: readonly Pod[]): string => multiAttachMessage(volume(), pod('p', 'n2'), holders);
@@ -168,21 +169,92 @@ await t.test('a volume follows its pod from node to node', async (t) => {
   t.equal((await client.get(nodes, 'n1')).status?.volumesAttached?.length, 0);
 });
 
-await t.test('drivers that need no attachment get no VolumeAttachment', async (t) => {
-  await using running = await Running.start((context) => [new AttachDetachController(context)]);
+/** A controller with the volume `v`, and a pod on `n1` whose claim is bound to `volumeName`. */
+async function withPod(volumeName = 'v'): Promise<Running> {
+  const running = await Running.start((context) => [new AttachDetachController(context)]);
   const { client } = running;
+  await client.create(persistentVolumes, volume());
+  const metadata = { name: 'data', namespace };
+  await client.create(persistentVolumeClaims, {
+    apiVersion: 'v1',
+    kind: 'PersistentVolumeClaim',
+    metadata,
+    spec: { volumeName },
+  });
+  await client.create(nodes, node('n1'));
+  await client.create(pods, pod('a', 'n1'));
+  await settle();
+  return running;
+}
+
+async function attachmentCount({ client }: Running): Promise<number> {
+  await settle();
+  return (await client.list(volumeAttachments)).items.length;
+}
+
+await t.test('attachments follow changes of the CSIDriver and the Node', async (t) => {
+  await using running = await withPod();
+  const { client } = running;
+  t.equal(await attachmentCount(running), 1);
   await client.create(csiDrivers, {
     apiVersion: 'storage.k8s.io/v1',
     kind: 'CSIDriver',
     metadata: { name: DRIVER },
     spec: { attachRequired: false },
   });
+  t.equal(await attachmentCount(running), 0, 'the driver needs no attachment');
+  await client.delete(csiDrivers, DRIVER);
+  t.equal(await attachmentCount(running), 1);
+  await client.delete(nodes, 'n1');
+  await running.clock.advance(MAX_WAIT_FOR_UNMOUNT_MS + 1000);
+  t.equal(await attachmentCount(running), 0);
   await client.create(nodes, node('n1'));
-  await client.create(persistentVolumes, volume());
-  const metadata = { name: 'data', namespace };
-  const claim = { apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata, spec: { volumeName: 'v' } } as const;
-  await client.create(persistentVolumeClaims, claim);
-  await client.create(pods, pod('a', 'n1'));
-  await running.clock.advance(60_000);
-  t.equal((await client.list(volumeAttachments)).items.length, 0);
+  t.equal(await attachmentCount(running), 1, 'the node registers after its pod');
+});
+
+await t.test('a released volume is not attached for a new claim of the same name', async (t) => {
+  await using running = await withPod('other');
+  await running.client.patch(persistentVolumes, 'v', 'merge', { metadata: { labels: { changed: 'yes' } } });
+  t.equal(await attachmentCount(running), 0);
+});
+
+await t.test('a volume that is deleted before it is unmounted is still detached', async (t) => {
+  await using running = await withPod();
+  const { client } = running;
+  await client.patch(nodes, 'n1', 'merge', { status: { volumesInUse: [uniqueName] } }, { subresource: 'status' });
+  await settle();
+  await client.delete(pods, 'a', { namespace });
+  await client.delete(persistentVolumes, 'v');
+  t.equal(await attachmentCount(running), 1);
+  await client.patch(nodes, 'n1', 'merge', { status: { volumesInUse: [] } }, { subresource: 'status' });
+  t.equal(await attachmentCount(running), 0);
+});
+
+await t.test('a volume that is being detached is not reported as attached', async (t) => {
+  await using running = await withPod();
+  const { client } = running;
+  const { name } = attachment('n1').metadata;
+  await client.patch(volumeAttachments, name, 'merge', { metadata: { finalizers: ['example.com/attacher'] } });
+  await client.patch(volumeAttachments, name, 'merge', { status: { attached: true } }, { subresource: 'status' });
+  await settle();
+  await client.delete(pods, 'a', { namespace });
+  t.same([await attachmentCount(running), (await client.get(nodes, 'n1')).status?.volumesAttached], [1, []]);
+});
+
+await t.test('a stale cache does not attach a ReadWriteOnce volume to a second node', async (t) => {
+  await using running = await withPod();
+  const { client, server, clock } = running;
+  await client.create(nodes, node('n2'));
+  await client.delete(pods, 'a', { namespace });
+  t.equal(await attachmentCount(running), 0);
+  server.reactor = ({ method, path }) => method === 'GET' && path.endsWith('/volumeattachments');
+  await clock.advance(60_000);
+  server.endWatches();
+  await clock.advance(60_000);
+  server.reactor = undefined;
+  await client.create(pods, pod('b', 'n2'));
+  t.equal(await attachmentCount(running), 1);
+  await client.delete(pods, 'b', { namespace });
+  await client.create(pods, pod('c', 'n1'));
+  t.ok((await attachmentCount(running)) <= 1);
 });

@@ -386,3 +386,18 @@ await t.test('the life cycle of a local volume', async (t) => {
     t.equal((await client.get(persistentVolumes, 'by-hand')).status?.phase, 'Released');
   });
 });
+
+await t.test('a claim that binds a partly expanded volume gets the size of its file system', async (t) => {
+  await using running = await Running.start((context) => [new PersistentVolumeBinderController(context)]);
+  const { client } = running;
+  for (const [name, annotated, storage] of [
+    ['a', '1Gi', '1Gi'],
+    ['b', 'invalid', '2Gi'],
+  ] as const) {
+    const annotations = { 'volume.alpha.kubernetes.io/pre-resize-capacity': annotated };
+    await client.create(persistentVolumes, volume(name, { spec: size('2Gi'), annotations }));
+    await client.create(persistentVolumeClaims, claim(name));
+    await settle();
+    t.same((await client.get(persistentVolumeClaims, name, { namespace })).status?.capacity, { storage });
+  }
+});

@@ -28,6 +28,9 @@ import { isPodTerminated, multiAttachMessage, planAttachments } from './plan.ts'
 
 const BY_VOLUME = 'volume';
 const BY_NODE = 'node';
+const BY_DRIVER = 'driver';
+/** Index of the pods that have claims, by node. */
+const CLAIMS_ON_NODE = 'claimsOnNode';
 
 /**
  * Maintains a VolumeAttachment for each node whose pods use a CSI volume that requires attachment. The driver's external attacher
@@ -45,15 +48,26 @@ export class AttachDetachController extends KeyedLoop {
   readonly #unwantedSince = new Map<string, number>();
   /** `volume/node` pairs for which a Multi-Attach error was already reported. */
   readonly #blocked = new Set<string>();
+  /** Deleted volumes that are still attached, by name. Only their PersistentVolume had the handle that nodes report as in use. */
+  readonly #deleted = new Map<string, Stored<PersistentVolume>>();
+  /** The name of each volume's newest attachment, until the cache has it. */
+  readonly #created = new Map<string, string>();
 
   constructor(context: ControllerContext) {
     // A single worker, so that a single-node volume is never attached to two nodes.
     super(context, { name: 'attachdetach' });
     const { informers } = context;
     this.#recorder = context.recorder('attachdetach-controller');
-    this.#pods = informers.informer(pods, { indexers: claimIndex });
+    this.#pods = informers.informer(pods, {
+      indexers: {
+        ...claimIndex,
+        [CLAIMS_ON_NODE]: (pod) => (claimKeysOf(pod).length > 0 ? [pod.spec?.nodeName ?? ''] : []),
+      },
+    });
     this.#claims = informers.informer(persistentVolumeClaims);
-    this.#volumes = informers.informer(persistentVolumes);
+    this.#volumes = informers.informer(persistentVolumes, {
+      indexers: { [BY_DRIVER]: ({ spec }) => (spec?.csi === undefined ? [] : [spec.csi.driver]) },
+    });
     this.#drivers = informers.informer(csiDrivers);
     this.#nodes = informers.informer(nodes);
     this.#attachments = informers.informer(volumeAttachments, {
@@ -87,7 +101,18 @@ export class AttachDetachController extends KeyedLoop {
     };
     this.#pods.addHandlers({ added: enqueuePod, updated: enqueuePod, deleted: enqueuePod });
     this.#claims.addHandlers({ added: enqueueClaim, updated: enqueueClaim });
-    this.#volumes.addHandlers({ added: enqueueVolume, updated: enqueueVolume });
+    this.#volumes.addHandlers({
+      added: enqueueVolume,
+      updated: enqueueVolume,
+      deleted: (volume) => {
+        if (volume.spec?.csi !== undefined) this.#deleted.set(volume.metadata.name, volume);
+        enqueueVolume(volume);
+      },
+    });
+    const enqueueDriver = ({ metadata }: Stored<CSIDriver>): void => {
+      for (const volume of this.#volumes.byIndex(BY_DRIVER, metadata.name)) enqueueVolume(volume);
+    };
+    this.#drivers.addHandlers({ added: enqueueDriver, updated: enqueueDriver, deleted: enqueueDriver });
     this.#attachments.addHandlers({
       added: enqueueAttachment,
       updated: (attachment, old) => {
@@ -98,11 +123,16 @@ export class AttachDetachController extends KeyedLoop {
     });
     const enqueueNode = ({ metadata }: Stored<Node>): void => {
       for (const attachment of this.#attachments.byIndex(BY_NODE, metadata.name)) enqueueAttachment(attachment);
+      for (const pod of this.#pods.byIndex(CLAIMS_ON_NODE, metadata.name)) enqueuePod(pod);
+      this.queue.add(`nodes/${metadata.name}`);
     };
     this.#nodes.addHandlers({
+      added: enqueueNode,
       updated(node, old) {
-        // Ignore heartbeats: only these fields affect detaching.
-        const facts = ({ spec, status }: Node): unknown => [
+        // Ignore heartbeats: only these fields affect attachments.
+        const facts = ({ metadata, spec, status }: Node): unknown => [
+          metadata.uid,
+          metadata.annotations?.[wellKnownAnnotations.controllerManagedAttachDetach],
           spec?.taints,
           status?.volumesInUse,
           isConditionTrue(status?.conditions, 'Ready'),
@@ -120,11 +150,12 @@ export class AttachDetachController extends KeyedLoop {
   }
 
   async #syncVolume(name: string, signal: AbortSignal): Promise<{ requeueAfterMs: number } | void> {
-    const volume = this.#volumes.get('', name);
+    const attachments = await this.#attachmentsOf(name, signal);
+    if (attachments.length === 0) this.#deleted.delete(name);
+    const volume = this.#volumeNamed(name);
     const source = volume?.spec?.csi;
     if (volume === undefined || source === undefined) return undefined;
     const { client, clock } = this.context;
-    const attachments = this.#attachments.byIndex(BY_VOLUME, name);
     const users = this.#usersOf(volume);
     const wanted = this.#drivers.get('', source.driver)?.spec.attachRequired === false ? [] : nodesOf(users);
     const plan = planAttachments({
@@ -151,16 +182,34 @@ export class AttachDetachController extends KeyedLoop {
     return plan.requeueAfterMs === undefined ? undefined : { requeueAfterMs: plan.requeueAfterMs };
   }
 
+  /** Includes an attachment that the cache lacks so far, or a single-node volume could be attached to a second node. */
+  async #attachmentsOf(volume: string, signal: AbortSignal): Promise<readonly Stored<VolumeAttachment>[]> {
+    const cached = this.#attachments.byIndex(BY_VOLUME, volume);
+    const name = this.#created.get(volume);
+    if (name !== undefined && this.#attachments.get('', name) === undefined) {
+      const created = await unlessGone(this.context.client.get(volumeAttachments, name, { signal }));
+      if (created !== undefined) return [...cached, created];
+    }
+    this.#created.delete(volume);
+    return cached;
+  }
+
+  #volumeNamed(name: string): Stored<PersistentVolume> | undefined {
+    return this.#volumes.get('', name) ?? this.#deleted.get(name);
+  }
+
   async #attach(
     volume: string,
     nodeName: string,
     source: { readonly driver: string; readonly volumeHandle: string },
     signal: AbortSignal,
   ): Promise<void> {
+    const name = attachmentNameOf(source, nodeName);
+    this.#created.set(volume, name);
     const attachment: VolumeAttachment = {
       apiVersion: 'storage.k8s.io/v1',
       kind: 'VolumeAttachment',
-      metadata: { name: attachmentNameOf(source, nodeName) },
+      metadata: { name },
       spec: { attacher: source.driver, nodeName, source: { persistentVolumeName: volume } },
     };
     try {
@@ -171,8 +220,11 @@ export class AttachDetachController extends KeyedLoop {
   }
 
   /** The non-terminated pods that use the volume on nodes with controller-managed attachment, oldest first. */
-  #usersOf({ spec }: PersistentVolume): readonly Pod[] {
-    const { namespace = '', name = '' } = spec?.claimRef ?? {};
+  #usersOf(volume: PersistentVolume): readonly Pod[] {
+    const { namespace = '', name = '' } = volume.spec?.claimRef ?? {};
+    // A released volume still names its claim, which may have been created again for another volume.
+    const claim = this.#claims.get(namespace, name);
+    if (claim !== undefined && claim.spec?.volumeName !== volume.metadata.name) return [];
     const created = ({ metadata }: Pod): string => metadata.creationTimestamp ?? '';
     return this.#pods
       .byIndex(BY_CLAIM, `${namespace}/${name}`)
@@ -233,9 +285,9 @@ export class AttachDetachController extends KeyedLoop {
     if (node === undefined) return;
     const volumesAttached = this.#attachments
       .byIndex(BY_NODE, name)
-      .filter(({ status }) => status?.attached === true)
+      .filter(({ metadata, status }) => status?.attached === true && metadata.deletionTimestamp === undefined)
       .flatMap(({ spec }) => {
-        const source = this.#volumes.get('', spec.source.persistentVolumeName ?? '')?.spec?.csi;
+        const source = this.#volumeNamed(spec.source.persistentVolumeName ?? '')?.spec?.csi;
         return source === undefined ? [] : [{ name: uniqueVolumeNameOf(source), devicePath: '' }];
       })
       .toSorted((a, b) => a.name.localeCompare(b.name));

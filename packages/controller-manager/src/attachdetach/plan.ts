@@ -75,10 +75,11 @@ function untilDetached(facts: AttachmentFacts, attachment: Stored<VolumeAttachme
 /** Whether the pod has stopped running for good, so that its volumes can be detached. */
 export function isPodTerminated({ metadata, status }: Pod): boolean {
   if (isTerminalPhase(status?.phase)) return true;
-  const runs = status?.containerStatuses?.some(
+  const { initContainerStatuses = [], containerStatuses = [], ephemeralContainerStatuses = [] } = status ?? {};
+  const runs = [...initContainerStatuses, ...containerStatuses, ...ephemeralContainerStatuses].some(
     ({ state }) => state?.terminated === undefined && state?.waiting === undefined,
   );
-  return metadata.deletionTimestamp !== undefined && runs !== true;
+  return metadata.deletionTimestamp !== undefined && !runs;
 }
 
 /** The Multi-Attach event message. It names only the blocking pods in the waiting pod's own namespace. */

@@ -19,7 +19,7 @@ import { unlessGone, type EventNote, type EventRecorder, type Informer, type Rec
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { BY_CLAIM, claimIndex } from './claim-index.ts';
-import { planClaim, planVolume, reclaimFailure } from './plan.ts';
+import { initialCapacity, planClaim, planVolume, reclaimFailure } from './plan.ts';
 
 /** Index of volumes by claimRef. */
 const BY_CLAIM_REF = 'claimRef';
@@ -200,10 +200,10 @@ export class PersistentVolumeBinderController extends KeyedLoop {
       const next = { ...claim, metadata, spec: { ...claim.spec, volumeName } };
       current = await client.update(persistentVolumeClaims, next, { signal });
     }
-    const { accessModes, capacity, volumeAttributesClassName } = volume.spec ?? {};
+    const { accessModes, volumeAttributesClassName } = volume.spec ?? {};
     const isNew = current.status?.phase !== 'Bound';
     // A bound claim keeps its capacity: it reports the file system's size, which lags behind the volume's during a resize.
-    const amounts = isNew ? capacity : current.status?.capacity;
+    const amounts = isNew ? initialCapacity(volume) : current.status?.capacity;
     const attributes = isNew ? volumeAttributesClassName : current.status?.currentVolumeAttributesClassName;
     await this.#setClaimStatus(
       current,

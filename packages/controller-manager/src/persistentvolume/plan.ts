@@ -8,6 +8,7 @@ import {
   isVolumeBoundToClaim,
   storageClassNameOf,
   storageOf,
+  tryParseQuantity,
   volumeAnnotations,
   type PersistentVolume,
   type PersistentVolumeClaim,
@@ -131,6 +132,12 @@ function mismatchOf(volume: Stored<PersistentVolume>, claim: PersistentVolumeCla
     return 'volumeAttributesClassName does not match';
   if (!hasVolumeMode(volume, claim)) return 'incompatible volumeMode';
   return hasAccessModes(volume, claim) ? undefined : 'incompatible accessMode';
+}
+
+/** The capacity of a newly bound claim. If the volume's file system is still smaller, its size makes the kubelet expand it. */
+export function initialCapacity({ metadata, spec }: PersistentVolume): Record<string, string> | undefined {
+  const size = tryParseQuantity(metadata.annotations?.[volumeAnnotations.preResizeCapacity] ?? '');
+  return size === undefined ? spec?.capacity : { storage: size.toString() };
 }
 
 type VolumePlan =
