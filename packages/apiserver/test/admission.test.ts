@@ -247,6 +247,18 @@ await t.test('LimitRanges set defaults and enforce bounds', async (t) => {
   await t.rejects(admit(plugins(), store, resize), /maximum cpu usage per Container is 1, but limit is 3/u);
 });
 
+await t.test('a LimitRange applies to the update of a claim only if its request changes', async (t) => {
+  const metadata = { name: 'c', namespace: 'ns' };
+  const store = cluster().set(limitRanges, {
+    metadata,
+    spec: { limits: [{ type: 'PersistentVolumeClaim', max: { storage: '1Gi' } }] },
+  });
+  const claim = (storage: string) => ({ metadata, spec: { resources: { requests: { storage } } } });
+  const update = { resource: persistentVolumeClaims, operation: 'UPDATE', oldObject: claim('3Gi') } as const;
+  await t.resolves(admit(plugins(), store, { ...update, object: claim('3Gi') }));
+  await t.rejects(admit(plugins(), store, { ...update, object: claim('2Gi') }), /maximum storage usage/u);
+});
+
 await t.test('RBAC prevents privilege escalation through roles and bindings', async (t) => {
   const authorizer = createAuthorizer();
   const tell = (resource: string, object: KubeObject): void =>

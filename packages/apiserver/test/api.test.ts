@@ -381,11 +381,23 @@ async function namespaces(t: Test, api: ApiFixture): Promise<void> {
   t.match(nowhere, { status: 404, body: { message: 'namespaces "nowhere" not found' } });
 }
 
+async function defaultClasses(t: Test, api: ApiFixture): Promise<void> {
+  const path = '/apis/storage.k8s.io/v1/storageclasses';
+  const annotations = { 'storageclass.kubernetes.io/is-default-class': 'true' };
+  for (const name of ['b', 'a'])
+    await api.request('POST', path, { body: { metadata: { name, annotations }, provisioner: 'p' } });
+  const { body } = await api.request('GET', path, {
+    headers: { accept: 'application/json;as=Table;v=v1;g=meta.k8s.io' },
+  });
+  t.same(JSON.stringify(body).match(/(?<="cells":\[")[^"]+/gu), ['a (default)', 'b']);
+}
+
 const suites: Readonly<Record<string, (t: Test, api: ApiFixture) => Promise<void>>> = {
   'objects are created, read, replaced and deleted': writes,
   'concurrent patches do not overwrite each other': concurrentWrites,
   'the three patch types, status and scale change only their own fields': patches,
   'lists support selectors, pagination, old revisions and tables': lists,
+  'a table marks only the effective default StorageClass': defaultClasses,
   'watches start, resume and filter events': watches,
   'deletion waits for grace periods and finalizers': deletions,
   'a pod is bound once': bindings,

@@ -1,4 +1,5 @@
 import {
+  defaultStorageClassOf,
   storageClassNameOf,
   volumeAnnotations,
   type CSIDriver,
@@ -7,6 +8,7 @@ import {
   type PersistentVolume,
   type PersistentVolumeClaim,
   type StorageClass,
+  type UnstructuredObject,
   type VolumeAttachment,
   type VolumeAttributesClass,
 } from '@naru/api';
@@ -99,3 +101,14 @@ export const csiNodeTable: TableConvertor = tableOf<CSINode>([
   column('Drivers', ({ spec }) => (spec?.drivers ?? []).length, { type: 'integer' }),
   ageColumn(),
 ]);
+
+/** The table for a list of objects. Of several default StorageClasses, it marks only the one that new claims get. */
+export function listTableOf(table: TableConvertor, list: () => readonly UnstructuredObject[]): TableConvertor {
+  if (table !== storageClassTable) return table;
+  const effective = defaultStorageClassOf(list() as readonly unknown[] as readonly StorageClass[])?.metadata.name;
+  return {
+    columns: table.columns,
+    cells: (object) =>
+      object.metadata.name === effective ? table.cells(object) : table.cells(object).with(0, object.metadata.name),
+  };
+}

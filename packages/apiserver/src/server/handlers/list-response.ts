@@ -6,6 +6,7 @@ import { encodeYaml } from '@naru/component/configuration';
 import type { BodyWriter, HttpResponse } from '@naru/component/http2';
 import type { CachedObject } from '../../cache/cached-object.ts';
 import type { TableConvertor } from '../../registry/strategy.ts';
+import { listTableOf } from '../../registry/tables/storage.ts';
 import type { ListResult } from './cache-reads.ts';
 import { viewBytes, type ReadView } from '../negotiation/version-view.ts';
 import {
@@ -105,11 +106,12 @@ export function viewListBody(view: ReadView, result: ListResult): ListBody {
 
 /** Builds a Table body. If `read` is set, it converts each object before its row is computed. */
 export function tableListBody(
-  table: TableConvertor,
+  resourceTable: TableConvertor,
   result: ListResult,
   options: TableOptions & { readonly nowMs: number; readonly read?: ReadView | undefined },
 ): ListBody {
   const { nowMs, read } = options;
+  const table = listTableOf(resourceTable, () => result.objects.map(({ bytes }) => parseCached(bytes)));
   const rowOf = (object: CachedObject): readonly (string | Buffer)[] =>
     read === undefined || viewBytes(read, object.bytes) === object.bytes
       ? cachedTableRow(object, table, options, nowMs)
