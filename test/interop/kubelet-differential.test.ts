@@ -9,6 +9,7 @@ import { parseThresholds } from '../../packages/kubelet/src/plan/eviction.ts';
 import { allocatable } from '../../packages/kubelet/src/plan/node-allocatable.ts';
 import { ensureContainerd } from '../../scripts/programs.ts';
 import { CaseRunner } from './kubelets/case-runner.ts';
+import { csiCases } from './kubelets/csi-cases.ts';
 import { CSI_DRIVER, startCsiDriver } from './kubelets/csi-driver.ts';
 import { draCases } from './kubelets/dra-cases.ts';
 import { IMAGE, KubeletCluster, nodeNames, upstreamReservation } from './kubelets/kubelet-cluster.ts';
@@ -27,6 +28,7 @@ const CONCURRENT_CASES = 12;
 const programs = withoutUpstream === false ? await ensureContainerd() : undefined;
 const skip = withoutUpstream === false && programs === undefined ? 'needs root and containerd' : withoutUpstream;
 const allCases = [
+  ...csiCases,
   ...volumeCases,
   ...resourceCases,
   ...statsCases,
@@ -63,6 +65,13 @@ await t.test('pods behave the same on the naru kubelet and the upstream kubelet'
       status?.allocatable,
       'naru computes the same allocatable resources',
     );
+    for (const node of Object.values(nodeNames))
+      await t.resolves(
+        eventually(async () => await cluster.send('GET', `/apis/storage.k8s.io/v1/csinodes/${node}`)),
+        `${node} has a CSINode without a driver`,
+      );
+    const storageClass = { metadata: { name: CSI_DRIVER }, provisioner: CSI_DRIVER, allowVolumeExpansion: true };
+    await cluster.send('POST', '/apis/storage.k8s.io/v1/storageclasses', storageClass);
     const driver = { metadata: { name: CSI_DRIVER }, spec: { attachRequired: false } };
     await cluster.send('POST', '/apis/storage.k8s.io/v1/csidrivers', driver);
     for (const node of Object.values(nodeNames)) drivers.use(await startCsiDriver(cluster, node));

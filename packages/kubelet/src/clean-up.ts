@@ -89,7 +89,7 @@ function openCsi(
   if (client === undefined || podUids.length === 0)
     return { podUids, suspend: async () => await Promise.reject(new Error('no --kubeconfig')), inUse: () => [] };
   // Cleanup does not update the CSINode or the Node's driver annotation.
-  const drivers = new CsiDrivers({ install: async () => {}, uninstall: async () => {} });
+  const drivers = new CsiDrivers();
   const { signal } = new AbortController();
   const dir = join(rootDir, 'plugins_registry');
   const nodePaths = options.isolates ? new NodePaths(options) : undefined;

@@ -50,7 +50,7 @@ async function startOn(objects: readonly KubeObject[], uses: object = mount) {
   await node.start();
   const pod = node.create('p', { volumes, containers: [{ name: 'main', image: 'host', command: ['x'], ...uses }] });
   await node.clock.advance(100);
-  return { phase: node.status('p').phase, path: node.volumes.claimMounts(pod)[0]?.path, messages: node.messages };
+  return { phase: node.status('p').phase, path: node.volumes.pathOf(pod, 'data'), messages: node.messages };
 }
 
 await t.test('a claim resolves to its volume, or the pod waits with an event', async (t) => {

@@ -13,7 +13,7 @@ import { GrpcServer } from '../src/grpc/grpc-server.ts';
 import { start } from '../src/index.ts';
 import { DRIVER, TestDriver } from './support/test-driver.ts';
 
-await t.test('a Node that is registered again gets its CSI drivers back', async (t) => {
+await t.test('a Node has a CSINode, and gets its CSI drivers back when it is registered again', async (t) => {
   const dir = mkdtempSync(join(tmpdir(), 'csi-node-'));
   t.teardown(() => rmSync(dir, { recursive: true, force: true }));
   const clock = new VirtualClock();
@@ -23,6 +23,11 @@ await t.test('a Node that is registered again gets its CSI drivers back', async 
   const argv = ['--hostname-override=n1', '--container-runtime=process', '--kubeconfig=unused', `--root-dir=${dir}`];
   const options = await toOptions(parseFlags(flags, [...argv, '--node-ip=127.0.0.1', '--port=0', '--healthz-port=0']));
   await using _kubelet = await start({ ...options, api: server.access }, testEnvironment({ clock }));
+  t.match(
+    await eventually(async () => await client.get(csiNodes, 'n1')),
+    { spec: { drivers: [] } },
+    'without a driver',
+  );
   await using _registration = await GrpcServer.listen(
     join(dir, 'plugins_registry', 'driver.sock'),
     { proto: 'plugin-registration-v1.proto', package: 'pluginregistration', name: 'Registration' },

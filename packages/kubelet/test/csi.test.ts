@@ -1,6 +1,6 @@
 import { existsSync, globSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import t from '@naru/testkit/tap';
 import {
   csiNodes,
@@ -16,13 +16,14 @@ import {
 import { RestClient } from '@naru/client';
 import { silentLogger, systemClock } from '@naru/component';
 import { attachmentNameOf } from '@naru/node';
-import { eventually, FakeApiServer } from '@naru/testkit';
+import { eventually, FakeApiServer, VirtualClock } from '@naru/testkit';
 import { CsiDrivers } from '../src/volume/csi/csi-drivers.ts';
 import { CsiNodeRecord } from '../src/volume/csi/csi-node-record.ts';
 import { belongsToFsGroup, ephemeralCsiVolume, persistentCsiVolume } from '../src/volume/csi/csi-volume.ts';
+import { VolumeStats } from '../src/volume/csi/volume-stats.ts';
 import { GrpcServer } from '../src/grpc/grpc-server.ts';
 import { PluginWatcher } from '../src/plugins/plugin-watcher.ts';
-import { DRIVER, TestDriver, type Request } from './support/test-driver.ts';
+import { DRIVER, refusal, TestDriver, type Request } from './support/test-driver.ts';
 import { TestNode } from './support/test-node.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'csi-'));
@@ -144,7 +145,7 @@ async function running(driver: TestDriver) {
   await node.start();
   const pod = node.create('p', podSpec);
   await node.until(() => node.status('p').phase === 'Running');
-  return { node, uid: pod.metadata.uid ?? '', target: node.volumes.claimMounts(pod)[0]?.path ?? '' };
+  return { node, uid: pod.metadata.uid ?? '', target: node.volumes.pathOf(pod, 'data') ?? '' };
 }
 
 const count = (driver: TestDriver, method: string): number => driver.names.filter((name) => name === method).length;
@@ -229,7 +230,7 @@ await t.test('truncated records are rebuilt, and the running pod keeps its volum
     await node.restart(() => {
       for (const path of damaged) writeFileSync(path, '{"spec');
     });
-    await node.until(() => node.volumes.claimMounts(node.get('p') as Stored<Pod>).length > 0);
+    await node.until(() => node.volumes.pathOf(node.get('p') as Stored<Pod>, 'data') !== undefined);
     t.strictSame(driver.names, ['stage', 'publish']);
     for (const path of records) t.match(JSON.parse(readFileSync(path, 'utf8')), { volumeHandle: 'h' });
   }
@@ -277,6 +278,227 @@ await t.test('a resized volume is expanded on the node, and its claim reports th
   };
   await node.until(isReported);
   t.ok(isReported());
+});
+
+const claimOn = (node: TestNode): PersistentVolumeClaim => node.object('data') as PersistentVolumeClaim;
+
+/** The claim's capacity, resize state and conditions. */
+function progress(node: TestNode): string {
+  const { capacity, allocatedResourceStatuses = {}, conditions = [] } = claimOn(node).status ?? {};
+  return [
+    capacity?.['storage'],
+    ...Object.values(allocatedResourceStatuses),
+    ...conditions.map(({ type }) => type),
+  ].join(' ');
+}
+
+/** Writes what a user and external-resizer do before the kubelet's turn. */
+function grow(node: TestNode, storage: string, state = 'NodeResizePending'): void {
+  const { spec, status, ...rest } = claimOn(node);
+  const grown: PersistentVolumeClaim = {
+    ...rest,
+    spec: { ...spec, resources: { requests: { storage } } },
+    status: { ...status, allocatedResources: { storage }, allocatedResourceStatuses: { storage: state } },
+  };
+  node.putObject(grown);
+  node.putObject(volume({ capacity: { storage } }));
+}
+
+/** Long enough for two refreshes of a volume. */
+const REFRESHES_MS = 65_000;
+
+await t.test('a claim is expanded repeatedly, each time after the resizer has finished', async (t) => {
+  await using driver = await startDriver('twice');
+  await using node = (await running(driver)).node;
+  for (const [i, size] of ['2Gi', '3Gi'].entries()) {
+    grow(node, size, 'ControllerResizeInProgress');
+    await node.clock.advance(REFRESHES_MS);
+    t.equal(count(driver, 'expand'), i);
+    grow(node, size);
+    await node.clock.advance(REFRESHES_MS);
+    t.same([progress(node), count(driver, 'expand')], [size, i + 1]);
+  }
+  t.ok(node.events.includes('FileSystemResizeSuccessful'));
+  await node.restart(() => grow(node, '3Gi'));
+  await node.clock.advance(REFRESHES_MS);
+  t.equal(progress(node), '3Gi', 'a state that an earlier release left is cleared');
+});
+
+for (const [code, state] of [
+  ['FAILED_PRECONDITION', 'InProgress'],
+  ['OUT_OF_RANGE', 'Infeasible'],
+  ['INVALID_ARGUMENT', 'Infeasible'],
+  ['NOT_FOUND', 'Infeasible'],
+] as const)
+  await t.test(`an expansion that fails with ${code} is not retried, and the pod starts`, async (t) => {
+    await using driver = await startDriver(code);
+    await using node = await nodeWith(driver);
+    node.putObject(attached({ attached: true }));
+    driver.failures['expand'] = refusal(code);
+    grow(node, '2Gi');
+    await node.start();
+    node.create('p', podSpec);
+    await node.clock.advance(REFRESHES_MS);
+    t.same([node.status('p').phase, count(driver, 'expand')], ['Running', 1]);
+    t.equal(progress(node), `1Gi NodeResize${state} FileSystemResizePending NodeResizeError`);
+    delete driver.failures['expand'];
+    if (state === 'Infeasible') grow(node, '2Gi');
+    else node.create('next', podSpec);
+    await node.clock.advance(REFRESHES_MS);
+    t.equal(progress(node), '2Gi', 'the resizer or a new mount tries again');
+  });
+
+await t.test('other failures of an expansion are retried until the user asks for another size', async (t) => {
+  await using driver = await startDriver('retried');
+  await using node = (await running(driver)).node;
+  driver.failures['expand'] = refusal('INTERNAL');
+  grow(node, '9Gi');
+  await node.until(() => count(driver, 'expand') > 2);
+  t.match(progress(node), /^1Gi NodeResizeInProgress .*NodeResizeError/u);
+  t.equal(node.events.at(-1), 'VolumeResizeFailed');
+  const lowered = { ...claimOn(node), spec: { volumeName: 'v', resources: { requests: { storage: '2Gi' } } } };
+  node.putObject(lowered);
+  await node.clock.advance(REFRESHES_MS);
+  t.match(progress(node), /^1Gi NodeResizeInfeasible/u);
+});
+
+await t.test('a read-only mount is not expanded', async (t) => {
+  await using driver = await startDriver('read-only');
+  await using node = await nodeWith(driver);
+  node.putObject(attached({ attached: true }));
+  grow(node, '2Gi');
+  await node.start();
+  node.create('p', { volumes: [{ name: 'data', persistentVolumeClaim: { claimName: 'data', readOnly: true } }] });
+  await node.clock.advance(REFRESHES_MS);
+  t.same([node.status('p').phase, count(driver, 'expand')], ['Running', 0]);
+  t.ok(node.events.includes('FileSystemResizeFailed'));
+});
+
+await t.test('a finished expansion is repeated on this node only for a shared volume that needs it', async (t) => {
+  const notRequired = { 'volume.kubernetes.io/node-expansion-not-required': 'true' };
+  for (const [mode, annotations, capabilities, calls] of [
+    ['ReadWriteMany', {}, ['EXPAND_VOLUME'], 1],
+    ['ReadWriteMany', notRequired, ['EXPAND_VOLUME'], 0],
+    ['ReadWriteMany', {}, [], 0],
+    ['ReadWriteOnce', {}, ['EXPAND_VOLUME'], 0],
+  ] as const) {
+    await using driver = await startDriver('many');
+    driver.capabilities = [...capabilities];
+    await using node = (await running(driver)).node;
+    const size = { storage: '2Gi' };
+    const finished: PersistentVolumeClaim = {
+      ...claim(),
+      metadata: { ...claim().metadata, annotations },
+      spec: { volumeName: 'v', accessModes: [mode] },
+      status: { phase: 'Bound', capacity: size, allocatedResources: size },
+    };
+    node.putObject(finished);
+    // The driver has rounded the size up.
+    node.putObject(volume({ capacity: { storage: '3Gi' } }));
+    await node.clock.advance(REFRESHES_MS);
+    t.same([count(driver, 'expand'), progress(node)], [calls, '2Gi']);
+  }
+});
+
+for (const step of ['stage', 'publish'])
+  await t.test(`a final error settles a ${step} whose outcome was unknown`, async (t) => {
+    await using driver = await startDriver(`settled-${step}`);
+    await using node = await nodeWith(driver);
+    node.putObject(attached({ attached: true }));
+    driver.failures[step] = refusal('ABORTED');
+    await node.start();
+    node.create('p', podSpec);
+    await node.until(() => count(driver, step) > 0);
+    driver.failures[step] = driver.failures[`un${step}`] = refusal('NOT_FOUND');
+    await node.clock.advance(10_000);
+    node.delete('p', 1);
+    await node.clock.advance(10_000);
+    t.same([node.get('p'), node.reportedInUse, count(driver, `un${step}`)], [undefined, [], 0]);
+  });
+
+await t.test('a mounted volume outlasts a failed republish and the deletion of its claim', async (t) => {
+  await using driver = await startDriver('republished');
+  const { target, ...rest } = await running(driver);
+  await using node = rest.node;
+  node.putObject(described({ requiresRepublish: true }));
+  driver.failures['publish'] = refusal('INTERNAL');
+  await node.until(() => count(driver, 'publish') > 1);
+  await node.restart();
+  await node.clock.advance(5000);
+  await node.restart(() =>
+    node.putObject({ ...claim(), metadata: { ...claim().metadata, deletionTimestamp: '2026-01-01T00:00:00Z' } }),
+  );
+  await node.clock.advance(5000);
+  t.same([readdirSync(dirname(target)), count(driver, 'unpublish')], [['mount', 'vol_data.json'], 0]);
+  node.delete('p', 1);
+  await node.until(() => driver.names.includes('unstage'));
+  t.equal(count(driver, 'unpublish'), 1);
+});
+
+await t.test('a block volume is mapped again after a suspension, and leaves no directory', async (t) => {
+  await using driver = await startDriver('block');
+  await using node = await nodeWith(driver);
+  node.putObject(attached({ attached: true }));
+  node.putObject(volume({ volumeMode: 'Block' }));
+  let device = '';
+  driver.publish = (path) => writeFileSync((device = path), '');
+  driver.failures['publish'] = 'no device';
+  await node.start();
+  const pod = node.create('p', { volumes: podSpec.volumes ?? [] });
+  await node.until(() => node.events.length > 0);
+  t.match([node.events[0], node.messages[0]], ['FailedMapVolume', /^MapVolume\.MapPodDevice failed/u]);
+  delete driver.failures['publish'];
+  await node.until(() => node.status('p').phase === 'Running');
+  await node.stop();
+  await node.volumes.suspend(pod.metadata.uid);
+  t.notOk(existsSync(dirname(device)));
+  await node.restart();
+  await node.until(() => existsSync(device));
+  t.same(driver.names.slice(-4), ['unpublish', 'unstage', 'stage', 'publish']);
+});
+
+await t.test('the usage of a volume comes from its driver, or is left out', async (t) => {
+  const amounts = { capacityBytes: 100, usedBytes: 30, availableBytes: 70, inodes: 0, inodesFree: 0, inodesUsed: 0 };
+  for (const capabilities of [['GET_VOLUME_STATS'], []]) {
+    await using driver = await startDriver('stats');
+    driver.capabilities = capabilities;
+    await using node = (await running(driver)).node;
+    const usage = async () => await node.volumes.claimUsage(node.get('p') as Stored<Pod>);
+    const expected = capabilities.map(() => ({ name: 'data', claimName: 'data', ...amounts }));
+    t.same([await usage(), await usage(), count(driver, 'stats')], [expected, expected, expected.length]);
+    driver.failures['stats'] = refusal('NOT_FOUND');
+    await node.clock.advance(60_000);
+    t.same(await usage(), []);
+  }
+});
+
+await t.test('a slow NodeGetVolumeStats is neither awaited nor repeated, and its answer is used later', async (t) => {
+  await using driver = await startDriver('slow');
+  driver.capabilities = ['GET_VOLUME_STATS'];
+  const answer = Promise.withResolvers<object>();
+  driver.stats = async () => await answer.promise;
+  const clock = new VirtualClock();
+  const options = { drivers: await driver.registered(), clock, logger: silentLogger() };
+  const stats = new VolumeStats({ driver: DRIVER, volumeHandle: 'h', lifecycle: 'Persistent' }, '/target', options);
+  const first = stats.read();
+  await clock.advance(90_000);
+  t.same([await first, await stats.read()], [undefined, undefined]);
+  answer.resolve({ usage: [{ unit: 'INODES', total: 5 }] });
+  await eventually(async () => (await stats.read())?.inodes === 5);
+  t.match(driver.calls, [['stats', { volumeId: 'h', volumePath: '/target' }]]);
+});
+
+await t.test('a driver stays registered until its last socket is gone', async (t) => {
+  await using driver = await startDriver('updated');
+  const drivers = await driver.registered();
+  await drivers.register(
+    { type: 'CSIPlugin', name: DRIVER, endpoint: driver.endpoint, supportedVersions: ['1.0.0'] },
+    'new',
+  );
+  await drivers.deregister(DRIVER, 'socket');
+  t.ok(await drivers.get(DRIVER).hasCapability('EXPAND_VOLUME'));
+  await drivers.deregister(DRIVER, 'new');
+  t.throws(() => drivers.get(DRIVER), /not found/u);
 });
 
 await t.test('an ephemeral volume is published only if the driver supports the mode', async (t) => {

@@ -34,6 +34,7 @@ await t.test('the actual state converges, and no volume is taken from a pod that
       uniqueName,
       isAttachable: true,
       isRefreshed: true,
+      measure: async () => undefined,
       async mount() {
         const unstage = async (): Promise<void> => {
           if ([...actual.mounts.values()].some((each) => each.uniqueName === uniqueName))

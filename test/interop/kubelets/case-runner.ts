@@ -97,7 +97,7 @@ export class CaseRunner {
 
   async #claim({ claim: name, volume }: StepWith<'claim'>): Promise<void> {
     const volumeName = `${name}-${this.#node}`;
-    const { accessModes = ['ReadWriteOnce'], csi } = volume;
+    const { accessModes = ['ReadWriteOnce'], storageClassName = '', volumeMode, csi } = volume;
     const here = { matchExpressions: [{ key: 'kubernetes.io/hostname', operator: 'In', values: [this.#node] }] };
     const spec = {
       capacity: { storage: '1Mi' },
@@ -110,7 +110,7 @@ export class CaseRunner {
     const claims = `${this.#namespace}/persistentvolumeclaims`;
     await this.#cluster.send('POST', claims, {
       metadata: { name },
-      spec: { storageClassName: '', volumeName, accessModes, resources: { requests: { storage: '1Mi' } } },
+      spec: { storageClassName, volumeMode, volumeName, accessModes, resources: { requests: { storage: '1Mi' } } },
     });
     await eventually(async () => {
       const { status } = await this.#cluster.get<PersistentVolumeClaim>(`${claims}/${name}`);

@@ -58,7 +58,7 @@ export interface KubeletCase {
   readonly steps: readonly Step[];
   /** Matches what Kubernetes' kubelet does, with or without the `status.` lines, so that a case cannot pass by failing on both nodes. */
   readonly expected: RegExp;
-  /** Matches the text that depends on timing or on the node's size, which is masked. */
+  /** Matches the text that depends on timing, the node's size or the kubelet's version, which is masked. */
   readonly varying?: RegExp;
   /** Why we differ on purpose. Such a case runs only on our kubelet, which must match `expected`. */
   readonly differs?: string;

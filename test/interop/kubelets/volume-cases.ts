@@ -86,11 +86,15 @@ function ownVolumes(name: string, securityContext: NonNullable<PodSpec['security
   ];
 }
 
+/** Since Kubernetes 1.36, a token's link belongs to the pod's user. */
+const tokenLinkOwner = /\d+(?=:\d+ symbolic link \S+\/token\b)/gu;
+
 const ownVolumeCases: readonly KubeletCase[] = [
   { name: 'volumes of a root pod', steps: ownVolumes('root', {}), expected: /mount \/v\/secret ro\S* tmpfs/u },
   {
     name: 'volumes of a non-root pod',
     steps: ownVolumes('user', { runAsUser: 1000 }),
+    varying: tokenLinkOwner,
     expected: /c: writable \/v\/sub-new/u,
   },
   {
@@ -101,6 +105,7 @@ const ownVolumeCases: readonly KubeletCase[] = [
   {
     name: 'volumes of a non-root pod with fsGroup',
     steps: ownVolumes('user-group', { runAsUser: 1000, fsGroup: 2000 }),
+    varying: tokenLinkOwner,
     expected: /640 1000:2000 regular file \S+\/token$/mu,
   },
   {

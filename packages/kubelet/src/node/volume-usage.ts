@@ -35,7 +35,8 @@ export function measureVolumes(
           this.reset();
           for (const { pod, volumes } of pods)
             for (const usage of volumes)
-              this.set({ namespace: namespaceOf(pod), persistentvolumeclaim: usage.claimName }, usage[field]);
+              if (usage.claimName !== undefined)
+                this.set({ namespace: namespaceOf(pod), persistentvolumeclaim: usage.claimName }, usage[field]);
         },
       }),
     );

@@ -86,7 +86,11 @@ function podSummary(
   const total = (field: keyof DiskUse): number => ephemeral.reduce((sum, each) => sum + (each[field] ?? 0), 0);
   const volume = [
     ...volumes.map((each) => ({ time, name: each.name, ...each.amounts })),
-    ...claims.map(({ claimName, ...amounts }) => ({ time, ...amounts, pvcRef: { name: claimName, namespace } })),
+    ...claims.map(({ claimName, ...amounts }) => ({
+      time,
+      ...amounts,
+      ...(claimName === undefined ? {} : { pvcRef: { name: claimName, namespace } }),
+    })),
   ];
   return {
     podRef: { name, namespace, uid },

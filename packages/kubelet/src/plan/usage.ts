@@ -23,10 +23,10 @@ export interface ContainerUsage extends Amounts {
   readonly swapUsageBytes?: number | undefined;
 }
 
-/** File system usage of a PersistentVolumeClaim. */
+/** File system usage of a PersistentVolumeClaim or an inline CSI volume. */
 export interface VolumeUsage {
   readonly name: string;
-  readonly claimName: string;
+  readonly claimName: string | undefined;
   readonly capacityBytes: number;
   readonly availableBytes: number;
   readonly usedBytes: number;

@@ -7,6 +7,7 @@ import {
   chmodSync,
   chownSync,
   existsSync,
+  lchownSync,
   lstatSync,
   mkdirSync,
   readdirSync,
@@ -66,7 +67,7 @@ export async function writeAtomically(directory: string, payload: Payload, now: 
     renameSync(join(directory, NEW_DATA_LINK), join(directory, DATA_LINK));
   }
   // This also runs when nothing changed, to finish an interrupted update.
-  await linkNames(directory, new Set([...files.keys()].map((path) => path.split('/')[0] ?? path)));
+  await linkNames(directory, new Map([...files].map(([path, { uid }]) => [path.split('/')[0] ?? path, uid])));
   for (const name of readdirSync(directory))
     if (TIMESTAMPED.test(name) && name !== current) await removeTree(join(directory, name));
   return isChanged;
@@ -110,10 +111,15 @@ function linkTarget(path: string): string | undefined {
 const isOwnLink = (directory: string, name: string): boolean =>
   linkTarget(join(directory, name)) === join(DATA_LINK, name);
 
-async function linkNames(directory: string, names: ReadonlySet<string>): Promise<void> {
+/** A link gets the owner of its file, as upstream. */
+async function linkNames(directory: string, owners: ReadonlyMap<string, number | undefined>): Promise<void> {
+  const names = new Set(owners.keys());
   const present = new Set(readdirSync(directory));
-  for await (const name of paced(names.difference(present), FILES_PER_TURN))
+  for await (const name of paced(names.difference(present), FILES_PER_TURN)) {
     symlinkSync(join(DATA_LINK, name), join(directory, name));
+    const uid = owners.get(name);
+    if (uid !== undefined) lchownSync(join(directory, name), uid, UNCHANGED_ID);
+  }
   for await (const name of paced(present.difference(names), FILES_PER_TURN))
     if (isOwnLink(directory, name)) unlinkSync(join(directory, name));
 }

@@ -4,7 +4,6 @@ import {
   ephemeralClaimOwnerError,
   persistentVolumeClaims,
   persistentVolumes,
-  storageOf,
   wellKnownFinalizers,
   type ClaimReference,
   type PersistentVolume,
@@ -18,14 +17,6 @@ import { messageOf } from '@naru/component';
 export interface ClaimedVolume {
   readonly claim: PersistentVolumeClaim;
   readonly volume: Stored<PersistentVolume>;
-}
-
-/** Where a pod's PersistentVolumeClaim is mounted on this node. */
-export interface ClaimMount {
-  /** The volume's name in the pod spec. */
-  readonly name: string;
-  readonly claimName: string;
-  readonly path: string;
 }
 
 /** Fetches a pod's claim and its bound PersistentVolume, uncached as upstream. @throws Error if they are missing or unusable */
@@ -90,22 +81,4 @@ function checkMode(pod: Stored<Pod>, volumeName: string, { spec }: Stored<Persis
     throw new Error(`volume ${volumeName} has volumeMode ${mode}, but is specified in volumeMounts`);
   if (mode !== 'Block' && containers.some(({ volumeDevices }) => isUsed(volumeDevices)))
     throw new Error(`volume ${volumeName} has volumeMode ${mode}, but is specified in volumeDevices`);
-}
-
-/** The conditions of a claim whose volume is being expanded. */
-const resizing: ReadonlySet<string> = new Set(['Resizing', 'FileSystemResizePending']);
-
-/** If the volume is larger than its claim reports, calls `expand` with the new size and then updates the claim's status. */
-export async function finishExpansion(
-  client: Client,
-  { claim, volume }: ClaimedVolume,
-  expand: (bytes: number) => Promise<void>,
-): Promise<void> {
-  const wanted = storageOf(volume.spec?.capacity);
-  if (storageOf(claim.status?.capacity).compare(wanted) >= 0) return;
-  await expand(wanted.toNumber());
-  const conditions = claim.status?.conditions?.filter(({ type }) => !resizing.has(type)) ?? [];
-  const capacity = { ...claim.status?.capacity, storage: wanted.toString() };
-  const status = { ...claim.status, capacity, conditions };
-  await client.update(persistentVolumeClaims, { ...claim, status }, { subresource: 'status' });
 }

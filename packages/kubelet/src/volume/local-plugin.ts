@@ -1,6 +1,8 @@
 import { basename, join } from 'node:path';
 import { allContainers, type PersistentVolume, type Pod, type Stored } from '@naru/api';
 import { isMountPoint } from '@naru/node';
+import { VolumeStuckError } from '../errors.ts';
+import { unlessSlow } from './access/call-queues.ts';
 import type { LocalVolumes } from './local-volumes.ts';
 import { setUpHostPath } from './host-path.ts';
 import type { NodePaths } from './node-paths.ts';
@@ -52,6 +54,17 @@ export class LocalPlugin {
       isRefreshed: false,
       mount: async (request) =>
         await runStep('MountVolume.SetUp', name, async () => await this.#mount(volume, { ...request, readOnly })),
+      measure: async (path, warn) =>
+        await unlessSlow(
+          async (options) =>
+            await this.#options.access
+              .call({ ...options, volume: path }, 'measureVolume', path)
+              .catch((error: unknown) => {
+                // Other errors occur while the volume is being unmounted.
+                if (error instanceof VolumeStuckError) warn('VolumeConditionAbnormal', error.message);
+                return undefined;
+              }),
+        ),
     };
   }
 

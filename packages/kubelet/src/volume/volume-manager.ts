@@ -1,7 +1,6 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { claimReferencesOf, type Node, type Pod, type Stored, type Volume } from '@naru/api';
-import type { EventRecorder } from '@naru/client';
+import { claimNameOf, type Node, type Pod, type Stored, type Volume } from '@naru/api';
 import { messageOf } from '@naru/component';
 import { removeTree } from '@naru/node';
 import { CsiPlugin, type CsiPluginOptions } from './csi/csi-plugin.ts';
@@ -9,11 +8,8 @@ import type { LocalVolumes } from './local-volumes.ts';
 import type { DownwardFacts } from '../plan/downward-api.ts';
 import { specOf } from '../plan/pod-spec.ts';
 import type { ObjectCache } from '../object-cache.ts';
-import { VolumeStuckError } from '../errors.ts';
 import type { VolumeUsage } from '../plan/usage.ts';
-import { unlessSlow, type CallOptions } from './access/call-queues.ts';
 import { isWritten, writeAtomically } from './atomic-writer.ts';
-import type { ClaimMount } from './claimed-volumes.ts';
 import { makeEmptyDir, mountTmpfs, tmpfsBytes } from './empty-dir.ts';
 import { setUpHostPath } from './host-path.ts';
 import { LocalPlugin } from './local-plugin.ts';
@@ -57,7 +53,6 @@ interface VolumeManagerOptions extends Omit<CsiPluginOptions, 'actual' | 'tokens
   readonly nodePaths?: NodePaths | undefined;
   /** Called when one of the pod's volumes has been mounted or unmounted in the background. */
   readonly onChange: (podUid: string) => void;
-  readonly recorder: Pick<EventRecorder, 'event'>;
   readonly signal: AbortSignal;
 }
 
@@ -134,26 +129,16 @@ export class VolumeManager {
     return paths;
   }
 
-  /** Where a pod's claims are mounted. */
-  claimMounts(pod: Stored<Pod>): readonly ClaimMount[] {
-    return claimReferencesOf(pod).flatMap(({ claimName, volume: { name } }) => {
-      const path = this.#reconciler.pathOf(pod.metadata.uid, name);
-      return path === undefined ? [] : [{ name, claimName, path }];
-    });
+  /** Where a pod's claim or inline CSI volume is mounted; undefined while it is not. */
+  pathOf(pod: Stored<Pod>, name: string): string | undefined {
+    return this.#reconciler.pathOf(pod.metadata.uid, name);
   }
 
-  /** Measures the file systems of a pod's claims. Block volumes and slow ones are left out, and a stuck one causes an event. */
+  /** The usage of a pod's claims and inline CSI volumes, without those that cannot be measured now. */
   async claimUsage(pod: Stored<Pod>): Promise<readonly VolumeUsage[]> {
-    const read = this.claimMounts(pod).map(async ({ name, claimName, path }) => {
-      const measure = async (options: CallOptions) =>
-        await this.#options.access.call({ ...options, volume: path }, 'measureVolume', path).catch((error: unknown) => {
-          // Other errors occur while the volume is being unmounted.
-          if (error instanceof VolumeStuckError)
-            this.#warn(pod, 'VolumeConditionAbnormal', `Volume ${name}: ${error.message}`);
-          return undefined;
-        });
-      const usage = await unlessSlow(measure);
-      return usage === undefined ? [] : [{ name, claimName, ...usage }];
+    const read = (specOf(pod).volumes ?? []).filter(isReconciled).map(async (volume) => {
+      const usage = await this.#reconciler.measure(pod, volume.name);
+      return usage === undefined ? [] : [{ name: volume.name, claimName: claimNameOf(pod, volume), ...usage }];
     });
     return (await Promise.all(read)).flat();
   }

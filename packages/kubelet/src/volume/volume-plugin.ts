@@ -2,6 +2,7 @@
 import type { Pod, Stored } from '@naru/api';
 import { messageOf } from '@naru/component';
 import type { DeviceFacts, MountFacts } from '../plan/volume-operations.ts';
+import type { FileSystemUsage } from './file-system-usage.ts';
 
 export interface Mount extends MountFacts {
   /** Idempotent; never deletes the volume's files. */
@@ -31,6 +32,8 @@ export interface MountRequest {
   readonly pod: Stored<Pod>;
   /** Whether the pod is already running, which means that an earlier kubelet finished setting up its volumes. */
   readonly isRunning: boolean;
+  /** Whether this kubelet has already mounted the volume for the pod. */
+  readonly isRemount: boolean;
   /** Aborts when the pod no longer needs the volume. */
   readonly signal: AbortSignal;
   readonly warn: (reason: string, message: string) => void;
@@ -45,15 +48,28 @@ export interface Mounter {
   readonly isRefreshed: boolean;
   /** Idempotent. Resolves with the path to give to containers. @throws VolumeError */
   mount(request: MountRequest): Promise<string>;
+  /** The usage of the volume that is mounted at `path`; undefined if it is unknown. Never rejects, and does not wait for a slow volume. */
+  measure(path: string, warn: MountRequest['warn']): Promise<FileSystemUsage | undefined>;
 }
 
-/** A failed step of a volume operation. The message, in upstream's format, goes into the FailedMount event. */
+/** Event reasons by the operation that a step's name begins with; the default is FailedMount. */
+const reasons: Readonly<Record<string, string>> = {
+  MapVolume: 'FailedMapVolume',
+  NodeExpandVolume: 'VolumeResizeFailed',
+};
+
+/** A failed step of a volume operation. The message, in upstream's format, goes into the pod's event. */
 export class VolumeError extends Error {
   override readonly name = 'VolumeError';
+  readonly reason: string;
 
-  /** @param step for example `MountVolume.SetUp` */
-  constructor(step: string, volumeName: string, cause: unknown) {
-    super(`${step} failed for volume "${volumeName}" : ${messageOf(cause)}`, { cause });
+  /**
+   * @param step for example `MountVolume.SetUp`
+   * @param failed the words that follow the step
+   */
+  constructor(step: string, volumeName: string, cause: unknown, failed = 'failed') {
+    super(`${step} ${failed} for volume "${volumeName}" : ${messageOf(cause)}`, { cause });
+    this.reason = reasons[step.slice(0, step.indexOf('.'))] ?? 'FailedMount';
   }
 }
 

@@ -1,7 +1,8 @@
 import type { Pod, Stored, Volume } from '@naru/api';
 import { backoffMs, messageOf, type Cancel, type Clock, type Logger } from '@naru/component';
 import { planVolumeOperations, type DesiredVolumeFacts, type VolumeOperation } from '../plan/volume-operations.ts';
-import type { ActualState, Device, Mount, Mounter } from './volume-plugin.ts';
+import type { FileSystemUsage } from './file-system-usage.ts';
+import { VolumeError, type ActualState, type Device, type Mount, type Mounter } from './volume-plugin.ts';
 
 /** The retry backoff of each operation. The initial delay is upstream's. */
 const retry = { baseMs: 500, maxMs: 60_000 };
@@ -119,6 +120,15 @@ export class VolumeReconciler {
   /** Where a pod's volume is mounted; undefined while it is not. */
   pathOf(podUid: string, name: string): string | undefined {
     return this.#desired.get(podUid)?.volumes.get(name)?.path;
+  }
+
+  /** The usage of a pod's volume; undefined if it is not mounted or cannot be measured. */
+  async measure(pod: Stored<Pod>, name: string): Promise<FileSystemUsage | undefined> {
+    const { mounter, path } = this.#desired.get(pod.metadata.uid)?.volumes.get(name) ?? {};
+    if (path === undefined) return undefined;
+    return await mounter?.measure(path, (reason, message) =>
+      this.#options.warn(pod, reason, `Volume ${name}: ${message}`),
+    );
   }
 
   /**
@@ -247,11 +257,17 @@ export class VolumeReconciler {
       volume.next = 'mount';
       return;
     }
-    const isFirst = volume.path === undefined;
-    volume.path = await volume.mounter.mount({ pod, isRunning, signal, warn: (...event) => warn(pod, ...event) });
+    const isRemount = volume.path !== undefined;
+    volume.path = await volume.mounter.mount({
+      pod,
+      isRunning,
+      isRemount,
+      signal,
+      warn: (...event) => warn(pod, ...event),
+    });
     volume.next = 'nothing';
     if (volume.mounter.isRefreshed) volume.refreshAt = clock.monotonic() + REFRESH_MS;
-    if (isFirst) onChange(volume.podUid);
+    if (!isRemount) onChange(volume.podUid);
   }
 
   #onFailure(operation: Operation, error: unknown): void {
@@ -260,7 +276,7 @@ export class VolumeReconciler {
     if (operation.type === 'resolve' || operation.type === 'mount') {
       const { pod, unwanted } = operation.volume.owner;
       if (unwanted.signal.aborted) return;
-      warn(pod, 'FailedMount', messageOf(error));
+      warn(pod, error instanceof VolumeError ? error.reason : 'FailedMount', messageOf(error));
       // The retry reads the objects again: the user may have corrected them.
       operation.volume.next = 'resolve';
     } else for (const podUid of this.#released.keys()) if (this.#holdsUp(operation, podUid)) this.#fail(podUid, error);

@@ -11,9 +11,9 @@ import type { Client } from '@naru/client';
 import { messageOf } from '@naru/component';
 import { ephemeralCsiVolume, persistentCsiVolume } from './csi/csi-volume.ts';
 import type { CsiPlugin } from './csi/csi-plugin.ts';
-import { findClaimedVolume, finishExpansion, type ClaimedVolume } from './claimed-volumes.ts';
+import { findClaimedVolume, type ClaimedVolume } from './claimed-volumes.ts';
 import type { LocalPlugin } from './local-plugin.ts';
-import { runStep, VolumeError, type ActualState, type Mounter } from './volume-plugin.ts';
+import { VolumeError, type ActualState, type Mounter } from './volume-plugin.ts';
 
 interface VolumeResolverOptions {
   readonly client: Client;
@@ -76,24 +76,14 @@ export class VolumeResolver {
     claimed: ClaimedVolume,
     { readOnly, signal }: { readonly readOnly: boolean; readonly signal: AbortSignal },
   ): Promise<Mounter> {
-    const { client, local, csi } = this.#options;
+    const { local, csi } = this.#options;
     const {
       metadata: { name },
       spec = {},
     } = claimed.volume;
     if (spec.local !== undefined || spec.hostPath !== undefined) return local.mounter(claimed.volume, { readOnly });
     if (spec.csi === undefined) throw noPluginError(name);
-    const volume = persistentCsiVolume(claimed.volume, spec.csi, { readOnly });
-    const mounter = await csi.mounter(volume, { signal });
-    return {
-      ...mounter,
-      async mount(request) {
-        const path = await mounter.mount(request);
-        const expand = async (bytes: number): Promise<void> => await csi.expand(volume, { path, bytes, signal });
-        await runStep('MountVolume.NodeExpandVolume', name, async () => await finishExpansion(client, claimed, expand));
-        return path;
-      },
-    };
+    return await csi.mounter(persistentCsiVolume(claimed.volume, spec.csi, { readOnly }), { claimed, signal });
   }
 
   #checkNodeAffinity(volume: Stored<PersistentVolume>): void {
@@ -111,6 +101,10 @@ export class VolumeResolver {
     const users = [...this.#options.actual.mounts.values()].filter((each) => each.uniqueName === uniqueName);
     if (users.length === 0 || users.some(({ podUid }) => podUid === pod.metadata.uid)) return;
     const problem = 'volume uses the ReadWriteOncePod access mode and is already in use by another pod';
-    throw new VolumeError('MountVolume.SetUp', metadata.name, problem);
+    throw new VolumeError(
+      spec?.volumeMode === 'Block' ? 'MapVolume.SetUpDevice' : 'MountVolume.SetUp',
+      metadata.name,
+      problem,
+    );
   }
 }

@@ -1,20 +1,27 @@
 import { mkdirSync, rmSync } from 'node:fs';
+import { status } from '@grpc/grpc-js';
 import { CsiDrivers } from '../../src/volume/csi/csi-drivers.ts';
+import { GrpcStatusError } from '../../src/errors.ts';
 import { GrpcServer } from '../../src/grpc/grpc-server.ts';
 
 export type Request = Readonly<Record<string, unknown>>;
 
 export const DRIVER = 'disk.example.com';
 
+/** Makes a handler fail with this status. */
+export const refusal = (name: keyof typeof status): GrpcStatusError =>
+  new GrpcStatusError(status[name], 'internal', 'refused');
+
 /** A CSI node driver that records its calls. Its volumes are empty directories, unless a test replaces `publish` and `unpublish`. */
 export class TestDriver implements AsyncDisposable {
   readonly endpoint: string;
   readonly calls: (readonly [string, Request])[] = [];
   /** The next calls of a method fail with this. */
-  readonly failures: Record<string, string> = {};
+  readonly failures: Record<string, string | Error> = {};
   capabilities = ['STAGE_UNSTAGE_VOLUME', 'EXPAND_VOLUME'];
   publish = (path: string): void => void mkdirSync(path, { recursive: true });
   unpublish = (path: string): void => rmSync(path, { recursive: true, force: true });
+  stats = async (): Promise<object> => ({ usage: [{ unit: 'BYTES', total: 100, used: 30, available: 70 }] });
   #server: GrpcServer | undefined;
 
   constructor(endpoint: string) {
@@ -27,7 +34,7 @@ export class TestDriver implements AsyncDisposable {
       (request: Request): object => {
         this.calls.push([method, request]);
         const failure = this.failures[method];
-        if (failure !== undefined) throw new Error(failure);
+        if (failure !== undefined) throw typeof failure === 'string' ? new Error(failure) : failure;
         return answer(request);
       };
     const service = { proto: 'csi-v1.proto', package: 'csi.v1', name: 'Node' };
@@ -48,6 +55,7 @@ export class TestDriver implements AsyncDisposable {
         this.unpublish(String(targetPath));
         return {};
       }),
+      NodeGetVolumeStats: asked('stats', async () => await this.stats()),
       NodeExpandVolume: asked('expand'),
     });
     return this;
@@ -55,8 +63,11 @@ export class TestDriver implements AsyncDisposable {
 
   /** The kubelet's registry, with this driver in it. */
   async registered(): Promise<CsiDrivers> {
-    const drivers = new CsiDrivers({ install: async () => {}, uninstall: async () => {} });
-    await drivers.register({ type: 'CSIPlugin', name: DRIVER, endpoint: this.endpoint, supportedVersions: ['1.0.0'] });
+    const drivers = new CsiDrivers();
+    await drivers.register(
+      { type: 'CSIPlugin', name: DRIVER, endpoint: this.endpoint, supportedVersions: ['1.0.0'] },
+      'socket',
+    );
     return drivers;
   }
 

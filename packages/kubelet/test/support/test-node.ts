@@ -131,7 +131,7 @@ export class TestNode implements AsyncDisposable {
 
   constructor({
     isolates = false,
-    csiDrivers = new CsiDrivers({ install: async () => {}, uninstall: async () => {} }),
+    csiDrivers = new CsiDrivers(),
     devices,
   }: { readonly isolates?: boolean; readonly csiDrivers?: CsiDrivers; readonly devices?: Devices } = {}) {
     this.#devices = devices;

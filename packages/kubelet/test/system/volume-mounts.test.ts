@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process';
 import {
   chmodSync,
   existsSync,
+  lstatSync,
   mkdirSync,
   mkdtempSync,
   readdirSync,
@@ -62,7 +63,7 @@ const onClaim = (securityContext: PodSpec['securityContext'] = {}): Partial<PodS
   securityContext,
   volumes: [{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }],
 });
-const claimPath = (node: TestNode, pod: Stored<Pod>): string => node.volumes.claimMounts(pod)[0]?.path ?? '';
+const claimPath = (node: TestNode, pod: Stored<Pod>): string => node.volumes.pathOf(pod, 'data') ?? '';
 
 /** Restarts the kubelet, and waits until it has set up the pod's claim again. */
 async function restart(node: TestNode, pod: Stored<Pod>): Promise<void> {
@@ -109,6 +110,15 @@ await t.test('Secrets and memory volumes are on tmpfs, also after a reboot', { s
   t.strictSame([cache, join(disk, 'kept')].map(modeAndGroup), ['3777 1234', '600 1234']);
   await remove(node, 'p');
   t.strictSame(mounts(), []);
+});
+
+await t.test("a projected token and its link belong to the pod's user", { skip }, async (t) => {
+  await using node = new TestNode({ isolates: true });
+  await node.start();
+  const volumes = [{ name: 't', projected: { sources: [{ serviceAccountToken: { path: 'token' } }] } }];
+  const pod = await start(node, 'p', { securityContext: { runAsUser: 1000 }, volumes });
+  const token = join(node.volumes.ownDirectories(pod).get('t') ?? '', 'token');
+  t.same([statSync(token).uid, lstatSync(token).uid], [1000, 1000]);
 });
 
 await t.test('a Secret that an earlier release wrote to disk moves when its pod restarts', { skip }, async (t) => {

@@ -1,7 +1,7 @@
 import { startTimeout, type Cancel, type Clock } from '@naru/component';
 import { VolumeStuckError } from '../../errors.ts';
 
-const SLOW_MS = 2000;
+export const SLOW_MS = 2000;
 export const STUCK_MS = 10_000;
 
 export interface CallOptions {

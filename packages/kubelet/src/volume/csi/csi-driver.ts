@@ -1,5 +1,5 @@
 import { GrpcStatusError } from '../../errors.ts';
-import { GrpcClient, type CallOptions } from '../../grpc/grpc-client.ts';
+import { GrpcClient } from '../../grpc/grpc-client.ts';
 
 /** The optional capabilities of a CSI driver's Node service. */
 type NodeCapability =
@@ -41,9 +41,9 @@ export class CsiDriver implements Disposable {
     this.#client = new GrpcClient({ path, proto: 'csi-v1.proto', package: 'csi.v1', peer: `CSI driver ${name}` });
   }
 
-  async call<T>(method: string, request: object = {}, options: CallOptions = {}): Promise<T> {
+  async call<T>(method: string, request: object = {}): Promise<T> {
     try {
-      return await this.#client.call<T>('Node', method, request, options);
+      return await this.#client.call<T>('Node', method, request);
     } catch (error) {
       if (!(error instanceof GrpcStatusError)) throw error;
       throw new GrpcStatusError(error.status, error.code, error.goMessage);

@@ -33,7 +33,7 @@ export class CsiNodeRecord {
   readonly #client: Client;
   readonly #nodeName: string;
   readonly #installed = new Map<string, CsiNodeInfo>();
-  /** Records the driver that a key names again. */
+  /** Creates the CSINode, and records the driver that a key names again. The empty key names none. */
   readonly #reinstaller: Controller;
   #nodeUid: string | undefined;
   #lastWrite: Promise<unknown> = Promise.resolve();
@@ -45,6 +45,7 @@ export class CsiNodeRecord {
       await this.#inTurn(async () => {
         const info = this.#installed.get(name);
         if (info !== undefined) await this.#record(name, info);
+        else await this.#updateDrivers(await client.get(nodes, nodeName), (drivers) => [...drivers]);
       });
     this.#reinstaller = new Controller({ name: 'csi_node', clock, logger, reconcile });
   }
@@ -53,13 +54,13 @@ export class CsiNodeRecord {
     this.#reinstaller.start(signal);
   }
 
-  /** Records the drivers again if the Node is a new one. */
+  /** Gives a new Node its CSINode, even if it has no driver, and records the drivers again. */
   observeNode({ metadata: { uid } }: Stored<Node>): void {
     if (uid === this.#nodeUid) return;
     this.#nodeUid = uid;
     // An install in progress may have written to the previous Node.
     void this.#lastWrite.then(() => {
-      for (const name of this.#installed.keys()) this.#reinstaller.queue.add(name);
+      for (const name of ['', ...this.#installed.keys()]) this.#reinstaller.queue.add(name);
     });
   }
 

@@ -1,14 +1,15 @@
 import { createHash } from 'node:crypto';
 import { basename, dirname, join } from 'node:path';
 import { csiDrivers, formatTime, secrets, volumeAttachments, type CSIDriver, type Pod, type Stored } from '@naru/api';
-import { unlessGone, type Client } from '@naru/client';
+import { unlessGone, type Client, type EventRecorder } from '@naru/client';
 import { messageOf, type Clock, type Logger } from '@naru/component';
 import { attachmentNameOf, uniqueVolumeNameOf } from '@naru/node';
 import type { VolumeAccess } from '../access/volume-access.ts';
+import type { ClaimedVolume } from '../claimed-volumes.ts';
 import type { ServiceAccountTokens } from '../service-account-token.ts';
 import { createMountPoint, directoriesIn } from '../volume-directories.ts';
 import { applyFsGroup, fsGroupOf } from '../volume-ownership.ts';
-import { runStep, type ActualState, type Mounter, type MountRequest } from '../volume-plugin.ts';
+import { runStep, VolumeError, type ActualState, type Mounter, type MountRequest } from '../volume-plugin.ts';
 import { isFinalError, type CsiDriver } from './csi-driver.ts';
 import type { CsiDrivers } from './csi-drivers.ts';
 import {
@@ -19,6 +20,8 @@ import {
   type CsiVolume,
   type SecretReference,
 } from './csi-volume.ts';
+import { NodeExpander, type Expand } from './node-expander.ts';
+import { VolumeStats } from './volume-stats.ts';
 import { readRecord, RECORD_FILE, removeRecord, writeRecord, type VolumeIdentity } from './volume-records.ts';
 
 type Strings = Readonly<Record<string, string>>;
@@ -26,6 +29,21 @@ type Strings = Readonly<Record<string, string>>;
 /** How long one attempt waits for the volume to be attached. */
 const ATTACH_MS = 10_000;
 const ATTACH_POLL_MS = 250;
+
+/** Upstream's names for the steps of a mount, which events show. */
+const fileSystemSteps = {
+  attach: 'MountVolume.WaitForAttach',
+  stage: 'MountVolume.MountDevice',
+  publish: 'MountVolume.SetUp',
+  expand: 'MountVolume.Setup',
+};
+const blockSteps = {
+  attach: 'MapVolume.WaitForAttach',
+  stage: 'MapVolume.SetUpDevice',
+  publish: 'MapVolume.MapPodDevice',
+  expand: 'MapVolume.MarkVolumeAsMounted',
+};
+const stepsOf = ({ isBlock }: CsiVolume) => (isBlock ? blockSteps : fileSystemSteps);
 
 export interface CsiPluginOptions {
   readonly rootDir: string;
@@ -37,6 +55,7 @@ export interface CsiPluginOptions {
   readonly client: Client;
   readonly drivers: Pick<CsiDrivers, 'get'>;
   readonly tokens: ServiceAccountTokens;
+  readonly recorder: Pick<EventRecorder, 'event'>;
   readonly clock: Clock;
   readonly logger: Logger;
   /** Whether the runtime isolates containers, so that the kubelet creates mounts and applies fsGroup and file ownership. */
@@ -70,8 +89,12 @@ const needsAttach = ({ lifecycle }: CsiVolume, settings: CSIDriver | undefined):
 export class CsiPlugin {
   readonly #options: CsiPluginOptions;
   readonly #directory: string;
-  /** The staging and target paths that this process has set up completely. */
-  readonly #ready = new Set<string>();
+  /** The volumes that this process has staged completely, by staging path. */
+  readonly #staged = new Map<string, NodeExpander>();
+  /** The volumes that this process has published completely, by target path. */
+  readonly #published = new Map<string, VolumeStats>();
+  /** The staging and target paths that this process has added, and for which no call has succeeded yet. */
+  readonly #unconfirmed = new Set<string>();
 
   constructor(options: CsiPluginOptions) {
     this.#options = options;
@@ -79,34 +102,58 @@ export class CsiPlugin {
     this.#reconstruct();
   }
 
-  async mounter(volume: CsiVolume, options: { readonly signal: AbortSignal }): Promise<Mounter> {
-    const settings = await unlessGone(this.#options.client.get(csiDrivers, volume.driver, options));
+  /** @param options.claimed undefined for an inline volume */
+  async mounter(
+    volume: CsiVolume,
+    { claimed, signal }: { readonly claimed?: ClaimedVolume; readonly signal: AbortSignal },
+  ): Promise<Mounter> {
+    const settings = await unlessGone(this.#options.client.get(csiDrivers, volume.driver, { signal }));
     return {
       uniqueName: uniqueVolumeNameOf(volume),
       isAttachable: needsAttach(volume, settings),
       isRefreshed: true,
-      mount: async (request) =>
-        await runStep('MountVolume.SetUp', volume.specName, async () => await this.#mount(volume, settings, request)),
+      mount: async (request) => {
+        const path = await runStep(
+          stepsOf(volume).publish,
+          volume.specName,
+          async () => await this.#mount(volume, settings, request),
+        );
+        if (claimed !== undefined) await this.#expand(volume, claimed, { ...request, path });
+        return path;
+      },
+      measure: async (path) => await this.#published.get(path)?.read(),
     };
   }
 
-  /** Expands the file system of a volume that is published at `path`. */
-  async expand(
+  async #expand(
     volume: CsiVolume,
-    { path, bytes, signal }: { readonly path: string; readonly bytes: number; readonly signal: AbortSignal },
+    claimed: ClaimedVolume,
+    request: MountRequest & { readonly path: string },
   ): Promise<void> {
+    const prepare = async () => await this.#prepareExpansion(volume, request.path, request.signal);
+    try {
+      await this.#staged.get(this.#stagingPath(volume))?.sync(claimed, { ...request, volume, prepare });
+    } catch (error) {
+      throw request.isRemount
+        ? new VolumeError('NodeExpandVolume.NodeExpandVolume', volume.specName, error)
+        : new VolumeError(stepsOf(volume).expand, volume.specName, error, 'failed while expanding volume');
+    }
+  }
+
+  async #prepareExpansion(volume: CsiVolume, path: string, signal: AbortSignal): Promise<Expand | undefined> {
     const driver = this.#options.drivers.get(volume.driver);
-    if (!(await driver.hasCapability('EXPAND_VOLUME'))) return;
-    await driver.call('NodeExpandVolume', {
+    if (!(await driver.hasCapability('EXPAND_VOLUME'))) return undefined;
+    const request = {
       volumeId: volume.volumeHandle,
       volumePath: path,
-      capacityRange: { requiredBytes: bytes },
       stagingTargetPath: (await driver.hasCapability('STAGE_UNSTAGE_VOLUME')) ? this.#stagingPath(volume) : '',
       volumeCapability: volumeCapability(volume, {
         supportsSingleNodeMultiWriter: await driver.hasCapability('SINGLE_NODE_MULTI_WRITER'),
       }),
       secrets: await this.#secretsOf(volume.expandSecret, signal),
-    });
+    };
+    return async (requiredBytes) =>
+      await driver.call('NodeExpandVolume', { ...request, capacityRange: { requiredBytes } });
   }
 
   /** Rebuilds the actual state from the records of volumes that an earlier kubelet staged or published, even partially. */
@@ -132,16 +179,21 @@ export class CsiPlugin {
     const { specName, lifecycle } = volume;
     const { pod, signal } = request;
     const target = this.#targetOf(pod.metadata.uid, volume);
-    if (this.#ready.has(target.path) && settings?.spec.requiresRepublish !== true) return target.path;
+    if (this.#published.has(target.path) && settings?.spec.requiresRepublish !== true) return target.path;
     checkLifecycle(volume, settings);
+    const steps = stepsOf(volume);
     const publishContext = needsAttach(volume, settings)
-      ? await runStep('MountVolume.WaitForAttach', specName, async () => await this.#waitForAttach(volume, signal))
+      ? await runStep(steps.attach, specName, async () => await this.#waitForAttach(volume, signal))
       : {};
     const isPersistent = lifecycle === 'Persistent';
-    const firstStep = isPersistent ? 'MountVolume.MountDevice' : 'MountVolume.SetUp';
+    const firstStep = isPersistent ? steps.stage : steps.publish;
     const driver = await runStep(firstStep, specName, () => drivers.get(volume.driver));
     const fsGroup = isolates ? fsGroupOf(pod) : undefined;
-    const driverSetsGroup = await driver.hasCapability('VOLUME_MOUNT_GROUP');
+    const driverSetsGroup = await runStep(
+      firstStep,
+      specName,
+      async () => await driver.hasCapability('VOLUME_MOUNT_GROUP'),
+    );
     const common = {
       volumeId: volume.volumeHandle,
       publishContext,
@@ -155,11 +207,11 @@ export class CsiPlugin {
     const attempt = { ...request, volume, settings, driver, common };
     if (isPersistent) await runStep(firstStep, specName, async () => await this.#stage(attempt));
     await this.#publish(attempt, target);
-    // fsGroup is not applied again on a republish, or for a running pod after a kubelet restart.
-    const isFirst = !this.#ready.has(target.path) && !request.isRunning;
-    if (isFirst && fsGroup !== undefined && !driverSetsGroup && belongsToFsGroup(volume, settings))
+    if (this.#published.has(target.path)) return target.path;
+    // fsGroup is not applied again for a running pod after a kubelet restart.
+    if (!request.isRunning && fsGroup !== undefined && !driverSetsGroup && belongsToFsGroup(volume, settings))
       await applyFsGroup(access, target.path, request);
-    this.#ready.add(target.path);
+    this.#published.set(target.path, new VolumeStats(volume, target.path, this.#options));
     return target.path;
   }
 
@@ -183,9 +235,9 @@ export class CsiPlugin {
   async #stage({ volume, settings, driver, common, signal }: Attempt): Promise<void> {
     const { devices } = this.#options.actual;
     const path = this.#stagingPath(volume);
-    if (this.#ready.has(path)) return;
-    const stageSecrets = await this.#secretsOf(volume.stageSecret, signal);
-    const isNew = !devices.has(uniqueVolumeNameOf(volume));
+    if (this.#staged.has(path)) return;
+    const stageSecrets = common.stagingTargetPath === '' ? {} : await this.#secretsOf(volume.stageSecret, signal);
+    if (!devices.has(uniqueVolumeNameOf(volume))) this.#unconfirmed.add(path);
     this.#addDevice(volume, { isAttachable: needsAttach(volume, settings) });
     await writeRecord(dirname(path), volume);
     if (common.stagingTargetPath !== '') {
@@ -193,11 +245,12 @@ export class CsiPlugin {
       try {
         await driver.call('NodeStageVolume', { ...common, secrets: stageSecrets, volumeContext: volume.attributes });
       } catch (error) {
-        if (isNew && wasUndone(error, dirname(path), path)) devices.delete(uniqueVolumeNameOf(volume));
+        if (this.#wasUndone(error, dirname(path), path)) devices.delete(uniqueVolumeNameOf(volume));
         throw error;
       }
     }
-    this.#ready.add(path);
+    this.#unconfirmed.delete(path);
+    this.#staged.set(path, new NodeExpander(this.#options));
   }
 
   async #publish({ pod, volume, settings, driver, common, signal }: Attempt, target: Target): Promise<void> {
@@ -215,15 +268,30 @@ export class CsiPlugin {
         ...(inSecrets ? {} : tokens),
       },
     };
-    const isNew = !mounts.has(target.directory);
+    if (!mounts.has(target.directory)) this.#unconfirmed.add(target.path);
     this.#addMount(target, volume);
-    if (!this.#ready.has(target.path)) await writeRecord(target.directory, volume);
+    if (!this.#published.has(target.path)) await writeRecord(target.directory, volume);
     createMountPoint(dirname(target.path));
     try {
       await driver.call('NodePublishVolume', request);
     } catch (error) {
-      if (isNew && wasUndone(error, target.directory, target.path)) mounts.delete(target.directory);
+      if (this.#wasUndone(error, target.directory, target.path)) mounts.delete(target.directory);
       throw error;
+    }
+    this.#unconfirmed.delete(target.path);
+  }
+
+  /**
+   * Removes the record after a stage or publish call that has never succeeded fails with a final error, as upstream, because the
+   * reverse call might fail forever too. Returns false if the outcome is uncertain or the driver left files behind.
+   */
+  #wasUndone(error: unknown, directory: string, mountPoint: string): boolean {
+    if (!isFinalError(error) || !this.#unconfirmed.delete(mountPoint)) return false;
+    try {
+      removeRecord(directory, mountPoint);
+      return true;
+    } catch {
+      return false;
     }
   }
 
@@ -239,7 +307,8 @@ export class CsiPlugin {
   }
 
   async #unpublish({ directory, path }: Target, volume: VolumeIdentity | undefined): Promise<void> {
-    this.#ready.delete(path);
+    this.#published.delete(path);
+    this.#unconfirmed.delete(path);
     if (volume !== undefined) {
       const driver = this.#options.drivers.get(volume.driver);
       await driver.call('NodeUnpublishVolume', { volumeId: volume.volumeHandle, targetPath: path });
@@ -264,7 +333,8 @@ export class CsiPlugin {
 
   async #unstage(volume: VolumeIdentity): Promise<void> {
     const path = this.#stagingPath(volume);
-    this.#ready.delete(path);
+    this.#staged.delete(path);
+    this.#unconfirmed.delete(path);
     const driver = this.#options.drivers.get(volume.driver);
     if (await driver.hasCapability('STAGE_UNSTAGE_VOLUME'))
       await driver.call('NodeUnstageVolume', { volumeId: volume.volumeHandle, stagingTargetPath: path });
@@ -315,18 +385,4 @@ export function hasCsiVolumes(podDirectory: string): boolean {
 
 function pluginDirectory(podDirectory: string, { isBlock }: { readonly isBlock: boolean }): string {
   return join(podDirectory, isBlock ? 'volumeDevices' : 'volumes', 'kubernetes.io~csi');
-}
-
-/**
- * Removes the record after a first stage or publish call has failed with a final error, as upstream, because the reverse call
- * might fail forever too. Returns false if the outcome is uncertain or the driver left files behind.
- */
-function wasUndone(error: unknown, directory: string, mountPoint: string): boolean {
-  if (!isFinalError(error)) return false;
-  try {
-    removeRecord(directory, mountPoint);
-    return true;
-  } catch {
-    return false;
-  }
 }

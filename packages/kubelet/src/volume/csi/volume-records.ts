@@ -1,6 +1,6 @@
 /** `vol_data.json`, kept beside each staged and published volume: what a restarted kubelet needs to unpublish and unstage it. */
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { writeDurably } from '@naru/component';
 import { removeMountPoint } from '../volume-directories.ts';
 import type { CsiVolume } from './csi-volume.ts';
@@ -35,6 +35,9 @@ export function readRecord(directory: string): VolumeIdentity | undefined {
 /** Removes a volume's mount point, then its record and the record's directory. @throws Error if the volume's files are still there */
 export function removeRecord(directory: string, mountPoint: string): void {
   removeMountPoint(mountPoint);
+  // The pods of a block volume share the parent of their mount points.
+  const parent = dirname(mountPoint);
+  if (existsSync(parent) && readdirSync(parent).length === 0) removeMountPoint(parent);
   if (!existsSync(directory)) return;
   // An interrupted write leaves a temporary file.
   for (const name of readdirSync(directory)) if (name.startsWith(RECORD_FILE)) rmSync(join(directory, name));
