@@ -54,6 +54,7 @@ const resourceList = {
       verbs: ['create', 'get', 'list', 'watch'],
       shortNames: ['ani'],
     },
+    { name: 'cages/example.com/size', singularName: '', namespaced: false, kind: 'Size', verbs: ['get'] },
     { name: 'animals/status', singularName: '', namespaced: true, kind: 'Animal', verbs: ['get'] },
   ],
 };
@@ -461,6 +462,12 @@ await t.test('discovery and OpenAPI include the extension API', async (t) => {
             shortNames: ['ani'],
             responseKind: { kind: 'Animal' },
             subresources: [{ subresource: 'status' }],
+          },
+          {
+            resource: 'cages',
+            scope: 'Cluster',
+            responseKind: { group: '', version: '', kind: '' },
+            subresources: [{ subresource: 'example.com/size', responseKind: { kind: 'Size' }, verbs: ['get'] }],
           },
         ],
       },

@@ -1,9 +1,10 @@
 /** The client for one group version of an extension API server. It fetches the discovery and OpenAPI documents. */
-import { isConditionTrue, type APIService, type Unvalidated } from '@naru/api';
+import { isConditionTrue, type APIService } from '@naru/api';
 import { RenewedConnections, timeoutSignal, type DynamicTls } from '@naru/component';
 import type { Agent, buildConnector } from 'undici';
 import type { UserInfo } from '../authentication/authenticator.ts';
 import { responseText } from '../webhook/response-text.ts';
+import { aggregatedResources, type LegacyResource } from './aggregated-resources.ts';
 import { remoteServiceOf, type GroupVersion } from './api-services.ts';
 import { aggregatorUser, connectorOf, newAgent, userHeaders } from './remote-client.ts';
 import { originOf, type ServiceResolver } from '../webhook/service-resolver.ts';
@@ -112,37 +113,4 @@ export class RemoteApi {
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#connections[Symbol.asyncDispose]();
   }
-}
-
-type LegacyResource = Unvalidated<'V1APIResource'> & { readonly name: string; readonly kind: string };
-
-/** Converts an APIResourceList to aggregated discovery format, which nests subresources under their resource. */
-function aggregatedResources(list: readonly LegacyResource[], { group, version }: GroupVersion): object[] {
-  const kindOf = (each: LegacyResource): object => ({
-    group: each.group ?? group,
-    version: each.version ?? version,
-    kind: each.kind,
-  });
-  return list
-    .filter(({ name }) => !name.includes('/'))
-    .map((each) => {
-      const subresources = list
-        .filter(({ name }) => name.startsWith(`${each.name}/`))
-        .map((sub) => ({
-          subresource: sub.name.slice(each.name.length + 1),
-          responseKind: kindOf(sub),
-          verbs: sub.verbs ?? [],
-        }));
-      const { shortNames = [], categories = [] } = each;
-      return {
-        resource: each.name,
-        responseKind: kindOf(each),
-        scope: each.namespaced === true ? 'Namespaced' : 'Cluster',
-        singularResource: each.singularName ?? '',
-        verbs: each.verbs ?? [],
-        ...(shortNames.length === 0 ? {} : { shortNames }),
-        ...(categories.length === 0 ? {} : { categories }),
-        ...(subresources.length === 0 ? {} : { subresources }),
-      };
-    });
 }
