@@ -3,7 +3,13 @@
 # A service only names its role. Its flags come from packages/naru/src/spec/topology.ts, as with `naru up`; the environment
 # variable FLAGS adds more. Node containers are privileged; with docker-compose.processes.yml they are not.
 
+# As --disable and --cni of `naru up`. See docs/guides/add-ons.md.
+x-addons: &addons
+  NARU_DISABLE: ${NARU_DISABLE:-}
+  NARU_CNI: ${NARU_CNI:-bridge}
+
 x-base: &base
+  environment: *addons
   image: naru
   pull_policy: never # Built by the service `naru`.
   entrypoint: [/opt/naru/scripts/service.sh]
@@ -37,10 +43,10 @@ x-routed: &routed
 # Nodes stop first, while their pods still have the API, the controllers and DNS. Pods get this time minus 30 s.
 x-stop-timeout: &stop-timeout
   stop_grace_period: ${NARU_STOP_TIMEOUT:-150}s
-  environment: { NARU_STOP_TIMEOUT: '${NARU_STOP_TIMEOUT:-150}' }
+  environment: { <<: *addons, NARU_STOP_TIMEOUT: '${NARU_STOP_TIMEOUT:-150}' }
 
 x-node: &node
-  <<: [*service, *stop-timeout]
+  <<: [*stop-timeout, *service]
   image: naru-node
   entrypoint: [/opt/naru/scripts/node.sh]
   depends_on:
@@ -61,6 +67,7 @@ x-node: &node
 
 # Ports on localhost. A changed API port also moves the others, to 16448, 16449 and 16470, so that two clusters can run side by side.
 x-ports: &ports
+  <<: *addons
   NARU_API_PORT: ${NARU_API_PORT:-6443}
   NARU_HTTP_PORT: ${NARU_HTTP_PORT:-${NARU_API_PORT:+1}6448}
   NARU_HTTPS_PORT: ${NARU_HTTPS_PORT:-${NARU_API_PORT:+1}6449}
@@ -131,6 +138,7 @@ services:
   node-1:
     <<: *node
     command: [--node-name=node-1]
+    hostname: node-1
     build: { context: ., target: node }
     pull_policy: build
     volumes: ['node-1:/naru', 'token:/token:ro', 'sockets:/sockets', '/lib/modules:/lib/modules:ro']
@@ -138,6 +146,7 @@ services:
   node-2:
     <<: *node
     command: [--node-name=node-2]
+    hostname: node-2
     volumes: ['node-2:/naru', 'token:/token:ro', 'sockets:/sockets', '/lib/modules:/lib/modules:ro']
 
   # docker compose run --rm -T restore < FILE

@@ -40,8 +40,26 @@ case "$nodes $existing $family" in
     ;;
 esac
 
+# Nodes learn the pod network when they join.
+cni=${NARU_CNI:-bridge}
+existing=$cni
+if [ -e /naru/apiserver.crt ]; then existing=$(cat /naru/compose-cni 2> /dev/null || echo bridge); fi
+case "$nodes $existing $cni" in
+  *' bridge bridge' | 'images none none') ;;
+  'images bridge none' | 'images none bridge')
+    echo "The existing cluster was created with NARU_CNI=$existing, which cannot change to $cni."
+    echo 'To delete it: docker compose down --volumes --remove-orphans'
+    exit 1
+    ;;
+  *)
+    echo "NARU_CNI must be bridge or, if the nodes run images, none. It is $cni."
+    exit 1
+    ;;
+esac
+
 record() { echo "$2" > "/naru/$1.new" && sync "/naru/$1.new" && mv "/naru/$1.new" "/naru/$1"; }
-record compose-ip-family "$family" && record compose-nodes "$nodes" || exit 1
+record compose-ip-family "$family" && record compose-cni "$cni" && record compose-nodes "$nodes" || exit 1
+[ -z "$NARU_DISABLE" ] || naru service preflight || exit 1
 
 # The service `naru` holds this lock: then the ports are its own. Docker's error for a port in use does not name the variable.
 if [ -e /naru/running ] && ! flock --nonblock /naru/running true; then exit 0; fi

@@ -7,3 +7,18 @@ export const addonNames = {
   gateway: { serviceSuffix: '-naru', managedBy: 'gateway.naru.dev', controller: 'naru.dev/gateway' },
   metrics: { service: 'metrics-server', apiService: 'v1beta1.metrics.k8s.io' },
 } as const;
+
+/** The add-ons that can be disabled, each with the names of its roles and their bindings. */
+export const addonRoles = {
+  'cluster-dns': ['system:cluster-dns'],
+  ingress: ['system:ingress'],
+  'load-balancer': ['system:load-balancer-pool'],
+  'metrics-server': ['system:metrics-server', 'system:aggregated-metrics-reader'],
+  'storage-class': [],
+} as const;
+
+export type Addon = keyof typeof addonRoles;
+
+export const isAddon = (name: string): name is Addon => Object.hasOwn(addonRoles, name);
+
+export const ADDON_LIST = Object.keys(addonRoles).join(', ');

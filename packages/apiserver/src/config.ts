@@ -1,4 +1,5 @@
 /** The options of the API server. `toOptions` in flags.ts builds them from flags. */
+import type { Addon } from '@naru/api';
 import { DynamicTls, type Connect, type HostPort, type TlsMaterial, type TlsPolicy } from '@naru/component';
 import type { AdmissionConfig } from './admission/admission-config.ts';
 import type { AuditLogOptions } from './audit/audit-log.ts';
@@ -97,6 +98,8 @@ export interface ApiserverConfig<Tls = DynamicTls> {
   };
   /** Audit policy and log; undefined disables auditing. */
   readonly audit: { readonly policy: AuditPolicy; readonly log: Omit<AuditLogOptions, 'clock' | 'logger'> } | undefined;
+  /** The add-ons whose roles and bindings are not created. */
+  readonly disabledAddons?: readonly Addon[] | undefined;
   /** Enables API Priority and Fairness. Without it, the two in-flight limits apply separately. */
   readonly priorityAndFairness: boolean;
   readonly maxRequestsInflight: number;

@@ -5,9 +5,9 @@ import {
   certificatesOf,
   changedFlags,
   DynamicTls,
+  invalidArgument,
   parseBindAddress,
   parseFeatureGates,
-  invalidArgument,
   tlsPolicyFlags,
   tlsPolicyOf,
   UsageError,
@@ -37,7 +37,7 @@ import { defaultEnabledGates, type ApiserverConfig } from './config.ts';
 import { ignoredRuntimeConfig } from './runtime-config.ts';
 import { parseEncryptionConfig } from './storage/encryption/encryption-config.ts';
 import { normalizePrefix } from './storage/keys.ts';
-import { familyOf, parseCidr, splitDualStack } from '@naru/api';
+import { ADDON_LIST, familyOf, isAddon, parseCidr, splitDualStack } from '@naru/api';
 
 const noEffect = 'Accepted for compatibility; has no effect.';
 
@@ -336,6 +336,10 @@ export const apiserverFlags = {
     description: 'Front proxy client certificate that the aggregator presents to extension API servers.',
   },
   'proxy-client-key-file': { type: 'string', description: 'Private key for --proxy-client-cert-file.' },
+  'disable-addons': {
+    type: 'list',
+    description: `Built-in add-ons whose roles and bindings are not created: ${ADDON_LIST}.`,
+  },
   'enable-aggregator-routing': {
     type: 'boolean',
     default: false,
@@ -462,6 +466,10 @@ export async function toOptions(flags: ApiserverFlags): Promise<ApiserverConfig>
       endpointRouting: flags['enable-aggregator-routing'],
     },
     audit: await readAudit(flags),
+    disabledAddons: flags['disable-addons']?.map((name) => {
+      if (!isAddon(name)) throw invalidArgument('disable-addons', name, `must be one of ${ADDON_LIST}`);
+      return name;
+    }),
     priorityAndFairness: priorityAndFairnessOf(flags),
     maxRequestsInflight: flags['max-requests-inflight'],
     maxMutatingRequestsInflight: flags['max-mutating-requests-inflight'],

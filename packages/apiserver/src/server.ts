@@ -34,6 +34,7 @@ import { Auditor } from './audit/auditor.ts';
 import { identityHeaders } from './authentication/request-header-authenticator.ts';
 import { publishAuthentication } from './authentication-config-map.ts';
 import type { Authorizer } from './authorization/authorizer.ts';
+import { AddonPolicy } from './addon-policy.ts';
 import { createBootstrapObjects } from './bootstrap.ts';
 import { FlowControl } from './flowcontrol/flow-control.ts';
 import { PolicyTypeChecks } from './admission/policies/policy-type-checks.ts';
@@ -125,6 +126,7 @@ export class KubeApiserver implements Component {
   readonly #stack: ResourceStack;
   readonly #documents: ApiDocuments;
   readonly #custom: CustomResources;
+  readonly #addonPolicy: AddonPolicy;
   readonly #policyTypes: PolicyTypeChecks;
   readonly #aggregator: Aggregator;
   readonly #webhooks: WebhookClient;
@@ -192,6 +194,7 @@ export class KubeApiserver implements Component {
       stack: () => this.#stack,
       countOf: (info) => resources.get(info.group, info.version, info.resource)?.registry?.cache.size,
     });
+    this.#addonPolicy = new AddonPolicy(config.disabledAddons ?? [], { clock, logger });
     this.#stack = new ResourceStack({
       client: this.#client,
       store,
@@ -337,6 +340,7 @@ export class KubeApiserver implements Component {
       { resources: Aggregator.observed, observe: (change) => this.#aggregator.observe(change) },
       { resources: PolicyTypeChecks.observed, observe: (change) => this.#policyTypes.observe(change) },
       ...this.#flowControl.observers,
+      this.#addonPolicy,
     ];
   }
 
@@ -431,6 +435,7 @@ export class KubeApiserver implements Component {
       this.#allocation.repair.run(signal, this.writes),
       this.#aggregator.run(signal),
       this.#flowControl.run(signal),
+      this.#addonPolicy.run(this.#stack, signal),
     );
     this.#running.push(this.#policyTypes.run(signal));
     if (config.reconcilesEndpoints) this.#running.push(this.#joinService());
@@ -460,7 +465,7 @@ export class KubeApiserver implements Component {
       try {
         await this.#stack.feed.waitFor(0);
         await this.#custom.settled();
-        const objects = [...bootstrapObjects(), this.#allocation.defaultCidr];
+        const objects = [...bootstrapObjects().filter(this.#addonPolicy.isWanted), this.#allocation.defaultCidr];
         await this.#unlessUnreadable(createBootstrapObjects(this.#stack, objects, { clock, logger }));
         await this.#unlessUnreadable(this.#flowControl.bootstrap());
         await this.#unlessUnreadable(this.#publishAuthentication());

@@ -35,6 +35,8 @@ import { selectControllers } from './controllers.ts';
 import { defaultOptions as defaults, nodeCidrMaskSizes, type ControllerManagerOptions } from './options.ts';
 import type { ServerOptions } from './server.ts';
 
+const classCreations = ['at-start', 'always', 'never'] as const;
+
 export const legacyTokenGate = 'LegacyServiceAccountTokenNoAutoGeneration';
 
 const IPV4_MASK_SIZE_MAX = 30;
@@ -101,8 +103,14 @@ export const controllerManagerFlags = {
   'local-storage-class': {
     type: 'string',
     default: defaults.localStorageClass,
+    description: 'StorageClass whose volumes are provisioned as directories on nodes. Empty disables the provisioner.',
+  },
+  'create-local-storage-class': {
+    type: 'string',
+    default: 'at-start',
+    values: classCreations,
     description:
-      'StorageClass whose volumes are provisioned as directories on nodes. If missing, it is created as the default class. Empty disables the provisioner.',
+      'When to create a missing --local-storage-class: at-start, always or never. It becomes the default class unless there is one.',
   },
   'horizontal-pod-autoscaler-sync-period': {
     type: 'duration',
@@ -324,6 +332,7 @@ async function controllerOptionsOf(values: Values): Promise<ControllerManagerOpt
     loadBalancerCidr: loadBalancerCidrs.length > 1 ? loadBalancerCidrs : loadBalancerCidrs[0],
     loadBalancerPool: (values['load-balancer-pool'] ?? []).map(parseLoadBalancerRange),
     localStorageClass: values['local-storage-class'],
+    createLocalStorageClass: classCreations.find((each) => each === values['create-local-storage-class']),
     podAutoscaler: {
       syncPeriodMs: values['horizontal-pod-autoscaler-sync-period'],
       downscaleStabilizationMs: values['horizontal-pod-autoscaler-downscale-stabilization'],

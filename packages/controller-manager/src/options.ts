@@ -48,6 +48,8 @@ export interface ControllerManagerOptions {
   readonly loadBalancerPool?: readonly IpRange[];
   /** StorageClass whose volumes are provisioned as directories on nodes. '' disables the provisioner. */
   readonly localStorageClass: string;
+  /** When that class is created if it is missing. Default: `at-start`. */
+  readonly createLocalStorageClass?: 'at-start' | 'always' | 'never' | undefined;
   readonly podAutoscaler: {
     readonly syncPeriodMs: number;
     readonly downscaleStabilizationMs: number;

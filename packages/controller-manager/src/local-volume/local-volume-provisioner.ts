@@ -1,4 +1,5 @@
 import {
+  defaultStorageClassOf,
   hasFinalizer,
   isAlreadyExists,
   keyOf,
@@ -34,6 +35,8 @@ import {
 const WORKERS = 4;
 /** Timeout for a request to a kubelet. */
 const NODE_TIMEOUT_MS = 10_000;
+/** A class's fields are immutable, so users change them by deleting the class and creating it again. This is the time for that. */
+const RESTORE_DELAY_MS = 10_000;
 
 /**
  * Provisions volumes as directories on nodes. It calls the kubelets through the API server's node proxy to create and delete the
@@ -61,11 +64,13 @@ export class LocalVolumeProvisioner extends KeyedLoop {
     };
     this.#claims.addHandlers({ added: claimChanged, updated: claimChanged });
     this.#volumes.addHandlers({ added: volumeChanged, updated: volumeChanged });
+    if (context.options.createLocalStorageClass === 'always')
+      this.#classes.addHandlers({ deleted: () => this.queue.addAfter('class', RESTORE_DELAY_MS) });
   }
 
   override start(signal: AbortSignal): void {
     super.start(signal);
-    this.queue.add('class');
+    if (this.context.options.createLocalStorageClass !== 'never') this.queue.add('class');
   }
 
   protected async reconcile(key: string, signal: AbortSignal): Promise<void> {
@@ -78,10 +83,11 @@ export class LocalVolumeProvisioner extends KeyedLoop {
   /** Creates the StorageClass if it is missing. An existing one belongs to the user and is never changed. */
   async #ensureClass(signal: AbortSignal): Promise<void> {
     if (this.#classes.get('', this.#className) !== undefined) return;
+    const isDefault = defaultStorageClassOf(this.#classes.list()) === undefined;
     const storageClass: StorageClass = {
       apiVersion: 'storage.k8s.io/v1',
       kind: 'StorageClass',
-      metadata: { name: this.#className, annotations: { [volumeAnnotations.isDefaultClass]: 'true' } },
+      metadata: { name: this.#className, annotations: { [volumeAnnotations.isDefaultClass]: String(isDefault) } },
       provisioner: LOCAL_PROVISIONER,
       reclaimPolicy: 'Delete',
       volumeBindingMode: 'WaitForFirstConsumer',

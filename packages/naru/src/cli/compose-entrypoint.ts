@@ -4,10 +4,10 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { splitDualStack } from '@naru/api';
+import { isAddon, splitDualStack } from '@naru/api';
 import { parseFlags, UsageError, writeDurably } from '@naru/component';
 import { familiesOf, LOOPBACK } from '@naru/embedded/cluster-defaults';
-import { runComponent } from '../backends/compose/component-service.ts';
+import { runComponent, runDisabled } from '../backends/compose/component-service.ts';
 import { readComposeIpFamily, readComposeNodes } from '../backends/compose/compose-backend.ts';
 import { runFront } from '../backends/compose/front-service.ts';
 import { serveImageSocket, SOCKET_DIR } from '../backends/compose/image-socket.ts';
@@ -16,10 +16,12 @@ import { declareHealthCheck, JOIN_FILE, waitForFiles } from '../backends/compose
 import type { CommandContext } from '../base/terminal.ts';
 import { importImages } from '../host/containerd/container-runtimes.ts';
 import { addressesOf, ipv6Beside } from '../host/host-addresses.ts';
-import { describeCompose, FRONT_SERVICE } from '../spec/compose-cluster.ts';
+import { relayDns } from '../host/network/dns-relay.ts';
+import { isDisabled } from '../spec/addons.ts';
+import { addonOptions, describeCompose, FRONT_SERVICE } from '../spec/compose-cluster.ts';
 import { files } from '../spec/data-dir-layout.ts';
 import { runDirOf } from '../spec/host-node.ts';
-import { ANY_ADDRESS, KUBELET_HEALTH_PORT } from '../spec/ports.ts';
+import { ANY_ADDRESS, DNS_PORT, KUBELET_HEALTH_PORT } from '../spec/ports.ts';
 import { toArgs } from '../spec/process-spec.ts';
 import { EVICTION_HARD, nodeLabels, type Topology } from '../spec/topology.ts';
 import { readJoinOptions } from '../state/saved-options.ts';
@@ -71,6 +73,7 @@ async function runToken(topology: Topology, { flags: given, context, naru }: Ser
     'cluster-cidr': topology.podCidr,
     'service-cluster-ip-range': topology.serviceCidr,
     'load-balancer-cidr': topology.loadBalancerCidr,
+    cni: topology.options.cni ?? 'bridge',
   });
   const argv = ['token', 'create', ...flags, ...given];
   const deadline = performance.now() + TOKEN_TIMEOUT_MS;
@@ -100,8 +103,13 @@ async function runNode({ flags, context, naru }: Service): Promise<number> {
   if (saved === undefined && !(await waitForFiles([JOIN_FILE], context))) return 0;
   const ipFamily = readComposeIpFamily(dirname(JOIN_FILE));
   const { dnsServiceIp } = describeCompose({ dataDir: DATA_DIR, nodes: 'images', address: LOOPBACK, ipFamily });
-  // Pods cannot reach Docker's resolver; the cluster's DNS forwards to it.
-  await writeFile(RESOLV_CONF, `nameserver ${dnsServiceIp}\n`);
+  // Pods cannot reach Docker's resolver. cluster-dns forwards to it, or else this process does.
+  const [address = LOOPBACK] = addressesOf(ANY_ADDRESS);
+  const host = (ipFamily === 'ipv6' && ipv6Beside(address)) || address;
+  await using relay = isDisabled('cluster-dns', addonOptions(context.env))
+    ? await relayDns({ host, port: DNS_PORT })
+    : undefined;
+  await writeFile(RESOLV_CONF, `nameserver ${relay === undefined ? dnsServiceIp : host}\n`);
   // A node joins again to learn that its cluster has become dual-stack.
   const hasJoined = splitDualStack(saved?.network.podCidr).length >= familiesOf(ipFamily).length;
   const credentials = hasJoined ? [] : (await readFile(JOIN_FILE, 'utf8')).trim().split(' ').slice(2);
@@ -135,6 +143,9 @@ export async function runComposeService(name: string, service: Service): Promise
   const ipFamily = readComposeIpFamily(DATA_DIR);
   const ipv6Address = ipFamily && ipv6Beside(address);
   const topology = describeCompose({ dataDir: DATA_DIR, nodes, address, ipv6Address, ipFamily, env: context.env });
+  // The environment is valid, since there is a topology.
+  if (name === 'preflight') return 0;
+  if (isAddon(name) && isDisabled(name, topology.options)) return await runDisabled(name, context);
   if (name === 'pki') return await runPki(topology, service);
   if (name === 'token') return await runToken(topology, service);
   if (name === 'backup')

@@ -6,6 +6,7 @@ import type { Backend, JoinRequest } from '../backends/backend.ts';
 import { createToken, deleteToken, listTokens, type JoinableCluster } from '../backends/operations/tokens.ts';
 import { extraConfigFlag, givenExtraConfig } from '../spec/extra-config.ts';
 import { kindOf } from '../state/saved-options.ts';
+import { cniModes } from '../spec/options.ts';
 import { command, dataDirFlag } from './command.ts';
 import { parseRegistryFlags, registryFlags } from './registry-flags.ts';
 import { adoptFlag, hostRuntimeFlags, parseHostRuntimeFlags, parseStartFlags } from './start-flags.ts';
@@ -45,6 +46,7 @@ const tokenFlags = {
   'cluster-cidr': { type: 'string', description: 'CIDR of pod IPs. Only with --server.' },
   'service-cluster-ip-range': { type: 'string', description: 'CIDR of Service cluster IPs. Only with --server.' },
   'load-balancer-cidr': { type: 'string', description: 'CIDR of LoadBalancer Service IPs. Only with --server.' },
+  cni: { type: 'string', values: cniModes, description: 'Pod network, as for `naru up`. Only with --server.' },
 } as const satisfies FlagTable;
 
 /** Describes a cluster that was not started by `naru up`, from the flags. @throws UsageError */
@@ -64,6 +66,7 @@ function otherCluster(dataDir: string, server: string, values: FlagValues<typeof
       serviceCidr,
       loadBalancerCidr: range('load-balancer-cidr'),
       dnsServiceIp: wellKnownServiceIps(serviceCidr).dnsServiceIp,
+      cni: values.cni === 'none' ? 'none' : undefined,
     },
     open: async () => await Promise.resolve(),
   };
@@ -88,6 +91,7 @@ The first token with --control-plane restarts the store members, one at a time, 
       throw new UsageError(
         '--control-plane is only valid for `naru token create` on a cluster that naru runs, without --server',
       );
+    if (values.cni !== undefined && server === undefined) throw new UsageError('--cni requires --server');
     const tokens: Pick<Backend, 'createToken' | 'listTokens' | 'deleteToken'> =
       server === undefined
         ? await backend()

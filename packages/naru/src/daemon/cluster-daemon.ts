@@ -23,6 +23,7 @@ import { StoreRecord } from '../store/store-record.ts';
 import type { ReadyServices } from '../supervisor/control-server.ts';
 import { HealthProbe } from '../supervisor/health.ts';
 import type { ClusterStatus, Supervisor } from '../supervisor/supervisor.ts';
+import { removeDisabledAddons } from './addons/remove-addons.ts';
 import { exampleFileFrom, hostDashboard } from './dashboard/host-dashboard.ts';
 import { supervisedProcesses } from './dashboard/supervised-processes.ts';
 import { monitoredControlPlane } from './monitoring/monitored-machine.ts';
@@ -43,7 +44,7 @@ export function supervisedCluster(topology: Topology, timeoutMs: number, context
   return { ...supervised, keepsWaiting };
 }
 
-/** Starts the store observer, the dashboard and the backups. The observer's lines follow the output of `announce`. */
+/** Removes the disabled add-ons, and starts the store observer, the dashboard and the backups. The observer's lines follow the output of `announce`. */
 async function observe(
   follower: MachineFollower,
   supervisor: Supervisor,
@@ -53,6 +54,7 @@ async function observe(
   const { topology } = follower;
   const { portBase, launcher } = topology.options;
   await using cleanup = new AsyncDisposableStack();
+  cleanup.use(await removeDisabledAddons(topology, context.print));
   let print = (_view: StoreView): void => undefined;
   const observer = cleanup.use(await StoreObserver.start(topology, (view) => print(view)));
   cleanup.use(follower.subscribe(async (now) => await observer.setMembers(storeMembersOf(now))));

@@ -140,6 +140,7 @@ export function printReady(
     .filter(({ role, state }) => role === 'kv' && state !== 'running')
     .map(({ name }) => name);
   if (down.length > 0) print(describeDegraded(down, allMembers.length, storeCommands(topology, context)));
+  for (const line of networkPluginNotice(topology)) print(line);
   // Keep the dashboard's token out of the journal, which other users may be able to read.
   if (status.dashboardUrl !== undefined && !isNotifying(context.env)) print(dashboardLine(status.dashboardUrl));
   if (whenReady !== undefined) return print(whenReady.trimEnd());
@@ -150,11 +151,6 @@ export function printReady(
     lowestPort: lowestBindablePort(),
     imageCommand: imageClusterCommand(context),
   });
-  for (const line of [
-    ...exampleCommands({ dataDir, server, seconds: status.readySeconds, last }),
-    ...notice,
-    ...networkPluginNotice(topology),
-    '',
-  ])
+  for (const line of [...exampleCommands({ dataDir, server, seconds: status.readySeconds, last }), ...notice, ''])
     print(line);
 }

@@ -1,4 +1,5 @@
 import type { HostContext } from '../base/terminal.ts';
+import { isDisabled } from '../spec/addons.ts';
 import type { ContainerNodes } from '../spec/cluster-spec.ts';
 import { withDirectories } from '../spec/node-directories.ts';
 import { portOffsets } from '../spec/ports.ts';
@@ -6,6 +7,7 @@ import { ContainerRuntimes, requireContainers } from './containerd/container-run
 import { killStrayContainers } from './containerd/stray-containers.ts';
 import { claimMachine, isFromEarlierRelease, ownsMachine, refuseOtherOwner } from './machine-claim.ts';
 import { serviceRanges } from './network/addresses.ts';
+import { relayDns } from './network/dns-relay.ts';
 import { setSysctl } from './network/kernel-settings.ts';
 import { createNetwork, removeNetwork } from './network/machine-network.ts';
 import { markRoutes } from './network/unmarked-routes.ts';
@@ -42,13 +44,16 @@ export function containerNodesHost({ network, options }: ContainerNodes, { env, 
       // Docker disables IPv6 in a container whose network has none.
       if (options.launcher !== undefined && options.ipFamily !== undefined)
         await setSysctl('net.ipv6.conf.all.disable_ipv6', network.runFolder, '0');
+      const dnsPort = portBase + portOffsets.clusterDns;
       await createNetwork(network, {
-        dnsPort: portBase + portOffsets.clusterDns,
+        dnsPort,
         hasEgress: options.egress === true,
         needsDefaultRoute: cni === 'none',
         machines: options.joinable === true ? listen : undefined,
         poolHost: options.loadBalancerPool === undefined ? undefined : listen,
       });
+      if (options.egress === true && isDisabled('cluster-dns', options))
+        for (const { hostAddress: host } of network.links) resources.use(await relayDns({ host, port: dnsPort }));
       const nodes = network.nodes.map((node, i) => withDirectories(node, i + 1, options));
       const namespaces = nodes.map(({ namespace }) => namespace);
       resources.use(await relayLoopback(namespaces, loopbackPorts(registries), env));

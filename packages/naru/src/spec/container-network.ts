@@ -66,7 +66,7 @@ export interface ContainerNetwork {
 /** The file to which `ip netns` binds a named network namespace. */
 export const namespaceFile = (name: string): string => `/run/netns/${name}`;
 
-/** The resolv.conf of the kubelets in a cluster without egress. */
+/** The resolv.conf of the kubelets in a cluster without egress or without cluster-dns. */
 export const resolvConfOf = ({ runFolder }: ContainerNetwork): string => `${runFolder}/resolv.conf`;
 
 /** The number of disjoint address blocks, and so of clusters that can share a host. */

@@ -2,7 +2,9 @@
 import { isIP, isIPv4 } from 'node:net';
 import { join } from 'node:path';
 import {
+  ADDON_LIST,
   HOLLOW_NODES_MAX,
+  isAddon,
   isDns1123Subdomain,
   isWildcardDns1123Subdomain,
   NODE_GROUP_SEPARATOR,
@@ -92,6 +94,8 @@ export interface ClusterOptions {
   readonly loadBalancerPool?: string | undefined;
   /** Whether container nodes can reach external networks through NAT. */
   readonly egress?: boolean | undefined;
+  /** The built-in add-ons that do not run, separated by commas. */
+  readonly disabledAddons?: string | undefined;
   /** With `none`, the user's network plugin connects the pods. Default: `bridge`. */
   readonly cni?: 'bridge' | 'none' | undefined;
   /** The hostPath directories of which each container node has its own, separated by commas. */
@@ -256,6 +260,13 @@ export const optionFlags = {
     type: 'boolean',
     description:
       'Allow container nodes and their pods to reach external networks through NAT. Required to pull images. (default true with --runtime docker)',
+  },
+  disable: {
+    option: 'disabledAddons',
+    isShared: true,
+    type: 'list',
+    check: (value) => (isAddon(value) ? undefined : `must be one of ${ADDON_LIST}`),
+    description: `Built-in add-ons to turn off and remove, so that you can install others: ${ADDON_LIST}. Replaces the saved list.`,
   },
   cni: {
     option: 'cni',

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import {
   formatNodeGroup,
   hostCidrOf,
+  isAddon,
   NODE_GROUP_SEPARATOR,
   nodesOfGroups,
   nodeTopology,
@@ -23,6 +24,7 @@ import {
   LOOPBACK,
   nodeName,
 } from '@naru/embedded/cluster-defaults';
+import { isDisabled } from './addons.ts';
 import { specOf } from './cluster-spec.ts';
 import { primaryOf, resolvConfOf, type ContainerNetwork } from './container-network.ts';
 import { files } from './data-dir-layout.ts';
@@ -112,6 +114,7 @@ export function describePlacement(placement: Placement): Topology {
       ...base.nodeAddresses.flatMap((address, i) => localNodeProcesses(base, i + 1, address)),
       ...hollowNodesProcess(base),
     ]
+      .filter(({ role }) => !isAddon(role) || !isDisabled(role, options))
       .map((spec) => (maySpanMachines(base) ? withApiServers(spec, options.dataDir) : spec))
       .map((spec) => (options.compact === true ? inCompactProcess(spec) : spec))
       .map((spec) => configure(spec, options.extraConfig ?? [])),
@@ -230,6 +233,7 @@ function apiserverProcess(base: Placement & StoreEndpoints, i: number): ProcessS
     'service-cluster-ip-range': base.serviceCidr,
     ...(publishedNodePorts === undefined ? {} : { 'service-node-port-preferred-range': publishedNodePorts }),
     ...apiserverPolicyFlags,
+    ...(base.options.disabledAddons && { 'disable-addons': base.options.disabledAddons }),
   };
   return {
     name: `apiserver-${i}`,
@@ -249,9 +253,10 @@ function controllerManagerProcess(base: Placement, maskSize: number): ProcessSpe
     'allocate-node-cidrs': 'true',
     'cluster-cidr': base.podCidr,
     ...(maskFlag === undefined ? {} : { [maskFlag]: String(maskSize) }),
-    'load-balancer-cidr': base.loadBalancerCidr,
+    'load-balancer-cidr': isDisabled('load-balancer', base.options) ? '' : base.loadBalancerCidr,
     ...(base.options.loadBalancerPool === undefined ? {} : { 'load-balancer-pool': base.options.loadBalancerPool }),
     'local-storage-class': DEFAULT_STORAGE_CLASS,
+    'create-local-storage-class': isDisabled('storage-class', base.options) ? 'never' : 'always',
     controllers: defaultControllers.join(','),
     'root-ca-file': join(base.pki, 'ca.crt'),
     'cluster-signing-cert-file': join(base.pki, 'ca.crt'),
@@ -354,9 +359,10 @@ function runtimeSettings(base: Placement, i: number, address: string): RuntimeSe
     'reserved-ports': reservedPorts(base),
   };
   const kubeProxy = { ...onHost, 'network-policies': 'warn' };
+  const hasDns = !isDisabled('cluster-dns', options);
   switch (nodes.kind) {
     case 'process': {
-      const resolver = base.podResolver ?? formatHostPort(clusterDnsAddress(base));
+      const resolver = base.podResolver ?? (hasDns ? formatHostPort(clusterDnsAddress(base)) : base.dnsServiceIp);
       return { kubelet: { 'container-runtime': 'process', 'cluster-dns': resolver }, kubeProxy };
     }
     case 'hollow':
@@ -382,8 +388,8 @@ function runtimeSettings(base: Placement, i: number, address: string): RuntimeSe
         ...own.kubelet,
         'add-node-host-entry': 'true',
         'warn-shared-host-paths': String(options.nodes > 1),
-        // Without egress, the host's resolvers are unreachable.
-        ...(options.egress === true ? {} : { 'resolv-conf': resolvConfOf(nodes.network) }),
+        // Without egress, the host's resolvers are unreachable. A DNS server in a pod needs one that is never kube-dns.
+        ...(options.egress === true && hasDns ? {} : { 'resolv-conf': resolvConfOf(nodes.network) }),
         ...(place.kind === 'rootless' && place.cgroups === 'none' ? { 'cgroup-driver': 'none' } : {}),
       };
       const proxy = { 'nodeport-addresses': nodePortAddresses(base, address, false), ...own.kubeProxy };

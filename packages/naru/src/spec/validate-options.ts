@@ -2,6 +2,7 @@
 import { HOLLOW_NODES_MAX } from '@naru/api';
 import { UsageError } from '@naru/component';
 import { isWithin } from '@naru/node/host-paths';
+import { isDisabled } from './addons.ts';
 import { CONTAINER_NODES_MAX } from './container-network.ts';
 import { chosenPrivatePaths } from './node-directories.ts';
 import type { ClusterOptions, EtcdOptions } from './options.ts';
@@ -113,6 +114,9 @@ function addonProblems(options: ClusterOptions): readonly Problem[] {
   const { runtime, cni, privateHostPaths, machine, dataDir } = options;
   const overlapping = chosenPrivatePaths(options).find((each) => isWithin(dataDir, each) || isWithin(each, dataDir));
   return [
+    isDisabled('load-balancer', options) &&
+      options.loadBalancerPool &&
+      "--disable load-balancer cannot be used with a pool; remove it with --load-balancer-pool ''",
     cni === 'none' &&
       (runtime === 'process' || runtime === 'hollow') &&
       '--cni none requires a runtime that runs images; see `naru doctor`',

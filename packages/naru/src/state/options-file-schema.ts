@@ -48,6 +48,7 @@ export const clusterFileSchema = named(
       egress: boolean,
       cni: enumOf(cniModes),
       privateHostPaths: string,
+      disabledAddons: string,
       registries,
       rootless: object(
         { cgroups: enumOf(['systemd', 'current', 'none'] as const) },

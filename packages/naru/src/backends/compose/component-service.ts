@@ -2,6 +2,7 @@
 import { spawn } from 'node:child_process';
 import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
+import { writeFile } from 'node:fs/promises';
 import { totalmem } from 'node:os';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import { memoryLimitBytes } from '../../base/machine-memory.ts';
@@ -16,7 +17,7 @@ import type { Topology } from '../../spec/topology.ts';
 import { prepareMember } from '../../store/member-launch.ts';
 import { refuseInterruptedRestore } from '../../store/restore-members.ts';
 import { StoreRecord } from '../../store/store-record.ts';
-import { declareHealthCheck, waitForFiles } from './service-files.ts';
+import { declareHealthCheck, HEALTH_FILE, waitForFiles } from './service-files.ts';
 
 /** These roles connect to pods, so their containers also run a kube-proxy, as a control-plane node does. */
 const withProxy: readonly ProcessSpec['role'][] = ['apiserver', 'ingress'];
@@ -103,9 +104,19 @@ export async function runComponent(
     const loop = ['-c', 'while :; do "$@"; sleep 1; done', 'sh'];
     spawn('sh', [...loop, ...command(proxy.package), ...proxy.args, '--log-level=warn'], { env, stdio: 'inherit' });
   }
-  const argv = [...command(spec.package), ...args];
+  return replaceProcess([...command(spec.package), ...args], env);
+}
+
+/** Keeps the container of a disabled add-on idle. Compose would restart one that exits, and `up --wait` would fail. */
+export async function runDisabled(name: string, { print }: CommandContext): Promise<number> {
+  print(`${name} is disabled by NARU_DISABLE`);
+  await writeFile(HEALTH_FILE, 'disabled\n');
+  return replaceProcess(['/bin/sh', '-c', 'trap "exit 0" TERM INT; sleep infinity & wait'], process.env);
+}
+
+function replaceProcess(argv: readonly [string, ...string[]], env: NodeJS.ProcessEnv): never {
   if (process.execve === undefined) throw new Error('Compose services require Linux');
-  return process.execve(process.execPath, argv, env);
+  return process.execve(argv[0], argv, env);
 }
 
 /** The pods of the process runtime die with the kubelet's container, so they are stopped gracefully first. @returns the exit status */

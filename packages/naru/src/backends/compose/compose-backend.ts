@@ -57,9 +57,15 @@ async function composeRows(
 }
 
 export function composeBackend(nodes: ComposeNodes, context: CommandContext): Backend {
-  const { dataDir, print, remark } = context;
+  const { dataDir, print, remark, env } = context;
   // A placeholder address is enough: it only affects component flags, and commands do not start the components.
-  const topology = describeCompose({ dataDir, nodes, address: '192.0.2.1', ipFamily: readComposeIpFamily(dataDir) });
+  const topology = describeCompose({
+    dataDir,
+    nodes,
+    address: '192.0.2.1',
+    ipFamily: readComposeIpFamily(dataDir),
+    env,
+  });
   const instead = (advice: string) => unsupported(`this cluster is managed by Docker Compose: ${advice}`);
   const access = {
     topology: async () => await Promise.resolve(topology),

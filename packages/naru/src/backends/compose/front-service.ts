@@ -5,8 +5,11 @@ import { cachedLookup } from '@naru/component';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import { TcpBalancer } from '../../base/tcp-balancer.ts';
 import type { CommandContext } from '../../base/terminal.ts';
+import { removeDisabledAddons } from '../../daemon/addons/remove-addons.ts';
 import { dashboardLine, EXAMPLE_FILE, hostDashboard } from '../../daemon/dashboard/host-dashboard.ts';
 import { followCluster } from '../../daemon/follow-cluster.ts';
+import { networkPluginNotice } from '../../daemon/start-banner.ts';
+import { isDisabled } from '../../spec/addons.ts';
 import { nodeNames, publishedNodePorts } from '../../spec/compose-cluster.ts';
 import { files } from '../../spec/data-dir-layout.ts';
 import { ANY_ADDRESS, portOffsets } from '../../spec/ports.ts';
@@ -53,7 +56,9 @@ function allProcesses(topology: Topology): readonly ProcessSpec[] {
   });
 }
 
-function banner({ apiserverPort, publishedIngressPorts }: Topology, env: NodeJS.ProcessEnv): string {
+function banner({ apiserverPort, publishedIngressPorts, options }: Topology, env: NodeJS.ProcessEnv): string {
+  const ingress = ` -f examples/ingress.yaml
+  curl -H 'host: hello.example' http://127.0.0.1:${publishedIngressPorts?.http}/`;
   const api = env['NARU_API_PORT'] ?? apiserverPort;
   return `
 The cluster is ready. In another terminal:
@@ -62,8 +67,7 @@ The cluster is ready. In another terminal:
   curl --cacert admin.pem --cert admin.pem https://127.0.0.1:${api}/api/v1/nodes
 
   docker compose cp naru:/naru/admin.kubeconfig .
-  kubectl --kubeconfig admin.kubeconfig apply -f examples/hello.yaml -f examples/ingress.yaml
-  curl -H 'host: hello.example' http://127.0.0.1:${publishedIngressPorts?.http}/
+  kubectl --kubeconfig admin.kubeconfig apply -f examples/hello.yaml${isDisabled('ingress', options) ? '' : ingress}
 
   docker compose kill "$(docker compose exec -T naru naru leader)"     # kill the leader, and watch the failover here`;
 }
@@ -114,10 +118,14 @@ export async function runFront(topology: Topology, context: CommandContext): Pro
   keeper.start();
   const onDegraded = (down: readonly string[]): void =>
     context.print(describeDegraded(down, members.length, composeCommands));
+  await using removal = new AsyncDisposableStack();
   return await followCluster(topology, context, {
     waitFor: { processes: allProcesses(topology), nodes: nodeNames.length, onDegraded },
     healthAddress: HEALTH_ADDRESS,
-    whenReady: banner(topology, context.env),
-    onObserver: async (observer) => await serveDashboard(topology, { observer, probe }, context),
+    whenReady: [banner(topology, context.env), ...networkPluginNotice(topology)].join('\n\n'),
+    async onObserver(observer) {
+      removal.use(await removeDisabledAddons(topology, context.print));
+      return await serveDashboard(topology, { observer, probe }, context);
+    },
   });
 }

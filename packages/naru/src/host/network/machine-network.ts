@@ -59,7 +59,8 @@ export async function createNetwork(network: ContainerNetwork, access: ExternalA
         await ip('-n', node.namespace, 'route', 'replace', allAddresses[family], 'via', unusedAddress);
     await redirectHostDns(node, { host: primaryHostAddress(network), port: dnsPort });
   }
-  await (hasEgress ? openEgress(network, dnsPort) : writeResolvConf(network));
+  await writeResolvConf(network);
+  if (hasEgress) await openEgress(network, dnsPort);
   if (machines !== undefined) await openToJoinedHosts(network, machines);
   // A node's own processes need a route to a load balancer address, before its rules can translate it.
   if (poolHost !== undefined) await routeNodesToLan(network, poolHost);

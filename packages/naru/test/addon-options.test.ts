@@ -1,0 +1,57 @@
+import t from '@naru/testkit/tap';
+import { describeCompose } from '../src/spec/compose-cluster.ts';
+import { sharedNetwork, containerNetwork } from '../src/spec/container-network.ts';
+import { describeJoinedNode } from '../src/spec/joined-node.ts';
+import { defaultOptions, optionFlags, type ClusterOptions } from '../src/spec/options.ts';
+import { validateOptions } from '../src/spec/validate-options.ts';
+import { resolveOptions, saveOptions } from '../src/state/saved-options.ts';
+
+const base: ClusterOptions = { ...defaultOptions, dataDir: '/srv/data', runtime: 'containerd' };
+
+await t.test('options that would have no effect, or break the nodes, are refused', async (t) => {
+  const cases: readonly [Partial<ClusterOptions>, RegExp][] = [
+    [{ runtime: 'process', cni: 'none' }, /--cni none requires/u],
+    [{ runtime: 'hollow', privateHostPaths: '/a' }, /--private-host-path applies only/u],
+    [{ privateHostPaths: '/a,/srv/' }, /\/srv overlaps the data directory/u],
+    [{ disabledAddons: 'load-balancer', loadBalancerPool: '192.0.2.0/28' }, /cannot be used with a pool/u],
+  ];
+  const given = { kv: false, endpoint: false, registryFlag: undefined };
+  for (const [options, message] of cases) t.throws(() => validateOptions({ ...base, ...options }, given), message);
+  const paths = optionFlags['private-host-path'];
+  for (const path of ['/', '/var/run/', '/a/../dev/shm', '/usr']) t.match(paths.check(path), /system directory/u, path);
+  for (const path of ['data', '/a=b']) t.match(paths.check(path), /absolute path/u, path);
+  for (const name of ['traefik', 'constructor'])
+    t.match(optionFlags.disable.check(name), /one of cluster-dns, ingress/u);
+});
+
+await t.test('--cni is fixed when the cluster is created', async (t) => {
+  const dataDir = t.testdir();
+  await saveOptions({ ...base, dataDir });
+  t.equal((await resolveOptions(dataDir, { cni: 'bridge' })).cni, undefined);
+  await t.rejects(resolveOptions(dataDir, { cni: 'none' }), /was created with --cni bridge/u);
+});
+
+await t.test("a joined node leaves the pod network to the cluster's plugin, with either kind of runtime", async (t) => {
+  for (const hostRuntime of [undefined, { socket: '/run/crio.sock', cniConfDir: '/etc/cni/net.d', name: 'cri-o' }]) {
+    const networkFlags = (cni: ClusterOptions['cni']): readonly string[] => {
+      const network = { ...sharedNetwork(containerNetwork(base)), cni };
+      const node = { dataDir: '/d', server: 'https://s', nodeName: 'n', nodeIp: '192.0.2.2', labels: [] };
+      const { processes } = describeJoinedNode({ ...node, hostRuntime, network });
+      return processes.flatMap(({ args }) => args).filter((each) => /^--(?:cni-|route-pods|network-polic)/u.test(each));
+    };
+    t.same([networkFlags(undefined).length, networkFlags('none')], [6, []]);
+  }
+});
+
+await t.test('NARU_DISABLE removes the services from the topology of Compose', async (t) => {
+  const roles = (NARU_DISABLE: string): readonly string[] =>
+    describeCompose({ dataDir: '/d', nodes: 'images', address: '192.0.2.1', env: { NARU_DISABLE } }).processes.map(
+      ({ role }) => role,
+    );
+  const remaining = roles('ingress, cluster-dns,');
+  t.same(
+    roles('').filter((each) => !remaining.includes(each)),
+    ['cluster-dns', 'ingress'],
+  );
+  t.throws(() => roles('coredns'), /NARU_DISABLE: "coredns" must be one of/u);
+});
