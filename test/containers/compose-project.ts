@@ -8,6 +8,7 @@ import { promisify } from 'node:util';
 import type { TAP } from 'tap';
 import type { KubeList, Pod } from '@naru/api';
 import { eventually, reservePortBase } from '@naru/testkit';
+import { loadBusybox } from './busybox-image.ts';
 import { DockerEngine } from './docker-engine.ts';
 import { runBuild } from './image-build.ts';
 import { prepareRegistry, registryServices } from './nginx-registry.ts';
@@ -96,6 +97,15 @@ export class ComposeProject implements AsyncDisposable {
   readonly terminal = async (): Promise<string> => await this.type('docker compose logs naru');
   readonly build = async (command: string): Promise<void> => await runBuild(command, { cwd: this.dir, env: this.#env });
 
+  readonly apply = async (...items: readonly object[]): Promise<void> => {
+    await writeFile(join(this.dir, 'list.json'), JSON.stringify({ apiVersion: 'v1', kind: 'List', items }));
+    await this.type('kubectl apply -f list.json');
+  };
+  readonly loadBusybox = async (): Promise<string> =>
+    await loadBusybox(
+      async (_load, archive) => await this.type(`docker compose exec -T naru naru load - < ${archive}`),
+    );
+
   /** Creates a ConfigMap with the README's alias for curl. @returns the response */
   readonly write = async (name: string): Promise<string> =>
     await this.type(
@@ -153,10 +163,13 @@ export class ComposeProject implements AsyncDisposable {
             services: { ...services, naru: { build }, 'node-1': { ...services['node-1'], build } },
             networks: { default: { driver_opts: { 'com.docker.network.bridge.name': this.engine.bridge } } },
           };
+    // For test programs that run on a node.
+    const checkout = { services: { 'node-1': { volumes: [`${root}:/checkout:ro`] } } };
+    await writeFile(join(this.dir, 'checkout.json'), JSON.stringify(checkout));
     await writeFile(join(this.dir, 'test.json'), JSON.stringify(own));
     await writeFile(
       join(this.dir, '.env'),
-      `COMPOSE_FILE=${['docker-compose.yml', ...files, 'test.json'].join(':')}\n`,
+      `COMPOSE_FILE=${['docker-compose.yml', ...files, 'test.json', 'checkout.json'].join(':')}\n`,
     );
   }
 

@@ -6,6 +6,7 @@ import { eventually } from '@naru/testkit';
 import { wholeStore } from '../e2e/cluster-status.ts';
 import { ComposeProject, NGINX, patiently, ports, published, written } from './compose-project.ts';
 import { followReadme } from './compose-readme.ts';
+import { podWithDevice } from './subjects/devices.ts';
 
 const project = await ComposeProject.open(t);
 const { type, failure, answer, terminal, write, allReady, ready } = project;
@@ -74,6 +75,15 @@ await t.test('the host reaches Ingresses, NodePorts, metrics and pods, as with `
     roots.includes(await type('docker compose exec -T node-1 cat /etc/ssl/certs/ISRG_Root_X1.pem')),
     'the node trusts the public root CAs',
   );
+});
+
+await t.test('a pod gets a DRA device', async (t) => {
+  await type('docker compose exec --detach node-1 node /checkout/test/containers/dra-driver.ts /naru/.naru/node');
+  await project.loadBusybox();
+  await project.apply(...podWithDevice('gpu'));
+  await type('kubectl wait --for=condition=Ready pod/gpu --timeout=120s');
+  t.equal((await type('kubectl exec gpu --container=main -- head -c 3 /dev/gpu | wc -c')).trim(), '3');
+  await type('kubectl delete pod gpu');
 });
 
 await t.test('without quorum, curl, kubectl and the terminal report the cause', async (t) => {

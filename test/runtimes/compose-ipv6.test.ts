@@ -2,7 +2,6 @@
 import { join } from 'node:path';
 import t from '@naru/testkit/tap';
 import { runProgram } from '@naru/testkit';
-import { loadBusybox } from '../containers/busybox-image.ts';
 import { ComposeProject } from '../containers/compose-project.ts';
 import { testIpFamilies, type FamilyCluster } from '../containers/ip-families.ts';
 
@@ -18,7 +17,7 @@ async function up(variables = ''): Promise<void> {
   await type(`${variables} docker compose up --detach`);
   await ready();
   await type('docker compose exec -T naru cat /naru/admin.kubeconfig < /dev/null > admin.kubeconfig');
-  await loadBusybox(async (_load, archive) => await type(`docker compose exec -T naru naru load - < ${archive}`));
+  await project.loadBusybox();
 }
 
 await project.prepare();

@@ -13,9 +13,9 @@ const DEADLINE_MS = 120_000;
 const postgres = {
   Dockerfile: `FROM node:24-trixie-slim
 RUN groupadd --gid 999 postgres && useradd --uid 999 --gid 999 --home-dir /var/lib/postgresql postgres
-RUN apt-get update && apt-get install -y --no-install-recommends postgresql-15 \\
+RUN apt-get update && apt-get install -y --no-install-recommends postgresql-17 \\
   && rm -rf /usr/lib/*/libLLVM* /usr/share/doc /usr/share/locale /var/lib/apt/lists /var/cache/apt
-ENV PATH=/usr/lib/postgresql/15/bin:/usr/bin:/bin
+ENV PATH=/usr/lib/postgresql/17/bin:/usr/bin:/bin
 COPY start.sh /
 ENTRYPOINT ["sh", "/start.sh"]
 `,

@@ -32,6 +32,18 @@ const pod = (name: string): object => ({
   },
 });
 
+/** A device on node-1, and a pod whose container `main` claims it. */
+export function podWithDevice(name: string): readonly object[] {
+  const selectors = [{ cel: { expression: `device.driver == "${DRIVER}"` } }];
+  const requests = [{ name: 'r', exactly: { deviceClassName: 'gpu' } }];
+  return [
+    slice(DRIVER, 'node-1'),
+    { apiVersion, kind: 'DeviceClass', metadata: { name: 'gpu' }, spec: { selectors } },
+    { apiVersion, kind: 'ResourceClaimTemplate', metadata: { name: 'gpu' }, spec: { spec: { devices: { requests } } } },
+    pod(name),
+  ];
+}
+
 export async function testDevices(t: Test, cluster: ProcessCluster): Promise<void> {
   const root = join(cluster.dataDir, 'node-1');
   const kind = `example.com/gpu${cluster.portBase}`;
@@ -61,15 +73,10 @@ export async function testDevices(t: Test, cluster: ProcessCluster): Promise<voi
   };
   await using _ = await driver.register(join(root, 'plugins_registry'));
 
-  const selectors = [{ cel: { expression: `device.driver == "${DRIVER}"` } }];
-  const requests = [{ name: 'r', exactly: { deviceClassName: 'gpu' } }];
   await apply(
     cluster,
-    slice(DRIVER, 'node-1'),
     ...['node-1', 'node-2'].map((node) => slice('gone.example.com', node)),
-    { apiVersion, kind: 'DeviceClass', metadata: { name: 'gpu' }, spec: { selectors } },
-    { apiVersion, kind: 'ResourceClaimTemplate', metadata: { name: 'gpu' }, spec: { spec: { devices: { requests } } } },
-    pod('first'),
+    ...podWithDevice('first'),
   );
   const version = await field(cluster, 'node node-1', '.status.nodeInfo.containerRuntimeVersion');
   /** Checks the pod's device, or with containerd 1.6 its refusal. Returns the name of its claim. */

@@ -1,0 +1,82 @@
+// Under Compose: the volumes of a release with containerd 1.6, NARU_DISABLE and NARU_CNI.
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { addonRoles, type KubeList, type Node } from '@naru/api';
+import { eventually } from '@naru/testkit';
+import t from '@naru/testkit/tap';
+import { ComposeProject, patiently } from '../containers/compose-project.ts';
+import { container } from '../containers/container-cluster.ts';
+import { networkPlugin, webServerOn } from '../containers/network-plugin.ts';
+import { ensureRelease } from '../e2e/release.ts';
+
+const project = await ComposeProject.open(t);
+const { type, failure, lines, ready, apply, build } = project;
+const inPod = async (pod: string, command: string): Promise<string> =>
+  (await eventually(async () => await type(`kubectl exec ${pod} -- timeout 5 ${command}`), patiently)).trim();
+const runtimes = async (): Promise<string> => await type("kubectl get nodes -o 'jsonpath={..containerRuntimeVersion}'");
+const preflight = async (variable: string): Promise<string> =>
+  await failure(`${variable} docker compose run --rm -T preflight < /dev/null`);
+
+async function up(command: string): Promise<void> {
+  await build(command);
+  await ready();
+  await type('docker compose exec -T naru cat /naru/admin.kubeconfig < /dev/null > admin.kubeconfig');
+  await type('export KUBECONFIG=$PWD/admin.kubeconfig');
+}
+
+await project.prepare();
+
+await t.test("the volumes of release 65c707a0 keep their pods' data and images", async (t) => {
+  const release = join(await ensureRelease('65c707a0'), '..', '..', '..', '..');
+  await project.engine?.importNodeImage('node:24-bookworm-slim');
+  const old = `docker compose -f ${release}/docker-compose.yml -f test.json`;
+  await build(`${old} build`);
+  await up(`${old} up --detach`);
+  t.match(await runtimes(), /^containerd:\/\/1\.6\./u);
+  await project.loadBusybox();
+  const volumes = [
+    { name: 'claim', persistentVolumeClaim: { claimName: 'data' } },
+    { name: 'empty', emptyDir: {} },
+  ];
+  const volumeMounts = volumes.map(({ name }) => ({ name, mountPath: `/${name}` }));
+  const containers = [
+    container('c', 'trap exit TERM; sleep 100000 & wait', { volumeMounts, imagePullPolicy: 'Never' }),
+  ];
+  const claim = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Mi' } } };
+  await apply(
+    { apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata: { name: 'data' }, spec: claim },
+    {
+      apiVersion: 'v1',
+      kind: 'Pod',
+      metadata: { name: 'keeper' },
+      spec: { dnsPolicy: 'Default', containers, volumes },
+    },
+  );
+  await inPod('keeper', "sh -c 'echo kept | tee /claim/file /empty/file'");
+  await up('docker compose up --detach');
+  await eventually(async () => assert.doesNotMatch(await runtimes(), /\/1\.6\./u), patiently);
+  t.equal(await inPod('keeper', 'cat /claim/file /empty/file'), 'kept\nkept');
+});
+
+await t.test('NARU_DISABLE removes the add-ons of a running cluster, and nodes keep a resolver', async (t) => {
+  t.match(await preflight('NARU_DISABLE=traefik'), /"traefik" must be one of/u);
+  await up(`NARU_DISABLE=${Object.keys(addonRoles).join()} docker compose up --detach --wait`);
+  t.same(await lines('kubectl get services,ingressclasses,storageclasses -A -o name'), ['service/kubernetes']);
+  t.notMatch(await type('kubectl get clusterroles,apiservices -o name'), /metrics|ingress|cluster-dns/u);
+  t.notMatch(await project.naru('status'), /ingress|unavailable/u);
+  t.equal(await inPod('keeper', 'cat /claim/file'), 'kept');
+  t.match(await inPod('keeper', 'nslookup -type=a kv-1.'), /^Name:\s+kv-1$/mu);
+});
+
+await t.test("with NARU_CNI=none, a new cluster uses the user's network plugin", async (t) => {
+  t.match(await preflight('NARU_CNI=none'), /created with NARU_CNI=bridge/u);
+  await type('docker compose down --volumes');
+  await up('NARU_CNI=none docker compose up --detach --wait');
+  t.match(await project.naru('status'), /^node-1 +node +no network plugin/mu);
+  await project.loadBusybox();
+  const nodes = JSON.parse(await type('kubectl get nodes -o json')) as KubeList<Node>;
+  await apply(...networkPlugin(nodes), ...['node-1', 'node-2'].flatMap(webServerOn));
+  const address = await inPod('node-2', 'hostname -i');
+  t.equal(await inPod('node-1', `wget -qO- ${address}`), 'node-2');
+  t.equal(await inPod('node-1', 'wget -qO- node-2.default.svc.cluster.local'), 'node-2');
+});
