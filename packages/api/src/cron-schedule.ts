@@ -15,6 +15,8 @@ export class CronScheduleError extends Error {
 export interface CronSchedule {
   /** The first time after `ms` at which the schedule is due; undefined when there is none within five years. */
   next(ms: number): number | undefined;
+  /** The last time up to `untilMs` that repeated calls of `next` reach from `dueMs`, a time at which the schedule is due. */
+  last(dueMs: number, untilMs: number): number;
 }
 
 interface Field {
@@ -92,7 +94,10 @@ function everySchedule(text: string): CronSchedule {
   if (ms === undefined)
     throw new CronScheduleError(`failed to parse duration ${text}: time: invalid duration ${JSON.stringify(duration)}`);
   const delayMs = Math.max(1000, Math.floor(ms / 1000) * 1000);
-  return { next: (from) => Math.floor(from / 1000) * 1000 + delayMs };
+  return {
+    next: (from) => Math.floor(from / 1000) * 1000 + delayMs,
+    last: (dueMs, untilMs) => untilMs - ((untilMs - dueMs) % delayMs),
+  };
 }
 
 function parseField(text: string, field: Field): Values {
@@ -200,6 +205,18 @@ class WallClockSchedule implements CronSchedule {
       else if (!minute.values.has(wall.minute)) at += MINUTE_MS;
       else return at;
     }
+  }
+
+  /** A binary search, because the intervals can be uneven and the missed times can number millions. */
+  last(dueMs: number, untilMs: number): number {
+    let [low, high] = [dueMs, untilMs];
+    while (high - low >= MINUTE_MS) {
+      const middle = Math.floor((low + high) / 2);
+      const next = this.next(middle) ?? Infinity;
+      if (next <= high) low = next;
+      else high = middle;
+    }
+    return low;
   }
 
   /** If both day of month and day of week are restricted, matching either one is enough. */

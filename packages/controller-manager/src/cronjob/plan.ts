@@ -51,7 +51,7 @@ const finishedConditionOf = (job: Stored<Job>): 'Complete' | 'Failed' =>
 interface DueTimes {
   /** The most recent scheduled time for which no Job was created yet, if any. */
   readonly last: number | undefined;
-  /** Approximate number of scheduled times without a Job. */
+  /** The number of scheduled times without a Job, estimated from the first interval as upstream does. */
   readonly missed: number;
   readonly next: number | undefined;
 }
@@ -64,16 +64,8 @@ function dueTimes({ cronJob, schedule, scheduleChangedMs = 0, nowMs }: ObservedC
   if (first === undefined || first > nowMs) return { last: undefined, missed: 0, next: first };
   const second = schedule.next(first);
   if (second === undefined || second > nowMs) return { last: first, missed: 1, next: second };
-  // Only the most recent missed time matters. Intervals are roughly equal, so start the search shortly before now.
-  const intervalMs = second - first;
-  const missed = Math.floor((nowMs - first) / intervalMs) + 1;
-  let last = first;
-  let next = schedule.next(first + (missed - 2) * intervalMs);
-  while (next !== undefined && next <= nowMs) {
-    last = next;
-    next = schedule.next(next);
-  }
-  return { last, missed, next };
+  const last = schedule.last(first, nowMs);
+  return { last, missed: Math.floor((nowMs - first) / (second - first)) + 1, next: schedule.next(last) };
 }
 
 export function planCronJob(observed: ObservedCronJob): CronJobPlan {
