@@ -38,6 +38,9 @@ export class InformerPartitions<T extends KubeObject> {
     informer.addHandlers({
       added,
       deleted,
+      listed: () => {
+        for (const all of this.#handlers.values()) for (const { listed } of all) listed?.();
+      },
       updated(object, old) {
         if (partitionOf(object) === partitionOf(old)) return notify(object, (each) => each.updated?.(object, old));
         deleted(old);
@@ -68,6 +71,7 @@ export class InformerPartitions<T extends KubeObject> {
       get hasSynced() {
         return informer.hasSynced;
       },
+      hasObserved: (written) => informer.hasObserved(written),
       get(namespace, name) {
         const object = informer.get(namespace, name);
         return object !== undefined && isMember(object) ? object : undefined;

@@ -56,6 +56,7 @@ export class InformerScope implements InformerFactory {
       get hasSynced() {
         return informer.hasSynced;
       },
+      hasObserved: (written) => informer.hasObserved(written),
       get: (namespace, name) => informer.get(namespace, name),
       list: (namespace) => informer.list(namespace),
       byIndex: (index, key) => informer.byIndex(index, key),

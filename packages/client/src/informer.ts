@@ -2,8 +2,11 @@ import type { KubeObject, Resource, Stored } from '@naru/api';
 
 export interface InformerHandlers<T extends KubeObject> {
   readonly added?: (object: Stored<T>) => void;
+  /** Both have the same UID. An object that is replaced between two lists is reported as deleted and then added. */
   readonly updated?: (object: Stored<T>, old: Stored<T>) => void;
   readonly deleted?: (object: Stored<T>) => void;
+  /** Called after each list. A change that was undone since the last watch event reaches no other handler. */
+  readonly listed?: () => void;
 }
 
 export interface InformerOptions<T extends KubeObject> {
@@ -36,6 +39,8 @@ export interface Informer<T extends KubeObject> extends Lister<T>, AsyncDisposab
   /** Starts the list and watch loop and returns immediately. The loop stops when the signal aborts or on disposal. */
   start(signal: AbortSignal): void;
   readonly hasSynced: boolean;
+  /** Whether the cache has caught up with the write that returned this object, even if its event was missed. */
+  hasObserved(written: Stored<T>): boolean;
   /** Resolves when the first list is in the cache; rejects with the signal's reason. */
   synced(options?: { readonly signal?: AbortSignal }): Promise<void>;
 }

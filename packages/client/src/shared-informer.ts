@@ -88,6 +88,10 @@ export class SharedInformer<T extends KubeObject> implements Informer<T> {
     return this.#resourceVersion;
   }
 
+  hasObserved({ metadata }: Stored<T>): boolean {
+    return Number(this.#resourceVersion) >= Number(metadata.resourceVersion);
+  }
+
   get(namespace: string, name: string): Stored<T> | undefined {
     return this.#indexer.get(namespace, name);
   }
@@ -206,6 +210,7 @@ export class SharedInformer<T extends KubeObject> implements Informer<T> {
     }
     for (const key of gone) this.#remove(key);
     this.#resourceVersion = resourceVersion;
+    for (const { listed } of this.#handlers) listed?.();
     this.#hasSynced = true;
     this.#synced.resolve();
   }
@@ -262,14 +267,14 @@ export class SharedInformer<T extends KubeObject> implements Informer<T> {
   #upsert(received: Stored<T>): void {
     const old = this.#indexer.getByKey(keyOf(received));
     const object = this.#transform(received, old);
-    if (old === undefined) {
+    if (old === undefined || old.metadata.uid !== object.metadata.uid) {
+      if (old !== undefined) this.#remove(keyOf(old));
       this.#indexer.set(object);
       for (const { added } of this.#handlers) this.#guarded('handler', object, () => added?.(object));
       return;
     }
-    // A relist mostly returns unchanged objects; skip those with the same UID and resourceVersion.
-    if (old.metadata.resourceVersion === object.metadata.resourceVersion && old.metadata.uid === object.metadata.uid)
-      return;
+    // A relist mostly returns unchanged objects.
+    if (old.metadata.resourceVersion === object.metadata.resourceVersion) return;
     this.#indexer.set(object);
     for (const { updated } of this.#handlers) this.#guarded('handler', object, () => updated?.(object, old));
   }

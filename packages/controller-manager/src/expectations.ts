@@ -1,3 +1,4 @@
+import { keyOf, type Stored } from '@naru/api';
 import type { Clock } from '@naru/component';
 
 /** Unfulfilled expectations expire after this time (upstream's value). */
@@ -6,45 +7,66 @@ const EXPECTATIONS_TIMEOUT_MS = 300_000;
 interface Expectation {
   creations: number;
   readonly deletions: Set<string>;
-  readonly setMs: number;
+  readonly ownerUid: string;
+  readonly cancelExpiry: () => void;
 }
 
 /**
  * Tracks the creations and deletions that a controller has requested but not yet observed in its caches. Until all are observed,
  * the caches are stale, and acting on them would repeat those writes.
  */
-export class Expectations {
+export class Expectations implements Disposable {
   readonly #clock: Clock;
-  readonly #byOwner = new Map<string, Expectation>();
+  readonly #expired: (key: string) => void;
+  /** The unfulfilled expectations, by owner key. */
+  readonly #pending = new Map<string, Expectation>();
 
-  constructor(clock: Clock) {
+  /** `expired` must enqueue the owner: a pod that came and went between two lists causes no event. */
+  constructor(clock: Clock, expired: (key: string) => void) {
     this.#clock = clock;
+    this.#expired = expired;
   }
 
-  /** Whether all of the owner's expected writes were observed, or the expectations have expired. True if there are none. */
-  satisfied(owner: string): boolean {
-    const expectation = this.#byOwner.get(owner);
-    if (expectation === undefined) return true;
-    if (expectation.creations <= 0 && expectation.deletions.size === 0) return true;
-    return this.#clock.monotonic() - expectation.setMs > EXPECTATIONS_TIMEOUT_MS;
+  /** Whether the owner waits for no write. Those of an earlier owner with the same name do not count. */
+  satisfied(owner: Stored): boolean {
+    return this.#pending.get(keyOf(owner))?.ownerUid !== owner.metadata.uid;
   }
 
-  /** Deletions are tracked by key rather than counted, because a terminating object may be observed several times. */
-  expect(owner: string, creations: number, deletions: readonly string[]): void {
-    this.#byOwner.set(owner, { creations, deletions: new Set(deletions), setMs: this.#clock.monotonic() });
+  /** Deletions are tracked by UID rather than counted, because a terminating object may be observed several times. */
+  expect(owner: Stored, creations: number, deletions: readonly string[]): void {
+    const key = keyOf(owner);
+    this.forget(key);
+    const cancelExpiry = this.#clock.after(EXPECTATIONS_TIMEOUT_MS, () => {
+      this.forget(key);
+      this.#expired(key);
+    });
+    this.#pending.set(key, { creations, deletions: new Set(deletions), ownerUid: owner.metadata.uid, cancelExpiry });
+    this.#forgetIfFulfilled(key);
   }
 
   /** Lowers the expected creations. Also called when a creation fails. */
-  creationObserved(owner: string, count = 1): void {
-    const expectation = this.#byOwner.get(owner);
+  creationObserved(key: string, count = 1): void {
+    const expectation = this.#pending.get(key);
     if (expectation !== undefined) expectation.creations -= count;
+    this.#forgetIfFulfilled(key);
   }
 
-  deletionObserved(owner: string, key: string): void {
-    this.#byOwner.get(owner)?.deletions.delete(key);
+  deletionObserved(key: string, uid: string): void {
+    this.#pending.get(key)?.deletions.delete(uid);
+    this.#forgetIfFulfilled(key);
   }
 
-  forget(owner: string): void {
-    this.#byOwner.delete(owner);
+  forget(key: string): void {
+    this.#pending.get(key)?.cancelExpiry();
+    this.#pending.delete(key);
+  }
+
+  [Symbol.dispose](): void {
+    for (const key of this.#pending.keys()) this.forget(key);
+  }
+
+  #forgetIfFulfilled(key: string): void {
+    const expectation = this.#pending.get(key);
+    if (expectation?.deletions.size === 0 && expectation.creations <= 0) this.forget(key);
   }
 }

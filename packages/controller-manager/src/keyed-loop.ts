@@ -10,6 +10,8 @@ const PACE_MS_MAX = 500;
 /** Base class for controllers that reconcile keys from a single work queue. */
 export abstract class KeyedLoop implements ControlLoop {
   protected readonly context: ControllerContext;
+  /** Disposed after the last sync has ended. */
+  protected readonly disposables = new DisposableStack();
   readonly #controller: Controller;
   /** The monotonic time before which `enqueuePaced` starts no sync, by key. */
   readonly #pausedUntilMs = new Map<string, number>();
@@ -53,6 +55,7 @@ export abstract class KeyedLoop implements ControlLoop {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#controller[Symbol.asyncDispose]();
+    this.disposables.dispose();
   }
 
   /** Level-based: the triggering event is not passed. If the promise rejects, the key is requeued with backoff. */

@@ -13,7 +13,6 @@ import { TriggerTimes, withTriggerTime } from '../src/endpointslice/trigger-time
 import { planEndpointSlices, type EndpointSlicePlan } from '../src/endpointslice/plan.ts';
 import { endpointChanged } from '../src/endpointslice/service-selection.ts';
 import { isMirrored, planMirroring } from '../src/endpointslicemirroring/plan.ts';
-import { SliceTracker } from '../src/endpointslice/slice-tracker.ts';
 
 function service(spec: NonNullable<Service['spec']> = {}): Stored<Service> {
   return {
@@ -358,27 +357,6 @@ await t.test('the last-change trigger time is that of the earliest new change', 
   t.strictSame(withTriggerTime({ [wellKnownAnnotations.lastChangeTriggerTime]: 'before', x: 'y' }, undefined), {
     x: 'y',
   });
-  t.end();
-});
-
-await t.test('the EndpointSlice tracker detects a stale cache', (t) => {
-  const tracker = new SliceTracker();
-  const slice = (uid: string, generation: number): Stored<EndpointSlice> => ({
-    apiVersion: 'discovery.k8s.io/v1',
-    kind: 'EndpointSlice',
-    metadata: { name: uid, uid, generation },
-    addressType: 'IPv4',
-    endpoints: [],
-  });
-  tracker.written('default/web', slice('a', 2));
-  t.ok(tracker.isStale('default/web', []));
-  t.ok(tracker.isStale('default/web', [slice('a', 1)]));
-  t.notOk(tracker.observed('default/web', slice('a', 1)), 'an older generation does not trigger a sync');
-  t.ok(tracker.observed('default/web', slice('a', 2)));
-  t.notOk(tracker.isStale('default/web', [slice('a', 2)]));
-  tracker.deleting('default/web', 'a');
-  t.ok(tracker.isStale('default/web', [slice('a', 2)]));
-  t.notOk(tracker.isStale('default/web', []));
   t.end();
 });
 

@@ -89,7 +89,7 @@ await t.test('the ownership graph', async (t) => {
     observe(graph, 'b', { ownerReferences: [owner('rs')] });
     const going = { deletionTimestamp, finalizers: ['foregroundDeletion'] };
     t.same(observe(graph, 'rs', going, replicaSets), { del: ['a', 'b', 'rs'], orphan: [] });
-    t.same(observe(graph, 'rs', going, replicaSets), nothing, 'a repeated event queues nothing');
+    t.same(observe(graph, 'rs', going, replicaSets), { del: ['rs'], orphan: [] }, 'an update queues only the owner');
     const node = graph.get('rs');
     t.same(node === undefined ? [] : blockingDependents(node).map(({ uid }) => uid), ['a']);
     t.same(
@@ -106,12 +106,12 @@ await t.test('the ownership graph', async (t) => {
     t.end();
   });
 
-  await t.test('orphan deletion queues the owner once', (t) => {
+  await t.test('orphan deletion queues the owner at each update', (t) => {
     const graph = new ObjectGraph();
     observe(graph, 'rs', { finalizers: ['orphan'] }, replicaSets);
     const going = { deletionTimestamp, finalizers: ['orphan'] };
     t.same(observe(graph, 'rs', going, replicaSets), { del: [], orphan: ['rs'] });
-    t.same(observe(graph, 'rs', going, replicaSets), nothing);
+    t.same(observe(graph, 'rs', going, replicaSets), { del: [], orphan: ['rs'] });
     t.end();
   });
 });
@@ -318,12 +318,16 @@ await t.test('a dependent is kept, patched or deleted according to the states of
     propagationPolicy: 'Orphan',
   });
   t.match(
-    planDependent(node([{ deletingDependents: false }]), { ownerReferences: [x] }, states({ x: 'waiting' })),
+    planDependent(node([{}]), { ownerReferences: [x] }, states({ x: 'waiting' })),
     { propagationPolicy: 'Foreground', unblock: undefined },
     'a dependent with dependents is deleted in the foreground',
   );
   t.match(
-    planDependent(node([{ deletingDependents: true }]), { ownerReferences: [x] }, states({ x: 'waiting' })),
+    planDependent(
+      node([{ metadata: { name: 'b', uid: 'b', deletionTimestamp, finalizers: ['foregroundDeletion'] } }]),
+      { ownerReferences: [x] },
+      states({ x: 'waiting' }),
+    ),
     { propagationPolicy: 'Foreground', unblock: [{ uid: 'x', blockOwnerDeletion: false }] },
     'a cycle is broken by unblocking the owner references',
   );

@@ -327,3 +327,37 @@ await t.test('pods that are added to reach minReplicas count toward the scale-up
   await running.clock.advance(15_000);
   t.equal(load.replicas, 5);
 });
+
+await t.test('an autoscaler that is deleted during its sync does not block its successor', async (t) => {
+  const load = new Load();
+  await using running = await startWith(load);
+  const { client, clock, server } = running;
+  const namespace = 'default';
+  const old = await client.get(horizontalPodAutoscalers, 'web', { namespace });
+  await running.advanceUntil(() => load.replicas === 10);
+  let respond: (() => unknown) | undefined;
+  server.reactor = (request, response) => {
+    if (respond !== undefined || !request.path.endsWith('/scale')) return load.answer(request, response);
+    respond = () => load.answer(request, response);
+    return true;
+  };
+  const resume = await running.advanceUntil(() => respond ?? false);
+  await client.delete(horizontalPodAutoscalers, 'web', { namespace });
+  await clock.advance(1);
+  resume();
+  await client.create(horizontalPodAutoscalers, { ...old, metadata: { name: 'successor', namespace } });
+  load.replicas = 2;
+  await clock.advance(60_000);
+  t.equal(load.replicas, 10);
+});
+
+await t.test('utilization leaves out the pod overhead, and saturates at the int32 limit', async (t) => {
+  const spec = { containers: [], resources: { requests: { memory: '1' } }, overhead: { memory: '1' } };
+  const utilization = (value: number): number => {
+    const metrics = new Map([['a', { value, timestamp: nowMs, windowMs: 0 }]]);
+    const input = { currentReplicas: 1, pods: [{ ...pod('a'), spec }], metrics };
+    return replicasForUtilization(input, { percent: 50, resource: 'memory' }, options).current;
+  };
+  t.equal(utilization(1000), 100);
+  t.equal(utilization(1e12), 2 ** 31 - 1);
+});

@@ -281,11 +281,16 @@ await t.test('a failed node becomes Unknown and tainted, its pods are evicted, a
   );
   await clock.advance(5000);
   t.ok((await get('n2')).spec?.taints?.some(({ effect }) => effect === 'NoExecute'));
-  await beat('n1', 100);
-  await clock.advance(100_000);
+  // Without a ready node, no pod is evicted.
+  const keepBeating = async (from: number, to: number): Promise<void> => {
+    for (let i = from; i < to; i++) {
+      await beat('n1', i);
+      await clock.advance(25_000);
+    }
+  };
+  await keepBeating(100, 104);
   t.equal((await listAll(client, pods)).items.length, 2, 'still tolerated');
-  await beat('n1', 101);
-  await clock.advance(250_000);
+  await keepBeating(104, 114);
   t.equal((await listAll(client, pods)).items.length, 1);
   t.equal((await listAll(client, pods)).items[0]?.metadata.name, 'tolerant');
   await client.patch(nodes, 'n2', 'merge', {

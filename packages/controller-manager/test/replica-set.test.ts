@@ -193,19 +193,23 @@ await t.test('pods are kept, adopted or released according to the selector and t
 
 await t.test('expectations are satisfied by observations, or expire', async (t) => {
   const clock = new VirtualClock();
-  const expectations = new Expectations(clock);
-  t.ok(expectations.satisfied('a'));
-  expectations.expect('a', 2, []);
+  const expired: string[] = [];
+  using expectations = new Expectations(clock, (key) => expired.push(key));
+  const owner = { apiVersion: 'apps/v1', kind: 'ReplicaSet', metadata: { name: 'a', uid: '1' } };
+  t.ok(expectations.satisfied(owner));
+  expectations.expect(owner, 2, []);
   expectations.creationObserved('a');
-  t.notOk(expectations.satisfied('a'));
+  t.notOk(expectations.satisfied(owner));
   expectations.creationObserved('a');
-  t.ok(expectations.satisfied('a'));
-  expectations.expect('a', 0, ['x', 'y']);
+  t.ok(expectations.satisfied(owner));
+  expectations.expect(owner, 0, ['x', 'y']);
   expectations.deletionObserved('a', 'x');
   expectations.deletionObserved('a', 'x');
-  t.notOk(expectations.satisfied('a'), 'a deletion that is observed twice counts once');
+  t.notOk(expectations.satisfied(owner), 'a deletion that is observed twice counts once');
+  t.ok(expectations.satisfied({ ...owner, metadata: { name: 'a', uid: '2' } }), 'a successor does not wait');
   await clock.advance(300_001);
-  t.ok(expectations.satisfied('a'));
+  t.same(expired, ['a']);
+  t.ok(expectations.satisfied(owner));
 });
 
 await t.test('slow start stops soon after a failure', async (t) => {

@@ -45,7 +45,7 @@ export class DaemonSetController extends KeyedLoop {
   constructor(context: ControllerContext) {
     super(context, { name: 'daemonset', workers: context.options.concurrentSyncs.daemonSet });
     this.#recorder = context.recorder('daemonset-controller');
-    this.#expectations = new Expectations(context.clock);
+    this.#expectations = this.disposables.use(new Expectations(context.clock, (key) => this.queue.add(key)));
     this.#podControl = new PodControl(context.client, this.#recorder, this.#expectations);
     this.#daemonSets = context.informers.informer(daemonSets);
     this.#history = new RevisionHistory(context, {
@@ -90,7 +90,7 @@ export class DaemonSetController extends KeyedLoop {
       this.#recorder.event(daemonSet, { type: 'Warning', reason: 'SelectingAll', message });
       return {};
     }
-    const satisfied = this.#expectations.satisfied(key);
+    const satisfied = this.#expectations.satisfied(daemonSet);
     const claimed = await this.#owned.claim(daemonSet, signal);
     const revisions = await this.#history.sync(daemonSet, signal);
     const nowMs = clock.now();
@@ -134,7 +134,7 @@ export class DaemonSetController extends KeyedLoop {
     const remove = plan.remove.slice(0, BURST_REPLICAS);
     if (create.length + remove.length === 0) return undefined;
     for (const pod of remove) this.#recordTerminalPod(daemonSet, pod, nowMs);
-    this.#podControl.expect(key, { create: create.length, remove });
+    this.#podControl.expect(daemonSet, { create: create.length, remove });
     const wanted = create.map((node) => podFromTemplate(templateForNode(daemonSet, node, hash), daemonSet, daemonSets));
     const [created, deleted] = await Promise.all([
       this.#podControl.create(daemonSet, key, wanted, signal),

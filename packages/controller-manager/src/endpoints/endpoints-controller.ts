@@ -1,6 +1,7 @@
 import {
   endpoints,
   isAlreadyExists,
+  isConflict,
   keyOf,
   namespaceOf,
   pods,
@@ -12,7 +13,8 @@ import {
   type Service,
   type Stored,
 } from '@naru/api';
-import { unlessGone, type Informer } from '@naru/client';
+import { unlessGone, type EventRecorder, type Informer } from '@naru/client';
+import { messageOf } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { enqueueAffectedServices, podSelectorOf } from '../endpointslice/service-selection.ts';
 import { TriggerTimes } from '../endpointslice/trigger-times.ts';
@@ -26,10 +28,12 @@ export class EndpointsController extends KeyedLoop {
   readonly #services: Informer<Service>;
   readonly #pods: Informer<Pod>;
   readonly #endpoints: Informer<Endpoints>;
+  readonly #recorder: EventRecorder;
   readonly #triggerTimes = new TriggerTimes();
 
   constructor(context: ControllerContext) {
     super(context, { name: 'endpoint', workers: context.options.concurrentSyncs.endpoint });
+    this.#recorder = context.recorder('endpoint-controller');
     this.#services = context.informers.informer(services);
     this.#pods = context.informers.informer(pods, { indexers: labelIndex });
     this.#endpoints = context.informers.informer(endpoints);
@@ -64,13 +68,26 @@ export class EndpointsController extends KeyedLoop {
     const selected = selectedBy(this.#pods, namespace, selector);
     this.pace(key, selected.length);
     const plan = planEndpoints(service, selected, present, this.#triggerTimes.next(service, selected));
+    if (plan.type === 'none') return;
     try {
       if (plan.type === 'create') await client.create(endpoints, plan.endpoints, { signal });
-      else if (plan.type === 'update') await client.update(endpoints, plan.endpoints, { signal });
+      else await client.update(endpoints, plan.endpoints, { signal });
     } catch (error) {
       if (isNamespaceTerminating(error)) return;
       // The cache is stale. The object's watch event will requeue the key.
-      if (!isAlreadyExists(error)) throw error;
+      if (isAlreadyExists(error)) return;
+      if (!isConflict(error)) {
+        const [reason, what] =
+          plan.type === 'create'
+            ? ['FailedToCreateEndpoint', 'create endpoint for service']
+            : ['FailedToUpdateEndpoint', 'update endpoint'];
+        this.#recorder.event(plan.endpoints, {
+          type: 'Warning',
+          reason,
+          message: `Failed to ${what} ${key}: ${messageOf(error)}`,
+        });
+      }
+      throw error;
     }
   }
 }

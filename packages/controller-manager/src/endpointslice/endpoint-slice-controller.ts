@@ -22,7 +22,7 @@ import { labelIndex, selectedBy } from '../label-lookup.ts';
 import { isNamespaceTerminating } from '../namespace/terminating.ts';
 import { CONTROLLER_NAME, planEndpointSlices, type EndpointSlicePlan, type TopologyOutcome } from './plan.ts';
 import { enqueueAffectedServices, podSelectorOf } from './service-selection.ts';
-import { SliceTracker } from './slice-tracker.ts';
+import { isManagedBy, SliceTracker } from './slice-tracker.ts';
 import { isTopologyAware, zoneCapacityOf } from './plan/topology-hints.ts';
 import { TriggerTimes } from './trigger-times.ts';
 import { writeSlices } from './write-slices.ts';
@@ -37,7 +37,7 @@ export class EndpointSliceController extends KeyedLoop {
   readonly #pods: Informer<Pod>;
   readonly #nodes: Informer<Node>;
   readonly #slices: Informer<EndpointSlice>;
-  readonly #tracker = new SliceTracker();
+  readonly #tracker: SliceTracker;
   readonly #triggerTimes = new TriggerTimes();
   /** Keys of the Services for which topology-aware routing was last reported as enabled. */
   readonly #hinted = new Set<string>();
@@ -54,15 +54,11 @@ export class EndpointSliceController extends KeyedLoop {
     });
     this.#nodes = context.informers.informer(nodes);
     this.#slices = context.informers.informer(endpointSlices, {
-      indexers: { [BY_SERVICE]: (slice) => (isManaged(slice) ? [serviceKeyOf(slice)] : []) },
+      indexers: { [BY_SERVICE]: (slice) => (isManagedBy(slice, CONTROLLER_NAME) ? [serviceKeyOf(slice)] : []) },
     });
     const { queue } = this;
     const podChanged = enqueueAffectedServices(this.#services, this.#pods, (key) => this.enqueuePaced(key));
-    this.#slices.addHandlers({
-      added: (slice) => this.#sliceChanged(slice),
-      updated: (slice) => this.#sliceChanged(slice),
-      deleted: (slice) => this.#sliceDeleted(slice),
-    });
+    this.#tracker = new SliceTracker(this.#slices, CONTROLLER_NAME, (key) => this.enqueuePaced(key));
     const capacityChanged = (): void => {
       for (const service of this.#services.byIndex(TOPOLOGY_AWARE, 'true')) queue.add(keyOf(service));
     };
@@ -84,16 +80,6 @@ export class EndpointSliceController extends KeyedLoop {
   #nodeChanged(node: Stored<Node>, podChanged: (pod: Stored<Pod>) => void): void {
     if (!this.#pods.hasSynced) return;
     for (const pod of this.#pods.byIndex(BY_NODE, node.metadata.name)) podChanged(pod);
-  }
-
-  #sliceChanged(slice: Stored<EndpointSlice>): void {
-    if (isManaged(slice) && this.#tracker.observed(serviceKeyOf(slice), slice)) this.enqueuePaced(serviceKeyOf(slice));
-  }
-
-  #sliceDeleted(slice: Stored<EndpointSlice>): void {
-    if (!isManaged(slice)) return;
-    this.#tracker.deletionObserved(serviceKeyOf(slice), slice);
-    this.queue.add(serviceKeyOf(slice));
   }
 
   protected async reconcile(key: string, signal: AbortSignal): Promise<ReconcileResult> {
@@ -155,11 +141,4 @@ export class EndpointSliceController extends KeyedLoop {
       throw error;
     }
   }
-}
-
-function isManaged({ metadata }: Stored<EndpointSlice>): boolean {
-  return (
-    metadata.labels?.[wellKnownLabels.endpointSliceManagedBy] === CONTROLLER_NAME &&
-    metadata.labels[wellKnownLabels.serviceName] !== undefined
-  );
 }

@@ -1,56 +1,53 @@
-import type { EndpointSlice, Stored } from '@naru/api';
+import { serviceKeyOf, wellKnownLabels, type EndpointSlice, type Stored } from '@naru/api';
+import type { Informer } from '@naru/client';
+
+export function isManagedBy({ metadata: { labels } }: EndpointSlice, controller: string): boolean {
+  return (
+    labels?.[wellKnownLabels.endpointSliceManagedBy] === controller && labels[wellKnownLabels.serviceName] !== undefined
+  );
+}
 
 /**
  * Tracks the latest slice writes of each Service to detect a stale informer cache. Acting on a stale cache would create a second
  * slice for the same endpoints.
  */
 export class SliceTracker {
-  /** The last written generation, by Service key and slice UID. */
-  readonly #written = new Map<string, Map<string, number>>();
-  readonly #deleting = new Map<string, Set<string>>();
+  readonly #cache: Informer<EndpointSlice>;
+  readonly #lastWritten = new Map<string, Stored<EndpointSlice>>();
+  readonly #deleted = new Map<string, Set<string>>();
 
-  written(service: string, { metadata }: Stored<EndpointSlice>): void {
-    const generations = this.#written.get(service) ?? new Map<string, number>();
-    this.#written.set(service, generations.set(metadata.uid, metadata.generation ?? 0));
+  /** Calls `enqueue` with the Service of each changed slice that has, or had, the label of the controller `managedBy`. */
+  constructor(cache: Informer<EndpointSlice>, managedBy: string, enqueue: (service: string) => void) {
+    this.#cache = cache;
+    const changed = (...versions: readonly Stored<EndpointSlice>[]): void => {
+      for (const slice of versions) if (isManagedBy(slice, managedBy)) enqueue(serviceKeyOf(slice));
+    };
+    const listed = (): void => {
+      for (const service of this.#lastWritten.keys()) enqueue(service);
+    };
+    cache.addHandlers({ added: changed, updated: changed, deleted: changed, listed });
   }
 
-  deleting(service: string, uid: string): void {
-    this.#deleting.set(service, (this.#deleting.get(service) ?? new Set()).add(uid));
+  written(service: string, slice: Stored<EndpointSlice>): void {
+    // An update that changes nothing returns an old resourceVersion, which must not hide an earlier write.
+    if (!this.#cache.hasObserved(slice)) this.#lastWritten.set(service, slice);
   }
 
-  deletionFailed(service: string, uid: string): void {
-    this.#deleting.get(service)?.delete(uid);
+  deleted(service: string, uid: string): void {
+    this.#deleted.set(service, (this.#deleted.get(service) ?? new Set()).add(uid));
   }
 
-  /**
-   * Records a slice seen by the informer. Returns whether to sync its Service: false only if the slice predates the last write.
-   */
-  observed(service: string, { metadata }: Stored<EndpointSlice>): boolean {
-    const generations = this.#written.get(service);
-    const written = generations?.get(metadata.uid);
-    if (written === undefined) return true;
-    const generation = metadata.generation ?? 0;
-    if (generation < written) return false;
-    generations?.delete(metadata.uid);
-    return true;
-  }
-
-  deletionObserved(service: string, { metadata }: Stored<EndpointSlice>): void {
-    this.#written.get(service)?.delete(metadata.uid);
-    this.#deleting.get(service)?.delete(metadata.uid);
-  }
-
-  /** Whether the cached slices do not yet reflect a tracked write or deletion. */
+  /** Whether the cached slices do not yet reflect a tracked write or deletion. Once they do, the Service is forgotten. */
   isStale(service: string, slices: readonly Stored<EndpointSlice>[]): boolean {
-    const present = new Map(slices.map(({ metadata }) => [metadata.uid, metadata.generation ?? 0]));
-    for (const [uid, generation] of this.#written.get(service) ?? [])
-      if ((present.get(uid) ?? -1) < generation) return true;
-    for (const uid of this.#deleting.get(service) ?? []) if (present.has(uid)) return true;
+    const written = this.#lastWritten.get(service);
+    if (written !== undefined && !this.#cache.hasObserved(written)) return true;
+    if (slices.some(({ metadata }) => this.#deleted.get(service)?.has(metadata.uid) === true)) return true;
+    this.forget(service);
     return false;
   }
 
   forget(service: string): void {
-    this.#written.delete(service);
-    this.#deleting.delete(service);
+    this.#lastWritten.delete(service);
+    this.#deleted.delete(service);
   }
 }

@@ -1,5 +1,5 @@
-import { endpointSlices, isNotFound, splitKey } from '@naru/api';
-import type { Client } from '@naru/client';
+import { endpointSlices, splitKey } from '@naru/api';
+import { unlessGone, type Client } from '@naru/client';
 import type { EndpointSlicePlan } from './plan.ts';
 import type { SliceTracker } from './slice-tracker.ts';
 
@@ -15,12 +15,7 @@ export async function writeSlices(
     tracker.written(key, await client.update(endpointSlices, slice, { namespace, signal }));
   for (const { metadata } of plan.remove) {
     const { name, uid } = metadata;
-    tracker.deleting(key, uid);
-    try {
-      await client.delete(endpointSlices, name, { namespace, signal, body: { preconditions: { uid } } });
-    } catch (error) {
-      tracker.deletionFailed(key, uid);
-      if (!isNotFound(error)) throw error;
-    }
+    await unlessGone(client.delete(endpointSlices, name, { namespace, signal, body: { preconditions: { uid } } }));
+    tracker.deleted(key, uid);
   }
 }

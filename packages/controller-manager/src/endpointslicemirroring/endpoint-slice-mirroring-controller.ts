@@ -5,7 +5,6 @@ import {
   serviceKeyOf,
   services,
   splitKey,
-  wellKnownLabels,
   type Endpoints,
   type EndpointSlice,
   type Service,
@@ -14,7 +13,7 @@ import {
 import type { EventRecorder, Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
-import { SliceTracker } from '../endpointslice/slice-tracker.ts';
+import { isManagedBy, SliceTracker } from '../endpointslice/slice-tracker.ts';
 import { writeSlices } from '../endpointslice/write-slices.ts';
 import { isNamespaceTerminating } from '../namespace/terminating.ts';
 import { CONTROLLER_NAME, isMirrored, planMirroring } from './plan.ts';
@@ -26,7 +25,7 @@ export class EndpointSliceMirroringController extends KeyedLoop {
   readonly #services: Informer<Service>;
   readonly #endpoints: Informer<Endpoints>;
   readonly #slices: Informer<EndpointSlice>;
-  readonly #tracker = new SliceTracker();
+  readonly #tracker: SliceTracker;
   readonly #recorder: EventRecorder;
 
   constructor(context: ControllerContext) {
@@ -38,24 +37,13 @@ export class EndpointSliceMirroringController extends KeyedLoop {
     this.#services = context.informers.informer(services);
     this.#endpoints = context.informers.informer(endpoints);
     this.#slices = context.informers.informer(endpointSlices, {
-      indexers: { [BY_SERVICE]: (slice) => (isOurs(slice) ? [serviceKeyOf(slice)] : []) },
+      indexers: { [BY_SERVICE]: (slice) => (isManagedBy(slice, CONTROLLER_NAME) ? [serviceKeyOf(slice)] : []) },
     });
     const { queue } = this;
     const enqueue = (object: Stored<Service> | Endpoints): void => queue.add(keyOf(object));
     this.#services.addHandlers({ added: enqueue, updated: enqueue, deleted: enqueue });
     this.#endpoints.addHandlers({ added: enqueue, updated: enqueue, deleted: enqueue });
-    const sliceChanged = (slice: Stored<EndpointSlice>): void => {
-      if (isOurs(slice) && this.#tracker.observed(serviceKeyOf(slice), slice)) queue.add(serviceKeyOf(slice));
-    };
-    this.#slices.addHandlers({
-      added: sliceChanged,
-      updated: sliceChanged,
-      deleted: (slice) => {
-        if (!isOurs(slice)) return;
-        this.#tracker.deletionObserved(serviceKeyOf(slice), slice);
-        queue.add(serviceKeyOf(slice));
-      },
-    });
+    this.#tracker = new SliceTracker(this.#slices, CONTROLLER_NAME, (key) => queue.add(key));
   }
 
   protected async reconcile(key: string, signal: AbortSignal): Promise<void> {
@@ -102,11 +90,4 @@ export class EndpointSliceMirroringController extends KeyedLoop {
   #warn(object: Endpoints, reason: string, message: string): void {
     this.#recorder.event(object, { type: 'Warning', reason, message });
   }
-}
-
-function isOurs({ metadata }: EndpointSlice): boolean {
-  return (
-    metadata.labels?.[wellKnownLabels.endpointSliceManagedBy] === CONTROLLER_NAME &&
-    metadata.labels[wellKnownLabels.serviceName] !== undefined
-  );
 }

@@ -198,11 +198,7 @@ export class DependencyWatcher implements AsyncDisposable {
   #watch(resource: Resource, informer: Informer<KubeObject>): void {
     informer.addHandlers({
       added: (object) => this.#handlers.observed(resource, object),
-      updated: (object, old) => {
-        // The object was recreated under the same name, and the watch missed the deletion.
-        if (object.metadata.uid !== old.metadata.uid) this.#handlers.removed(resource, old);
-        this.#handlers.observed(resource, object);
-      },
+      updated: (object) => this.#handlers.observed(resource, object),
       deleted: (object) => this.#handlers.removed(resource, object),
     });
   }

@@ -8,6 +8,9 @@ import { formatIdentity, identityOf, type Identity } from './plan/identity.ts';
 import {
   blockingDependents,
   FOREGROUND_FINALIZER,
+  isDeletingDependents,
+  isOrphaning,
+  isTerminating,
   ObjectGraph,
   ORPHAN_FINALIZER,
   type GraphChanges,
@@ -136,7 +139,7 @@ export class GarbageCollector implements ControlLoop {
     const node = this.#graph.get(uid);
     if (node === undefined) return;
     // Already being deleted, and not waiting for dependents.
-    if (node.beingDeleted && !node.deletingDependents) return;
+    if (isTerminating(node) && !isDeletingDependents(node)) return;
     // Copy the identity before the request, because a watch event may change the node meanwhile.
     const identity = this.#identityOf(node);
     if (identity === undefined) return;
@@ -147,8 +150,9 @@ export class GarbageCollector implements ControlLoop {
       return;
     }
     if (node.virtual) return;
-    if (node.deletingDependents) {
-      await this.#finishForeground(node, live, signal);
+    if (isTerminating(live)) {
+      // Until the graph shows the deletion, it may also lack dependents. The pending event requeues the node.
+      if (isDeletingDependents(node)) await this.#finishForeground(node, live, signal);
       return;
     }
     const states = await this.#ownerStates(live, signal);
@@ -163,7 +167,7 @@ export class GarbageCollector implements ControlLoop {
     const { resource, metadata, owners, namespace, apiVersion, kind } = node;
     // An aggregated API server may ignore preconditions, and would delete a dependent that has just been orphaned.
     if (resource === undefined || !isBuiltIn(resource)) return false;
-    if (metadata?.resourceVersion === undefined || node.beingDeleted || owners.length === 0) return false;
+    if (metadata?.resourceVersion === undefined || isTerminating(node) || owners.length === 0) return false;
     if (!owners.every((reference) => this.#isKnownAbsent(reference, namespace))) return false;
     const states = new Map(owners.map((reference) => [reference, 'dangling'] as const));
     try {
@@ -216,7 +220,7 @@ export class GarbageCollector implements ControlLoop {
   async #finishForeground(node: GraphNode, live: Stored, signal: AbortSignal): Promise<void> {
     const blocking = blockingDependents(node);
     if (blocking.length > 0) {
-      for (const each of blocking) if (!each.beingDeleted) this.#attemptToDelete.queue.add(each.uid);
+      for (const each of blocking) if (!isTerminating(each)) this.#attemptToDelete.queue.add(each.uid);
       return;
     }
     await this.#removeFinalizer(node, live, FOREGROUND_FINALIZER, signal);
@@ -224,7 +228,7 @@ export class GarbageCollector implements ControlLoop {
 
   async #orphanItem(uid: string, signal: AbortSignal): Promise<ReconcileResult> {
     const node = this.#graph.get(uid);
-    if (node === undefined || node.virtual || !node.orphaning) return {};
+    if (node === undefined || !isOrphaning(node)) return {};
     // A dependent that the graph lacks would keep its owner reference, and be deleted later.
     if (!this.#watcher.isComplete) return { requeueAfterMs: ORPHAN_RETRY_MS, requeueKind: 'retry' };
     const results = await Promise.allSettled(
@@ -319,9 +323,7 @@ export class GarbageCollector implements ControlLoop {
         states.set(reference, 'dangling');
         continue;
       }
-      const { deletionTimestamp, finalizers = [] } = owner.metadata;
-      const waiting = deletionTimestamp !== undefined && finalizers.includes(FOREGROUND_FINALIZER);
-      states.set(reference, waiting ? 'waiting' : 'solid');
+      states.set(reference, isDeletingDependents(owner) ? 'waiting' : 'solid');
     }
     return states;
   }

@@ -1,6 +1,6 @@
 /** Decides whether to keep, update or delete a dependent, given the state of its owners. */
 import type { ObjectMeta, OwnerReference } from '@naru/api';
-import { FOREGROUND_FINALIZER, ORPHAN_FINALIZER, type GraphNode } from './plan/graph.ts';
+import { FOREGROUND_FINALIZER, isDeletingDependents, ORPHAN_FINALIZER, type GraphNode } from './plan/graph.ts';
 
 /** The classification of an owner reference, in upstream's terms. */
 export type OwnerState =
@@ -36,7 +36,7 @@ export function planDependent(
   if (solid.length > 0) return { type: 'dropOwners', ownerReferences: solid };
   const waiting = references.some((each) => states.get(each) === 'waiting');
   if (waiting && node.dependents.size > 0) {
-    const circle = [...node.dependents].some(({ deletingDependents }) => deletingDependents);
+    const circle = [...node.dependents].some(isDeletingDependents);
     return {
       type: 'delete',
       propagationPolicy: 'Foreground',

@@ -57,7 +57,7 @@ export class JobController extends KeyedLoop {
   readonly #podControl: PodControl;
   /** UIDs of pods whose tracking finalizer was removed but may still appear in the cache. */
   readonly #untracked = new Set<string>();
-  readonly #backoffs = new Map<string, Backoff>();
+  readonly #backoffs = new Map<string, { readonly jobUid: string; readonly backoff: Backoff }>();
   /** Keys of Jobs whose last pod creation failed. The pod may exist anyway, if only the response was lost. */
   readonly #inDoubt = new Set<string>();
   readonly #recorder: EventRecorder;
@@ -67,7 +67,7 @@ export class JobController extends KeyedLoop {
     super(context, { name: 'job', workers: context.options.concurrentSyncs.job });
     this.#recorder = context.recorder('job-controller');
     this.#metrics = new JobMetrics(context.registry);
-    this.#expectations = new Expectations(context.clock);
+    this.#expectations = this.disposables.use(new Expectations(context.clock, (key) => this.queue.add(key)));
     this.#podControl = new PodControl(context.client, this.#recorder, this.#expectations);
     this.#jobs = context.informers.informer(jobs);
     this.#owned = new OwnedPods(context, {
@@ -144,10 +144,11 @@ export class JobController extends KeyedLoop {
     signal: AbortSignal,
   ): Promise<{ readonly changes: PodChanges; readonly requeueAfterMs: number | undefined }> {
     // Check expectations before listing pods. Otherwise a pod observed in between would be missed.
-    const satisfied = this.#expectations.satisfied(key);
+    const satisfied = this.#expectations.satisfied(job);
     const pods = await this.#owned.claim(job, signal);
     const nowMs = this.context.clock.now();
-    const backoff = this.#backoffs.get(key) ?? noBackoff;
+    const known = this.#backoffs.get(key);
+    const backoff = known?.jobUid === job.metadata.uid ? known.backoff : noBackoff;
     const observed = { job, pods, untracked: this.#untracked, backoff, nowMs, now: formatTime(nowMs) };
     const count = countPods(observed);
     const startTime = job.status?.startTime ?? (isSuspended(job) ? undefined : observed.now);
@@ -189,7 +190,7 @@ export class JobController extends KeyedLoop {
     if (create.length + remove.length === 0) return { ...unchanged, requeueAfterMs };
     if (remove.length === 0 && (await this.#isOutdated(key, observed, signal)))
       return { ...unchanged, requeueAfterMs: BATCH_MS };
-    this.#podControl.expect(key, { create: create.length, remove });
+    this.#podControl.expect(job, { create: create.length, remove });
     if (remove.length > 0) {
       // Remove the finalizer first, so that these deletions do not count as failures.
       const untrack = async (pod: Stored<Pod>): Promise<void> =>
@@ -236,7 +237,7 @@ export class JobController extends KeyedLoop {
     const { status, untrack } = planStatus(observed, count, progress);
     const noted = await this.#updateStatus(job, status, signal);
     if (noted === undefined) return;
-    this.#backoffs.set(key, count.backoff);
+    this.#backoffs.set(key, { jobUid: job.metadata.uid, backoff: count.backoff });
     const tracked = new Set(count.tracked.map(uidOf));
     const removals = await Promise.allSettled(
       untrack.map(async (pod) => {

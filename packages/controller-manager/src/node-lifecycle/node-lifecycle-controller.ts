@@ -15,7 +15,7 @@ import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { NODE_WORKERS } from '../node-patcher.ts';
 import { isPodReady } from '../pod/plan/pod-state.ts';
-import { observeHealth, planConditions, planEvictionRates, zoneOf, type NodeHealth } from './plan.ts';
+import { isFullyDisrupted, observeHealth, planConditions, planEvictionRates, zoneOf, type NodeHealth } from './plan.ts';
 import { planLabels } from './plan/labels.ts';
 import { evictionTaintKey, isManagedEvictionTaint, planTaints } from './plan/taints.ts';
 
@@ -40,6 +40,8 @@ export class NodeLifecycleController extends KeyedLoop {
   readonly #buckets = new Map<string, Bucket>();
   /** Nodes that passed the eviction rate limiter and have not been ready since. */
   readonly #evict = new Set<string>();
+  /** Whether no node was ready at the last poll. */
+  #isFullyDisrupted = false;
   readonly #stop = new AbortController();
   #monitoring: Promise<void> | undefined;
 
@@ -148,10 +150,16 @@ export class NodeLifecycleController extends KeyedLoop {
     for (const { metadata, spec } of items) this.#renewTimes.set(metadata.name, spec?.renewTime ?? '');
   }
 
-  /** Admits unready nodes for NoExecute tainting, as far as each zone's eviction rate allows. */
+  /** Admits unready nodes for NoExecute tainting, as far as each zone's eviction rate allows. A full disruption undoes this. */
   #clearForEviction(): void {
     const nowMs = this.context.clock.monotonic();
     const all = this.#nodes.list();
+    this.#isFullyDisrupted = isFullyDisrupted(all);
+    if (this.#isFullyDisrupted) {
+      this.#evict.clear();
+      for (const { metadata, spec } of all)
+        if (spec?.taints?.some(isManagedEvictionTaint) === true) this.queue.add(metadata.name);
+    }
     const rates = planEvictionRates(all, this.context.options.nodeEvictionRatePerSecond);
     for (const node of all) {
       const name = node.metadata.name;
@@ -175,7 +183,11 @@ export class NodeLifecycleController extends KeyedLoop {
     if (node === undefined) return;
     const ready = findCondition(node.status?.conditions, 'Ready')?.status;
     if (ready === 'True') this.#evict.delete(name);
-    const taints = planTaints(node, { evict: this.#evict.has(name), now: formatTime(clock.now()) });
+    const taints = planTaints(node, {
+      evict: this.#evict.has(name),
+      isFullyDisrupted: this.#isFullyDisrupted,
+      now: formatTime(clock.now()),
+    });
     const isTainted =
       taints !== (node.spec?.taints ?? taints) || (node.spec?.taints === undefined && taints.length > 0);
     const labels = planLabels(node);

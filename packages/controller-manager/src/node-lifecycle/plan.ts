@@ -84,14 +84,14 @@ function zoneState(nodes: readonly Node[]): ZoneState {
   return 'Normal';
 }
 
-/**
- * The eviction rate of each zone, in nodes per second. If no node in the cluster is ready, all rates are 0: a partitioned control
- * plane is more likely than the failure of every node.
- */
+/** Whether no node is ready. A partitioned control plane is then more likely than the failure of every node. */
+export const isFullyDisrupted = (nodes: readonly Node[]): boolean => zoneState(nodes) === 'FullDisruption';
+
+/** The eviction rate of each zone, in nodes per second. All rates are 0 if the cluster is fully disrupted. */
 export function planEvictionRates(nodes: readonly Node[], rate: number): ReadonlyMap<string, number> {
   const zones = Map.groupBy(nodes, zoneOf);
   const states = new Map([...zones].map(([zone, members]) => [zone, zoneState(members)] as const));
-  const all = [...states.values()].every((state) => state === 'FullDisruption');
+  const all = isFullyDisrupted(nodes);
   return new Map(
     [...zones].map(([zone, members]) => {
       if (all) return [zone, 0];

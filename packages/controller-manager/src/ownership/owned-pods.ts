@@ -104,12 +104,6 @@ export class OwnedPods<O extends KubeObject> {
     const [reference, oldReference] = [controllerOf(pod), controllerOf(old)];
     const former = oldReference?.uid === reference?.uid ? undefined : this.#resolve(old, oldReference);
     if (former !== undefined) this.#options.enqueue(keyOf(former));
-    // The pod was recreated under the same name, and the watch missed the deletion.
-    if (pod.metadata.uid !== old.metadata.uid) {
-      this.#deleted(old);
-      this.#added(pod);
-      return;
-    }
     if (pod.metadata.deletionTimestamp !== undefined) {
       this.#deleted(pod);
       return;

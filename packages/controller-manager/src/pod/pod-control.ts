@@ -29,9 +29,9 @@ export class PodControl {
   }
 
   /** Sets the expectations for a sync. `create` and `delete` lower them again for writes that fail or are skipped. */
-  expect(key: string, work: { readonly create: number; readonly remove: readonly Stored<Pod>[] }): void {
+  expect(owner: Stored, work: { readonly create: number; readonly remove: readonly Stored<Pod>[] }): void {
     this.#expectations.expect(
-      key,
+      owner,
       work.create,
       work.remove.map(({ metadata }) => metadata.uid),
     );

@@ -72,17 +72,23 @@ export class HorizontalPodAutoscalerController extends KeyedLoop {
       updated: (autoscaler, old) => {
         if (!equalJson(autoscaler.spec, old.spec)) this.queue.add(keyOf(autoscaler));
       },
-      deleted: (autoscaler) => {
-        this.#histories.delete(keyOf(autoscaler));
-        this.#selectors.delete(keyOf(autoscaler));
-      },
+      deleted: (autoscaler) => this.#forget(keyOf(autoscaler)),
     });
+  }
+
+  #forget(key: string): void {
+    this.#histories.delete(key);
+    this.#selectors.delete(key);
   }
 
   protected override async reconcile(key: string, signal: AbortSignal): Promise<ReconcileResult> {
     const { namespace, name } = splitKey(key);
     const autoscaler = this.#autoscalers.get(namespace, name);
-    if (autoscaler?.spec === undefined) return {};
+    if (autoscaler?.spec === undefined) {
+      // A sync that overlapped the deletion has recorded the autoscaler again.
+      this.#forget(key);
+      return {};
+    }
     const { scaleTargetRef } = autoscaler.spec;
     const target = { ...scaleTargetRef, apiVersion: scaleTargetRef.apiVersion ?? 'v1' };
     let scale: Scale;

@@ -41,7 +41,7 @@ export class ReplicaSetController<T extends KubeObject> extends KeyedLoop {
   constructor(context: ControllerContext, kind: ReplicaKind<T>, workers: number) {
     super(context, { name: kind.resource.singular === 'replicaset' ? 'replicaset' : 'replicationmanager', workers });
     this.#kind = kind;
-    this.#expectations = new Expectations(context.clock);
+    this.#expectations = this.disposables.use(new Expectations(context.clock, (key) => this.queue.add(key)));
     const recorder: EventRecorder = context.recorder(kind.component);
     this.#podControl = new PodControl(context.client, recorder, this.#expectations);
     this.#owners = context.informers.informer(kind.resource, { indexers: controllerIndex });
@@ -81,7 +81,7 @@ export class ReplicaSetController<T extends KubeObject> extends KeyedLoop {
     const { namespace, name } = splitKey(key);
     const owner = this.#owners.get(namespace, name);
     if (owner === undefined) return {};
-    const satisfied = this.#expectations.satisfied(key);
+    const satisfied = this.#expectations.satisfied(owner);
     const view = this.#kind.view(owner);
     const active = await this.#owned.claim(owner, signal, isPodActive);
     let failure: ReplicaFailure | undefined;
@@ -113,13 +113,13 @@ export class ReplicaSetController<T extends KubeObject> extends KeyedLoop {
         return undefined;
       case 'create': {
         const pod = podFromTemplate(view.template, owner, this.#kind.resource);
-        this.#podControl.expect(key, { create: plan.count, remove: [] });
+        this.#podControl.expect(owner, { create: plan.count, remove: [] });
         const wanted = Array.from({ length: plan.count }, () => pod);
         const { error } = await this.#podControl.create(owner, key, wanted, signal);
         return error === undefined ? undefined : { reason: 'FailedCreate', message: messageOf(error), error };
       }
       case 'delete': {
-        this.#podControl.expect(key, { create: 0, remove: plan.pods });
+        this.#podControl.expect(owner, { create: 0, remove: plan.pods });
         const { error } = await this.#podControl.delete(owner, key, plan.pods, signal);
         return error === undefined ? undefined : { reason: 'FailedDelete', message: messageOf(error), error };
       }

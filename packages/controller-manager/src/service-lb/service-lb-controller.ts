@@ -33,8 +33,8 @@ export class ServiceLbController extends KeyedLoop {
   readonly #nodes: Informer<Node> | undefined;
   readonly #services: Informer<Service>;
   readonly #recorder: EventRecorder;
-  /** Allocated IPs that the cache does not show yet, by Service key. */
-  readonly #allocated = new Map<string, readonly string[]>();
+  /** The written Services whose IPs the cache may not show yet, by key. */
+  readonly #allocated = new Map<string, Stored<Service>>();
   /** The keys of the Services that lack an address. */
   readonly #waiting = new Set<string>();
 
@@ -46,10 +46,7 @@ export class ServiceLbController extends KeyedLoop {
     this.#services = context.informers.informer(services, {
       indexers: { [BALANCED]: (service) => (isBalanced(service) ? ['true'] : []) },
     });
-    const changed = (service: Service): void => {
-      if (hasAll(service, this.#allocated.get(keyOf(service)) ?? [])) this.#allocated.delete(keyOf(service));
-      this.queue.add(keyOf(service));
-    };
+    const changed = (service: Service): void => this.queue.add(keyOf(service));
     const released = (): void => {
       // An IP may have been released, so retry the Services that wait for one.
       for (const key of this.#waiting) this.queue.add(key);
@@ -60,8 +57,9 @@ export class ServiceLbController extends KeyedLoop {
         changed(service);
         if (!hasAll(service, balancerAddresses(old))) released();
       },
-      deleted: (service) => {
-        this.#allocated.delete(keyOf(service));
+      deleted: released,
+      listed: () => {
+        for (const key of this.#allocated.keys()) this.queue.add(key);
         released();
       },
     });
@@ -91,11 +89,13 @@ export class ServiceLbController extends KeyedLoop {
     const { namespace, name } = splitKey(key);
     const service = this.#services.get(namespace, name);
     this.#waiting.delete(key);
+    for (const [each, written] of this.#allocated)
+      if (this.#services.hasObserved(written)) this.#allocated.delete(each);
     if (service === undefined || !isBalanced(service) || this.#allocated.has(key)) return;
     const others = this.#balancedServices().filter((each) => keyOf(each) !== key);
     const taken = new Set([
       ...others.flatMap(balancerAddresses),
-      ...[...this.#allocated.values()].flat(),
+      ...[...this.#allocated.values()].flatMap(balancerAddresses),
       ...(this.#nodes?.list() ?? []).flatMap(addressesOf),
     ]);
     const { addresses, problem } = planLoadBalancer(service, taken, this.#sources);
@@ -105,11 +105,8 @@ export class ServiceLbController extends KeyedLoop {
       this.#recorder.event(service, { type: 'Warning', reason: 'SyncLoadBalancerFailed', message });
     }
     if (addresses === undefined) return;
-    await this.#setIngress(service, addresses, signal);
-    const cached = this.#services.get(namespace, name);
-    // The watch event may have come before the response.
-    if (cached?.metadata.uid === service.metadata.uid && !hasAll(cached, addresses))
-      this.#allocated.set(key, addresses);
+    const written = await this.#setIngress(service, addresses, signal);
+    if (written !== undefined) this.#allocated.set(key, written);
     if (addresses.length > 0 && problem === undefined)
       this.#recorder.event(service, {
         type: 'Normal',
@@ -118,11 +115,15 @@ export class ServiceLbController extends KeyedLoop {
       });
   }
 
-  async #setIngress(service: Stored<Service>, addresses: readonly string[], signal: AbortSignal): Promise<void> {
+  async #setIngress(
+    service: Stored<Service>,
+    addresses: readonly string[],
+    signal: AbortSignal,
+  ): Promise<Stored<Service> | undefined> {
     const { namespace, name, uid } = service.metadata;
     const ingress = addresses.map((ip) => ({ ip, ipMode: 'VIP' }));
     const patch = { metadata: { uid }, status: { loadBalancer: { ingress: ingress.length === 0 ? null : ingress } } };
-    await unlessGone(
+    return await unlessGone(
       this.context.client.patch(services, name, 'merge', patch, { namespace, subresource: 'status', signal }),
     );
   }

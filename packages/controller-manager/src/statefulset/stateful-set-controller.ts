@@ -45,7 +45,7 @@ export class StatefulSetController extends KeyedLoop {
   constructor(context: ControllerContext) {
     super(context, { name: 'statefulset', workers: context.options.concurrentSyncs.statefulSet });
     this.#recorder = context.recorder('statefulset-controller');
-    this.#expectations = new Expectations(context.clock);
+    this.#expectations = this.disposables.use(new Expectations(context.clock, (key) => this.queue.add(key)));
     this.#statefulSets = context.informers.informer(statefulSets);
     this.#history = new RevisionHistory(context, {
       owners: this.#statefulSets,
@@ -88,7 +88,7 @@ export class StatefulSetController extends KeyedLoop {
     const statefulSet = this.#statefulSets.get(namespace, name);
     if (statefulSet === undefined) return {};
     // Fixed names already prevent duplicate pods. Expectations prevent acting on a pod whose deletion is not yet cached.
-    const satisfied = this.#expectations.satisfied(key);
+    const satisfied = this.#expectations.satisfied(statefulSet);
     const claimed = await this.#owned.claim(statefulSet, signal, (pod) => ordinalOf(statefulSet, pod) !== undefined);
     const revisions = await this.#history.sync(statefulSet, signal);
     const observed = {
@@ -133,7 +133,7 @@ export class StatefulSetController extends KeyedLoop {
     }
   }
 
-  /** Applies the actions in slow-start batches. Resolves with the first error, if any. */
+  /** Applies the actions. A refused creation does not stop the deletions, which may free its quota. Resolves with the first error, if any. */
   async #applyPlan(
     key: string,
     statefulSet: Stored<StatefulSet>,
@@ -141,17 +141,29 @@ export class StatefulSetController extends KeyedLoop {
     signal: AbortSignal,
   ): Promise<unknown> {
     if (actions.length === 0) return undefined;
-    const creations = actions.filter(({ type }) => type === 'create').length;
+    const creations = actions.filter(({ type }) => type === 'create');
     const deletions = actions.filter((action) => action.type === 'delete').map(({ pod }) => pod.metadata.uid);
-    this.#expectations.expect(key, creations, deletions);
+    this.#expectations.expect(statefulSet, creations.length, deletions);
+    const others = actions.filter(({ type }) => type !== 'create');
+    const creationError = await this.#actInBatches(key, statefulSet, creations, signal);
+    const otherError = await this.#actInBatches(key, statefulSet, others, signal);
+    return creationError ?? otherError;
+  }
+
+  async #actInBatches(
+    key: string,
+    statefulSet: Stored<StatefulSet>,
+    actions: readonly StatefulSetAction[],
+    signal: AbortSignal,
+  ): Promise<unknown> {
     const left = actions.toReversed();
     const { error } = await slowStartBatch(actions.length, async () => {
       const action = left.pop();
       if (action !== undefined) await this.#act(key, statefulSet, action, signal);
     });
-    for (const { type, pod } of left)
-      if (type === 'create') this.#expectations.creationObserved(key);
-      else this.#expectations.deletionObserved(key, pod.metadata.uid);
+    for (const action of left)
+      if (action.type === 'create') this.#expectations.creationObserved(key);
+      else this.#expectations.deletionObserved(key, action.pod.metadata.uid);
     return error;
   }
 

@@ -18,11 +18,6 @@ export interface GraphNode extends Identity {
   name: string;
   owners: readonly OwnerReference[];
   readonly dependents: Set<GraphNode>;
-  beingDeleted: boolean;
-  /** The object is in foreground deletion and waits for its dependents. */
-  deletingDependents: boolean;
-  /** The object is being deleted with the Orphan propagation policy. */
-  orphaning: boolean;
   /** The object has only been referenced, never observed, and may not exist. */
   virtual: boolean;
 }
@@ -30,11 +25,21 @@ export interface GraphNode extends Identity {
 const unobserved = {
   resource: undefined,
   metadata: undefined,
-  beingDeleted: false,
-  deletingDependents: false,
-  orphaning: false,
   virtual: true,
 } as const satisfies Partial<GraphNode>;
+
+type Observed = Pick<GraphNode, 'metadata'>;
+
+export const isTerminating = ({ metadata }: Observed): boolean => metadata?.deletionTimestamp !== undefined;
+
+const awaits = (object: Observed, finalizer: string): boolean =>
+  isTerminating(object) && object.metadata?.finalizers?.includes(finalizer) === true;
+
+/** Whether the object is in foreground deletion and waits for its dependents. */
+export const isDeletingDependents = (object: Observed): boolean => awaits(object, FOREGROUND_FINALIZER);
+
+/** Whether the object is being deleted with the Orphan propagation policy. */
+export const isOrphaning = (object: Observed): boolean => awaits(object, ORPHAN_FINALIZER);
 
 /** The nodes to enqueue after a graph update. */
 export interface GraphChanges {
@@ -99,6 +104,7 @@ export class ObjectGraph {
     const { uid } = metadata;
     const node = this.#nodes.get(uid) ?? this.#insert(uid);
     const first = node.virtual;
+    const wasDeletingDependents = isDeletingDependents(node);
     node.virtual = false;
     node.resource = resource;
     node.metadata = metadata;
@@ -111,14 +117,10 @@ export class ObjectGraph {
         for (const reference of dependent.owners)
           if (reference.uid === uid) checkReference({ dependent, reference }, node, changes);
     this.#setOwners(node, metadata.ownerReferences ?? [], changes);
-    node.beingDeleted = metadata.deletionTimestamp !== undefined;
-    const finalizers = node.beingDeleted ? (metadata.finalizers ?? []) : [];
-    const orphaning = finalizers.includes(ORPHAN_FINALIZER);
-    if (orphaning && !node.orphaning) changes.orphan(node);
-    node.orphaning = orphaning;
-    if (finalizers.includes(FOREGROUND_FINALIZER) && !node.deletingDependents) {
-      node.deletingDependents = true;
-      for (const dependent of node.dependents) changes.delete(dependent);
+    // Every update enqueues the node, because a finalizer may have been removed and added again between two lists.
+    if (isOrphaning(node)) changes.orphan(node);
+    if (isDeletingDependents(node)) {
+      if (!wasDeletingDependents) for (const dependent of node.dependents) changes.delete(dependent);
       changes.delete(node);
     }
     return changes;
@@ -188,7 +190,7 @@ export class ObjectGraph {
     const owner = this.#nodes.get(ownerUid);
     if (owner === undefined) return;
     owner.dependents.delete(node);
-    if (owner.deletingDependents) changes.delete(owner);
+    if (isDeletingDependents(owner)) changes.delete(owner);
     else if (owner.virtual && owner.dependents.size === 0) this.#nodes.delete(owner.uid);
   }
 
@@ -221,9 +223,9 @@ export class ObjectGraph {
       const renamed = old === undefined || !refersTo(old, node.namespace, identityOf(reference, node.namespace));
       if (known !== undefined && renamed) checkReference({ dependent: node, reference }, owner, changes);
       const unblocked = old?.blockOwnerDeletion === true && reference.blockOwnerDeletion !== true;
-      if (unblocked && owner.deletingDependents) changes.delete(owner);
+      if (unblocked && isDeletingDependents(owner)) changes.delete(owner);
       // A new dependent of an owner in foreground deletion must be deleted too.
-      if (old === undefined && owner.deletingDependents) changes.delete(node);
+      if (old === undefined && isDeletingDependents(owner)) changes.delete(node);
     }
     for (const { uid } of before.values()) this.#detach(node, uid, changes);
   }

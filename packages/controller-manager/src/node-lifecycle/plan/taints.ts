@@ -34,9 +34,12 @@ export function evictionTaintKey({ status }: Node): string | undefined {
 
 /**
  * Returns the node's taints synced with its conditions, or the same array if they are up to date. A NoExecute taint is added only
- * if `evict` is set, but an existing one always follows the Ready condition.
+ * if `evict` is set, but an existing one follows the Ready condition. `isFullyDisrupted` removes it.
  */
-export function planTaints(node: Node, options: { readonly evict: boolean; readonly now: string }): readonly Taint[] {
+export function planTaints(
+  node: Node,
+  options: { readonly evict: boolean; readonly isFullyDisrupted?: boolean; readonly now: string },
+): readonly Taint[] {
   const present = node.spec?.taints ?? [];
   const wanted: Taint[] = conditionTaints
     .filter(([type, status]) => findCondition(node.status?.conditions, type)?.status === status)
@@ -45,7 +48,7 @@ export function planTaints(node: Node, options: { readonly evict: boolean; reado
     wanted.push({ key: wellKnownTaints.unschedulable, effect: 'NoSchedule', timeAdded: options.now });
   const eviction = evictionTaintKey(node);
   const evicting = present.some((taint) => taint.effect === 'NoExecute' && isManaged(taint));
-  if (eviction !== undefined && (options.evict || evicting))
+  if (eviction !== undefined && options.isFullyDisrupted !== true && (options.evict || evicting))
     wanted.push({ key: eviction, effect: 'NoExecute', timeAdded: options.now });
   const same = (a: Taint, b: Taint): boolean => a.key === b.key && a.effect === b.effect;
   const kept = present.filter((taint) => !isManaged(taint) || wanted.some((each) => same(each, taint)));

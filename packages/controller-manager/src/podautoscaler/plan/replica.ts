@@ -10,6 +10,9 @@ import {
 } from '@naru/api';
 import { isPodReady } from '../../pod/plan/pod-state.ts';
 
+/** `averageUtilization` is an int32. */
+const UTILIZATION_MAX = 2 ** 31 - 1;
+
 export interface PodMetric {
   readonly value: number;
   /** End of the sample's averaging window. */
@@ -99,7 +102,7 @@ export function replicasForUtilization(
         const requested = sum(known.map(([pod]) => requests.get(pod) ?? 0));
         if (requested === 0) throw new Error('no metrics returned matched known pods');
         const used = sum(known.map(([, value]) => value));
-        const current = Math.trunc((used * 100) / requested);
+        const current = Math.min(Math.trunc((used * 100) / requested), UTILIZATION_MAX);
         return { ratio: current / percent, current, average: Math.trunc(used / known.length) };
       },
     },
@@ -109,7 +112,8 @@ export function replicasForUtilization(
 
 function requestOf(pod: Stored<Pod>, resource: string, container: string | undefined): number {
   if (container === undefined && hasPodLevelRequests(pod.spec)) {
-    const request = podRequests(pod.spec).get(resource);
+    // The usage is that of the containers, so the overhead does not count.
+    const request = podRequests(pod.spec && { ...pod.spec, overhead: {} }).get(resource);
     if (request === undefined) throw new Error(`missing pod-level request for ${resource} in Pod ${pod.metadata.name}`);
     return request.milliValue();
   }

@@ -1,4 +1,4 @@
-/** Computes a StatefulSet's status and detects the completion of a rolling update. */
+/** Computes a StatefulSet's status and detects the completion of an update. */
 import { isBeingDeleted, type StatefulSet } from '@naru/api';
 import { isPodAvailable, isPodReady, isPodTerminal } from '../../pod/plan/pod-state.ts';
 import { withoutZeros } from '../../without-zeros.ts';
@@ -29,11 +29,7 @@ export function planStatus({
   };
   const count = replicasOf(statefulSet);
   const complete =
-    current !== update &&
-    statefulSet.spec?.updateStrategy?.type !== 'OnDelete' &&
-    counts.updatedReplicas === count &&
-    ours.length === count &&
-    ready.length === count;
+    current !== update && counts.updatedReplicas === count && ours.length === count && ready.length === count;
   const { collisionCount, conditions } = statefulSet.status ?? {};
   return {
     replicas: ours.length,
