@@ -380,7 +380,8 @@ export class Kubelet implements AsyncDisposable, Suspendable {
         statuses,
         hostIPs: nodeIPsOf(options),
         podLogsDir: logDirectories(options).pods,
-        admit: (pod) => this.#admit(pod),
+        readNode: async () => await this.#nodeAgent?.readNode(),
+        admit: (pod, node) => this.#admit(pod, node),
         admitResize: (pod) => this.#admitResize(pod),
       },
       parts.pods,
@@ -520,7 +521,7 @@ export class Kubelet implements AsyncDisposable, Suspendable {
     this.#options.logger.info({ podCIDR }, 'pod CIDR set');
   }
 
-  #admit(pod: Stored<Pod>): Refusal | undefined {
+  #admit(pod: Stored<Pod>, node: Node | undefined = this.#nodeAgent?.node): Refusal | undefined {
     if (this.#shutdown?.isShuttingDown === true)
       return { reason: 'NodeShutdown', message: 'Pod was rejected as the node is shutting down.' };
     const refused =
@@ -528,7 +529,6 @@ export class Kubelet implements AsyncDisposable, Suspendable {
       refuseOperatingSystem(pod) ??
       this.#parts.pods.setup.refusal?.(pod);
     if (refused !== undefined) return refused;
-    const node = this.#nodeAgent?.node;
     if (node === undefined) return undefined;
     const pressed = this.#evictions?.refusal(pod);
     if (pressed !== undefined) return { reason: 'Evicted', message: pressed };

@@ -227,3 +227,10 @@ await t.test('admission rejects pods for resources, node affinity, host ports an
   t.equal(admit(podOf({}), tainted('NoSchedule'), []), undefined);
   t.equal(admit(podOf({ tolerations: [{ operator: 'Exists' }] }), tainted('NoExecute'), []), undefined);
 });
+
+await t.test('an unknown seccomp profile type is an error, not Unconfined', async (t) => {
+  t.throws(
+    () => contextOf(podOf({ securityContext: { seccompProfile: { type: 'Newer' } } })),
+    /seccomp profile type "Newer"/u,
+  );
+});

@@ -173,3 +173,13 @@ await t.test('the CNI configuration follows the pod CIDR', async (t) => {
   writeFileSync(path, '{}');
   t.throws(() => file.setPodCIDR('10.244.3.0/24'), /has no ipam\.ranges/u);
 });
+
+await t.test("only a pod in the host's network inherits a nameserver that is scoped to an interface", async (t) => {
+  const servers = (hostNetwork: boolean): readonly string[] =>
+    nodeResolver(
+      { resolvConf: '/custom', clusterDNS: [], hostNetwork },
+      () => 'nameserver fe80::1%3\nnameserver 192.0.2.53',
+    ).servers;
+  t.same(servers(true), ['fe80::1%3', '192.0.2.53']);
+  t.same(servers(false), ['192.0.2.53']);
+});

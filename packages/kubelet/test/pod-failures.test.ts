@@ -143,3 +143,68 @@ await t.test('a resize that fails with the current memory usage in its message i
   await node.clock.advance(1000);
   t.same(calls(node, /update/u), ['26 update main-0 900']);
 });
+
+const initContainers = [{ name: 'init', image: 'host', command: ['x'] }];
+
+await t.test('a pod is Pending while its init containers run again after a reboot', async (t) => {
+  await using node = new TestNode();
+  node.runtime.programs['init'] = { ends: { ms: 5000, exitCode: 0 } };
+  await node.start();
+  node.create('p', { initContainers });
+  await node.until(() => node.status('p').phase === 'Running');
+  await node.restart(() => void node.runtime.stopPodSandbox('sandbox-0'));
+  await node.clock.advance(2000);
+  t.equal(node.status('p').phase, 'Pending');
+  await node.clock.advance(30_000);
+  t.equal(node.status('p').phase, 'Running');
+});
+
+await t.test(
+  'an init container that both the runtime and the status of a running pod have lost has completed',
+  async (t) => {
+    await using node = new TestNode();
+    node.runtime.programs['init'] = { ends: { ms: 1000, exitCode: 0 } };
+    await node.start();
+    node.create('p', { initContainers });
+    await node.until(() => node.status('p').phase === 'Running');
+    await node.restart(() => {
+      void node.runtime.removeContainer('init-0');
+      // A static pod has no status after a restart of the kubelet.
+      node.update('p', (pod) => ({ ...pod, status: { phase: 'Pending' } }));
+    });
+    await node.clock.advance(2000);
+    t.match(node.status('p'), {
+      phase: 'Running',
+      initContainerStatuses: [{ ready: true, state: { terminated: { exitCode: 0, reason: 'Completed' } } }],
+    });
+  },
+);
+
+await t.test('the last state of a container names RestartAllContainers as the cause of its restart', async (t) => {
+  await using node = new TestNode();
+  await node.start();
+  const restartPolicyRules = [{ action: 'RestartAllContainers', exitCodes: { operator: 'In', values: [42] } }];
+  const container = { image: 'host', command: ['x'], restartPolicy: 'Always', restartPolicyRules };
+  node.create('p', { containers: ['a', 'b'].map((name) => ({ ...container, name })) });
+  await node.clock.advance(1000);
+  const reasonsAfter = async (id: string, exitCode: number): Promise<unknown> => {
+    node.runtime.end(id, exitCode);
+    await node.clock.advance(30_000);
+    return node.status('p').containerStatuses?.map(({ lastState }) => lastState?.terminated?.reason);
+  };
+  t.same(await reasonsAfter('a-0', 42), ['RestartingAllContainers', 'RestartingAllContainers']);
+  t.same(await reasonsAfter('b-1', 1), ['RestartingAllContainers', 'Error']);
+});
+
+await t.test('a missing pull secret is reported only if a pull fails', async (t) => {
+  await using node = new TestNode({ isolates: true });
+  await node.start();
+  const isReported = async (name: string): Promise<boolean> => {
+    node.create(name, { imagePullSecrets: [{ name: 'absent' }] });
+    await node.clock.advance(1000);
+    return node.events.includes('FailedToRetrieveImagePullSecret');
+  };
+  t.equal(await isReported('present'), false);
+  node.missingImages.add('host');
+  t.equal(await isReported('missing'), true);
+});

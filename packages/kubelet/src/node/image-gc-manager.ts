@@ -82,11 +82,12 @@ export class ImageGCManager {
       warn('InvalidDiskCapacity', 'invalid capacity 0 on image filesystem');
       throw new Error('invalid capacity 0 on image filesystem');
     }
-    if (100 - Math.floor((availableBytes * 100) / capacityBytes) < policy.highThresholdPercent) return;
+    const usedPercent = 100 - Math.floor((availableBytes * 100) / capacityBytes);
+    if (usedPercent < policy.highThresholdPercent) return;
     const wanted = Math.floor((capacityBytes * (100 - policy.lowThresholdPercent)) / 100) - availableBytes;
     const freed = await this.#free(unused, wanted);
     if (freed >= wanted) return;
-    const message = `Failed to garbage collect required amount of images. Attempted to free ${wanted} bytes, but only found ${freed} bytes eligible to free.`;
+    const message = `Insufficient free disk space on the node's image filesystem (${usedPercent}% of ${(capacityBytes / 2 ** 30).toFixed(1)} GiB used). Failed to free sufficient space by deleting unused images (freed ${freed} bytes). Investigate disk usage, as it could be used by active images, logs, volumes, or other data.`;
     warn('FreeDiskSpaceFailed', message);
     throw new Error(message);
   }

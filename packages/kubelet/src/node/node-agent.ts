@@ -86,6 +86,12 @@ export class NodeAgent {
     return this.#options.informer.get('', this.#options.name);
   }
 
+  /** The Node from the API server; undefined if it cannot be read. */
+  async readNode(): Promise<Stored<Node> | undefined> {
+    const { client, name, signal } = this.#options;
+    return await client.get(nodes, name, { signal }).catch(() => undefined);
+  }
+
   /** Registers the Node, retrying until the signal aborts. Then starts the status and Lease updates in the background. */
   async start(): Promise<void> {
     const { clock, random, logger, signal } = this.#options;

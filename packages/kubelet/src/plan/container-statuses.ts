@@ -10,7 +10,7 @@ import {
 import type { ContainerStatus } from '../runtime-service.ts';
 import { isEphemeral, isInitContainer, specOf, findContainerStatus } from './pod-spec.ts';
 import type { ResizeProgress, ResourceRequirements } from './resize.ts';
-import { shouldRestart, type KilledContainers } from './restart-policy.ts';
+import { lastRestartAllAt, shouldRestart, type KilledContainers } from './restart-policy.ts';
 import { hasExited, newestContainer, type RuntimePod } from './runtime-pod.ts';
 import { allNamed } from './name-index.ts';
 
@@ -18,6 +18,21 @@ type ApiContainerState = NonNullable<ApiContainerStatus['state']>;
 
 /** The size of all termination messages of a pod. Each container gets an equal share, as upstream. */
 const MESSAGE_BYTES_MAX = 12 * 1024;
+
+/** The end of an init container of which no record is left, in a pod that has regular containers. */
+const presumedSuccess = {
+  exitCode: 0,
+  reason: 'Completed',
+  message:
+    'Unable to get init container status from container runtime and pod has been initialized, treat it as exited normally',
+} as const;
+
+/** The last state of every container that RestartAllContainers has replaced, whatever its exit code was. */
+const restartedWithAll = {
+  exitCode: 137,
+  reason: 'RestartingAllContainers',
+  message: 'The container is removed because RestartAllContainers in place',
+} as const;
 
 /** A container's waiting state, such as the reason its last start failed. */
 export interface WaitingReason {
@@ -50,21 +65,35 @@ export interface ContainerFacts {
 
 /** Computes the API statuses of containers, in the given order (upstream's convertToAPIContainerStatuses). */
 export function containerStatuses(facts: ContainerFacts, containers: readonly Container[]): ApiContainerStatus[] {
-  return containers.map((container) => containerStatus(facts, container));
+  const restartedAllAt = lastRestartAllAt(facts.pod, facts.runtime);
+  const isInitialized = specOf(facts.pod).containers.some(
+    ({ name }) => newestContainer(facts.runtime, name) !== undefined,
+  );
+  return containers.map((container) => {
+    const current = newestContainer(facts.runtime, container.name);
+    if (current !== undefined) return statusOf(facts, container, current, restartedAllAt);
+    const status = statusWithoutContainer(facts, container);
+    const hasCompleted = isInitialized && isInitContainer(facts.pod, container.name) && !isSidecar(container);
+    return hasCompleted && status.state?.waiting !== undefined
+      ? { ...status, ready: true, state: { terminated: presumedSuccess } }
+      : status;
+  });
 }
 
-function containerStatus(facts: ContainerFacts, container: Container): ApiContainerStatus {
-  const current = newestContainer(facts.runtime, container.name);
-  return current === undefined ? statusWithoutContainer(facts, container) : statusOf(facts, container, current);
-}
-
-function statusOf(facts: ContainerFacts, container: Container, current: ContainerStatus): ApiContainerStatus {
+function statusOf(
+  facts: ContainerFacts,
+  container: Container,
+  current: ContainerStatus,
+  restartedAllAt: number,
+): ApiContainerStatus {
   const { name } = container;
   const previous = allNamed(facts.runtime.containers, name).find((each) => each !== current && hasExited(each));
   let state = stateOf(facts, current);
   let lastState: ApiContainerState = previous === undefined ? {} : endedState(facts, previous);
   if (previous === undefined && current.metadata.attempt > 0)
     lastState = findContainerStatus(facts.pod, name)?.lastState ?? {};
+  if (previous !== undefined && previous.createdAt < restartedAllAt && restartedAllAt <= current.createdAt)
+    lastState = { terminated: { ...lastState.terminated, ...restartedWithAll } };
   const isOnce = isEphemeral(facts.pod, name);
   // The API would not let a killed container leave the terminated state if its exit code does not call for a restart.
   const looksFinal =

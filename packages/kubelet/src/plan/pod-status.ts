@@ -97,7 +97,7 @@ function podPhase(
     else count.waiting++;
   }
   const hasSucceeded = count.stopped === count.succeeded && count.waiting === 0 && count.stopped > 0;
-  if ((pendingInit > 0 && !hasStarted) || count.waiting > 0) return 'Pending';
+  if (pendingInit > 0 || count.waiting > 0) return 'Pending';
   if (count.running > 0) return 'Running';
   if (count.stopped === 0) return 'Pending';
   if (!options.isTerminal && spec.containers.some(options.willRestart)) return 'Running';

@@ -69,7 +69,8 @@ function seccompOf(
 ): SecurityProfile {
   if (profile === undefined) return { profileType: seccompDefault === true ? 'RuntimeDefault' : 'Unconfined' };
   const { type, localhostProfile = '' } = profile;
-  if (type !== 'Localhost') return { profileType: type === 'RuntimeDefault' ? 'RuntimeDefault' : 'Unconfined' };
+  if (type === 'RuntimeDefault' || type === 'Unconfined') return { profileType: type };
+  if (type !== 'Localhost') throw new Error(`unsupported seccomp profile type ${JSON.stringify(type)}`);
   return { profileType: 'Localhost', localhostRef: `${seccompProfileRoot}/${localhostProfile}` };
 }
 

@@ -1,4 +1,4 @@
-import type { Pod, Stored } from '@naru/api';
+import type { Node, Pod, Stored } from '@naru/api';
 import { messageOf, type Environment } from '@naru/component';
 import type { DeviceManager } from '../devices/device-manager.ts';
 import type { DraManager } from '../dra/dra-manager.ts';
@@ -42,7 +42,10 @@ interface NodeOptions {
   readonly statuses: StatusManager;
   readonly hostIPs: readonly string[];
   readonly podLogsDir: string;
-  readonly admit: (pod: Stored<Pod>) => Refusal | undefined;
+  /** Reads the Node from the API server; undefined if that fails. */
+  readonly readNode?: () => Promise<Node | undefined>;
+  /** `node` defaults to the cached Node. */
+  readonly admit: (pod: Stored<Pod>, node?: Node) => Refusal | undefined;
   readonly admitResize: (pod: Stored<Pod>) => Refusal | undefined;
 }
 
@@ -57,6 +60,7 @@ export function createPodWorkers(
     statuses,
     hostIPs,
     podLogsDir,
+    readNode,
     admit,
     admitResize,
   }: NodeOptions,
@@ -73,8 +77,14 @@ export function createPodWorkers(
   const resizerOptions = { runtime, limits: setup.limits, admitResize, onResourcesChanged, recorder, clock };
   const runtimeName = (): string => runtime.version.runtimeName;
   const reporterOptions = { statuses, probes, storage, runtimeName, features, hostIPs, clock };
-  const admitAndAllocate = async (pod: Stored<Pod>): Promise<Refusal | undefined> =>
-    admit(pod) ?? (await allocateDevices(pod, devices));
+  const admitAndAllocate = async (pod: Stored<Pod>, reserve: () => void): Promise<Refusal | undefined> => {
+    let refusal = admit(pod);
+    // The scheduler may have seen a label that the cache lacks, and a rejection is final.
+    if (refusal?.reason === 'NodeAffinity') refusal = admit(pod, await readNode?.());
+    if (refusal !== undefined) return refusal;
+    reserve();
+    return await allocateDevices(pod, devices);
+  };
   const newWorker = (pod: Stored<Pod>, onFinished: () => void): PodWorker =>
     new PodWorker(pod, {
       runtime,

@@ -78,7 +78,7 @@ export class ImagePuller {
     return pulled;
   }
 
-  /** Records an event if any of the pod's pull secrets cannot be read. Pulls go ahead, since they may not need them. */
+  /** Records an event if any of the pod's pull secrets cannot be read. Call it after a failure, since a pull may not need them. */
   async reportMissingSecrets(pod: Stored<Pod>, emit: EmitEvent): Promise<void> {
     const { missing } = await this.#pullSecrets(pod);
     if (missing.length === 0) return;

@@ -13,16 +13,21 @@ const isLoopback = (address: string): boolean => address.startsWith('127.') || a
 /**
  * The node's DNS settings that a pod's are based on. A pod with its own network namespace cannot reach the loopback nameservers of
  * /etc/resolv.conf. If no other is listed, it gets systemd-resolved's upstream servers, or else the cluster DNS. Any other
- * `resolvConf` is used as it is.
+ * `resolvConf` keeps its loopback nameservers.
  */
 export function nodeResolver(
   options: { readonly resolvConf: string; readonly clusterDNS: readonly string[]; readonly hostNetwork: boolean },
   read: (path: string) => string = readOrEmpty,
 ): DNSConfig {
   const { resolvConf, clusterDNS, hostNetwork } = options;
-  const host = parseResolvConf(read(resolvConf));
+  const load = (path: string): DNSConfig => {
+    const config = parseResolvConf(read(path));
+    // The zone of an address such as fe80::1%3 is an interface of the host.
+    return { ...config, servers: config.servers.filter((address) => hostNetwork || !address.includes('%')) };
+  };
+  const host = load(resolvConf);
   if (hostNetwork || resolvConf !== HOST_RESOLV_CONF) return host;
-  const upstream = host.servers.includes(SYSTEMD_STUB) ? parseResolvConf(read(SYSTEMD_RESOLV_CONF)).servers : [];
+  const upstream = host.servers.includes(SYSTEMD_STUB) ? load(SYSTEMD_RESOLV_CONF).servers : [];
   // Pods are only known to have an address in the family of the cluster DNS.
   const family = familyOf(clusterDNS[0] ?? '');
   const servers = [host.servers, upstream, clusterDNS]

@@ -51,8 +51,8 @@ interface PodWorkerOptions extends Omit<Environment, 'uuid'> {
   readonly reporter: PodReporter;
   readonly statuses: Pick<StatusManager, 'flushed' | 'resend' | 'deletePod' | 'forget'>;
   readonly recorder: PodRecorder;
-  /** Admits a new pod and allocates its devices, or resolves with the reason for rejecting it. */
-  readonly admit: (pod: Stored<Pod>) => Promise<Refusal | undefined>;
+  /** Admits a new pod and allocates its devices, or resolves with the reason for rejecting it. It calls `reserve` as soon as the pod fits. */
+  readonly admit: (pod: Stored<Pod>, reserve: () => void) => Promise<Refusal | undefined>;
   readonly setup: Pick<PodSetup, 'beforeSync'>;
   /** See `SyncPolicy`. */
   readonly syncPolicy: { readonly stopMs?: number; readonly resumesWaiting?: boolean };
@@ -83,6 +83,7 @@ export class PodWorker {
   #pod: Stored<Pod>;
   /** Independent of the state, since a pod can fail or be deleted before or after its admission. */
   #isAdmitted = false;
+  #hasRunAdmission = false;
   /** The runtime's state when it was last read. */
   #lastRead: RuntimePod = { sandboxes: [], containers: [] };
 
@@ -318,12 +319,14 @@ export class PodWorker {
 
   /** Runs admission once. Pods that have already started on this node skip it. */
   async #admit(runtime: RuntimePod): Promise<void> {
-    if (this.#isAdmitted) return;
-    this.#isAdmitted = true;
+    if (this.#hasRunAdmission) return;
+    this.#hasRunAdmission = true;
     const phase = this.#pod.status?.phase ?? 'Pending';
-    if (runtime.sandboxes.length > 0 || phase !== 'Pending') return;
-    const refusal = await this.#options.admit(this.#pod);
+    this.#isAdmitted = runtime.sandboxes.length > 0 || phase !== 'Pending';
+    if (this.#isAdmitted) return;
+    const refusal = await this.#options.admit(this.#pod, () => (this.#isAdmitted = true));
     if (refusal === undefined) return;
+    this.#isAdmitted = false;
     const message = `Pod was rejected: ${refusal.message}`;
     this.#state = afterFailure(this.#state, { reason: refusal.reason, message, isRejection: true });
     this.#event('Warning', refusal.reason, refusal.message);

@@ -87,11 +87,7 @@ export class PodWorkers implements AsyncDisposable {
     this.watchRuntime();
     informer.addHandlers({
       added: (pod) => this.#observe(pod),
-      updated: (pod, old) => {
-        // The pod was deleted and recreated with the same name, and the informer missed the deletion.
-        if (pod.metadata.uid !== old.metadata.uid) this.remove(old);
-        this.#observe(pod);
-      },
+      updated: (pod) => this.#observe(pod),
       deleted: (pod) => this.remove(pod),
     });
     this.#hasAllPods = true;

@@ -77,7 +77,7 @@ await t.test(
     t.equal(rest(), 'c pause pinned stuck', 'a failed removal does not stop the others');
     t.same(warnings, []);
     otherBytes = 50;
-    await t.rejects(manager.collect(), /free 10 bytes, but only found 0 bytes/u);
+    await t.rejects(manager.collect(), /image filesystem \(90% of 0.0 GiB used\).*\(freed 0 bytes\)/u);
     t.same(warnings, ['FreeDiskSpaceFailed']);
   },
 );

@@ -94,10 +94,14 @@ export class CriPodSetup implements PodSetup {
     const { puller, recorder, signal } = this.#options;
     const { pod, container, emit } = request;
     const ensure = async (): Promise<ContainerImages> => {
-      await puller.reportMissingSecrets(pod, (event) => recorder.event(pod, event));
-      const volumes = await this.#ensureImageVolumes(request, sandboxConfig);
-      const wanted = { name: container.image ?? '', policy: container.imagePullPolicy, sandboxConfig };
-      return { image: await puller.ensure(pod, wanted, emit), volumes };
+      try {
+        const volumes = await this.#ensureImageVolumes(request, sandboxConfig);
+        const wanted = { name: container.image ?? '', policy: container.imagePullPolicy, sandboxConfig };
+        return { image: await puller.ensure(pod, wanted, emit), volumes };
+      } catch (error) {
+        await puller.reportMissingSecrets(pod, (event) => recorder.event(pod, event));
+        throw error;
+      }
     };
     try {
       // A pull can take minutes, and must not delay the kubelet's shutdown.
