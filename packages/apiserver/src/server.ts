@@ -75,6 +75,7 @@ import { ResourceHandler } from './server/handlers/resource-handler.ts';
 import type { ServedResources } from './server/handlers/served-resource.ts';
 import { SubresourceHandler } from './server/handlers/subresource-handler.ts';
 import { viewOf } from './server/negotiation/version-view.ts';
+import { startupChecks } from './server/startup-checks.ts';
 
 interface ServerOptions extends Omit<Environment, 'signal'> {
   readonly config: ApiserverConfig;
@@ -271,7 +272,7 @@ export class KubeApiserver implements Component {
         // The API server that this one replaces may still hold the port.
         reusePort: process.platform === 'linux',
         registry: this.#metrics.registry,
-        liveChecks: Object.fromEntries(this.#checks('livez')),
+        liveChecks: Object.fromEntries(pingChecks),
         readyChecks: Object.fromEntries(this.#checks('readyz')),
         logger,
       });
@@ -549,12 +550,17 @@ export class KubeApiserver implements Component {
     const fail = (condition: boolean, what: string): void => {
       if (!condition) throw new Error(what);
     };
-    if (endpoint !== 'livez') checks.set('etcd', async () => await this.#checkStore());
+    const checkStore = async (): Promise<void> => await this.#checkStore();
+    const checkBootstrap = (): void => fail(this.#bootstrapped, 'bootstrap objects are missing');
+    checks.set('log', () => this.#options.logger.flush());
+    checks.set('etcd', checkStore);
+    for (const name of startupChecks) checks.set(name, checkBootstrap);
     if (endpoint === 'livez') return checks;
     checks.set('informer-sync', () => fail(this.#stack.feed.synced, 'the caches have not synced'));
-    checks.set('poststarthook/start-bootstrap', () => fail(this.#bootstrapped, 'bootstrap objects are missing'));
+    checks.set('poststarthook/start-bootstrap', checkBootstrap);
     for (const [name, check] of this.#options.config.healthChecks ?? []) checks.set(name, check);
     if (endpoint === 'healthz') return checks;
+    checks.set('etcd-readiness', checkStore);
     // Like a consistent read, wait for the caches to reach the revision that the etcd check just saw.
     const { feed, store } = this.#stack;
     checks.set('watch-cache', async () => {

@@ -39,7 +39,7 @@ await t.test('several servers can bootstrap an empty store at the same time', as
   for (const path of ['/healthz', '/livez', '/readyz'])
     t.equal((await first.request('GET', path, { token: '' })).text, 'ok');
   const verbose = await first.request('GET', '/readyz?verbose', { token: '' });
-  t.match(verbose.text, /^\[\+\]ping ok\n\[\+\]etcd ok\n[\s\S]*readyz check passed\n$/u);
+  t.match(verbose.text, /^\[\+\]ping ok\n\[\+\]log ok\n\[\+\]etcd ok\n[\s\S]*readyz check passed\n$/u);
   t.equal((await first.request('GET', '/readyz/etcd')).text, 'ok');
   t.match(
     (await first.request('GET', '/metrics')).text,
@@ -51,6 +51,13 @@ await t.test('several servers can bootstrap an empty store at the same time', as
   t.match(slis, containing('kubernetes_healthchecks_total{name="etcd",status="success",type="healthz"} 1\n'));
   t.notMatch(slis, 'apiserver_request_total');
   t.equal((await first.request('GET', '/metrics/slis', { token: 'joe' })).status, 403);
+
+  for (const path of ['/healthz', '/livez', '/readyz']) {
+    const { text } = await first.request('GET', `${path}?verbose`);
+    for (const check of ['log', 'etcd', 'poststarthook/rbac/bootstrap-roles', 'autoregister-completion'])
+      t.match(text, containing(`[+]${check} ok\n`));
+  }
+  t.equal((await first.request('GET', '/readyz/etcd-readiness')).text, 'ok');
 
   const watch = first.watch('/api/v1/namespaces?watch=true&resourceVersion=0');
   for (let i = 0; i < 4; i++) t.match((await watch.next()).value, { type: 'ADDED' });

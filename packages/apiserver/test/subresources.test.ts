@@ -92,7 +92,7 @@ await t.test('evictions respect the PodDisruptionBudget', async (t) => {
     status: 429,
     body: {
       details: {
-        causes: [{ message: 'The disruption budget budget needs 2 healthy pods and has 3 currently' }],
+        causes: [{ message: 'The disruption budget budget does not allow evicting pods currently' }],
       },
     },
   });

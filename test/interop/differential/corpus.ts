@@ -20,6 +20,7 @@ import { policySamples } from './policy-samples.ts';
 import { QUOTA_NAMESPACE, quotaRequests } from './quota-requests.ts';
 import type { CorpusRequest } from './request.ts';
 import { removedVersionRequests } from './removed-version-requests.ts';
+import { resourceVersionRequests } from './resource-version-requests.ts';
 import { ruleRequests } from './rule-requests.ts';
 import { serverRequests } from './server-requests.ts';
 import { statusRequests } from './status-requests.ts';
@@ -68,6 +69,7 @@ export const corpus: readonly CorpusRequest[] = [
   ...customResourceRequests,
   ...statusRequests,
   ...celLiteralRequests,
+  ...resourceVersionRequests,
   ...samples.flatMap(removedVersionRequests),
   ...namespace(QUOTA_NAMESPACE),
   ...quotaRequests,

@@ -11,6 +11,11 @@ export const singleDifferences: ReadonlySet<string> = new Set([
   'jobs.batch: create with a selector of its own @ message',
   // Both return 404 for the missing Node. Upstream's message calls it a pod.
   'pods: a budget that allows nothing @ message',
+  // Kubernetes 1.34 always gives the numbers of healthy pods. naru gives the budget's own reason, as 1.36 does.
+  'pods: evict a guarded one with a budget without a limit @ body.details.causes[].message',
+  'pods: evict a guarded one with a budget without a limit, when unready @ body.details.causes[].message',
+  'pods: evict a guarded one with a budget that failed to sync @ body.details.causes[].message',
+  'pods: evict a guarded one with a budget with another reason @ body.details.causes[].message',
   // Upstream stores a Pod's zero grace period before it removes the Pod, so watchers get one more MODIFIED event.
   'pods: watch its life @ body',
   // Upstream treats a request without credentials as system:anonymous (403). In naru, anonymous access is off by default (401).

@@ -10,7 +10,7 @@ const accessReviews = ['localsubjectaccessreviews'];
 /** Rejects creates in a missing or terminating namespace, and protects system namespaces from deletion. */
 export const namespaceLifecycle: AdmissionPlugin = {
   name: 'NamespaceLifecycle',
-  handles: (operation) => operation === 'CREATE' || operation === 'UPDATE' || operation === 'DELETE',
+  handles: (operation) => operation === 'CREATE' || operation === 'DELETE',
 
   async admit(attributes, store) {
     const { operation, resource } = attributes;
@@ -22,7 +22,7 @@ export const namespaceLifecycle: AdmissionPlugin = {
     if (!resource.namespaced || attributes.namespace === '') return;
     if (operation === 'DELETE' || accessReviews.includes(resource.resource)) return;
     const namespace = await findNamespace(attributes, store);
-    if (operation === 'CREATE' && isTerminating(namespace)) throw newTerminating(attributes);
+    if (isTerminating(namespace)) throw newTerminating(attributes);
   },
 };
 

@@ -169,15 +169,21 @@ function gracePeriodOf(
   return pending < grace ? pending : grace;
 }
 
-/** Sets deletionTimestamp, or moves it earlier if the grace period is shortened. */
+/** Sets deletionTimestamp, or moves it earlier if the grace period is shortened, but not into the past. */
 function mark(metadata: ObjectMeta, graceSeconds: number, nowMs: number): void {
   const { deletionTimestamp, deletionGracePeriodSeconds: before } = metadata;
   if (deletionTimestamp === undefined) {
     metadata.deletionTimestamp = formatTime(nowMs + durationMs(graceSeconds));
     if (metadata.generation !== undefined && metadata.generation > 0) metadata.generation++;
-  } else if (before === undefined || before > graceSeconds) {
-    const requestedAt = Date.parse(deletionTimestamp) - durationMs(before ?? 0);
-    metadata.deletionTimestamp = formatTime(requestedAt + durationMs(graceSeconds));
+  } else if (before !== undefined && before > graceSeconds) {
+    const requestedAt = Date.parse(deletionTimestamp) - durationMs(before);
+    const deadlineMs = requestedAt + durationMs(graceSeconds);
+    metadata.deletionTimestamp = formatTime(Math.max(deadlineMs, nowMs));
+    if (deadlineMs < nowMs) {
+      // The new period is already over. One second keeps the deletion graceful, so that the kubelet still completes it.
+      metadata.deletionGracePeriodSeconds = Math.min(graceSeconds, 1);
+      return;
+    }
   }
   metadata.deletionGracePeriodSeconds = before !== undefined && before < graceSeconds ? before : graceSeconds;
 }

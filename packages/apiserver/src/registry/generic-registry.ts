@@ -469,14 +469,14 @@ export class GenericRegistry {
     strategy.applyDefaults?.(object);
     await this.#trackFields(object, old, context);
     // A kubelet retries a conflict, but NodeRestriction would refuse its stale Node for changing the taints.
-    if (isNode(context.user)) checkPreconditions(resource, old, undefined, object.metadata.resourceVersion);
+    if (isNode(context.user)) checkPreconditions(resource, old, undefined, requiredVersionOf(object));
     const attributes = this.attributes('UPDATE', subresource, object, old, context);
     if (context.ownAdmission === undefined) await this.admit(attributes);
-    if (strategy.allowUnconditionalUpdate === false && (object.metadata.resourceVersion ?? '') === '')
+    if (strategy.allowUnconditionalUpdate === false && requiredVersionOf(object) === undefined)
       throw newInvalid({ group: resource.group, kind: resource.resource }, old.metadata.name, [
         fieldInvalid('metadata.resourceVersion', 0, 'must be specified for an update'),
       ]);
-    checkPreconditions(resource, old, undefined, object.metadata.resourceVersion);
+    checkPreconditions(resource, old, undefined, requiredVersionOf(object));
     object.metadata.resourceVersion = old.metadata.resourceVersion ?? '';
     dropDuplicateOwners(object.metadata, context);
     keepObjectMeta(object.metadata, old.metadata);
@@ -655,6 +655,18 @@ export function checkUid(registry: GenericRegistry, current: Pick<Stored, 'metad
 /** Upstream's message for a failed UID precondition. */
 export function uidMismatch(expected: string, actual: string): string {
   return `Precondition failed: UID in precondition: ${expected}, UID in object meta: ${actual}`;
+}
+
+/**
+ * The resourceVersion that an update requires of the stored object. It is a uint64, and 0 is the same as none.
+ * @throws StatusError with code 500, as upstream, if it is not such a number.
+ */
+export function requiredVersionOf({ metadata: { resourceVersion = '' } }: UnstructuredObject): string | undefined {
+  const version = resourceVersion.replace(/^0+/u, '');
+  if (version === '') return undefined;
+  if (/^\d{1,20}$/u.test(version) && BigInt(version) < 2n ** 64n) return version;
+  const problem = /^\d+$/u.test(version) ? 'value out of range' : 'invalid syntax';
+  throw newUnknownError(`strconv.ParseUint: parsing ${JSON.stringify(resourceVersion)}: ${problem}`);
 }
 
 /** @throws StatusError Conflict if a given UID or resourceVersion does not match the object's. */

@@ -1,6 +1,6 @@
 /** The namespaces/finalize subresource updates `spec.finalizers`, and deletes a terminating namespace once none are left. */
 import { cloneJson, type UnstructuredObject } from '@naru/api';
-import { checkPreconditions, type GenericRegistry, type WrittenObject } from './generic-registry.ts';
+import { checkPreconditions, requiredVersionOf, type GenericRegistry, type WrittenObject } from './generic-registry.ts';
 import type { RequestContext } from '../request/request-context.ts';
 
 interface Finalizable {
@@ -15,7 +15,7 @@ export async function finalizeNamespace(
 ): Promise<WrittenObject> {
   return await namespaces.guaranteedUpdate('', name, context, async (old) => {
     const object = cloneJson(old);
-    checkPreconditions(namespaces.resource, object, wanted.metadata.uid, wanted.metadata.resourceVersion);
+    checkPreconditions(namespaces.resource, object, wanted.metadata.uid, requiredVersionOf(wanted));
     const finalizers = (wanted as Finalizable).spec?.finalizers ?? [];
     const spec: { finalizers?: string[] } = { ...(object as Finalizable).spec };
     if (finalizers.length > 0) spec.finalizers = finalizers;

@@ -2,6 +2,7 @@
 import { namespaceOf, StatusError, type Stored } from '@naru/api';
 import {
   cloneJson,
+  findCondition,
   formatTime,
   isConditionTrue,
   labelSelectorFrom,
@@ -126,7 +127,7 @@ function checkBudget({ metadata, status }: Stored<PodDisruptionBudget>): BudgetS
   const { name, generation = 0 } = metadata;
   if (status === undefined || (status.observedGeneration ?? 0) < generation)
     throw newBudgetRefusal(`The disruption budget ${name} is still being processed by the server.`, RETRY_SECONDS);
-  const { disruptionsAllowed = 0, desiredHealthy, currentHealthy, disruptedPods = {} } = status;
+  const { disruptionsAllowed = 0, disruptedPods = {} } = status;
   if (disruptionsAllowed < 0) throw newForbidden(podDisruptionBudgets, name, 'pdb disruptions allowed is negative');
   if (Object.keys(disruptedPods).length > DISRUPTED_PODS_MAX)
     throw newForbidden(
@@ -135,11 +136,19 @@ function checkBudget({ metadata, status }: Stored<PodDisruptionBudget>): BudgetS
       'DisruptedPods map too big - too many evictions not confirmed by PDB controller',
     );
   if (disruptionsAllowed === 0)
-    throw newBudgetRefusal(
-      `The disruption budget ${name} needs ${desiredHealthy} healthy pods and has ${currentHealthy} currently`,
-      undefined,
-    );
+    throw newBudgetRefusal(`The disruption budget ${name} ${whyExhausted(status)}`, undefined);
   return status;
+}
+
+function whyExhausted({ conditions, desiredHealthy = 0, currentHealthy = 0 }: BudgetStatus): string {
+  const refuses = 'does not allow evicting pods currently';
+  const { status, reason, message = '' } = findCondition(conditions, 'DisruptionAllowed') ?? {};
+  const isExplained = status === 'False' && message !== '';
+  // After a failed sync, the counts are stale.
+  if (isExplained && reason === 'SyncFailed') return `${refuses} because it failed sync: ${message}`;
+  if (currentHealthy <= desiredHealthy)
+    return `needs ${desiredHealthy} healthy pods and has ${currentHealthy} currently`;
+  return isExplained ? `${refuses} (${reason}): ${message}` : refuses;
 }
 
 function newBudgetRefusal(message: string, retryAfterSeconds: number | undefined): StatusError {
