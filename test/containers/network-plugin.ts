@@ -9,7 +9,7 @@ import { container } from './container-cluster.ts';
 const program = String.raw`#!/bin/sh
 cat > /dev/null
 . /run/flannel/subnet.env
-echo '{"cniVersion":"0.3.1","name":"test-net","type":"bridge","bridge":"test0","isDefaultGateway":true,"hairpinMode":true,
+echo '{"cniVersion":"0.3.1","name":"test-net","type":"bridge","bridge":"test0","isDefaultGateway":true,"hairpinMode":true,"ipMasq":true,
   "ipam":{"type":"host-local","subnet":"'$SUBNET'"}}' | "$CNI_PATH/bridge"
 `;
 
