@@ -57,6 +57,7 @@ export function validateVolumesOfPod({ metadata, spec }: Pod): FieldError[] {
     if (volume.ephemeral !== undefined && (metadata.name ?? '') !== '')
       for (const why of isDns1123Subdomain(claimNameOf(volume)))
         errors.push(fieldInvalid(`${at}.name`, volume.name, `PVC name "${claimNameOf(volume)}": ${why}`));
+    if (volume.image !== undefined) pushAll(errors, required(`${at}.image.reference`, volume.image.reference));
     const claimName = volume.persistentVolumeClaim?.claimName ?? '';
     if (generated.has(claimName))
       errors.push(
@@ -134,10 +135,7 @@ const sourceRules: SourceRules = {
     if (volumeClaimTemplate === undefined) return [fieldRequired(`${path}.volumeClaimTemplate`)];
     return validateClaimTemplate(`${path}.volumeClaimTemplate`, volumeClaimTemplate);
   },
-  image: (path, { reference, pullPolicy }) => [
-    ...required(`${path}.reference`, reference),
-    ...optionalOneOf(`${path}.pullPolicy`, pullPolicy, pullPolicies),
-  ],
+  image: (path, { pullPolicy }) => optionalOneOf(`${path}.pullPolicy`, pullPolicy, pullPolicies),
   ...inTreeVolumeRules,
 };
 const sourceTypes = Object.keys(sourceRules) as (keyof Volume)[];

@@ -53,10 +53,3 @@ await t.test(
     ]);
   },
 );
-
-await t.test('an image volume needs a reference in a pod template too', async (t) => {
-  const template = {
-    spec: { restartPolicy: 'Never', containers: [{ name: 'c', image: 'i' }], volumes: [{ name: 'v', image: {} }] },
-  };
-  checkErrors(t, [['Job', { spec: { template } }, ['spec.template.spec.volumes[0].image.reference: Required value']]]);
-});
