@@ -185,6 +185,27 @@ await t.test('the pod CIDR of a node that is replaced between two lists is relea
   t.equal((await running.client.get(nodes, 'a')).spec?.podCIDR, '10.1.0.0/24');
 });
 
+await t.test('a pod CIDR is not given to a second node after a patch whose response is lost', async (t) => {
+  await using running = await Running.start((context) => [new NodeIpamController(context)], {
+    clusterCidr: '10.1.0.0/24',
+  });
+  const { client, server, clock } = running;
+  server.reactor = ({ method, body }, response) => {
+    if (method !== 'PATCH') return false;
+    server.reactor = undefined;
+    void client.patch(nodes, 'a', 'merge', body).then(() => response.writeHead(504).end());
+    return true;
+  };
+  await create(running, nodes, {});
+  await settle();
+  await client.create(nodes, { apiVersion: 'v1', kind: 'Node', metadata: { name: 'b' } });
+  await clock.advance(MINUTE_MS);
+  t.same(
+    (await client.list(nodes)).items.map(({ spec }) => spec?.podCIDR),
+    ['10.1.0.0/24', undefined],
+  );
+});
+
 for (const finalizer of ['foregroundDeletion', 'orphan'])
   await t.test(`the finalizer ${finalizer} is removed again if it returns between two lists`, async (t) => {
     await using running = await Running.start(

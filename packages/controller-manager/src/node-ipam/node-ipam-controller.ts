@@ -26,6 +26,8 @@ export class NodeIpamController extends KeyedLoop {
   /** The primary family comes first. */
   readonly #sets = new Map<IpFamilyName, CidrSet>();
   readonly #recorder: EventRecorder;
+  /** The CIDRs of each node's failed patch, which may have been applied. They stay reserved for its retry. */
+  readonly #unconfirmed = new Map<string, readonly string[]>();
 
   constructor(context: ControllerContext) {
     super(context, { name: 'cidrallocator_node', workers: NODE_WORKERS });
@@ -57,7 +59,7 @@ export class NodeIpamController extends KeyedLoop {
       added: changed,
       updated: changed,
       deleted: (node) => {
-        this.#release(podCIDRsOf(node));
+        this.#release([...podCIDRsOf(node), ...this.#takeUnconfirmed(node.metadata.name)]);
         // A CIDR was released, so retry the nodes that have none.
         for (const each of this.#nodes.byIndex(UNALLOCATED, 'true')) this.queue.add(each.metadata.name);
       },
@@ -75,12 +77,20 @@ export class NodeIpamController extends KeyedLoop {
     for (const cidr of cidrs) this.#sets.get(familyOf(cidr))?.release(cidr);
   }
 
+  #takeUnconfirmed(name: string): readonly string[] {
+    const cidrs = this.#unconfirmed.get(name) ?? [];
+    this.#unconfirmed.delete(name);
+    return cidrs;
+  }
+
   protected async reconcile(name: string, signal: AbortSignal): Promise<void> {
     const node = this.#nodes.get('', name);
-    if (node === undefined || node.metadata.deletionTimestamp !== undefined) return;
+    if (node?.metadata.deletionTimestamp !== undefined) return;
+    const reserved = this.#takeUnconfirmed(name);
+    if (node === undefined) return this.#release(reserved);
     const missing = this.#missingIn(node);
-    if (missing.length === 0) return;
-    const added = missing.flatMap((set) => set.allocate() ?? []);
+    if (missing.length === 0) return this.#release(reserved.filter((cidr) => !podCIDRsOf(node).includes(cidr)));
+    const added = reserved.length > 0 ? reserved : missing.flatMap((set) => set.allocate() ?? []);
     if (added.length < missing.length) {
       this.#release(added);
       const message = `Node ${name} status is now: CIDRNotAvailable`;
@@ -94,9 +104,10 @@ export class NodeIpamController extends KeyedLoop {
       // The node may already have had CIDRs that the cache did not show. Those stay.
       this.#release(added.filter((cidr) => !patched.includes(cidr)));
     } catch (error) {
-      this.#release(added);
       // A CIDR is immutable, so the patch is invalid if the cache has not yet shown the node's own.
-      if (!isNotFound(error) && !isInvalid(error)) throw error;
+      if (isNotFound(error) || isInvalid(error)) return this.#release(added);
+      this.#unconfirmed.set(name, added);
+      throw error;
     }
   }
 }
