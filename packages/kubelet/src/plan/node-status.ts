@@ -114,7 +114,7 @@ export function nodeStatus(facts: NodeFacts, old: NodeStatus | undefined): NodeS
     ...extendedResources(old),
     cpu: String(machine.cpu),
     memory: `${Math.floor(machine.memoryBytes / 1024)}Ki`,
-    'ephemeral-storage': String(machine.ephemeralStorageBytes),
+    'ephemeral-storage': `${Math.floor(machine.ephemeralStorageBytes / 1024)}Ki`,
     'hugepages-1Gi': '0',
     'hugepages-2Mi': '0',
     pods: String(maxPods),

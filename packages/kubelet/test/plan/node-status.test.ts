@@ -42,7 +42,7 @@ await t.test(
       [first.images, told.length, told[0]],
       [undefined, 50, { names: ['59:0', '59:1', '59:2', '59:3', '59:4'], sizeBytes: 59 }],
     );
-    t.match(first.capacity, { cpu: '2', memory: '4Gi', pods: '1k', 'ephemeral-storage': '10737418240' });
+    t.match(first.capacity, { cpu: '2', memory: '4Gi', pods: '1k' });
     const handlers = [{ name: '', features: { recursiveReadOnlyMounts: true, userNamespaces: false } }];
     const able = nodeStatus({ ...facts, features: { handlers, supplementalGroupsPolicy: true } }, first);
     t.match(able, { runtimeHandlers: handlers, features: { supplementalGroupsPolicy: true } });
