@@ -1,4 +1,5 @@
 import t from '@naru/testkit/tap';
+import { planRestore } from '../src/backups/restore-plan.ts';
 import { describeCompose } from '../src/spec/compose-cluster.ts';
 import { sharedNetwork, containerNetwork } from '../src/spec/container-network.ts';
 import { describeJoinedNode } from '../src/spec/joined-node.ts';
@@ -29,6 +30,8 @@ await t.test('--cni is fixed when the cluster is created', async (t) => {
   await saveOptions({ ...base, dataDir });
   t.equal((await resolveOptions(dataDir, { cni: 'bridge' })).cni, undefined);
   await t.rejects(resolveOptions(dataDir, { cni: 'none' }), /was created with --cni bridge/u);
+  const backup = { options: JSON.stringify({ ...base, cni: 'none' }), keys: new Map(), files: [] };
+  await t.rejects(planRestore(backup, { dataDir, replacesKeys: true }), /--cni none, which are fixed/u);
 });
 
 await t.test("a joined node leaves the pod network to the cluster's plugin, with either kind of runtime", async (t) => {

@@ -58,9 +58,9 @@ function onThisHost(saved: ClusterOptions): ClusterOptions {
 
 /** The backup's options for a directory that has its own fixed ones. @throws RefusedError if the stored addresses would not fit */
 function inExistingDirectory(saved: ClusterOptions, current: ClusterOptions): ClusterOptions {
-  if (saved.portBase !== current.portBase || saved.runtime !== current.runtime)
+  if (saved.portBase !== current.portBase || saved.runtime !== current.runtime || saved.cni !== current.cni)
     throw new RefusedError(
-      `the backup needs --port-base ${saved.portBase} and --runtime ${saved.runtime}, which are fixed in ${current.dataDir}; restore it into an empty --data-dir`,
+      `the backup needs --port-base ${saved.portBase}, --runtime ${saved.runtime} and --cni ${saved.cni ?? 'bridge'}, which are fixed in ${current.dataDir}; restore it into an empty --data-dir`,
     );
   const { kv, listen, rootless, hostRuntime, machine, nodes } = current;
   const options = { ...saved, kv, listen, rootless, hostRuntime, machine, ...(machine === undefined ? {} : { nodes }) };
