@@ -272,7 +272,7 @@ export class KubeApiserver implements Component {
         // The API server that this one replaces may still hold the port.
         reusePort: process.platform === 'linux',
         registry: this.#metrics.registry,
-        liveChecks: Object.fromEntries(pingChecks),
+        liveChecks: Object.fromEntries(this.#checks('livez')),
         readyChecks: Object.fromEntries(this.#checks('readyz')),
         logger,
       });
@@ -553,9 +553,9 @@ export class KubeApiserver implements Component {
     const checkStore = async (): Promise<void> => await this.#checkStore();
     const checkBootstrap = (): void => fail(this.#bootstrapped, 'bootstrap objects are missing');
     checks.set('log', () => this.#options.logger.flush());
+    if (endpoint === 'livez') return checks;
     checks.set('etcd', checkStore);
     for (const name of startupChecks) checks.set(name, checkBootstrap);
-    if (endpoint === 'livez') return checks;
     checks.set('informer-sync', () => fail(this.#stack.feed.synced, 'the caches have not synced'));
     checks.set('poststarthook/start-bootstrap', checkBootstrap);
     for (const [name, check] of this.#options.config.healthChecks ?? []) checks.set(name, check);

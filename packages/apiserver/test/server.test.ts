@@ -52,7 +52,7 @@ await t.test('several servers can bootstrap an empty store at the same time', as
   t.notMatch(slis, 'apiserver_request_total');
   t.equal((await first.request('GET', '/metrics/slis', { token: 'joe' })).status, 403);
 
-  for (const path of ['/healthz', '/livez', '/readyz']) {
+  for (const path of ['/healthz', '/readyz']) {
     const { text } = await first.request('GET', `${path}?verbose`);
     for (const check of ['log', 'etcd', 'poststarthook/rbac/bootstrap-roles', 'autoregister-completion'])
       t.match(text, containing(`[+]${check} ok\n`));

@@ -22,7 +22,7 @@ export async function replaceRemotely(
   const { options } = topology;
   const machine = options.machines?.others.find(({ members }) => members.some((each) => each.name === name));
   await using probe = await HealthProbe.open(topology);
-  if ((await probe.healthStatus({ role: 'apiserver', healthUrl: `${machine?.server}/livez/ping` })) === undefined)
+  if ((await probe.healthStatus({ role: 'apiserver', healthUrl: `${machine?.server}/livez` })) === undefined)
     throw new RefusedError(
       `cannot replace ${name}: its machine does not respond. If it is lost, run \`naru member remove ${machine?.name}\`, and join a new one`,
     );
