@@ -130,7 +130,10 @@ export class ComposeProject implements AsyncDisposable {
   readonly ready = async (): Promise<void> => {
     const container = '$(docker compose ps --quiet naru)';
     const log = `docker logs --since $(docker inspect --format '{{.State.StartedAt}}' ${container}) ${container}`;
-    await eventually(async () => (await this.type(log)).includes('The cluster is ready'), patiently);
+    await eventually(async () => {
+      const text = await this.type(`${log} 2>&1`);
+      if (!text.includes('The cluster is ready')) throw new Error(text);
+    }, patiently);
   };
 
   /** Flags for `docker build` and `docker run`. The private engine's containers have no route to the package mirrors. */

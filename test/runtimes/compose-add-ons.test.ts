@@ -58,6 +58,24 @@ await t.test("the volumes of release 65c707a0 keep their pods' data and images",
   t.equal(await inPod('keeper', 'cat /claim/file /empty/file'), 'kept\nkept');
 });
 
+await t.test('nodes that swap their addresses, as recreated ones may, are reachable again', async (t) => {
+  const addressOf = async (node: string): Promise<string> =>
+    await type(`kubectl get node ${node} -o 'jsonpath={.status.addresses[0].address}'`);
+  const nodes = ['node-1', 'node-2'];
+  const addresses: string[][] = [];
+  // The engine gives the lowest free address to the container that starts first.
+  for (const order of [nodes, nodes.toReversed()]) {
+    await type('docker compose stop node-1 node-2');
+    for (const node of order) await type(`docker start $(docker compose ps --all --quiet ${node})`);
+    await eventually(
+      async () => assert.match(await project.naru('status'), /node-1 +node +running\s+node-2 +node +running/u),
+      patiently,
+    );
+    addresses.push([await addressOf('node-1'), await addressOf('node-2')]);
+  }
+  t.same(addresses[1], addresses[0]?.toReversed());
+});
+
 await t.test('NARU_DISABLE removes the add-ons of a running cluster, and nodes keep a resolver', async (t) => {
   t.match(await preflight('NARU_DISABLE=traefik'), /"traefik" must be one of/u);
   await up(`NARU_DISABLE=${Object.keys(addonRoles).join()} docker compose up --detach --wait`);

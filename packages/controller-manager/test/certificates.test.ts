@@ -279,6 +279,38 @@ await t.test(
     await client.create(nodes, { apiVersion: 'v1', kind: 'Node', metadata: { name: 'a' }, status: { addresses: [] } });
     await settle();
     t.equal(await reasonOf('serving'), 'AutoApproved');
+
+    const setAddress = async (name: string, address: string): Promise<unknown> =>
+      await client.patch(
+        nodes,
+        name,
+        'merge',
+        { status: { addresses: [{ type: 'InternalIP', address }] } },
+        { subresource: 'status' },
+      );
+    await client.create(nodes, { apiVersion: 'v1', kind: 'Node', metadata: { name: 'b' } });
+    await setAddress('b', '10.0.0.1');
+    for (const [name, value, release] of [
+      ['moved', '10.0.0.1', async () => await setAddress('b', '10.0.0.2')],
+      ['deleted', '10.0.0.2', async () => await client.delete(nodes, 'b')],
+    ] as const) {
+      await setAddress('a', value);
+      const taken = await requestPem({
+        cn: 'system:node:a',
+        organizations: ['system:nodes'],
+        names: [{ type: 'ip', value }],
+      });
+      await client.create(
+        certificateSigningRequests,
+        signingRequest(name, taken, signerNames.kubeletServing, asServer),
+      );
+      await settle();
+      t.equal(await reasonOf(name), undefined, 'another node still reports the address');
+      await release();
+      await settle();
+      t.equal(await reasonOf(name), 'AutoApproved', `the other node was ${name}`);
+    }
+
     allowed.add('nodeclient');
     await clock.advance(1000);
     t.equal(await reasonOf('other'), 'AutoApproved');

@@ -31,13 +31,18 @@ export class CsrApprovingController extends KeyedLoop {
       if (isKubelets && isUndecided(request)) this.queue.add(request.metadata.name);
     };
     this.#requests.addHandlers({ added: enqueue, updated: enqueue });
+    // A request may be waiting for an address that another node gives up, as when two nodes swap theirs in a restart.
+    const enqueueAll = (): void => {
+      for (const request of this.#requests.list()) enqueue(request);
+    };
     // A new node may submit its CSR before it has reported its addresses.
     const enqueueOf = (node: Node, old?: Node): void => {
       if (isDeepStrictEqual(node.status?.addresses, old?.status?.addresses)) return;
+      if (old?.status?.addresses !== undefined) return enqueueAll();
       for (const request of this.#requests.list())
         if (request.spec.username === `${NODE_PREFIX}${node.metadata.name}`) enqueue(request);
     };
-    this.#nodes.addHandlers({ added: (node) => enqueueOf(node), updated: enqueueOf });
+    this.#nodes.addHandlers({ added: (node) => enqueueOf(node), updated: enqueueOf, deleted: enqueueAll });
   }
 
   protected async reconcile(name: string, signal: AbortSignal): Promise<void> {
