@@ -134,7 +134,9 @@ await t.test('on a full disk a pulled image is removed, and loaded and built-in 
   const { length } = await log();
   await naru('restart', 'kubelet-1');
   // A collection that has removed all it may ends with this warning.
-  await eventually(async () => (await log()).includes('Failed to garbage collect', length), { deadlineMs: 60_000 });
+  await eventually(async () => (await log()).includes('Failed to free sufficient space', length), {
+    deadlineMs: 60_000,
+  });
   const images = (await ctr('images', 'list', '--quiet')).split('\n');
   t.notOk(images.includes(image));
   for (const each of [...loaded, 'naru.dev/hello:1', 'naru.dev/pause:1']) t.ok(images.includes(each), each);

@@ -12,8 +12,9 @@ const DEADLINE_MS = 120_000;
 /** A stand-in for Docker Hub's postgres image, built from Debian's packages. It takes the same variables. */
 const postgres = {
   Dockerfile: `FROM node:24-trixie-slim
+RUN apt-get update && apt-get install -y --no-install-recommends passwd
 RUN groupadd --gid 999 postgres && useradd --uid 999 --gid 999 --home-dir /var/lib/postgresql postgres
-RUN apt-get update && apt-get install -y --no-install-recommends postgresql-17 \\
+RUN apt-get install -y --no-install-recommends postgresql-17 \\
   && rm -rf /usr/lib/*/libLLVM* /usr/share/doc /usr/share/locale /var/lib/apt/lists /var/cache/apt
 ENV PATH=/usr/lib/postgresql/17/bin:/usr/bin:/bin
 COPY start.sh /

@@ -17,7 +17,7 @@ export interface Sandbox {
   readonly metadata: { readonly name: string; readonly attempt: number };
 }
 
-/** A containerd that a machine runs before naru is started. It has a sandbox image, and no CNI configuration or template. */
+/** A containerd that a machine runs before naru is started. It has a sandbox image and the stock CNI plugins, but no CNI configuration or template. */
 export class HostContainerd implements AsyncDisposable {
   readonly socket: string;
   readonly cniConfDir: string;
@@ -43,7 +43,10 @@ export class HostContainerd implements AsyncDisposable {
     const options = { plugins: findCniPluginDir() ?? '', registries: { insecure } };
     await using _importing = await ContainerRuntimes.prepare([place], { ...options, print: console.log });
     const config = join(dir, 'config.toml');
-    writeFileSync(config, readFileSync(config, 'utf8').replace(/^\s*conf_template = .*$/mu, ''));
+    const stockConfig = readFileSync(config, 'utf8')
+      .replace(/^\s*conf_template = .*$/mu, '')
+      .replace(/bin_dir = .*/u, `bin_dir = "${options.plugins}"`);
+    writeFileSync(config, stockConfig);
     const containerd = new HostContainerd(dir, namespace);
     await eventually(async () => (await containerd.images()).includes(pauseImageName), { deadlineMs: 60_000 });
     return containerd;
