@@ -13,6 +13,7 @@ import { basename, join, parse, relative } from 'node:path';
 import { promisify } from 'node:util';
 import type { BuildOptions, Plugin } from 'esbuild';
 import { buildAll } from './build-all.ts';
+import { fixLoweredUsing } from './lowered-using.ts';
 
 /** The cluster's components. Each is a package with a `src/main.ts`. */
 export const components = [
@@ -140,7 +141,7 @@ const asFunction = {
 } as const satisfies BuildOptions;
 
 /** The source of the executable `.mjs` file that loads the bundle `contents`. */
-function launcher(name: string, contents: Uint8Array): string {
+function launcher(name: string, contents: string): string {
   const digest = createHash('sha256').update(contents).digest('hex').slice(0, 16);
   const runner = name === clusterWorker.out ? 'run-worker-bundle' : 'run-bundle';
   return `import { runBundle } from './internal/${runner}.mjs';\nrunBundle('${name}', '${digest}', import.meta);\n`;
@@ -198,7 +199,7 @@ export async function expireBundlesOfOtherCommit(root: string): Promise<void> {
 }
 
 /** Replaces a file atomically by renaming, so that other processes never read a partial file. */
-async function replaceFile(file: string, contents: string | Uint8Array): Promise<void> {
+async function replaceFile(file: string, contents: string): Promise<void> {
   const temporary = `${file}.${process.pid}`;
   await writeFile(temporary, contents);
   await rename(temporary, file);
@@ -305,7 +306,8 @@ export async function makeBundles(root: string, onStart?: () => void): Promise<v
     ]);
     const times = [...inputs].map((file) => [file, changedMs(join(root, file))] as const);
     for (const dir of [join(distDirOf(root), 'internal'), pageDirOf(root)]) await mkdir(dir, { recursive: true });
-    for (const { path, contents } of results.flatMap(({ outputFiles }) => outputFiles)) {
+    for (const { path, contents: bytes } of results.flatMap(({ outputFiles }) => outputFiles)) {
+      const contents = fixLoweredUsing(new TextDecoder().decode(bytes));
       await replaceFile(path, contents);
       const name = basename(path, '.cjs');
       if (programs.some(({ out }) => out === name)) await replaceFile(bundleOf(root, name), launcher(name, contents));
