@@ -395,7 +395,7 @@ async function ensureCached(name: string, install: (to: string) => Promise<void>
 }
 
 /** Packages of conda-forge, kept in the cache. @returns their prefix; undefined if there is no micromamba, or it cannot fetch them */
-async function ensureConda(packages: readonly string[]): Promise<string | undefined> {
+export async function ensureConda(packages: readonly string[]): Promise<string | undefined> {
   return await ensureCached(packages.join('_'), async (to) => {
     const micromamba = await onPath('micromamba');
     if (micromamba === undefined) throw new Error(`micromamba is missing, so ${packages.join(' ')} cannot be fetched`);

@@ -18,6 +18,7 @@ const suiteOfArea: Readonly<Record<string, Suite>> = {
   conformance: 'long',
   'high-availability': 'long',
   interop: 'long',
+  platforms: 'long',
   robustness: 'long',
   runtimes: 'long',
   'virtual-machine': 'long',
