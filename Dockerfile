@@ -10,8 +10,7 @@ RUN find packages -type f ! -name package.json -delete && find packages -type d 
 FROM node:24-trixie-slim AS build
 WORKDIR /opt/naru
 COPY --from=manifests /opt/naru ./
-# The base image provides Node, so the pinned one is removed.
-RUN npm ci --omit=dev --ignore-scripts --no-audit --no-fund && rm -rf node_modules/node-linux-* && npm cache clean --force
+RUN npm ci --omit=dev --ignore-scripts --no-audit --no-fund && npm cache clean --force
 COPY . .
 # After bundling, only the native dependency is still needed.
 RUN node scripts/generate.ts && node scripts/bundle.ts \

@@ -1,28 +1,33 @@
-// Makes a fresh clone run on any Node >= 20: installs the locked dependencies (the pinned Node among them) when they are
-// missing or out of date, generates what is generated, and then runs the given TypeScript file with the pinned Node.
+// Makes a fresh clone run on any Node >= 20: downloads a newer Node if this one cannot run the given TypeScript file, installs the
+// locked dependencies and generates the schemas if they are missing or out of date, and then runs the file.
 //
 //   node scripts/bootstrap.mjs FILE.ts [ARGUMENT…]
 
-import { execFileSync, execSync, spawn } from 'node:child_process';
-import { existsSync, mkdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
 import { createHash } from 'node:crypto';
-import { dirname, join } from 'node:path';
+import { existsSync, mkdirSync, readFileSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { delimiter, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { runsBundles } from '../bin/node-version.cjs';
+import { runChild, runStep, say } from './bootstrap/child.mjs';
+import { fetchedNode, fetchNode, NODE_MAJOR } from './bootstrap/fetch-node.mjs';
+import { withLock } from './bootstrap/lock.mjs';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
+const GENERATOR = 'scripts/generate.ts';
+const CLI = 'packages/naru/src/main.ts';
 
-/** The oldest Node that runs the sources as they are. */
-const NODE_MAJOR = 24;
+/** Where releases up to 65c707a0 installed Node. Their supervisors and systemd units use this path until `naru upgrade`. */
+const formerNode = join(root, 'node_modules', `node-linux-${process.arch}`, 'bin', 'node');
 
-/** The Node that package-lock.json pins, or this one where no pinned build exists for the platform. */
-export function pinnedNode() {
-  const pinned = join(root, 'node_modules', `node-${process.platform}-${process.arch}`, 'bin', 'node');
-  if (existsSync(pinned)) return pinned;
-  if (parseInt(process.versions.node) < NODE_MAJOR)
-    throw new Error(
-      `a checkout requires Node ${NODE_MAJOR} or later on ${process.platform}, but found ${process.versions.node}`,
-    );
-  return process.execPath;
+/** Why this Node cannot run `file`, or undefined if it can. */
+function whyUnsuitable(file) {
+  const own = `Node ${process.versions.node}`;
+  const buildsOrRunsBundles =
+    [GENERATOR, 'scripts/bundle.ts'].includes(file) || (file === CLI && process.env.NARU_FROM_SOURCE !== '1');
+  if (!(buildsOrRunsBundles ? runsBundles() : parseInt(process.versions.node) >= NODE_MAJOR))
+    return `${own} is too old for this command`;
+  if (!process.features.typescript) return `this ${own} has no TypeScript support`;
+  return process.execPath === formerNode ? `this ${own} belongs to an earlier release` : undefined;
 }
 
 function digestOf(...files) {
@@ -45,13 +50,22 @@ function isInstalled() {
   });
 }
 
-function install() {
-  if (isInstalled()) return;
-  process.stderr.write('naru: installing dependencies (npm ci)…\n');
+async function install(node) {
+  say('installing dependencies (npm ci)…');
+  const hadFormerNode = existsSync(formerNode);
   // Without scripts: `prepare` makes the package, which nobody asked for.
   const options = ['--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error'];
-  // Through a shell, because npm is a batch file on Windows.
-  execSync(`npm ci ${options.join(' ')}`, { cwd: root, stdio: ['ignore', 2, 2] });
+  // These override the settings that an enclosing npm command passes on.
+  const overrides = ['--include=dev', '--no-dry-run', '--no-global'];
+  const keepFormerNode = () => {
+    if (!hadFormerNode || existsSync(formerNode)) return;
+    mkdirSync(dirname(formerNode), { recursive: true });
+    symlinkSync(node, formerNode);
+  };
+  process.once('exit', keepFormerNode);
+  await runStep('npm', ['ci', ...options, ...overrides], { cwd: root });
+  process.off('exit', keepFormerNode);
+  keepFormerNode();
 }
 
 /** Adds `file` and all that it imports by relative path, other than types, to `found`. */
@@ -64,41 +78,69 @@ function addSources(file, found) {
   return found;
 }
 
-function generate() {
-  const stamp = join(root, 'packages', 'component', 'generated', '.digest');
-  const digest = digestOf(
+const stamp = join(root, 'packages', 'component', 'generated', '.digest');
+const generatorDigest = () =>
+  digestOf(
     'package-lock.json',
-    ...addSources(join('scripts', 'generate.ts'), new Set()),
+    ...addSources(GENERATOR, new Set()),
     'packages/api/data/schema-facts.json',
     'packages/api/data/schema-supplement.json',
     'packages/api/data/zero-values.json',
   );
+
+function isGenerated() {
   const hasSchemas = existsSync(join(root, 'packages', 'api', 'generated', 'schemas.json'));
-  if (hasSchemas && existsSync(stamp) && readFileSync(stamp, 'utf8') === digest) return;
-  process.stderr.write('naru: generating API and configuration schemas…\n');
-  execFileSync(pinnedNode(), [join(root, 'scripts', 'generate.ts')], { cwd: root, stdio: ['ignore', 2, 2] });
-  mkdirSync(dirname(stamp), { recursive: true });
+  return hasSchemas && existsSync(stamp) && readFileSync(stamp, 'utf8') === generatorDigest();
+}
+
+async function generate(node) {
+  say('generating API and configuration schemas…');
+  const digest = generatorDigest();
+  await runStep(node, [join(root, GENERATOR)], { cwd: root });
   writeFileSync(stamp, digest);
 }
 
-/** Prepares the clone and runs `file` (relative to the root) with the pinned Node; exits with its exit status. */
-export function runPinned(file, args) {
-  let node;
-  try {
-    install();
-    node = pinnedNode();
-    if (!file.endsWith('generate.ts')) generate();
-  } catch (error) {
-    process.stderr.write(`naru: ${error instanceof Error ? error.message : String(error)}\n`);
-    process.exit(1);
-  }
-  const child = spawn(node, [join(root, file), ...args], { stdio: 'inherit' });
-  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => child.kill(signal));
-  child.on('error', (error) => {
-    process.stderr.write(`naru: ${error.message}\n`);
-    process.exit(1);
+/** Takes the lock only if there is work, so that a user who cannot write to a prepared checkout can run it. */
+async function ensure(isDone, action) {
+  if (isDone()) return;
+  await withLock(root, async () => {
+    if (!isDone()) await action();
   });
-  child.on('exit', (code, signal) => process.exit(code ?? (signal === null ? 1 : 128)));
+}
+
+/** @returns the exit status */
+async function prepareAndRun(file, args) {
+  const run = async (node, argv) => (await runChild(node, argv, { stdio: 'inherit' })).status;
+  const { npm_node_execpath: npmNode = formerNode, npm_command: command, npm_lifecycle_event: event } = process.env;
+  if (process.execPath === formerNode && npmNode !== formerNode) {
+    // npm puts this link on the PATH, where it hides the user's Node.
+    rmSync(join(root, 'node_modules', '.bin', 'node'), { force: true });
+    return await run(npmNode, process.argv.slice(1));
+  }
+  const reason = whyUnsuitable(file);
+  const node = reason === undefined ? process.execPath : fetchedNode(root);
+  // `npx naru` first runs `prepare` with its output hidden. The user must see where a download comes from.
+  if (!existsSync(node) && command === 'exec' && event === 'prepare') return 0;
+  await ensure(
+    () => existsSync(node),
+    async () => {
+      say(reason);
+      await fetchNode(root);
+    },
+  );
+  await ensure(isInstalled, async () => await install(node));
+  if (file !== GENERATOR) await ensure(isGenerated, async () => await generate(node));
+  // The tools in node_modules/.bin find Node on the PATH.
+  if (reason !== undefined && file !== CLI) process.env.PATH = [dirname(node), process.env.PATH].join(delimiter);
+  return await run(node, [join(root, file), ...args]);
+}
+
+/** Prepares the checkout, runs `file` (relative to the root), and takes over its exit status. */
+export async function runInCheckout(file, args) {
+  process.exitCode = await prepareAndRun(file, args).catch((error) => {
+    say(error.message);
+    return 1;
+  });
 }
 
 if (process.argv[1] !== undefined && realpathSync(process.argv[1]) === fileURLToPath(import.meta.url)) {
@@ -107,5 +149,5 @@ if (process.argv[1] !== undefined && realpathSync(process.argv[1]) === fileURLTo
     process.stderr.write('usage: node scripts/bootstrap.mjs FILE.ts [ARGUMENT…]\n');
     process.exit(2);
   }
-  runPinned(file, args);
+  await runInCheckout(file, args);
 }
