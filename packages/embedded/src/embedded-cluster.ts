@@ -13,7 +13,7 @@ import { admin, startComponents } from './cluster-components.ts';
 import type { CertificateSubject, Identity, IssuedCertificate } from './cluster-credentials.ts';
 import { LOOPBACK, type IpFamilyMode } from './cluster-defaults.ts';
 import { shapeOf } from './cluster-shape.ts';
-import { kubeconfigOf } from './kubeconfig.ts';
+import { adminKubeconfig, kubeconfigOf } from './kubeconfig.ts';
 import { OperationQueue } from './operation-queue.ts';
 import { untilUsable } from './readiness.ts';
 import { Snapshots, type EmbeddedSnapshot } from './snapshot/snapshots.ts';
@@ -98,14 +98,14 @@ export async function start(options: EmbeddedOptions, environment: Environment):
 
   const server = `https://${LOOPBACK}:${components.apiserver.port}`;
   // JSON, which every YAML parser reads.
-  const kubeconfigFor = (identity: Identity): string =>
-    `${JSON.stringify(kubeconfigOf(server, identity.user, credentials.issue(identity)), undefined, 2)}\n`;
+  const kubeconfigFor = (identity: Identity, build = kubeconfigOf): string =>
+    `${JSON.stringify(build(server, identity.user, credentials.issue(identity)), undefined, 2)}\n`;
   const kubeletOf = (name: string): Restartable => {
     const kubelet = kubelets.get(name);
     if (kubelet === undefined) throw new UsageError(`the cluster has no node ${JSON.stringify(name)}`);
     return kubelet;
   };
-  const kubeconfig = kubeconfigFor(admin);
+  const kubeconfig = kubeconfigFor(admin, adminKubeconfig);
   await time.start((name) => kubelets.get(name)?.current !== undefined);
   const changeNode = async (change: () => Promise<void>): Promise<void> =>
     await operations.run(async () => await change().finally(() => time.nodeChanged()));

@@ -191,8 +191,8 @@ await t.test("the admin kubeconfig has a context for each machine, and keeps the
   writeFileSync(path, encodeYaml(edited));
   await ensure(machinesOf(1, 1));
   t.same(
-    read().contexts.map(({ name }) => name),
-    ['naru', 'naru-m1', 'naru-m2', 'naru-other'],
+    read().contexts.map(({ name }) => name.replace(/^naru-6443-\w{6}/u, 'UNIQUE')),
+    ['UNIQUE', 'naru', 'UNIQUE-m1', 'UNIQUE-m2', 'naru-m1', 'naru-m2', 'naru-other'],
   );
   t.equal((await readKubeconfig(path)).cluster.server, 'https://127.0.0.1:6443', 'the current context was removed');
 });

@@ -11,6 +11,7 @@ type Entry = Readonly<Record<string, unknown>>;
 /** A kubeconfig that is known to be valid. */
 export interface Kubeconfig {
   readonly clusters: readonly { readonly name: string; readonly cluster: KubeconfigContext['cluster'] }[];
+  readonly users?: readonly { readonly name: string; readonly user: KubeconfigContext['user'] }[];
   readonly contexts: readonly { readonly name: string; readonly context: ValueOf<typeof contextSchema> }[];
   readonly 'current-context'?: string;
 }

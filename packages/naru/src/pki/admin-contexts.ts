@@ -1,8 +1,9 @@
-/** Keeps a context for each control-plane machine in the admin's kubeconfig, and leaves the user's own entries alone. */
+/** Keeps the cluster's unique names, and a context for each control-plane machine, in the admin's kubeconfig. The user's entries stay. */
 import { isDeepStrictEqual } from 'node:util';
 import type { Kubeconfig } from '@naru/component';
 import { decodeYaml, encodeYaml } from '@naru/component/configuration';
 import { CLUSTER_NAME } from '@naru/embedded/kubeconfig';
+import { withEntries } from './kubeconfig-entries.ts';
 import { readPem, writePrivate } from './pem-files.ts';
 
 const CA_FIELD = 'certificate-authority-data';
@@ -12,38 +13,44 @@ export interface NamedServer {
   readonly server: string;
 }
 
-/** Pure. A machine's cluster and context are both named `naru-MACHINE`. */
-export function withMachineContexts(config: Kubeconfig, machines: readonly NamedServer[]): Kubeconfig {
-  const main = config.contexts.find(({ name }) => name === CLUSTER_NAME)?.context;
-  const ca = config.clusters.find(({ name }) => name === main?.cluster)?.cluster[CA_FIELD];
-  if (main === undefined || ca === undefined) return config;
-  const { user = '' } = main;
-  const wanted = machines.map(({ name, server }) => ({ name: `${CLUSTER_NAME}-${name}`, server }));
-  const isWanted = (name: string): boolean => wanted.some((each) => each.name === name);
-  const isOfMachine = (name: string): boolean =>
-    name.startsWith(`${CLUSTER_NAME}-`) &&
-    config.clusters.some((each) => each.name === name && each.cluster[CA_FIELD] === ca);
-  const isKept = ({ name }: { readonly name: string }): boolean => !isWanted(name) && !isOfMachine(name);
-  const byName = (a: { readonly name: string }, b: { readonly name: string }): number => a.name.localeCompare(b.name);
-  const contexts = [
-    ...config.contexts.filter(isKept),
-    ...wanted.map(
-      ({ name }) => config.contexts.find((each) => each.name === name) ?? { name, context: { cluster: name, user } },
-    ),
-  ].toSorted(byName);
-  const clusters = [
-    ...config.clusters.filter(isKept),
-    ...wanted.map(({ name, server }) => ({ name, cluster: { server, [CA_FIELD]: ca } })),
-  ].toSorted(byName);
-  const hasCurrent = contexts.some(({ name }) => name === config['current-context']);
-  return { ...config, clusters, contexts, ...(hasCurrent ? {} : { 'current-context': CLUSTER_NAME }) };
+/** The file of an earlier release has only the context `naru`. The unique one takes its place as the current one, and its namespace. */
+function withUniqueNames(config: Kubeconfig, unique: Required<Kubeconfig>): Kubeconfig {
+  const name = unique['current-context'];
+  const common = config.contexts.find((each) => each.name === CLUSTER_NAME)?.context;
+  const contexts = [{ name, context: { ...common, cluster: name, user: name } }];
+  const switches = config['current-context'] === CLUSTER_NAME && !config.clusters.some((each) => each.name === name);
+  return { ...withEntries(config, { ...unique, contexts }), ...(switches && { 'current-context': name }) };
 }
 
-/** @param path a kubeconfig that is known to be valid */
-export async function syncMachineContexts(path: string, machines: readonly NamedServer[]): Promise<void> {
-  const text = (await readPem(path)) ?? '';
-  if (machines.length === 0 && !text.includes(`name: ${CLUSTER_NAME}-`)) return;
-  const before = decodeYaml(text).value as Kubeconfig;
-  const after = withMachineContexts(before, machines);
+/** A machine's cluster and context are named `UNIQUE-MACHINE`, and also `naru-MACHINE`. */
+function withMachineContexts(config: Kubeconfig, unique: string, machines: readonly NamedServer[]): Kubeconfig {
+  const ca = config.clusters.find(({ name }) => name === unique)?.cluster[CA_FIELD] ?? '';
+  const clusters = [unique, CLUSTER_NAME].flatMap((prefix) =>
+    machines.map(({ name, server }) => ({ name: `${prefix}-${name}`, cluster: { server, [CA_FIELD]: ca } })),
+  );
+  const contexts = clusters.map(({ name }) => ({ name, context: { cluster: name, user: unique } }));
+  const isOfMachine = (name: string): boolean =>
+    name !== unique &&
+    name.startsWith(`${CLUSTER_NAME}-`) &&
+    config.clusters.some((each) => each.name === name && each.cluster[CA_FIELD] === ca);
+  const isKept = ({ name }: { readonly name: string }): boolean =>
+    !isOfMachine(name) || clusters.some((each) => each.name === name);
+  const kept = { ...config, clusters: config.clusters.filter(isKept), contexts: config.contexts.filter(isKept) };
+  const hasCurrent = kept.contexts.some(({ name }) => name === config['current-context']);
+  return { ...withEntries(kept, { clusters, contexts }), ...(!hasCurrent && { 'current-context': unique }) };
+}
+
+/**
+ * @param path a kubeconfig that is known to be valid
+ * @param machines undefined to leave their contexts as they are
+ */
+export async function syncAdminContexts(
+  path: string,
+  unique: Required<Kubeconfig>,
+  machines: readonly NamedServer[] | undefined,
+): Promise<void> {
+  const before = decodeYaml((await readPem(path)) ?? '').value as Kubeconfig;
+  const named = withUniqueNames(before, unique);
+  const after = machines === undefined ? named : withMachineContexts(named, unique['current-context'], machines);
   if (!isDeepStrictEqual(after, before)) await writePrivate(path, encodeYaml(after));
 }

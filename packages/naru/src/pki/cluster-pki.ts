@@ -16,9 +16,9 @@ import {
 } from '@naru/component';
 import { encodeYaml } from '@naru/component/configuration';
 import { hollowNodesIdentity } from '@naru/embedded/cluster-defaults';
-import { CLUSTER_NAME, kubeconfigOf } from '@naru/embedded/kubeconfig';
+import { adminKubeconfig, CLUSTER_NAME, kubeconfigOf, uniqueKubeconfig } from '@naru/embedded/kubeconfig';
 import { HOLLOW_NODES } from '../spec/shared-nodes.ts';
-import { syncMachineContexts, type NamedServer } from './admin-contexts.ts';
+import { syncAdminContexts, type NamedServer } from './admin-contexts.ts';
 import {
   CERTIFICATE_VALIDITY_MS,
   type CertificateAuthority,
@@ -68,11 +68,12 @@ interface Identity extends KeyPairPem {
 
 /**
  * Reads this cluster's credentials from a kubeconfig, which may have other contexts too; undefined if it is missing or damaged.
+ * @param preferred the context to read instead of the current one, if it exists
  */
-async function readIdentity(path: string): Promise<Identity | undefined> {
+export async function readIdentity(path: string, preferred: string | undefined): Promise<Identity | undefined> {
   try {
     const current = await readKubeconfig(path);
-    const context = await readKubeconfig(path, { context: CLUSTER_NAME }).catch(() => current);
+    const context = await readKubeconfig(path, { context: preferred }).catch(() => current);
     const { ca = '', cert = '', key = '' } = await kubeconfigTls(path, context);
     return isPair({ cert, key }) ? { server: context.cluster.server, ca, cert, key } : undefined;
   } catch {
@@ -143,11 +144,14 @@ export async function ensureClusterPki(options: ClusterPkiOptions): Promise<void
     server = options.server,
   ): Promise<Identity> => {
     const path = join(kubeconfigDir, `${file}.kubeconfig`);
-    const found = await readIdentity(path);
+    const found = await readIdentity(path, CLUSTER_NAME);
     if (found?.server === server && found.ca === ca.pem.cert && !isDue(found.cert)) return found;
     const isDamaged = found === undefined && existsSync(path);
     const pair = await ca.issue({ commonName, organizations, usages: ['client'] }, nowMs, lifeMs);
-    const config = kubeconfigOf(server, commonName, { ...pair, ca: ca.pem.cert });
+    const config = (file === 'admin' ? adminKubeconfig : kubeconfigOf)(server, commonName, {
+      ...pair,
+      ca: ca.pem.cert,
+    });
     // The admin's kubeconfig is YAML for readability. The components get JSON, so that they need not load a YAML parser.
     await writePrivate(path, file === 'admin' ? encodeYaml(config) : `${JSON.stringify(config, undefined, 2)}\n`);
     if (isDamaged) onRebuilt(path);
@@ -225,6 +229,6 @@ export async function ensureClusterPki(options: ClusterPkiOptions): Promise<void
     );
   await writePem(join(kubeconfigDir, 'monitoring.pem'), monitoring);
   await writePem(join(kubeconfigDir, 'admin.pem'), admin);
-  if (options.machines !== undefined)
-    await syncMachineContexts(join(kubeconfigDir, 'admin.kubeconfig'), options.machines);
+  const unique = uniqueKubeconfig(options.adminServer ?? options.server, admin);
+  await syncAdminContexts(join(kubeconfigDir, 'admin.kubeconfig'), unique, options.machines);
 }
