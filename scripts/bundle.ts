@@ -8,13 +8,13 @@ import { expireBundlesOfOtherCommit, makeBundles } from '@naru/bundler';
 import { licenceNotices } from './licence-notices.ts';
 
 const root = join(import.meta.dirname, '..');
-const tsc = join(root, 'node_modules', '.bin', 'tsc');
+const tsc = join(root, 'node_modules', 'typescript', 'bin', 'tsc');
 
 /** Emits the declarations of `naru` and `@naru/testing`. An installed package has no workspaces, so they are linked by relative paths. */
 async function makeTypes(): Promise<void> {
   const types = join(root, 'dist', 'types');
   await rm(types, { recursive: true, force: true });
-  execFileSync(tsc, ['-p', join(root, 'scripts', 'tsconfig.types.json')], { stdio: 'inherit' });
+  execFileSync(process.execPath, [tsc, '-p', join(root, 'scripts', 'tsconfig.types.json')], { stdio: 'inherit' });
   for (const name of globSync('naru/**/*.d.ts', { cwd: types })) {
     const file = join(types, name);
     const testing = relative(dirname(file), join(types, 'testing', 'src', 'index.ts')).replaceAll(sep, '/');

@@ -10,7 +10,8 @@ import { checkRegularExpressions } from './regular-expressions.ts';
 process.removeAllListeners('warning');
 
 const root = join(import.meta.dirname, '..');
-const bin = (name: string): string => join(root, 'node_modules', '.bin', name);
+/** A tool's script. Those in node_modules/.bin cannot be spawned on Windows. */
+const bin = (name: string, from = name): string => join(root, 'node_modules', from, 'bin', name);
 
 const dirs = process.argv.slice(2).map((dir) => dir.replace(/\/$/u, ''));
 
@@ -27,9 +28,9 @@ interface Outcome {
   readonly seconds: number;
 }
 
-async function run(name: string, command: string, args: readonly string[]): Promise<Outcome> {
+async function run(name: string, script: string, args: readonly string[]): Promise<Outcome> {
   const start = performance.now();
-  const child = spawn(command, args, { cwd: root, stdio: ['ignore', 'pipe', 'pipe'] });
+  const child = spawn(process.execPath, [script, ...args], { cwd: root, stdio: ['ignore', 'pipe', 'pipe'] });
   let output = '';
   for (const stream of [child.stdout, child.stderr])
     stream.setEncoding('utf8').on('data', (text: string) => (output += text));
@@ -41,7 +42,7 @@ async function run(name: string, command: string, args: readonly string[]): Prom
 }
 
 async function types(name: string, project: string): Promise<Outcome> {
-  const outcome = await run(name, bin('tsc'), [
+  const outcome = await run(name, bin('tsc', 'typescript'), [
     '-p',
     project,
     '--pretty',
