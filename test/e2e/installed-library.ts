@@ -149,8 +149,14 @@ export async function testInstalledLibrary(t: Test, directory: string, tarball: 
     t.equal((await user.node(t, ['operator-process.mjs'])).stdout, '2 ready\n');
   });
 
-  await t.test("the manual's examples of faults pass, with the operator as a command", async (t) => {
-    await passes(t, 'explore.node.mjs', 3);
+  await t.test("the manual's examples of faults pass on Node 22, with the operator as a command", async (t) => {
+    const { stdout } = await user.run([
+      join(OLD_NODE_BIN, 'node'),
+      '--test',
+      '--test-reporter=tap',
+      'explore.node.mjs',
+    ]);
+    t.match(stdout, /^# pass 3\n# fail 0\n# cancelled 0\n# skipped 0$/mu);
   });
 
   await t.test('explore() passes the example operator, and finds the bugs in its variants', async (t) => {

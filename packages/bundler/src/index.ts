@@ -272,7 +272,9 @@ export async function makeBundles(root: string, onStart?: () => void): Promise<v
         outExtension: { '.js': '.cjs' },
         format: 'cjs',
         define: { 'import.meta.filename': '__filename', 'import.meta.dirname': '__dirname' },
-        footer: { js: disposeSymbols },
+        inject: [missingGlobal],
+        // The polyfill needs the symbols as it loads. A banner precedes esbuild's own directive.
+        banner: { js: `'use strict';\n${disposeSymbols}` },
       },
       {
         ...common,
