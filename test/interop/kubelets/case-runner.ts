@@ -1,5 +1,5 @@
 // Runs cases on one node and describes what happens, in text that does not depend on the node.
-import { execFile } from 'node:child_process';
+import { execFile, execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { mkdtemp, chmod } from 'node:fs/promises';
 import { basename, join } from 'node:path';
@@ -14,7 +14,7 @@ import { nodeNames, type KubeletCluster } from './kubelet-cluster.ts';
 const deadline = { deadlineMs: Number(process.env['STEP_MS'] ?? 180_000) };
 /** How long the waiting cases share one list of pods and events. */
 const SNAPSHOT_MS = 700;
-const PAGE_KIB = 4;
+const PAGE_KIB = Number(execFileSync('getconf', ['PAGESIZE'], { encoding: 'utf8' })) / 1024;
 
 interface Snapshot {
   readonly pods: readonly Pod[];

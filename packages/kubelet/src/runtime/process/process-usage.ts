@@ -3,7 +3,6 @@ import { readProcStat, type ProcessIdentity } from './proc-stat.ts';
 
 /** USER_HZ is 100 on every architecture that Node.js supports. */
 const NANOSECONDS_PER_TICK = 1e9 / 100;
-const PAGE_BYTES = 4096;
 
 interface Usage {
   readonly cpuNanoseconds: number;
@@ -20,7 +19,7 @@ export class ProcessUsage {
   /** @param leaders session leaders by container id */
   read(leaders: ReadonlyMap<string, ProcessIdentity>): ReadonlyMap<string, Usage> {
     const idBySession = new Map([...leaders].map(([id, { pid }]) => [pid, id]));
-    const found = new Map([...leaders.keys()].map((id) => [id, { ticks: 0, pages: 0 }]));
+    const found = new Map([...leaders.keys()].map((id) => [id, { ticks: 0, bytes: 0 }]));
     for (const entry of leaders.size === 0 ? [] : readdirSync('/proc')) {
       const stat = /^\d+$/u.test(entry) ? readProcStat(Number(entry)) : undefined;
       const id = idBySession.get(stat?.session ?? 0);
@@ -28,24 +27,25 @@ export class ProcessUsage {
       if (stat === undefined || id === undefined || usage === undefined) continue;
       if (stat.startTicks < (leaders.get(id)?.startTicks ?? 0)) continue;
       usage.ticks += stat.cpuTicks;
-      usage.pages += ownPages(stat.pid);
+      usage.bytes += ownBytes(stat.pid);
     }
     const used = new Map([...found].map(([id, { ticks }]) => [id, Math.max(ticks, this.#used.get(id) ?? 0)]));
     this.#used = used;
     return new Map(
-      [...found].map(([id, { pages }]) => [
+      [...found].map(([id, { bytes }]) => [
         id,
-        { cpuNanoseconds: (used.get(id) ?? 0) * NANOSECONDS_PER_TICK, workingSetBytes: pages * PAGE_BYTES },
+        { cpuNanoseconds: (used.get(id) ?? 0) * NANOSECONDS_PER_TICK, workingSetBytes: bytes },
       ]),
     );
   }
 }
 
-/** A process's anonymous resident pages. File-backed pages are excluded, since programs and libraries are shared. */
-function ownPages(pid: number): number {
+/** A process's anonymous resident memory. File-backed pages are excluded, since programs and libraries are shared. */
+function ownBytes(pid: number): number {
   try {
-    const [, resident = 0, shared = 0] = readFileSync(`/proc/${pid}/statm`, 'latin1').split(' ').map(Number);
-    return resident - shared;
+    // Unlike statm, status does not count in pages, whose size differs between kernels.
+    const [, kib = 0] = /^RssAnon:\s+(\d+) kB$/mu.exec(readFileSync(`/proc/${pid}/status`, 'latin1')) ?? [];
+    return Number(kib) * 1024;
   } catch {
     // The process has exited.
     return 0;
