@@ -23,6 +23,9 @@ export class DirectoryInUseError extends Error {
 /** The paths where util-linux and BusyBox install `flock`, followed by a PATH lookup. */
 const FLOCK_PROGRAMS = ['/usr/bin/flock', '/bin/flock', 'flock'];
 
+/** Abstract sockets and named pipes vanish with their process. Elsewhere a crashed process leaves a stale socket file. */
+const TRANSIENT_PREFIXES: Partial<Record<NodeJS.Platform, string>> = { linux: '\0', win32: '\\\\.\\pipe\\' };
+
 /**
  * Locks a directory for this process, with both a socket and flock(2). Neither lock leaves a file in the directory or depends on
  * its path, so the directory can be copied. Neither works across hosts on a network file system.
@@ -92,17 +95,17 @@ async function runFlock(
  * namespace. Older releases of kv-raft take only this lock.
  */
 async function lockBySocket(path: string): Promise<AsyncDisposable> {
-  const { dev, ino } = await stat(path);
+  // NTFS's file IDs are too large for a number, so two directories could get the same name.
+  const { dev, ino } = await stat(path, { bigint: process.platform === 'win32' });
   const name = `naru-kv-raft-${createHash('sha256').update(`${dev}:${ino}`).digest('hex').slice(0, 16)}`;
-  // Only Linux has abstract sockets. Elsewhere a crashed process leaves a stale socket file.
-  const address = process.platform === 'linux' ? `\0${name}` : join(tmpdir(), `${name}.sock`);
+  const prefix = TRANSIENT_PREFIXES[process.platform];
+  const address = prefix === undefined ? join(tmpdir(), `${name}.sock`) : prefix + name;
   const server = net.createServer((socket) => socket.destroy());
   try {
     await listen(server, address);
   } catch (cause) {
     if ((cause as NodeJS.ErrnoException).code !== 'EADDRINUSE') throw cause;
-    if (process.platform === 'linux' || (await acceptsConnections(address)))
-      throw new DirectoryInUseError(path, { cause });
+    if (prefix !== undefined || (await acceptsConnections(address))) throw new DirectoryInUseError(path, { cause });
     await rm(address, { force: true });
     await listen(server, address);
   }
