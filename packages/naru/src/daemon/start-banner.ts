@@ -31,10 +31,10 @@ export function exampleCommands({ dataDir, server, seconds, last }: ReadyCluster
   return [
     `ready in ${seconds?.toFixed(1)} s. In another terminal:`,
     '',
-    `  curl --cacert ${pem} --cert ${pem} ${server}/api/v1/nodes`,
-    process.platform === 'win32'
-      ? `  $env:KUBECONFIG = '${kubeconfig.replaceAll("'", "''")}'`
-      : `  export KUBECONFIG=${pathWord(kubeconfig)}`,
+    // Windows' own curl refuses a PEM client certificate.
+    ...(process.platform === 'win32'
+      ? [`  $env:KUBECONFIG = '${kubeconfig.replaceAll("'", "''")}'`, '  kubectl get nodes']
+      : [`  curl --cacert ${pem} --cert ${pem} ${server}/api/v1/nodes`, `  export KUBECONFIG=${pathWord(kubeconfig)}`]),
     `  kubectl apply -f ${pathWord(join(root, 'examples', 'hello.yaml'))}`,
     `  ${last}`,
     '',
