@@ -13,6 +13,7 @@ const directUsers: Readonly<Record<string, readonly string[]>> = {
     'node/details-reader.ts',
     'node/disk-usage.ts',
     'volume/atomic-writer.ts',
+    'volume/plain-writer.ts',
     'volume/csi/volume-records.ts',
     'volume/empty-dir.ts',
     'volume/local-volumes.ts',

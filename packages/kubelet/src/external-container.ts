@@ -1,4 +1,4 @@
-import { posix } from 'node:path';
+import { join, posix } from 'node:path';
 import {
   configMaps,
   namespaceOf,
@@ -21,6 +21,7 @@ import { subPathOf } from './pod/container-mounts.ts';
 import { readEnvironmentObjects } from './pod/environment-objects.ts';
 import { Prober, probeUserAgent, resolvePort } from './probe/prober.ts';
 import { writeAtomically } from './volume/atomic-writer.ts';
+import { writePlainly } from './volume/plain-writer.ts';
 import { ProjectedFiles } from './volume/projected-files.ts';
 import { ServiceAccountTokens } from './volume/service-account-token.ts';
 
@@ -153,7 +154,9 @@ export class ExternalContainer implements AsyncDisposable {
         .filter((each) => isProjected(each) && isMounted(each))
         .map(async (volume) => {
           const payload = await this.#files.payloadOf(facts, volume);
-          await writeAtomically(posix.join(directory, volume.name), payload, new Date(clock.now()));
+          const path = join(directory, volume.name);
+          if (process.platform === 'win32') writePlainly(path, payload);
+          else await writeAtomically(path, payload, new Date(clock.now()));
         }),
     );
     return results.flatMap((each) => (each.status === 'rejected' ? [each.reason as unknown] : []));

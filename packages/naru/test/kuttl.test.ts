@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import t, { type Test } from '@naru/testkit/tap';
 import { describeProgress } from '../src/explore/progress.ts';
+import { decodeReplay, encodeReplay, replayWord } from '../src/explore/replay.ts';
 import { exitStatusOf, junitReport, type Exploration, type TestResult } from '../src/explore/results.ts';
 import { expandVariables, splitWords, withNamespace } from '../src/kuttl/command-words.ts';
 import { loadSuite } from '../src/kuttl/load-suite.ts';
@@ -248,4 +249,14 @@ Not reached:
 `,
   );
   t.strictSame([results, results.slice(1), []].map(exitStatusOf), [1, 2, 0]);
+});
+
+await t.test("on Windows, a replay's words have no inner double quote, and -- is quoted", async (t) => {
+  const fault = { type: 'restart', target: "Role/it's" };
+  for (const platform of ['linux', 'win32'] as const) t.strictSame(decodeReplay(encodeReplay(fault, platform)), fault);
+  const words = [encodeReplay({ step: 1 }, 'win32'), '--', String.raw`bin\manager`, 'a b', '$a'];
+  t.equal(
+    words.map((each) => replayWord(each, 'win32')).join(' '),
+    String.raw`"{'step':1}" "--" bin\manager "a b" '$a'`,
+  );
 });

@@ -1,18 +1,12 @@
-import { spawn } from 'node:child_process';
 import { appendFileSync } from 'node:fs';
 import { resolve as resolvePath } from 'node:path';
 import { ClusterError } from './cluster-error.ts';
 import { KubeconfigFile } from './kubeconfig-file.ts';
 import type { OperatorCommand, OperatorDeployment, RunOperatorOptions, Stoppable } from './operators.ts';
 import { arrayOf, checkOptions, checkValue, integer, record, text, type Rule } from './option-rules.ts';
+import { killLeftovers, killTree, spawnTree } from './process-tree.ts';
 
 const OUTPUT_CHARACTERS_MAX = 2000;
-
-/**
- * Runs its arguments in a process group of their own, which is killed when the shell's stdin closes. That also happens when the
- * test is killed, and it ends the children of a wrapper such as `go run`.
- */
-const GUARD_SCRIPT = 'exec 3<&0; (read -r line <&3; kill -KILL 0) >/dev/null 2>&1 & exec "$@" 3<&- </dev/null';
 
 export interface OperatorStatus {
   /** How a command has ended, if it did so by itself. */
@@ -144,13 +138,13 @@ export class Launcher {
   #spawn(operator: OperatorCommand, kubeconfig: KubeconfigFile, { outputFile, standIn }: StartOrder): Stoppable {
     const { command, env, cwd, allowedExitCodes = [] } = operator;
     [this.#exit, this.#output] = [undefined, ''];
-    const child = spawn('/bin/sh', ['-c', GUARD_SCRIPT, 'operator', ...(standIn?.command ?? command)], {
+    const child = spawnTree(standIn?.command ?? command, {
       cwd,
       env: { ...process.env, ...(standIn?.env ?? { ...env, KUBECONFIG: kubeconfig.path }) },
-      detached: true,
     });
+    child.once('exit', () => killLeftovers(child));
     for (const stream of [child.stdout, child.stderr])
-      stream.setEncoding('utf8').on('data', (chunk: string) => {
+      stream?.setEncoding('utf8').on('data', (chunk: string) => {
         this.#output = (this.#output + chunk).slice(-OUTPUT_CHARACTERS_MAX);
         try {
           if (outputFile !== undefined) appendFileSync(outputFile, chunk, { mode: 0o600 });
@@ -170,8 +164,7 @@ export class Launcher {
     return {
       async stop() {
         isStopped = true;
-        // A daemon that has left the process group would keep the output open.
-        for (const stream of [child.stdin, child.stdout, child.stderr]) stream.destroy();
+        killTree(child);
         await ended;
       },
     };

@@ -97,7 +97,7 @@ export function makeMountPoint(directory: string, path: string): void {
 }
 
 /** Normalizes a payload path. @throws Error if it leaves the volume or uses a reserved name */
-function cleanPath(path: string): string {
+export function cleanPath(path: string): string {
   const clean = posix.normalize(path).replace(/\/$/u, '');
   if (clean === '.' || posix.isAbsolute(path) || path.split('/').includes('..') || clean.startsWith('..'))
     throw new Error(`invalid path: ${JSON.stringify(path)}`);

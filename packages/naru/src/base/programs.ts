@@ -1,6 +1,6 @@
 /** Finds the host's programs. */
 import { accessSync, constants } from 'node:fs';
-import { delimiter, join, resolve } from 'node:path';
+import { delimiter, join } from 'node:path';
 
 /** Searches `path`, a PATH-style directory list. */
 export function findProgram(name: string, path: string): string | undefined {
@@ -18,10 +18,6 @@ export function findProgram(name: string, path: string): string | undefined {
 }
 
 export const hasProgram = (name: string, path: string): boolean => findProgram(name, path) !== undefined;
-
-/** Whether a shell in `cwd` would find the program, which may be a path. */
-export const canRun = (program: string, cwd: string, path: string): boolean =>
-  program.includes('/') ? hasProgram(resolve(cwd, program), '') : program !== '' && hasProgram(program, path);
 
 /** Adds the directories of nft, iptables, sysctl and runc, which Debian puts only on root's PATH. */
 export function withSystemPath(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {

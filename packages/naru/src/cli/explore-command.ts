@@ -8,12 +8,12 @@ import { messageOf } from '@naru/component/message-of';
 import type { Fault, FaultType } from '@naru/testing';
 import { checkFault, faultTypes } from '@naru/testing/command';
 import { invocation } from '../base/installation.ts';
-import { canRun } from '../base/programs.ts';
-import { shellWord } from '../base/shell.ts';
 import type { CommandContext } from '../base/terminal.ts';
 import type { Settings } from '../explore/explore-test.ts';
+import { decodeReplay, encodeReplay, replayWord } from '../explore/replay.ts';
 import { exitStatusOf, jsonReport, junitReport } from '../explore/results.ts';
 import { runSuite, type SuiteOptions } from '../explore/run-suite.ts';
+import { whyNotRunnable } from '../kuttl/commands.ts';
 import { loadSuite } from '../kuttl/load-suite.ts';
 import { command } from './command.ts';
 
@@ -133,7 +133,7 @@ function parseBudget(items: readonly string[]): NonNullable<Settings['budget']> 
 
 function parseReplay(text: string): Fault {
   try {
-    const replay = JSON.parse(text) as Fault;
+    const replay = decodeReplay(text) as Fault;
     checkFault(replay, 'explore');
     return replay;
   } catch (error) {
@@ -241,8 +241,8 @@ invalid or a test cannot be explored, for example because it fails without fault
       // A path that cannot be written fails now, and no report of an earlier run outlasts an interruption.
       for (const flag of ['junit', 'json'] as const) await writeReport(flag, values[flag], '');
       const [program] = operator?.command ?? [];
-      if (program !== undefined && !canRun(program, context.cwd, env['PATH'] ?? ''))
-        throw new UsageError(`the operator's program "${program}" was not found, or is not executable`);
+      const reason = program === undefined ? undefined : whyNotRunnable(program, context.cwd, env);
+      if (reason !== undefined) throw new UsageError(`the operator's program "${program}" ${reason}`);
       const kept = flags
         .filter(({ name }) => !planFlags.includes(name))
         .flatMap(({ name, value }) => (name === 'verbose' ? `--${name}=${value}` : [`--${name}`, value]));
@@ -259,9 +259,9 @@ invalid or a test cannot be explored, for example because it fails without fault
         print,
         remark,
         replayCommand({ name }, fault) {
-          const selection = [...(suite.hasSeveralTests ? ['--test', name] : []), '--replay', JSON.stringify(fault)];
+          const selection = [...(suite.hasSeveralTests ? ['--test', name] : []), '--replay', encodeReplay(fault)];
           const args = ['explore', ...paths, ...kept, ...selection, '--', ...(operator?.command ?? [])];
-          return [invocation(context), ...args.map(shellWord)].join(' ');
+          return [invocation(context), ...args.map((each) => replayWord(each))].join(' ');
         },
       });
       await writeReport('junit', values.junit, junitReport(results));

@@ -1,8 +1,7 @@
 /** Runs the commands of a suite, a step or an assert. */
-import { spawn } from 'node:child_process';
-import { delimiter, resolve } from 'node:path';
-import { section, WEBHOOK_DOWN } from '@naru/testing/command';
-import { canRun } from '../base/programs.ts';
+import { delimiter, resolve, sep } from 'node:path';
+import { findWindowsProgram, killTree, section, spawnTree, WEBHOOK_DOWN, windowsVariable } from '@naru/testing/command';
+import { hasProgram } from '../base/programs.ts';
 import { expandVariables, splitWords, withNamespace } from './command-words.ts';
 import type { KuttlCommand } from './load-test.ts';
 import { retry } from './retry.ts';
@@ -10,12 +9,6 @@ import { retry } from './retry.ts';
 const OUTPUT_CHARACTERS_MAX = 4000;
 /** An assert's last attempt gets this long, so that the failure shows its output instead of a timeout. */
 const ATTEMPT_MS_MIN = 2000;
-
-/**
- * Runs its arguments in a process group that is killed when descriptor 3 closes, which also happens if naru is killed. An operator's
- * guard uses stdin instead, but Node closes that when the command exits, which would end a script's background processes.
- */
-const GUARD_SCRIPT = '(read -r line <&3; kill -KILL 0) >/dev/null 2>&1 & exec "$@" 3<&-';
 
 export interface CommandOptions {
   readonly dir: string;
@@ -50,29 +43,39 @@ function describeEnding(command: KuttlCommand, { problem, output }: Ending): str
   ).join('\n');
 }
 
+/** Why a shell in `cwd` could not run the program, which may be a path; undefined if it could. */
+export function whyNotRunnable(program: string, cwd: string, env: NodeJS.ProcessEnv): string | undefined {
+  if (process.platform === 'win32') {
+    if (findWindowsProgram(program, cwd, env) !== undefined) return undefined;
+    return program === 'sh'
+      ? 'was not found; run naru in Git Bash, which has it'
+      : 'was not found, or is not an .exe or batch file';
+  }
+  const isFound = program.includes('/')
+    ? hasProgram(resolve(cwd, program), '')
+    : program !== '' && hasProgram(program, env['PATH'] ?? '');
+  return isFound ? undefined : 'was not found, or is not executable';
+}
+
 /** @throws Error if the command cannot start */
 async function execute(command: KuttlCommand, options: CommandOptions, timeoutMs: number): Promise<Ending> {
   const { dir, namespace, signal, log } = options;
   signal.throwIfAborted();
-  const PATH = [resolve(options.suiteDir, 'bin'), options.env['PATH'] ?? ''].join(delimiter);
-  const env = { ...options.env, PATH, NAMESPACE: namespace, KUBECONFIG: options.kubeconfigPath };
+  const isWindows = process.platform === 'win32';
+  const path = isWindows ? windowsVariable(options.env, 'PATH') : options.env['PATH'];
+  const PATH = [resolve(options.suiteDir, 'bin'), path ?? ''].join(delimiter);
+  // In a command, the backslashes of $KUBECONFIG would be escapes.
+  const env = { ...options.env, PATH, NAMESPACE: namespace, KUBECONFIG: options.kubeconfigPath.replaceAll(sep, '/') };
   const words =
     command.script === undefined
       ? splitWords(expandVariables(command.command ?? '', env))
-      : ['/bin/sh', '-c', command.script];
+      : [isWindows ? 'sh' : '/bin/sh', '-c', command.script];
   const [program = ''] = words;
-  if (!canRun(program, dir, PATH))
-    throw new Error(`${titleOf(command)} cannot start: the program "${program}" was not found, or is not executable`);
+  const reason = whyNotRunnable(program, dir, env);
+  if (reason !== undefined) throw new Error(`${titleOf(command)} cannot start: the program "${program}" ${reason}`);
   const args = command.namespaced === true ? withNamespace(words, namespace) : words;
-  const child = spawn('/bin/sh', ['-c', GUARD_SCRIPT, 'naru', ...args], {
-    cwd: dir,
-    env,
-    detached: true,
-    stdio: ['ignore', 'pipe', 'pipe', 'pipe'],
-  });
-  const kill = (): void => {
-    for (const stream of child.stdio) stream?.destroy();
-  };
+  const child = spawnTree(args, { cwd: dir, env });
+  const kill = (): void => killTree(child);
   signal.addEventListener('abort', kill, { once: true });
   let output = '';
   const streams = [child.stdout, child.stderr].map(async (stream) => {

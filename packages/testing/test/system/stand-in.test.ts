@@ -237,7 +237,8 @@ await t.test('without namespaces, a command gets KUBECONFIG, copies of the volum
   const servers = [createServer().listen(0), createServer().listen(0)];
   await Promise.all(servers.map(async (each) => await once(each, 'listening')));
   const [port, probePort] = servers.map((each) => (each.address() as AddressInfo).port);
-  await other.apply([manifests(port, probePort), CERTIFICATE.replace('secretName:', 'duration: 1h, secretName:')]);
+  const electing = manifests(port, probePort).replace('args: [', '$&--leader-elect, ');
+  await other.apply([electing, CERTIFICATE.replace('secretName:', 'duration: 1h, secretName:')]);
   await t.rejects(other.runOperator({ operator }), {
     message: new RegExp(`port ${probePort} is in use on this host`, 'u'),
   });
@@ -247,6 +248,7 @@ await t.test('without namespaces, a command gets KUBECONFIG, copies of the volum
   t.match(running.warnings, [
     'without cert-manager, the Certificate system/serving is issued regardless of spec.duration',
     /will not find \/tmp\/naru-stand-in\/certs \(the volume certs\), .*serviceaccount \(in-cluster/u,
+    /runs without its container's --leader-elect/u,
   ]);
   await t.rejects(other.apply(checked('bad', { deny: 'yes' })), { message: /denied the request/u });
 });

@@ -5,6 +5,7 @@ import { messageOf } from '@naru/component/message-of';
 import type { ContainerLaunch, VolumeMountPoint } from '@naru/embedded';
 import { isWithin, removeTree } from '@naru/node';
 import type { StandInProcess, StandInSpec } from '../../launcher.ts';
+import { windowsVariable } from '../../windows-command.ts';
 import { Namespaces } from './namespaces.ts';
 import { realPathOf, type Bind } from './root-tree.ts';
 
@@ -67,6 +68,10 @@ export class Sandbox implements AsyncDisposable {
               hostname: launch.hostname,
             }),
           };
+    if (process.platform === 'win32') {
+      const PATH = windowsVariable({ ...process.env, ...given }, 'PATH');
+      return { command: [...command, ...args], env: { ...env, PATH, KUBECONFIG } };
+    }
     // The container's PATH names directories of its image.
     const PATH = given?.['PATH'] ?? [process.env['PATH'], env['PATH']].filter(Boolean).join(':');
     // A shell drops the variables whose names are not identifiers.
@@ -126,9 +131,14 @@ export class Sandbox implements AsyncDisposable {
       warn(
         `the operator must use KUBECONFIG, and will not find ${mounts.map(describe).join(', ')}. Arguments and variables that name such a path get that of a copy. No mount namespace is available: ${this.#reason}`,
       );
+    // With this flag of kubebuilder's manifests, controller-runtime exits unless it finds the namespace file.
+    const hasNamespace = args.some((each) => each.startsWith('--leader-elect') && each.includes('namespace'));
+    const kept = hasNamespace ? args : args.filter((each) => !/^--leader-elect(?:=true)?$/u.test(each));
+    if (kept.length < args.length)
+      warn("the operator runs without its container's --leader-elect, since it would not find the namespace file");
     return {
       wrapper: [],
-      args: args.map(relocate),
+      args: kept.map(relocate),
       env: {
         ...Object.fromEntries(Object.entries(env).map(([name, value]) => [name, relocate(value)])),
         // Many clients prefer the in-cluster configuration if these are set.
