@@ -12,6 +12,7 @@ import {
   readFile,
   rename,
   rm,
+  symlink,
   writeFile,
 } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -343,8 +344,16 @@ export async function debianMirror(): Promise<string> {
   return mirror;
 }
 
-/** Unpacks Debian packages without installing them: of this machine's release, or of another one. */
-async function unpackDebian(names: readonly string[], to: string, release?: string): Promise<void> {
+/**
+ * Unpacks Debian packages without installing them: of this machine's release, or of another one. Packages of another release's
+ * `architecture` come with all their dependencies.
+ */
+async function unpackDebian(
+  names: readonly string[],
+  to: string,
+  release?: string,
+  architecture?: string,
+): Promise<void> {
   const dir = await mkdtemp(join(tmpdir(), 'naru-apt-'));
   try {
     const options: string[] = [];
@@ -361,12 +370,21 @@ async function unpackDebian(names: readonly string[], to: string, release?: stri
         `Cache=${join(dir, 'cache')}`,
       );
     }
+    const settings = options.map((each) => `Dir::${each}`);
+    if (architecture !== undefined)
+      settings.push(
+        `APT::Architecture=${architecture}`,
+        `APT::Architectures=${architecture}`,
+        `Dir::Cache::archives=${dir}`,
+      );
     const apt = async (...args: readonly string[]): Promise<unknown> =>
-      await run('apt-get', [...options.flatMap((each) => ['-o', `Dir::${each}`]), ...args], { cwd: dir });
+      await run('apt-get', [...settings.flatMap((each) => ['-o', each]), ...args], { cwd: dir });
+    const download =
+      architecture === undefined ? ['download'] : ['install', '--download-only', '--yes', '--no-install-recommends'];
     if (release !== undefined) await apt('update');
-    await apt('download', ...names).catch(async () => {
+    await apt(...download, ...names).catch(async () => {
       await apt('update');
-      await apt('download', ...names);
+      await apt(...download, ...names);
     });
     for await (const file of glob('*.deb', { cwd: dir })) await run('dpkg', ['-x', join(dir, file), to]);
   } finally {
@@ -395,12 +413,13 @@ async function ensureCached(name: string, install: (to: string) => Promise<void>
 }
 
 /** Packages of conda-forge, kept in the cache. @returns their prefix; undefined if there is no micromamba, or it cannot fetch them */
-export async function ensureConda(packages: readonly string[]): Promise<string | undefined> {
-  return await ensureCached(packages.join('_'), async (to) => {
+export async function ensureConda(packages: readonly string[], platform?: 'win-64'): Promise<string | undefined> {
+  return await ensureCached([...packages, platform ?? []].flat().join('_'), async (to) => {
     const micromamba = await onPath('micromamba');
     if (micromamba === undefined) throw new Error(`micromamba is missing, so ${packages.join(' ')} cannot be fetched`);
     process.stderr.write(`fetching ${packages.join(' ')} for the tests…\n`);
     const flags = ['--yes', '--quiet', '--no-rc', '--override-channels', '--channel=conda-forge'];
+    if (platform !== undefined) flags.push(`--platform=${platform}`);
     await run(micromamba, ['create', ...flags, '--prefix', to, ...packages]);
   });
 }
@@ -468,6 +487,28 @@ export async function ensurePrometheus(): Promise<string | undefined> {
     if (!(await exists(join(to, 'usr', 'bin', 'promtool')))) await unpackDebian(['promtool'], to);
   });
   return dir === undefined ? undefined : join(dir, 'usr', 'bin');
+}
+
+/** Wine 10 from Debian trixie, with the libraries that it needs. @returns the directory that holds their `usr`, if available */
+export async function ensureWine(): Promise<string | undefined> {
+  return await ensureCached('debian-wine-10', async (to) => {
+    process.stderr.write('fetching Wine for the tests…\n');
+    await unpackDebian(['wine', 'wine64', 'libwine', 'libc6', 'libunwind8', 'libz-mingw-w64'], to, 'trixie');
+    // Wine loads only DLLs with this mark from its own directory. Installing the package would add it.
+    const zlib = await readFile(join(to, 'usr/x86_64-w64-mingw32/lib/zlib1.dll'));
+    zlib.write('Wine builtin DLL'.padEnd(32, '\0'), 64);
+    await writeFile(join(to, 'usr/lib/x86_64-linux-gnu/wine/x86_64-windows/zlib1.dll'), zlib);
+  });
+}
+
+/** Node for arm64 from Debian forky, and a static QEMU for this machine. @returns the directory that holds their `usr`, if available */
+export async function ensureArm64Node(): Promise<string | undefined> {
+  return await ensureCached('debian-node-arm64', async (to) => {
+    process.stderr.write('fetching QEMU and Node for arm64 for the tests…\n');
+    await unpackDebian(['nodejs'], to, 'forky', 'arm64');
+    await unpackDebian(['qemu-user'], to, 'trixie');
+    await symlink('usr/lib', join(to, 'lib'));
+  });
 }
 
 /** Debian's Chromium, for the dashboard's tests. @throws Error if it is missing and cannot be installed */

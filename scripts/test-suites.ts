@@ -62,11 +62,11 @@ export function allTestFiles(): readonly TestFile[] {
 /**
  * Orders files for a run. Stages run one after another; a stage lists its processes, and a process lists its files. In the system and
  * long suites each directory of `test/` is a stage, because container nodes and process nodes compete for the host's NodePorts.
- * An emulated machine needs the host's cores for itself, and so does a long test of Compose, so each of those files is a stage.
+ * An emulator needs the host's cores for itself, and so does a long test of Compose, so each of those files is a stage.
  */
 export function stagesOf(files: readonly TestFile[]): readonly (readonly (readonly TestFile[])[])[] {
   const stageKey = ({ path, suite, area }: TestFile): string => {
-    if (area === 'virtual-machine' || path.startsWith('test/runtimes/compose')) return path;
+    if (area === 'virtual-machine' || area === 'platforms' || path.startsWith('test/runtimes/compose')) return path;
     return suite !== 'default' && path.startsWith('test/') ? area : suite;
   };
   // Long processes should start first. Unlike recorded times, size gives the same order on every machine. A file in `test/` starts

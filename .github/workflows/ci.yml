@@ -32,3 +32,23 @@ jobs:
           git config --system --add safe.directory "$GITHUB_WORKSPACE"
           apt-get update
       - run: .ci/run
+
+  # Packs and installs the package, and runs the checks that the long suite runs under Wine.
+  portable:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [macos-15, windows-2025]
+        node: ['22.19', '24']
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 40
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          # npm clones this checkout to install from a git URL.
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: ${{ matrix.node }}
+      - run: node test/platforms/native.ts

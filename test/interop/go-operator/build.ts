@@ -8,10 +8,10 @@ const toolchain = await ensureClientGo();
 export const skip = toolchain === undefined && 'Go and client-go cannot be fetched; that needs micromamba and apt';
 
 /** Compiles the operator to `program`, unless its tests are skipped. */
-export async function buildGoOperator(program: string): Promise<void> {
+export async function buildGoOperator(program: string, env: NodeJS.ProcessEnv = {}): Promise<void> {
   if (toolchain === undefined) return;
   const sources = ['main.go', 'manager.go'].map((each) => join(import.meta.dirname, each));
   // The compiler flags are those of client-go.test.ts, so that both share the build cache.
   const build = ['build', '-gcflags=all=-N -l', '-o', program, ...sources];
-  await runProgram(toolchain.go, build, { env: toolchain.env, timeoutMs: BUILD_TIMEOUT_MS });
+  await runProgram(toolchain.go, build, { env: { ...toolchain.env, ...env }, timeoutMs: BUILD_TIMEOUT_MS });
 }
