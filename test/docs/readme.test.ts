@@ -7,7 +7,7 @@ import t from '@naru/testkit/tap';
 import { Agent, request } from 'undici';
 import { onPath } from '../../scripts/programs.ts';
 import { failOver } from '../e2e/failover.ts';
-import { commandsOf } from '../e2e/manual.ts';
+import { codeOf, commandsOf } from '../e2e/manual.ts';
 import { quote, ShellSession } from '../e2e/shell-session.ts';
 
 const [start = '', ...queries] = await commandsOf('README.md', 'Run it without containers');
@@ -50,6 +50,20 @@ await t.test('kubectl and curl list the nodes', async (t) => {
     const output = command.startsWith('curl ') && !hasCurl ? await likeCurl(command) : await shell.type(command);
     t.match(output, /\bnode-1\b/u, query);
   }
+});
+
+const skip = (await onPath('curl')) === undefined && 'curl is not installed';
+await t.test("the form for Windows' curl lists the nodes without a client certificate", { skip }, async (t) => {
+  // After the line that sets KUBECONFIG, both shells have the same syntax.
+  const [, ...lines] = (await codeOf('README.md', 'powershell')).trim().split('\n');
+  const script = lines
+    .join(' && ')
+    .replace('curl.exe', 'curl --noproxy localhost')
+    .replace('6443', new URL(cluster.server).port);
+  t.match(
+    await shell.type(`(cd ${quote(cluster.dataDir)} && export KUBECONFIG=admin.kubeconfig && ${script})`),
+    /"node-1"/u,
+  );
 });
 
 await t.test("writes continue after the store's leader is killed", async (t) => await failOver(t, cluster));
