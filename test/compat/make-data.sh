@@ -20,8 +20,10 @@ if [ -z "${RELEASE_CHECKOUT:-}" ]; then
   git -C "$dir/../.." archive "$commit" | tar -x -C "$RELEASE_CHECKOUT"
   cd "$RELEASE_CHECKOUT"
   npm ci --ignore-scripts --no-audit --no-fund
-  PATH=$PWD/node_modules/node-linux-$(node -p process.arch)/bin:$PATH
-  node scripts/generate.ts
+  # Releases up to 65c707a0 have Node as a dependency. Later ones download it if this one cannot run the sources.
+  PATH=$PWD/node_modules/.bin:$PWD/.cache/node-24/bin:$PATH
+  NARU_FROM_SOURCE=1 node scripts/bootstrap.mjs packages/naru/src/main.ts --help > /dev/null
+  hash -r
   # The namespaces keep this machine's name, ID, addresses and paths out of the data, and end the clusters with the script.
   unshare --map-root-user --uts --net --pid --fork --mount-proc "$dir/make-data.sh" "$commit" "$@"
   ls -l "$dir/$commit"*

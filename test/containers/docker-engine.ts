@@ -13,6 +13,7 @@ import { basename, delimiter, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { eventually } from '@naru/testkit';
 import { debianMirror, ensureDocker, onPath } from '../../scripts/programs.ts';
+import { copyNode } from '../e2e/node-copy.ts';
 import { runBuild } from './image-build.ts';
 import { cachedArchive } from './image-cache.ts';
 
@@ -142,8 +143,12 @@ export class DockerEngine implements AsyncDisposable {
     const layer = join(this.dir, 'layer');
     const local = join(layer, 'usr', 'local');
     const npm = dirname(dirname(await realpath((await onPath('npm')) ?? '')));
-    await mkdir(join(local, 'bin'), { recursive: true });
-    await cp(process.execPath, join(local, 'bin', 'node'));
+    // In /usr/local/lib, Node's libraries would replace Debian's for every program.
+    await copyNode(join(local, 'node'));
+    await mkdir(join(local, 'bin'));
+    await symlink('../node/bin/node', join(local, 'bin', 'node'));
+    // npm looks for its global configuration next to Node.
+    await symlink('../etc', join(local, 'node', 'etc'));
     await cp(npm, join(local, 'lib', 'node_modules', 'npm'), { recursive: true });
     await symlink('../lib/node_modules/npm/bin/npm-cli.js', join(local, 'bin', 'npm'));
     const get = async (key: string): Promise<string> => (await run('npm', ['config', 'get', key])).stdout.trim();

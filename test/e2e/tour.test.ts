@@ -1,12 +1,13 @@
 // The manual's commands on the cluster of `npm start`, as a user without root: the tutorial, the kubectl tour and fault injection.
 import { existsSync } from 'node:fs';
-import { cp, lchown, mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { cp, lchown, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { delimiter, dirname, join } from 'node:path';
+import { delimiter, join } from 'node:path';
 import { eventually, reservePortBase, runProgram } from '@naru/testkit';
 import t, { containing } from '@naru/testkit/tap';
 import { ensureJq, ensureKubectl, onPath } from '../../scripts/programs.ts';
 import { commandsOf, linesOf, stepsOf } from './manual.ts';
+import { copyNode } from './node-copy.ts';
 import { nodePortOf } from './node-port.ts';
 import { quote, ShellSession } from './shell-session.ts';
 import { followTutorial, KUBECTL_TOUR, TUTORIAL } from './tutorial.ts';
@@ -27,7 +28,7 @@ const patiently = { deadlineMs: 120_000 };
 
 const withOwnPorts = (text: string): string => text.replaceAll(/\b\d{4,5}\b/gu, (each) => String(ports[each] ?? each));
 
-/** A home directory with a fresh checkout, kubectl, jq and etcdctl: the user may be unable to read this checkout. */
+/** A home directory with a fresh checkout, Node, kubectl, jq and etcdctl: the user may be unable to read this checkout. */
 async function makeHome(home: string, etcdctl: string): Promise<void> {
   const checkout = join(home, 'naru');
   const { stdout } = await runProgram('git', ['ls-files', '-z', '--cached', '--others', '--exclude-standard'], {
@@ -37,7 +38,7 @@ async function makeHome(home: string, etcdctl: string): Promise<void> {
   for (const file of files) await cp(join(root, file), join(checkout, file));
   const hello = join(checkout, 'examples', 'hello.yaml');
   await writeFile(hello, withOwnPorts(await readFile(hello, 'utf8')));
-  await mkdir(join(home, 'bin'));
+  await copyNode(home);
   await cp(await ensureKubectl(), join(home, 'bin', 'kubectl'), { dereference: true });
   await cp(await ensureJq(), join(home, 'bin', 'jq'), { dereference: true });
   await cp(etcdctl, join(home, 'bin', 'etcdctl'), { dereference: true });
@@ -58,7 +59,7 @@ if (etcdctl === undefined) {
 
 const home = await mkdtemp(join(tmpdir(), 'naru-tour-'));
 const checkout = join(home, 'naru');
-const PATH = [join(home, 'bin'), dirname(process.execPath), process.env['PATH']].join(delimiter);
+const PATH = [join(home, 'bin'), process.env['PATH']].join(delimiter);
 // Offline: npx must find naru in the checkout.
 const shell = new ShellSession({ cwd: checkout, env: { HOME: home, PATH, npm_config_offline: 'true' } });
 

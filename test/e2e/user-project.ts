@@ -2,6 +2,7 @@ import { copyFile, mkdir, readdir } from 'node:fs/promises';
 import { delimiter, join } from 'node:path';
 import type { Test } from '@naru/testkit/tap';
 import { runProgram, type Result } from '@naru/testkit';
+import { copyNode } from './node-copy.ts';
 import { env } from './tarball.ts';
 
 const NOBODY = 65_534;
@@ -46,7 +47,7 @@ export class UserProject {
     const user = new UserProject(directory);
     for (const each of ['bin', 'home', 'npm-tmp', 'tmp', 'project']) await mkdir(user.path(each));
     // The checkout may be in a directory that the user cannot read.
-    await copyFile(process.execPath, user.path('bin', 'node'));
+    await copyNode(directory);
     await copyFile(tarball, user.path('naru.tgz'));
     await addFiles(user);
     if (isRoot) await runProgram('chown', ['-R', `${NOBODY}:${NOBODY}`, directory]);

@@ -16,6 +16,7 @@ import { makeBundles } from '@naru/bundler';
 import { onPath } from '../../scripts/programs.ts';
 import { DockerEngine } from '../containers/docker-engine.ts';
 import { dashboardUrlIn } from '../e2e/browser.ts';
+import { copyNode } from '../e2e/node-copy.ts';
 import { pretendPlatform } from '../e2e/other-platform.ts';
 import { quote, ShellSession } from '../e2e/shell-session.ts';
 import { prepareImages } from './docker-runtime-images.ts';
@@ -82,8 +83,8 @@ async function install(): Promise<void> {
   const flags = ['--global', `--prefix=${home}`, '--prefer-offline', '--no-audit', '--os=darwin', '--cpu=arm64'];
   await npm(home, 'install', ...flags, `./${tarball}`);
   // The user may have no access to the checkout.
+  await copyNode(home);
   const programs = {
-    node: process.execPath,
     kubectl: await onPath('kubectl'),
     docker: await asRoot.type('command -v docker'),
   };

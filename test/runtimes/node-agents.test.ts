@@ -4,7 +4,7 @@ import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import t, { containing } from '@naru/testkit/tap';
 import { cidrContains, parseCidr, parseIp, type Node, type Pod } from '@naru/api';
 import { readMounts, removeTree, unmountTree } from '@naru/node';
@@ -172,9 +172,11 @@ await t.test('mounts propagate in both directions', async (t) => {
 
 await t.test('a CSI driver works with the standard paths in its manifest', async (t) => {
   const calls = join(scratch, 'calls');
-  const programFiles = ['/lib', '/lib64', '/usr', root, process.execPath].filter((each) => existsSync(each));
+  const programFiles = ['/lib', '/lib64', '/usr', root, dirname(dirname(process.execPath))].filter((each) =>
+    existsSync(each),
+  );
   const mounts = [
-    ...programFiles.map((mountPath) => ({ mountPath })),
+    ...Array.from(new Set(programFiles), (mountPath) => ({ mountPath })),
     { mountPath: calls, type: 'FileOrCreate' },
     { mountPath: '/var/lib/kubelet/plugins_registry', type: 'Directory' },
     { mountPath: '/var/lib/kubelet/pods', type: 'Directory', mountPropagation: 'Bidirectional' },

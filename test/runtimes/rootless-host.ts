@@ -11,18 +11,18 @@ import { promisify } from 'node:util';
 import { eventually } from '@naru/testkit';
 import { makeBundles } from '@naru/bundler';
 import { ensureKubectl } from '../../scripts/programs.ts';
+import { copyNode } from '../e2e/node-copy.ts';
 
 const run = promisify(execFile);
 const root = join(import.meta.dirname, '..', '..');
 const ID_COUNT = 65_536;
 
-/** The checkout, Node and kubectl are bind-mounted, because they may be below a directory that only root can enter. */
+/** The checkout and kubectl are bind-mounted, because they may be below a directory that only root can enter. */
 const SETUP = `set -e
 ip link set lo up
-mkdir checkout bin home etc
-touch bin/node bin/kubectl
+mkdir checkout home etc
+touch bin/kubectl
 mount --rbind "$CHECKOUT" checkout
-mount --bind "$NODE" bin/node
 mount --bind "$KUBECTL" bin/kubectl
 mount -t tmpfs -o mode=755 tmpfs etc
 mkdir etc/upper etc/work
@@ -60,10 +60,10 @@ export class RootlessHost implements AsyncDisposable {
     await makeBundles(root);
     const dir = await mkdtemp(join(tmpdir(), 'naru-rootless-'));
     await chmod(dir, 0o755);
+    await copyNode(dir);
     const env = {
       ...process.env,
       CHECKOUT: root,
-      NODE: process.execPath,
       KUBECTL: await ensureKubectl(),
       ID: `${uid}`,
     };

@@ -16,6 +16,7 @@ import { makeBundles } from '@naru/bundler';
 import { isMachineLimit } from '../../scripts/machine-limits.ts';
 import { ensureMke2fs, ensureSystemd, ensureVirtualMachine, type VirtualMachine } from '../../scripts/programs.ts';
 import { readTap, type TapReport } from '../../scripts/tap-report.ts';
+import { copyNode } from '../e2e/node-copy.ts';
 
 const root = join(import.meta.dirname, '..', '..');
 /** For each boot. */
@@ -296,11 +297,11 @@ export async function runAcrossReboot({ test, fillDisk }: RebootRun): Promise<st
     await bundleTests(dir, [test]);
     await mkdir(contents);
     // Reading from the disk is faster than reading the host's files.
-    await copyFile(process.execPath, join(contents, 'node'));
+    await copyNode(join(contents, 'node'));
     await fillDisk(contents);
     execFileSync(await ensureMke2fs(), ['-q', '-t', 'ext4', '-d', contents, disk, '4G']);
     const run = async (phase: string, end: string): Promise<BootOutput> => {
-      const command = testCommand([`${DISK}/node`, join(dir, bundleName(test)), phase]);
+      const command = testCommand([`${DISK}/node/bin/node`, join(dir, bundleName(test)), phase]);
       const script = [guestEnvironment(), command, `systemctl ${end}`].join('\n');
       return await boot(machine, dir, { init: underSystemd(script), disk });
     };
