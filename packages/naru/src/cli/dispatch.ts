@@ -20,6 +20,7 @@ import {
   upgradeCommand,
 } from './cluster-commands.ts';
 import type { Command } from './command.ts';
+import { completionCommand } from './completion-command.ts';
 import { runComposeService } from './compose-entrypoint.ts';
 import { doctorCommand } from './doctor-command.ts';
 import { envtestCommand } from './envtest-command.ts';
@@ -51,14 +52,16 @@ const groups: Readonly<Record<string, Readonly<Record<string, Command>>>> = {
   Node: { load: loadCommand, token: tokenCommand, join: joinCommand },
   'Fault injection': { kill: killCommand, pause: pauseCommand, resume: resumeCommand, restart: restartCommand },
   Testing: { explore: exploreCommand, envtest: envtestCommand },
-  Advanced: { pki: pkiCommand },
+  Advanced: { pki: pkiCommand, completion: completionCommand(() => commands) },
 };
 
-export const commands = new Map(Object.values(groups).flatMap((group) => Object.entries(group)));
+export const commands: ReadonlyMap<string, Command> = new Map(
+  Object.values(groups).flatMap((group) => Object.entries(group)),
+);
 
 export function usage(): string {
   const sections = Object.entries(groups).map(([heading, group]) => {
-    const lines = Object.entries(group).map(([name, { summary }]) => `  ${name.padEnd(9)} ${summary}`);
+    const lines = Object.entries(group).map(([name, { summary }]) => `  ${name.padEnd(10)} ${summary}`);
     return `${heading} commands:\n${lines.join('\n')}`;
   });
   return `naru runs a Kubernetes-compatible cluster on this host.
