@@ -7,7 +7,7 @@ import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { runsBundles } from '../bin/node-version.cjs';
+import { outdatedNode } from '../bin/requirements.cjs';
 import { runChild, runStep, say } from './bootstrap/child.mjs';
 import { fetchedNode, fetchNode, NODE_MAJOR } from './bootstrap/fetch-node.mjs';
 import { withLock } from './bootstrap/lock.mjs';
@@ -24,7 +24,7 @@ function whyUnsuitable(file) {
   const own = `Node ${process.versions.node}`;
   const buildsOrRunsBundles =
     [GENERATOR, 'scripts/bundle.ts'].includes(file) || (file === CLI && process.env.NARU_FROM_SOURCE !== '1');
-  if (!(buildsOrRunsBundles ? runsBundles() : parseInt(process.versions.node) >= NODE_MAJOR))
+  if (buildsOrRunsBundles ? outdatedNode() !== undefined : parseInt(process.versions.node) < NODE_MAJOR)
     return `${own} is too old for this command`;
   if (!process.features.typescript) return `this ${own} has no TypeScript support`;
   return process.execPath === formerNode ? `this ${own} belongs to an earlier release` : undefined;
