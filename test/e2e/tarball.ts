@@ -13,7 +13,6 @@ export const env: NodeJS.ProcessEnv = {
 /** @returns the path of the tarball, in `directory` */
 export async function pack(directory: string): Promise<string> {
   const options = { cwd: join(import.meta.dirname, '..', '..'), env, timeoutMs: PACK_TIMEOUT_MS };
-  const { stdout } = await runProgram('npm', ['pack', '--json', `--pack-destination=${directory}`], options);
-  const [{ filename }] = JSON.parse(stdout.slice(stdout.indexOf('[\n'))) as [{ readonly filename: string }];
-  return join(directory, filename);
+  const { stdout } = await runProgram('npm', ['pack', `--pack-destination=${directory}`], options);
+  return join(directory, stdout.trim().split('\n').at(-1) ?? '');
 }

@@ -18,7 +18,12 @@ const firstBoot = await runAcrossReboot({
       cwd: root,
       encoding: 'utf8',
     });
-    const [{ files }] = JSON.parse(packed.slice(packed.indexOf('[\n'))) as [{ files: readonly { path: string }[] }];
+    // npm 11 prints an array, and npm 12 an object.
+    const packages = JSON.parse(packed.slice(packed.search(/^[[{]$/mu))) as Record<
+      string,
+      { files: { path: string }[] }
+    >;
+    const files = Object.values(packages).flatMap((each) => each.files);
     for (const each of [...files.map(({ path }) => path), 'node_modules/@node-rs'])
       await cp(join(root, each), join(dir, 'naru', each), { recursive: true });
     await writeBusyboxImage(join(dir, 'busybox.tar'), { name: BUSYBOX_IMAGE, busybox });

@@ -1,0 +1,14 @@
+import t from '@naru/testkit/tap';
+import { crc32c } from '@node-rs/crc32';
+import fc from 'fast-check';
+import { portableCrc32c } from '../../src/codec/crc32c.ts';
+
+await t.test('the JavaScript CRC-32C equals that of the addon, for any initial value', async (t) => {
+  const portable = portableCrc32c();
+  t.equal(portable(Buffer.from('123456789')), 0xe3_06_92_83);
+  const inputs = fc.sample(fc.tuple(fc.uint8Array({ size: 'large' }), fc.nat(2 ** 32 - 1)), { seed: 1 });
+  t.strictSame(
+    inputs.map((each) => portable(...each)),
+    inputs.map((each) => crc32c(...each)),
+  );
+});
