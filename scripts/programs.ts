@@ -72,6 +72,11 @@ export async function ensureJq(): Promise<string> {
   return (await onPath('jq')) ?? (await installDebian('jq', 'jq'));
 }
 
+/** A shell, for the tests of completion. */
+export async function ensureShell(name: 'bash' | 'zsh' | 'fish'): Promise<string> {
+  return (await onPath(name)) ?? (await installDebian(name, name));
+}
+
 /** bindfs, a FUSE file system that tests stop to simulate a dead NFS server. */
 export async function ensureBindfs(): Promise<string> {
   return (await onPath('bindfs')) ?? (await installDebian('bindfs', 'bindfs'));
