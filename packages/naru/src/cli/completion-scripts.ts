@@ -90,7 +90,7 @@ function zsh(commands: readonly CompletedCommand[]): string {
     const specs = [
       ...flags.map((flag) => zshFlag(flag)),
       ...(actions.length === 0 ? [] : [`1:action:(${actions.join(' ')})`]),
-      ...(takesFiles ? ['*:file:_files'] : []),
+      `*:argument:${takesFiles ? '_files' : '()'}`,
     ];
     return `    ${name}) ${['_arguments -S', ...specs.map(quote)].join(' \\\n      ')} ;;`;
   });
