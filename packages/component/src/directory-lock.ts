@@ -100,6 +100,8 @@ async function lockBySocket(path: string): Promise<AsyncDisposable> {
   const name = `naru-kv-raft-${createHash('sha256').update(`${dev}:${ino}`).digest('hex').slice(0, 16)}`;
   const prefix = TRANSIENT_PREFIXES[process.platform];
   const address = prefix === undefined ? join(tmpdir(), `${name}.sock`) : prefix + name;
+  // Unlike Windows, Wine lets a second process listen on a pipe.
+  if (process.platform === 'win32' && (await acceptsConnections(address))) throw new DirectoryInUseError(path);
   const server = net.createServer((socket) => socket.destroy());
   try {
     await listen(server, address);
