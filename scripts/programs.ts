@@ -5,6 +5,7 @@ import {
   access,
   chmod,
   constants,
+  cp,
   glob,
   mkdir,
   mkdtemp,
@@ -472,6 +473,12 @@ export async function ensureClientGo(): Promise<{ readonly go: string; readonly 
     paths.push(join(libraries, 'usr', 'share', 'gocode'));
   }
   const root = join(prefix, 'go');
+  // Debian leaves this package out, but Go's own commands have a copy.
+  const forWindows = await ensureCached('go-sys-windows', async (to) => {
+    const name = 'golang.org/x/sys/windows';
+    await cp(join(root, 'src', 'cmd', 'vendor', name), join(to, 'src', name), { recursive: true });
+  });
+  if (forWindows !== undefined) paths.push(forWindows);
   const env = {
     GOROOT: root,
     GOPATH: paths.join(delimiter),
