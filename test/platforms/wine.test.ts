@@ -89,6 +89,9 @@ await t.test('the package works under Wine', { skip }, async (t) => {
       await cp(join(source, 'install.yaml'), install);
       // Without this flag of its own, the operator prefers KUBECONFIG, as controller-runtime does.
       await writeFile(install, (await readFile(install, 'utf8')).replace('- --in-cluster', ''));
+      // The last assert is a script, and Wine has neither sh nor kubectl.
+      const asserts = join(cwd, 'tests', 'recreate', '03-assert.yaml');
+      await writeFile(asserts, (await readFile(asserts, 'utf8')).split('---\n').slice(0, -1).join('---\n'));
 
       const [correct, faulty = assert.fail()] = await stepsOf('docs/guides/explore.md');
       t.match(await wine(correct.script.trim(), { cwd }), /^0 of \d{2,} trials failed\.$.*^PASS recreate /msu);
