@@ -61,11 +61,9 @@ await t.test('the package works under Wine', { skip }, async (t) => {
     const NODE_OPTIONS = '--import=file:///C:/my%20clone/test/platforms/wine-links.ts';
     t.match(await wine('npm pack --pack-destination ..', { cwd: clone, env: { NODE_OPTIONS } }), containing(tarball));
 
-    // The example operator's dependencies would take minutes under Wine.
-    await runSlowly(['npm', 'install', ...FOR_WINDOWS], { cwd });
     // Wine has no network here, so an installation into another project fills its cache.
-    const elsewhere = [`--prefix=${directory}/other`, `--cache=${drive}/cache`];
-    await runSlowly(['npm', 'install', ...FOR_WINDOWS, ...elsewhere, join(drive, tarball)], { cwd });
+    const other = await writeProject(directory);
+    await runSlowly(['npm', 'install', ...FOR_WINDOWS, `--cache=${drive}/cache`, join(drive, tarball)], { cwd: other });
     const registry = (await runSlowly(['npm', 'config', 'get', 'registry'], { cwd })).trim();
     const flags = `--offline --cache C:/cache --registry ${registry}`;
     t.match(await wine(`npm install ${flags} --save-dev ../${tarball}`, { cwd }), /^added \d+ packages/mu);
