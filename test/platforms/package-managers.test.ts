@@ -64,7 +64,7 @@ function documented(manager: string, source: 'tarball' | 'git'): string {
 }
 
 async function projectAfter(script: string): Promise<string> {
-  const project = await mkdtemp(join(dir, 'project-'));
+  const project = await mkdtemp(join(dir, 'my project-'));
   const files = {
     'package.json': '{ "name": "project" }',
     'web.test.mjs': await codeOf('docs/guides/testing.md', 'js'),
@@ -93,6 +93,7 @@ await t.test("under Plug'n'Play, child processes run with and without Yarn's loa
   const put = `"$(yarn naru envtest)/etcd" --data-dir=etcd >&2 &
     curl -sSf --retry 60 --retry-delay 1 --retry-all-errors -d '{"key":"YQ=="}' http://127.0.0.1:2379/v3/kv/put`;
   t.match(await offline(project, put), /"revision":"2"/u, 'naru envtest');
+  t.match(await offline(project, `yarn exec env ${put}`), /"revision":"3"/u, 'naru envtest in a script of Yarn');
   t.equal(await offline(project, 'yarn node processes.mjs'), '1\n', 'processes: true');
   const pod = `yarn naru up --detach --compact --nodes=1
     export KUBECONFIG=.naru/admin.kubeconfig KUBECACHEDIR=kubectl
@@ -100,6 +101,15 @@ await t.test("under Plug'n'Play, child processes run with and without Yarn's loa
     kubectl rollout status deployment/hello --timeout=120s
     yarn naru reset`;
   t.match(await offline(project, pod), /successfully rolled out/u, 'naru up');
+  const step = {
+    apiVersion: 'kuttl.dev/v1beta1',
+    kind: 'TestStep',
+    commands: [{ script: 'until [ -s ../../out ]; do sleep 1; done' }],
+  };
+  const explore = `mkdir -p tests/a; echo '${JSON.stringify(step)}' > tests/a/00-step.yaml
+    yarn naru explore tests --faults=none -- sh -c 'node exports.cjs > out; exec kubectl --cache-dir=kubectl get pods --watch' >&2
+    cat out`;
+  t.match(await offline(project, explore), /startCluster/u, "the operator of naru explore keeps Yarn's loader");
 });
 
 await t.test('Bun and Deno are refused in one sentence', async (t) => {

@@ -1,5 +1,6 @@
 import { compileBundle } from './code-cache.ts';
 import { setV8Flags } from './v8-flags.ts';
+import { restartWithoutYarnLoader } from './yarn-loader.ts';
 
 /** When to save the code cache: after a component has started, but before V8 discards the bytecode of its startup functions. */
 const SAVE_MS = 7000;
@@ -27,6 +28,8 @@ const builtins = [
 
 /** Runs a program's bundle, with the code cache in NODE_COMPILE_CACHE. The arguments are the members of `Bundle`. */
 export function runBundle(name: string, digest: string, meta: ImportMeta): void {
+  // `naru explore` runs the user's operator, which needs the loader.
+  if (name !== 'naru' || process.argv[2] !== 'explore') restartWithoutYarnLoader(process.env);
   for (const each of builtins) process.getBuiltinModule(each);
   // Set the flags before compiling: V8 rejects a code cache that was created with different flags.
   setV8Flags();
