@@ -16,5 +16,6 @@ export { decodeConfiguration, Fields } from './fields.ts';
 export { jsonSchema, type NamedSchema, type ValueOf } from './json-schema.ts';
 export { fieldError, unsupportedValue, validate } from './validate.ts';
 export { decodeYaml, type DecodedYaml } from './yaml-decoder.ts';
+export { editYaml } from './yaml-editor.ts';
 export { encodeYaml } from './yaml-encoder.ts';
 export { DEPTH_MAX, YamlError } from './yaml-parser.ts';

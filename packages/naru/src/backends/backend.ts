@@ -64,6 +64,15 @@ export interface TokenRequest {
   readonly ttlMs: number | undefined;
 }
 
+export interface KubeconfigRequest {
+  readonly action: 'merge' | 'remove';
+  /** A copy of an admin.kubeconfig, to use instead of the data directory's. */
+  readonly source?: string;
+  /** The file to change. Default: kubectl's. */
+  readonly target: string | undefined;
+  readonly switchesContext: boolean;
+}
+
 /** The exit status; nothing stands for 0. */
 export type Outcome = Promise<number | void>;
 
@@ -77,6 +86,7 @@ export interface Backend {
   unit(action: 'install' | 'uninstall' | 'print', timeoutMs: number): Outcome;
   status(): Outcome;
   logs(name: string, options: { readonly follows: boolean }): Outcome;
+  kubeconfig(request: KubeconfigRequest): Outcome;
   dashboard(): Outcome;
   leader(): Outcome;
   watch(options: WatchOptions): Outcome;

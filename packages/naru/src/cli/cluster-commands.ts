@@ -165,7 +165,8 @@ Run it on one machine at a time: on the control-plane machines first, then on th
 
 export const resetCommand = command({
   summary: 'Stop a cluster or a joined node, and delete its data',
-  details: `Deletes the store's data, certificates, logs, images, local volumes and systemd unit without confirmation.
+  details: `Deletes the store's data, certificates, logs, images, local volumes and systemd unit without confirmation,
+and removes the entries that \`naru kubeconfig merge\` added to your kubeconfig.
 Scheduled backups and files that naru did not create are kept, and so are objects in an external etcd
 and the images in a runtime of the host. A running control-plane machine first leaves the control plane.
 With --runtime docker, the backups are deleted with the cluster's volume.`,

@@ -25,6 +25,7 @@ import { runComposeService } from './compose-entrypoint.ts';
 import { doctorCommand } from './doctor-command.ts';
 import { envtestCommand } from './envtest-command.ts';
 import { exploreCommand } from './explore-command.ts';
+import { kubeconfigCommand } from './kubeconfig-command.ts';
 import { joinCommand, loadCommand, tokenCommand } from './node-commands.ts';
 import { pkiCommand } from './pki-command.ts';
 import { backupCommand, leaderCommand, memberCommand, restoreCommand, watchCommand } from './store-commands.ts';
@@ -39,6 +40,7 @@ const groups: Readonly<Record<string, Readonly<Record<string, Command>>>> = {
     service: serviceCommand,
     status: statusCommand,
     logs: logsCommand,
+    kubeconfig: kubeconfigCommand,
     dashboard: dashboardCommand,
     doctor: doctorCommand,
   },

@@ -101,6 +101,9 @@ export function composeBackend(nodes: ComposeNodes, context: CommandContext): Ba
     down: instead('run `docker compose down`'),
     upgrade: instead('update the checkout and run `docker compose up`, which restarts the pods'),
     reset: instead('run `docker compose down --volumes`'),
+    kubeconfig: instead(
+      'on the host, run `docker compose cp naru:/naru/admin.kubeconfig .`, and pass that file to this command there',
+    ),
     unit: instead('the Docker engine restarts its services'),
     logs: instead('run `docker compose logs SERVICE`'),
     rotateBackups: instead('run `docker compose run --rm -T backup --full > FILE`'),

@@ -11,6 +11,7 @@ import { imageSource } from '../../host/images/image-source.ts';
 import { SUPERVISOR_LOG } from '../../state/log-files.ts';
 import { printSize, requireBackupFile, writeWhole } from '../../store/take-backup.ts';
 import { unsupported, type Backend } from '../backend.ts';
+import { changeKubeconfig, undoMerges } from '../operations/merge-kubeconfig.ts';
 import { findOriginal, hasRecord, newRecord, readRecord, removeRecord } from './cluster-record.ts';
 import { DockerCluster, innerCommand } from './docker-cluster.ts';
 import { launch } from './launch.ts';
@@ -58,6 +59,7 @@ async function reset(cluster: DockerCluster, original: string | undefined, conte
       context.print(`deleted the volume ${name}, including any scheduled backups`);
     } else if (record.options !== undefined) context.remark(`warning: this Docker engine has no volume ${name}`);
   } else context.print(`kept the cluster, which belongs to ${original}`);
+  await undoMerges(context);
   context.print(await removeRecord(dataDir, context.cwd));
 }
 
@@ -113,6 +115,7 @@ export async function dockerBackend(context: CommandContext): Promise<Backend> {
     up: async (request) => await launch(cluster, request, context),
     down: async () => await down(cluster, context),
     reset: async () => await reset(cluster, original, context),
+    kubeconfig: async (request) => await changeKubeconfig(request, context),
     status: async () => (await passOn()) || (await cluster.copyCredentials()),
     async logs(name, { follows }) {
       if (name !== SUPERVISOR_LOG) return await run();

@@ -12,6 +12,7 @@ import { ControlClient } from '../../supervisor/control-client.ts';
 import type { Backend } from '../backend.ts';
 import { commonMethods } from '../operations/common-methods.ts';
 import { loadImages } from '../operations/load-images.ts';
+import { changeKubeconfig } from '../operations/merge-kubeconfig.ts';
 import { createToken, ownCluster } from '../operations/tokens.ts';
 import { down } from './down.ts';
 import { joinMachine } from './join.ts';
@@ -45,6 +46,7 @@ export function localBackend(context: CommandContext): Backend {
     down: async (graceMs) => await down(graceMs, context),
     upgrade: async (request) => await upgradeMachine(request, context),
     reset: async () => await reset(context),
+    kubeconfig: async (request) => await changeKubeconfig(request, context),
     unit: async (action, timeoutMs) => await unitActions[action](context, timeoutMs),
     status: async () => await status(context),
     logs: async (name, options) => await logs(name, options, context),

@@ -15,6 +15,7 @@ import { backupSettings, type BackupOptions } from '../../spec/options.ts';
 import { emptyDataDir, readOwnership } from '../../state/data-dir.ts';
 import { lastGoodMachine, lastGoodOptions } from '../../state/saved-options.ts';
 import { lockStopped } from '../../supervisor/data-dir-lock.ts';
+import { undoMerges } from '../operations/merge-kubeconfig.ts';
 import { stopMachine, stopUnit } from './down.ts';
 
 const LISTED_MAX = 20;
@@ -70,6 +71,7 @@ async function deleteMachine(context: CommandContext): Promise<void> {
     for (const error of (await stopMachine(POD_GRACE_MS, { ...context, print: () => undefined })) ?? [])
       context.remark(error);
     await removeUnit(context);
+    await undoMerges(context);
   }
   await using _lock = isInner ? undefined : await lockStopped(dataDir);
   const { etcd, rootless, backups } = (await lastGoodOptions(dataDir)) ?? {};
