@@ -77,7 +77,7 @@ await t.test("startCluster skips a port base whose shared nodes' address is in u
   {
     using first = await reservePortBase(nodes);
     taken = first.portBase;
-    await once(other.listen(KUBELET_HEALTH_PORT, sharedNodesAddress(taken)), 'listening');
+    await once(other.listen(KUBELET_HEALTH_PORT, sharedNodesAddress({ portBase: taken })), 'listening');
   }
   using second = await reservePortBase(nodes);
   t.not(second.portBase, taken);

@@ -77,7 +77,7 @@ async function backUpInChild(
   const { pid } = child;
   const lowerPriority = async (): Promise<void> => {
     if (pid === undefined) return;
-    await writeFile(`/proc/${pid}/oom_score_adj`, '1000');
+    if (process.platform === 'linux') await writeFile(`/proc/${pid}/oom_score_adj`, '1000');
     setPriority(pid, NICENESS);
   };
   void lowerPriority().catch(() => undefined);

@@ -1,11 +1,11 @@
 /** One round of the backup schedule: take a full backup, verify it, and only then prune older ones. */
-import { existsSync } from 'node:fs';
 import { mkdir, readdir, rename, rm, stat, statfs } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { syncDirectory } from '@naru/component';
 import { removeTree } from '@naru/node';
 import { RefusedError } from '../base/errors.ts';
+import { processStartTime } from '../process/process-table.ts';
 import type { CommandContext } from '../base/terminal.ts';
 import { backupSettings } from '../spec/options.ts';
 import type { Topology } from '../spec/topology.ts';
@@ -48,7 +48,7 @@ async function createWorkDir(dir: string, id: string): Promise<string> {
   const prefix = `.unfinished-${id}-`;
   for (const name of (await readdir(dir)).filter((each) => each.startsWith(prefix))) {
     const pid = Number(name.slice(prefix.length));
-    if (pid === process.pid || !existsSync(`/proc/${pid}`)) await removeTree(join(dir, name));
+    if (pid === process.pid || (await processStartTime(pid)) === undefined) await removeTree(join(dir, name));
   }
   const workDir = join(dir, `${prefix}${process.pid}`);
   await mkdir(workDir, { mode: 0o700 });

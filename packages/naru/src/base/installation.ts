@@ -51,15 +51,20 @@ export function invocation({ cwd, env }: { readonly cwd: string; readonly env: N
 export function imageClusterCommand(place: Parameters<typeof invocation>[0]): string {
   const { cwd, env } = place;
   if (!existsSync(join(root, 'docker-compose.yml'))) {
-    const runtime = hasProgram('docker', env['PATH'] ?? '') ? 'docker' : 'containerd --egress';
+    const runtime =
+      process.platform !== 'linux' || hasProgram('docker', env['PATH'] ?? '') ? 'docker' : 'containerd --egress';
     return `${invocation(place)} up --runtime ${runtime} --data-dir .naru-images`;
   }
   return root === cwd ? 'docker compose up' : `docker compose --project-directory ${pathWord(root)} up`;
 }
 
-/** An error message unless the platform is Linux, on whose addressing and process handling the nodes rely. */
+/** An error message unless the supervisor, which needs Unix signals and sockets, runs on the platform. */
 export function unsupportedSystem(platform: NodeJS.Platform): string | undefined {
-  return platform === 'linux'
-    ? undefined
-    : `this host runs ${platform}, but nodes need Linux; run \`naru up --runtime docker\` to start the cluster in a Docker container`;
+  if (platform === 'linux' || platform === 'darwin') return undefined;
+  return [
+    `this host runs ${platform === 'win32' ? 'Windows' : platform}, but a cluster of local processes needs Linux or macOS. Instead, you can:`,
+    '  - start the cluster in a Docker container, with `naru up --runtime docker`',
+    ...(platform === 'win32' ? ['  - run this command in WSL 2'] : []),
+    '  - test an operator without Docker, with startCluster(), explore() or the explore command',
+  ].join('\n');
 }

@@ -1,7 +1,7 @@
 import type { FlagTable } from '@naru/component';
 import { allowPortCommand, lowestBindablePort } from '@naru/node';
 import { missingForDocker } from '../backends/docker/requirements.ts';
-import { invocation } from '../base/installation.ts';
+import { invocation, unsupportedSystem } from '../base/installation.ts';
 import { missingForEgress, missingRequirements, NOT_LINUX } from '../host/requirements.ts';
 import { missingForLimits } from '../host/rootless/rootless-options.ts';
 import { DNS_PORT } from '../spec/ports.ts';
@@ -34,9 +34,10 @@ function processNotes(): readonly string[] {
 async function diagnose(runtime: Runtime, env: NodeJS.ProcessEnv): Promise<Diagnosis> {
   const flags = `--runtime ${runtime}`;
   if (runtime === 'docker') return { flags, missing: await missingForDocker(env), notes: [] };
+  if (runtime === 'hollow' && unsupportedSystem(process.platform) === undefined)
+    return { flags, missing: [], notes: ['pods are simulated'] };
   if (process.platform !== 'linux') return { flags, missing: [NOT_LINUX], notes: [] };
   if (runtime === 'process') return { flags, missing: [], notes: processNotes() };
-  if (runtime === 'hollow') return { flags, missing: [], notes: ['pods are simulated'] };
   const missing = [...missingRequirements(env), ...missingForEgress(env)];
   return { flags: `${flags} --egress`, missing, notes: [(await missingForLimits(env)) ?? []].flat() };
 }

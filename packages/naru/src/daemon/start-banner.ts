@@ -107,7 +107,7 @@ export function runtimeNotice(
       return [
         'Runtime: hollow. Pods are reported as Running, but nothing is executed.',
         forImages,
-        ...(options.nodes >= MANY_NODES && !sharesProcess(options)
+        ...(options.nodes >= MANY_NODES && options.portable !== true && !sharesProcess(options)
           ? [`Each node has two processes. With --nodes 0 --node-group count=${options.nodes}, all share one.`]
           : []),
       ];

@@ -38,7 +38,7 @@ export function pkiOptions(topology: Topology): ClusterPkiOptions {
       ? {}
       : { nodes: [{ name: machine.name, number: 1, hosts: splitDualStack(topology.nodeAddresses[0]) }] }),
     sharedNodesAddress: sharesProcess(options)
-      ? primaryOf(hollowNodeIps(options.ipFamily, sharedNodesAddress(options.portBase)))
+      ? primaryOf(hollowNodeIps(options.ipFamily, sharedNodesAddress(options)))
       : undefined,
     machines: machines === undefined ? [] : [machines.self, ...machines.others],
     certificateValidityMs: options.certificateValidityMs,

@@ -5,13 +5,18 @@ import { basename, dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { writeDurably } from '@naru/component';
 import { files } from '../spec/data-dir-layout.ts';
+import { ps, psSync } from './ps.ts';
 
 export interface ProcessRecord {
   readonly name: string;
   readonly pid: number;
-  /** The start time in clock ticks since boot, used to detect PID reuse. '' on systems without /proc. */
+  /** Detects PID reuse. On Linux it is in clock ticks since boot. */
   readonly startTime: string;
+  /** Without /proc: the device and inode of the data directory in which the process was started. */
+  readonly directory?: string;
 }
+
+const hasProc = process.platform === 'linux';
 
 const KILL_POLL_MS = 20;
 const KILL_TIMEOUT_MS = 5_000;
@@ -36,13 +41,19 @@ function processStat(pid: number): readonly string[] | undefined {
 }
 
 function startTimeOf(pid: number): string | undefined {
-  if (process.platform !== 'linux') return signalProcess(pid, 0) ? '' : undefined;
-  return processStat(pid)?.[19];
+  return hasProc ? processStat(pid)?.[19] : psSync(pid)?.startTime;
 }
 
-/** Field 22 of /proc/PID/stat; undefined when there is no such process, or only a zombie; '' where there is no /proc. */
+/** Undefined when there is no such process, or only a zombie. */
 export async function processStartTime(pid: number): Promise<string | undefined> {
-  return await Promise.resolve(startTimeOf(pid));
+  return hasProc ? startTimeOf(pid) : (await ps(pid))?.startTime;
+}
+
+export async function residentKiB(pid: number): Promise<number | undefined> {
+  if (!hasProc) return (await ps(pid))?.residentKiB;
+  const status = await readFile(`/proc/${pid}/status`, 'utf8').catch(() => '');
+  const kib = /^VmRSS:\s+(\d+) kB$/mu.exec(status)?.[1];
+  return kib === undefined ? undefined : Number(kib);
 }
 
 export const isRunning = ({ pid, startTime }: ProcessRecord): boolean => startTimeOf(pid) === startTime;
@@ -57,7 +68,8 @@ export function zombieStatus(parent: number, pid: number): number | undefined {
 }
 
 /** Whether the process is stopped by SIGSTOP. */
-export const isPaused = (pid: number): boolean => processStat(pid)?.[0] === 'T';
+export const isPaused = (pid: number): boolean =>
+  hasProc ? processStat(pid)?.[0] === 'T' : psSync(pid)?.isPaused === true;
 
 /** @returns whether the signal was sent */
 export function signalProcess(pid: number, name: NodeJS.Signals | 0): boolean {
@@ -69,9 +81,16 @@ export function signalProcess(pid: number, name: NodeJS.Signals | 0): boolean {
   }
 }
 
+async function directoryId(path: string): Promise<string> {
+  const { dev, ino } = await stat(path, { bigint: true });
+  return `${dev}:${ino}`;
+}
+
 export async function writeProcessTable(path: string, records: readonly ProcessRecord[]): Promise<void> {
+  const directory = hasProc ? undefined : await directoryId(dirname(path));
+  const text = JSON.stringify(records.map((each) => ({ ...each, directory })));
   // Do not recreate a data directory that was deleted or moved.
-  await writeDurably(path, JSON.stringify(records), { createDirectory: false });
+  await writeDurably(path, text, { createDirectory: false });
 }
 
 function isRecord(value: unknown): value is ProcessRecord {
@@ -107,10 +126,9 @@ async function rebuildProcessTable(dataDir: string): Promise<readonly ProcessRec
  * Whether the process's working directory is `dataDir`. Comparing inodes recognizes a renamed directory, and rejects a copy,
  * whose table lists the original's processes.
  */
-async function runsIn(dataDir: string, pid: number): Promise<boolean> {
+async function runsIn(dataDir: string, { pid, directory }: ProcessRecord): Promise<boolean> {
   try {
-    const [own, its] = await Promise.all([stat(dataDir, { bigint: true }), stat(`/proc/${pid}/cwd`, { bigint: true })]);
-    return own.dev === its.dev && own.ino === its.ino;
+    return (await directoryId(dataDir)) === (directory ?? (await directoryId(`/proc/${pid}/cwd`)));
   } catch {
     // /proc/PID/cwd is unreadable if the program has file capabilities. Look for the data directory in its arguments instead.
     return (await readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '')).includes(`=${dataDir}/`);
@@ -118,7 +136,7 @@ async function runsIn(dataDir: string, pid: number): Promise<boolean> {
 }
 
 async function stillRunning(dataDir: string, records: readonly ProcessRecord[]): Promise<readonly ProcessRecord[]> {
-  const areOwn = await Promise.all(records.map(async (each) => isRunning(each) && (await runsIn(dataDir, each.pid))));
+  const areOwn = await Promise.all(records.map(async (each) => isRunning(each) && (await runsIn(dataDir, each))));
   return records.filter((_, i) => areOwn[i]);
 }
 

@@ -41,6 +41,7 @@ async function nextReadiness(
 export async function overlapProcess(managed: ManagedProcess, options: ReplaceOptions): Promise<string | undefined> {
   const { spec, pid, state } = managed;
   if (pid === undefined || state !== 'running') return state;
+  if (process.platform !== 'linux') return 'only Linux lets two processes share a port';
   const isReady = await nextReadiness(spec, options, { pid, own: 2 });
   await using _migration = await migrateConnections();
   return await managed.overlap({ ...options, isReady }, isUserspaceProxy(spec) ? [`--replaces-pid=${pid}`] : []);

@@ -80,7 +80,9 @@ type Flags = Readonly<Record<string, string>>;
 /** The settings that a node's runtime adds to its processes. */
 export interface RuntimeSettings {
   readonly kubelet: Flags;
-  readonly kubeProxy: Flags;
+  /** Undefined if the node has no kube-proxy. */
+  readonly kubeProxy: Flags | undefined;
+  readonly kubeletHealthPort?: number;
   /** Set if the node has a containerd of its own. */
   readonly containerd?: NodeDirectories | undefined;
   readonly networkNamespace?: string;
@@ -110,7 +112,7 @@ export function nodeProcesses(settings: NodeSettings): readonly ProcessSpec[] {
     healthUrl,
   });
   const [kubeletHealth, proxyHealth] = [
-    `${healthAddress}:${KUBELET_HEALTH_PORT}`,
+    `${healthAddress}:${settings.kubeletHealthPort ?? KUBELET_HEALTH_PORT}`,
     `${healthAddress}:${KUBE_PROXY_HEALTH_PORT}`,
   ];
   const identity = { 'hostname-override': node, 'node-ip': address };
@@ -140,6 +142,7 @@ export function nodeProcesses(settings: NodeSettings): readonly ProcessSpec[] {
         `unix:${containerdSocket(containerd.runFolder)}`,
       ),
     spec('kubelet', [...toArgs(kubelet), ...redirections], `http://${kubeletHealth}/healthz`),
-    spec('kube-proxy', toArgs({ ...proxy, ...settings.kubeProxy }), `http://${proxyHealth}/livez`),
+    settings.kubeProxy &&
+      spec('kube-proxy', toArgs({ ...proxy, ...settings.kubeProxy }), `http://${proxyHealth}/livez`),
   ].filter((each) => each !== undefined);
 }

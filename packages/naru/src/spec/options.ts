@@ -123,6 +123,8 @@ export interface ClusterOptions {
   readonly machines?: MachineList | undefined;
   /** Set in the container of `naru up --runtime docker`, at each start. */
   readonly launcher?: LauncherSettings | undefined;
+  /** Set on macOS, and never saved. All processes then listen on 127.0.0.1, and no two on one port. */
+  readonly portable?: boolean | undefined;
 }
 
 export const defaultOptions = { portBase: 6440, kv: 3, apiservers: 2, nodes: 2, runtime: 'process' } as const;
@@ -207,7 +209,7 @@ export const optionFlags = {
     type: 'integer',
     min: 1,
     max: 16,
-    description: 'Number of API servers. They share one port. (default 2)',
+    description: 'Number of API servers. They share one port. (default 2, or 1 on macOS)',
   },
   'port-base': {
     option: 'portBase',
@@ -224,7 +226,7 @@ export const optionFlags = {
     type: 'string',
     values: [...containerRuntimes, 'docker'],
     description:
-      'Pod runtime: process (host processes), hollow (simulated pods), containerd, docker (the cluster in one container), or remote, which --container-runtime-endpoint implies. (default process)',
+      'Pod runtime: process (host processes), hollow (simulated pods), containerd, docker (the cluster in one container), or remote, which --container-runtime-endpoint implies. (default process, or hollow on macOS)',
   },
   'ip-family': {
     option: 'ipFamily',

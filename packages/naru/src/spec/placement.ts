@@ -60,7 +60,8 @@ export const LOOPBACK_BLOCKS = 62;
 const blockOf = (portBase: number): number => 4 * (1 + (Math.floor(portBase / PORTS_PER_CLUSTER) % LOOPBACK_BLOCKS));
 
 /** The address of all hollow nodes that share a process. */
-export const sharedNodesAddress = (portBase: number): string => `127.${blockOf(portBase)}.238.1`;
+export const sharedNodesAddress = ({ portBase, portable }: Pick<ClusterOptions, 'portBase' | 'portable'>): string =>
+  portable === true ? LOOPBACK : `127.${blockOf(portBase)}.238.1`;
 
 /** The address ranges of a cluster whose pods are processes or hollow. */
 export function loopbackNetwork(block: number, nodes: number, ipFamily?: ClusterOptions['ipFamily']) {
@@ -97,11 +98,14 @@ function networkOf({ nodes, options }: ClusterSpec): ReturnType<typeof loopbackN
     const hostIpv6 = links.find(({ family }) => family === 'IPv6')?.hostAddress;
     return { ...routedNetwork(nodes.network), hostAddress, hostIpv6 };
   }
-  if (nodes.kind !== 'host')
+  if (nodes.kind !== 'host') {
+    const network = loopbackNetwork(blockOf(portBase), sharesProcess(options) ? 0 : options.nodes, ipFamily);
     return {
-      ...loopbackNetwork(blockOf(portBase), sharesProcess(options) ? 0 : options.nodes, ipFamily),
+      ...network,
+      ...(options.portable === true && { nodeAddresses: network.nodeAddresses.map(() => LOOPBACK) }),
       hostIpv6: ipFamily === 'ipv6' ? hollowNodeIps(ipFamily) : undefined,
     };
+  }
   const ranges = routedNetwork(containerNetwork({ ...options, nodes: 0 }));
   const nodeIps = nodeIpsOf(nodes.node.options);
   return {

@@ -15,6 +15,8 @@ export const portOffsets = {
   monitoring: 31,
   /** API server I serves its own metrics at `apiserverMetrics + I - 1`. There are at most 16. */
   apiserverMetrics: 32,
+  /** A portable cluster has one API server, so its kubelet I serves health checks at `kubeletHealth + I - 1`. */
+  kubeletHealth: 33,
   last: 47,
 } as const;
 

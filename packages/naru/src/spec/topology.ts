@@ -350,6 +350,9 @@ function ingressProcess(base: Placement): ProcessSpec {
   return { name, role: name, package: name, args: toArgs(flags), healthUrl: `http://${health}/readyz` };
 }
 
+const kubeletHealthPort = ({ portable, portBase }: ClusterOptions, i: number): number =>
+  portable === true ? portBase + portOffsets.kubeletHealth + i - 1 : KUBELET_HEALTH_PORT;
+
 /** The settings that the runtime of node `i` adds to its processes. */
 function runtimeSettings(base: Placement, i: number, address: string): RuntimeSettings {
   const { nodes, place, options } = base;
@@ -365,11 +368,16 @@ function runtimeSettings(base: Placement, i: number, address: string): RuntimeSe
       const resolver = base.podResolver ?? (hasDns ? formatHostPort(clusterDnsAddress(base)) : base.dnsServiceIp);
       return { kubelet: { 'container-runtime': 'process', 'cluster-dns': resolver }, kubeProxy };
     }
-    case 'hollow':
+    case 'hollow': {
+      const kubelet = { 'container-runtime': 'hollow', 'max-pods': String(hollowMaxPods(nodeCount(options))) };
+      if (options.portable !== true) return { kubelet, kubeProxy };
+      // A kube-proxy would have to bind the Services' addresses.
       return {
-        kubelet: { 'container-runtime': 'hollow', 'max-pods': String(hollowMaxPods(nodeCount(options))) },
-        kubeProxy,
+        kubelet: { ...kubelet, port: '0' },
+        kubeProxy: undefined,
+        kubeletHealthPort: kubeletHealthPort(options, i),
       };
+    }
     case 'host': {
       const own = hostNodeSettings(nodes.node);
       return {
@@ -421,8 +429,8 @@ function hollowNodesProcess({ options, pki }: Placement): readonly ProcessSpec[]
   if (!sharesProcess(options)) return [];
   const groups = allGroups(options);
   const names = nodesOfGroups(groups).map(({ name }) => name);
-  const address = sharedNodesAddress(options.portBase);
-  const health = `${address}:${KUBELET_HEALTH_PORT}`;
+  const address = sharedNodesAddress(options);
+  const health = `${address}:${kubeletHealthPort(options, 1)}`;
   const flags = {
     kubeconfig: join(options.dataDir, `${HOLLOW_NODES}.kubeconfig`),
     'container-runtime': 'hollow',

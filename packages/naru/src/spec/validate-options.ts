@@ -149,6 +149,19 @@ function rootlessProblems({ dataDir, listen, etcd }: ClusterOptions): readonly P
   ];
 }
 
+/** @throws UsageError for an option that needs Linux, on another system */
+export function validatePlatform({ portable, runtime, apiservers }: ClusterOptions): void {
+  if (portable !== true) return;
+  if (runtime !== 'hollow')
+    throw new UsageError(
+      `--runtime ${runtime} requires Linux; use --runtime hollow, or --runtime docker to run images`,
+    );
+  if (apiservers > 1)
+    throw new UsageError(
+      `--apiservers ${apiservers}: API servers can share a port only on Linux; use --apiservers 1, or --runtime docker`,
+    );
+}
+
 /** @throws UsageError for the first rule that the options break */
 export function validateOptions(options: ClusterOptions, given: Given): void {
   const problem = [

@@ -71,6 +71,7 @@ function merge(dataDir: string, chosen: ChosenOptions, made: ChosenOptions = {})
     // Unchanged options keep their order, so that the file needs no write, which could fail on a full disk.
     ...Object.fromEntries(['dataDir', ...Object.keys(made)].map((name) => [name, undefined])),
     ...defaultOptions,
+    ...(process.platform === 'darwin' && { portable: true, runtime: 'hollow', apiservers: 1 }),
     ...(chosen.runtime === 'remote' ? { nodes: 1 } : {}),
     ...(chosen.nodeGroups ? { nodes: 0 } : {}),
     ...made,
@@ -109,7 +110,11 @@ export async function lastGoodMachine(dataDir: string): Promise<MachineSpec | un
 export const kindOf = (dataDir: string): DataDirKind | undefined =>
   (['joined-node', 'cluster'] as const).find((kind) => existsSync(join(dataDir, optionsFiles[kind])));
 
-export async function saveOptions({ machines: _savedApart, ...options }: ClusterOptions): Promise<void> {
+export async function saveOptions({
+  machines: _savedApart,
+  portable: _detected,
+  ...options
+}: ClusterOptions): Promise<void> {
   await writeOptionsFile(join(options.dataDir, files.cluster), options);
 }
 

@@ -1,5 +1,4 @@
 /** `naru status` for the processes of a supervisor. */
-import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describeBackups } from '../../backups/backup-plan.ts';
 import { readBackupRecord } from '../../backups/backup-record.ts';
@@ -11,7 +10,7 @@ import { savedRefusal } from '../../membership/control-plane/machine-agreement.t
 import { describeSurvival } from '../../membership/control-plane/survival.ts';
 import { earliestExpiry } from '../../pki/certificate-expiry.ts';
 import type { ProcessStatus } from '../../process/managed-process.ts';
-import { findLeftovers } from '../../process/process-table.ts';
+import { findLeftovers, residentKiB } from '../../process/process-table.ts';
 import { files, startCommands } from '../../spec/data-dir-layout.ts';
 import { describeJoinedNode } from '../../spec/joined-node.ts';
 import { backupSettings } from '../../spec/options.ts';
@@ -29,14 +28,6 @@ import { storeAdvice, storeColumn } from '../operations/store-state.ts';
 /** How long the supervisor may take to answer. */
 const ANSWER_WAIT_MS = 20_000;
 
-/** Resident memory in MiB, from /proc. */
-async function residentMiB(pid: number | undefined): Promise<number | undefined> {
-  if (pid === undefined) return undefined;
-  const status = await readFile(`/proc/${pid}/status`, 'utf8').catch(() => '');
-  const kib = /^VmRSS:\s+(\d+) kB$/mu.exec(status)?.[1];
-  return kib === undefined ? undefined : Number(kib) / 1024;
-}
-
 async function supervisedRows(
   processes: readonly ProcessStatus[],
   topology: Topology | undefined,
@@ -44,8 +35,11 @@ async function supervisedRows(
 ): Promise<readonly (readonly string[])[]> {
   const row = async ({ name, role, pid, state, restarts }: ProcessStatus): Promise<readonly string[]> => {
     // Components that share a process show its memory once.
-    const memory = processes.find((each) => each.pid === pid)?.name === name ? await residentMiB(pid) : undefined;
-    const mib = memory === undefined ? '-' : `${memory.toFixed(0)} MiB`;
+    const kib =
+      pid !== undefined && processes.find((each) => each.pid === pid)?.name === name
+        ? await residentKiB(pid)
+        : undefined;
+    const mib = kib === undefined ? '-' : `${(kib / 1024).toFixed(0)} MiB`;
     return [name, role, String(pid ?? '-'), state, String(restarts), mib, storeColumn(members, name)];
   };
   const isLocal = (name: string): boolean => processes.some((each) => each.name === name);

@@ -27,7 +27,7 @@ import { optionChanges } from '../../spec/option-changes.ts';
 import type { ClusterOptions } from '../../spec/options.ts';
 import { describeMemoryShortage } from '../../spec/memory-budget.ts';
 import { describeCluster, type Topology } from '../../spec/topology.ts';
-import { validateOptions } from '../../spec/validate-options.ts';
+import { validateOptions, validatePlatform } from '../../spec/validate-options.ts';
 import { claimDataDir } from '../../state/data-dir.ts';
 import { resolveOptions, saveOptions } from '../../state/saved-options.ts';
 import { refuseUnreadableData } from '../../supervisor/check-config.ts';
@@ -46,6 +46,7 @@ async function resolveStart(
     ...(await readOthers?.()),
     launcher: launcherSettings(env),
   });
+  validatePlatform(requested);
   checkMachine(requested);
   const options = withListenIpv6(await withRootless(requested, env));
   const endpoint = chooseHostRuntime(hostRuntime, options.hostRuntime) !== undefined;
@@ -96,7 +97,7 @@ export async function up(request: UpRequest, context: CommandContext): Promise<n
   const { dataDir, env, print } = context;
   const unsupported = unsupportedSystem(process.platform);
   if (unsupported !== undefined) {
-    print(unsupported);
+    print(withCommands(unsupported, context));
     return 1;
   }
   if (request.nodePorts !== undefined) throw new UsageError('--node-ports requires --runtime docker');

@@ -200,6 +200,8 @@ export async function upgradeMachine(
   context: CommandContext,
 ): Promise<number> {
   const { dataDir } = context;
+  if (process.platform !== 'linux')
+    throw new RefusedError('a rolling upgrade requires Linux; run `naru down` and then `naru up`');
   const client = new ControlClient(dataDir);
   await client.refuseWhileStopping();
   const before = await client.status().catch((error: NodeJS.ErrnoException) => {
