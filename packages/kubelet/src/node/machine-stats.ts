@@ -41,7 +41,8 @@ export function sampleMachine(): Sample {
 
 export function sampleKubelet(): Sample {
   const { userCPUTime, systemCPUTime, minorPageFault, majorPageFault } = process.resourceUsage();
-  const status = readAmounts('/proc/self/status');
+  // Hollow nodes also run on systems without /proc.
+  const status = process.platform === 'linux' ? readAmounts('/proc/self/status') : () => process.memoryUsage.rss();
   return {
     cpuNanoseconds: (userCPUTime + systemCPUTime) * 1000,
     workingSetBytes: status('VmRSS'),
