@@ -65,6 +65,7 @@ await t.test('--compact=false separates the processes and keeps the data', async
   await t.rejects(cluster.up(['--apiservers=2']), /a compact cluster \(--compact\) cannot have 2 API servers/u);
   await cluster.up(['--compact=false', '--nodes=0']);
   t.equal((await pids()).length, 4);
+  t.equal(await cluster.kubectl('get', 'nodes', '-o', 'name'), '', 'the dropped node is removed');
   t.equal(await stored(), 'b');
 });
 

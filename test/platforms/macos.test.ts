@@ -52,7 +52,11 @@ async function killSupervisor(): Promise<() => Promise<number>> {
     (await Promise.all(processes.map(async ({ pid = 0 }) => await processStartTime(pid)))).filter(Boolean).length;
 }
 
-await using _cluster = { [Symbol.asyncDispose]: async () => void (await attempt('reset')) };
+await using _cluster = {
+  async [Symbol.asyncDispose]() {
+    await attempt('reset');
+  },
+};
 
 await t.test('what needs Linux is refused, with the alternatives', async (t) => {
   for (const line of ['up --runtime=process', 'up --runtime=containerd', 'up --apiservers=2'])
@@ -75,6 +79,7 @@ await t.test('the default cluster has hollow nodes, metrics and a dashboard', as
   await kubectl('rollout status deployment/hello');
   await kubectl('logs deployment/hello');
   await eventually(async () => assert.match(await kubectl('top nodes'), /node-1 +\d+m.*\nnode-2 +\d+m/u), wait);
+  t.match(await kubectl('get --raw /api/v1/nodes/node-1/proxy/stats/summary'), /"podRef"/u);
   t.match(await naru('status'), /kubelet-2 +kubelet +\d+ +running +0 +\d+ MiB/u);
   t.match(await naru('logs kv-1'), /listening/u);
 });
@@ -94,17 +99,17 @@ await t.test("up and down end a killed supervisor's processes, but not from a co
   const copy = join(home.path, 'copy');
   for (const file of ['cluster.json', 'processes.json']) cpSync(join(dataDir, file), join(copy, file));
   t.match((await attempt('down', copy)).stderr, /no cluster is running/u);
-  t.match(await naru('up --detach --nodes=16'), /killed processes left over/u);
+  t.match(await naru('up --detach --nodes=17'), /killed processes left over/u);
   t.equal(await running(), 0);
   t.match(await kubectl('get namespaces -l after=failover'), /default/u);
-  t.equal(await kubectl('get --raw /api/v1/nodes/node-16/proxy/healthz'), 'ok');
+  t.equal(await kubectl('get --raw /api/v1/nodes/node-17/proxy/healthz'), 'ok');
   const runningAgain = await killSupervisor();
   await naru('down');
   t.equal(await runningAgain(), 0);
 });
 
 await t.test('a reset stops the cluster, and removes its files and its context', async (t) => {
-  await naru('up --detach');
+  t.match(await naru('up --detach --nodes=1'), /drained and removed node-2, .* and 11 more/u);
   await naru('reset');
   t.notOk(existsSync(dataDir));
   t.equal(await kubectl('config get-contexts -o name'), '');

@@ -27,6 +27,7 @@ import { removeDisabledAddons } from './addons/remove-addons.ts';
 import { exampleFileFrom, hostDashboard } from './dashboard/host-dashboard.ts';
 import { supervisedProcesses } from './dashboard/supervised-processes.ts';
 import { monitoredControlPlane } from './monitoring/monitored-machine.ts';
+import { NodeRemover } from './nodes/node-remover.ts';
 import type { Supervised } from './progress.ts';
 import { printReady } from './start-banner.ts';
 import { supervise, type SupervisedStore } from './supervise.ts';
@@ -97,11 +98,17 @@ export async function superviseCluster(
   await using _namespaces = await prepareNamespaces(topology, logger);
   await using _nodes = await openNodeHost(topology.nodes, context).prepare();
   await using probe = await HealthProbe.open(topology);
-  const onReady = async (status: ClusterStatus, supervisor: Supervisor): Promise<ReadyServices> =>
-    await observe(follower, supervisor, context, (dashboardUrl) => {
+  await using remover = new NodeRemover(topology, stop.signal);
+  const onReady = async (status: ClusterStatus, supervisor: Supervisor): Promise<ReadyServices> => {
+    await remover.report((line) => {
+      context.print(line);
+      supervisor.addNotice(line);
+    });
+    return await observe(follower, supervisor, context, (dashboardUrl) => {
       printReady(follower.topology, { ...status, dashboardUrl }, whenReady, context);
       if (!isNotifying(context.env)) context.print('Ctrl-C stops the cluster; its data is kept for the next start.');
     });
+  };
   const agreement = topology.expectsJoinedNodes
     ? await MachineAgreement.open(() => follower.topology, probe)
     : undefined;

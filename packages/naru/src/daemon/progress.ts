@@ -26,6 +26,11 @@ const REPORT_PENDING_AFTER_MS = 5_000;
 
 const NAMED_MAX = 5;
 
+export const shortList = (names: readonly string[]): string =>
+  names.length > NAMED_MAX
+    ? `${names.slice(0, NAMED_MAX).join(', ')} and ${names.length - NAMED_MAX} more`
+    : names.join(', ');
+
 /** A component that has rejected its configuration this often will not start. */
 const REJECTIONS_MAX = 2;
 
@@ -66,10 +71,6 @@ export async function showProgress(
     role !== 'kv' && state === 'exited' && exit === USAGE_EXIT && restarts >= REJECTIONS_MAX;
   const started = performance.now();
   const seconds = (): string => `${((performance.now() - started) / 1000).toFixed(1)} s`;
-  const names = (missing: readonly string[]): string =>
-    missing.length > NAMED_MAX
-      ? `${missing.slice(0, NAMED_MAX).join(', ')} and ${missing.length - NAMED_MAX} more`
-      : missing.join(', ');
   const waiting = [...new Set(Object.values(phaseOf))]
     .map((what) => ({ what, all: processes.filter(({ role }) => phaseOf[role] === what) }))
     .filter(({ all }) => all.length > 0);
@@ -92,12 +93,12 @@ export async function showProgress(
       // The remaining members usually follow shortly, so a bare quorum is reported only once the whole cluster is ready.
       const isDegraded = next.what === phaseOf.kv && up >= quorumOf(all.length) && now.ready;
       if ((missing.length === 0 || isDegraded) && (!isLast || now.ready)) {
-        say(`  ${next.what} ready${missing.length === 0 ? '' : ` without ${names(missing)}`} (${seconds()})`);
+        say(`  ${next.what} ready${missing.length === 0 ? '' : ` without ${shortList(missing)}`} (${seconds()})`);
         waiting.shift();
         continue;
       }
       if (performance.now() - saidAt > REPORT_PENDING_AFTER_MS) {
-        say(`  waiting for ${names(missing) || 'nodes to be Ready'} (${seconds()})`);
+        say(`  waiting for ${shortList(missing) || 'nodes to be Ready'} (${seconds()})`);
         const [cause] = await describeCauses(context);
         if (cause !== undefined && cause !== lastCause) say(`    ${cause}`);
         lastCause = cause;
@@ -110,7 +111,7 @@ export async function showProgress(
   }
   if (signal.aborted) return false;
   const missing = (await status()).processes.filter(({ state }) => state !== 'running');
-  print(`not ready after ${seconds()}: ${names(missing.map(({ name }) => name)) || 'nodes'}`);
+  print(`not ready after ${seconds()}: ${shortList(missing.map(({ name }) => name)) || 'nodes'}`);
   for (const line of await describeCauses(context)) print(`  ${line}`);
   const members = processes.filter(({ role }) => role === 'kv').length;
   const failed = missing.filter(

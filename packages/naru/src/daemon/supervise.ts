@@ -177,7 +177,7 @@ async function serve(options: SupervisedHere, parts: Parts): Promise<number> {
   await using keeper = store?.keeper({
     print: (text) => {
       print(text);
-      supervisor.addNotice(text);
+      if (!supervisor.status().ready) supervisor.addNotice(text);
     },
     restart: async (name) => await supervisor.restart(name),
     remove: async (name) => await supervisor.remove(name),

@@ -50,7 +50,7 @@ export const layouts = {
     store: { 'state|restoring|kv-\\d+\\.(empty|prepared|replacement)': 'file' },
     'kv-\\d+(\\.(before-restore|interrupted-restore|restoring))?': { 'member(\\.restoring|\\.replaced-\\w+)?': 'tree' },
     'rootlesskit-state|restored-files': 'tree',
-    '(agreement|backups|kubeconfig-merges)\\.json': 'file',
+    '(agreement|backups|kubeconfig-merges|node-removals)\\.json': 'file',
     // The finished backups are not listed, so they survive a reset.
     backups: { '\\.unfinished-[\\da-f]+-\\d+': 'tree' },
     'node-\\d+': kubeletRoot,
@@ -91,6 +91,7 @@ export const files = {
   agreement: 'agreement.json',
   /** The user's kubeconfigs into which the cluster was merged. */
   merges: 'kubeconfig-merges.json',
+  nodeRemovals: 'node-removals.json',
   /** The URLs of the API servers on all machines, one per line. */
   apiServers: 'api-servers',
   /** The client URLs of the store on all machines, one per line. */

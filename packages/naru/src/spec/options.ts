@@ -177,7 +177,7 @@ export const optionFlags = {
     min: 0,
     max: HOLLOW_NODES_MAX,
     description:
-      'Number of nodes. More than 500 must be hollow, and share one process. (default 2, or 0 with --node-group)',
+      'Number of nodes. Lowering it drains and removes the last ones. More than 500 must be hollow, and share one process. (default 2, or 0 with --node-group)',
   },
   'node-group': {
     option: 'nodeGroups',

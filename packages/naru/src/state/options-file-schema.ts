@@ -157,6 +157,18 @@ export const agreementFileSchema = named(
   ),
 );
 
+export const nodeRemovalsFileSchema = named(
+  'node-removals-file',
+  record({
+    nodes: array(
+      object(
+        { name: nonEmptyString, address: string, droppedAtMs: number, failure: string },
+        { required: ['name', 'address', 'droppedAtMs'], additionalProperties: true },
+      ),
+    ),
+  }),
+);
+
 export const dockerFileSchema = named(
   'docker-file',
   object(

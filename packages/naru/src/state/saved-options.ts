@@ -43,7 +43,7 @@ export async function resolveOptions(dataDir: string, chosen: ChosenOptions): Pr
     throw fixedOptionError(dataDir, 'cni', before.cni ?? 'bridge');
   if (options.runtime === 'hollow' && before !== undefined && !canGrow(before, options))
     throw new UsageError(
-      `the ${nodeCount(before)} existing nodes leave too few pod addresses for ${nodeCount(options)}; choose another --data-dir, or start with --nodes 0 --node-group '' and delete the Nodes first`,
+      `the ${nodeCount(before)} existing nodes leave too few pod addresses for ${nodeCount(options)}; choose another --data-dir, or first remove them by starting with --nodes 0 --node-group ''`,
     );
   return { ...options, machines: await readMachineList(dataDir) };
 }

@@ -77,7 +77,7 @@ export interface ClusterStatus {
   readonly readySeconds?: number;
   readonly readyNodes: number;
   readonly processes: readonly ProcessStatus[];
-  /** Messages about the store that the supervisor printed before the cluster was ready. */
+  /** Messages about the store and removed nodes, which a `--detach` command repeats. */
   readonly notices?: readonly string[];
   /** The latest comparison with the other control-plane machines. */
   readonly agreement?: AgreementStatus | undefined;
@@ -300,7 +300,7 @@ export class Supervisor implements AsyncDisposable {
 
   /** Stores a message for the `--detach` command that is waiting for readiness. */
   addNotice(text: string): void {
-    if (this.#readySeconds === undefined) this.#notices.push(text);
+    this.#notices.push(text);
   }
 
   /**

@@ -5,6 +5,7 @@ import { readBackupRecord } from '../../backups/backup-record.ts';
 import { NotRunningError } from '../../base/errors.ts';
 import { commandLine, formatTable, withCommands, type CommandContext } from '../../base/terminal.ts';
 import { monitoredWorker } from '../../daemon/monitoring/monitored-machine.ts';
+import { describePendingRemovals } from '../../daemon/nodes/node-remover.ts';
 import { describeCauses } from '../../daemon/progress.ts';
 import { savedRefusal } from '../../membership/control-plane/machine-agreement.ts';
 import { describeSurvival } from '../../membership/control-plane/survival.ts';
@@ -16,6 +17,7 @@ import { describeJoinedNode } from '../../spec/joined-node.ts';
 import { backupSettings } from '../../spec/options.ts';
 import type { Topology } from '../../spec/topology.ts';
 import { describeFullDisk } from '../../state/disk-space.ts';
+import { readNodeRemovals } from '../../state/node-removals.ts';
 import { kindOf, lastGoodOptions, readJoinOptions, savedCluster } from '../../state/saved-options.ts';
 import { storeMembersOf } from '../../store/cluster-access.ts';
 import type { StoreStatus } from '../../store/store-status.ts';
@@ -102,6 +104,7 @@ export async function status(context: CommandContext): Promise<void> {
   }
   if (topology === undefined || probe === undefined) return;
   for (const text of storeAdvice(topology, { statuses, members: state?.members }, context)) remark(text);
+  for (const line of describePendingRemovals(await readNodeRemovals(dataDir))) remark(line);
   const { findings = [], silent } = agreement ?? {};
   const survival = findings.some(({ isDisagreement }) => isDisagreement)
     ? ["the control plane's machines disagree"]

@@ -33,6 +33,7 @@ import { resolveOptions, saveOptions } from '../../state/saved-options.ts';
 import { refuseUnreadableData } from '../../supervisor/check-config.ts';
 import { lockDataDir } from '../../supervisor/data-dir-lock.ts';
 import type { UpRequest } from '../backend.ts';
+import { recordDroppedNodes, stopDroppedNodes } from './drop-nodes.ts';
 import { clearForStart, commitOptions, isTakingOver, reportRunning, type Needs } from './start.ts';
 import { checkStore, openStoreRecord } from './store-preflight.ts';
 
@@ -120,6 +121,8 @@ export async function up(request: UpRequest, context: CommandContext): Promise<n
   // New namespaces cannot adopt the pods that a killed supervisor has left.
   const errors = needsNamespaces && before !== undefined ? await stopNamespaces(undefined, context) : undefined;
   if (errors !== undefined) print(['stopped what was left over from a previous run', ...errors].join('\n  '));
+  const previous = before === undefined ? topology : describeCluster(before);
+  if (!needsNamespaces) await stopDroppedNodes(previous, topology, context);
   const takesOver = await isTakingOver(request, context);
   const otherPorts = needsNamespaces ? fixedPorts(topology) : [];
   const needs: Needs = { address: ['listen', options.listen], portBase: options.portBase, otherPorts };
@@ -134,7 +137,7 @@ export async function up(request: UpRequest, context: CommandContext): Promise<n
   const check = async (): Promise<void> => {
     if (before === undefined || takesOver) return;
     const circumstances = {
-      before: describeCluster(before),
+      before: previous,
       isForced: request.force === true,
       isUnattended: request.adopt,
     };
@@ -143,7 +146,11 @@ export async function up(request: UpRequest, context: CommandContext): Promise<n
     for (const text of request.detach ? warnings : []) context.remark(withCommands(`warning: ${text}`, context));
     if (request.force !== true) await refuseUnreadableData(topology, before.extraConfig ?? [], context);
   };
-  await commitOptions(topology, { before, check, save: saveOptions }, context);
+  const save = async (): Promise<void> => {
+    await recordDroppedNodes(previous, topology);
+    await saveOptions(topology.options);
+  };
+  await commitOptions(topology, { before, check, save }, context);
   await openStoreRecord(topology);
   const launcher = needsNamespaces ? await prepareLauncher(topology, env) : undefined;
   // The supervisor is another process, and takes the lock itself.
