@@ -103,9 +103,9 @@ await t.test('the tarball, installed globally, runs a cluster', async (t) => {
     1,
     'naru: requires Node >=22.19, but found 20.20.2\n',
   ]);
-  t.strictSame(await pretend('platform', "'darwin'"), [
+  t.match(await pretend('platform', "'freebsd'"), [
     1,
-    'this host runs darwin, but nodes need Linux; run `naru up --runtime docker` to start the cluster in a Docker container\n',
+    /^this host runs freebsd, .* needs Linux or macOS.* up --runtime docker/su,
   ]);
 });
 

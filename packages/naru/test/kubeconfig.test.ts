@@ -127,6 +127,20 @@ await t.test("merge follows kubectl's rules for a KUBECONFIG list, and updates t
   t.same(contextsIn(join(home, '.kube', 'config')), [name]);
 });
 
+await t.test('a cluster in Docker is merged from the copy of its credentials, and removed by a reset', async (t) => {
+  const home = t.testdir({ original: {}, copy: {} });
+  const { admin, name } = await clusterIn(home, 'volume');
+  const record = (dataDir: string): string => JSON.stringify({ name: 'naru-0123abcd', dataDir: join(home, dataDir) });
+  writeFileSync(join(home, 'copy', 'docker.json'), record('copy'));
+  cpSync(admin, join(home, 'copy', 'admin.kubeconfig'));
+  await runCommand(['kubeconfig', 'merge', '--kubeconfig=config', '--data-dir=copy'], { cwd: home });
+  t.same(contextsIn(join(home, 'config')), [name]);
+  // Resetting a directory that does not own the cluster needs no Docker engine.
+  for (const each of ['original', 'copy']) writeFileSync(join(home, each, 'docker.json'), record('original'));
+  await runCommand(['reset', '--data-dir=copy'], { cwd: home });
+  t.same([contextsIn(join(home, 'config')), existsSync(join(home, 'copy'))], [[], false]);
+});
+
 await t.test('an invalid or locked kubeconfig is left alone, and does not stop a reset', async (t) => {
   const home = t.testdir();
   const config = join(home, 'config');
