@@ -52,6 +52,10 @@ await t.test('a cluster grows only as far as the CIDRs of its existing nodes lea
   await t.rejects(resolveOptions(dataDir, { nodes: 771 }), /the 2 existing nodes leave too few pod addresses for 771/u);
   await saveOptions(await resolveOptions(dataDir, { nodes: 0 }));
   t.equal((await resolveOptions(dataDir, { nodes: 1000 })).nodes, 1000);
+  for (const nodes of [1000, 10, 2, 2]) await saveOptions(await resolveOptions(dataDir, { nodes }));
+  t.equal((await resolveOptions(dataDir, { nodes: 1000 })).nodes, 1000, 'a shrunk cluster can return to its size');
+  await saveOptions(await resolveOptions(dataDir, { nodes: 3 }));
+  await t.rejects(resolveOptions(dataDir, { nodes: 1000 }), /too few pod addresses/u);
 });
 
 await t.test('a node does not hide a process of the same name', async (t) => {

@@ -8,7 +8,7 @@ import { mergeExtraConfig } from '../spec/extra-config.ts';
 import { describeJoinedNode, type JoinOptions } from '../spec/joined-node.ts';
 import type { MachineList } from '../spec/machines.ts';
 import { defaultOptions, optionTable, type ChosenOptions, type ClusterOptions } from '../spec/options.ts';
-import { canGrow, nodeCount } from '../spec/shared-nodes.ts';
+import { canGrow, nextShrunkFrom, nodeCount } from '../spec/shared-nodes.ts';
 import { describeCluster, type Topology } from '../spec/topology.ts';
 import { canChangeFamily } from '../spec/validate-options.ts';
 import { clusterFileSchema, machinesFileSchema, nodeFileSchema } from './options-file-schema.ts';
@@ -45,7 +45,12 @@ export async function resolveOptions(dataDir: string, chosen: ChosenOptions): Pr
     throw new UsageError(
       `the ${nodeCount(before)} existing nodes leave too few pod addresses for ${nodeCount(options)}; choose another --data-dir, or first remove them by starting with --nodes 0 --node-group ''`,
     );
-  return { ...options, machines: await readMachineList(dataDir) };
+  const shrunkFrom = options.runtime === 'hollow' && before !== undefined ? nextShrunkFrom(before, options) : undefined;
+  return {
+    ...options,
+    ...(shrunkFrom !== options.shrunkFrom && { shrunkFrom }),
+    machines: await readMachineList(dataDir),
+  };
 }
 
 /**
