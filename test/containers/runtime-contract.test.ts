@@ -23,7 +23,8 @@ import type {
   RuntimeService,
 } from '../../packages/kubelet/src/runtime-service.ts';
 import { openRuntime, type OpenedRuntime } from '../../packages/kubelet/src/runtime/open-runtime.ts';
-import { ContainerRuntimes, importImages } from '../../packages/naru/src/host/containerd/container-runtimes.ts';
+import { ContainerRuntimes } from '../../packages/naru/src/host/containerd/container-runtimes.ts';
+import { importImages } from '../../packages/naru/src/host/containerd/containerd-images.ts';
 import { findCniPluginDir } from '../../packages/naru/src/host/requirements.ts';
 import { machineLimits } from '../../scripts/machine-limits.ts';
 import { ensureContainerd } from '../../scripts/programs.ts';

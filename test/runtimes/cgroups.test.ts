@@ -14,7 +14,8 @@ import { canLoadAppArmorProfiles, removeCgroupOrSlice, removeTree, unmountTree }
 import { eventually, FakeApiServer, testEnvironment } from '@naru/testkit';
 import { flags, toOptions } from '../../packages/kubelet/src/flags.ts';
 import { start } from '../../packages/kubelet/src/server.ts';
-import { ContainerRuntimes, importImages } from '../../packages/naru/src/host/containerd/container-runtimes.ts';
+import { ContainerRuntimes } from '../../packages/naru/src/host/containerd/container-runtimes.ts';
+import { importImages } from '../../packages/naru/src/host/containerd/containerd-images.ts';
 import { killStrayContainers } from '../../packages/naru/src/host/containerd/stray-containers.ts';
 import { findCniPluginDir } from '../../packages/naru/src/host/requirements.ts';
 import { containerdSocket } from '../../packages/naru/src/spec/host-runtime.ts';

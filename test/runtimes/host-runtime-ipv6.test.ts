@@ -1,7 +1,7 @@
 // A dual-stack cluster on the runtimes of two machines. Machines are network namespaces on one switch; nothing leaves this machine.
 import { join } from 'node:path';
 import t from '@naru/testkit/tap';
-import { importImagesAt } from '../../packages/naru/src/host/containerd/container-runtimes.ts';
+import { importImagesAt } from '../../packages/naru/src/host/containerd/containerd-images.ts';
 import { BUSYBOX_IMAGE, writeBusyboxImage } from '../containers/busybox-image.ts';
 import { requireContainerd } from '../containers/container-cluster.ts';
 import { testIpFamilies } from '../containers/ip-families.ts';

@@ -11,7 +11,7 @@ import t, { containing } from '@naru/testkit/tap';
 import type { Container } from '@naru/api';
 import { removeTree, unmountTree } from '@naru/node';
 import { eventually, reservePortBase } from '@naru/testkit';
-import { importImagesAt } from '../../packages/naru/src/host/containerd/container-runtimes.ts';
+import { importImagesAt } from '../../packages/naru/src/host/containerd/containerd-images.ts';
 import { imageArchitecture } from '../../packages/naru/src/host/images/built-in-images.ts';
 import { imageArchive } from '../../packages/naru/src/host/images/oci-archive.ts';
 import { BUSYBOX_IMAGE as image, writeBusyboxImage } from '../containers/busybox-image.ts';

@@ -5,7 +5,7 @@ import { existsSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } 
 import { join } from 'node:path';
 import t from '@naru/testkit/tap';
 import { eventually } from '@naru/testkit';
-import { importImages } from '../../packages/naru/src/host/containerd/container-runtimes.ts';
+import { importImages } from '../../packages/naru/src/host/containerd/containerd-images.ts';
 import { clusterRoot } from '../../packages/naru/src/host/rootless/namespace-processes.ts';
 import { ControlClient } from '../../packages/naru/src/supervisor/control-client.ts';
 import { onPath } from '../../scripts/programs.ts';

@@ -2,6 +2,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from '@naru/testkit/tap';
 import type { Pod, Secret, Stored } from '@naru/api';
+import { importMarkerOf } from '@naru/node';
 import { VirtualClock } from '@naru/testkit';
 import type { StartError } from '../src/errors.ts';
 import { registryCredentials } from '../src/plan/registry-credentials.ts';
@@ -113,6 +114,26 @@ await t.test('an image that the kubelet did not pull stays usable, even after a 
     t.equal(await node.start(PRIVATE, { secret: 'own', policy: 'Always' }), 'pulled');
     t.equal(await node.start(name, { policy: 'Never' }), 'present');
   }
+});
+
+await t.test('every pod can use a pulled image by a name that it was imported under, and by no other', async (t) => {
+  const node = nodeWithSecrets(t);
+  const digest = `@sha256:${'1'.repeat(64)}`;
+  const add = (name: string): void => void node.ids.set(name, 'sha256:private');
+  const start = async (name: string): Promise<string> => await node.start(name, { policy: 'Never' });
+  node.afterStoring = async () => add(`registry.example/team/app${digest}`);
+  await node.start(PRIVATE, { secret: 'own' });
+  add('app:dev');
+  t.equal(await start('app:dev'), 'present');
+  for (const name of [PRIVATE, `registry.example/team/app${digest}`, 'sha256:private'])
+    t.equal(await start(name), 'ErrImageNeverPull', name);
+  add(importMarkerOf(PRIVATE));
+  t.equal(await start(PRIVATE), 'present', 'imported under the name of the pull');
+  add(`naru.dev/loaded${digest}`);
+  t.equal(await start(PRIVATE), 'ErrImageNeverPull', 'a marker that was pulled does not count');
+  node.ids.clear();
+  add(PRIVATE);
+  t.equal(await start(PRIVATE), 'present', 'removed, and then imported');
 });
 
 await t.test('an image is protected during its pull, and if the kubelet stops before recording it', async (t) => {

@@ -20,3 +20,15 @@ export function parseImage(image: string): { readonly name: string; readonly tag
     ? { name: reference.slice(0, colon), tag: reference.slice(colon + 1) }
     : { name: reference, tag: 'latest' };
 }
+
+/** An image's repository with its registry: `docker.io/library/busybox` for `busybox:1`. */
+export function repositoryOf(image: string): string {
+  const { host, path } = locateImage(parseImage(image).name);
+  return host === DEFAULT_REGISTRY && !path.includes('/') ? `${host}/library/${path}` : `${host}/${path}`;
+}
+
+/** The name under which a runtime stores an image: the repository with the digest, or else with the tag. */
+export function fullImageName(image: string): string {
+  const [, digest] = image.split('@');
+  return repositoryOf(image) + (digest === undefined ? `:${parseImage(image).tag}` : `@${digest}`);
+}

@@ -19,7 +19,8 @@ export {
   removeCgroup,
   type CgroupLimits,
 } from './cgroups.ts';
-export { DEFAULT_REGISTRY, HELLO_IMAGE, locateImage, parseImage } from './image-name.ts';
+export { DEFAULT_REGISTRY, fullImageName, HELLO_IMAGE, locateImage, parseImage, repositoryOf } from './image-name.ts';
+export { importedNames, importMarkerOf, isImportMarker } from './imported-images.ts';
 export { listeningSockets, socketInodesOf } from './listening-sockets.ts';
 export { ensurePropagation, restorePropagation } from './mount-propagation.ts';
 export {

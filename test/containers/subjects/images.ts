@@ -41,6 +41,16 @@ export async function testImages(t: Test, cluster: ProcessCluster): Promise<void
     t.ok(await find(BUSYBOX_IMAGE), 'other images remain');
   });
 
+  await t.test('naru image lists and removes the images of all nodes', async (t) => {
+    const remove = async (...names: readonly string[]) => await cluster.naru('image', 'remove', ...names);
+    await t.rejects(remove('spare:1', 'absent:1'), { message: /no image was removed: no node has "absent:1"/u });
+    await t.rejects(remove('naru.dev/pause:1'), { message: /is built in/u });
+    t.equal(await remove('spare:1'), 'node-2: removed docker.io/library/spare:1\n');
+    const listed = await cluster.naru('image', 'list');
+    t.match(listed, /^naru\.test\/busybox:1 .* MiB +loaded +node-1,node-2$/mu);
+    t.notMatch(listed, /spare/u);
+  });
+
   await t.test('a missing image leads to ImagePullBackOff', async (t) => {
     await apply(cluster, {
       apiVersion: 'v1',

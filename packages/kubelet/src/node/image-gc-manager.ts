@@ -1,6 +1,6 @@
 import { statfsSync } from 'node:fs';
 import { messageOf, type Clock, type Logger } from '@naru/component';
-import { parseImage } from '@naru/node';
+import { importedNames } from '@naru/node';
 import type { ImageStore, RuntimeService, StoredImage } from '../runtime-service.ts';
 
 /** Upstream's ImageGCPeriod. */
@@ -117,7 +117,7 @@ export class ImageGCManager {
     const ageOf = ({ id }: StoredImage): ImageRecord => this.#records.get(id) ?? { firstDetectedMs, lastUsedMs: 0 };
     return images
       .filter((image) => !isUsed(image) && nowMs - ageOf(image).firstDetectedMs >= policy.minAgeMs)
-      .filter((image) => policy.keepsImported !== true || !isImported(image))
+      .filter((image) => policy.keepsImported !== true || importedNames(image.names).length === 0)
       .toSorted(
         (a, b) => ageOf(a).lastUsedMs - ageOf(b).lastUsedMs || ageOf(a).firstDetectedMs - ageOf(b).firstDetectedMs,
       );
@@ -139,16 +139,6 @@ export class ImageGCManager {
     }
     return freed;
   }
-}
-
-/**
- * Whether an image was imported: a pull records the digest under the repository's name, and an import does not. Unlike CRI's
- * `pinned`, this needs no label, and works with containerd 1.6.20. An image that has lost its tags to a newer import does not
- * count.
- */
-function isImported({ names }: StoredImage): boolean {
-  const pulledFrom = new Set(names.filter((name) => name.includes('@')).map((name) => parseImage(name).name));
-  return names.some((name) => !pulledFrom.has(parseImage(name).name));
 }
 
 function readDisk(dir: string): Disk {

@@ -1,13 +1,14 @@
 /**
  * Records which credentials pulled each image, so that a pod cannot use a private image merely because it is on the node
- * (KEP-2535). An image without a record was not pulled by the kubelet, and every pod may use it.
+ * (KEP-2535). An image without a record was not pulled by the kubelet, and every pod may use it. Every pod may also use a pulled
+ * image by a name under which it was imported.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { isJsonObject } from '@naru/api';
 import { writeDurablySync } from '@naru/component';
-import { locateImage, parseImage } from '@naru/node';
+import { fullImageName, importedNames, repositoryOf } from '@naru/node';
 import type { PullCredential } from '../plan/registry-credentials.ts';
 import type { ImageService, ImageStore } from '../runtime-service.ts';
 
@@ -19,6 +20,8 @@ interface Grant {
   readonly repository: string;
   readonly secretUid?: string;
   readonly hash?: string;
+  /** Whether the runtime stored the name `REPOSITORY@DIGEST`, which tells the pull from an import. */
+  readonly hasDigest?: boolean;
 }
 
 /** A pull in progress, or one that the kubelet did not live to record. */
@@ -33,8 +36,7 @@ export type RecordedImages = ImageService & Pick<ImageStore, 'listImages'>;
 const sha256 = (text: string): string => createHash('sha256').update(text).digest('hex');
 
 function grantOf(name: string, credential?: PullCredential): Grant {
-  const { host, path } = locateImage(parseImage(name).name);
-  const repository = `${host}/${path}`;
+  const repository = repositoryOf(name);
   if (credential === undefined) return { repository };
   return { repository, secretUid: credential.secretUid, hash: sha256(JSON.stringify(credential.auth)) };
 }
@@ -75,9 +77,9 @@ export class ImagePullRecords {
   ): Promise<boolean> {
     const recorded = this.#grantsOf(id);
     if (recorded === undefined) return (await this.#unrecordedId()) !== id;
-    const { repository } = grantOf(name);
-    const grants = recorded.filter((each) => each.repository === repository);
+    const grants = recorded.filter(({ repository }) => repositoryOf(repository) === repositoryOf(name));
     if (grants.some(({ hash }) => hash === undefined)) return true;
+    if (await this.#wasImported({ name, id }, recorded)) return true;
     // The same Secret counts even after its credentials were rotated, as upstream.
     return (await credentials())
       .map((each) => grantOf(name, each))
@@ -96,9 +98,28 @@ export class ImagePullRecords {
     });
     const id = (await this.#images.imageStatus(name))?.id;
     // An image that was loaded stays usable by all pods, even if a registry has it too.
-    if (id !== undefined && (!present.has(id) || this.#grantsOf(id) !== undefined))
-      this.#add(id, grantOf(name, credential));
+    if (id !== undefined && (!present.has(id) || this.#grantsOf(id) !== undefined)) {
+      const hasDigest = (await this.#namesOf(id)).some((each) => each.startsWith(`${repositoryOf(name)}@`));
+      this.#add(id, { ...grantOf(name, credential), hasDigest });
+    }
     rmSync(this.#intentPath);
+  }
+
+  async #wasImported(
+    { name, id }: { readonly name: string; readonly id: string },
+    recorded: readonly Grant[],
+  ): Promise<boolean> {
+    // After a pull that is unfinished or unrecorded, the lack of a digest proves nothing.
+    const isUnknown = recorded.length === 0 || (await this.#unrecordedId()) === id;
+    const pulled = isUnknown
+      ? [name]
+      : recorded.filter((each) => each.hasDigest !== true).map((each) => each.repository);
+    return importedNames(await this.#namesOf(id), pulled.map(repositoryOf)).includes(fullImageName(name));
+  }
+
+  async #namesOf(id: string): Promise<readonly string[]> {
+    const images = await this.#images.listImages();
+    return images.flatMap((image) => (image.id === id ? image.names.map(fullImageName) : []));
   }
 
   /** Ends an unfinished pull. If the runtime stored the image all the same, every pod must prove its access to it. */

@@ -95,6 +95,8 @@ export interface Backend {
   rotateBackups(): Outcome;
   restore(request: RestoreRequest): Outcome;
   load(images: readonly string[]): Outcome;
+  listImages(): Outcome;
+  removeImages(images: readonly string[]): Outcome;
   createToken(request: TokenRequest): Outcome;
   listTokens(): Outcome;
   deleteToken(token: string): Outcome;

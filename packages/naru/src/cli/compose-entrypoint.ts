@@ -6,21 +6,23 @@ import { dirname, join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { isAddon, splitDualStack } from '@naru/api';
 import { parseFlags, UsageError, writeDurably } from '@naru/component';
-import { familiesOf, LOOPBACK } from '@naru/embedded/cluster-defaults';
+import { familiesOf, LOOPBACK, nodeName } from '@naru/embedded/cluster-defaults';
 import { runComponent, runDisabled } from '../backends/compose/component-service.ts';
 import { readComposeIpFamily, readComposeNodes } from '../backends/compose/compose-backend.ts';
 import { runFront } from '../backends/compose/front-service.ts';
-import { serveImageSocket, SOCKET_DIR } from '../backends/compose/image-socket.ts';
+import { serveImageSocket, SOCKET_DIR, socketImages } from '../backends/compose/image-socket.ts';
 import { runBackup, runRestore } from '../backends/compose/restore-service.ts';
 import { declareHealthCheck, JOIN_FILE, waitForFiles } from '../backends/compose/service-files.ts';
 import type { CommandContext } from '../base/terminal.ts';
-import { importImages } from '../host/containerd/container-runtimes.ts';
+import { containerdImages } from '../host/containerd/containerd-images.ts';
 import { addressesOf, ipv6Beside } from '../host/host-addresses.ts';
+import { copyLoadedImages } from '../host/images/copy-loaded-images.ts';
 import { relayDns } from '../host/network/dns-relay.ts';
 import { isDisabled } from '../spec/addons.ts';
 import { addonOptions, describeCompose, FRONT_SERVICE } from '../spec/compose-cluster.ts';
 import { files } from '../spec/data-dir-layout.ts';
 import { runDirOf } from '../spec/host-node.ts';
+import { containerdSocket } from '../spec/host-runtime.ts';
 import { ANY_ADDRESS, DNS_PORT, KUBELET_HEALTH_PORT } from '../spec/ports.ts';
 import { toArgs } from '../spec/process-spec.ts';
 import { EVICTION_HARD, nodeLabels, type Topology } from '../spec/topology.ts';
@@ -120,11 +122,10 @@ async function runNode({ flags, context, naru }: Service): Promise<number> {
       : {}),
     'extra-config': [`kubelet.eviction-hard=${EVICTION_HARD}`, `kubelet.resolv-conf=${RESOLV_CONF}`].join(','),
   });
-  await using _images = await serveImageSocket(
-    SOCKET_DIR,
-    name,
-    async (archive) => await importImages(runDirOf(name), archive),
-  );
+  const images = containerdImages(name, containerdSocket(runDirOf(name)));
+  await using _images = await serveImageSocket(SOCKET_DIR, images);
+  const first = socketImages(SOCKET_DIR, nodeName(1));
+  using _copies = name === first.node ? undefined : copyLoadedImages([first, images], context.print);
   // The empty value drops the saved flags, so that FLAGS alone decides.
   return await naru(['join', ...credentials, '--extra-config=', ...defaults, ...flags]);
 }

@@ -26,7 +26,7 @@ import { doctorCommand } from './doctor-command.ts';
 import { envtestCommand } from './envtest-command.ts';
 import { exploreCommand } from './explore-command.ts';
 import { kubeconfigCommand } from './kubeconfig-command.ts';
-import { joinCommand, loadCommand, tokenCommand } from './node-commands.ts';
+import { imageCommand, joinCommand, loadCommand, tokenCommand } from './node-commands.ts';
 import { pkiCommand } from './pki-command.ts';
 import { backupCommand, leaderCommand, memberCommand, restoreCommand, watchCommand } from './store-commands.ts';
 
@@ -51,7 +51,7 @@ const groups: Readonly<Record<string, Readonly<Record<string, Command>>>> = {
     backup: backupCommand,
     restore: restoreCommand,
   },
-  Node: { load: loadCommand, token: tokenCommand, join: joinCommand },
+  Node: { load: loadCommand, image: imageCommand, token: tokenCommand, join: joinCommand },
   'Fault injection': { kill: killCommand, pause: pauseCommand, resume: resumeCommand, restart: restartCommand },
   Testing: { explore: exploreCommand, envtest: envtestCommand },
   Advanced: { pki: pkiCommand, completion: completionCommand(() => commands) },

@@ -15,7 +15,8 @@ export const loadCommand = command({
   summary: 'Load Docker images or image archives into all container nodes',
   details: `IMAGE is the name of an image in the local Docker engine; a file of that name takes precedence.
 FILE is a tar archive from \`docker save\` or in OCI layout, optionally compressed with gzip or zstd.
-With - as FILE, the archive is read from stdin. Load images separately on each joined host.
+With - as FILE, the archive is read from stdin. Nodes that are added later get the images too.
+Load images separately on each joined host.
 
 Examples:
   naru load my-app:1
@@ -24,6 +25,23 @@ Examples:
   flags: dataDirFlag,
   words: [1, Infinity],
   run: async ({ words, backend }) => await (await backend()).load(words),
+});
+
+export const imageCommand = command({
+  summary: 'List or remove the images of the container nodes',
+  details: `Subcommands:
+  list             List the images, and the nodes that have them
+  remove IMAGE...  Remove images from all nodes. Their containers keep running, but need the image to restart
+
+Run it separately on each joined host.`,
+  usage: 'naru image (list | remove IMAGE...) [flags]',
+  flags: dataDirFlag,
+  words: [1, Infinity],
+  async run({ words: [action, ...images], backend, usageError }) {
+    if (action !== (images.length === 0 ? 'list' : 'remove')) throw usageError();
+    const cluster = await backend();
+    return await (action === 'list' ? cluster.listImages() : cluster.removeImages(images));
+  },
 });
 
 const tokenFlags = {

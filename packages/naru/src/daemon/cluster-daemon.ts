@@ -3,6 +3,8 @@ import { createLogger } from '@naru/component';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import { scheduleBackups } from '../backups/backup-schedule.ts';
 import { commandLine, withCommands, type CommandContext } from '../base/terminal.ts';
+import { imageStoresOf } from '../host/container-nodes.ts';
+import { copyLoadedImages } from '../host/images/copy-loaded-images.ts';
 import { openNodeHost } from '../host/open-node-host.ts';
 import { prepareNamespaces } from '../host/rootless/namespace-setup.ts';
 import { isNotifying } from '../host/systemd/notify.ts';
@@ -96,10 +98,14 @@ export async function superviseCluster(
     },
   };
   await using _namespaces = await prepareNamespaces(topology, logger);
-  await using _nodes = await openNodeHost(topology.nodes, context).prepare();
+  const { nodes } = topology;
+  await using _nodes = await openNodeHost(nodes, context).prepare();
+  using copies =
+    nodes.kind === 'containerd' ? copyLoadedImages(imageStoresOf(nodes.network), context.print) : undefined;
   await using probe = await HealthProbe.open(topology);
   await using remover = new NodeRemover(topology, stop.signal);
   const onReady = async (status: ClusterStatus, supervisor: Supervisor): Promise<ReadyServices> => {
+    await copies?.settled();
     await remover.report((line) => {
       context.print(line);
       supervisor.addNotice(line);

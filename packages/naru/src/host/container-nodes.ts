@@ -1,21 +1,29 @@
 import type { HostContext } from '../base/terminal.ts';
 import { isDisabled } from '../spec/addons.ts';
 import type { ContainerNodes } from '../spec/cluster-spec.ts';
+import type { ContainerNetwork } from '../spec/container-network.ts';
+import { containerdSocket } from '../spec/host-runtime.ts';
 import { withDirectories } from '../spec/node-directories.ts';
 import { portOffsets } from '../spec/ports.ts';
 import { ContainerRuntimes, requireContainers } from './containerd/container-runtimes.ts';
+import { containerdImages } from './containerd/containerd-images.ts';
 import { killStrayContainers } from './containerd/stray-containers.ts';
+import type { ImageStore } from './images/image-store.ts';
 import { claimMachine, isFromEarlierRelease, ownsMachine, refuseOtherOwner } from './machine-claim.ts';
 import { serviceRanges } from './network/addresses.ts';
 import { relayDns } from './network/dns-relay.ts';
 import { setSysctl } from './network/kernel-settings.ts';
 import { createNetwork, removeNetwork } from './network/machine-network.ts';
 import { markRoutes } from './network/unmarked-routes.ts';
-import { containerdTarget, releasedAtExit, releaseResources, removeRunDir, type NodeHost } from './node-host.ts';
+import { releasedAtExit, releaseResources, removeRunDir, type NodeHost } from './node-host.ts';
 import { relayLoopback } from './registries/loopback-relay.ts';
 import { loopbackPorts } from './registries/registry-hosts.ts';
 import { missingRequirements, refuseMissing } from './requirements.ts';
 import { clusterRoot } from './rootless/namespace-processes.ts';
+
+/** @param root the cluster's root directory, if it has a mount namespace of its own */
+export const imageStoresOf = ({ nodes }: ContainerNetwork, root = ''): readonly ImageStore[] =>
+  nodes.map(({ name, runFolder }) => containerdImages(name, containerdSocket(root + runFolder)));
 
 /** The host resources of container nodes. */
 export function containerNodesHost({ network, options }: ContainerNodes, { env, print }: HostContext): NodeHost {
@@ -62,10 +70,10 @@ export function containerNodesHost({ network, options }: ContainerNodes, { env, 
       return resources.move();
     },
     release: async () => await releaseResources(claimant, removeAll),
-    async imageTargets() {
+    async imageStores() {
       const root = rootless === undefined ? '' : await clusterRoot(dataDir);
       if (root === '') refuseOtherOwner(claimant);
-      return network.nodes.map(({ name, runFolder }) => containerdTarget(name, root + runFolder));
+      return imageStoresOf(network, root);
     },
   };
 }

@@ -10,7 +10,9 @@ import { removeRoutes, setRoute } from '@naru/node';
 import type { HostContext } from '../base/terminal.ts';
 import { componentCommand } from '../process/component-command.ts';
 import { nodeIpsOf, type HostNode } from '../spec/host-node.ts';
+import { containerdSocket } from '../spec/host-runtime.ts';
 import { ContainerRuntimes, requireContainers } from './containerd/container-runtimes.ts';
+import { containerdImages } from './containerd/containerd-images.ts';
 import { removeSourceAddressFilter } from './containerd/source-address-filter.ts';
 import { killStrayContainers } from './containerd/stray-containers.ts';
 import { claimMachine, isFromEarlierRelease, ownsMachine, refuseOtherOwner } from './machine-claim.ts';
@@ -18,8 +20,8 @@ import { addHostAddresses, serviceRanges, withAddressOfFamily } from './network/
 import { addRules, iptablesOf, removeRules, rulesIn, type Rule } from './network/firewall.ts';
 import { enableForwarding, restoreSysctls, setSysctl } from './network/kernel-settings.ts';
 import { markRoutes } from './network/unmarked-routes.ts';
-import { containerdTarget, releasedAtExit, releaseResources, removeRunDir, type NodeHost } from './node-host.ts';
-import { importerOf, prepareHostRuntime } from './remote-runtime/node-resources.ts';
+import { releasedAtExit, releaseResources, removeRunDir, type NodeHost } from './node-host.ts';
+import { imageStoreOf, prepareHostRuntime } from './remote-runtime/node-resources.ts';
 
 const run = promisify(execFile);
 const BRIDGED = 'net.bridge.bridge-nf-call-iptables';
@@ -84,10 +86,10 @@ export function hostNodeHost(node: HostNode, { env, print }: HostContext): NodeH
       return resources;
     },
     release: async () => await releaseResources(claimant, await remover()),
-    async imageTargets() {
-      if (hostRuntime !== undefined) return [{ name, load: importerOf(hostRuntime) }];
+    async imageStores() {
+      if (hostRuntime !== undefined) return [imageStoreOf(name, hostRuntime)];
       refuseOtherOwner(claimant);
-      return await Promise.resolve([containerdTarget(name, runFolder)]);
+      return await Promise.resolve([containerdImages(name, containerdSocket(runFolder))]);
     },
   };
 }

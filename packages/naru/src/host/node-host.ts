@@ -1,15 +1,8 @@
 /** The host resources that the nodes of a data directory need. */
-import type { Readable } from 'node:stream';
 import { removeCgroupOrSlice, removeTree, restorePropagation, unmountTree } from '@naru/node';
 import { findLeftovers } from '../process/process-table.ts';
-import { importImages } from './containerd/container-runtimes.ts';
+import type { ImageStore } from './images/image-store.ts';
 import { ownsMachine, type Claimant } from './machine-claim.ts';
-
-export interface ImageTarget {
-  readonly name: string;
-  /** Imports a tar archive. @returns the names of its images */
-  readonly load: (archive: Readable) => Promise<readonly string[]>;
-}
 
 export interface NodeHost {
   /** @throws UsageError if the host does not meet the requirements; RefusedError if another data directory owns the resources */
@@ -21,14 +14,9 @@ export interface NodeHost {
    * @returns whether there was something to remove
    */
   release(): Promise<boolean>;
-  /** The nodes for `naru load`. @throws UsageError or RefusedError if they cannot load images */
-  imageTargets(): Promise<readonly ImageTarget[]>;
+  /** @throws UsageError or RefusedError if naru cannot manage the images of these nodes */
+  imageStores(): Promise<readonly ImageStore[]>;
 }
-
-export const containerdTarget = (name: string, runDir: string): ImageTarget => ({
-  name,
-  load: async (archive) => await importImages(runDir, archive),
-});
 
 /** A stack whose disposal releases the resources, unless a supervised process is left. */
 export function releasedAtExit(claimant: Claimant, removeAll: () => Promise<void>): AsyncDisposableStack {

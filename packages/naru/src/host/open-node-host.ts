@@ -10,7 +10,7 @@ const withoutResources = (runtime: string): NodeHost => ({
   check: () => undefined,
   prepare: async () => await Promise.resolve(undefined),
   release: async () => await Promise.resolve(false),
-  imageTargets() {
+  imageStores() {
     throw new UsageError(
       `the ${runtime} runtime does not run images; create a cluster with --runtime docker or containerd`,
     );

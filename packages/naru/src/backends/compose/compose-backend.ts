@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import { ipFamilyModes, type IpFamilyMode } from '@naru/embedded/cluster-defaults';
 import { readOrEmpty } from '@naru/node';
 import { formatTable, type CommandContext } from '../../base/terminal.ts';
-import type { ImageTarget } from '../../host/node-host.ts';
 import { openNodeHost } from '../../host/open-node-host.ts';
 import { earliestExpiry } from '../../pki/certificate-expiry.ts';
 import { describeCompose, nodeNames, type ComposeNodes } from '../../spec/compose-cluster.ts';
@@ -15,9 +14,9 @@ import type { StoreStatus } from '../../store/store-status.ts';
 import { HealthProbe } from '../../supervisor/health.ts';
 import { unsupported, type Backend } from '../backend.ts';
 import { commonMethods } from '../operations/common-methods.ts';
-import { loadImages } from '../operations/load-images.ts';
+import { imageMethods } from '../operations/image-methods.ts';
 import { storeAdvice, storeColumn } from '../operations/store-state.ts';
-import { listImageSockets, sendImages, SOCKET_DIR } from './image-socket.ts';
+import { listImageSockets, SOCKET_DIR, socketImages } from './image-socket.ts';
 import { DASHBOARD_FILE } from './service-files.ts';
 
 /** The node type that scripts/preflight.sh recorded; undefined if the directory is not a Compose cluster's volume. */
@@ -73,8 +72,16 @@ export function composeBackend(nodes: ComposeNodes, context: CommandContext): Ba
     dashboardUrl: async () => await readFile(DASHBOARD_FILE, 'utf8').catch(() => undefined),
     stopped: () => ({ advice: 'run `docker compose run --rm -T backup > FILE`' }),
   };
+  const imageStores = async () => {
+    // Process nodes refuse, and explain why.
+    if (nodes === 'processes') await openNodeHost(topology.nodes, context).imageStores();
+    // The default nodes are always included, so that a stopped node, which has no socket, is reported.
+    const names = new Set([...nodeNames, ...(await listImageSockets(SOCKET_DIR))]);
+    return Array.from(names, (name) => socketImages(SOCKET_DIR, name));
+  };
   return {
     ...commonMethods(access, context),
+    ...imageMethods(imageStores, context),
     async status() {
       await using probe = await HealthProbe.open(topology);
       const members = await probe.storeStatus();
@@ -84,17 +91,6 @@ export function composeBackend(nodes: ComposeNodes, context: CommandContext): Ba
       for (const text of storeAdvice(topology, { statuses: members, members: undefined }, context)) remark(text);
       remark('scheduled backups are off under Compose; see docs/guides/backup.md for a cron entry');
       remark(`earliest certificate expiry: ${await earliestExpiry(topology.pki, dataDir)}`);
-    },
-    async load(images) {
-      // Process nodes refuse, and explain why.
-      if (nodes === 'processes') await openNodeHost(topology.nodes, context).imageTargets();
-      // The default nodes are always included, so that a stopped node, which has no socket, is reported.
-      const names = new Set([...nodeNames, ...(await listImageSockets(SOCKET_DIR))]);
-      const targets = Array.from(names, (name): ImageTarget => ({
-        name,
-        load: async (archive) => await sendImages(SOCKET_DIR, name, archive),
-      }));
-      return await loadImages(images, targets, context);
     },
     up: instead('run `docker compose up`'),
     join: instead('add a node service'),

@@ -1,26 +1,33 @@
-/**
- * Transfers image archives from `naru load` in the front service to the nodes. Each node listens on a unix socket in a shared
- * volume.
- */
+/** Gives the front service and the other nodes access to a node's images, through a unix socket in a shared volume. */
 import { once } from 'node:events';
 import { chmod, mkdir, readdir, rm } from 'node:fs/promises';
-import { createServer } from 'node:http';
+import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { basename, join } from 'node:path';
 import type { Readable } from 'node:stream';
+import { json, text } from 'node:stream/consumers';
+import { pipeline } from 'node:stream/promises';
 import { messageOf } from '@naru/component/message-of';
 import { Client } from 'undici';
-import type { ImageTarget } from '../../host/node-host.ts';
+import type { ImageStore, NodeImage } from '../../host/images/image-store.ts';
 
 export const SOCKET_DIR = '/sockets';
 const SUFFIX = '.sock';
 
-export async function serveImageSocket(dir: string, node: string, load: ImageTarget['load']): Promise<AsyncDisposable> {
-  const path = join(dir, `${node}${SUFFIX}`);
+/** `POST /` loads, `GET /` lists, `GET /NAME` saves, and `DELETE /NAME` removes. */
+async function answer(store: ImageStore, request: IncomingMessage, response: ServerResponse): Promise<void> {
+  const name = decodeURIComponent(request.url?.slice(1) ?? '');
+  if (request.method === 'POST') response.end(JSON.stringify(await store.load(request)));
+  else if (request.method === 'DELETE') await store.remove(name).then(() => response.end());
+  else if (name === '') response.end(JSON.stringify(await store.list()));
+  else await pipeline(store.save(name), response);
+}
+
+export async function serveImageSocket(dir: string, store: ImageStore): Promise<AsyncDisposable> {
+  const path = join(dir, `${store.node}${SUFFIX}`);
   // Archives can be many gigabytes, so requests have no time limit.
   const server = createServer({ requestTimeout: 0 }, (request, response) => {
-    load(request).then(
-      (names) => response.end(JSON.stringify(names)),
-      (error: unknown) => response.writeHead(500).end(messageOf(error)),
+    answer(store, request, response).catch((error: unknown) =>
+      response.headersSent ? response.destroy() : response.writeHead(500).end(messageOf(error)),
     );
   });
   await mkdir(dir, { recursive: true });
@@ -41,16 +48,31 @@ export async function listImageSockets(dir: string): Promise<readonly string[]> 
   return names.filter((each) => each.endsWith(SUFFIX)).map((each) => basename(each, SUFFIX));
 }
 
-export async function sendImages(dir: string, node: string, archive: Readable): Promise<readonly string[]> {
-  const client = new Client('http://node', { socketPath: join(dir, `${node}${SUFFIX}`), headersTimeout: 0 });
-  try {
-    const { statusCode, body } = await client.request({ method: 'POST', path: '/', body: archive });
-    if (statusCode !== 200) throw new Error(await body.text());
-    return (await body.json()) as readonly string[];
-  } catch (error) {
-    if (!['ENOENT', 'ECONNREFUSED'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
-    throw new Error(`the node is not running; run \`docker compose start ${node}\` and load again`, { cause: error });
-  } finally {
-    await client.destroy();
+export function socketImages(dir: string, node: string): ImageStore {
+  async function* send(method: string, name = '', archive: Readable | null = null): AsyncGenerator<Buffer> {
+    const client = new Client('http://node', { socketPath: join(dir, `${node}${SUFFIX}`), headersTimeout: 0 });
+    try {
+      const { statusCode, body } = await client.request({
+        method,
+        path: `/${encodeURIComponent(name)}`,
+        body: archive,
+      });
+      if (statusCode !== 200) throw new Error(await body.text());
+      yield* body as AsyncIterable<Buffer>;
+    } catch (error) {
+      if (!['ENOENT', 'ECONNREFUSED'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
+      throw new Error(`the node is not running; run \`docker compose start ${node}\` and try again`, { cause: error });
+    } finally {
+      await client.destroy();
+    }
   }
+  return {
+    node,
+    list: async () => (await json(send('GET'))) as readonly NodeImage[],
+    load: async (archive) => (await json(send('POST', '', archive))) as readonly string[],
+    save: (name) => send('GET', name),
+    async remove(name) {
+      await text(send('DELETE', name));
+    },
+  };
 }

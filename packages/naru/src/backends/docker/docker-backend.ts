@@ -137,6 +137,8 @@ export async function dockerBackend(context: CommandContext): Promise<Backend> {
     leader: passOn,
     member: passOn,
     rotateBackups: passOn,
+    listImages: passOn,
+    removeImages: passOn,
     listTokens: passOn,
     deleteToken: passOn,
     control: passOn,

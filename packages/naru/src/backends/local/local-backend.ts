@@ -11,7 +11,7 @@ import { printSize } from '../../store/take-backup.ts';
 import { ControlClient } from '../../supervisor/control-client.ts';
 import type { Backend } from '../backend.ts';
 import { commonMethods } from '../operations/common-methods.ts';
-import { loadImages } from '../operations/load-images.ts';
+import { imageMethods } from '../operations/image-methods.ts';
 import { changeKubeconfig } from '../operations/merge-kubeconfig.ts';
 import { createToken, ownCluster } from '../operations/tokens.ts';
 import { down } from './down.ts';
@@ -39,8 +39,14 @@ export function localBackend(context: CommandContext): Backend {
         ? { advice: 'etcd must be running for a backup' }
         : { dataDirs: memberDataDirs(cluster.processes) },
   };
+  const imageStores = async () => {
+    const joined = await readJoinOptions(dataDir);
+    const { nodes } = joined ? describeJoinedNode(joined) : await topology();
+    return await openNodeHost(nodes, context).imageStores();
+  };
   return {
     ...commonMethods(access, context),
+    ...imageMethods(imageStores, context),
     up: async (request) => await up(request, context),
     join: async (request) => await joinMachine(request, context),
     down: async (graceMs) => await down(graceMs, context),
@@ -56,11 +62,6 @@ export function localBackend(context: CommandContext): Backend {
       await printSize(await rotateBackups(cluster, context), context);
     },
     restore: async (request) => await restore(request, context),
-    async load(images) {
-      const joined = await readJoinOptions(dataDir);
-      const { nodes } = joined ? describeJoinedNode(joined) : await topology();
-      return await loadImages(images, await openNodeHost(nodes, context).imageTargets(), context);
-    },
     createToken: async (request) => await createToken(ownCluster(await topology()), request, context),
     async control(action, name) {
       const names = await supervisor.act(action, name);

@@ -4,7 +4,7 @@ import type { CommandContext } from '../../base/terminal.ts';
 import { imageArchitecture } from '../../host/images/built-in-images.ts';
 import { ImageArchive, type ArchivedImage } from '../../host/images/image-archive.ts';
 import { imageSource } from '../../host/images/image-source.ts';
-import type { ImageTarget } from '../../host/node-host.ts';
+import type { ImageStore } from '../../host/images/image-store.ts';
 
 const UNNAMED =
   'an image has no name, so no pod can refer to it; run `docker tag ID NAME:TAG`, then `docker save NAME:TAG`';
@@ -30,16 +30,16 @@ function checkImages(images: readonly ArchivedImage[]): void {
 /** @returns whether the import succeeded on every node */
 async function loadArchive(
   archive: ImageArchive,
-  targets: readonly ImageTarget[],
+  stores: readonly ImageStore[],
   context: CommandContext,
 ): Promise<boolean> {
   const images = await archive.images();
   checkImages(images);
   if (images.some(({ names }) => names.length === 0)) context.remark(`naru: skipped: ${UNNAMED}`);
-  const results = await Promise.allSettled(targets.map(async ({ load }) => await load(archive.read())));
+  const results = await Promise.allSettled(stores.map(async (store) => await store.load(archive.read())));
   for (const [i, result] of results.entries())
-    if (result.status === 'rejected') context.remark(`naru: ${targets[i]?.name}: ${messageOf(result.reason)}`);
-    else for (const image of result.value) context.print(`${targets[i]?.name}: ${image}`);
+    if (result.status === 'rejected') context.remark(`naru: ${stores[i]?.node}: ${messageOf(result.reason)}`);
+    else for (const image of result.value) context.print(`${stores[i]?.node}: ${image}`);
   for (const name of images.flatMap(({ names }) => names).filter((each) => each.endsWith(':latest')))
     context.remark(
       `${name}: with the tag "latest" or no tag, imagePullPolicy defaults to Always, and pods ignore the loaded image. ` +
@@ -51,14 +51,14 @@ async function loadArchive(
 /** @returns the exit status */
 export async function loadImages(
   words: readonly string[],
-  targets: readonly ImageTarget[],
+  stores: readonly ImageStore[],
   context: CommandContext,
 ): Promise<number> {
   const { dataDir } = context;
   for (const word of words)
     try {
       await using archive = await ImageArchive.open(await imageSource(word, context), dataDir);
-      if (!(await loadArchive(archive, targets, context))) return 1;
+      if (!(await loadArchive(archive, stores, context))) return 1;
     } catch (error) {
       throw new RefusedError(`failed to load ${word === '-' ? 'stdin' : word}: ${messageOf(error)}`, {
         cause: error,

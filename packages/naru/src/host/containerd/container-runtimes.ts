@@ -1,13 +1,9 @@
-import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { chmod, mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
-import { pipeline } from 'node:stream/promises';
 import { setTimeout as delay } from 'node:timers/promises';
-import { promisify } from 'node:util';
 import { writeDurably } from '@naru/component';
-import { locateImage } from '@naru/node';
 import { containerdSocket } from '../../spec/host-runtime.ts';
 import { redirectionsOf, type NodeDirectories } from '../../spec/node-directories.ts';
 import type { ClusterOptions, RegistryOptions } from '../../spec/options.ts';
@@ -18,46 +14,9 @@ import { writeCniConfig } from './cni-config.ts';
 import { linkCniPlugins, pluginDirOf } from './cni-plugins.ts';
 import { containerdConfig } from './containerd-config.ts';
 import { withDropIn } from './containerd-drop-in.ts';
+import { importImages } from './containerd-images.ts';
 
-const run = promisify(execFile);
-/** The containerd namespace that CRI uses. */
-const NAMESPACE = 'k8s.io';
 const SOCKET_POLL_MS = 50;
-
-/**
- * Imports a `docker save` or OCI layout archive, from a file or a stream, into a node. Rejects with ctr's error message.
- * @returns the fully qualified image names that CRI uses; an OCI layout may contain short names such as `busybox:1`
- */
-export async function importImages(runDir: string, archive: string | Readable): Promise<readonly string[]> {
-  return await importImagesAt(containerdSocket(runDir), archive);
-}
-
-/** Like `importImages`, for the containerd that listens on `socket`. */
-export async function importImagesAt(socket: string, archive: string | Readable): Promise<readonly string[]> {
-  const images = ['--address', socket, '--namespace', NAMESPACE, 'images'];
-  // Since containerd 2, ctr truncates the image names in its output unless --local is given.
-  const options = (await run('ctr', ['images', 'import', '--help'])).stdout.includes('--local') ? ['--local'] : [];
-  const running = run('ctr', [...images, 'import', ...options, typeof archive === 'string' ? archive : '-']);
-  const { stdin } = running.child;
-  // Pipe errors are ignored, because ctr reports the failure.
-  if (typeof archive !== 'string' && stdin !== null) void pipeline(archive, stdin).catch(() => undefined);
-  const { stdout } = await running.catch((error: Error & { readonly stderr?: string }) => {
-    throw new Error(error.stderr?.trim() || error.message, { cause: error });
-  });
-  const names: string[] = [];
-  for (const [, name = ''] of stdout.matchAll(/^unpacking (\S+)/gmu)) {
-    const { host, path } = locateImage(name);
-    const full = `${host}/${path}`;
-    names.push(full);
-    // The kubelet recognizes an imported image by a tag without a digest, so an image that is named by a digest gets such a tag too.
-    const [, digest] = name.split('@sha256:');
-    if (digest !== undefined) await run('ctr', [...images, 'tag', '--force', name, `naru.dev/loaded:${digest}`]);
-    if (full === name) continue;
-    await run('ctr', [...images, 'tag', '--force', name, full]);
-    await run('ctr', [...images, 'rm', name]);
-  }
-  return names;
-}
 
 /**
  * Checks that this host can run container nodes.

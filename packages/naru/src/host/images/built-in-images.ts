@@ -19,6 +19,9 @@ function program(name: string): Buffer {
 
 /** The tags of the hello image that the examples use. The process runtime accepts any tag. */
 const helloVersions = ['1', '2', '3'] as const;
+const helloName = (version: string): string => `naru.dev/hello:${version}`;
+
+export const builtInImageNames: readonly string[] = [pauseImageName, ...helloVersions.map(helloName)];
 
 /**
  * An archive of the images preloaded on every container node: the sandbox image, and naru.dev/hello, which responds as it does
@@ -32,6 +35,6 @@ export function builtInImages(): Buffer {
     files: [{ name: file, data: program(file), mode: 0o755 }],
     config: { Entrypoint: [`/${file}`], ...config },
   });
-  const hellos = helloVersions.map((each) => image(`naru.dev/hello:${each}`, 'hello', { Env: [`VERSION=${each}`] }));
+  const hellos = helloVersions.map((each) => image(helloName(each), 'hello', { Env: [`VERSION=${each}`] }));
   return imageArchive(image(pauseImageName, 'pause'), ...hellos);
 }

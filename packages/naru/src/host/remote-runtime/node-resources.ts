@@ -16,9 +16,10 @@ import {
   ownerOf,
   type HostRuntime,
 } from '../../spec/host-runtime.ts';
-import { importImagesAt } from '../containerd/container-runtimes.ts';
 import { cniTemplate } from '../containerd/containerd-config.ts';
+import { containerdImages, importImagesAt } from '../containerd/containerd-images.ts';
 import { builtInImages } from '../images/built-in-images.ts';
+import type { ImageStore } from '../images/image-store.ts';
 import { claimMachine, refuseOtherOwner, type Claimant } from '../machine-claim.ts';
 import { readRuntimeReport } from './runtime-report.ts';
 
@@ -38,14 +39,14 @@ export async function prepareHostRuntime(
   );
 }
 
-/** The function with which `naru load` imports an archive. @throws RefusedError with the remedy unless the runtime is containerd */
-export function importerOf(runtime: HostRuntime): (archive: string | Readable) => Promise<readonly string[]> {
-  if (runtime.name === 'containerd') return async (archive) => await importImagesAt(runtime.socket, archive);
+/** @throws RefusedError with the remedy unless the runtime is containerd */
+export function imageStoreOf(node: string, runtime: HostRuntime): ImageStore {
+  if (runtime.name === 'containerd') return containerdImages(node, runtime.socket);
   const command = loadCommandOf(runtime, 'FILE');
   const remedy = command === undefined ? "use that runtime's own tools" : `run \`${command}\``;
   throw new RefusedError(
-    `cannot load images into ${runtime.name}, because CRI has no import call. ` +
-      `Pods can use every image that the runtime has: ${remedy}, or push the image to a registry.`,
+    `cannot manage the images of ${runtime.name}, because CRI has no import call. ` +
+      `Pods can use every image that the runtime has. To add one, ${remedy}, or push the image to a registry.`,
   );
 }
 

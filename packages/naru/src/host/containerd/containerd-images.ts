@@ -1,0 +1,86 @@
+/** Manages a containerd's images with `ctr`, because CRI can neither import an image nor remove only one of its names. */
+import { execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { statSync } from 'node:fs';
+import type { Readable } from 'node:stream';
+import { text } from 'node:stream/consumers';
+import { pipeline } from 'node:stream/promises';
+import { promisify } from 'node:util';
+import { importMarkerOf, locateImage, repositoryOf } from '@naru/node';
+import { containerdSocket } from '../../spec/host-runtime.ts';
+import type { ImageStore } from '../images/image-store.ts';
+import { imagesOf, parseReferences, referencesToRemove } from './image-references.ts';
+
+const run = promisify(execFile);
+const OUTPUT_BYTES_MAX = 64 * 1024 * 1024;
+
+/** The start of an image command in the namespace that CRI uses. @throws Error if there is no socket, for which ctr would wait */
+function imagesCommand(socket: string): readonly string[] {
+  if (statSync(socket, { throwIfNoEntry: false }) === undefined)
+    throw new Error('containerd is not running; see `naru status`');
+  return ['--address', socket, '--namespace', 'k8s.io', 'images'];
+}
+
+/** Runs `ctr images ARGS…`, and rejects with its error message. */
+async function ctr(socket: string, args: readonly string[], input?: Readable): Promise<string> {
+  const running = run('ctr', [...imagesCommand(socket), ...args], { maxBuffer: OUTPUT_BYTES_MAX });
+  const { stdin } = running.child;
+  // Pipe errors are ignored, because ctr reports the failure.
+  if (input !== undefined && stdin !== null) void pipeline(input, stdin).catch(() => undefined);
+  const { stdout } = await running.catch((error: Error & { readonly stderr?: string }) => {
+    throw new Error(error.stderr?.trim() || error.message, { cause: error });
+  });
+  return stdout;
+}
+
+/** Without --local, containerd 2 uses its transfer service, which truncates the image names in its output. */
+const localFlag = async (command: string): Promise<readonly string[]> =>
+  (await run('ctr', ['images', command, '--help'])).stdout.includes('--local') ? ['--local'] : [];
+
+/**
+ * Imports a `docker save` or OCI layout archive, from a file or a stream, into a node. Rejects with ctr's error message.
+ * @returns the fully qualified image names that CRI uses; an OCI layout may contain short names such as `busybox:1`
+ */
+export async function importImages(runDir: string, archive: string | Readable): Promise<readonly string[]> {
+  return await importImagesAt(containerdSocket(runDir), archive);
+}
+
+/** Like `importImages`, for the containerd that listens on `socket`. */
+export async function importImagesAt(socket: string, archive: string | Readable): Promise<readonly string[]> {
+  const [file, input] = typeof archive === 'string' ? [archive] : ['-', archive];
+  const output = await ctr(socket, ['import', ...(await localFlag('import')), file], input);
+  const references = (await ctr(socket, ['list', '--quiet'])).split('\n');
+  const withDigests = new Set(references.filter((each) => each.includes('@')).map(repositoryOf));
+  const names: string[] = [];
+  for (const [, name = ''] of output.matchAll(/^unpacking (\S+)/gmu)) {
+    const { host, path } = locateImage(name);
+    const full = `${host}/${path}`;
+    names.push(full);
+    if (withDigests.has(repositoryOf(name))) await ctr(socket, ['tag', '--force', name, importMarkerOf(name)]);
+    if (full === name) continue;
+    await ctr(socket, ['tag', '--force', name, full]);
+    await ctr(socket, ['remove', name]);
+  }
+  return names;
+}
+
+export function containerdImages(node: string, socket: string): ImageStore {
+  const references = async () => parseReferences(await ctr(socket, ['list']));
+  return {
+    node,
+    list: async () => imagesOf(await references()),
+    load: async (archive) => await importImagesAt(socket, archive),
+    async *save(name) {
+      const args = [...imagesCommand(socket), 'export', ...(await localFlag('export')), '-', name];
+      using child = spawn('ctr', args, { stdio: ['ignore', 'pipe', 'pipe'] });
+      const failure = Promise.all([text(child.stderr), once(child, 'close')]).then(([stderr]) => stderr.trim(), String);
+      yield* child.stdout as AsyncIterable<Buffer>;
+      const message = await failure;
+      if (child.exitCode !== 0) throw new Error(message);
+    },
+    async remove(name) {
+      const unneeded = referencesToRemove(await references(), name);
+      if (unneeded.length > 0) await ctr(socket, ['remove', '--sync', ...unneeded]);
+    },
+  };
+}
