@@ -159,6 +159,9 @@ await t.test('nginx from a local registry answers through a Service on port 80 a
   await type("kubectl wait --for=jsonpath='{.status.phase}'=Succeeded --timeout=5m pod/node-1 pod/node-2");
   for (const node of ['node-1', 'node-2'])
     t.match(await type(`kubectl logs ${node}`), NGINX, `the Service answers from ${node}`);
+  const connect = quote(`exec 3<>/dev/tcp/host.naru.internal/${portBase + 90}`);
+  await type(`kubectl run to-host --image=shell:1 --restart=OnFailure --command -- /bin/bash -c ${connect}`);
+  await type("kubectl wait --for=jsonpath='{.status.phase}'=Succeeded --timeout=2m pod/to-host");
   const config = await type(`docker exec ${await nameOf('.naru')} cat /naru/cluster/containerd-1/config.toml`);
   t.match(config, /level = "warn"/u, '--containerd-config is applied');
 });
@@ -194,6 +197,8 @@ await t.test('the credentials and the commands work on the host', async (t) => {
   t.match(await type('docker save shell:latest | naru load -'), twice);
   t.match(await type(`docker save shell:latest | gzip > shell.tgz; ${naruOn('darwin')} load shell.tgz`), twice);
   t.notMatch(await type('naru load shell'), 'shell:1', 'a name without a tag is one image');
+  t.match(await type('naru image remove shell'), /^node-2: removed \S*shell:latest$/mu);
+  t.match(await type('naru image list'), /shell:1 .* loaded +node-1,node-2$/mu);
   t.match(await failure('naru load absent:1'), /no such file, and Docker has no image absent:1/u);
   t.match(await failure('naru load ca.crt'), containing('failed to load ca.crt: not a complete tar archive'));
   t.match(await failure('naru load - < /dev/null'), /failed to load stdin/u);

@@ -10,7 +10,7 @@ import { writeBusyboxImage } from '../containers/busybox-image.ts';
 import { requireContainerd } from '../containers/container-cluster.ts';
 import { startMachines } from '../containers/machines.ts';
 
-const REGISTRY = 'localhost:5000';
+const REGISTRY = 'registry.localhost:5000';
 const PRIVATE = `${REGISTRY}/private/app:1`;
 const patiently = { deadlineMs: 120_000 };
 const { busybox } = await requireContainerd(t);
@@ -70,6 +70,7 @@ await t.test('a pulled image can be loaded, and stays private under its other na
   t.equal(await outcomeOf('app:dev'), 'Completed');
   await loadPrivateAs(`${PRIVATE}-loaded`);
   t.equal(await outcomeOf(`${PRIVATE}-loaded`), 'Completed', 'a name in the same repository');
+  t.notMatch(await kubectl('get', 'pods', '-o=jsonpath={..image}'), /naru\.dev\/loaded/u, 'no status shows a marker');
   t.equal(await outcomeOf(PRIVATE), 'ErrImageNeverPull');
 });
 

@@ -31,11 +31,14 @@ await writeNginxLayout(join(home, 'layout'), await ensureNginx());
 await writeBusyboxImage(join(home, 'busybox.tar'), { name: 'naru.test/busybox:1', busybox: programs.busybox });
 
 /** Starts a registry on the host's localhost. It answers any other request with the client's address. */
-async function serve(port: number): Promise<AsyncDisposable & { readonly pid: number | undefined }> {
+async function serve(
+  port: number,
+  address = '127.0.0.1',
+): Promise<AsyncDisposable & { readonly pid: number | undefined }> {
   const server = host.spawn(
     'node',
     host.inCheckout('test/containers/small-internet.ts'),
-    `127.0.0.1:${port}`,
+    `${address}:${port}`,
     'layout',
   );
   await once(server.stdout, 'data');
@@ -48,6 +51,12 @@ async function serve(port: number): Promise<AsyncDisposable & { readonly pid: nu
   };
 }
 const registry = await serve(REGISTRY_PORT);
+const LAN_ADDRESS = '198.51.100.1';
+await host.runAsRoot(
+  'sh',
+  '-ec',
+  `ip link add lan up type veth peer name peer; ip link set peer up; ip address add ${LAN_ADDRESS} dev lan`,
+);
 
 const flags = [
   '--runtime=containerd',
@@ -159,7 +168,9 @@ await t.test('a node agent finds its logs, shares its mounts, and may ping', asy
   await kubectl('delete', 'pod', 'agent', '--now');
 });
 
-await t.test("pods cannot reach the host's localhost", async (t) => {
+await t.test('pods reach the host by its name, but not its localhost', async (t) => {
+  await using _server = await serve(8000, LAN_ADDRESS);
+  t.equal(await inPod('timeout 10 wget -qO- http://host.naru.internal:8000/'), `${LAN_ADDRESS}\n`);
   await t.rejects(inPod(`timeout 10 wget -qO- http://10.0.2.2:${REGISTRY_PORT}/`), { message: /Connection refused/u });
 });
 
@@ -189,6 +200,7 @@ await t.test(
 
 await t.test('the commands work from outside the namespaces', async (t) => {
   t.match(await naru('doctor', '--runtime=containerd'), /^containerd: available.*\n {2}- .* limits are not enforced/u);
+  t.match(await naru('image', 'list'), /busybox:1 .* loaded +node-1,node-2$/mu);
   t.match(await naru('leader'), /kv-1/u);
   t.match(await naru('status'), /kubelet-2 .*running/u);
   t.match(await naru('logs', 'scheduler'), /listening/u);

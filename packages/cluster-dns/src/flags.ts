@@ -1,3 +1,4 @@
+import { lookup } from 'node:dns/promises';
 import { readFileSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { formatIp, parseIp } from '@naru/api';
@@ -44,6 +45,11 @@ export const flags = {
     type: 'list',
     description:
       'Resolvers for specific domains, used instead of --forward: DOMAIN=ADDRESS or DOMAIN=ADDRESS:PORT. Repeat a domain to give it several resolvers.',
+  },
+  hosts: {
+    type: 'list',
+    description:
+      'Fixed names outside the cluster domain: NAME=ADDRESS, or NAME=HOSTNAME for the IPv4 address that HOSTNAME has at startup. Repeat a name to give it several addresses.',
   },
   'cache-ttl': {
     type: 'duration',
@@ -117,18 +123,41 @@ function parseDomain(flag: string, text: string): readonly string[] {
   return labels;
 }
 
+/** Splits `DOMAIN=ADDRESS`. */
+function parseEntry(flag: string, text: string, clusterDomain: string): readonly [string, string] {
+  const at = text.indexOf('=');
+  if (at === -1) throw invalidArgument(flag, text, 'must be DOMAIN=ADDRESS');
+  const domain = nameKey(parseDomain(flag, text.slice(0, at)));
+  if (`.${domain}`.endsWith(`.${clusterDomain}`)) throw invalidArgument(flag, text, 'must be outside --cluster-domain');
+  return [domain, text.slice(at + 1)];
+}
+
 function parseStubDomains(texts: readonly string[], clusterDomain: string): ReadonlyMap<string, readonly HostPort[]> {
   const flag = 'stub-domains';
   const servers = new Map<string, readonly HostPort[]>();
-  for (const text of texts) {
-    const at = text.indexOf('=');
-    if (at === -1) throw invalidArgument(flag, text, 'must be DOMAIN=ADDRESS');
-    const domain = nameKey(parseDomain(flag, text.slice(0, at)));
-    if (`.${domain}`.endsWith(`.${clusterDomain}`))
-      throw invalidArgument(flag, text, 'must be outside --cluster-domain');
-    servers.set(domain, [...(servers.get(domain) ?? []), parseServer(flag, text.slice(at + 1))]);
-  }
+  for (const [domain, server] of texts.map((each) => parseEntry(flag, each, clusterDomain)))
+    servers.set(domain, [...(servers.get(domain) ?? []), parseServer(flag, server)]);
   return servers;
+}
+
+/** A hostname that does not resolve is left out, since the cluster's own names must work regardless. */
+async function resolveHosts(
+  texts: readonly string[],
+  clusterDomain: string,
+  { logger }: Environment,
+): Promise<ReadonlyMap<string, readonly string[]>> {
+  const flag = 'hosts';
+  const hosts = new Map<string, readonly string[]>();
+  for (const [name, target] of texts.map((each) => parseEntry(flag, each, clusterDomain))) {
+    const address = /:|^[\d.]*$/u.test(target)
+      ? parseAddress(flag, target)
+      : await lookup(nameKey(parseDomain(flag, target)), 4).then(
+          (found) => found.address,
+          (error: unknown) => logger.warn({ err: messageOf(error), host: name }, 'failed to resolve a host'),
+        );
+    if (address !== undefined) hosts.set(name, [...(hosts.get(name) ?? []), address]);
+  }
+  return hosts;
 }
 
 function parseService(clusterIP: string | undefined, advertised: string | undefined): DnsOptions['service'] {
@@ -146,10 +175,11 @@ export async function toOptions(values: FlagValues<typeof flags>, environment: E
     port: values.port,
   }));
   const domain = parseDomain('cluster-domain', values['cluster-domain']);
+  const hosts = await resolveHosts(values.hosts ?? [], nameKey(domain), environment);
   return {
     addresses,
     service: parseService(values['cluster-ip'], values['advertise-address'] ?? addresses[0]?.host),
-    zone: { domain, ttl: Math.ceil(values.ttl / 1000) },
+    zone: { domain, ttl: Math.ceil(values.ttl / 1000), hosts },
     forward: (values.forward ?? []).flatMap((each) =>
       each.startsWith('/') ? readServers(each) : parseServer('forward', each),
     ),

@@ -1,3 +1,4 @@
+import { Resolver } from 'node:dns/promises';
 import { services } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { parseFlags, silentLogger } from '@naru/component';
@@ -34,6 +35,22 @@ await t.test('start logs each port, and disposal leaves no timer on the clock', 
     t.same([...ports.keys()], ['dns', 'health']);
   }
   t.equal(clock.pending, 0);
+});
+
+await t.test('the names of --hosts are answered without an upstream resolver', async (t) => {
+  const withHosts = async (hosts: string) =>
+    await toOptions(parseFlags(flags, [...argv, `--hosts=${hosts}`]), testEnvironment());
+  const { zone } = await withHosts('Both.test=192.0.2.7,both.test=fd00::7,named.test=localhost');
+  await using running = await start({ ...options, zone, service: undefined }, testEnvironment());
+  const resolver = new Resolver();
+  resolver.setServers([`127.0.0.1:${running.ports[0]}`]);
+  t.strictSame(await resolver.resolve4('BOTH.test'), ['192.0.2.7']);
+  t.strictSame(await resolver.resolve6('both.test'), ['fd00::7']);
+  t.strictSame(await resolver.resolve4('named.test'), ['127.0.0.1']);
+  await t.rejects(resolver.resolve6('named.test'), { code: 'ENODATA' });
+  await t.rejects(resolver.resolve4('other.test'), { code: 'EREFUSED' });
+  for (const invalid of ['a.test', 'a.test=', 'a.test=1.2.3', 'a.test=b c', 'a.cluster.local=192.0.2.7'])
+    await t.rejects(withHosts(invalid), { name: 'UsageError' }, invalid);
 });
 
 await t.test('the deprecated startDns takes the logger in its options', async (t) => {

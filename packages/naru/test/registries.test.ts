@@ -4,7 +4,7 @@ import { parse } from 'smol-toml';
 import { CertificateAuthority } from '#naru/src/pki/certificate-authority.ts';
 import { parseRegistryFlags, registryFlags } from '../src/cli/registry-flags.ts';
 import { withDropIn } from '../src/host/containerd/containerd-drop-in.ts';
-import { hostsFiles, loopbackPorts } from '../src/host/registries/registry-hosts.ts';
+import { hostsFiles, localRegistry, loopbackPorts } from '../src/host/registries/registry-hosts.ts';
 import type { RegistryOptions } from '../src/spec/options.ts';
 
 const ca = await CertificateAuthority.create('ca', Date.now());
@@ -65,6 +65,26 @@ await t.test("a mirror's path is its API root, and the registry comes last", asy
 await t.test('only the ports of registries on localhost are relayed', async (t) => {
   const flags = ['--registry-mirror=a.example=http://127.0.0.1:5000', '--insecure-registry=localhost,b.example:6000'];
   t.strictSame(loopbackPorts(await optionsOf(...flags)), [5000, 443, 80]);
+});
+
+await t.test('NAME.localhost is relayed, and reached without a resolver', async (t) => {
+  const options = await optionsOf('--insecure-registry=r.localhost:5000,notlocalhost:6000');
+  t.strictSame(loopbackPorts(options), [5000]);
+  const { host } = parse(hostsFiles(options, '/hosts').get('r.localhost:5000/hosts.toml') ?? '');
+  t.strictSame(Object.keys(host as object), [
+    'http://localhost:5000',
+    'http://r.localhost:5000',
+    'https://localhost:5000',
+  ]);
+});
+
+await t.test('the local registry is the first on localhost that mirrors no other', async (t) => {
+  const mirror = '--registry-mirror=docker.io=http://localhost:4000';
+  t.equal(localRegistry(await optionsOf(mirror)), undefined);
+  t.equal(
+    localRegistry(await optionsOf(mirror, '--insecure-registry=a.example,localhost:4000,r.localhost:5000')),
+    'r.localhost:5000',
+  );
 });
 
 await t.test('a drop-in file is merged key by key, and keeps the types of numbers', (t) => {

@@ -40,6 +40,8 @@ export interface ZoneOptions {
   readonly domain: Name;
   /** The TTL of records and of negative answers, in seconds. */
   readonly ttl: number;
+  /** The addresses of fixed names outside the domain, keyed by `nameKey`. */
+  readonly hosts?: ReadonlyMap<string, readonly string[]>;
 }
 
 interface Question {
@@ -76,6 +78,8 @@ export function lookUp({ name, type }: Question, view: ClusterView, zone: ZoneOp
   const labels = name.map((label) => label.toLowerCase());
   const own = within(labels, zone.domain);
   if (own !== undefined) return inZone(own, { name, type }, view, zone);
+  const fixed = zone.hosts?.get(nameKey(labels));
+  if (fixed !== undefined) return found({ name, type }, zone, fixed.map(addressData));
   const address = reversedAddress(labels);
   return address === undefined ? { kind: 'elsewhere' } : reverse(address, { name, type }, view, zone);
 }

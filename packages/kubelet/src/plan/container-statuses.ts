@@ -7,6 +7,7 @@ import {
   type ContainerStatus as ApiContainerStatus,
   type Pod,
 } from '@naru/api';
+import { isImportMarker } from '@naru/node';
 import type { ContainerStatus } from '../runtime-service.ts';
 import { isEphemeral, isInitContainer, specOf, findContainerStatus } from './pod-spec.ts';
 import type { ResizeProgress, ResourceRequirements } from './resize.ts';
@@ -118,7 +119,7 @@ function statusOf(
       ? current.state === 'CONTAINER_EXITED' && current.exitCode === 0
       : started && facts.isReady(current.id, name),
     restartCount: current.metadata.attempt,
-    image: current.image,
+    image: isImportMarker(current.image) ? (container.image ?? '') : current.image,
     imageID: current.imageRef,
     containerID: `${facts.runtimeName}://${current.id}`,
     ...(isOnce ? {} : { started }),

@@ -15,12 +15,13 @@ import { runBackup, runRestore } from '../backends/compose/restore-service.ts';
 import { declareHealthCheck, JOIN_FILE, waitForFiles } from '../backends/compose/service-files.ts';
 import type { CommandContext } from '../base/terminal.ts';
 import { containerdImages } from '../host/containerd/containerd-images.ts';
-import { addressesOf, ipv6Beside } from '../host/host-addresses.ts';
+import { addressesOf, dockerHostAddress, ipv6Beside } from '../host/host-addresses.ts';
 import { copyLoadedImages } from '../host/images/copy-loaded-images.ts';
 import { relayDns } from '../host/network/dns-relay.ts';
 import { isDisabled } from '../spec/addons.ts';
 import { addonOptions, describeCompose, FRONT_SERVICE } from '../spec/compose-cluster.ts';
 import { files } from '../spec/data-dir-layout.ts';
+import { HOST_NAME } from '../spec/host-name.ts';
 import { runDirOf } from '../spec/host-node.ts';
 import { containerdSocket } from '../spec/host-runtime.ts';
 import { ANY_ADDRESS, DNS_PORT, KUBELET_HEALTH_PORT } from '../spec/ports.ts';
@@ -159,5 +160,7 @@ export async function runComposeService(name: string, service: Service): Promise
   if (name === FRONT_SERVICE) return await runFront(topology, context);
   const spec = topology.processes.find((each) => each.name === name);
   if (spec === undefined) throw new UsageError(`unknown service ${name} for a cluster whose nodes run ${nodes}`);
-  return await runComponent(topology, spec, flags, context);
+  const host = spec.role === 'cluster-dns' ? await dockerHostAddress() : undefined;
+  const hosts = host === undefined ? [] : [`--hosts=${HOST_NAME}=${host}`];
+  return await runComponent(topology, spec, [...hosts, ...flags], context);
 }

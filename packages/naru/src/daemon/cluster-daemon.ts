@@ -25,6 +25,7 @@ import { StoreRecord } from '../store/store-record.ts';
 import type { ReadyServices } from '../supervisor/control-server.ts';
 import { HealthProbe } from '../supervisor/health.ts';
 import type { ClusterStatus, Supervisor } from '../supervisor/supervisor.ts';
+import { announceLocalRegistry } from './addons/local-registry.ts';
 import { removeDisabledAddons } from './addons/remove-addons.ts';
 import { exampleFileFrom, hostDashboard } from './dashboard/host-dashboard.ts';
 import { supervisedProcesses } from './dashboard/supervised-processes.ts';
@@ -47,7 +48,7 @@ export function supervisedCluster(topology: Topology, timeoutMs: number, context
   return { ...supervised, keepsWaiting };
 }
 
-/** Removes the disabled add-ons, and starts the store observer, the dashboard and the backups. The observer's lines follow the output of `announce`. */
+/** Updates the add-ons' objects, and starts the store observer, the dashboard and the backups. The observer's lines follow the output of `announce`. */
 async function observe(
   follower: MachineFollower,
   supervisor: Supervisor,
@@ -58,6 +59,7 @@ async function observe(
   const { portBase, launcher } = topology.options;
   await using cleanup = new AsyncDisposableStack();
   cleanup.use(await removeDisabledAddons(topology, context.print));
+  await announceLocalRegistry(topology, context.print);
   let print = (_view: StoreView): void => undefined;
   const observer = cleanup.use(await StoreObserver.start(topology, (view) => print(view)));
   cleanup.use(follower.subscribe(async (now) => await observer.setMembers(storeMembersOf(now))));
@@ -97,7 +99,7 @@ export async function superviseCluster(
       await renewal;
     },
   };
-  await using _namespaces = await prepareNamespaces(topology, logger);
+  await using _namespaces = await prepareNamespaces(topology, logger, context.env);
   const { nodes } = topology;
   await using _nodes = await openNodeHost(nodes, context).prepare();
   using copies =

@@ -1,7 +1,9 @@
+import { Resolver } from 'node:dns/promises';
 import { networkInterfaces } from 'node:os';
 import { formatIp, parseCidr, type Cidr } from '@naru/api';
 import { UsageError } from '@naru/component';
 import { readOrEmpty } from '@naru/node';
+import { DOCKER_HOST_NAME } from '../spec/host-name.ts';
 import type { ClusterOptions } from '../spec/options.ts';
 import { ANY_ADDRESS } from '../spec/ports.ts';
 
@@ -19,6 +21,27 @@ export function networksOf(listen: string): readonly Cidr[] {
 export function addressesOf(listen: string | undefined): readonly string[] {
   if (listen === undefined) return [];
   return listen === ANY_ADDRESS ? networksOf(listen).map((each) => formatIp(each)) : [listen];
+}
+
+/** The preferred IPv4 default route, which the kernel lists first. */
+function defaultRoute(): { readonly device: string; readonly gateway: string } | undefined {
+  const rows = readOrEmpty('/proc/net/route')
+    .split('\n')
+    .map((line) => line.split('\t'));
+  const [device, , gateway = ''] = rows.find((row) => row[1] === '00000000' && row[7] === '00000000') ?? [];
+  return device === undefined ? undefined : { device, gateway: Buffer.from(gateway, 'hex').toReversed().join('.') };
+}
+
+/** The IPv4 address of the default route's interface, or else any external one. */
+export function mainAddress(): string | undefined {
+  const routed = networkInterfaces()[defaultRoute()?.device ?? '']?.find(({ family }) => family === 'IPv4');
+  return routed?.address ?? addressesOf(ANY_ADDRESS)[0];
+}
+
+/** The user's machine, as a Docker container reaches it. An engine in a virtual machine has a name for it; otherwise it is the gateway. */
+export async function dockerHostAddress(): Promise<string | undefined> {
+  const [named] = await new Resolver({ timeout: 1000, tries: 1 }).resolve4(DOCKER_HOST_NAME).catch(() => []);
+  return named ?? defaultRoute()?.gateway;
 }
 
 /** IFA_F_TEMPORARY, IFA_F_DADFAILED and IFA_F_DEPRECATED: such an address does not last. */

@@ -28,6 +28,7 @@ import { isDisabled } from './addons.ts';
 import { specOf } from './cluster-spec.ts';
 import { primaryOf, resolvConfOf, type ContainerNetwork } from './container-network.ts';
 import { files } from './data-dir-layout.ts';
+import { HOST_NAME, hostTargets } from './host-name.ts';
 import type { LocalHostNode } from './host-node.ts';
 import { withDirectories } from './node-directories.ts';
 import { containerNodeFlags, hostNodeSettings, nodeProcesses, type RuntimeSettings } from './node-processes.ts';
@@ -298,12 +299,14 @@ function clusterDnsProcess(base: Placement): ProcessSpec {
   const { host, port } = clusterDnsAddress(base);
   const health = healthAddress(base, portOffsets.clusterDnsHealth);
   const name = 'cluster-dns';
+  const hosts = hostTargets(base).map((target) => `${HOST_NAME}=${target}`);
   const flags = {
     kubeconfig: join(base.options.dataDir, 'cluster-dns.kubeconfig'),
     'bind-address': host,
     port: String(port),
     'reuse-port': 'true',
     'cluster-ip': base.dnsServiceIp,
+    ...(hosts.length === 0 ? {} : { hosts: hosts.join() }),
     ...(forwardsDns(base.options) ? { forward: '/etc/resolv.conf' } : {}),
     'healthz-bind-address': health,
   };

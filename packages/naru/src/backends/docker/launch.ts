@@ -11,6 +11,7 @@ import { backgroundLines, exampleCommands } from '../../daemon/start-banner.ts';
 import { eachLine } from '../../host/docker-cli.ts';
 import { missingAddress } from '../../host/port-conflict.ts';
 import { refuseMissing } from '../../host/requirements.ts';
+import { DOCKER_HOST_NAME } from '../../spec/host-name.ts';
 import { POOL_NEEDS_CONTAINER_NODES } from '../../spec/load-balancer-pool.ts';
 import { defaultOptions } from '../../spec/options.ts';
 import { ANY_ADDRESS, portOffsets } from '../../spec/ports.ts';
@@ -45,7 +46,6 @@ const OWN_FLAGS = [
   'egress',
   'when-ready',
 ];
-const HOST_NAME = 'host.docker.internal';
 /** How long the engine waits for the cluster when the engine itself stops. */
 const STOP_TIMEOUT_SECONDS = 150;
 
@@ -97,8 +97,8 @@ async function createContainer(
     '--hostname=naru',
     `--label=${label}`,
     `--network=${name}`,
-    ...(isOnHost && gateway !== undefined ? [`--add-host=${HOST_NAME}:${gateway}`] : []),
-    `--env=NARU_HOST_LOOPBACK=${HOST_NAME}`,
+    ...(isOnHost && gateway !== undefined ? [`--add-host=${DOCKER_HOST_NAME}:${gateway}`] : []),
+    `--env=NARU_HOST_LOOPBACK=${DOCKER_HOST_NAME}`,
     `--stop-timeout=${stopTimeout}`,
     `--env=NARU_STOP_TIMEOUT=${stopTimeout}`,
     `--env=XDG_CACHE_HOME=${VOLUME_DIR}/cache`,

@@ -53,7 +53,7 @@ const isApplied = ({ metadata: { annotations = {}, managedFields = [] } }: KubeO
   'kubectl.kubernetes.io/last-applied-configuration' in annotations ||
   'meta.helm.sh/release-name' in annotations;
 
-const ownedBy =
+export const ownedBy =
   (manager: string, path: string) =>
   (object: KubeObject): boolean =>
     writtenBy(manager, path)(object) && !isApplied(object) && managersOf(object, 'spec.selector').length === 0;

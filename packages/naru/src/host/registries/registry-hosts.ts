@@ -6,7 +6,16 @@ import type { RegistryOptions } from '../../spec/options.ts';
 /** Docker Hub's API is not at the name that its images have. */
 const apiHostOf = (registry: string): string => (registry === 'docker.io' ? 'registry-1.docker.io' : registry);
 
-const isLoopback = ({ hostname }: URL): boolean => hostname === 'localhost' || hostname === '127.0.0.1';
+const isLoopback = ({ hostname }: URL): boolean => `.${hostname}`.endsWith('.localhost') || hostname === '127.0.0.1';
+
+/**
+ * Not every resolver knows NAME.localhost (RFC 6761), so `localhost` is tried first. The name itself remains for a server whose
+ * certificate or routing needs it.
+ */
+function withLocalhost(url: string): readonly string[] {
+  const { hostname } = new URL(url);
+  return hostname.endsWith('.localhost') ? [url.replace(hostname, 'localhost'), url] : [url];
+}
 
 /**
  * As with Docker, an insecure registry is tried with TLS first. But containerd reports only the first attempt's error, so HTTP comes
@@ -34,11 +43,12 @@ export function hostsFiles(options: RegistryOptions, directory: string): Readonl
     const host: Record<string, object> = {};
     for (const { url } of mirrors.filter((each) => each.registry === registry)) {
       const { host: name, pathname } = new URL(url);
-      host[url] = { capabilities, ...(pathname === '/' ? {} : { override_path: true }), ...tlsOf(name) };
+      for (const each of withLocalhost(url))
+        host[each] = { capabilities, ...(pathname === '/' ? {} : { override_path: true }), ...tlsOf(name) };
     }
     // containerd tries the hosts in order, and the server last. Version 1.6 rejects a file without hosts.
-    const urls = schemesOf(registry, insecure).map((scheme) => `${scheme}://${apiHostOf(registry)}`);
-    host[urls[0] ?? ''] ??= { capabilities, ...tlsOf(registry) };
+    const urls = schemesOf(registry, insecure).flatMap((scheme) => withLocalhost(`${scheme}://${apiHostOf(registry)}`));
+    for (const url of urls.length === 1 ? urls : urls.slice(0, -1)) host[url] ??= { capabilities, ...tlsOf(registry) };
     files.set(join(registry, 'hosts.toml'), `${stringify({ server: urls.at(-1), ...tlsOf(registry), host })}\n`);
   }
   return files;
@@ -53,4 +63,12 @@ export function loopbackPorts({ mirrors = [], insecure = [], cas = [] }: Registr
   ].map((each) => new URL(each));
   const ports = urls.filter(isLoopback).map(({ port, protocol }) => Number(port || (protocol === 'https:' ? 443 : 80)));
   return [...new Set(ports)];
+}
+
+/** The first registry with a loopback name, to which the user can push. A mirror of another registry is none. */
+export function localRegistry({ mirrors = [], insecure = [], cas = [] }: RegistryOptions): string | undefined {
+  const isMirror = (name: string): boolean =>
+    mirrors.some(({ registry, url }) => registry !== name && new URL(url).host === name);
+  const names = [...insecure, ...[...cas, ...mirrors].map(({ registry }) => registry)];
+  return names.find((name) => isLoopback(new URL(`http://${name}`)) && !isMirror(name));
 }

@@ -5,11 +5,13 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { services } from '@naru/api';
 import { EventRecorder, loadKubeconfig, RestClient } from '@naru/client';
-import type { Logger } from '@naru/component';
+import { writeDurably, type Logger } from '@naru/component';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
+import { readOrEmpty } from '@naru/node';
 import { findLeftovers } from '../../process/process-table.ts';
 import { containerNetwork } from '../../spec/container-network.ts';
 import { files } from '../../spec/data-dir-layout.ts';
+import { HOST_NAME } from '../../spec/host-name.ts';
 import type { Topology } from '../../spec/topology.ts';
 import { loopbackPorts } from '../registries/registry-hosts.ts';
 import { PortPublisher, RootlessKitPorts, type Port } from './port-publisher.ts';
@@ -71,8 +73,18 @@ table ip naru-host-loopback {
   }
 }`;
 
+/** Names the host in the namespace's copy of /etc. A host without a network has only the address that the rules above refuse. */
+async function addHostName(env: NodeJS.ProcessEnv): Promise<void> {
+  const [hosts, line] = [readOrEmpty('/etc/hosts'), `${env['NARU_HOST_ADDRESS'] || slirp.host} ${HOST_NAME}\n`];
+  if (!hosts.startsWith(line)) await writeDurably('/etc/hosts', line + hosts, { mode: 0o644 });
+}
+
 /** Returns undefined for a cluster that runs as root. Otherwise, ports stay published on the host until the result is disposed. */
-export async function prepareNamespaces(topology: Topology, logger: Logger): Promise<AsyncDisposable | undefined> {
+export async function prepareNamespaces(
+  topology: Topology,
+  logger: Logger,
+  env: NodeJS.ProcessEnv,
+): Promise<AsyncDisposable | undefined> {
   const { place, options } = topology;
   if (place.kind !== 'rootless') return undefined;
   for (const path of [...nodePaths, containerNetwork(options).runFolder])
@@ -80,6 +92,7 @@ export async function prepareNamespaces(topology: Topology, logger: Logger): Pro
   const isUpgrade = (await findLeftovers(options.dataDir)).length > 0;
   if (place.cgroups !== 'none' && !isUpgrade) await mountDelegatedCgroup();
   await run('nft', [hostLoopbackRules(loopbackPorts(options.registries ?? {}))]);
+  await addHostName(env);
   return new PortPublisher({
     host: new RootlessKitPorts(join(stateDirOf(options.dataDir), 'api.sock')),
     fixed: fixedPorts(topology).map(({ port }) => port),

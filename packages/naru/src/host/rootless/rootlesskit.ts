@@ -15,6 +15,7 @@ import { onEachSignal } from '../../base/stop-signals.ts';
 import type { CommandContext } from '../../base/terminal.ts';
 import { portOffsets } from '../../spec/ports.ts';
 import type { Topology } from '../../spec/topology.ts';
+import { mainAddress } from '../host-addresses.ts';
 import { loopbackPorts } from '../registries/registry-hosts.ts';
 import { findClusterProcesses, killProcesses, markerOf, namespaceOf } from './namespace-processes.ts';
 import { inDelegatedScope } from './rootless-options.ts';
@@ -52,6 +53,7 @@ export async function prepareLauncher(topology: Topology, env: NodeJS.ProcessEnv
     markerOf(dataDir, 'rootlesskit'),
     `PATH=${withSystemPath(env)['PATH']}`,
     `NARU_HOST_LOOPBACK=${slirp.host}`,
+    `NARU_HOST_ADDRESS=${mainAddress() ?? ''}`,
     ...(rootless?.cgroups === 'systemd' ? inDelegatedScope : []),
     'rootlesskit',
     `--state-dir=${stateDir}`,

@@ -1,0 +1,23 @@
+/** The DNS name by which pods reach the user's machine. Pure. */
+import { LOOPBACK } from '@naru/embedded/cluster-defaults';
+import type { ClusterSpec } from './cluster-spec.ts';
+import { containerNetwork, inClusterFamilies } from './container-network.ts';
+
+export const HOST_NAME = 'host.naru.internal';
+export const DOCKER_HOST_NAME = 'host.docker.internal';
+
+/** The addresses of HOST_NAME, or a name that cluster-dns resolves to find them. */
+export function hostTargets({ place, nodes, options }: ClusterSpec): readonly string[] {
+  // Only the running service can find the address.
+  if (place.kind === 'compose') return [];
+  if (place.kind === 'docker') return [DOCKER_HOST_NAME];
+  // The supervisor adds it to /etc/hosts in its mount namespace.
+  if (place.kind === 'rootless') return [HOST_NAME];
+  if (nodes.kind === 'process') return [LOOPBACK];
+  // The first machine has these addresses, and the others have routes to them.
+  const network = containerNetwork(options);
+  return inClusterFamilies(
+    network,
+    network.links.map(({ hostAddress }) => hostAddress),
+  ).split(',');
+}
