@@ -523,6 +523,12 @@ export async function ensureArm64Node(): Promise<string | undefined> {
   });
 }
 
+/** Debian's image registry, unpacked so that its service does not start. @returns its path, if available */
+export async function ensureRegistry(): Promise<string | undefined> {
+  const dir = await ensureCached('debian-registry', async (to) => await unpackDebian(['docker-registry'], to));
+  return dir === undefined ? undefined : join(dir, 'usr', 'bin', 'docker-registry');
+}
+
 /** Debian's Chromium, for the dashboard's tests. @throws Error if it is missing and cannot be installed */
 export async function ensureChromium(): Promise<string> {
   return (await onPath('chromium')) ?? (await installDebian('chromium', 'chromium'));

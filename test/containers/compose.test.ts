@@ -83,7 +83,16 @@ await t.test('a pod gets a DRA device', async (t) => {
   await project.apply(...podWithDevice('gpu'));
   await type('kubectl wait --for=condition=Ready pod/gpu --timeout=120s');
   t.equal((await type('kubectl exec gpu --container=main -- head -c 3 /dev/gpu | wc -c')).trim(), '3');
+});
+
+await t.test('pods resolve the host, and naru image reaches both nodes', async (t) => {
+  t.match(
+    await type('kubectl exec gpu --container=main -- nslookup -type=a host.naru.internal'),
+    /internal\nAddress: /u,
+  );
   await type('kubectl delete pod gpu');
+  t.match(await project.naru('image', 'list'), /busybox:1 .* loaded +node-1,node-2$/mu);
+  t.match(await project.naru('image', 'remove', 'naru.test/busybox:1'), /^node-1: removed .*\nnode-2: removed /u);
 });
 
 await t.test('without quorum, curl, kubectl and the terminal report the cause', async (t) => {

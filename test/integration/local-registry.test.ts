@@ -14,6 +14,12 @@ await t.test('local-registry-hosting follows the registry flags, until the user 
   };
   for (const host of [undefined, 'localhost:5000', 'r.localhost:5001', undefined, 'localhost:5000'])
     t.equal(await publish(host), host && `host: "${host}"\n`);
-  await client.patch(configMaps, name, 'merge', { data: { [key]: 'host: mine' } }, options);
+  await client.patch(
+    configMaps,
+    name,
+    'merge',
+    { data: { [key]: 'host: mine' } },
+    { ...options, fieldManager: 'kubectl-edit' },
+  );
   for (const host of ['localhost:5000', undefined]) t.equal(await publish(host), 'host: mine');
 });

@@ -25,7 +25,7 @@ import { HOST_NAME } from '../spec/host-name.ts';
 import { runDirOf } from '../spec/host-node.ts';
 import { containerdSocket } from '../spec/host-runtime.ts';
 import { ANY_ADDRESS, DNS_PORT, KUBELET_HEALTH_PORT } from '../spec/ports.ts';
-import { toArgs } from '../spec/process-spec.ts';
+import { overrideFlags, toArgs } from '../spec/process-spec.ts';
 import { EVICTION_HARD, nodeLabels, type Topology } from '../spec/topology.ts';
 import { readJoinOptions } from '../state/saved-options.ts';
 import { StoreRecord } from '../store/store-record.ts';
@@ -160,7 +160,8 @@ export async function runComposeService(name: string, service: Service): Promise
   if (name === FRONT_SERVICE) return await runFront(topology, context);
   const spec = topology.processes.find((each) => each.name === name);
   if (spec === undefined) throw new UsageError(`unknown service ${name} for a cluster whose nodes run ${nodes}`);
+  // On Linux, Docker has no name for the host.
   const host = spec.role === 'cluster-dns' ? await dockerHostAddress() : undefined;
   const hosts = host === undefined ? [] : [`--hosts=${HOST_NAME}=${host}`];
-  return await runComponent(topology, spec, [...hosts, ...flags], context);
+  return await runComponent(topology, { ...spec, args: overrideFlags(spec.args, hosts) }, flags, context);
 }

@@ -8,9 +8,7 @@ export const DOCKER_HOST_NAME = 'host.docker.internal';
 
 /** The addresses of HOST_NAME, or a name that cluster-dns resolves to find them. */
 export function hostTargets({ place, nodes, options }: ClusterSpec): readonly string[] {
-  // Only the running service can find the address.
-  if (place.kind === 'compose') return [];
-  if (place.kind === 'docker') return [DOCKER_HOST_NAME];
+  if (place.kind === 'docker' || place.kind === 'compose') return [DOCKER_HOST_NAME];
   // The supervisor adds it to /etc/hosts in its mount namespace.
   if (place.kind === 'rootless') return [HOST_NAME];
   if (nodes.kind === 'process') return [LOOPBACK];

@@ -306,7 +306,7 @@ function clusterDnsProcess(base: Placement): ProcessSpec {
     port: String(port),
     'reuse-port': 'true',
     'cluster-ip': base.dnsServiceIp,
-    ...(hosts.length === 0 ? {} : { hosts: hosts.join() }),
+    hosts: hosts.join(),
     ...(forwardsDns(base.options) ? { forward: '/etc/resolv.conf' } : {}),
     'healthz-bind-address': health,
   };

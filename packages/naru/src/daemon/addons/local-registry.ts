@@ -9,25 +9,21 @@ import { ownedBy } from './addon-objects.ts';
 
 const name = 'local-registry-hosting';
 const namespace = 'kube-public';
-const fieldManager = 'naru-local-registry';
+/** The client's default user agent. */
+const FIELD_MANAGER = 'naru';
 
 /** Writes the ConfigMap, or deletes it if there is no registry. One that the user has written stays as it is. */
 export async function publishRegistry(client: Client, host: string | undefined): Promise<void> {
   const found = await unlessGone(client.get(configMaps, name, { namespace }));
-  if (found !== undefined && !ownedBy(fieldManager, 'data')(found)) return;
+  if (found !== undefined && !ownedBy(FIELD_MANAGER, 'data')(found)) return;
   if (host === undefined) {
     if (found !== undefined) await unlessGone(client.delete(configMaps, name, { namespace }));
     return;
   }
   const data = { 'localRegistryHosting.v1': `host: ${JSON.stringify(host)}\n` };
-  const options = { namespace, fieldManager };
   if (found === undefined)
-    await client.create(
-      configMaps,
-      { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name, namespace }, data },
-      options,
-    );
-  else await client.update(configMaps, { ...found, data }, options);
+    await client.create(configMaps, { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name, namespace }, data });
+  else await client.update(configMaps, { ...found, data });
 }
 
 export async function announceLocalRegistry(
