@@ -1,6 +1,7 @@
 // Loaded and pulled images on a real containerd. The host is a network namespace without a route out.
 import assert from 'node:assert/strict';
-import { mkdir, writeFile } from 'node:fs/promises';
+import { hash } from 'node:crypto';
+import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { eventually } from '@naru/testkit';
 import t from '@naru/testkit/tap';
@@ -74,12 +75,38 @@ await t.test('a pulled image can be loaded, and stays private under its other na
   t.equal(await outcomeOf(PRIVATE), 'ErrImageNeverPull');
 });
 
+await t.test('an index may list 32-bit variants that the archive lacks, as after `docker save`', async (t) => {
+  const file = join(dir, 'layout', 'index.json');
+  const [own] = (JSON.parse(await readFile(file, 'utf8')) as { manifests: [object] }).manifests;
+  const absent = ['386', 'arm'].map((architecture) => ({
+    ...own,
+    digest: `sha256:${hash('sha256', architecture)}`,
+    platform: { os: 'linux', architecture },
+  }));
+  const mediaType = 'application/vnd.oci.image.index.v1+json';
+  const index = JSON.stringify({ schemaVersion: 2, mediaType, manifests: [own, ...absent] });
+  const digest = hash('sha256', index);
+  await writeFile(join(dir, 'layout', 'blobs', 'sha256', digest), index);
+  const annotations = { 'io.containerd.image.name': 'multi:1' };
+  await writeFile(
+    file,
+    JSON.stringify({
+      schemaVersion: 2,
+      manifests: [{ mediaType, digest: `sha256:${digest}`, size: index.length, annotations }],
+    }),
+  );
+  await machines.within('host', 'tar', '-cf', 'multi.tar', '-C', 'layout', '.');
+  await naru('load', 'multi.tar');
+  t.equal(await outcomeOf('multi:1'), 'Completed');
+});
+
 await t.test('a new node gets the loaded images, and not the pulled ones', async (t) => {
   await naru('down');
   await t.rejects(naru('image', 'list'), { code: 1, stderr: /node-1: containerd is not running/u });
   await naru('up', '--detach', '--nodes=2', '--timeout=5m');
   t.strictSame(await listed(), [
     'docker.io/library/app:dev loaded node-1,node-2',
+    'docker.io/library/multi:1 loaded node-1,node-2',
     `${PRIVATE} pulled node-1`,
     `${PRIVATE}-loaded loaded node-1,node-2`,
   ]);
@@ -87,7 +114,7 @@ await t.test('a new node gets the loaded images, and not the pulled ones', async
 });
 
 await t.test("naru image remove keeps an image's other names, and frees its content with the last one", async (t) => {
-  await naru('image', 'remove', 'app:dev', `${PRIVATE}-loaded`);
+  await naru('image', 'remove', 'app:dev', 'multi:1', `${PRIVATE}-loaded`);
   t.equal(await outcomeOf('app:dev'), 'ErrImageNeverPull');
   t.equal(await outcomeOf(PRIVATE), 'ErrImageNeverPull');
   t.equal(await outcomeOf(PRIVATE, { secret: 'login' }), 'Completed', 'without the registry');

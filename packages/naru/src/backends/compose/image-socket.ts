@@ -13,10 +13,10 @@ import type { ImageStore, NodeImage } from '../../host/images/image-store.ts';
 export const SOCKET_DIR = '/sockets';
 const SUFFIX = '.sock';
 
-/** `POST /` loads, `GET /` lists, `GET /NAME` saves, and `DELETE /NAME` removes. */
+/** `POST /[PLATFORM]` loads, `GET /` lists, `GET /NAME` saves, and `DELETE /NAME` removes. */
 async function answer(store: ImageStore, request: IncomingMessage, response: ServerResponse): Promise<void> {
   const name = decodeURIComponent(request.url?.slice(1) ?? '');
-  if (request.method === 'POST') response.end(JSON.stringify(await store.load(request)));
+  if (request.method === 'POST') response.end(JSON.stringify(await store.load(request, name || undefined)));
   else if (request.method === 'DELETE') await store.remove(name).then(() => response.end());
   else if (name === '') response.end(JSON.stringify(await store.list()));
   else await pipeline(store.save(name), response);
@@ -69,7 +69,7 @@ export function socketImages(dir: string, node: string): ImageStore {
   return {
     node,
     list: async () => (await json(send('GET'))) as readonly NodeImage[],
-    load: async (archive) => (await json(send('POST', '', archive))) as readonly string[],
+    load: async (archive, platform) => (await json(send('POST', platform, archive))) as readonly string[],
     save: (name) => send('GET', name),
     async remove(name) {
       await text(send('DELETE', name));

@@ -1,7 +1,7 @@
 import { messageOf } from '@naru/component';
 import { RefusedError } from '../../base/errors.ts';
 import type { CommandContext } from '../../base/terminal.ts';
-import { imageArchitecture } from '../../host/images/built-in-images.ts';
+import { imageArchitecture, nativePlatform } from '../../host/images/built-in-images.ts';
 import { ImageArchive, type ArchivedImage } from '../../host/images/image-archive.ts';
 import { imageSource } from '../../host/images/image-source.ts';
 import type { ImageStore } from '../../host/images/image-store.ts';
@@ -36,7 +36,9 @@ async function loadArchive(
   const images = await archive.images();
   checkImages(images);
   if (images.some(({ names }) => names.length === 0)) context.remark(`naru: skipped: ${UNNAMED}`);
-  const results = await Promise.allSettled(stores.map(async (store) => await store.load(archive.read())));
+  const isNative = images.every(({ names, platforms }) => names.length === 0 || platforms.includes(nativePlatform()));
+  const platform = isNative ? nativePlatform() : undefined;
+  const results = await Promise.allSettled(stores.map(async (store) => await store.load(archive.read(), platform)));
   for (const [i, result] of results.entries())
     if (result.status === 'rejected') context.remark(`naru: ${stores[i]?.node}: ${messageOf(result.reason)}`);
     else for (const image of result.value) context.print(`${stores[i]?.node}: ${image}`);

@@ -8,6 +8,7 @@ import { pipeline } from 'node:stream/promises';
 import { promisify } from 'node:util';
 import { importMarkerOf, locateImage, repositoryOf } from '@naru/node';
 import { containerdSocket } from '../../spec/host-runtime.ts';
+import { nativePlatform } from '../images/built-in-images.ts';
 import type { ImageStore } from '../images/image-store.ts';
 import { imagesOf, parseReferences, referencesToRemove } from './image-references.ts';
 
@@ -46,9 +47,14 @@ export async function importImages(runDir: string, archive: string | Readable): 
 }
 
 /** Like `importImages`, for the containerd that listens on `socket`. */
-export async function importImagesAt(socket: string, archive: string | Readable): Promise<readonly string[]> {
+export async function importImagesAt(
+  socket: string,
+  archive: string | Readable,
+  platform?: string,
+): Promise<readonly string[]> {
   const [file, input] = typeof archive === 'string' ? [archive] : ['-', archive];
-  const output = await ctr(socket, ['import', ...(await localFlag('import')), file], input);
+  const flags = [...(await localFlag('import')), ...(platform === undefined ? [] : [`--platform=${platform}`])];
+  const output = await ctr(socket, ['import', ...flags, file], input);
   const references = (await ctr(socket, ['list', '--quiet'])).split('\n');
   const withDigests = new Set(references.filter((each) => each.includes('@')).map(repositoryOf));
   const names: string[] = [];
@@ -69,9 +75,10 @@ export function containerdImages(node: string, socket: string): ImageStore {
   return {
     node,
     list: async () => imagesOf(await references()),
-    load: async (archive) => await importImagesAt(socket, archive),
+    load: async (archive, platform) => await importImagesAt(socket, archive, platform),
     async *save(name) {
-      const args = [...imagesCommand(socket), 'export', ...(await localFlag('export')), '-', name];
+      const flags = [...(await localFlag('export')), `--platform=${nativePlatform()}`];
+      const args = [...imagesCommand(socket), 'export', ...flags, '-', name];
       using child = spawn('ctr', args, { stdio: ['ignore', 'pipe', 'pipe'] });
       const failure = Promise.all([text(child.stderr), once(child, 'close')]).then(([stderr]) => stderr.trim(), String);
       yield* child.stdout as AsyncIterable<Buffer>;

@@ -13,6 +13,8 @@ export function imageArchitecture(): string {
   return architecture;
 }
 
+export const nativePlatform = (): string => `linux/${imageArchitecture()}`;
+
 function program(name: string): Buffer {
   return readFileSync(fileURLToPath(import.meta.resolve(`#naru/images/${name}-${process.arch}`)));
 }

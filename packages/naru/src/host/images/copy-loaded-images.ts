@@ -2,6 +2,7 @@
 import { Readable } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
 import { messageOf } from '@naru/component';
+import { nativePlatform } from './built-in-images.ts';
 import type { ImageStore, NodeImage } from './image-store.ts';
 
 const POLL_MS = 250;
@@ -22,9 +23,10 @@ async function copyImage(name: string, from: ImageStore, to: ImageStore, signal:
   if (!(await from.list()).some((each) => each.name === name && each.source === 'loaded')) return;
   let exportError: unknown;
   const archive = Readable.from(from.save(name), { objectMode: false, signal });
+  // An error with a code is the stream's own, as when the import has ended first.
   archive.on('error', (error: NodeJS.ErrnoException) => (exportError = error.code === undefined ? error : undefined));
   try {
-    await to.load(archive);
+    await to.load(archive, nativePlatform());
   } catch (error) {
     throw exportError ?? error;
   } finally {

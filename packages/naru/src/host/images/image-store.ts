@@ -14,8 +14,12 @@ export interface NodeImage {
 export interface ImageStore {
   readonly node: string;
   list(): Promise<readonly NodeImage[]>;
-  /** Imports a tar archive. @returns the names of its images */
-  load(archive: Readable): Promise<readonly string[]>;
+  /**
+   * Imports a tar archive.
+   * @param platform the only variant to import. By default, containerd also requires the 32-bit one if an index lists it
+   * @returns the names of its images
+   */
+  load(archive: Readable, platform?: string): Promise<readonly string[]>;
   /** Exports an image as a tar archive. */
   save(name: string): AsyncIterable<Buffer>;
   /** Removes a name that `list` has returned, and the image's content with its last name. */
