@@ -31,10 +31,10 @@ export async function announceLocalRegistry(
   print: (line: string) => void,
 ): Promise<void> {
   if (nodes.kind !== 'containerd') return;
-  await using client = await adminClient(options.dataDir, server);
-  await publishRegistry(client, localRegistry(options.registries ?? {})).catch((error: unknown) =>
-    print(
-      `warning: failed to update the ConfigMap ${namespace}/${name}; the next start tries again: ${messageOf(error)}`,
-    ),
-  );
+  try {
+    await using client = await adminClient(options.dataDir, server);
+    await publishRegistry(client, localRegistry(options.registries ?? {}));
+  } catch (error) {
+    print(`warning: failed to update the ConfigMap ${namespace}/${name}; the next start retries: ${messageOf(error)}`);
+  }
 }
