@@ -25,6 +25,21 @@ const [wineFiles = '', node = ''] =
   process.arch === 'x64' ? await Promise.all([ensureWine(), ensureConda(['nodejs=22.22.2'], 'win-64')]) : [];
 const skip = (wineFiles === '' || node === '') && "Wine and Windows' Node need x64, apt and micromamba";
 
+/** Under Wine, loading the hundreds of files of client-node takes over 10 CPU seconds, at each start of the operator. */
+async function bundleOperator(project: string): Promise<void> {
+  const banner = "const require = process.getBuiltinModule('node:module').createRequire(import.meta.url);";
+  const flags = [
+    '--bundle',
+    '--platform=node',
+    '--format=esm',
+    `--banner:js=${banner}`,
+    `--outfile=${project}/src/bundle.js`,
+  ];
+  await runSlowly(['node_modules/.bin/esbuild', 'examples/operator/src/main.ts', ...flags], { cwd: root });
+  await writeFile(join(project, 'src', 'main.ts'), "import './bundle.js';");
+  await writeFile(join(project, 'package.json'), JSON.stringify({ name: 'project', type: 'module' }));
+}
+
 await t.test('the package works under Wine', { skip }, async (t) => {
   const directory = await mkdtemp(join(tmpdir(), 'naru-wine-'));
   t.teardown(async () => await rm(directory, { recursive: true, force: true }));
@@ -50,6 +65,7 @@ await t.test('the package works under Wine', { skip }, async (t) => {
   await wine('wineboot', { cwd: directory });
   await cp(node, join(drive, 'Program Files', 'nodejs'), { recursive: true });
   const cwd = await writeProject(drive);
+  await bundleOperator(cwd);
   t.equal(await wine('node -p process.platform', { cwd }), 'win32\n');
   const tarball = `naru-${manifest.version}.tgz`;
 
@@ -62,8 +78,8 @@ await t.test('the package works under Wine', { skip }, async (t) => {
     t.match(await wine('npm pack --pack-destination ..', { cwd: clone, env: { NODE_OPTIONS } }), containing(tarball));
 
     // Wine has no network here, so an installation into another project fills its cache.
-    const other = await writeProject(directory);
-    await runSlowly(['npm', 'install', ...FOR_WINDOWS, `--cache=${drive}/cache`, join(drive, tarball)], { cwd: other });
+    const elsewhere = [`--prefix=${directory}/other`, `--cache=${drive}/cache`];
+    await runSlowly(['npm', 'install', ...FOR_WINDOWS, ...elsewhere, join(drive, tarball)], { cwd });
     const registry = (await runSlowly(['npm', 'config', 'get', 'registry'], { cwd })).trim();
     const flags = `--offline --cache C:/cache --registry ${registry}`;
     t.match(await wine(`npm install ${flags} --save-dev ../${tarball}`, { cwd }), /^added \d+ packages/mu);
