@@ -1,6 +1,6 @@
 // The cgroups of a kubelet and naru's containerd, as the kernel shows them. test/virtual-machine runs this with systemd and
 // cgroup v2. The kubelet and a fake API server run in this process, because an emulated machine is slow to start a cluster.
-import { execFile, spawn } from 'node:child_process';
+import { execFile, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { cpus, tmpdir, totalmem } from 'node:os';
@@ -33,7 +33,7 @@ const patience = { deadlineMs: 90_000 * SLOWNESS };
 const NAME = `naru-cg${process.pid}`;
 const namespace = 'default';
 const MIB = 1024 * 1024;
-const PAGE_BYTES = 4096;
+const PAGE_BYTES = Number(execFileSync('getconf', ['PAGESIZE'], { encoding: 'utf8' }));
 const isV2 = existsSync('/sys/fs/cgroup/cgroup.controllers');
 const hasSystemd = existsSync('/run/systemd/system');
 
