@@ -1,4 +1,4 @@
-# The image `naru` holds every component. The target `node` adds containerd, runc and the CNI plugins.
+# The image `naru` holds every component. The target `node` adds containerd, runc, the CNI plugins, nginx and HAProxy.
 
 # Only the manifests, so that a source change does not invalidate the `npm ci` layer.
 FROM node:24-trixie-slim AS manifests
@@ -22,6 +22,10 @@ ENV NODE_OPTIONS=--max-semi-space-size=8 MALLOC_MMAP_THRESHOLD_=131072
 RUN ln -s /opt/naru/scripts/naru.sh /usr/local/bin/naru
 
 FROM runtime AS naru
+# With process nodes, the ingress runs in this image.
+ARG INGRESS_PROXY
+RUN case "$INGRESS_PROXY" in nginx | haproxy) \
+  apt-get update && apt-get install -y --no-install-recommends "$INGRESS_PROXY" && rm -rf /var/lib/apt/lists/* ;; esac
 WORKDIR /opt/naru
 COPY --from=build /opt/naru ./
 # One start fills the compile cache, so that a container's first start is fast. A failure here only leaves the cache empty.
@@ -34,7 +38,7 @@ ENTRYPOINT ["node"]
 FROM runtime AS node
 RUN apt-get update \
   && apt-get install -y --no-install-recommends \
-    ca-certificates conntrack containerd containernetworking-plugins iproute2 iptables kmod mount nftables procps runc \
+    ca-certificates conntrack containerd containernetworking-plugins haproxy iproute2 iptables kmod mount nftables nginx procps runc \
   && rm -rf /var/lib/apt/lists/*
 COPY --from=naru /var/cache/naru /var/cache/naru
 COPY --from=naru /opt/naru /opt/naru

@@ -38,6 +38,7 @@ x-kubelet: &kubelet
 
 services:
   preflight: { environment: { NODES: processes } }
+  naru: { build: { context: ., args: { INGRESS_PROXY: '${NARU_INGRESS_PROXY:-}' } } }
 
   apiserver: { <<: *shared, cap_add: !reset [] }
   ingress: { <<: *shared, cap_add: !reset [] }

@@ -68,6 +68,7 @@ x-node: &node
 # Ports on localhost. A changed API port also moves the others, to 16448, 16449 and 16470, so that two clusters can run side by side.
 x-ports: &ports
   <<: *addons
+  NARU_INGRESS_PROXY: ${NARU_INGRESS_PROXY:-} # nginx or haproxy, as --ingress-proxy of `naru up`.
   NARU_API_PORT: ${NARU_API_PORT:-6443}
   NARU_HTTP_PORT: ${NARU_HTTP_PORT:-${NARU_API_PORT:+1}6448}
   NARU_HTTPS_PORT: ${NARU_HTTPS_PORT:-${NARU_API_PORT:+1}6449}

@@ -25,7 +25,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   kubelet: ['api', 'client', 'component', 'node'],
   'kube-proxy': ['api', 'client', 'component', 'node'],
   'cluster-dns': ['api', 'client', 'component'],
-  ingress: ['api', 'client', 'component'],
+  ingress: ['api', 'client', 'component', 'node'],
   'metrics-server': ['api', 'client', 'component'],
   dashboard: ['api', 'client', 'component'],
   embedded: ['api', 'client', 'component', 'etcd', 'etcd-client', ...components],
@@ -96,6 +96,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
     'metrics.ts',
     'basic-auth',
     'proxy',
+    'native',
   ],
   naru: [
     'base',

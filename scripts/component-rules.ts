@@ -50,6 +50,8 @@ const systemUsers: Readonly<Record<string, readonly string[]>> = {
     'etcd-client/hang-detector.ts',
     'etcd-client/txn-batcher.ts',
     'etcd-client/watch-stream.ts',
+    'ingress/native/native-proxy.ts',
+    'ingress/native/proxy-process.ts',
     'kube-proxy/userspace/userspace-proxier.ts',
     'kubelet/grpc/grpc-client.ts',
     'kubelet/log/log-reader.ts',

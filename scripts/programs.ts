@@ -141,6 +141,20 @@ export async function ensureHaproxy(): Promise<string> {
   return (await onPath('haproxy')) ?? (await unpackDebianServer('haproxy'));
 }
 
+/** nginx or HAProxy of Debian 13, as in the images of Compose. A script starts it with that release's libraries. */
+export async function ensureImageProxy(name: 'nginx' | 'haproxy'): Promise<string> {
+  const dir = await ensureCached('trixie-proxies', async (to) => {
+    const libraries = `libc6 libcrypt1 libgcc-s1 libjemalloc2 liblua5.4-0 libopentracing-c-wrapper0t64 libopentracing1 libpcre2-8-0
+      libssl3t64 libstdc++6 libzstd1 zlib1g`;
+    await unpackDebian(['nginx', 'haproxy', ...libraries.split(/\s+/u)], to, 'trixie');
+    const script = `#!/bin/sh
+for lib in "\${0%/*}"/usr/lib/*-linux-gnu; do exec "$lib"/ld-linux-*.so.* --library-path "$lib" --argv0 "$0" "\${0%/*}/usr/sbin/\${0##*/}" "$@"; done\n`;
+    for (const each of ['nginx', 'haproxy']) await writeFile(join(to, each), script, { mode: 0o755 });
+  });
+  if (dir === undefined) throw new Error(`Debian 13's ${name} is unavailable`);
+  return join(dir, name);
+}
+
 /** dnsmasq as the rival of the cluster's DNS, and dnsperf to load both. */
 export async function ensureDnsBench(): Promise<void> {
   if ((await onPath('dnsmasq')) === undefined) await installDebian('dnsmasq', 'dnsmasq-base');

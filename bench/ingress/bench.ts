@@ -1,31 +1,72 @@
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { nativeProxies } from '@naru/node';
+import { componentCommand } from '../../packages/naru/src/process/component-command.ts';
 import { ensureWrk } from '../../scripts/programs.ts';
-import { compareSides, none } from '../compare.ts';
-import { print } from '../machine.ts';
+import { commandAtCommit } from '../earlier-commit.ts';
+import { median, print } from '../machine.ts';
 import { benchOptions } from '../options.ts';
-import { cpuSecondsOf, residentMiBOf } from '../process-figures.ts';
-import { printTable } from '../row.ts';
+import { cpuSecondsOf, proportionalMiBOf } from '../process-figures.ts';
+import { printTable, type Row } from '../row.ts';
 import { wrk } from '../wrk.ts';
-import { startProxies, type RunningProxy } from './proxies.ts';
+import { slowestEndpointChangeMs } from './endpoint-change.ts';
+import { programOf, startApi, startBackend, startByHand, startIngress, type RunningProxy } from './proxies.ts';
 
 const CONNECTIONS = 64;
-const names = ['nginx', 'haproxy', 'commit'] as const;
+const INGRESSES = 1000;
+const names = [...nativeProxies, 'commit'] as const;
 
 const usage = `usage: npm run bench -- ingress [--quick] [--only NAME[,NAME…]] [--commit COMMIT]
 
-Compares naru's ingress with other reverse proxies: one process each, the same backend and the same load.
---commit adds the ingress of another commit, which is built in .cache/commits.
+Compares naru's ingress, alone and with nginx or HAProxy in front, with that proxy configured by hand: one worker each, the same
+backend and the same load. --commit compares the built-in proxy with that of another commit, which is built in .cache/commits.
 NAME: ${names.join(', ')}
 `;
 
-async function measure({ url, pid }: RunningProxy, seconds: number): Promise<Readonly<Record<string, number>>> {
-  const before = await cpuSecondsOf(pid);
+/** The sum of a figure over a process and its descendants. */
+async function total(pid: number, figureOf: (pid: number) => Promise<number>): Promise<number> {
+  const children = (await readFile(`/proc/${pid}/task/${pid}/children`, 'utf8').catch(() => '')).match(/\d+/gu) ?? [];
+  const figures = await Promise.all([
+    figureOf(pid),
+    ...children.map(async (each) => await total(Number(each), figureOf)),
+  ]);
+  return figures.reduce((sum, each) => sum + (each || 0), 0);
+}
+
+async function measure({ url, pid }: RunningProxy, seconds: number) {
+  const before = await total(pid, cpuSecondsOf);
   const script = join(import.meta.dirname, 'get.lua');
   const { perSecond, p50Ms, p99Ms } = await wrk({ url, script, connections: CONNECTIONS, seconds });
-  const cpu = ((await cpuSecondsOf(pid)) - before) * 1e6;
-  return { perSecond, p50Ms, p99Ms, cpu: cpu / (perSecond * seconds), memory: await residentMiBOf(pid) };
+  const cpu = ((await total(pid, cpuSecondsOf)) - before) * 1e6;
+  return { perSecond, p50Ms, p99Ms, cpu: cpu / (perSecond * seconds), memory: await total(pid, proportionalMiBOf) };
+}
+
+type Figures = Awaited<ReturnType<typeof measure>>;
+type Medians = (proxy: RunningProxy, key: keyof Figures) => number;
+
+/** Measures the proxies in turn, in many short rounds, after one that compiles code. */
+async function inTurn(proxies: readonly RunningProxy[], rounds: number): Promise<Medians> {
+  const results = new Map(proxies.map((each): [RunningProxy, Figures[]] => [each, []]));
+  for (let round = 0; round <= rounds; round++)
+    for (const [proxy, list] of results) list.push(await measure(proxy, round === 0 ? 3 : 1));
+  return (proxy, key) => median((results.get(proxy) ?? []).slice(1).map((each) => each[key]));
+}
+
+function rowsOf(of: Medians, ours: RunningProxy, theirs: RunningProxy): readonly Row[] {
+  const row = (work: string, unit: string, key: keyof Figures): Row => ({
+    work,
+    unit,
+    ours: of(ours, key),
+    theirs: of(theirs, key),
+  });
+  return [
+    { ...row(`GET 1 KiB, ${CONNECTIONS} connections`, '/s', 'perSecond'), must: { kind: 'at least', ratio: 0.9 } },
+    row('latency p50', 'ms', 'p50Ms'),
+    { ...row('latency p99', 'ms', 'p99Ms'), must: { kind: 'at most', ratio: 1.2 } },
+    row('CPU', 'µs/op', 'cpu'),
+    row('memory, with the controller', 'MiB', 'memory'),
+  ];
 }
 
 /** Prints the figures of naru's ingress beside those of the proxies that people use in its place. */
@@ -35,34 +76,63 @@ export async function benchIngress(args: readonly string[]): Promise<void> {
   const { commit, only } = options;
   if (commit === undefined && only.join() === 'commit') throw new Error(`--only commit requires --commit\n${usage}`);
   await ensureWrk();
-  const [seconds, rounds] = options.quick ? [2, 1] : [5, 3];
-  await using stack = new AsyncDisposableStack();
+  const rounds = options.quick ? 3 : 21;
+  await using shared = new AsyncDisposableStack();
   const dir = await mkdtemp(join(tmpdir(), 'naru-bench-'));
-  stack.defer(async () => await rm(dir, { recursive: true, force: true }));
-  const proxies = await startProxies(stack, dir, commit);
-  // The first requests compile code.
-  await measure(proxies.naru, seconds);
-  for (const name of names.filter((each) => only.includes(each))) {
-    const isCommit = name === 'commit';
-    const [title, theirs] = isCommit ? [commit ?? '', proxies.earlier] : [name, proxies[name]];
-    if (theirs === undefined) continue;
-    print(`measuring ${title}`);
-    if (isCommit) await measure(theirs, seconds);
-    const sides = { ours: proxies.naru, theirs };
-    const figures = await compareSides(rounds, async (side) => await measure(sides[side], seconds));
-    const row = (work: string, unit: string, key: string) => ({ work, unit, ...(figures[key] ?? none) });
+  shared.defer(async () => await rm(dir, { recursive: true, force: true }));
+  const backend = await startBackend(shared, dir);
+  const flags = [`--master=${(await startApi(shared, backend, 1)).server}`, '--access-log=false'];
+  const ingress = (await componentCommand(console.error))('ingress');
+  const builtIn = await startIngress(shared, [...ingress, ...flags]);
+  for (const name of nativeProxies.filter((each) => only.includes(each))) {
+    print(`measuring ${name}`);
+    await using stack = new AsyncDisposableStack();
+    const command = [
+      ...ingress,
+      ...flags,
+      `--proxy=${name}`,
+      `--proxy-program=${await programOf(name)}`,
+      '--proxy-workers=1',
+    ] as const;
+    const native = await startIngress(stack, command);
+    const logging = await startIngress(stack, [
+      'sh',
+      '-c',
+      'exec "$@" > /dev/null 2>&1',
+      'sh',
+      ...command,
+      '--access-log=true',
+    ]);
+    const byHand = await startByHand(stack, name, { dir, backend, isMinimal: false });
+    const minimal = await startByHand(stack, name, { dir, backend, isMinimal: true });
+    const of = await inTurn([byHand, native, minimal, logging, builtIn], rounds);
+    const rate = (work: string, ours: RunningProxy, theirs: RunningProxy): Row => ({
+      work,
+      unit: '/s',
+      ours: of(ours, 'perSecond'),
+      theirs: of(theirs, 'perSecond'),
+    });
+    const { server, client } = await startApi(stack, backend, INGRESSES);
+    const large = await startIngress(stack, [...command, `--master=${server}`]);
     printTable(
       [
+        ...rowsOf(of, native, byHand),
+        rate('GET, by hand with only X-Forwarded-For', native, minimal),
+        rate("GET, with naru's access log", logging, byHand),
+        rate('GET, with the built-in proxy alone', builtIn, byHand),
         {
-          ...row(`GET 1 KiB, ${CONNECTIONS} connections`, '/s', 'perSecond'),
-          ...(isCommit ? { must: { kind: 'at least', ratio: 0.9 } } : { aim: { kind: 'at least', ratio: 0.5 } }),
+          work: `slowest endpoint change, ${INGRESSES} Ingresses`,
+          unit: 'ms',
+          ours: await slowestEndpointChangeMs(client, large),
+          must: { kind: 'below', bound: 1000 },
         },
-        row('latency p50', 'ms', 'p50Ms'),
-        row('latency p99', 'ms', 'p99Ms'),
-        row('proxy CPU', 'µs/op', 'cpu'),
-        row('resident memory', 'MiB', 'memory'),
+        { work: `memory, ${INGRESSES} Ingresses`, unit: 'MiB', ours: await total(large.pid, proportionalMiBOf) },
       ],
-      { ours: 'naru', theirs: title },
+      { ours: `naru + ${name}`, theirs: 'by hand' },
     );
   }
+  if (commit === undefined || !only.includes('commit')) return;
+  print(`measuring ${commit}`);
+  const earlier = await startIngress(shared, [...(await commandAtCommit(commit, 'ingress')), ...flags]);
+  printTable(rowsOf(await inTurn([builtIn, earlier], rounds), builtIn, earlier), { ours: 'naru', theirs: commit });
 }

@@ -1,12 +1,12 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { endpointSlices, ingresses, services } from '@naru/api';
+import { endpointSlices, ingressClasses, ingresses, services } from '@naru/api';
 import { RestClient } from '@naru/client';
-import { eventually, FakeApiServer, freePorts } from '@naru/testkit';
+import type { NativeProxyName } from '@naru/node';
+import { eventually, FakeApiServer, freePort } from '@naru/testkit';
 import { request } from 'undici';
-import { componentCommand } from '../../packages/naru/src/process/component-command.ts';
+import { newIngressClass } from '../../packages/ingress/src/plan/ingress/ingress-class.ts';
 import { ensureHaproxy, ensureNginx } from '../../scripts/programs.ts';
-import { commandAtCommit } from '../earlier-commit.ts';
 import { endProgram, startProgram } from '../program.ts';
 
 export interface RunningProxy {
@@ -14,20 +14,21 @@ export interface RunningProxy {
   readonly pid: number;
 }
 
-const BODY = 'x'.repeat(1024);
+type Command = readonly [string, ...string[]];
+
+export const HOST = 'web.example';
+export const programOf = async (name: NativeProxyName): Promise<string> =>
+  await (name === 'nginx' ? ensureNginx() : ensureHaproxy());
 
 /** Starts a program that ends with the stack, and waits until it answers. */
-async function start(
-  stack: AsyncDisposableStack,
-  command: readonly [string, ...string[]],
-  port: number,
-): Promise<RunningProxy> {
-  const program = startProgram(command);
+async function start(stack: AsyncDisposableStack, command: Command, port: number): Promise<RunningProxy> {
+  // Linux shares the CPU between sessions, and naru's proxy has its own.
+  const program = startProgram(['setsid', 'setpriv', '--pdeathsig=KILL', ...command]);
   stack.defer(async () => await endProgram(program, 'SIGKILL'));
   const url = `http://127.0.0.1:${port}/`;
   await eventually(async () => {
     if (program.child.exitCode !== null) throw new Error(`${command[0]} exited: ${program.output()}`);
-    const { statusCode, body } = await request(url, { headers: { host: 'web.example' } });
+    const { statusCode, body } = await request(url, { headers: { host: HOST } });
     await body.dump();
     if (statusCode !== 200) throw new Error(`${command[0]} responded with status ${statusCode}`);
   });
@@ -47,24 +48,47 @@ http { access_log off; ${temporary} keepalive_requests 1000000000; ${http} }`,
   return await start(stack, [await ensureNginx(), '-p', dir, '-e', 'stderr', '-c', config], port);
 }
 
-/** naru's ingress, nginx and haproxy, one process each, before one backend that answers 1 KiB. They end with the stack. */
-export async function startProxies(
-  stack: AsyncDisposableStack,
-  dir: string,
-  commit: string | undefined,
-): Promise<Readonly<Record<'naru' | 'nginx' | 'haproxy', RunningProxy> & { earlier: RunningProxy | undefined }>> {
-  const [backend = 0, naruPort = 0, nginxPort = 0, haproxyPort = 0, earlierPort = 0] = await freePorts(5);
-  await startNginx(stack, dir, backend, `server { listen 127.0.0.1:${backend}; location / { return 200 ${BODY}; } }`);
-  const nginx = await startNginx(
+/** A backend that answers 1 KiB. @returns its port */
+export async function startBackend(stack: AsyncDisposableStack, dir: string): Promise<number> {
+  const port = await freePort();
+  await startNginx(
     stack,
     dir,
-    nginxPort,
-    `upstream web { server 127.0.0.1:${backend}; keepalive 64; keepalive_requests 1000000000; }
-server { listen 127.0.0.1:${nginxPort}; server_name web.example; location / {
-  proxy_pass http://web; proxy_http_version 1.1; proxy_set_header connection ''; proxy_set_header host $host;
-  proxy_set_header x-forwarded-for $remote_addr; } }`,
+    port,
+    `server { listen 127.0.0.1:${port}; location / { return 200 ${'x'.repeat(1024)}; } }`,
   );
-  const config = join(dir, 'haproxy.cfg');
+  return port;
+}
+
+/** The headers that naru sends to a backend besides X-Forwarded-For, with their values in nginx and in HAProxy. */
+const furtherHeaders = [
+  ['x-real-ip', '$remote_addr', '%ci'],
+  ['x-forwarded-host', '$http_host', '%[req.hdr(host)]'],
+  ['x-forwarded-port', '$server_port', '%fp'],
+  ['x-forwarded-proto', '$scheme', 'http'],
+  ['x-forwarded-scheme', '$scheme', 'http'],
+  ['x-scheme', '$scheme', 'http'],
+] as const;
+
+/** A proxy that is configured by hand, for one host. It sends the forwarding headers that naru sends, or only X-Forwarded-For. */
+export async function startByHand(
+  stack: AsyncDisposableStack,
+  name: NativeProxyName,
+  { dir, backend, isMinimal }: { readonly dir: string; readonly backend: number; readonly isMinimal: boolean },
+): Promise<RunningProxy> {
+  const port = await freePort();
+  const headers = isMinimal ? [] : furtherHeaders;
+  if (name === 'nginx')
+    return await startNginx(
+      stack,
+      dir,
+      port,
+      `upstream web { server 127.0.0.1:${backend}; keepalive 64; keepalive_requests 1000000000; }
+server { listen 127.0.0.1:${port}; server_name ${HOST}; location / {
+  proxy_pass http://web; proxy_http_version 1.1; proxy_set_header connection ''; proxy_set_header host $host;
+  proxy_set_header x-forwarded-for $remote_addr; ${headers.map(([header, value]) => `proxy_set_header ${header} ${value};`).join(' ')} } }`,
+    );
+  const config = join(dir, `haproxy-${port}.cfg`);
   await writeFile(
     config,
     `global
@@ -77,55 +101,51 @@ defaults
   timeout client 60s
   timeout server 60s
 frontend web
-  bind 127.0.0.1:${haproxyPort}
-  use_backend web if { hdr(host) -i web.example }
+  bind 127.0.0.1:${port}
+${headers.map(([header, , value]) => `  http-request set-header ${header} ${value}`).join('\n')}
+  use_backend web if { hdr(host) -i ${HOST} }
 backend web
   server pod 127.0.0.1:${backend}
 `,
   );
-  const haproxy = await start(stack, [await ensureHaproxy(), '-f', config], haproxyPort);
-  const kubernetes = await startApi(stack, backend);
-  const startIngress = async (command: readonly [string, ...string[]], port: number): Promise<RunningProxy> =>
-    await start(
-      stack,
-      [
-        ...command,
-        `--master=${kubernetes}`,
-        `--http-bind-address=127.0.0.1:${port}`,
-        '--https-bind-address=',
-        '--publish-status-address=127.0.0.1',
-        '--healthz-bind-address=',
-        '--access-log=false',
-      ],
-      port,
-    );
-  const naru = await startIngress((await componentCommand(console.error))('ingress'), naruPort);
-  const earlier =
-    commit === undefined ? undefined : await startIngress(await commandAtCommit(commit, 'ingress'), earlierPort);
-  return { naru, nginx, haproxy, earlier };
+  return await start(stack, [await ensureHaproxy(), '-f', config], port);
 }
 
-/** An API server in memory with an Ingress for the backend. */
-async function startApi(stack: AsyncDisposableStack, backend: number): Promise<string> {
-  const api = stack.use(new FakeApiServer());
-  const server = await api.start();
-  await using client = new RestClient({ server });
-  const metadata = { name: 'web', namespace: 'default' };
-  await client.create(services, { apiVersion: 'v1', kind: 'Service', metadata, spec: { ports: [{ port: 80 }] } });
-  await client.create(endpointSlices, {
-    apiVersion: 'discovery.k8s.io/v1',
-    kind: 'EndpointSlice',
-    metadata: { ...metadata, labels: { 'kubernetes.io/service-name': 'web' } },
-    addressType: 'IPv4',
-    ports: [{ port: backend }],
-    endpoints: [{ addresses: ['127.0.0.1'] }],
-  });
-  const path = { path: '/', pathType: 'Prefix', backend: { service: { name: 'web', port: { number: 80 } } } };
-  await client.create(ingresses, {
-    apiVersion: 'networking.k8s.io/v1',
-    kind: 'Ingress',
-    metadata,
-    spec: { ingressClassName: 'naru', rules: [{ host: 'web.example', http: { paths: [path] } }] },
-  });
-  return server;
+/** @param command the ingress, with the flags that choose its API server and its proxy */
+export async function startIngress(stack: AsyncDisposableStack, command: Command): Promise<RunningProxy> {
+  const port = await freePort();
+  const flags = [
+    `--http-bind-address=127.0.0.1:${port}`,
+    '--https-bind-address=127.0.0.1:0',
+    '--healthz-bind-address=',
+  ];
+  return await start(stack, [...command, ...flags], port);
+}
+
+/** An API server in memory with Ingresses for the backend, each with its own host and Service. The first is named `web`. */
+export async function startApi(stack: AsyncDisposableStack, backend: number, count: number) {
+  const server = await stack.use(new FakeApiServer()).start();
+  const client = stack.use(new RestClient({ server }));
+  await client.create(ingressClasses, newIngressClass('naru'));
+  for (let i = 0; i < count; i++) {
+    const name = i === 0 ? 'web' : `web-${i}`;
+    const metadata = { name, namespace: 'default' };
+    await client.create(services, { apiVersion: 'v1', kind: 'Service', metadata, spec: { ports: [{ port: 80 }] } });
+    await client.create(endpointSlices, {
+      apiVersion: 'discovery.k8s.io/v1',
+      kind: 'EndpointSlice',
+      metadata: { ...metadata, labels: { 'kubernetes.io/service-name': name } },
+      addressType: 'IPv4',
+      ports: [{ port: backend }],
+      endpoints: [{ addresses: ['127.0.0.1'] }],
+    });
+    const path = { path: '/', pathType: 'Prefix', backend: { service: { name, port: { number: 80 } } } };
+    await client.create(ingresses, {
+      apiVersion: 'networking.k8s.io/v1',
+      kind: 'Ingress',
+      metadata,
+      spec: { ingressClassName: 'naru', rules: [{ host: `${name}.example`, http: { paths: [path] } }] },
+    });
+  }
+  return { server, client };
 }

@@ -16,7 +16,7 @@ import {
 } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { start as startEmbedded } from '@naru/embedded';
-import { start as startIngress } from '@naru/ingress';
+import { start as startIngress, type RunningIngress } from '@naru/ingress';
 import { selfSignedCertificate, testEnvironment } from '@naru/testkit';
 import t, { type Test } from '@naru/testkit/tap';
 import {
@@ -47,6 +47,7 @@ import {
   type Question,
   type TestBackend,
 } from '../../packages/ingress/test/gateway-fixtures.ts';
+import { underTest } from '../../packages/ingress/test/proxy-under-test.ts';
 
 /** Nothing binds these ports: see `Scope.endpoint`. */
 const HTTP_PORT = 8080;
@@ -65,7 +66,7 @@ const cluster = cleanup.use(await startEmbedded({ nodes: 1, time: 'frozen', seed
 const client = cleanup.use(new RestClient(cluster.api));
 for (const resource of gatewayResources) await client.create(customResourceDefinitions, definitionOf(resource));
 
-async function runIngress(): Promise<AsyncDisposable> {
+async function runIngress(): Promise<RunningIngress> {
   const address = { host: '127.0.0.1', port: 0 };
   const options = {
     api: cluster.api,
@@ -77,15 +78,21 @@ async function runIngress(): Promise<AsyncDisposable> {
     timeoutMs: 60_000,
     accessLog: false,
     healthz: undefined,
+    ...underTest,
   };
   return cleanup.use(await startIngress(options, testEnvironment(cluster.time.environmentOf('ingress'))));
 }
 
 /** Lets the cluster and the ingress act on all writes so far. */
-const converge = async (): Promise<void> => await cluster.advance(BATCHING_MS);
+async function converge(): Promise<void> {
+  const reloads = await ingress.configured();
+  await cluster.advance(BATCHING_MS);
+  // nginx and HAProxy open a Gateway's ports in real time.
+  if ((await ingress.configured()) > reloads) await converge();
+}
 
 await cluster.settle();
-const ingress = await runIngress();
+let ingress = await runIngress();
 await converge();
 const certificate = await selfSignedCertificate('shop.test', ['shop.test', 'blog.test', 'other.test']);
 
@@ -288,7 +295,7 @@ await t.test("a Gateway's address survives a restart of the ingress, and is rele
   await s.serve([ruleTo('a')]);
   const address = await s.address();
   await ingress[Symbol.asyncDispose]();
-  await runIngress();
+  ingress = await runIngress();
   await s.answers([[{}, 'a']]);
   t.equal(await s.address(), address);
   const { namespace } = s;

@@ -100,6 +100,22 @@ export class ClusterRouting implements Routing {
     return ofGateways ?? this.table.match(host, path);
   }
 
+  /** Registers a listener for every event that may change a route, an endpoint or a certificate. */
+  onChange(listener: () => void): void {
+    for (const informer of [this.#ingresses, this.#classes, this.#services, this.#slices, this.#secrets])
+      informer.addHandlers({ added: listener, updated: listener, deleted: listener });
+    this.#options.gateways.onChange(listener);
+  }
+
+  /** The exact paths and prefixes on which `match` depends for a host; undefined if it depends on more. */
+  pathsOf(host: string, isEncrypted: boolean): readonly string[] | undefined {
+    const port = this.#prefersGateways(host, { isEncrypted })
+      ? this.#options.gateways.sharedPort(isEncrypted)
+      : undefined;
+    const [ofGateways, ofIngresses] = [port === undefined ? [] : port.pathsOf(host), this.table.pathsOf(host)];
+    return ofGateways && ofIngresses && [...ofGateways, ...ofIngresses];
+  }
+
   endpoints(backend: Backend): Endpoints | undefined | Promise<Endpoints> {
     const endpoints = this.unresolvedEndpoints(backend);
     return endpoints?.external === undefined ? endpoints : this.#options.externalNames?.resolve(endpoints);

@@ -1,6 +1,9 @@
+import { availableParallelism } from 'node:os';
+import { resolve } from 'node:path';
 import { dualStackProblem, formatIp, parseCidr, parseIp, splitDualStack, type Cidr } from '@naru/api';
 import { apiAccessFromFlags, kubeconfigFlags, servingCertificateFlags, servingCertificateOf } from '@naru/client';
 import { invalidArgument, parseBindAddress, type Environment, type FlagTable, type FlagValues } from '@naru/component';
+import { nativeProxies } from '@naru/node';
 import { CONNECTIONS_MAX } from './proxy/limits.ts';
 import type { IngressOptions } from './server.ts';
 
@@ -59,6 +62,19 @@ export const flags = {
     description:
       'Name of the default IngressClass and of the GatewayClass to create if missing; empty creates neither. Requires --publish-status-address.',
   },
+  proxy: {
+    type: 'string',
+    values: ['built-in', ...nativeProxies],
+    default: 'built-in',
+    description: 'Proxy that serves the ports. nginx and haproxy pass what they cannot express to the built-in one.',
+  },
+  'proxy-program': { type: 'string', description: 'Path of nginx or haproxy; default: the one on the PATH.' },
+  'proxy-workers': {
+    type: 'integer',
+    min: 1,
+    max: 64,
+    description: 'Worker processes of nginx, or threads of haproxy; default: one per CPU, at most 4.',
+  },
   'proxy-timeout': {
     type: 'duration',
     default: 60_000,
@@ -81,7 +97,12 @@ export const flags = {
     description:
       'Maximum number of client connections, on all ports together; further ones are closed. 0 means no limit.',
   },
-  'access-log': { type: 'boolean', default: true, description: 'Log each request.' },
+  'access-log': {
+    type: 'boolean',
+    default: true,
+    description:
+      'Log each request. Without the log, the metrics omit the requests that nginx or haproxy forwards itself.',
+  },
   'reuse-port': {
     type: 'boolean',
     default: false,
@@ -106,6 +127,19 @@ function parseCidrFlag(flag: string, text: string): Cidr {
   const cidr = parseCidr(text);
   if (cidr === undefined) throw invalidArgument(flag, text, 'must be a CIDR');
   return cidr;
+}
+
+function nativeProxyOf(values: FlagValues<typeof flags>): IngressOptions['nativeProxy'] {
+  const { proxy: name, 'proxy-program': program, 'proxy-workers': workers } = values;
+  if (name === 'nginx' || name === 'haproxy')
+    return {
+      name,
+      program: program ? resolve(program) : undefined,
+      workers: workers ?? Math.min(availableParallelism(), 4),
+    };
+  if ((program ?? workers) !== undefined)
+    throw invalidArgument('proxy', name, '--proxy-program and --proxy-workers require nginx or haproxy');
+  return undefined;
 }
 
 /** Validates the flags and reads the files that they name. @throws UsageError */
@@ -135,6 +169,7 @@ export async function toOptions(values: FlagValues<typeof flags>, environment: E
     timeoutMs: values['proxy-timeout'],
     externalNames: values['enable-external-name-services'] ? { allowedCidrs } : undefined,
     maxConnections: values['max-connections'],
+    nativeProxy: nativeProxyOf(values),
     accessLog: values['access-log'],
     api: await apiAccessFromFlags(values, environment),
   };

@@ -1,4 +1,3 @@
-import type { SecureContext } from 'node:tls';
 import {
   customResourceDefinitions,
   endpointSlices,
@@ -11,6 +10,7 @@ import {
   type CustomResourceDefinition,
   type KubeObject,
   type Resource,
+  type Secret,
   type Stored,
 } from '@naru/api';
 import { withoutManagedFields, type Informer, type InformerFactory } from '@naru/client';
@@ -141,14 +141,19 @@ export class GatewayRouting {
     return this.#isComplete() ? this.#current()?.plan : undefined;
   }
 
+  /** The routes on a port that Gateways share with Ingresses. */
+  sharedPort(isEncrypted: boolean): SharedPort | undefined {
+    return this.#current()?.[isEncrypted ? 'https' : 'http'];
+  }
+
   /** Routes a request on the ports that Gateways share with Ingresses. */
   match(request: RequestAttributes): Route | undefined {
-    return this.#current()?.[request.isEncrypted ? 'https' : 'http'].match(request);
+    return this.sharedPort(request.isEncrypted)?.match(request);
   }
 
   /** The most specific route hostname that matches a host on the shared ports; '' for routes that match any host. */
   hostnameFor(host: string, isEncrypted: boolean): string | undefined {
-    return this.#current()?.[isEncrypted ? 'https' : 'http'].hostnameFor(host);
+    return this.sharedPort(isEncrypted)?.hostnameFor(host);
   }
 
   /** The TLS Secret for an SNI server name on the shared HTTPS port, as NAMESPACE/NAME. */
@@ -170,15 +175,14 @@ export class GatewayRouting {
     return computed?.tables.get(key);
   }
 
-  /** The certificate for an SNI server name on one port of a Gateway's own address. */
-  certificateFor(gateway: string, port: GatewayPort, serverName: string): SecureContext | undefined {
+  /** The TLS Secret for an SNI server name on one port of a Gateway's own address. */
+  ownSecretFor(gateway: string, port: GatewayPort, serverName: string): Secret | undefined {
     const key = this.tableOf(gateway, port)?.secretFor(serverName);
-    return key === undefined ? undefined : this.#certificate(splitKey(key));
+    return key === undefined ? undefined : this.#secret(splitKey(key));
   }
 
-  #certificate({ namespace, name }: { readonly namespace: string; readonly name: string }): SecureContext | undefined {
-    const { certificates, informers } = this.#options;
-    return certificates.of(informers.informer(secrets, tlsSecrets).get(namespace, name));
+  #secret({ namespace, name }: { readonly namespace: string; readonly name: string }): Secret | undefined {
+    return this.#options.informers.informer(secrets, tlsSecrets).get(namespace, name);
   }
 
   #isComplete(): boolean {
@@ -223,7 +227,8 @@ export class GatewayRouting {
         const found = gatewayInformers.informer(namespaces).get('', namespace);
         return found === undefined ? undefined : (found.metadata.labels ?? {});
       },
-      hasCertificate: (namespace, name) => this.#certificate({ namespace, name }) !== undefined,
+      hasCertificate: (namespace, name) =>
+        this.#options.certificates.of(this.#secret({ namespace, name })) !== undefined,
       servicePort: (namespace, name, port) =>
         serviceCache.get(namespace, name)?.spec?.ports?.find((each) => each.port === port),
     });

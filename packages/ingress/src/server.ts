@@ -34,6 +34,7 @@ import { IngressEvents } from './ingress-events.ts';
 import { IngressListeners } from './ingress-listeners.ts';
 import { ProxyInstances, type ProxyDetails } from './instances.ts';
 import { IngressMetrics } from './metrics.ts';
+import { NativeProxy, type NativeProxyChoice } from './native/native-proxy.ts';
 import { MANAGED_BY as GATEWAY_MANAGED_BY, type GatewayPort } from './plan/gateway/gateway-service.ts';
 import {
   INGRESS_MANAGED_BY,
@@ -48,6 +49,7 @@ import { IngressProxy } from './proxy/ingress-proxy.ts';
 import { CONNECTIONS_MAX } from './proxy/limits.ts';
 import { openListener, type Listener } from './proxy/listener.ts';
 import type { Routing } from './proxy/request-filters.ts';
+import { gatewaySite, sharedSite } from './sites.ts';
 import { FIELD_MANAGER, StatusWriter, withOwnStatusFields } from './status-writer.ts';
 
 export interface IngressOptions {
@@ -76,6 +78,8 @@ export interface IngressOptions {
   readonly timeoutMs: number;
   /** Enables backends that are ExternalName Services. */
   readonly externalNames?: ExternalNameOptions | undefined;
+  /** nginx or HAProxy, to serve the ports in front of the built-in proxy. */
+  readonly nativeProxy?: NativeProxyChoice | undefined;
   readonly accessLog: boolean;
   /** The limit of client connections, on all listeners together; 0 means none. Default: CONNECTIONS_MAX. */
   readonly maxConnections?: number;
@@ -89,6 +93,8 @@ export interface RunningIngress extends Component {
   /** The bound ports; 0 for a disabled protocol. */
   readonly httpPort: number;
   readonly httpsPort: number;
+  /** Resolves once nginx or HAProxy, if there is one, has every change that the controller has seen. @returns its reloads so far */
+  configured(): Promise<number>;
 }
 
 /** Starts the ingress controller. Resolves once it listens. Unless it shares its ports, that is before the informers have synced. */
@@ -156,7 +162,31 @@ export async function start(options: IngressOptions, environment: Environment): 
   const localAddressFor = (host: string): string | undefined =>
     sourceAddressFor(host, podAddresses, options.podCidrs ?? []);
   const pools = cleanup.use(new EndpointPools({ clock, timeoutMs, localAddressFor }));
-  const connectionLimit = new ConnectionLimit(options.maxConnections ?? CONNECTIONS_MAX, logger);
+  const { maxConnections = CONNECTIONS_MAX } = options;
+  const connectionLimit = new ConnectionLimit(maxConnections, logger);
+  const native = cleanup.use(
+    options.nativeProxy &&
+      (await NativeProxy.create({
+        ...options.nativeProxy,
+        defaultCertificate,
+        maxConnections,
+        reusePort,
+        accessLog,
+        timeoutMs,
+        registry,
+        clock,
+        logger,
+        hasSynced: () => routing.hasSynced,
+        endpoints: (backend) => routing.unresolvedEndpoints(backend),
+        sourceFor: localAddressFor,
+      })),
+  );
+  if (native !== undefined) {
+    routing.onChange(native.changed);
+    cleanup.defer(defaultCertificate.onChange(native.changed));
+  }
+  const sources = { routing, gateways, certificates };
+  const sites = { http: sharedSite('http', sources), https: sharedSite('https', sources) };
   const metrics = new IngressMetrics(registry);
   const certificateFor = (name: string): SecureContext | undefined => certificates.of(routing.secretFor(name));
   /** The standard ports of the process that this one replaces. */
@@ -169,6 +199,7 @@ export async function start(options: IngressOptions, environment: Environment): 
       publishedPorts: { http: options.publishedHttpPort, https: options.publishedHttpsPort },
       open: async (scheme, address, ports) => {
         const proxy = new IngressProxy({ routing, pools, metrics, random, logger, accessLog, ports });
+        if (native !== undefined) return await native.open(address, sites[scheme], proxy);
         return await openListener({
           address,
           proxy,
@@ -220,12 +251,28 @@ export async function start(options: IngressOptions, environment: Environment): 
         match: (request) => gateways.tableOf(gateway, port)?.match(request),
         endpoints: (backend) => routing.endpoints(backend),
       };
+      const proxy = new IngressProxy({
+        routing: own,
+        pools,
+        metrics,
+        random,
+        logger,
+        accessLog,
+        publicPort: port.port,
+      });
+      const address = { host, port: 0 };
+      const site = gatewaySite(gateway, port, sources);
+      // GRPCRoutes need HTTP/2 also without TLS.
+      if (native !== undefined && (port.isEncrypted || native.servesPlainHttp2))
+        return await native.open(address, site, proxy);
       return await openListener({
-        address: { host, port: 0 },
-        proxy: new IngressProxy({ routing: own, pools, metrics, random, logger, accessLog, publicPort: port.port }),
-        certificateFor: port.isEncrypted ? (name) => gateways.certificateFor(gateway, port, name) : undefined,
+        address,
+        proxy,
+        certificateFor: port.isEncrypted
+          ? (name) => certificates.of(gateways.ownSecretFor(gateway, port, name))
+          : undefined,
         defaultCertificate,
-        purpose: `gateway ${gateway} ${port.name}`,
+        purpose: site.name,
         connectionLimit,
         clock,
         logger,
@@ -271,7 +318,10 @@ export async function start(options: IngressOptions, environment: Environment): 
   const { http: httpPort = 0, https: httpsPort = 0 } = listeners.boundPorts;
   for (const controller of controllers) controller.start(stop.signal);
   synced(stop.signal).then(
-    () => instances?.start(stop.signal),
+    () => {
+      native?.changed();
+      instances?.start(stop.signal);
+    },
     () => undefined,
   );
   if (options.healthz !== undefined) {
@@ -279,6 +329,11 @@ export async function start(options: IngressOptions, environment: Environment): 
       'informer-sync': () => {
         if (!routing.hasSynced) throw new Error('informers have not synced');
       },
+      ...(native && {
+        proxy: () => {
+          if (!native.isRunning) throw new Error(`${options.nativeProxy?.name} is not running`);
+        },
+      }),
       published: () => {
         if (publisher?.hasPublished === false) throw new Error('the Service is not published yet');
       },
@@ -290,11 +345,14 @@ export async function start(options: IngressOptions, environment: Environment): 
     const hasOthers = await instances?.leave();
     if (hasOthers === true) await publisher?.withdrawn();
     if (hasOthers === true || reusePort) await Promise.all([listeners.handOver(), sockets?.handOver()]);
+    // The listeners must stay known until their last request.
+    await native?.[Symbol.asyncDispose]();
   });
   const started = cleanup.move();
   return {
     httpPort,
     httpsPort,
+    configured: async () => (await native?.configured()) ?? 0,
     async [Symbol.asyncDispose]() {
       await started.disposeAsync();
     },

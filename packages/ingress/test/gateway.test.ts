@@ -26,6 +26,7 @@ import {
 } from '../src/plan/gateway/objects.ts';
 import { start } from '../src/server.ts';
 import { apiVersion, definitionOf, reasons } from './gateway-fixtures.ts';
+import { underTest } from './proxy-under-test.ts';
 
 const api = new FakeApiServer();
 const client = new RestClient(api.access);
@@ -40,6 +41,7 @@ const proxy = await start(
     timeoutMs: 60_000,
     accessLog: false,
     healthz: undefined,
+    ...underTest,
   },
   testEnvironment(),
 );
@@ -98,8 +100,9 @@ interface Answer {
 }
 
 async function get(host: string, path = '/', headers: Record<string, string> = {}): Promise<Answer> {
+  await proxy.configured();
   const url = `http://127.0.0.1:${proxy.httpPort}${path}`;
-  const answer = await request(url, { headers: { host, ...headers } });
+  const answer = await request(url, { headers: { host, ...headers }, reset: true });
   const text = await answer.body.text();
   const seen = text.startsWith('{') ? (JSON.parse(text) as Answer['seen']) : undefined;
   return { status: answer.statusCode, headers: answer.headers, seen };
@@ -235,6 +238,7 @@ await t.test('a listener serves the certificate that it refers to', async (t) =>
   const dispatcher = new Agent({ connect: { ca: cert, servername: 'a.example.org' } });
   t.teardown(async () => await dispatcher.close());
   await settle();
+  await proxy.configured();
   const url = `https://127.0.0.1:${proxy.httpsPort}/`;
   const { statusCode, body } = await request(url, { headers: { host: 'a.example.org' }, dispatcher });
   await body.dump();

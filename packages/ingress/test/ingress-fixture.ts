@@ -6,9 +6,11 @@ import type { AddressInfo, Server } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { endpointSlices, events, ingressClasses, ingresses, secrets, services, type Ingress } from '@naru/api';
 import { RestClient } from '@naru/client';
+import { silentLogger } from '@naru/component';
 import { eventually, FakeApiServer, settle, testEnvironment, VirtualClock } from '@naru/testkit';
 import { newIngressClass } from '../src/plan/ingress/ingress-class.ts';
 import { start, type IngressOptions, type RunningIngress } from '../src/server.ts';
+import { underTest } from './proxy-under-test.ts';
 
 type Spec = NonNullable<Ingress['spec']>;
 type Rule = NonNullable<Spec['rules']>[number];
@@ -68,7 +70,7 @@ export class IngressFixture implements AsyncDisposable {
     this.ingress = this.#stack.use(ingress);
   }
 
-  static async start(options: Partial<IngressOptions> = {}): Promise<IngressFixture> {
+  static async start(options: Partial<IngressOptions> = {}, logger = silentLogger()): Promise<IngressFixture> {
     const api = new FakeApiServer();
     const clock = new VirtualClock();
     const loopback = { host: '127.0.0.1', port: 0 };
@@ -79,9 +81,10 @@ export class IngressFixture implements AsyncDisposable {
         publishAddress: undefined,
         ingressClass: undefined,
         ...defaults,
+        ...underTest,
         ...options,
       },
-      testEnvironment({ clock }),
+      testEnvironment({ clock, logger }),
     );
     const fixture = new IngressFixture(api, clock, ingress);
     if (options.ingressClass === undefined) await fixture.client.create(ingressClasses, newIngressClass('naru'));
@@ -154,6 +157,7 @@ export class IngressFixture implements AsyncDisposable {
 
   /** Sends the path exactly as given. */
   async get(host: string, path = '/', { method, headers, body, tls, from }: RequestOptions = {}): Promise<Answer> {
+    await this.ingress.configured();
     const options = {
       host: '127.0.0.1',
       path,

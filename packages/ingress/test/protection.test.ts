@@ -221,7 +221,7 @@ for (const [kind, protection, refusal] of kinds)
     t.equal(await status(shared, '/admin#x'), 400);
     t.equal(await status(`${shared.toUpperCase()}.:80`, '/admin'), refusal);
     t.not((await fixture.get(shared, '/admin/../x')).seen?.url, '/admin/../x', 'the backend sees the matched path');
-    const upgrade = { headers: { connection: 'upgrade', upgrade: 'websocket' } };
+    const upgrade = { headers: { connection: 'upgrade', upgrade: 'echo' } };
     t.same([await status(shared, '/', upgrade), await status(shared, '/admin', upgrade)], [101, refusal]);
 
     const canary = { canary: 'true', 'canary-by-header': 'canary' };

@@ -13,6 +13,7 @@ import t from '@naru/testkit/tap';
 import { Agent, request } from 'undici';
 import { WebSocket, WebSocketServer } from 'ws';
 import { start } from '../src/server.ts';
+import { underTest } from './proxy-under-test.ts';
 
 const api = new FakeApiServer();
 const client = new RestClient(api.access);
@@ -26,6 +27,7 @@ const proxyOptions = {
   timeoutMs: 60_000,
   accessLog: true,
   healthz: undefined,
+  ...underTest,
 };
 const clock = new VirtualClock();
 const ingress = await start(proxyOptions, testEnvironment({ clock }));
@@ -91,6 +93,7 @@ async function expose(
     },
   });
   await settle();
+  await ingress.configured();
   return host;
 }
 
@@ -100,6 +103,8 @@ async function get(
   options: Parameters<typeof request>[1] = {},
 ): Promise<{ readonly status: number; readonly body: string; readonly headers: Readonly<Record<string, unknown>> }> {
   const { statusCode, headers, body } = await request(`${base}${path}`, {
+    // A reload of nginx closes idle connections just as `configured` resolves.
+    reset: underTest.nativeProxy !== undefined,
     ...options,
     headers: { host, ...(options.headers as Record<string, string> | undefined) },
   });
@@ -136,7 +141,9 @@ await t.test('a request reaches the pod unchanged, with forwarding headers', asy
 await t.test('a request with two Host headers gets 400', async (t) => {
   const socket = connect(ingress.httpPort, '127.0.0.1');
   socket.end('GET / HTTP/1.1\r\nhost: a.example.org\r\nHost: b.example.org\r\nconnection: close\r\n\r\n');
-  t.match(await text(socket), /^HTTP\/1\.1 400 Bad Request\r\n[^]*too many Host headers/u);
+  const answer = await text(socket);
+  t.match(answer, /^HTTP\/1\.1 400 /u);
+  if (underTest.nativeProxy === undefined) t.match(answer, /too many Host headers/u);
 });
 
 await t.test(
@@ -157,11 +164,13 @@ await t.test(
       testEnvironment(),
     );
     await settle();
+    await impatient.configured();
     const { statusCode, body } = await request(`http://127.0.0.1:${impatient.httpPort}`, { headers: { host } });
     t.same([statusCode, await body.text()], [504, 'timed out waiting for the backend\n']);
     server.close();
     server.closeAllConnections();
-    t.match(await get(host), { status: 502, body: 'failed to connect to an endpoint of Service default/silent:80\n' });
+    const service = underTest.nativeProxy?.name === 'haproxy' ? '' : ' of Service default/silent:80';
+    t.match(await get(host), { status: 502, body: `failed to connect to an endpoint${service}\n` });
   },
 );
 
@@ -203,7 +212,7 @@ await t.test('responses are streamed, and an aborted response is an error', asyn
   upload.push('go');
   t.equal(String((await chunks.next()).value), ' last');
   upload.push(null);
-  await t.rejects(get(host, '/broken'), { code: 'UND_ERR_SOCKET' });
+  await t.rejects(get(host, '/broken', { reset: false }), { code: 'UND_ERR_SOCKET' });
 });
 
 await t.test('WebSocket connections are proxied', async (t) => {
@@ -276,6 +285,7 @@ await t.test('TLS: the certificate is chosen by SNI and reloaded, for HTTP/1.1 a
   const second = await newSecret();
   await client.update(secrets, { ...created, data: second.object.data });
   await settle();
+  await ingress.configured();
   t.equal(await ask(second.cert), 'https');
 
   const session = connectHttp2(`https://127.0.0.1:${ingress.httpsPort}`, { ca: second.cert, servername: host });

@@ -11,6 +11,8 @@ const base: ClusterOptions = { ...defaultOptions, dataDir: '/srv/data', runtime:
 
 await t.test('options that would have no effect, or break the nodes, are refused', async (t) => {
   const cases: readonly [Partial<ClusterOptions>, RegExp][] = [
+    [{ runtime: 'hollow', ingressProxy: 'nginx' }, /needs the ingress, which does not run with hollow nodes/u],
+    [{ disabledAddons: 'ingress', ingressProxy: 'haproxy' }, /does not run with --disable ingress/u],
     [{ runtime: 'process', cni: 'none' }, /--cni none requires/u],
     [{ runtime: 'hollow', privateHostPaths: '/a' }, /--private-host-path applies only/u],
     [{ privateHostPaths: '/a,/srv/' }, /\/srv overlaps the data directory/u],

@@ -25,6 +25,14 @@ await t.test('each runtime is listed with its start command or its remedies', as
   t.match(output, /^hollow: available/mu);
   t.match(output, /^containerd: not available\n {2}- missing containerd, .*apt-get install containerd /mu);
   t.match(output, /^docker: not available\n {2}- docker is not installed/mu);
+  for (const name of ['nginx', 'haproxy'])
+    t.match(
+      output,
+      new RegExp(
+        `^ingress through ${name}: (?:available .*--ingress-proxy|not available\n.*apt-get install) ${name}`,
+        'mu',
+      ),
+    );
 });
 
 await t.test('with --runtime, the exit status tells whether that runtime is available', async (t) => {

@@ -41,3 +41,4 @@ export { removeRoutes, setRoute } from './routes.ts';
 export { readSandboxAddresses, recordSandboxAddress, watchSandboxAddresses } from './sandbox-addresses.ts';
 export { ensureSlice, hasSystemd, removeCgroupOrSlice, slicePath } from './slices.ts';
 export { attachmentNameOf, uniqueVolumeNameOf } from './volume-attachment.ts';
+export { findProxy, nativeProxies, type NativeProxyName } from './native-proxies.ts';

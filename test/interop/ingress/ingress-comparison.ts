@@ -20,10 +20,10 @@ const rivals: readonly Rival[] = ['nginx', 'haproxy'];
 /** The headers that are compared. The others are each proxy's own. */
 const compared = /^(?:x-[ab]|x-content-type-options|cookie|set-cookie|content-disposition|location|upgrade)$/u;
 
-/** HTTP/1.x goes to `port`, and HTTP/2 with prior knowledge to `http2Port`. */
+/** HTTP/1.x goes to `port`, and HTTP/2 with prior knowledge to `http2Port`, which may also be a URL. */
 interface Ports {
   readonly port: number;
-  readonly http2Port: number;
+  readonly http2Port: number | string;
 }
 
 function fieldsOf(raw: readonly string[]): string[] {
@@ -84,8 +84,10 @@ async function askHttp1(port: number, text: string): Promise<unknown> {
   }
 }
 
-async function askHttp2(port: number, request: Exclude<Case['request'], string>): Promise<unknown> {
-  const session = connectHttp2(`http://127.0.0.1:${port}`).on('error', () => undefined);
+async function askHttp2(port: number | string, request: Exclude<Case['request'], string>): Promise<unknown> {
+  const session = connectHttp2(typeof port === 'string' ? port : `http://127.0.0.1:${port}`, {
+    rejectUnauthorized: false,
+  }).on('error', () => undefined);
   const { status, headers, body, trailers, code } = await http2Request(
     session,
     { ':authority': HOST, ...request.headers },
@@ -96,7 +98,7 @@ async function askHttp2(port: number, request: Exclude<Case['request'], string>)
 }
 
 /** Answers each request with the response of the current case. */
-class Backend {
+export class Backend {
   #current: { readonly response: string; received?: object } = { response: '' };
   readonly server = createServer({ maxHeaderSize: 1 << 20, requireHostHeader: false }, (request) => {
     const exchange = this.#current;

@@ -16,7 +16,7 @@ import {
 } from './backend.ts';
 import { endToEndFields, forwardedResponseHeaders, toRecord } from './headers.ts';
 import { CLIENT_STALL_TIMEOUT_MS, CONNECT_TIMEOUT_MS, EARLY_HINTS_MAX, TUNNEL_IDLE_TIMEOUT_MS } from './limits.ts';
-import { ProxyError, type ClientResponse } from './proxy-error.ts';
+import { BACKEND_FAILED, BACKEND_TIMED_OUT, CONNECT_FAILED, ProxyError, type ClientResponse } from './proxy-error.ts';
 import { isGrpc, type ClientRequest } from './request-target.ts';
 import type { StallTimer } from './stall-timer.ts';
 import { tunnel, wasOffered } from './upgrade.ts';
@@ -24,7 +24,6 @@ import { tunnel, wasOffered } from './upgrade.ts';
 /** Idempotent methods, which are safe to retry. */
 const idempotent: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS', 'PUT', 'DELETE', 'TRACE']);
 const noBytes = Buffer.alloc(0);
-const invalidResponse = 'the backend closed the connection or sent an invalid response';
 
 /** The request was never sent or is safe to repeat, so it can be retried on another endpoint. "of Service …" completes its message. */
 export class RetriableError extends ProxyError {
@@ -88,7 +87,7 @@ export class Attempt implements ResponseHandler {
       timer.restart(0);
       pool.connect({ serverName, timeoutMs: transport.connectTimeoutMs ?? CONNECT_TIMEOUT_MS }).then(
         (connection) => this.#send(connection),
-        (cause: unknown) => this.#settle(new RetriableError(502, 'failed to connect to an endpoint', { cause })),
+        (cause: unknown) => this.#settle(new RetriableError(502, CONNECT_FAILED, { cause })),
       );
     } else this.#send(open);
     return this.#outcome.promise;
@@ -184,7 +183,7 @@ export class Attempt implements ResponseHandler {
     this.#stream = undefined;
     if (cause instanceof ProxyError) this.#settle(cause);
     else if (isRepeatable) this.#settle(new RetriableError(502, 'no response from an endpoint', { cause }));
-    else this.#settle(new ProxyError(502, invalidResponse, { cause }));
+    else this.#settle(new ProxyError(502, BACKEND_FAILED, { cause }));
   }
 
   #send(connection: BackendConnection): void {
@@ -199,7 +198,7 @@ export class Attempt implements ResponseHandler {
       }
       this.#progress();
     } catch (cause) {
-      this.#settle(new ProxyError(502, invalidResponse, { cause }));
+      this.#settle(new ProxyError(502, BACKEND_FAILED, { cause }));
     }
   }
 
@@ -270,7 +269,7 @@ export class Attempt implements ResponseHandler {
   }
 }
 
-const timedOut = (): ProxyError => new ProxyError(504, 'timed out waiting for the backend');
+const timedOut = (): ProxyError => new ProxyError(504, BACKEND_TIMED_OUT);
 const tooLarge = (): ProxyError => new ProxyError(413, 'the request body is too large');
 
 /** The TLS server name for a Host header; empty for an IP address. */

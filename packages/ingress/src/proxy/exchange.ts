@@ -6,8 +6,8 @@ import { Attempt, RetriableError } from './attempt.ts';
 import type { EndpointPools } from './endpoint-pools.ts';
 import { forwardedRequest } from './headers.ts';
 import { CLIENT_STALL_TIMEOUT_MS, LINGER_TIMEOUT_MS, TIMED_OUT_CLOSE_MS } from './limits.ts';
-import { ProxyError, sendReply, type ClientResponse } from './proxy-error.ts';
-import { isGrpc, type ClientRequest } from './request-target.ts';
+import { BACKEND_TIMED_OUT, ProxyError, sendReply, type ClientResponse } from './proxy-error.ts';
+import { isGrpc, isRelayed, type ClientRequest } from './request-target.ts';
 import { StallTimer } from './stall-timer.ts';
 
 const noBytes = Buffer.alloc(0);
@@ -112,7 +112,8 @@ export class Exchange {
     this.#attempt?.cancel();
     if (response instanceof Http2Response) response.destroy();
     // An HTTP/1.0 body may end with the connection, so only a TCP reset tells that it is incomplete.
-    else if (request.httpVersion === '1.0' && !('encrypted' in request.socket)) request.socket.resetAndDestroy();
+    else if (request.httpVersion === '1.0' && !('encrypted' in request.socket) && !isRelayed(request))
+      request.socket.resetAndDestroy();
     else request.socket.destroy();
   }
 
@@ -137,7 +138,7 @@ export class Exchange {
   /** The time that the next attempt may take; Infinity if it is unlimited. @throws ProxyError if none is left. */
   #deadlineMs({ requestTimeoutMs = 0, backendRequestTimeoutMs = 0 }: Transport): number {
     const leftMs = requestTimeoutMs === 0 ? Infinity : requestTimeoutMs - this.elapsedMs;
-    if (leftMs <= 0) throw new ProxyError(504, 'timed out waiting for the backend');
+    if (leftMs <= 0) throw new ProxyError(504, BACKEND_TIMED_OUT);
     return Math.min(leftMs, backendRequestTimeoutMs || Infinity);
   }
 }

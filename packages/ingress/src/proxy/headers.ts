@@ -5,7 +5,7 @@ import type { RouteFilters } from '../plan/model/route.ts';
 import { modifyRequestHeaders, modifyResponseHeaders, rewriteUrl } from '../plan/request/filters.ts';
 import type { BackendRequest } from './backend.ts';
 import { checkField, SERVER_NAME, type ClientResponse } from './proxy-error.ts';
-import { bodyBytesOf, clientAddress, hostOf, type ClientRequest } from './request-target.ts';
+import { bodyBytesOf, clientAddress, hostOf, listenerOf, type ClientRequest } from './request-target.ts';
 
 /** Fields by lowercase name. */
 export type FieldRecord = Record<string, string | string[]>;
@@ -20,12 +20,18 @@ const forwardingHeaders =
     /\s+/u,
   );
 /** CGI programs would take `proxy` for the variable HTTP_PROXY. */
-const dropped: ReadonlySet<string> = new Set([...transportFields, ...forwardingHeaders, 'host', 'expect', 'proxy']);
+export const droppedHeaders: ReadonlySet<string> = new Set([
+  ...transportFields,
+  ...forwardingHeaders,
+  'host',
+  'expect',
+  'proxy',
+]);
 
 /** Whether a client's header is dropped. CGI and WSGI do not distinguish underscores from hyphens. */
 function isDropped(lowercaseName: string): boolean {
   const name = lowercaseName.includes('_') ? lowercaseName.replaceAll('_', '-') : lowercaseName;
-  return dropped.has(name) || name.startsWith('x-forwarded-');
+  return droppedHeaders.has(name) || name.startsWith('x-forwarded-');
 }
 
 /** The fields that node:http2 refuses to send more than once. */
@@ -46,15 +52,16 @@ export interface ForwardingOptions {
 /** The request to send to the backend. @throws ProxyError if the route's filters make it invalid. */
 export function forwardedRequest(request: ClientRequest, options: ForwardingOptions): BackendRequest {
   const { filters, publicPort, upgrade } = options;
-  const { method = 'GET', socket } = request;
+  const { method = 'GET' } = request;
   let { url = '/' } = request;
   let host = hostOf(request);
   let headers = endToEndHeaders(request);
   const client = clientAddress(request);
   headers.push('x-forwarded-for', client, 'x-real-ip', client, 'x-forwarded-host', host);
-  const scheme = 'encrypted' in socket ? 'https' : 'http';
+  const { isEncrypted, port } = listenerOf(request);
+  const scheme = isEncrypted ? 'https' : 'http';
   headers.push('x-forwarded-proto', scheme, 'x-forwarded-scheme', scheme, 'x-scheme', scheme);
-  headers.push('x-forwarded-port', String(publicPort ?? socket.localPort ?? ''));
+  headers.push('x-forwarded-port', String(publicPort ?? port ?? ''));
   if (filters !== undefined) {
     url = checkedUrl(rewriteUrl(url, filters.urlRewrite?.path, filters.prefix));
     if (filters.requestHeaders.length > 0 || filters.urlRewrite?.hostname !== undefined) {

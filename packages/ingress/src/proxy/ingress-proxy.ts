@@ -7,13 +7,11 @@ import type { Ports, RequestAttributes, Route } from '../plan/model/route.ts';
 import { RetriableError } from './attempt.ts';
 import type { EndpointPools } from './endpoint-pools.ts';
 import { Exchange } from './exchange.ts';
+import { TRIES_MAX } from './limits.ts';
 import { ProxyError, type ClientResponse } from './proxy-error.ts';
 import { RequestFilters, serviceNameOf, type Routing, type Target } from './request-filters.ts';
-import { clientAddress, hostOf, resolveTarget, type ClientRequest } from './request-target.ts';
+import { clientAddress, hostOf, listenerOf, resolveTarget, type ClientRequest } from './request-target.ts';
 import { upgradeOffer } from './upgrade.ts';
-
-/** Maximum number of endpoints tried for one request. */
-const TRIES_MAX = 3;
 
 interface IngressProxyOptions {
   readonly routing: Routing;
@@ -30,11 +28,16 @@ interface IngressProxyOptions {
 }
 
 interface Served {
-  readonly request: ClientRequest;
-  readonly response: ClientResponse;
   readonly client: string;
-  readonly route: Route | undefined;
-  readonly exchange: Exchange;
+  readonly method: string | undefined;
+  readonly host: string;
+  readonly url: string | undefined;
+  readonly status: number;
+  readonly isWhole: boolean;
+  readonly ms: number;
+  readonly ingress: string | undefined;
+  /** Set if nginx or HAProxy has forwarded the request itself. */
+  readonly proxy?: string;
 }
 
 export class IngressProxy {
@@ -57,6 +60,14 @@ export class IngressProxy {
     this.#serve(request, response, upgradeOffer(request));
   };
 
+  /** Counts and logs a finished request. */
+  record(served: Served): void {
+    const { metrics, logger, accessLog } = this.#options;
+    const { ingress = '', status, isWhole, ms } = served;
+    metrics.observe({ ingress, status: isWhole ? status : 499 }, ms / 1000);
+    if (accessLog) logger.info({ ...served, isWhole: isWhole && undefined, ms: Math.round(ms * 10) / 10 }, 'request');
+  }
+
   /** The error boundary of a request. */
   #serve(request: ClientRequest, response: ClientResponse, upgrade: string | undefined): void {
     const { pools, publicPort, logger } = this.#options;
@@ -67,7 +78,18 @@ export class IngressProxy {
     response.on('error', () => exchange.abort());
     response.once('close', () => {
       exchange.close();
-      this.#finished({ request, response, client, route, exchange });
+      const { method, url } = request;
+      const { isComplete: isWhole, elapsedMs: ms } = exchange;
+      this.record({
+        client,
+        method,
+        host: hostOf(request),
+        url,
+        status: response.statusCode,
+        isWhole,
+        ms,
+        ingress: route?.ingress,
+      });
     });
     const serve = async (): Promise<void> => {
       const attributes = this.#attributesOf(request);
@@ -101,8 +123,8 @@ export class IngressProxy {
   #attributesOf(request: ClientRequest): RequestAttributes {
     const { host, path, query } = resolveTarget(request);
     if (!this.#options.routing.hasSynced) throw new ProxyError(503, 'the ingress has not loaded its routes yet');
-    const { method = 'GET', headers, socket } = request;
-    const isEncrypted = 'encrypted' in socket;
+    const { method = 'GET', headers } = request;
+    const { isEncrypted } = listenerOf(request);
     return { method, host, path, query, headers, isEncrypted, ports: this.#options.ports?.() };
   }
 
@@ -125,28 +147,5 @@ export class IngressProxy {
     throw new ProxyError(failure?.status ?? 502, `${failure?.message} of Service ${serviceNameOf(route)}`, {
       cause: failure?.cause,
     });
-  }
-
-  #finished({ request, response, client, route, exchange }: Served): void {
-    const ms = exchange.elapsedMs;
-    const { metrics, logger, accessLog } = this.#options;
-    const { statusCode } = response;
-    const isWhole = exchange.isComplete;
-    metrics.observe({ ingress: route?.ingress ?? '', status: isWhole ? statusCode : 499 }, ms / 1000);
-    if (!accessLog) return;
-    const { method, url } = request;
-    logger.info(
-      {
-        client,
-        method,
-        host: hostOf(request),
-        url,
-        status: statusCode,
-        ...(isWhole ? {} : { isWhole }),
-        ms: Math.round(ms * 10) / 10,
-        ingress: route?.ingress,
-      },
-      'request',
-    );
   }
 }

@@ -18,6 +18,8 @@ export const CONNECT_TIMEOUT_MS = 5000;
 /** Idle timeout of backend connections without a Keep-Alive header. It is shorter than that of most servers. */
 export const BACKEND_IDLE_TIMEOUT_MS = 4000;
 
+/** Endpoints that are tried for one request. */
+export const TRIES_MAX = 3;
 /** The default of `--max-connections`, as for an ingress-nginx worker. */
 export const CONNECTIONS_MAX = 16_384;
 /** Concurrent streams per HTTP/2 connection. */

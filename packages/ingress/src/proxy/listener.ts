@@ -1,4 +1,5 @@
 /** The HTTP and HTTPS listeners of the proxy. */
+import { once } from 'node:events';
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import { Server as NetServer, type Socket } from 'node:net';
 import { setImmediate } from 'node:timers/promises';
@@ -30,13 +31,14 @@ import {
 import { upgradeOffer } from './upgrade.ts';
 
 /** How long a listener that hands over waits for requests on its open connections. */
-const HANDOVER_MS = 1000;
+export const HANDOVER_MS = 1000;
 
 type CertificateLookup = (serverName: string) => SecureContext | undefined;
 
 export interface ListenerOptions {
-  readonly address: HostPort;
-  readonly proxy: IngressProxy;
+  /** A string is the path of a Unix socket for nginx or HAProxy. Its directory must keep other users out. */
+  readonly address: HostPort | string;
+  readonly proxy: Pick<IngressProxy, 'request' | 'upgrade'>;
   /** Makes this an HTTPS listener. */
   readonly certificateFor?: CertificateLookup | undefined;
   /** For names without a certificate, so that clients that skip verification still connect. */
@@ -84,7 +86,8 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
   const shared = sharePort(server, (socket) => http2.accept(socket));
   const sockets = new Set<Socket>();
   server.on('connection', (socket: Socket) => track(sockets, socket));
-  const port = await listen(server, address, { purpose, logger, reusePort });
+  if (typeof address === 'string') await once(server.listen({ path: address, writableAll: true }), 'listening');
+  const port = typeof address === 'string' ? 0 : await listen(server, address, { purpose, logger, reusePort });
   options.connectionLimit?.add(server);
   server.on('error', (error) => logger.error({ err: error, purpose }, 'failed to accept a connection'));
   const closed = new Promise((done) => server.once('close', done));
@@ -151,13 +154,13 @@ class Http1Request extends http.IncomingMessage {
 
 class Http1Connections {
   readonly server: Server;
-  readonly #proxy: IngressProxy;
+  readonly #proxy: ListenerOptions['proxy'];
   readonly #upgraded = new Set<Socket>();
   /** The number of pipelined requests that wait on each connection. */
   readonly #waiting = new WeakMap<Socket, number>();
   #isDraining = false;
 
-  constructor(tls: TlsOptions | undefined, { proxy, clock, idleTimeoutMs }: ListenerOptions) {
+  constructor(tls: TlsOptions | undefined, { address, proxy, clock, idleTimeoutMs }: ListenerOptions) {
     this.#proxy = proxy;
     const headersTimeout = idleTimeoutMs ?? HEAD_TIMEOUT_MS;
     const options = {
@@ -165,6 +168,8 @@ class Http1Connections {
       headersTimeout,
       connectionsCheckingInterval: Math.ceil(headersTimeout / 10),
       requestTimeout: 0,
+      // The proxy in front also turns HTTP/1.0 and HTTP/2 requests into HTTP/1.1.
+      ...(typeof address === 'string' && { requireHostHeader: false, maxHeaderSize: http2ClientLimits.headerBytesMax }),
       keepAliveTimeout: idleTimeoutMs ?? CLIENT_IDLE_TIMEOUT_MS,
     };
     const server = tls === undefined ? http.createServer(options) : https.createServer({ ...options, ...tls });

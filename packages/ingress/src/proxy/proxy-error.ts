@@ -8,6 +8,10 @@ export type ClientResponse = ServerResponse | Http2Response;
 /** The Server header of responses that have none. */
 export const SERVER_NAME = 'naru';
 
+export const CONNECT_FAILED = 'failed to connect to an endpoint';
+export const BACKEND_FAILED = 'the backend closed the connection or sent an invalid response';
+export const BACKEND_TIMED_OUT = 'timed out waiting for the backend';
+
 /** An error that the proxy returns to the client, with its HTTP status code. */
 export class ProxyError extends Error {
   override readonly name: string = 'ProxyError';

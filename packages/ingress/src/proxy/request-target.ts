@@ -25,8 +25,28 @@ export function hostOf({ headers }: ClientRequest): string {
   return headers.host ?? '';
 }
 
-export function clientAddress({ socket }: ClientRequest): string {
-  const address = socket.remoteAddress ?? '';
+interface Arrival {
+  readonly port: number | undefined;
+  readonly isEncrypted: boolean;
+}
+
+const relayed = new WeakMap<ClientRequest, Arrival>();
+
+/** Marks a request that nginx or HAProxy has received on this listener. Its X-Real-IP header has the client's address. */
+export const trustForwarding = (request: ClientRequest, listener: Arrival): void => void relayed.set(request, listener);
+export const isRelayed = (request: ClientRequest): boolean => relayed.has(request);
+
+/** The listener to which the client has connected. */
+export function listenerOf(request: ClientRequest): Arrival {
+  return relayed.get(request) ?? { port: request.socket.localPort, isEncrypted: 'encrypted' in request.socket };
+}
+
+export function clientAddress(request: ClientRequest): string {
+  return unmapped(String((isRelayed(request) ? request.headers['x-real-ip'] : request.socket.remoteAddress) ?? ''));
+}
+
+/** A dual-stack socket reports an IPv4 address as an IPv6 one. */
+export function unmapped(address: string): string {
   return address.startsWith('::ffff:') && address.includes('.') ? address.slice('::ffff:'.length) : address;
 }
 

@@ -33,6 +33,7 @@ export interface JoinRequest extends StartRequest {
   readonly caHash?: string | undefined;
   readonly controlPlane: boolean;
   readonly certificateKey?: string | undefined;
+  readonly ingressProxy?: string | undefined;
   readonly nodeName?: string | undefined;
   /** The options that can change at each start. */
   readonly chosen: Partial<

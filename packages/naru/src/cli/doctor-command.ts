@@ -1,5 +1,5 @@
-import type { FlagTable } from '@naru/component';
-import { allowPortCommand, lowestBindablePort } from '@naru/node';
+import { messageOf, type FlagTable } from '@naru/component';
+import { allowPortCommand, findProxy, lowestBindablePort, nativeProxies } from '@naru/node';
 import { missingForDocker } from '../backends/docker/requirements.ts';
 import { invocation, unsupportedSystem } from '../base/installation.ts';
 import { missingForEgress, missingRequirements, NOT_LINUX } from '../host/requirements.ts';
@@ -44,20 +44,28 @@ async function diagnose(runtime: Runtime, env: NodeJS.ProcessEnv): Promise<Diagn
 
 async function doctor({ values: { runtime: chosen }, context }: Call<typeof doctorFlags>): Promise<number> {
   let isAnyAvailable = false;
-  for (const runtime of runtimes.filter((each) => each === (chosen ?? each))) {
-    const { flags, missing, notes } = await diagnose(runtime, context.env);
+  const report = (name: string, { flags, missing, notes }: Diagnosis): boolean => {
     const isAvailable = missing.length === 0;
-    isAnyAvailable ||= isAvailable;
-    context.print(`${runtime}: ${isAvailable ? `available (${invocation(context)} up ${flags})` : 'not available'}`);
+    context.print(`${name}: ${isAvailable ? `available (${invocation(context)} up ${flags})` : 'not available'}`);
     for (const line of isAvailable ? notes : missing) context.print(`  - ${line}`);
+    return isAvailable;
+  };
+  for (const runtime of runtimes.filter((each) => each === (chosen ?? each)))
+    if (report(runtime, await diagnose(runtime, context.env))) isAnyAvailable = true;
+  for (const name of chosen === undefined && process.platform === 'linux' ? nativeProxies : []) {
+    const found = await findProxy(name).then(
+      ({ withoutPlainHttp2 = [] }) => ({ missing: [], notes: [withoutPlainHttp2].flat() }),
+      (error: unknown) => ({ missing: [messageOf(error)], notes: [] }),
+    );
+    report(`ingress through ${name}`, { ...found, flags: `--ingress-proxy ${name}` });
   }
   return isAnyAvailable ? 0 : 1;
 }
 
 export const doctorCommand = command({
   summary: 'Check which runtimes work on this host',
-  details: `For each runtime, the command prints how to start it or how to meet its requirements. It checks for the
-current user, and changes nothing. The exit status is 1 if none of the checked runtimes is available.`,
+  details: `For each runtime and ingress proxy, the command prints how to start it or how to meet its requirements.
+It checks for the current user, and changes nothing. The exit status is 1 if none of the checked runtimes is available.`,
   usage: 'naru doctor [flags]',
   flags: doctorFlags,
   run: doctor,

@@ -34,14 +34,22 @@ interface ComposeSettings {
   readonly env?: NodeJS.ProcessEnv;
 }
 
-/** The options of NARU_DISABLE and NARU_CNI. @throws UsageError for an unknown add-on */
-export function addonOptions(env: NodeJS.ProcessEnv): Pick<ClusterOptions, 'disabledAddons' | 'cni'> {
+/** The options of NARU_DISABLE, NARU_CNI and NARU_INGRESS_PROXY. @throws UsageError for an unknown add-on or proxy */
+export function addonOptions(env: NodeJS.ProcessEnv): Pick<ClusterOptions, 'disabledAddons' | 'cni' | 'ingressProxy'> {
   const names = env['NARU_DISABLE']?.match(/[^\s,]+/gu) ?? [];
   for (const name of names) {
     const problem = optionFlags.disable.check(name);
     if (problem !== undefined) throw new UsageError(`NARU_DISABLE: ${JSON.stringify(name)} ${problem}`);
   }
-  return { disabledAddons: names.join() || undefined, cni: env['NARU_CNI'] === 'none' ? 'none' : undefined };
+  const ingressProxy = env['NARU_INGRESS_PROXY'] || undefined;
+  const { values } = optionFlags['ingress-proxy'];
+  if (ingressProxy !== undefined && !values.some((each) => each === ingressProxy))
+    throw new UsageError(`NARU_INGRESS_PROXY: ${JSON.stringify(ingressProxy)} must be one of ${values.join(', ')}`);
+  return {
+    ingressProxy,
+    disabledAddons: names.join() || undefined,
+    cni: env['NARU_CNI'] === 'none' ? 'none' : undefined,
+  };
 }
 
 /**

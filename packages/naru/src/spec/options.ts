@@ -21,6 +21,7 @@ import type { MachineList } from './machines.ts';
 export const containerRuntimes = ['process', 'hollow', 'containerd', 'remote'] as const;
 
 export const cniModes = ['bridge', 'none'] as const;
+export const ingressProxies = ['built-in', 'nginx', 'haproxy'] as const;
 
 type ContainerRuntime = (typeof containerRuntimes)[number];
 
@@ -98,6 +99,8 @@ export interface ClusterOptions {
   readonly egress?: boolean | undefined;
   /** The built-in add-ons that do not run, separated by commas. */
   readonly disabledAddons?: string | undefined;
+  /** The proxy that carries this machine's ingress traffic. Default: `built-in`. */
+  readonly ingressProxy?: string | undefined;
   /** With `none`, the user's network plugin connects the pods. Default: `bridge`. */
   readonly cni?: 'bridge' | 'none' | undefined;
   /** The hostPath directories of which each container node has its own, separated by commas. */
@@ -279,6 +282,13 @@ export const optionFlags = {
     values: cniModes,
     description:
       'Pod network of nodes that run images: bridge (built in), or none, with which nodes are NotReady until you install a network plugin. (default bridge)',
+  },
+  'ingress-proxy': {
+    option: 'ingressProxy',
+    type: 'string',
+    values: ingressProxies,
+    description:
+      'Proxy that carries the traffic of Ingresses and Gateways. nginx and haproxy are faster, and must be installed. (default built-in)',
   },
   'private-host-path': {
     option: 'privateHostPaths',

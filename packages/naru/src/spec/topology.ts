@@ -346,6 +346,7 @@ function ingressProcess(base: Placement): ProcessSpec {
       : { 'published-http-port': String(published.http), 'published-https-port': String(published.https) }),
     'publish-status-address': published === undefined ? (exposed ?? primaryOf(ingressAddress)) : LOOPBACK,
     'pod-network-address': ingressAddress,
+    ...(base.options.ingressProxy && { proxy: base.options.ingressProxy }),
     'reuse-port': 'true',
     'cluster-cidr': base.podCidr,
     'healthz-bind-address': health,

@@ -117,6 +117,9 @@ function addonProblems(options: ClusterOptions): readonly Problem[] {
     isDisabled('load-balancer', options) &&
       options.loadBalancerPool &&
       "--disable load-balancer cannot be used with a pool; remove it with --load-balancer-pool ''",
+    options.ingressProxy &&
+      (runtime === 'hollow' || isDisabled('ingress', options)) &&
+      `--ingress-proxy ${options.ingressProxy} needs the ingress, which does not run with ${runtime === 'hollow' ? 'hollow nodes' : '--disable ingress'}; use --ingress-proxy built-in`,
     cni === 'none' &&
       (runtime === 'process' || runtime === 'hollow') &&
       '--cni none requires a runtime that runs images; see `naru doctor`',

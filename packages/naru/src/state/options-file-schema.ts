@@ -4,7 +4,7 @@
  */
 import { jsonSchema } from '@naru/component/configuration';
 import { ipFamilyModes } from '@naru/embedded/cluster-defaults';
-import { cniModes, containerRuntimes } from '../spec/options.ts';
+import { cniModes, containerRuntimes, ingressProxies } from '../spec/options.ts';
 
 const { array, boolean, enumOf, integer, named, nonEmptyString, number, object, string, strings } = jsonSchema;
 
@@ -50,6 +50,7 @@ export const clusterFileSchema = named(
       cni: enumOf(cniModes),
       privateHostPaths: string,
       disabledAddons: string,
+      ingressProxy: enumOf(ingressProxies),
       registries,
       rootless: object(
         { cgroups: enumOf(['systemd', 'current', 'none'] as const) },

@@ -92,6 +92,7 @@ function merge(dataDir: string, chosen: ChosenOptions, made: ChosenOptions = {})
   const named = {
     ...options,
     ...(options.ipFamily === 'ipv4' && { ipFamily: undefined }),
+    ...(options.ingressProxy === 'built-in' && { ingressProxy: undefined }),
     ...(options.cni === 'bridge' && { cni: undefined }),
   };
   return named.listen ? named : { ...named, listen: undefined, joinable: undefined };

@@ -44,6 +44,26 @@ export class HttpRouteTable {
     return [...this.#listeners.values()].flatMap(({ rules }) => [...rules.keys()]);
   }
 
+  /** The hostnames of the routes and of the listeners. */
+  allHostnames(): readonly string[] {
+    return [...this.#listeners.keys(), ...this.hostnames()];
+  }
+
+  /** The exact paths and prefixes that apply to a host; undefined if the path alone does not decide the route. */
+  pathsOf(host: string): readonly string[] | undefined {
+    const patterns = hostPatterns(host);
+    const listener = this.#listenerFor(patterns);
+    const paths = patterns
+      .flatMap((each) => listener?.rules.get(each) ?? [])
+      .map(({ match, targets }) => {
+        if (match.kind === 'GRPCRoute' || targets.length > 1) return undefined;
+        return match.method === undefined && match.headers.length + match.queryParams.length === 0
+          ? match.path
+          : undefined;
+      });
+    return paths.every((each) => each !== undefined) ? paths : undefined;
+  }
+
   /** Only the most specific listener for the host applies. Its routes are tried from the most specific hostname to the least. */
   match(request: RequestAttributes): Route | undefined {
     const patterns = hostPatterns(normalizeHost(request.host));

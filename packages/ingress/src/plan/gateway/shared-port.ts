@@ -34,6 +34,17 @@ export class SharedPort {
     return mostSpecific(this.#owners, host);
   }
 
+  /** The hostnames of the routes and of the listeners. */
+  allHostnames(): readonly string[] {
+    return [...this.#secrets.keys(), ...[...new Set(this.#owners.values())].flatMap((each) => each.allHostnames())];
+  }
+
+  /** See `HttpRouteTable.pathsOf`. */
+  pathsOf(host: string): readonly string[] | undefined {
+    const owner = this.#ownerOf(host);
+    return owner === undefined ? [] : owner.pathsOf(host);
+  }
+
   match(request: RequestAttributes): Route | undefined {
     return this.#ownerOf(request.host)?.match(request);
   }

@@ -37,6 +37,11 @@ export class PathTable<T> {
     return value;
   }
 
+  /** The exact paths and the prefixes; undefined if there is a regular expression. */
+  literals(): readonly string[] | undefined {
+    return this.#ordered.length > 0 ? undefined : [...this.#exact.keys(), ...this.#prefixes.keys()];
+  }
+
   /** Returns `too-long` if matching would take too many steps. @param path a normalized path */
   find(path: string): T | 'too-long' | undefined {
     const exact = this.#exact.get(path);

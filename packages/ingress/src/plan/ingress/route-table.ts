@@ -93,6 +93,17 @@ export class RouteTable {
     return more.length === 0 ? entry.route : { ...entry.route, protections: [...own, ...new Set(more)] };
   }
 
+  /** The hosts that have rules or a TLS Secret. */
+  hostnames(): readonly string[] {
+    return [...this.#hosts.keys(), ...this.#secrets.keys()];
+  }
+
+  /** The exact paths and prefixes that apply to a host; undefined if a regular expression does. */
+  pathsOf(host: string): readonly string[] | undefined {
+    const rules = findByHost(this.#hosts, host);
+    return rules === undefined ? [] : rules.paths.literals();
+  }
+
   /** How a rule names this host. Rules without a host do not count. */
   claimOf(host: string): 'exact' | 'wildcard' | undefined {
     const name = normalizeHost(host);

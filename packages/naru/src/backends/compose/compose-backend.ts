@@ -15,6 +15,7 @@ import { HealthProbe } from '../../supervisor/health.ts';
 import { unsupported, type Backend } from '../backend.ts';
 import { commonMethods } from '../operations/common-methods.ts';
 import { imageMethods } from '../operations/image-methods.ts';
+import { describeIngress } from '../operations/ingress-state.ts';
 import { storeAdvice, storeColumn } from '../operations/store-state.ts';
 import { listImageSockets, SOCKET_DIR, socketImages } from './image-socket.ts';
 import { DASHBOARD_FILE } from './service-files.ts';
@@ -89,6 +90,7 @@ export function composeBackend(nodes: ComposeNodes, context: CommandContext): Ba
       const full = await describeFullDisk(dataDir);
       if (full !== undefined) remark(full);
       for (const text of storeAdvice(topology, { statuses: members, members: undefined }, context)) remark(text);
+      for (const text of await describeIngress(topology, probe)) remark(text);
       remark('scheduled backups are off under Compose; see docs/guides/backup.md for a cron entry');
       remark(`earliest certificate expiry: ${await earliestExpiry(topology.pki, dataDir)}`);
     },

@@ -140,6 +140,8 @@ async function joinAsNode(
   const { server, timeoutMs } = request;
   const { dataDir, print } = context;
   if (request.certificateKey !== undefined) throw new UsageError('--certificate-key requires --control-plane');
+  if (request.ingressProxy !== undefined)
+    throw new UsageError('--ingress-proxy requires --control-plane: other machines run no ingress');
   if (
     before !== undefined &&
     server !== undefined &&
@@ -201,6 +203,7 @@ async function enterControlPlane(request: JoinRequest, context: CommandContext):
     token,
     caHash,
     certificateKey,
+    ingressProxy: request.ingressProxy,
     extraConfig,
     machine,
     listenIpv6: nodeIpv6,

@@ -25,6 +25,7 @@ import { ControlClient } from '../../supervisor/control-client.ts';
 import { describeLockHolder, findLockHolder } from '../../supervisor/data-dir-lock.ts';
 import { HealthProbe } from '../../supervisor/health.ts';
 import type { ClusterStatus } from '../../supervisor/supervisor.ts';
+import { describeIngress } from '../operations/ingress-state.ts';
 import { storeAdvice, storeColumn } from '../operations/store-state.ts';
 
 /** How long the supervisor may take to answer. */
@@ -112,6 +113,7 @@ export async function status(context: CommandContext): Promise<void> {
   const unsaid = findings.filter(({ text }) => !processes.some(({ reason }) => reason?.includes(text)));
   for (const text of [...unsaid.map((each) => `warning: ${each.text}`), ...survival])
     remark(withCommands(text, context));
+  for (const text of await describeIngress(topology, probe)) remark(text);
   for (const text of describeBackups(await readBackupRecord(dataDir), backupSettings(topology.options), Date.now()))
     remark(text);
   remark(`earliest certificate expiry: ${await earliestExpiry(topology.pki, dataDir)}`);

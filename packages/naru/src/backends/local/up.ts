@@ -11,6 +11,7 @@ import { superviseCluster, supervisedCluster } from '../../daemon/cluster-daemon
 import { backgroundLines, printReady } from '../../daemon/start-banner.ts';
 import { networksOf, withListenIpv6 } from '../../host/host-addresses.ts';
 import { refuseOtherOwner } from '../../host/machine-claim.ts';
+import { requireIngressProxy } from '../../host/ingress-proxy.ts';
 import { openNodeHost } from '../../host/open-node-host.ts';
 import { checkHostRuntime, chooseHostRuntime } from '../../host/remote-runtime/runtime-checks.ts';
 import { missingForEgress, missingForIpv6, refuseMissing } from '../../host/requirements.ts';
@@ -116,6 +117,7 @@ export async function up(request: UpRequest, context: CommandContext): Promise<n
   if (options.ipFamily !== undefined)
     refuseMissing(`--ip-family ${options.ipFamily}`, missingForIpv6({ canEnable: options.launcher !== undefined }));
   openNodeHost(topology.nodes, context).check();
+  await requireIngressProxy(topology);
   const recordClaim = await claimDataDir(dataDir, 'cluster');
   const needsNamespaces = isOutsideNamespaces(options, env);
   // New namespaces cannot adopt the pods that a killed supervisor has left.

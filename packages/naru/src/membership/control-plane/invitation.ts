@@ -71,6 +71,7 @@ export async function collectInvitation({ pki, options }: Topology): Promise<Inv
       ...(Object.fromEntries(shared) as Partial<ClusterOptions>),
       portBase,
       backups,
+      ingressProxy: options.ingressProxy,
       egress: forwardsDns(options),
       extraConfig,
     },

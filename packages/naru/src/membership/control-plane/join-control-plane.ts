@@ -6,6 +6,7 @@ import { UsageError } from '@naru/component';
 import { keyFiles } from '../../backups/cluster-keys.ts';
 import { RefusedError } from '../../base/errors.ts';
 import { addressesOf, withListenIpv6 } from '../../host/host-addresses.ts';
+import { requireIngressProxy } from '../../host/ingress-proxy.ts';
 import { describePortConflict } from '../../host/port-conflict.ts';
 import { CertificateAuthority } from '../../pki/certificate-authority.ts';
 import { writePrivate, writePublic } from '../../pki/pem-files.ts';
@@ -38,7 +39,7 @@ const JOIN_CERTIFICATE_MS = 3_600_000;
 
 export interface ControlPlaneJoin extends Pick<
   ClusterOptions,
-  'listenIpv6' | 'dataDir' | 'registries' | 'hostRuntime' | 'extraConfig'
+  'listenIpv6' | 'dataDir' | 'registries' | 'hostRuntime' | 'extraConfig' | 'ingressProxy'
 > {
   readonly server: string;
   readonly token: string;
@@ -63,7 +64,7 @@ async function fetchInvitation(request: ControlPlaneJoin): Promise<readonly [Inv
 }
 
 async function optionsOf(
-  { dataDir, machine, listenIpv6, registries, hostRuntime, extraConfig }: ControlPlaneJoin,
+  { dataDir, machine, listenIpv6, registries, hostRuntime, extraConfig, ingressProxy }: ControlPlaneJoin,
   invitation: Invitation,
   settings: ClusterSettings,
 ): Promise<ClusterOptions> {
@@ -73,6 +74,7 @@ async function optionsOf(
   return {
     ...invitation.options,
     ...(hostRuntime === undefined ? { runtime: 'containerd' } : { runtime: 'remote', hostRuntime, egress: undefined }),
+    ...(ingressProxy && { ingressProxy }),
     dataDir,
     kv: 1,
     apiservers: 1,
@@ -121,6 +123,7 @@ export async function joinControlPlane(request: ControlPlaneJoin): Promise<void>
   const [invitation, settings] = await fetchInvitation(request);
   const options = withListenIpv6(await optionsOf(request, invitation, settings));
   const topology = describeCluster(options);
+  await requireIngressProxy(topology);
   const taken = await describePortConflict(topology.processes, undefined);
   if (taken !== undefined) throw new RefusedError(taken);
   const [machines, list] = await register(request, options, invitation.files);

@@ -1,0 +1,54 @@
+/** What the runner needs to know about nginx or HAProxy. All paths are relative to the proxy's working directory. */
+import type { Certificate, NativeSite, PlanOptions } from './plan.ts';
+
+/** The built-in proxy's socket. */
+export const RELAY_SOCKET = 'relay.sock';
+/** Tells the built-in proxy the IP:PORT at which a request arrived. */
+export const LISTENER_HEADER = 'x-forwarded-listener';
+/** The socket of HAProxy's master process. */
+export const COMMAND_SOCKET = 'commands.sock';
+/** Exists until its generation is being replaced. */
+export const currentFile = (generation: number): string => `current-${generation}`;
+/** How long replaced workers may finish their requests and WebSockets, as in ingress-nginx. */
+export const OLD_WORKER_TIMEOUT_MS = 240_000;
+
+export const lines = <T>(items: Iterable<T>, line: (item: T) => string): string => Array.from(items, line).join('\n');
+
+export interface Settings {
+  readonly servesPlainHttp2: boolean;
+  readonly generation: number;
+  readonly workers: number;
+  /** The account of the workers, if the proxy starts as root. */
+  readonly account: { readonly user: string; readonly group: string } | undefined;
+  readonly defaultCertificate: Certificate;
+  readonly maxConnections: number;
+  readonly reusePort: boolean;
+  /** Logs `request STATUS DURATION CLIENT LISTENER METHOD HOST URL` for requests that the built-in proxy does not see. */
+  readonly accessLog: boolean;
+}
+
+export interface Dialect extends Pick<PlanOptions, 'unsupported'> {
+  readonly runArgs: readonly string[];
+  readonly checkArgs: readonly string[];
+  readonly reloadSignal: NodeJS.Signals;
+  /** Makes the proxy release its ports, finish its requests and exit. */
+  readonly drainSignal: NodeJS.Signals;
+  /** Patterns of log lines. Those about workers capture the pid. */
+  readonly log: Readonly<
+    Record<'started' | 'reloaded' | 'refused' | 'workerStarted' | 'workerExited' | 'routine', RegExp>
+  >;
+  /** The configuration's files by name, without the certificates. Pure. */
+  render(sites: readonly NativeSite[], settings: Settings): Readonly<Record<string, string>>;
+  readonly runtimeApi?: {
+    /** The commands for a change of endpoints. Pure. */
+    serverCommands(before: readonly NativeSite[], after: readonly NativeSite[]): readonly string[];
+    /** Matches their answers. */
+    readonly success: RegExp;
+    /** Sends every request to the built-in proxy, until the next reload. */
+    readonly bypass: string;
+    /** Has an answer once the master handles signals. It loses those that arrive just after a reload. */
+    readonly ping: string;
+    /** Lists the requests in flight. Without that, a proxy that stops would also wait for its idle connections. */
+    readonly requests: { readonly command: (workerPid: number) => string; readonly found: RegExp };
+  };
+}

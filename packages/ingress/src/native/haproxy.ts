@@ -1,0 +1,222 @@
+/** HAProxy's configuration, and the commands that change its endpoints. Pure. */
+import { droppedHeaders } from '../proxy/headers.ts';
+import * as limits from '../proxy/limits.ts';
+import { BACKEND_FAILED, BACKEND_TIMED_OUT, CONNECT_FAILED, SERVER_NAME } from '../proxy/proxy-error.ts';
+import {
+  COMMAND_SOCKET,
+  lines,
+  LISTENER_HEADER,
+  OLD_WORKER_TIMEOUT_MS,
+  RELAY_SOCKET,
+  type Dialect,
+  type Settings,
+} from './dialect.ts';
+import {
+  FOREVER_MS,
+  PLAIN_HOST,
+  PLAIN_TARGET,
+  upstreamsOf,
+  wildcardPattern,
+  type NativeHost,
+  type NativeSite,
+  type Upstream,
+} from './plan.ts';
+
+/** A line of a certificate list has at most 64 KiB. */
+const EXCLUDED_NAMES_MAX = 250;
+
+/** Matches a header line that leaves its request to the built-in proxy. */
+const unusualLine = String.raw`(?:upgrade|expect|transfer-encoding):|te: (?!trailers\r)|connection: (?!(?i:keep-alive|close)\r)|host: (?!${PLAIN_HOST}\r)`;
+const kept = new Set(['host', 'content-length', 'connection', 'te', 'upgrade', 'expect', 'transfer-encoding']);
+const droppedName = [...droppedHeaders.difference(kept), 'x-forwarded-[^:]*'].join('|').replaceAll('-', '[-_]');
+
+const errorFile = (status: string, message: string): string =>
+  `HTTP/1.1 ${status}\r\ncontent-type: text/plain; charset=utf-8\r\ncontent-length: ${message.length + 1}\r\n\r\n${message}\n`;
+
+/** The name and the settings of each server. */
+const serversOf = ({ servers, protocol }: Upstream): (readonly [string, string])[] =>
+  servers.map(({ address, source }) => [
+    address.replaceAll(/[[\]]/gu, ''),
+    [
+      `${address} pool-max-conn ${limits.IDLE_CONNECTIONS_MAX} pool-purge-delay ${limits.BACKEND_IDLE_TIMEOUT_MS / 4}ms`,
+      ...(protocol === 'h2c' ? ['proto h2'] : []),
+      ...(source === undefined ? [] : [`source ${source}:0`]),
+    ].join(' '),
+  ]);
+
+function frontend({ addresses, isEncrypted, publicPort }: NativeSite, i: number, { accessLog }: Settings): string {
+  const tls = isEncrypted ? ` ssl crt-list ${i}-certificates.list alpn h2,http/1.1` : '';
+  const client = '%[var(sess.client)]';
+  const scheme = isEncrypted ? 'https' : 'http';
+  const headers = {
+    'x-forwarded-for': client,
+    'x-real-ip': client,
+    'x-forwarded-host': '%[req.fhdr(host)]',
+    'x-forwarded-proto': scheme,
+    'x-forwarded-scheme': scheme,
+    'x-scheme': scheme,
+    'x-forwarded-port': publicPort ?? '%fp',
+  };
+  const host = 'req.fhdr(host),field(1,:),lower';
+  return `frontend site_${i}
+${lines(addresses, (each) => `  bind ${each.host}:${each.port}${each.host === '::' ? ' v4v6' : ''}${tls}`)}
+  tcp-request session set-var(sess.client) src,regsub(^::ffff:,)
+${accessLog ? `  log stderr len 8192 format raw daemon info\n  log-format 'request %ST %Ta %ci %fi:%fp %HM %[var(txn.host)] %HU'\n  http-request set-var(txn.host) req.fhdr(host)` : ''}
+  # A host with one backend for all paths maps to that backend, and any other to the prefix of its keys in paths.map.
+  http-request set-var(txn.to) ${host},map_str(${i}-hosts.map,*) if { pathq -m reg '^${PLAIN_TARGET}$' }
+  http-request set-var(txn.to) ${host},map_reg(${i}-wildcards.map) if { var(txn.to) -m str * }
+  http-request set-var(txn.to) var(txn.to),concat(,txn.path,?),map_beg(paths.map) if { var(txn.to) -m beg / } { path,set-var(txn.path) -m found }
+  http-request set-var(txn.odd) bool(1) if { req.hdrs -m reg '(?m)^(?:${unusualLine}|(?:${droppedName}):)' }
+  http-request unset-var(txn.to) if { var(txn.odd) -m found } { req.hdrs -m reg '(?m)^(?:${unusualLine})' }
+  http-request del-header '^(?:${droppedName})$' -m reg if { var(txn.odd) -m found }
+  http-request set-uri %[pathq] if !{ url_beg / } { fc_http_major 1 } { path_beg / }
+${lines(Object.entries(headers), ([name, value]) => `  http-request add-header ${name} ${value}`)}
+  # To retry a request that was sent, HAProxy copies it, which costs a quarter of the throughput. Otherwise it closes a persistent
+  # connection as the pod did, and the client retries.
+  http-request disable-l7-retry unless { http_first_req } METH_GET || { var(txn.to),in_table(changing) } METH_GET
+  http-response add-header server ${SERVER_NAME} unless { res.fhdr(server) -m found }
+  http-response add-header date %[date,http_date] unless { res.fhdr(date) -m found }
+  use_backend %[var(txn.to)] if { var(txn.to),nbsrv gt 0 } { int(1) -f current.acl }
+  use_backend relay_grpc if { fc_http_major 2 } { req.fhdr(content-type) -m reg '^application/grpc($|[+;])' }
+  default_backend relay`;
+}
+
+/** The first line is the default. A wildcard must exclude the names that have another certificate, or the key type would decide. */
+function certificateList({ hosts }: NativeSite, { defaultCertificate }: Settings): string {
+  const fileOf = ({ certificate = defaultCertificate }: NativeHost): string => certificate.file;
+  const fallback = hosts.slice(-1).map(fileOf).join();
+  const named = hosts.filter(({ name }) => name !== '' && !name.startsWith('**'));
+  const byWildcard = Map.groupBy(named, ({ name }) => name.replace(/^[^.]+/u, '*'));
+  const entries = [...byWildcard].flatMap(([wildcard, group]) => {
+    const inherited = group.filter(({ name }) => name === wildcard).map(fileOf)[0];
+    const others = group.filter((each) => fileOf(each) !== (inherited ?? fallback));
+    const exclusions = others.slice(0, EXCLUDED_NAMES_MAX).map(({ name }) => ` !${name}`);
+    return [
+      ...others.map((each) => `${fileOf(each)} ${each.name}`),
+      ...(inherited === undefined || inherited === fallback ? [] : [`${inherited} ${wildcard}${exclusions.join('')}`]),
+    ];
+  });
+  return [`${fallback} !*`, ...entries].join('\n');
+}
+
+function render(sites: readonly NativeSite[], settings: Settings): Record<string, string> {
+  const { account, maxConnections } = settings;
+  const files: Record<string, string> = { 'current.acl': '1' };
+  const paths: string[] = [];
+  for (const [i, site] of sites.entries()) {
+    const hosts = site.hosts.map((each, j) => ({
+      ...each,
+      id: each.paths.length > 1 ? `/${i}.${j}` : (each.paths[0]?.upstream?.name ?? 'none'),
+    }));
+    const { exact = [], wildcard = [] } = Object.groupBy(hosts, ({ name }) =>
+      /^[^*]/u.test(name) ? 'exact' : 'wildcard',
+    );
+    files[`${i}-hosts.map`] = lines(exact, ({ name, id }) => `${name} ${id}`);
+    files[`${i}-wildcards.map`] = lines(wildcard, ({ name, id }) => `^${wildcardPattern(name) || '.*'}$ ${id}`);
+    if (site.isEncrypted) files[`${i}-certificates.list`] = certificateList(site, settings);
+    // The lookup appends a question mark to the path, so the longest prefix also finds an exact path.
+    for (const { id, paths: own } of hosts.filter((each) => each.paths.length > 1))
+      for (const { path, isExact, upstream } of own)
+        paths.push(`${id}${path}${isExact ? '?' : ''} ${upstream?.name ?? 'none'}`);
+  }
+  files['paths.map'] = paths.sort((a, b) => b.indexOf(' ') - a.indexOf(' ')).join('\n');
+  files['haproxy.cfg'] = `global
+  nbthread ${settings.workers}
+  ${account === undefined ? '' : `user ${account.user}\n  group ${account.group}`}
+  maxconn ${maxConnections}
+  ${settings.reusePort ? '' : 'noreuseport'}
+  no strict-limits
+  hard-stop-after ${OLD_WORKER_TIMEOUT_MS}ms
+  tune.bufsize ${limits.RESPONSE_HEAD_BYTES_MAX + 2048}
+  tune.http.maxhdr 1024
+  tune.pattern.cache-size 0
+defaults
+  mode http
+  balance roundrobin
+  http-reuse always
+  option dontlognull
+  option idle-close-on-response
+  # With one server, the first retry waits a second, in which its replacement can arrive.
+  option redispatch
+  retries ${limits.TRIES_MAX - 1}
+  timeout http-request ${limits.HEAD_TIMEOUT_MS}ms
+  timeout http-keep-alive ${limits.CLIENT_IDLE_TIMEOUT_MS}ms
+  # This also ends a gRPC stream whose client is silent.
+  timeout client ${limits.TUNNEL_IDLE_TIMEOUT_MS}ms
+  timeout connect ${limits.CONNECT_TIMEOUT_MS}ms
+  timeout server ${FOREVER_MS}ms
+  timeout tunnel ${FOREVER_MS}ms
+  timeout client-fin ${limits.CLIENT_STALL_TIMEOUT_MS}ms
+  errorfile 502 502.http
+  errorfile 503 503.http
+  errorfile 504 504.http
+backend changing
+  stick-table type string len 256 size 10k expire 1m store gpt0
+${lines(sites.entries(), ([i, site]) => frontend(site, i, settings))}
+${lines(
+  ['relay', 'relay_grpc'],
+  (name) => `backend ${name}
+  http-request set-log-level silent
+  http-request add-header ${LISTENER_HEADER} %fi:%fp
+  server relay unix@${RELAY_SOCKET}${name === 'relay' ? '' : ' proto h2'}`,
+)}
+${lines(
+  upstreamsOf(sites),
+  (each) => `backend ${each.name}
+  timeout connect ${each.connectTimeoutMs}ms
+  timeout server ${each.readTimeoutMs}ms
+  retry-on conn-failure empty-response
+${lines(serversOf(each), (server) => `  server ${server.join(' ')}`)}`,
+)}`;
+  return {
+    ...Object.fromEntries(Object.entries(files).map(([name, text]) => [name, `${text}\n`])),
+    '502.http': errorFile('502 Bad Gateway', BACKEND_FAILED),
+    '503.http': errorFile('502 Bad Gateway', CONNECT_FAILED),
+    '504.http': errorFile('504 Gateway Timeout', BACKEND_TIMED_OUT),
+  };
+}
+
+/** A server that has connections cannot be deleted, so a removed one stays disabled until the next reload. */
+function serverCommands(before: readonly NativeSite[], after: readonly NativeSite[]): string[] {
+  const loaded = new Map(upstreamsOf(before).map((each) => [each.name, each]));
+  return upstreamsOf(after).flatMap((upstream) => {
+    const [old, wanted] = [new Map(serversOf(loaded.get(upstream.name) ?? upstream)), new Map(serversOf(upstream))];
+    const command = (verb: string, server: string): string => `@1 ${verb} server ${upstream.name}/${server}`;
+    const changes = [
+      ...[...wanted].flatMap(([name, rest]) =>
+        old.has(name) ? [] : [command('add', `${name} ${rest}`), command('enable', name)],
+      ),
+      ...[...old.keys()].flatMap((name) => (wanted.has(name) ? [] : [command('disable', name)])),
+    ];
+    return changes.length === 0 ? [] : [`@1 set table changing key ${upstream.name} data.gpt0 1`, ...changes];
+  });
+}
+
+export const haproxy: Dialect = {
+  runArgs: ['-W', '-db', '-S', `unix@${COMMAND_SOCKET},mode,600`, '-f', 'haproxy.cfg'],
+  checkArgs: ['-c', '-f', 'haproxy.cfg'],
+  reloadSignal: 'SIGUSR2',
+  drainSignal: 'SIGUSR1',
+  log: {
+    started: /^\[NOTICE\] +\(\d+\) : Loading success/u,
+    reloaded: /^\[NOTICE\] +\(\d+\) : Loading success/u,
+    refused: /^\[WARNING\] +\(\d+\) : (?:config : )?(?:Loading failure|Failed to load worker)/u,
+    workerStarted: /^\[NOTICE\] +\(\d+\) : (?:New|Initializing new) worker \((\d+)\)/u,
+    workerExited: /^\[\w+\] +\(\d+\) : (?:Former|Current) worker \((\d+)\) exited/u,
+    routine:
+      /^\[NOTICE\]|^(?:\[WARNING\] +\(\d+\) : )?(?:Proxy|Server|Exiting|All workers) |worker \(\d+\) exited with code 0 /u,
+  },
+  unsupported({ protocol, bodyBytesMax, readTimeoutMs, sendTimeoutMs }) {
+    if (protocol !== 'http' && protocol !== 'h2c') return 'TLS to the backend';
+    if (bodyBytesMax > 0) return 'body limit';
+    return readTimeoutMs === sendTimeoutMs ? undefined : 'different read and send timeouts';
+  },
+  render,
+  runtimeApi: {
+    serverCommands,
+    success: /^(?:New server registered|Already exists a server|$)/u,
+    bypass: '@1 clear acl current.acl',
+    ping: 'show version',
+    requests: { command: (pid) => `@!${pid} show sess`, found: / fe=site_/u },
+  },
+};

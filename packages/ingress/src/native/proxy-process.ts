@@ -1,0 +1,258 @@
+/** Runs nginx or HAProxy in a private directory. */
+import { execFile, spawn, type ChildProcess } from 'node:child_process';
+import { EventEmitter, once } from 'node:events';
+import { chmod, chown, mkdtemp, readdir, rm, utimes, writeFile } from 'node:fs/promises';
+import { connect } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { createInterface } from 'node:readline';
+import { text } from 'node:stream/consumers';
+import { promisify } from 'node:util';
+import { messageOf, systemClock, type Logger } from '@naru/component';
+import { CONNECTIONS_MAX, DRAIN_TIMEOUT_MS } from '../proxy/limits.ts';
+import { COMMAND_SOCKET, currentFile, type Dialect, type Settings } from './dialect.ts';
+
+const run = promisify(execFile);
+const LOAD_TIMEOUT_MS = 60_000;
+/** The replaced configurations whose workers may still run. */
+export const OLD_GENERATIONS_MAX = 16;
+/** Once its input closes, however this process ends, it kills the last process group that it has read and removes the directory. */
+const WATCHDOG =
+  'while read -r line; do group=$line; done; [ -z "$group" ] || kill -s KILL -- "-$group"; cd "$0" || exit; rmdir temporary; rm -f ./*; rmdir "$0"';
+
+type Files = Readonly<Record<string, string>>;
+
+interface ProxyProcessOptions {
+  readonly dialect: Dialect;
+  readonly program: string;
+  /** Gets the fields of each line of the access log. */
+  readonly onRequest: (fields: readonly string[]) => void;
+  readonly onExit: (how: string) => void;
+  readonly logger: Logger;
+}
+
+function signal(pid: number, name: NodeJS.Signals): void {
+  try {
+    process.kill(pid, name);
+  } catch {
+    // It has exited.
+  }
+}
+
+/** Lets `nobody` use the files whose names it knows. Undefined without root. A user namespace may lack that account. */
+async function shareWithNobody(dir: string): Promise<Settings['account']> {
+  if (process.getuid?.() !== 0) return undefined;
+  const id = async (flags: string): Promise<string> => (await run('id', [flags, 'nobody'])).stdout.trim();
+  try {
+    await chown(dir, 0, Number(await id('-g')));
+    await chmod(dir, 0o710);
+    return { user: 'nobody', group: await id('-gn') };
+  } catch {
+    return { user: 'root', group: 'root' };
+  }
+}
+
+/** Both proxies allocate their connections in advance, and need two file descriptors for each. 0 asks for as many as possible. */
+export async function possibleConnections(wanted: number): Promise<number> {
+  const descriptors = Number((await run('/bin/sh', ['-c', 'ulimit -n'])).stdout) || Infinity;
+  return Math.min(wanted || 4 * CONNECTIONS_MAX, Math.floor(0.45 * descriptors));
+}
+
+export class ProxyProcess implements AsyncDisposable {
+  readonly dir: string;
+  readonly account: Settings['account'];
+  readonly #options: ProxyProcessOptions;
+  readonly #watchdog: ChildProcess;
+  readonly #watchdogExited: Promise<unknown>;
+  readonly #events = new EventEmitter<{ started: []; reloaded: []; error: [Error] }>().on('error', () => undefined);
+  /** By pid, oldest first. */
+  readonly #workers = new Map<number, { readonly generation: number; readonly startedAt: number }>();
+  #master: ChildProcess | undefined;
+  #generation = 0;
+  #written: Files = {};
+  #loaded: Files = {};
+  #problems: string[] = [];
+
+  private constructor(options: ProxyProcessOptions, dir: string, account: Settings['account']) {
+    this.#options = options;
+    this.dir = dir;
+    this.account = account;
+    this.#watchdog = spawn('/bin/sh', ['-c', WATCHDOG, dir], { detached: true, stdio: ['pipe', 'ignore', 'ignore'] });
+    this.#watchdog.stdin?.on('error', () => undefined);
+    this.#watchdogExited = once(this.#watchdog, 'exit').catch(() => undefined);
+  }
+
+  static async create(options: ProxyProcessOptions): Promise<ProxyProcess> {
+    const dir = await mkdtemp(resolve(tmpdir(), 'naru-ingress-'));
+    return new ProxyProcess(options, dir, await shareWithNobody(dir));
+  }
+
+  get isRunning(): boolean {
+    return this.#master !== undefined;
+  }
+
+  /** Starts the proxy, or reloads it. @throws Error if it refuses the files; it then keeps its last configuration */
+  async load(files: Files, generation: number): Promise<void> {
+    await this.#retireGeneration();
+    await this.#makeRoom();
+    await this.#write({ ...files, [currentFile(generation)]: '' });
+    this.#generation = generation;
+    this.#problems = [];
+    const done = once(this.#events, this.isRunning ? 'reloaded' : 'started', {
+      signal: AbortSignal.timeout(LOAD_TIMEOUT_MS),
+    });
+    if (this.#master === undefined) this.#start();
+    else this.#master.kill(this.#options.dialect.reloadSignal);
+    try {
+      await done;
+    } finally {
+      await this.#answers();
+    }
+    // The workers that were just replaced may still read their certificates.
+    const needed = { ...this.#loaded, ...files, [currentFile(generation)]: '' };
+    for (const name of Object.keys(this.#written))
+      if (!(name in needed)) await rm(join(this.dir, name), { force: true });
+    this.#written = Object.fromEntries(Object.entries(this.#written).filter(([name]) => name in needed));
+    this.#loaded = files;
+  }
+
+  /** Runs the proxy's own configuration check. @returns its complaint, if any */
+  async check(files: Files): Promise<string | undefined> {
+    const { program, dialect } = this.#options;
+    await this.#write(files);
+    return await run(program, dialect.checkArgs, { cwd: this.dir, timeout: LOAD_TIMEOUT_MS }).then(
+      () => undefined,
+      messageOf,
+    );
+  }
+
+  /** Sends a command to the runtime API, and returns the answer. */
+  async command(line: string): Promise<string> {
+    const socket = connect({ path: join(this.dir, COMMAND_SOCKET), signal: AbortSignal.timeout(LOAD_TIMEOUT_MS) });
+    socket.end(`${line}\n`);
+    return (await text(socket)).trim();
+  }
+
+  /** Marks the files as used, because systems remove old files from the temporary directory. */
+  async touch(): Promise<void> {
+    const now = systemClock.now() / 1000;
+    for (const name of ['', ...(await readdir(this.dir))]) await utimes(join(this.dir, name), now, now);
+  }
+
+  /** Ends each connection with its next response for `waitMs`, and releases the ports. */
+  async drain(waitMs: number): Promise<void> {
+    const master = this.#master;
+    if (master === undefined) return;
+    await this.#retireGeneration();
+    await systemClock.sleep(waitMs);
+    master.kill(this.#options.dialect.drainSignal);
+  }
+
+  /** Waits for the proxy to finish its requests, after `drain`. */
+  async drained(): Promise<void> {
+    const { requests } = this.#options.dialect.runtimeApi ?? {};
+    const timeout = AbortSignal.timeout(DRAIN_TIMEOUT_MS);
+    for (let isBusy = true; isBusy && this.isRunning && !timeout.aborted; await this.exited(100)) {
+      if (requests === undefined) continue;
+      const lists = [...this.#workers.keys()].map(
+        async (pid) => await this.command(requests.command(pid)).catch(String),
+      );
+      isBusy = (await Promise.all(lists)).some((each) => requests.found.test(each));
+    }
+  }
+
+  async exited(timeoutMs: number): Promise<void> {
+    if (this.#master !== undefined)
+      await once(this.#master, 'close', { signal: AbortSignal.timeout(timeoutMs) }).catch(() => undefined);
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#master?.kill('SIGTERM');
+    await this.exited(1000);
+    this.#watchdog.stdin?.end();
+    await this.#watchdogExited;
+  }
+
+  /** Makes the current workers leave all further requests to the built-in proxy, which always has the latest routes. */
+  async #retireGeneration(): Promise<void> {
+    const { bypass } = this.#options.dialect.runtimeApi ?? {};
+    await rm(join(this.dir, currentFile(this.#generation)), { force: true });
+    if (bypass !== undefined) await this.command(bypass).catch(() => undefined);
+  }
+
+  /** Waits until one more generation may become old. The oldest is ended once it has had DRAIN_TIMEOUT_MS. */
+  async #makeRoom(): Promise<void> {
+    for (; ; await systemClock.sleep(50)) {
+      const [oldest = [], ...later] = Map.groupBy(this.#workers, ([, each]) => each.generation).values();
+      if (later.length < OLD_GENERATIONS_MAX) return;
+      if (systemClock.monotonic() < (later[0]?.[0]?.[1].startedAt ?? 0) + DRAIN_TIMEOUT_MS) continue;
+      this.#options.logger.warn('too many replaced workers still have connections; ending the oldest');
+      for (const [pid] of oldest) if (this.#workers.delete(pid)) signal(pid, 'SIGTERM');
+    }
+  }
+
+  /** Waits until the runtime API answers. */
+  async #answers(): Promise<void> {
+    const { ping } = this.#options.dialect.runtimeApi ?? {};
+    if (ping === undefined) return;
+    const timeout = AbortSignal.timeout(LOAD_TIMEOUT_MS);
+    while (this.isRunning && (await this.command(ping).catch(() => '')) === '')
+      await systemClock.sleep(5, { signal: timeout });
+  }
+
+  async #write(files: Files): Promise<void> {
+    // nginx's workers read certificates. Their names are secret, because they are hashes of the keys.
+    for (const [name, content] of Object.entries(files)) {
+      if (this.#written[name] === content) continue;
+      await writeFile(join(this.dir, name), content, { mode: 0o600 });
+      if (name.endsWith('.pem')) await chmod(join(this.dir, name), 0o644);
+    }
+    this.#written = { ...this.#written, ...files };
+  }
+
+  #start(): void {
+    const { program, dialect, onExit } = this.#options;
+    const master = spawn(program, dialect.runArgs, {
+      cwd: this.dir,
+      detached: true,
+      stdio: ['ignore', 'ignore', 'pipe'],
+    });
+    const { pid } = master;
+    this.#master = master;
+    this.#watchdog.stdin?.write(`${pid ?? ''}\n`);
+    createInterface({ input: master.stderr }).on('line', (line) => this.#onLine(line));
+    master.on('error', ({ message }) => this.#problems.push(message));
+    // Workers outlive a master that was killed.
+    master.once('exit', () => pid !== undefined && signal(-pid, 'SIGKILL'));
+    master.once('close', (code, name) => {
+      this.#watchdog.stdin?.write('\n');
+      this.#master = undefined;
+      this.#workers.clear();
+      const how = `exited with ${name ?? `status ${code}`}`;
+      this.#fail(how);
+      onExit(how);
+    });
+  }
+
+  #fail(what: string): void {
+    this.#events.emit('error', new Error([`${this.#options.program} ${what}`, ...this.#problems].join('\n')));
+  }
+
+  #onLine(line: string): void {
+    const { dialect, onRequest, logger } = this.#options;
+    if (line.startsWith('request ')) return onRequest(line.split(' ').slice(1));
+    const { log } = dialect;
+    const isRoutine = log.routine.test(line);
+    logger[isRoutine ? 'debug' : 'warn'](line);
+    if (!isRoutine) this.#problems = [...this.#problems.slice(-5), line];
+    const [, started] = log.workerStarted.exec(line) ?? [];
+    if (started !== undefined)
+      this.#workers.set(Number(started), { generation: this.#generation, startedAt: systemClock.monotonic() });
+    this.#workers.delete(Number(log.workerExited.exec(line)?.[1]));
+    if (log.refused.test(line)) this.#fail('refused its configuration');
+    if (log.started.test(line)) this.#events.emit('started');
+    // Each of nginx's replaced workers reports the reload, possibly during the next one.
+    if (log.reloaded.test(line) && [...this.#workers.values()].at(-1)?.generation === this.#generation)
+      this.#events.emit('reloaded');
+  }
+}

@@ -1,0 +1,26 @@
+/** Whether this host has the program of --ingress-proxy. */
+import { resolve } from 'node:path';
+import { messageOf } from '@naru/component';
+import { findProxy } from '@naru/node';
+import type { Topology } from '../spec/topology.ts';
+import { refuseMissing } from './requirements.ts';
+
+/** The ingress's process, if it runs nginx or HAProxy. --extra-config can also choose that. */
+export function nativeIngressOf({ processes }: Topology) {
+  const spec = processes.find(({ role }) => role === 'ingress');
+  const flag = (name: string): string | undefined =>
+    spec?.args.findLast((each) => each.startsWith(`--${name}=`))?.slice(name.length + 3);
+  const name = flag('proxy');
+  return spec !== undefined && (name === 'nginx' || name === 'haproxy')
+    ? ({ spec, name, program: flag('proxy-program') } as const)
+    : undefined;
+}
+
+/** @throws UsageError with the remedy */
+export async function requireIngressProxy(topology: Topology): Promise<void> {
+  const { name, program } = nativeIngressOf(topology) ?? {};
+  if (name === undefined) return;
+  await findProxy(name, program ? resolve(topology.options.dataDir, program) : undefined).catch((error: unknown) =>
+    refuseMissing(`--ingress-proxy ${name}`, [`${messageOf(error)}, or use --ingress-proxy built-in`]),
+  );
+}

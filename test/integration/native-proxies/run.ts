@@ -1,0 +1,20 @@
+import { join, relative } from 'node:path';
+import type { NativeProxyName } from '@naru/node';
+import { chooseProxy } from '../../../packages/ingress/test/proxy-under-test.ts';
+
+const files = [
+  ...['server', 'ingress-rules', 'annotations', 'protection', 'gateway'].map(
+    (name) => `../../../packages/ingress/test/${name}.test.ts`,
+  ),
+  '../gateway-conformance.test.ts',
+  'messages.ts',
+  'routes.ts',
+  'changes.ts',
+];
+
+/** Runs the Ingress and Gateway tests, and those of this directory, with nginx or HAProxy in front. */
+export async function testThrough(name: NativeProxyName, program: string): Promise<void> {
+  chooseProxy(name, program);
+  process.argv.splice(2, Infinity, ...files.map((each) => relative('.', join(import.meta.dirname, each))));
+  await import('../../../scripts/test-loader.ts');
+}
