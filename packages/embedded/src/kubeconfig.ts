@@ -28,14 +28,14 @@ export function uniqueKubeconfig(server: string, tls: ClientTls): Required<Kubec
   return newKubeconfig({ cluster: name, user: name }, { server, tls }) as Required<Kubeconfig>;
 }
 
-/** The admin's kubeconfig: the unique entries, which are current, and then those that have the same names in every cluster. */
+/** The admin's kubeconfig: the entries that have the same names in every cluster, and the unique ones. Scripts edit the former, so they are current. */
 export function adminKubeconfig(server: string, user: string, tls: ClientTls): Kubeconfig {
   const unique = uniqueKubeconfig(server, tls);
   const common = kubeconfigOf(server, user, tls) as Required<Kubeconfig>;
   return {
-    ...unique,
-    clusters: [...unique.clusters, ...common.clusters],
-    users: [...unique.users, ...common.users],
-    contexts: [...unique.contexts, ...common.contexts],
+    ...common,
+    clusters: [...common.clusters, ...unique.clusters],
+    users: [...common.users, ...unique.users],
+    contexts: [...common.contexts, ...unique.contexts],
   };
 }

@@ -192,7 +192,7 @@ await t.test("the admin kubeconfig has a context for each machine, and keeps the
   await ensure(machinesOf(1, 1));
   t.same(
     read().contexts.map(({ name }) => name.replace(/^naru-6443-\w{6}/u, 'UNIQUE')),
-    ['UNIQUE', 'naru', 'UNIQUE-m1', 'UNIQUE-m2', 'naru-m1', 'naru-m2', 'naru-other'],
+    ['naru', 'UNIQUE', 'UNIQUE-m1', 'UNIQUE-m2', 'naru-m1', 'naru-m2', 'naru-other'],
   );
   t.equal((await readKubeconfig(path)).cluster.server, 'https://127.0.0.1:6443', 'the current context was removed');
 });

@@ -34,7 +34,7 @@ async function clusterIn(home: string, directory: string, nowMs = Date.now()) {
   const admin = join(dataDir, 'admin.kubeconfig');
   const naru = async (line: string, env = {}): Promise<string> =>
     await runCommand([...line.split(' '), `--data-dir=${dataDir}`], { cwd: home, env: { HOME: home, ...env } });
-  return { dataDir, admin, naru, name: read(admin)['current-context'] };
+  return { dataDir, admin, naru, name: contextsIn(admin)[1] ?? '' };
 }
 
 const USERS_FILE = `# My clusters
@@ -64,11 +64,16 @@ await t.test(
     t.match(a.name, /^naru-6443-[\da-f]{6}$/u);
     t.not(a.name, b.name);
     t.same(read(a.admin).contexts, [
-      { name: a.name, context: { cluster: a.name, user: a.name } },
       { name: 'naru', context: { cluster: 'naru', user: 'admin' } },
+      { name: a.name, context: { cluster: a.name, user: a.name } },
     ]);
     const current = await readKubeconfig(a.admin);
-    t.same(await readKubeconfig(a.admin, { context: 'naru' }), current);
+    t.same(await readKubeconfig(a.admin, { context: a.name }), current);
+    t.equal(
+      read(a.admin)['current-context'],
+      'naru',
+      'scripts that edit the common entries still change the current ones',
+    );
 
     const { ca = '', cert = '', key = '' } = await kubeconfigTls(a.admin, current);
     const contexts = [{ name: 'naru', context: { cluster: 'naru', user: 'admin', namespace: 'mine' } }];
@@ -78,8 +83,8 @@ await t.test(
     );
     t.equal((await clusterIn(home, 'a')).name, a.name);
     t.same(await readKubeconfig(a.admin), { ...current, namespace: 'mine' });
-    writeFileSync(a.admin, encodeYaml({ ...read(a.admin), 'current-context': 'naru' }));
-    t.equal((await clusterIn(home, 'a')).name, 'naru', "the user's choice of context stays");
+    writeFileSync(a.admin, encodeYaml({ ...read(a.admin), 'current-context': a.name }));
+    t.equal(read((await clusterIn(home, 'a')).admin)['current-context'], a.name, "the user's choice of context stays");
   },
 );
 

@@ -13,22 +13,16 @@ export interface NamedServer {
   readonly server: string;
 }
 
-/** The file of an earlier release has only the context `naru`. The unique one takes its place as the current one, and its namespace. */
-function withUniqueNames(config: Kubeconfig, unique: Required<Kubeconfig>): Kubeconfig {
-  const name = unique['current-context'];
-  const common = config.contexts.find((each) => each.name === CLUSTER_NAME)?.context;
-  const contexts = [{ name, context: { ...common, cluster: name, user: name } }];
-  const switches = config['current-context'] === CLUSTER_NAME && !config.clusters.some((each) => each.name === name);
-  return { ...withEntries(config, { ...unique, contexts }), ...(switches && { 'current-context': name }) };
-}
-
 /** A machine's cluster and context are named `UNIQUE-MACHINE`, and also `naru-MACHINE`. */
 function withMachineContexts(config: Kubeconfig, unique: string, machines: readonly NamedServer[]): Kubeconfig {
   const ca = config.clusters.find(({ name }) => name === unique)?.cluster[CA_FIELD] ?? '';
   const clusters = [unique, CLUSTER_NAME].flatMap((prefix) =>
     machines.map(({ name, server }) => ({ name: `${prefix}-${name}`, cluster: { server, [CA_FIELD]: ca } })),
   );
-  const contexts = clusters.map(({ name }) => ({ name, context: { cluster: name, user: unique } }));
+  const contexts = clusters.map(({ name }) => ({
+    name,
+    context: { cluster: name, user: name.startsWith(unique) ? unique : 'admin' },
+  }));
   const isOfMachine = (name: string): boolean =>
     name !== unique &&
     name.startsWith(`${CLUSTER_NAME}-`) &&
@@ -37,7 +31,7 @@ function withMachineContexts(config: Kubeconfig, unique: string, machines: reado
     !isOfMachine(name) || clusters.some((each) => each.name === name);
   const kept = { ...config, clusters: config.clusters.filter(isKept), contexts: config.contexts.filter(isKept) };
   const hasCurrent = kept.contexts.some(({ name }) => name === config['current-context']);
-  return { ...withEntries(kept, { clusters, contexts }), ...(!hasCurrent && { 'current-context': unique }) };
+  return { ...withEntries(kept, { clusters, contexts }), ...(!hasCurrent && { 'current-context': CLUSTER_NAME }) };
 }
 
 /**
@@ -50,7 +44,7 @@ export async function syncAdminContexts(
   machines: readonly NamedServer[] | undefined,
 ): Promise<void> {
   const before = decodeYaml((await readPem(path)) ?? '').value as Kubeconfig;
-  const named = withUniqueNames(before, unique);
+  const named = withEntries(before, unique);
   const after = machines === undefined ? named : withMachineContexts(named, unique['current-context'], machines);
   if (!isDeepStrictEqual(after, before)) await writePrivate(path, encodeYaml(after));
 }
