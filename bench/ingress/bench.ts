@@ -49,7 +49,7 @@ type Medians = (proxy: RunningProxy, key: keyof Figures) => number;
 async function inTurn(proxies: readonly RunningProxy[], rounds: number): Promise<Medians> {
   const results = new Map(proxies.map((each): [RunningProxy, Figures[]] => [each, []]));
   for (let round = 0; round <= rounds; round++)
-    for (const [proxy, list] of results) list.push(await measure(proxy, round === 0 ? 3 : 1));
+    for (const [proxy, list] of results) list.push(await measure(proxy, round === 0 ? 3 : 2));
   return (proxy, key) => median((results.get(proxy) ?? []).slice(1).map((each) => each[key]));
 }
 
@@ -76,7 +76,7 @@ export async function benchIngress(args: readonly string[]): Promise<void> {
   const { commit, only } = options;
   if (commit === undefined && only.join() === 'commit') throw new Error(`--only commit requires --commit\n${usage}`);
   await ensureWrk();
-  const rounds = options.quick ? 3 : 21;
+  const rounds = options.quick ? 3 : 15;
   await using shared = new AsyncDisposableStack();
   const dir = await mkdtemp(join(tmpdir(), 'naru-bench-'));
   shared.defer(async () => await rm(dir, { recursive: true, force: true }));
@@ -105,20 +105,23 @@ export async function benchIngress(args: readonly string[]): Promise<void> {
     ]);
     const byHand = await startByHand(stack, name, { dir, backend, isMinimal: false });
     const minimal = await startByHand(stack, name, { dir, backend, isMinimal: true });
-    const of = await inTurn([byHand, native, minimal, logging, builtIn], rounds);
-    const rate = (work: string, ours: RunningProxy, theirs: RunningProxy): Row => ({
+    const of = await inTurn([byHand, native, minimal], rounds);
+    const ofOthers = await inTurn([byHand, logging, builtIn], 3);
+    const rate = (work: string, ours: RunningProxy, theirs: RunningProxy, from = ofOthers): Row => ({
       work,
       unit: '/s',
-      ours: of(ours, 'perSecond'),
-      theirs: of(theirs, 'perSecond'),
+      ours: from(ours, 'perSecond'),
+      theirs: from(theirs, 'perSecond'),
     });
     const { server, client } = await startApi(stack, backend, INGRESSES);
     const large = await startIngress(stack, [...command, `--master=${server}`]);
+    const ofLarge = await inTurn([byHand, large], 3);
     printTable(
       [
         ...rowsOf(of, native, byHand),
-        rate('GET, by hand with only X-Forwarded-For', native, minimal),
+        rate('GET, by hand with only X-Forwarded-For', native, minimal, of),
         rate("GET, with naru's access log", logging, byHand),
+        rate(`GET, with ${INGRESSES} Ingresses`, large, byHand, ofLarge),
         rate('GET, with the built-in proxy alone', builtIn, byHand),
         {
           work: `slowest endpoint change, ${INGRESSES} Ingresses`,

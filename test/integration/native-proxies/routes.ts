@@ -164,6 +164,8 @@ await t.test('random rules and requests get the answers of the built-in proxy', 
       'z.x.test',
       'z.y.x.test',
       'other',
+      '8.many',
+      '9.many',
       '[::1]',
     ),
     // nginx rejects a path that leaves the root.
@@ -188,10 +190,15 @@ await t.test('random rules and requests get the answers of the built-in proxy', 
   const property = fc.asyncProperty(
     fc.array(ingress, { minLength: 1, maxLength: 5 }),
     fc.array(question, { minLength: 40, maxLength: 40 }),
-    async (objects, questions) => {
+    fc.constantFrom(0, 60),
+    async (objects, questions, others) => {
       for (const fixture of [native, builtIn]) {
         for (const { metadata } of (await fixture.client.list(ingresses)).items)
           await fixture.client.delete(ingresses, metadata.name, { namespace: 'default' });
+        // With many hosts, nginx's configuration has another form.
+        await fixture.apply('others', {
+          rules: Array.from({ length: others }, (_, i) => rule(`${i}.many`, { '/': names[i % 4] ?? '' })),
+        });
         for (const [i, each] of objects.entries())
           await fixture.apply(
             `i${i}`,

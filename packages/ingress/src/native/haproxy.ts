@@ -38,13 +38,22 @@ const serversOf = ({ servers, protocol }: Upstream): (readonly [string, string])
   servers.map(({ address, source }) => [
     address.replaceAll(/[[\]]/gu, ''),
     [
-      `${address} pool-max-conn ${limits.IDLE_CONNECTIONS_MAX} pool-purge-delay ${limits.BACKEND_IDLE_TIMEOUT_MS / 4}ms`,
+      `${address} pool-max-conn ${limits.IDLE_CONNECTIONS_MAX} pool-purge-delay ${limits.BACKEND_IDLE_TIMEOUT_MS / 2}ms`,
       ...(protocol === 'h2c' ? ['proto h2'] : []),
       ...(source === undefined ? [] : [`source ${source}:0`]),
     ].join(' '),
   ]);
 
-function frontend({ addresses, isEncrypted, publicPort }: NativeSite, i: number, { accessLog }: Settings): string {
+/** A host with one backend for all paths maps to that backend, and any other to the prefix of its keys in paths.map. */
+const targetOf = ({ name, paths }: NativeHost, site: number): string =>
+  paths.length > 1 ? `/${site}/${name}` : (paths[0]?.upstream?.name ?? 'none');
+
+/** Each rule costs about a hundredth of the throughput, so a site has only those that its hosts need. */
+function frontend(
+  { addresses, hosts, isEncrypted, publicPort }: NativeSite,
+  i: number,
+  { accessLog }: Settings,
+): string {
   const tls = isEncrypted ? ` ssl crt-list ${i}-certificates.list alpn h2,http/1.1` : '';
   const client = '%[var(sess.client)]';
   const scheme = isEncrypted ? 'https' : 'http';
@@ -55,17 +64,24 @@ function frontend({ addresses, isEncrypted, publicPort }: NativeSite, i: number,
     'x-forwarded-proto': scheme,
     'x-forwarded-scheme': scheme,
     'x-scheme': scheme,
-    'x-forwarded-port': publicPort ?? '%fp',
+    'x-forwarded-port':
+      publicPort ?? (new Set(addresses.map(({ port }) => port)).size === 1 ? addresses[0]?.port : '%fp'),
   };
   const host = 'req.fhdr(host),field(1,:),lower';
+  const hasWildcards = hosts.some(({ name }) => name.startsWith('*'));
+  const otherwise = hasWildcards
+    ? '*'
+    : hosts
+        .slice(-1)
+        .map((each) => targetOf(each, i))
+        .join();
   return `frontend site_${i}
 ${lines(addresses, (each) => `  bind ${each.host}:${each.port}${each.host === '::' ? ' v4v6' : ''}${tls}`)}
   tcp-request session set-var(sess.client) src,regsub(^::ffff:,)
 ${accessLog ? `  log stderr len 8192 format raw daemon info\n  log-format 'request %ST %Ta %ci %fi:%fp %HM %[var(txn.host)] %HU'\n  http-request set-var(txn.host) req.fhdr(host)` : ''}
-  # A host with one backend for all paths maps to that backend, and any other to the prefix of its keys in paths.map.
-  http-request set-var(txn.to) ${host},map_str(${i}-hosts.map,*) if { pathq -m reg '^${PLAIN_TARGET}$' }
-  http-request set-var(txn.to) ${host},map_reg(${i}-wildcards.map) if { var(txn.to) -m str * }
-  http-request set-var(txn.to) var(txn.to),concat(,txn.path,?),map_beg(paths.map) if { var(txn.to) -m beg / } { path,set-var(txn.path) -m found }
+  http-request set-var(txn.to) ${host},map_str(${i}-hosts.map,${otherwise}) if { pathq -m reg '^${PLAIN_TARGET}$' }
+  ${hasWildcards ? `http-request set-var(txn.to) ${host},map_reg(${i}-wildcards.map) if { var(txn.to) -m str * }` : ''}
+  ${hosts.some(({ paths }) => paths.length > 1) ? 'http-request set-var(txn.to) var(txn.to),concat(,txn.path,?),map_beg(paths.map) if { var(txn.to) -m beg / } { path,set-var(txn.path) -m found }' : ''}
   http-request set-var(txn.odd) bool(1) if { req.hdrs -m reg '(?m)^(?:${unusualLine}|(?:${droppedName}):)' }
   http-request unset-var(txn.to) if { var(txn.odd) -m found } { req.hdrs -m reg '(?m)^(?:${unusualLine})' }
   http-request del-header '^(?:${droppedName})$' -m reg if { var(txn.odd) -m found }
@@ -75,8 +91,7 @@ ${lines(Object.entries(headers), ([name, value]) => `  http-request add-header $
   # connection as the pod did, and the client retries.
   http-request disable-l7-retry unless { http_first_req } METH_GET || { var(txn.to),in_table(changing) } METH_GET
   http-response add-header server ${SERVER_NAME} unless { res.fhdr(server) -m found }
-  http-response add-header date %[date,http_date] unless { res.fhdr(date) -m found }
-  use_backend %[var(txn.to)] if { var(txn.to),nbsrv gt 0 } { int(1) -f current.acl }
+  use_backend %[var(txn.to)] if { var(txn.to) -m str -f ready.acl }
   use_backend relay_grpc if { fc_http_major 2 } { req.fhdr(content-type) -m reg '^application/grpc($|[+;])' }
   default_backend relay`;
 }
@@ -101,13 +116,15 @@ function certificateList({ hosts }: NativeSite, { defaultCertificate }: Settings
 
 function render(sites: readonly NativeSite[], settings: Settings): Record<string, string> {
   const { account, maxConnections } = settings;
-  const files: Record<string, string> = { 'current.acl': '1' };
+  const files: Record<string, string> = {
+    'ready.acl': lines(
+      upstreamsOf(sites).filter(({ servers }) => servers.length > 0),
+      ({ name }) => name,
+    ),
+  };
   const paths: string[] = [];
   for (const [i, site] of sites.entries()) {
-    const hosts = site.hosts.map((each, j) => ({
-      ...each,
-      id: each.paths.length > 1 ? `/${i}.${j}` : (each.paths[0]?.upstream?.name ?? 'none'),
-    }));
+    const hosts = site.hosts.map((each) => ({ ...each, id: targetOf(each, i) }));
     const { exact = [], wildcard = [] } = Object.groupBy(hosts, ({ name }) =>
       /^[^*]/u.test(name) ? 'exact' : 'wildcard',
     );
@@ -186,6 +203,9 @@ function serverCommands(before: readonly NativeSite[], after: readonly NativeSit
       ...[...wanted].flatMap(([name, rest]) =>
         old.has(name) ? [] : [command('add', `${name} ${rest}`), command('enable', name)],
       ),
+      ...(Math.sign(old.size) === Math.sign(wanted.size)
+        ? []
+        : [`@1 ${old.size === 0 ? 'add' : 'del'} acl ready.acl ${upstream.name}`]),
       ...[...old.keys()].flatMap((name) => (wanted.has(name) ? [] : [command('disable', name)])),
     ];
     return changes.length === 0 ? [] : [`@1 set table changing key ${upstream.name} data.gpt0 1`, ...changes];
@@ -215,7 +235,7 @@ export const haproxy: Dialect = {
   runtimeApi: {
     serverCommands,
     success: /^(?:New server registered|Already exists a server|$)/u,
-    bypass: '@1 clear acl current.acl',
+    bypass: '@1 clear acl ready.acl',
     ping: 'show version',
     requests: { command: (pid) => `@!${pid} show sess`, found: / fe=site_/u },
   },

@@ -1,4 +1,5 @@
 /** nginx's configuration. Pure. */
+import { crc32 } from 'node:zlib';
 import { formatHostPort } from '@naru/component';
 import { droppedHeaders } from '../proxy/headers.ts';
 import * as limits from '../proxy/limits.ts';
@@ -21,6 +22,7 @@ import {
   type NativeHost,
   type NativePath,
   type NativeSite,
+  type Upstream,
 } from './plan.ts';
 
 /**
@@ -28,14 +30,21 @@ import {
  * proxy streams the body and enforces its limit.
  */
 const BODY_DIGITS_MAX = 5;
-/** Each costs milliseconds at every reload. The certificates of further hosts are read at each handshake. */
-const PRELOADED_CERTIFICATES_MAX = 50;
+/**
+ * The hosts of a site that get a server block of their own, and the certificates that are loaded in advance. Both slow every reload.
+ * Further hosts share blocks and look up their upstreams by name, and further certificates are read at each handshake.
+ */
+const OWN_SERVERS_MAX = 50;
+/** Each path of a shared block needs a variable. */
+const SHARED_PATHS_MAX = 16;
 
 /** nginx cannot drop headers by prefix. These are the `X-Forwarded-*` headers that frameworks and authenticating proxies use. */
 const forwardedSuffixes =
   `access-token by client-cert email for groups host listener method path port preferred-username prefix proto
   protocol scheme server ssl tls-client-cert uri url user`.split(/\s+/u);
 
+/** nginx compares a variable with each upstream's name in turn, which is faster if they begin differently. */
+const upstreamName = ({ name }: Upstream): string => `${crc32(name).toString(36).slice(-2)}_${name}`;
 const nameOf = ({ name }: NativeHost): string => (name.startsWith('*') ? `"~^${wildcardPattern(name)}$"` : `"${name}"`);
 
 /** A header name with each combination of hyphens and underscores. */
@@ -78,12 +87,12 @@ const relayHeaders = {
 const relay = `proxy_pass http://relay; access_log off;
 ${setHeaders('proxy', { ...relayHeaders, connection: '$http_connection', upgrade: '$http_upgrade' })}`;
 
-function location({ path, isExact, upstream }: NativePath): string {
+function location({ path, isExact, upstream }: NativePath, variable: string | undefined): string {
   const head = `location ${isExact ? '= ' : ''}"${path}"`;
   const [server] = upstream?.servers ?? [];
   if (upstream === undefined || server === undefined) return `${head} { return 418; }`;
   // Once the read timeout has passed, no other endpoint is tried.
-  return `${head} { proxy_pass http://${upstream.name}; proxy_bind ${server.source ?? 'off'}; add_header server $default_server always;
+  return `${head} { proxy_pass http://${variable ?? upstreamName(upstream)}; proxy_bind ${server.source ?? 'off'}; add_header server $default_server always;
   proxy_request_buffering on; client_max_body_size ${10 ** BODY_DIGITS_MAX};
   proxy_connect_timeout ${upstream.connectTimeoutMs}ms; proxy_send_timeout ${upstream.sendTimeoutMs}ms;
   proxy_read_timeout ${upstream.readTimeoutMs}ms; proxy_next_upstream_timeout ${upstream.readTimeoutMs}ms; }`;
@@ -93,7 +102,7 @@ function location({ path, isExact, upstream }: NativePath): string {
  * A reload closes idle connections, even if a request is on its way. So workers that are being replaced first end each connection
  * with its next response. They leave those requests to the built-in proxy, which already has the new routes.
  */
-function routes({ paths }: NativeHost, { generation }: Settings): string {
+function routes({ paths }: NativeHost, { generation }: Settings, variableOf?: (path: number) => string): string {
   const common = `if (!-f ${currentFile(generation)}) { return 419; }
 location @relay { ${relay} }
 location @closing { ${relay} keepalive_timeout 0; }
@@ -103,47 +112,62 @@ location @grpc { grpc_pass grpc://relay_grpc; access_log off; client_body_timeou
 if ($is_unusual) { return 418; }
 location @failed { return 502 "${BACKEND_FAILED}\\n"; }
 location @timed_out { return 504 "${BACKEND_TIMED_OUT}\\n"; }
-${lines(paths, location)}`;
+${lines(paths.entries(), ([i, each]) => location(each, variableOf?.(i)))}`;
 }
 
-/** One server per host. A host with the same rules on several sites has one server for all, which halves the time of a reload. */
-function servers(sites: readonly NativeSite[], settings: Settings): string {
-  const blocks = new Map<string, string>();
-  const maps: string[] = [];
-  let preloaded = 0;
-  for (const [i, { addresses, isEncrypted, hosts }] of sites.entries()) {
-    const use = (file: string): string => `ssl_certificate ${file}; ssl_certificate_key ${file};`;
-    const fileOf = ({ certificate = settings.defaultCertificate }: NativeHost): string => certificate.file;
-    const fallback = hosts.slice(-1).map(fileOf).join();
-    const special = new Set(hosts.filter((each) => fileOf(each) !== fallback));
-    const isLazy = preloaded + special.size > PRELOADED_CERTIFICATES_MAX && special.size > 0;
-    // The dot keeps a name from being read as a keyword of the map.
-    const keyOf = ({ name }: NativeHost): string =>
-      name.startsWith('*') ? `"~*^${wildcardPattern(name)}[.]$"` : `"${name}."`;
-    if (isLazy)
-      maps.push(`map $ssl_server_name. $certificate_${i} { default ${fallback};
-${lines(hosts, (each) => `${keyOf(each)} ${fileOf(each)};`)} }`);
-    for (const host of hosts) {
-      const isDefault = host.name === '';
-      const listens = lines(addresses, (address) => {
-        const options = [
-          'default_server',
-          isEncrypted && (settings.servesPlainHttp2 ? 'ssl' : 'ssl http2'),
-          settings.reusePort && 'reuseport',
-          address.host === '::' && 'ipv6only=off',
-        ];
-        return `listen ${[formatHostPort(address), ...(isDefault ? options : [])].filter(Boolean).join(' ')};`;
-      });
-      const isPreloaded = special.has(host) && preloaded++ < PRELOADED_CERTIFICATES_MAX;
-      const file = isDefault && isLazy ? `$certificate_${i}` : fileOf(host);
-      const tls = isEncrypted && (isDefault || isPreloaded) ? use(file) : '';
-      // Regular expressions apply in the order of the file, so each site has its own.
-      const scope = isDefault || host.name.startsWith('*') ? `# site ${i}` : '';
-      const body = `server_name ${nameOf(host)}; ${tls} ${scope}\n${routes(host, settings)}`;
-      blocks.set(body, `${blocks.get(body) ?? ''}${listens}\n`);
-    }
-  }
-  return `${maps.join('\n')}\n${lines(blocks, ([body, listens]) => `server {\n${listens}${body}\n}`)}`;
+/** The dot keeps a name from being read as a keyword of a map. */
+const mapKeyOf = ({ name }: NativeHost): string =>
+  name.startsWith('*') ? `"~*^${wildcardPattern(name)}[.]$"` : `"${name}."`;
+
+function listens(
+  { addresses, isEncrypted }: NativeSite,
+  { servesPlainHttp2, reusePort }: Settings,
+  isDefault: boolean,
+): string {
+  return lines(addresses, (address) => {
+    const options = [
+      'default_server',
+      isEncrypted && (servesPlainHttp2 ? 'ssl' : 'ssl http2'),
+      reusePort && 'reuseport',
+      address.host === '::' && 'ipv6only=off',
+    ];
+    return `listen ${[formatHostPort(address), ...(isDefault ? options : [])].filter(Boolean).join(' ')};`;
+  });
+}
+
+function servers(site: NativeSite, i: number, settings: Settings): string {
+  const { hosts, isEncrypted } = site;
+  const fileOf = ({ certificate = settings.defaultCertificate }: NativeHost): string => certificate.file;
+  const fallback = hosts.slice(-1).map(fileOf).join();
+  const special = hosts.filter((each) => fileOf(each) !== fallback);
+  const preloaded = new Set(special.slice(0, OWN_SERVERS_MAX));
+  const isLazy = special.length > preloaded.size;
+  // Wildcards apply in the order of the file, so they share no block.
+  const shared = new Set(
+    hosts
+      .slice(OWN_SERVERS_MAX)
+      .filter((each) => /^[^*]/u.test(each.name) && !preloaded.has(each) && each.paths.length <= SHARED_PATHS_MAX),
+  );
+  const variableOf = (path: number): string => `$to_${i}_${path}`;
+  const entries = [...shared].flatMap((host) =>
+    host.paths.flatMap(({ upstream }, path) =>
+      upstream === undefined ? [] : [{ path, line: `${mapKeyOf(host)} ${upstreamName(upstream)};` }],
+    ),
+  );
+  const blocks = Map.groupBy(hosts, (host) => {
+    const isDefault = host.name === '';
+    const file = isDefault && isLazy ? `$certificate_${i}` : fileOf(host);
+    const tls =
+      isEncrypted && (isDefault || preloaded.has(host)) ? `ssl_certificate ${file}; ssl_certificate_key ${file};` : '';
+    const rules = shared.has(host) ? routes(host, settings, variableOf) : `# ${host.name}\n${routes(host, settings)}`;
+    return `${listens(site, settings, isDefault)} ${tls}\n${rules}`;
+  });
+  return `${isLazy ? `map $ssl_server_name. $certificate_${i} { default ${fallback};\n${lines(hosts, (each) => `${mapKeyOf(each)} ${fileOf(each)};`)} }` : ''}
+${lines(
+  Map.groupBy(entries, ({ path }) => path),
+  ([path, own]) => `map $host. ${variableOf(path)} {\n${lines(own, ({ line }) => line)} }`,
+)}
+${lines(blocks, ([body, own]) => `server {\n${lines(own, (each) => `server_name ${nameOf(each)};`)}\n${body}\n}`)}`;
 }
 
 function render(sites: readonly NativeSite[], settings: Settings): Record<string, string> {
@@ -153,8 +177,10 @@ function render(sites: readonly NativeSite[], settings: Settings): Record<string
   const addresses = sites.flatMap(({ addresses: own, publicPort }) => own.map((each) => ({ ...each, publicPort })));
   const publicPorts = addresses.filter(({ publicPort }) => publicPort !== undefined);
   const client = addresses.some(({ host }) => host === '::') ? '$unmapped_address' : '$remote_addr';
-  const keepAlive = `keepalive ${limits.IDLE_CONNECTIONS_MAX}; keepalive_requests 1000000000; keepalive_timeout ${limits.BACKEND_IDLE_TIMEOUT_MS}ms;`;
   const upstreams = upstreamsOf(sites).filter((each) => each.servers.length > 0);
+  // nginx allocates each upstream's idle connections in advance.
+  const idle = upstreams.length > OWN_SERVERS_MAX ? 64 : limits.IDLE_CONNECTIONS_MAX;
+  const keepAlive = `keepalive ${idle}; keepalive_requests 1000000000; keepalive_timeout ${limits.BACKEND_IDLE_TIMEOUT_MS}ms;`;
   const accel = 'x-accel-redirect x-accel-expires x-accel-limit-rate x-accel-buffering x-accel-charset';
   const config = `daemon off; pid nginx.pid; error_log stderr notice; pcre_jit on;
 ${account === undefined ? '' : `user ${account.user} ${account.group};`}
@@ -162,7 +188,7 @@ worker_processes ${workers}; worker_shutdown_timeout ${OLD_WORKER_TIMEOUT_MS}ms;
 events { worker_connections ${connections + (addresses.length + 4) * workers}; }
 http {
 ${lines(['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'], (name) => `${name}_temp_path temporary;`)}
-${lines(['server_names', 'map'], (name) => `${name}_hash_bucket_size 1024; ${name}_hash_max_size 131072;`)}
+${lines(['server_names', 'map', 'variables'], (name) => `${name}_hash_bucket_size 512; ${name}_hash_max_size 131072;`)}
 proxy_headers_hash_bucket_size 256; proxy_headers_hash_max_size 1024;
 ${settings.servesPlainHttp2 ? 'http2 on;' : ''}
 server_tokens off; underscores_in_headers on; ignore_invalid_headers off; request_pool_size 8k;
@@ -199,8 +225,8 @@ log_format naru "request $status \${request_time}s $remote_addr $server_addr:$se
 access_log ${settings.accessLog ? '"" naru buffer=32k flush=100ms' : 'off'};
 
 ${lines(['relay', 'relay_grpc'], (name) => `upstream ${name} { server unix:${RELAY_SOCKET}; ${keepAlive} }`)}
-${lines(upstreams, (each) => `upstream ${each.name} { ${lines(each.servers, ({ address }) => `server ${address} max_fails=0;`)} ${keepAlive} }`)}
-${servers(sites, settings)}
+${lines(upstreams, (each) => `upstream ${upstreamName(each)} { ${lines(each.servers, ({ address }) => `server ${address} max_fails=0;`)} ${keepAlive} }`)}
+${lines(sites.entries(), ([i, site]) => servers(site, i, settings))}
 }
 `;
   return { 'nginx.conf': config };
