@@ -4,14 +4,23 @@ import { join } from 'node:path';
 import { nativeProxies } from '@naru/node';
 import { componentCommand } from '../../packages/naru/src/process/component-command.ts';
 import { ensureWrk } from '../../scripts/programs.ts';
+import { none } from '../compare.ts';
 import { commandAtCommit } from '../earlier-commit.ts';
-import { median, print } from '../machine.ts';
+import { print } from '../machine.ts';
 import { benchOptions } from '../options.ts';
 import { cpuSecondsOf, proportionalMiBOf } from '../process-figures.ts';
 import { printTable, type Row } from '../row.ts';
 import { wrk } from '../wrk.ts';
 import { slowestEndpointChangeMs } from './endpoint-change.ts';
-import { programOf, startApi, startBackend, startByHand, startIngress, type RunningProxy } from './proxies.ts';
+import {
+  leaveProxyCpu,
+  programOf,
+  startApi,
+  startBackend,
+  startByHand,
+  startIngress,
+  type RunningProxy,
+} from './proxies.ts';
 
 const CONNECTIONS = 64;
 const INGRESSES = 1000;
@@ -34,7 +43,7 @@ async function total(pid: number, figureOf: (pid: number) => Promise<number>): P
   return figures.reduce((sum, each) => sum + (each || 0), 0);
 }
 
-async function measure({ url, pid }: RunningProxy, seconds: number) {
+async function measure({ url, pid }: RunningProxy, seconds = 3) {
   const before = await total(pid, cpuSecondsOf);
   const script = join(import.meta.dirname, 'get.lua');
   const { perSecond, p50Ms, p99Ms } = await wrk({ url, script, connections: CONNECTIONS, seconds });
@@ -43,31 +52,28 @@ async function measure({ url, pid }: RunningProxy, seconds: number) {
 }
 
 type Figures = Awaited<ReturnType<typeof measure>>;
-type Medians = (proxy: RunningProxy, key: keyof Figures) => number;
+type Compared = (work: string, unit?: string, key?: keyof Figures) => Row;
 
-/** Measures the proxies in turn, in many short rounds, after one that compiles code. */
-async function inTurn(proxies: readonly RunningProxy[], rounds: number): Promise<Medians> {
-  const results = new Map(proxies.map((each): [RunningProxy, Figures[]] => [each, []]));
-  for (let round = 0; round <= rounds; round++)
-    for (const [proxy, list] of results) list.push(await measure(proxy, round === 0 ? 3 : 2));
-  return (proxy, key) => median((results.get(proxy) ?? []).slice(1).map((each) => each[key]));
+/**
+ * Loads two proxies at the same time, while they share one CPU equally. In alternating rounds, a virtual machine's speed varies
+ * by more than they differ. The first round compiles code, and each figure is from the round with the median ratio.
+ */
+async function sideBySide(ours: RunningProxy, theirs: RunningProxy, rounds: number): Promise<Compared> {
+  const results: (readonly [Figures, Figures])[] = [];
+  for (let round = 0; round <= rounds; round++) results.push(await Promise.all([measure(ours), measure(theirs)]));
+  return (work, unit = '/s', key = 'perSecond') => {
+    const pairs = results.slice(1).map(([a, b]) => ({ ours: a[key], theirs: b[key] }));
+    return { work, unit, ...(pairs.sort((a, b) => a.ours / a.theirs - b.ours / b.theirs)[rounds >> 1] ?? none) };
+  };
 }
 
-function rowsOf(of: Medians, ours: RunningProxy, theirs: RunningProxy): readonly Row[] {
-  const row = (work: string, unit: string, key: keyof Figures): Row => ({
-    work,
-    unit,
-    ours: of(ours, key),
-    theirs: of(theirs, key),
-  });
-  return [
-    { ...row(`GET 1 KiB, ${CONNECTIONS} connections`, '/s', 'perSecond'), must: { kind: 'at least', ratio: 0.9 } },
-    row('latency p50', 'ms', 'p50Ms'),
-    { ...row('latency p99', 'ms', 'p99Ms'), must: { kind: 'at most', ratio: 1.2 } },
-    row('CPU', 'µs/op', 'cpu'),
-    row('memory, with the controller', 'MiB', 'memory'),
-  ];
-}
+const rowsOf = (row: Compared): readonly Row[] => [
+  { ...row(`GET 1 KiB, ${CONNECTIONS} connections`), must: { kind: 'at least', ratio: 0.9 } },
+  row('latency p50', 'ms', 'p50Ms'),
+  { ...row('latency p99', 'ms', 'p99Ms'), must: { kind: 'at most', ratio: 1.2 } },
+  row('CPU', 'µs/op', 'cpu'),
+  row('memory, with the controller', 'MiB', 'memory'),
+];
 
 /** Prints the figures of naru's ingress beside those of the proxies that people use in its place. */
 export async function benchIngress(args: readonly string[]): Promise<void> {
@@ -76,10 +82,11 @@ export async function benchIngress(args: readonly string[]): Promise<void> {
   const { commit, only } = options;
   if (commit === undefined && only.join() === 'commit') throw new Error(`--only commit requires --commit\n${usage}`);
   await ensureWrk();
-  const rounds = options.quick ? 3 : 15;
+  const rounds = options.quick ? 1 : 9;
   await using shared = new AsyncDisposableStack();
   const dir = await mkdtemp(join(tmpdir(), 'naru-bench-'));
   shared.defer(async () => await rm(dir, { recursive: true, force: true }));
+  await leaveProxyCpu(shared);
   const backend = await startBackend(shared, dir);
   const flags = [`--master=${(await startApi(shared, backend, 1)).server}`, '--access-log=false'];
   const ingress = (await componentCommand(console.error))('ingress');
@@ -105,24 +112,20 @@ export async function benchIngress(args: readonly string[]): Promise<void> {
     ]);
     const byHand = await startByHand(stack, name, { dir, backend, isMinimal: false });
     const minimal = await startByHand(stack, name, { dir, backend, isMinimal: true });
-    const of = await inTurn([byHand, native, minimal], rounds);
-    const ofOthers = await inTurn([byHand, logging, builtIn], 3);
-    const rate = (work: string, ours: RunningProxy, theirs: RunningProxy, from = ofOthers): Row => ({
-      work,
-      unit: '/s',
-      ours: from(ours, 'perSecond'),
-      theirs: from(theirs, 'perSecond'),
-    });
+    const rate = async (work: string, ours: RunningProxy, theirs = byHand): Promise<Row> =>
+      (await sideBySide(ours, theirs, Math.min(rounds, 3)))(work);
+    const rows = [
+      ...rowsOf(await sideBySide(native, byHand, rounds)),
+      await rate('GET, by hand with only X-Forwarded-For', native, minimal),
+      await rate("GET, with naru's access log", logging),
+      await rate('GET, with the built-in proxy alone', builtIn),
+    ];
     const { server, client } = await startApi(stack, backend, INGRESSES);
     const large = await startIngress(stack, [...command, `--master=${server}`]);
-    const ofLarge = await inTurn([byHand, large], 3);
     printTable(
       [
-        ...rowsOf(of, native, byHand),
-        rate('GET, by hand with only X-Forwarded-For', native, minimal, of),
-        rate("GET, with naru's access log", logging, byHand),
-        rate(`GET, with ${INGRESSES} Ingresses`, large, byHand, ofLarge),
-        rate('GET, with the built-in proxy alone', builtIn, byHand),
+        ...rows,
+        await rate(`GET, with ${INGRESSES} Ingresses`, large),
         {
           work: `slowest endpoint change, ${INGRESSES} Ingresses`,
           unit: 'ms',
@@ -137,5 +140,5 @@ export async function benchIngress(args: readonly string[]): Promise<void> {
   if (commit === undefined || !only.includes('commit')) return;
   print(`measuring ${commit}`);
   const earlier = await startIngress(shared, [...(await commandAtCommit(commit, 'ingress')), ...flags]);
-  printTable(rowsOf(await inTurn([builtIn, earlier], rounds), builtIn, earlier), { ours: 'naru', theirs: commit });
+  printTable(rowsOf(await sideBySide(builtIn, earlier, rounds)), { ours: 'naru', theirs: commit });
 }

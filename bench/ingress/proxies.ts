@@ -1,9 +1,10 @@
 import { writeFile } from 'node:fs/promises';
+import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { endpointSlices, ingressClasses, ingresses, services } from '@naru/api';
 import { RestClient } from '@naru/client';
 import type { NativeProxyName } from '@naru/node';
-import { eventually, FakeApiServer, freePort } from '@naru/testkit';
+import { eventually, FakeApiServer, freePort, runProgram } from '@naru/testkit';
 import { request } from 'undici';
 import { newIngressClass } from '../../packages/ingress/src/plan/ingress/ingress-class.ts';
 import { ensureHaproxy, ensureNginx } from '../../scripts/programs.ts';
@@ -20,10 +21,21 @@ export const HOST = 'web.example';
 export const programOf = async (name: NativeProxyName): Promise<string> =>
   await (name === 'nginx' ? ensureNginx() : ensureHaproxy());
 
+const allCpus = `0-${availableParallelism() - 1}`;
+const otherCpus = allCpus.replace('0', '1');
+
+/** The proxies run on CPU 0. This moves the benchmark, and so wrk, to the other CPUs until the stack ends. */
+export async function leaveProxyCpu(stack: AsyncDisposableStack): Promise<void> {
+  const move = async (cpus: string): Promise<void> =>
+    void (await runProgram('taskset', ['-apc', cpus, String(process.pid)]));
+  await move(otherCpus);
+  stack.defer(async () => await move(allCpus));
+}
+
 /** Starts a program that ends with the stack, and waits until it answers. */
 async function start(stack: AsyncDisposableStack, command: Command, port: number): Promise<RunningProxy> {
   // Linux shares the CPU between sessions, and naru's proxy has its own.
-  const program = startProgram(['setsid', 'setpriv', '--pdeathsig=KILL', ...command]);
+  const program = startProgram(['setsid', 'setpriv', '--pdeathsig=KILL', 'taskset', '-c', '0', ...command]);
   stack.defer(async () => await endProgram(program, 'SIGKILL'));
   const url = `http://127.0.0.1:${port}/`;
   await eventually(async () => {
@@ -51,12 +63,13 @@ http { access_log off; ${temporary} keepalive_requests 1000000000; ${http} }`,
 /** A backend that answers 1 KiB. @returns its port */
 export async function startBackend(stack: AsyncDisposableStack, dir: string): Promise<number> {
   const port = await freePort();
-  await startNginx(
+  const { pid } = await startNginx(
     stack,
     dir,
     port,
     `server { listen 127.0.0.1:${port}; location / { return 200 ${'x'.repeat(1024)}; } }`,
   );
+  await runProgram('taskset', ['-pc', otherCpus, String(pid)]);
   return port;
 }
 

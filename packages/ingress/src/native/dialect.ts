@@ -7,8 +7,8 @@ export const RELAY_SOCKET = 'relay.sock';
 export const LISTENER_HEADER = 'x-forwarded-listener';
 /** The socket of HAProxy's master process. */
 export const COMMAND_SOCKET = 'commands.sock';
-/** Exists until its generation is being replaced. */
-export const currentFile = (generation: number): string => `current-${generation}`;
+/** A link to the working directory, which exists until its generation is being replaced. */
+export const currentLink = (generation: number): string => `current-${generation}`;
 /** How long replaced workers may finish their requests and WebSockets, as in ingress-nginx. */
 export const OLD_WORKER_TIMEOUT_MS = 240_000;
 

@@ -5,7 +5,7 @@ import { droppedHeaders } from '../proxy/headers.ts';
 import * as limits from '../proxy/limits.ts';
 import { BACKEND_FAILED, BACKEND_TIMED_OUT, SERVER_NAME } from '../proxy/proxy-error.ts';
 import {
-  currentFile,
+  currentLink,
   lines,
   LISTENER_HEADER,
   OLD_WORKER_TIMEOUT_MS,
@@ -37,6 +37,12 @@ const BODY_DIGITS_MAX = 5;
 const OWN_SERVERS_MAX = 50;
 /** Each path of a shared block needs a variable. */
 const SHARED_PATHS_MAX = 16;
+
+/**
+ * Each request tests whether a file of its generation still exists. A system call for that costs 6% of the throughput, and nginx
+ * caches the result for a whole second. So the file's name changes every hundredth of a second.
+ */
+const ticks = Object.fromEntries(Array.from({ length: 100 }, (_, i) => [`tick-${String(i).padStart(2, '0')}`, '']));
 
 /** nginx cannot drop headers by prefix. These are the `X-Forwarded-*` headers that frameworks and authenticating proxies use. */
 const forwardedSuffixes =
@@ -103,13 +109,14 @@ function location({ path, isExact, upstream }: NativePath, variable: string | un
  * with its next response. They leave those requests to the built-in proxy, which already has the new routes.
  */
 function routes({ paths }: NativeHost, { generation }: Settings, variableOf?: (path: number) => string): string {
-  const common = `if (!-f ${currentFile(generation)}) { return 419; }
+  const common = `if (!-f ${currentLink(generation)}/tick-$tick) { return 419; }
+return 418;
 location @relay { ${relay} }
 location @closing { ${relay} keepalive_timeout 0; }
 location @grpc { grpc_pass grpc://relay_grpc; access_log off; client_body_timeout ${FOREVER_MS}ms; }`;
-  if (paths.length === 0) return `${common}\nreturn 418;`;
-  return `${common}
-if ($is_unusual) { return 418; }
+  if (paths.length === 0) return common;
+  return `if (-f $file_if_plain) { break; }
+${common}
 location @failed { return 502 "${BACKEND_FAILED}\\n"; }
 location @timed_out { return 504 "${BACKEND_TIMED_OUT}\\n"; }
 ${lines(paths.entries(), ([i, each]) => location(each, variableOf?.(i)))}`;
@@ -193,6 +200,7 @@ proxy_headers_hash_bucket_size 256; proxy_headers_hash_max_size 1024;
 ${settings.servesPlainHttp2 ? 'http2 on;' : ''}
 server_tokens off; underscores_in_headers on; ignore_invalid_headers off; request_pool_size 8k;
 types {} default_type "text/plain; charset=utf-8";
+open_file_cache max=2; open_file_cache_valid 1s;
 ssl_protocols TLSv1.2 TLSv1.3;
 keepalive_requests 1000000000; keepalive_timeout ${limits.CLIENT_IDLE_TIMEOUT_MS}ms; large_client_header_buffers 4 16k;
 client_max_body_size 0; client_body_buffer_size ${10 ** BODY_DIGITS_MAX + 1}; client_body_timeout ${limits.CLIENT_STALL_TIMEOUT_MS}ms;
@@ -210,9 +218,10 @@ map $remote_addr $unmapped_address { "~^::ffff:(.*[.].*)" $1; default $remote_ad
 map $server_port $public_port { ${lines(publicPorts, ({ port, publicPort }) => `${port} ${publicPort};`)} default $server_port; }
 map $upstream_http_server $default_server { "" ${SERVER_NAME}; }
 map $request $target_host { "~*^[^ ]+ +https?://([^/? ]+)" $1; default $http_host; }
-map "$http_host $http_connection\\n$http_te\\n$http_transfer_encoding$content_length $request" $is_unusual {
-  "~^${PLAIN_HOST} (?i:keep-alive|close|)\\n(?:trailers)?\\n(?: (?:GET|HEAD|OPTIONS|DELETE)|[0-9]{1,${BODY_DIGITS_MAX}} [A-Z]+) ${PLAIN_TARGET} HTTP/[0-9.]+$" 0;
-  default 1;
+map $msec $tick { "~[.](..)" $1; }
+map "$msec $http_host $http_connection\\n$http_te\\n$http_transfer_encoding$content_length $request" $file_if_plain {
+  "~^[0-9]+[.](..). ${PLAIN_HOST} (?i:keep-alive|close|)\\n(?:trailers)?\\n(?: (?:GET|HEAD|OPTIONS|DELETE)|[0-9]{1,${BODY_DIGITS_MAX}} [A-Z]+) ${PLAIN_TARGET} HTTP/[0-9.]+$" ${currentLink(settings.generation)}/tick-$1;
+  default none;
 }
 map $http2$content_type $relay { "~^h2c?application/grpc($|[+;])" @grpc; default @relay; }
 map $http2 $closing { "" @closing; default $relay; }
@@ -229,7 +238,7 @@ ${lines(upstreams, (each) => `upstream ${upstreamName(each)} { ${lines(each.serv
 ${lines(sites.entries(), ([i, site]) => servers(site, i, settings))}
 }
 `;
-  return { 'nginx.conf': config };
+  return { ...ticks, 'nginx.conf': config };
 }
 
 const runArgs = ['-p', './', '-e', 'stderr', '-c', 'nginx.conf'];

@@ -1,7 +1,7 @@
 /** Runs nginx or HAProxy in a private directory. */
 import { execFile, spawn, type ChildProcess } from 'node:child_process';
 import { EventEmitter, once } from 'node:events';
-import { chmod, chown, mkdtemp, readdir, rm, utimes, writeFile } from 'node:fs/promises';
+import { chmod, chown, lutimes, mkdtemp, readdir, rm, symlink, writeFile } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -10,7 +10,7 @@ import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { messageOf, systemClock, type Logger } from '@naru/component';
 import { CONNECTIONS_MAX, DRAIN_TIMEOUT_MS } from '../proxy/limits.ts';
-import { COMMAND_SOCKET, currentFile, type Dialect, type Settings } from './dialect.ts';
+import { COMMAND_SOCKET, currentLink, type Dialect, type Settings } from './dialect.ts';
 
 const run = promisify(execFile);
 const LOAD_TIMEOUT_MS = 60_000;
@@ -95,7 +95,8 @@ export class ProxyProcess implements AsyncDisposable {
   async load(files: Files, generation: number): Promise<void> {
     await this.#retireGeneration();
     await this.#makeRoom();
-    await this.#write({ ...files, [currentFile(generation)]: '' });
+    await this.#write(files);
+    await symlink('.', join(this.dir, currentLink(generation)));
     this.#generation = generation;
     this.#problems = [];
     const done = once(this.#events, this.isRunning ? 'reloaded' : 'started', {
@@ -109,7 +110,7 @@ export class ProxyProcess implements AsyncDisposable {
       await this.#answers();
     }
     // The workers that were just replaced may still read their certificates.
-    const needed = { ...this.#loaded, ...files, [currentFile(generation)]: '' };
+    const needed = { ...this.#loaded, ...files };
     for (const name of Object.keys(this.#written))
       if (!(name in needed)) await rm(join(this.dir, name), { force: true });
     this.#written = Object.fromEntries(Object.entries(this.#written).filter(([name]) => name in needed));
@@ -136,7 +137,7 @@ export class ProxyProcess implements AsyncDisposable {
   /** Marks the files as used, because systems remove old files from the temporary directory. */
   async touch(): Promise<void> {
     const now = systemClock.now() / 1000;
-    for (const name of ['', ...(await readdir(this.dir))]) await utimes(join(this.dir, name), now, now);
+    for (const name of ['', ...(await readdir(this.dir))]) await lutimes(join(this.dir, name), now, now);
   }
 
   /** Ends each connection with its next response for `waitMs`, and releases the ports. */
@@ -176,7 +177,7 @@ export class ProxyProcess implements AsyncDisposable {
   /** Makes the current workers leave all further requests to the built-in proxy, which always has the latest routes. */
   async #retireGeneration(): Promise<void> {
     const { bypass } = this.#options.dialect.runtimeApi ?? {};
-    await rm(join(this.dir, currentFile(this.#generation)), { force: true });
+    await rm(join(this.dir, currentLink(this.#generation)), { force: true });
     if (bypass !== undefined) await this.command(bypass).catch(() => undefined);
   }
 
@@ -201,11 +202,11 @@ export class ProxyProcess implements AsyncDisposable {
   }
 
   async #write(files: Files): Promise<void> {
-    // nginx's workers read certificates. Their names are secret, because they are hashes of the keys.
+    // nginx's workers open empty files and certificates. The name of a certificate is secret, because it is a hash of the key.
     for (const [name, content] of Object.entries(files)) {
       if (this.#written[name] === content) continue;
       await writeFile(join(this.dir, name), content, { mode: 0o600 });
-      if (name.endsWith('.pem')) await chmod(join(this.dir, name), 0o644);
+      if (content === '' || name.endsWith('.pem')) await chmod(join(this.dir, name), 0o644);
     }
     this.#written = { ...this.#written, ...files };
   }
