@@ -100,7 +100,12 @@ await t.test('each port is published under its own number by default, and prefli
   // Compose expands variables as a shell does.
   const expand = async (text: string): Promise<string> =>
     (await promisify(execFile)('/bin/sh', ['-c', `printf %s "${text}"`], { env: {} })).stdout;
-  const { NARU_DISABLE: _addons, NARU_CNI: _cni, ...variables } = base['preflight']?.environment ?? {};
+  const {
+    NARU_DISABLE: _addons,
+    NARU_CNI: _cni,
+    NARU_INGRESS_PROXY: _proxy,
+    ...variables
+  } = base['preflight']?.environment ?? {};
   const ports = base['naru']?.ports ?? [];
   const targets = ports.map((each) => each.split(':').at(-1));
   t.strictSame(await Promise.all(Object.values(variables).map(expand)), targets);

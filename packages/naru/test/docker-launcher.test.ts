@@ -149,7 +149,7 @@ await t.test("the container has the capabilities and the packages of Compose's n
   const find = async (file: string, pattern: RegExp): Promise<readonly string[] | undefined> =>
     pattern.exec(await readFile(join(root, file), 'utf8'))?.[1]?.match(/[\w-]+/gu) ?? undefined;
   t.strictSame(await find('docker-compose.yml', /cap_add: \[\n([^\]]+)/u), capabilities);
-  const packages = /--no-install-recommends([^&]+)/u;
+  const packages = /--no-install-recommends \\\n([^&]+)/u;
   const own = await find('packages/naru/images/cluster-base.Dockerfile', packages);
   t.ok(own?.includes('containerd'));
   t.strictSame(own, await find('Dockerfile', packages));

@@ -7,6 +7,11 @@ export const RELAY_SOCKET = 'relay.sock';
 export const LISTENER_HEADER = 'x-forwarded-listener';
 /** The socket of HAProxy's master process. */
 export const COMMAND_SOCKET = 'commands.sock';
+/**
+ * A connection to this socket keeps HAProxy's current worker from exiting. In 2.6, a worker can crash as it exits; if it is the
+ * current one, the master then ends the replaced ones with their requests.
+ */
+export const HOLD_SOCKET = 'hold.sock';
 /** A link to the working directory, which exists until its generation is being replaced. */
 export const currentLink = (generation: number): string => `current-${generation}`;
 /** How long replaced workers may finish their requests and WebSockets, as in ingress-nginx. */

@@ -4,6 +4,7 @@ import * as limits from '../proxy/limits.ts';
 import { BACKEND_FAILED, BACKEND_TIMED_OUT, CONNECT_FAILED, SERVER_NAME } from '../proxy/proxy-error.ts';
 import {
   COMMAND_SOCKET,
+  HOLD_SOCKET,
   lines,
   LISTENER_HEADER,
   OLD_WORKER_TIMEOUT_MS,
@@ -167,6 +168,9 @@ defaults
   errorfile 502 502.http
   errorfile 503 503.http
   errorfile 504 504.http
+frontend hold
+  bind unix@${HOLD_SOCKET} mode 600
+  http-request return status 200
 backend changing
   stick-table type string len 256 size 10k expire 1m store gpt0
 ${lines(sites.entries(), ([i, site]) => frontend(site, i, settings))}
@@ -224,7 +228,7 @@ export const haproxy: Dialect = {
     workerStarted: /^\[NOTICE\] +\(\d+\) : (?:New|Initializing new) worker \((\d+)\)/u,
     workerExited: /^\[\w+\] +\(\d+\) : (?:Former|Current) worker \((\d+)\) exited/u,
     routine:
-      /^\[NOTICE\]|^(?:\[WARNING\] +\(\d+\) : )?(?:Proxy|Server|Exiting|All workers) |worker \(\d+\) exited with code 0 /u,
+      /^\[NOTICE\]|^(?:\[WARNING\] +\(\d+\) : )?(?:Proxy|Server|Exiting|All workers) |worker \(\d+\) exited with code (?:0|143) /u,
   },
   unsupported({ protocol, bodyBytesMax, readTimeoutMs, sendTimeoutMs }) {
     if (protocol !== 'http' && protocol !== 'h2c') return 'TLS to the backend';

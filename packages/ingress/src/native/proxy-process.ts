@@ -10,7 +10,7 @@ import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { messageOf, systemClock, type Logger } from '@naru/component';
 import { CONNECTIONS_MAX, DRAIN_TIMEOUT_MS } from '../proxy/limits.ts';
-import { COMMAND_SOCKET, currentLink, type Dialect, type Settings } from './dialect.ts';
+import { COMMAND_SOCKET, currentLink, HOLD_SOCKET, type Dialect, type Settings } from './dialect.ts';
 
 const run = promisify(execFile);
 const LOAD_TIMEOUT_MS = 60_000;
@@ -145,6 +145,11 @@ export class ProxyProcess implements AsyncDisposable {
     const master = this.#master;
     if (master === undefined) return;
     await this.#retireGeneration();
+    if (this.#options.dialect.runtimeApi !== undefined && this.#workers.size > 1) {
+      const hold = connect(join(this.dir, HOLD_SOCKET)).on('error', () => undefined);
+      hold.write('GET / HTTP/1.1\r\nhost: hold\r\n\r\n');
+      await once(hold, 'data', { signal: AbortSignal.timeout(DRAIN_TIMEOUT_MS) }).catch(() => undefined);
+    }
     await systemClock.sleep(waitMs);
     master.kill(this.#options.dialect.drainSignal);
   }
