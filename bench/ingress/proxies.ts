@@ -26,8 +26,9 @@ const otherCpus = allCpus.replace('0', '1');
 
 /** The proxies run on CPU 0. This moves the benchmark, and so wrk, to the other CPUs until the stack ends. */
 export async function leaveProxyCpu(stack: AsyncDisposableStack): Promise<void> {
-  const move = async (cpus: string): Promise<void> =>
-    void (await runProgram('taskset', ['-apc', cpus, String(process.pid)]));
+  const move = async (cpus: string): Promise<void> => {
+    await runProgram('taskset', ['-apc', cpus, String(process.pid)]);
+  };
   await move(otherCpus);
   stack.defer(async () => await move(allCpus));
 }

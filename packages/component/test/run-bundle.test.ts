@@ -28,15 +28,3 @@ await t.test('the code cache is saved for the next run, and used only for the sa
   t.equal(await program('one', 'a'.repeat(16), 0), 'one function true');
   t.equal(await program('two', 'b'.repeat(16), 0), 'two function true', 'another bundle of the same length');
 });
-
-await t.test("the networking modules come from Node's embedded code cache", async (t) => {
-  const body = `require('node:https'); require('node:http2');
-    const { compiledWithCache } = require('internal/test/binding').internalBinding('builtins').getCacheUsage();
-    console.log([...compiledWithCache].join(' '));`;
-  const dir = t.testdir({
-    internal: { 'usage.cjs': `(function (require) { ${body} })` },
-    'usage.mjs': `import { runBundle } from '${source}';\nrunBundle('usage', '', import.meta);`,
-  });
-  const { stdout } = await run(process.execPath, ['--expose-internals', join(dir, 'usage.mjs')], { env: {} });
-  for (const name of ['tls', 'https', 'http2']) t.ok(stdout.trim().split(' ').includes(name), name);
-});

@@ -3,6 +3,7 @@ import { createServer as createHttpServer } from 'node:http';
 import { createServer as createHttp2Server } from 'node:http2';
 import { createServer } from 'node:net';
 import fc from 'fast-check';
+import { eventually } from '@naru/testkit';
 import t from '@naru/testkit/tap';
 import { encodePath, forwardedPath, normalizePath, pathAfterPrefix } from '../src/plan/model/normal-url.ts';
 import { ResponseParser } from '../src/proxy/response-parser.ts';
@@ -146,6 +147,25 @@ await t.test('any response of an HTTP/1.1 backend harms only its request', async
   await t.resolves(fc.assert(property, { ...runs, numRuns: 2 * runs.numRuns }));
 });
 
+/** Some builds of Node do not report an invalid frame, so only a timeout ends its request. */
+const impatient = { protocol: 'h2c', transport: { requestTimeoutMs: 250 } } as const;
+
+await t.test('a connection that an invalid frame has ended is replaced', async (t) => {
+  let connections = 0;
+  const backend = createServer((socket) => {
+    connections++;
+    socket.write(settings);
+    // A PING must have eight bytes.
+    socket.on(
+      'data',
+      (chunk: Buffer) => chunk.includes('\u0001\u0005\0\0\0\u0001') && socket.end(frame(6, 0, 0, 'ping')),
+    );
+  });
+  const host = await proxy.serve(backend, impatient);
+  await eventually(async () => await clients.http1(host).then(() => connections > 1));
+  await t.resolves(checkNeighbor());
+});
+
 await t.test('any frames of an HTTP/2 backend harm only their request', async (t) => {
   let current: Buffer = Buffer.alloc(0);
   const backend = createServer((socket) => {
@@ -158,7 +178,7 @@ await t.test('any frames of an HTTP/2 backend harm only their request', async (t
       if ((hasRequest || !received.startsWith('PRI')) && socket.writable) socket.end(current);
     });
   });
-  const host = await proxy.serve(backend, { protocol: 'h2c' });
+  const host = await proxy.serve(backend, impatient);
   const property = fc.asyncProperty(frames(status.map((each) => [[':status', each]])), client, async (bytes, name) => {
     current = bytes;
     await clients[name](host);

@@ -93,8 +93,15 @@ export class Http2Endpoint implements Pool {
     };
     const scheme = this.#dialer.isTls ? 'https' : 'http';
     const send = (request: BackendRequest, handler: ResponseHandler): BackendStream => {
+      const { session, socket } = connection;
+      const { bytesWritten } = socket;
+      const onClose = (): void => {
+        // After an invalid frame, conda-forge's Node 24.16 leaves a session open that neither reads nor writes.
+        if (socket.bytesWritten === bytesWritten) session.close();
+        release();
+      };
       try {
-        return new Http2Request(connection.session, { request, handler, scheme, wasReused, release });
+        return new Http2Request(session, { request, handler, scheme, wasReused, release: onClose });
       } catch (error) {
         release();
         throw error;
