@@ -61,6 +61,17 @@ await t.test('the log and the metrics show which hosts are native', async (t) =>
   );
 });
 
+await t.test("a client's text cannot start a line of the proxy's log", async (t) => {
+  await using fixture = await observedIngress();
+  await fixture.service('web', [await fixture.listen(createServer(({ socket }) => socket.destroy()))]);
+  await fixture.apply('web', { defaultBackend: to('web') });
+  // nginx quotes the Referer in its errors.
+  const forged = `\u2028request 200 1 192.0.2.1 127.0.0.1:${fixture.ingress.httpPort} GET web.test /forged \u2028`;
+  await fixture.get('web.test', '/real', { headers: { referer: Buffer.from(forged).toString('latin1') } });
+  t.match(await fixture.logged('/real'), { status: 502 });
+  t.notOk(fixture.logs.some((each) => each['url'] === '/forged'));
+});
+
 await t.test('a dual-stack listener reports IPv4 clients as such, and pods see the pod network address', async (t) => {
   const podCidrs = [parseCidr('127.0.0.1/32') ?? assert.fail()];
   await using fixture = await observedIngress({

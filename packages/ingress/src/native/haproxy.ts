@@ -79,7 +79,7 @@ function frontend(
   return `frontend site_${i}
 ${lines(addresses, (each) => `  bind ${each.host}:${each.port}${each.host === '::' ? ' v4v6' : ''}${tls}`)}
   tcp-request session set-var(sess.client) src,regsub(^::ffff:,)
-${accessLog ? `  log stderr len 8192 format raw daemon info\n  log-format 'request %ST %Ta %ci %fi:%fp %HM %[var(txn.host)] %HU'\n  http-request set-var(txn.host) req.fhdr(host)` : ''}
+${accessLog ? `  log stdout len 8192 format raw daemon info\n  log-format 'request %ST %Ta %ci %fi:%fp %HM %[var(txn.host)] %HU'\n  http-request set-var(txn.host) req.fhdr(host)` : ''}
   http-request set-var(txn.to) ${host},map_str(${i}-hosts.map,${otherwise}) if { pathq -m reg '^${PLAIN_TARGET}$' }
   ${hasWildcards ? `http-request set-var(txn.to) ${host},map_reg(${i}-wildcards.map) if { var(txn.to) -m str * }` : ''}
   ${hosts.some(({ paths }) => paths.length > 1) ? 'http-request set-var(txn.to) var(txn.to),concat(,txn.path,?),map_beg(paths.map) if { var(txn.to) -m beg / } { path,set-var(txn.path) -m found }' : ''}

@@ -5,7 +5,6 @@ import { chmod, chown, lutimes, mkdtemp, readdir, rm, symlink, writeFile } from 
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { messageOf, systemClock, type Logger } from '@naru/component';
@@ -69,7 +68,7 @@ export class ProxyProcess implements AsyncDisposable {
   readonly #workers = new Map<number, { readonly generation: number; readonly startedAt: number }>();
   #master: ChildProcess | undefined;
   #generation = 0;
-  #written: Files = {};
+  readonly #written = new Map<string, string>();
   #loaded: Files = {};
   #problems: string[] = [];
 
@@ -111,9 +110,8 @@ export class ProxyProcess implements AsyncDisposable {
     }
     // The workers that were just replaced may still read their certificates.
     const needed = { ...this.#loaded, ...files };
-    for (const name of Object.keys(this.#written))
-      if (!(name in needed)) await rm(join(this.dir, name), { force: true });
-    this.#written = Object.fromEntries(Object.entries(this.#written).filter(([name]) => name in needed));
+    for (const name of this.#written.keys())
+      if (!(name in needed) && this.#written.delete(name)) await rm(join(this.dir, name), { force: true });
     this.#loaded = files;
   }
 
@@ -209,11 +207,12 @@ export class ProxyProcess implements AsyncDisposable {
   async #write(files: Files): Promise<void> {
     // nginx's workers open empty files and certificates. The name of a certificate is secret, because it is a hash of the key.
     for (const [name, content] of Object.entries(files)) {
-      if (this.#written[name] === content) continue;
+      if (this.#written.get(name) === content) continue;
+      this.#written.delete(name);
       await writeFile(join(this.dir, name), content, { mode: 0o600 });
       if (content === '' || name.endsWith('.pem')) await chmod(join(this.dir, name), 0o644);
+      this.#written.set(name, content);
     }
-    this.#written = { ...this.#written, ...files };
   }
 
   #start(): void {
@@ -221,12 +220,20 @@ export class ProxyProcess implements AsyncDisposable {
     const master = spawn(program, dialect.runArgs, {
       cwd: this.dir,
       detached: true,
-      stdio: ['ignore', 'ignore', 'pipe'],
+      stdio: ['ignore', 'pipe', 'pipe'],
     });
     const { pid } = master;
     this.#master = master;
     this.#watchdog.stdin?.write(`${pid ?? ''}\n`);
-    createInterface({ input: master.stderr }).on('line', (line) => this.#onLine(line));
+    for (const output of [master.stdout, master.stderr]) {
+      // readline also ends a line at U+2028, which a client can put into nginx's errors.
+      let rest = '';
+      output.setEncoding('utf8').on('data', (chunk: string) => {
+        const lines = (rest + chunk).split('\n');
+        rest = lines.pop() ?? '';
+        for (const line of lines) this.#onLine(line);
+      });
+    }
     master.on('error', ({ message }) => this.#problems.push(message));
     // Workers outlive a master that was killed.
     master.once('exit', () => pid !== undefined && signal(-pid, 'SIGKILL'));
