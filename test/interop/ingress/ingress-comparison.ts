@@ -88,6 +88,8 @@ async function askHttp2(port: number | string, request: Exclude<Case['request'],
   const session = connectHttp2(typeof port === 'string' ? port : `http://127.0.0.1:${port}`, {
     rejectUnauthorized: false,
   }).on('error', () => undefined);
+  // Some builds of Node do not report a malformed response, and wait forever.
+  session.setTimeout(8000, () => session.destroy(new Error('stalled')));
   const { status, headers, body, trailers, code } = await http2Request(
     session,
     { ':authority': HOST, ...request.headers },
