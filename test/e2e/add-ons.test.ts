@@ -95,8 +95,9 @@ async function addonObjects(): Promise<readonly string[]> {
   const output = await cluster.kubectl('get', kinds, '--all-namespaces', '--output=name');
   // The name of a Gateway's EndpointSlice has a part of its Service's UID.
   const names = output.replaceAll(/-[\da-f]{8}-/gu, '-').split('\n');
+  // The Lease naru-watch is the store observer's, and exists only while that probes writes.
   return names.filter((each) =>
-    /\/(?:kube-dns|standard|.*(?:metrics|ingress|cluster-dns|naru|balancer-pool))/u.test(each),
+    /\/(?:kube-dns|standard|.*(?:metrics|ingress|cluster-dns|naru(?!-watch)|balancer-pool))/u.test(each),
   );
 }
 
