@@ -12,6 +12,8 @@ const EXPLORE_TIMEOUT_MS = 1_800_000;
 /** Runs its arguments with empty /proc and /sys, and with 127.0.0.1 as the only address. */
 const ISOLATE = `mount -t tmpfs none /proc; mount -t tmpfs none /sys
 ip link set lo up; ip address flush dev lo; ip address add 127.0.0.1/32 dev lo
+# Without /proc, the loader cannot find the libraries beside a dynamically linked Node.
+export LD_LIBRARY_PATH="$PWD/../lib"
 exec "$@"`;
 
 /** Each is installed into a CommonJS project of its own, below the operator's. */
