@@ -15,7 +15,7 @@ export interface StoreState {
   readonly auth: AuthStore;
 }
 
-/** Creates an archive that keeps superseded versions off the heap, in an unlinked temporary file. */
+/** Creates an archive that keeps large values and superseded versions off the heap, in an unlinked temporary file. */
 export function scratchArchive(): VersionArchive {
   return new VersionArchive(new ScratchFile(join(tmpdir(), `kv-raft-${randomUUID()}`), silentLogger()));
 }

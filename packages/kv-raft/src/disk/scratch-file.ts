@@ -8,6 +8,8 @@ import { writeWhole } from './node-disk.ts';
 /** The unit in which the file is written and its space is reused. */
 const PAGE_BYTES = 256 << 10;
 const CHECKSUM_BYTES = 4;
+/** Buffers of written pages that are kept for the next pages, so that they do not pile up until a garbage collection. */
+const SPARE_BUFFERS_MAX = 8;
 
 interface Page {
   /** The page's bytes while it is in memory, or its file offset once it is written. */
@@ -29,6 +31,7 @@ export class ScratchFile implements Disposable {
   /** Full pages that are still in memory, oldest first. */
   readonly #unwritten = new Set<Page>();
   readonly #freeOffsets: number[] = [];
+  readonly #spareBuffers: Buffer[] = [];
   readonly #checksum = Buffer.alloc(CHECKSUM_BYTES);
   /** Reusable read buffer. A snapshot reads every item, and malloc would retain the memory of one buffer per item. */
   #read = Buffer.alloc(0);
@@ -36,6 +39,7 @@ export class ScratchFile implements Disposable {
   #fileBytes = 0;
   #fd: number | undefined;
   #writing: Promise<void> = Promise.resolve();
+  #isWriteQueued = false;
   #isFailing = false;
 
   /** The file is created at `path` when the first page fills, and is unlinked immediately. */
@@ -90,6 +94,13 @@ export class ScratchFile implements Disposable {
     });
   }
 
+  /** Whether most of each page that the item lies in has been released. */
+  isFragment(position: number, length: number): boolean {
+    let mostBytes = 0;
+    this.#visit(position, CHECKSUM_BYTES + length, ({ liveBytes }) => (mostBytes = Math.max(mostBytes, liveBytes)));
+    return mostBytes < PAGE_BYTES / 3;
+  }
+
   [Symbol.dispose](): void {
     this.#pages.clear();
     this.#unwritten.clear();
@@ -101,13 +112,17 @@ export class ScratchFile implements Disposable {
 
   #add(bytes: Buffer): void {
     for (let number = Math.ceil(this.#end / PAGE_BYTES); number * PAGE_BYTES < this.#end + bytes.length; number++)
-      this.#pages.set(number, { place: Buffer.allocUnsafeSlow(PAGE_BYTES), liveBytes: PAGE_BYTES });
+      this.#pages.set(number, {
+        place: this.#spareBuffers.pop() ?? Buffer.allocUnsafeSlow(PAGE_BYTES),
+        liveBytes: PAGE_BYTES,
+      });
     let copied = 0;
     this.#visit(this.#end, bytes.length, (page, start, count) => {
       copied += bytes.copy(page.place as Buffer, start, copied, copied + count);
       if (start + count < PAGE_BYTES) return;
       this.#unwritten.add(page);
-      this.#writing = this.#writing.then(async () => await this.#writeAll());
+      if (!this.#isWriteQueued) this.#writing = this.#writing.then(async () => await this.#writeAll());
+      this.#isWriteQueued = true;
     });
     this.#end += bytes.length;
   }
@@ -129,10 +144,17 @@ export class ScratchFile implements Disposable {
     }
   }
 
-  /** Writes all full pages. After a failure, the write is retried when the next page fills. */
+  /**
+   * Writes all full pages at once; one per turn of the event loop would fall behind a busy member. After a failure, only one page is
+   * retried when the next one fills, and the others follow if that succeeds.
+   */
   async #writeAll(): Promise<void> {
+    this.#isWriteQueued = false;
     try {
-      for (const page of this.#unwritten) await this.#write(page);
+      const [first] = this.#unwritten;
+      if (this.#isFailing && first !== undefined) await this.#write(first);
+      const writes = Array.from(this.#unwritten, async (page) => await this.#write(page));
+      for (const result of await Promise.allSettled(writes)) if (result.status === 'rejected') throw result.reason;
       this.#isFailing = false;
     } catch (error) {
       if (!this.#isFailing)
@@ -148,10 +170,12 @@ export class ScratchFile implements Disposable {
     const fd = this.#open();
     const offset = this.#freeOffsets.pop() ?? this.#fileBytes;
     this.#fileBytes = Math.max(this.#fileBytes, offset + PAGE_BYTES);
+    const buffer = page.place as Buffer;
     try {
-      await writeWhole(fd, page.place as Buffer, offset);
+      await writeWhole(fd, buffer, offset);
       // The page may have been released during the write.
       if (this.#unwritten.delete(page)) page.place = offset;
+      if (this.#spareBuffers.length < SPARE_BUFFERS_MAX) this.#spareBuffers.push(buffer);
     } finally {
       if (page.place !== offset) this.#freeOffsets.push(offset);
     }

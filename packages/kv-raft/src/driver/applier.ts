@@ -15,7 +15,7 @@ import type { PendingProposals } from './proposals.ts';
 /** Number of snapshot files to retain. An older one is the fallback if the newest is corrupt. */
 const SNAPSHOTS_KEPT = 3;
 /**
- * Log size that triggers a snapshot before `snapshotCount` is reached, because a restart loads the log since then into memory. The
+ * Log size that triggers a snapshot before `snapshotCount` is reached, because a restart applies the log since then again. The
  * log must also be as large as the last snapshot, which keeps snapshot work proportional to write volume.
  */
 const LOG_BYTES_MIN = 32 << 20;

@@ -7,7 +7,7 @@ import type { Discovery } from '../peer/discovery.ts';
 import type { Transport } from '../peer/transport.ts';
 import { emptyConfState, encodeConfChange } from '../raft/conf-change.ts';
 import type { Entry, HardState, SnapshotMetadata } from '../raft/message.ts';
-import type { EntryArchive } from '../raft/entry-archive.ts';
+import type { ArchivedEntry, EntryArchive } from '../raft/entry-archive.ts';
 import { Raft } from '../raft/raft.ts';
 import { SnapshotStore } from '../snapshot/snapshot-store.ts';
 import type { SnapshotMark, WalMetadata } from '../wal/record.ts';
@@ -94,8 +94,12 @@ async function openLocked<R>(options: OpenMemberOptions<R>, disk: Disk, lock: As
   const log = await openLog(options, disk, newest);
   const membership = new Membership();
   const snapshot = await restoreNewest(options, snapshots, log.replay, membership);
-  // If the newest snapshot is unusable, replay the whole WAL to recover the entries after the older snapshot.
-  const replay = snapshot.index < newest ? await replayWal(disk, walDirectory(options)) : log.replay;
+  // If the newest snapshot is unusable, replay the WAL again to recover the entries after the older snapshot.
+  let { replay } = log;
+  if (snapshot.index < newest) {
+    for (const entry of replay.archived) options.entryArchive?.release(entry);
+    replay = await replayWal(disk, walDirectory(options), snapshot.index, options.entryArchive);
+  }
   const ports: MemberPorts = { defer: (fn) => void setImmediate(fn), ...options.ports };
   const tickMs = options.heartbeatIntervalMs ?? 100;
   const electionTicks = Math.max(2, Math.ceil((options.electionTimeoutMs ?? 1000) / tickMs));
@@ -139,7 +143,7 @@ async function openLocked<R>(options: OpenMemberOptions<R>, disk: Disk, lock: As
 
 interface OpenLog {
   readonly wal: Wal;
-  readonly replay: Pick<WalReplay, 'hardState' | 'entries' | 'marks'>;
+  readonly replay: Pick<WalReplay, 'hardState' | 'entries' | 'archived' | 'marks'>;
 }
 
 function walDirectory<R>(options: OpenMemberOptions<R>): string {
@@ -156,7 +160,7 @@ async function openLog<R>(options: OpenMemberOptions<R>, disk: Disk, after: numb
     ...(options.onSync === undefined ? {} : { onSync: options.onSync }),
     monotonic: () => clock.monotonic(),
   };
-  const found = await Wal.open(walOptions, after);
+  const found = await Wal.open(walOptions, after, options.entryArchive);
   if (found !== undefined) {
     const { wal, replay } = found;
     if (replay.tornBytes > 0)
@@ -184,7 +188,7 @@ async function openLog<R>(options: OpenMemberOptions<R>, disk: Disk, after: numb
   const entries = type === 'bootstrap' ? bootstrapEntries(options) : [];
   const hardState: HardState = { term: BOOTSTRAP_TERM, vote: 0n, commit: entries.length };
   await wal.append({ entries, hardState });
-  return { wal, replay: { hardState, entries, marks: [] } };
+  return { wal, replay: { hardState, entries, archived: [], marks: [] } };
 }
 
 function applicantOf<R>(options: OpenMemberOptions<R>): Applicant {
@@ -244,8 +248,8 @@ async function restoreNewest<R>(
 }
 
 /** @throws Error if there is a gap after the snapshot, or the log ends before the commit index */
-function entriesAfter(snapshot: SnapshotMetadata, replay: OpenLog['replay']): readonly Entry[] {
-  const entries = replay.entries.filter(({ index }) => index > snapshot.index);
+function entriesAfter(snapshot: SnapshotMetadata, replay: OpenLog['replay']): readonly (Entry | ArchivedEntry)[] {
+  const entries = [...replay.entries, ...replay.archived];
   const first = entries[0];
   const last = entries.at(-1)?.index ?? snapshot.index;
   if (first !== undefined && first.index !== snapshot.index + 1)

@@ -1,13 +1,15 @@
 import { isRun, type Run, type VersionArchive } from './version-archive.ts';
-import { sizeOf, type Version } from './version.ts';
+import { ArchivedVersion, sizeOf, type Version } from './version.ts';
 
 type Entry = Version | Run;
+
+const isArchived = (entry: Entry): boolean => isRun(entry) || entry instanceof ArchivedVersion;
 
 /** A key and its uncompacted versions. They may span several generations, separated by tombstones. */
 export class KeyRecord {
   readonly key: string;
   readonly #archive: VersionArchive | undefined;
-  /** Oldest first. Invariant: the last entry is a Version, not a Run, so the current value is always in memory. */
+  /** Oldest first. Invariant: the last entry is a Version, not a Run. */
   #entries: Entry[];
 
   constructor(first: Version, archive: VersionArchive | undefined) {
@@ -21,13 +23,13 @@ export class KeyRecord {
     return this.#entries.length === 0;
   }
 
-  /** Appends the latest version. Superseded versions are archived as a run once their total size reaches `runBytesMin`. */
+  /** Appends the latest version. Superseded small ones are archived as a run once their total size reaches `runBytesMin`. */
   push(version: Version): void {
     const entries = this.#entries;
     if (this.#archive !== undefined) {
       let start = entries.length;
       let bytes = 0;
-      while (start > 0 && !isRun(entries[start - 1] as Entry)) bytes += sizeOf(entries[--start] as Version);
+      while (start > 0 && !isArchived(entries[start - 1] as Entry)) bytes += sizeOf(entries[--start] as Version);
       if (bytes >= this.#archive.runBytesMin) entries.push(this.#archive.pack(entries.splice(start) as Version[]));
     }
     entries.push(version);
@@ -66,7 +68,7 @@ export class KeyRecord {
     if (keepFrom === 0) return 0;
     let bytes = 0;
     for (const entry of this.#entries.slice(0, keepFrom)) {
-      if (isRun(entry)) entry.release();
+      this.#archive?.release(entry);
       bytes += isRun(entry) ? entry.sizeBytes : sizeOf(entry);
     }
     this.#entries = this.#entries.slice(keepFrom);

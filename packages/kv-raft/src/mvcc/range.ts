@@ -1,6 +1,6 @@
 import { refuse, type RangeOperation, type RangeResult, type Refusal } from './operation.ts';
 import type { MvccStore } from './store.ts';
-import type { Version } from './version.ts';
+import { valueLength, type Version } from './version.ts';
 
 /** Executes a range read as etcd does: `count` ignores the limit and filters, and sorting precedes the limit. */
 export function executeRange(store: MvccStore, operation: RangeOperation): RangeResult | Refusal {
@@ -30,7 +30,7 @@ export function limitRange(result: RangeResult, limitBytes = 0): RangeResult {
   if (limitBytes <= 0) return result;
   const { versions } = result;
   let bytes = 0;
-  const length = versions.findIndex(({ value }) => (bytes += value.length) >= limitBytes) + 1;
+  const length = versions.findIndex((each) => (bytes += valueLength(each)) >= limitBytes) + 1;
   if (length === 0 || length === versions.length) return result;
   return { ...result, versions: versions.slice(0, length), more: true };
 }
@@ -58,7 +58,7 @@ const comparators = {
   VERSION: (a: Version, b: Version) => a.version - b.version,
   CREATE: (a: Version, b: Version) => a.create - b.create,
   MOD: (a: Version, b: Version) => a.main - b.main,
-  VALUE: (a: Version, b: Version) => (a.value < b.value ? -1 : a.value > b.value ? 1 : 0),
+  VALUE: ({ value: a }: Version, { value: b }: Version) => (a < b ? -1 : a > b ? 1 : 0),
 } as const;
 
 function sort(versions: Version[], operation: RangeOperation): void {

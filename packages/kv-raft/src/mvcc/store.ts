@@ -1,3 +1,4 @@
+import type { Buffer } from 'node:buffer';
 import sortedBtree from 'sorted-btree';
 import type { LeaseStore } from '../lease/lease-store.ts';
 import { History, type Change } from './history.ts';
@@ -13,7 +14,7 @@ import {
   type Refusal,
 } from './operation.ts';
 import type { VersionArchive } from './version-archive.ts';
-import { sizeOf, type Version } from './version.ts';
+import { inMemory, sizeOf, type Version } from './version.ts';
 
 const BTree = sortedBtree.default;
 type Tree = InstanceType<typeof BTree<string, KeyRecord>>;
@@ -95,13 +96,13 @@ export class MvccStore implements Disposable {
 
   /** Returns the version that a history entry refers to, or undefined if it is compacted. */
   versionOf({ key, main, sub }: Change): Version | undefined {
-    return this.#tree.get(key)?.writtenAt(main, sub);
+    return inMemory(this.#tree.get(key)?.writtenAt(main, sub));
   }
 
   /** Returns the key's version at the revision before `change`, unless the key did not exist or that revision is compacted. */
   previousOf(change: Version): Version | undefined {
     if (change.main - 1 < this.#compactRevision) return undefined;
-    return this.get(change.key, change.main - 1);
+    return inMemory(this.get(change.key, change.main - 1));
   }
 
   /** Calls `visit` with each key that exists in `range` at `revision`, in order, until it returns false. */
@@ -134,7 +135,7 @@ export class MvccStore implements Disposable {
     const lease = operation.ignoreLease ? (previous?.lease ?? 0n) : operation.lease;
     if (lease !== 0n && !this.leases.has(lease)) return refuse('leaseNotFound');
     const main = this.#revision + 1;
-    this.#append(record, {
+    const version = {
       // Share one key string among all versions, to save memory.
       key: record?.key ?? key,
       main,
@@ -143,7 +144,8 @@ export class MvccStore implements Disposable {
       version: (previous?.version ?? 0) + 1,
       lease,
       value: operation.ignoreValue && previous !== undefined ? previous.value : operation.value.toString('latin1'),
-    });
+    };
+    this.#append(record, version, operation.ignoreValue ? undefined : operation.value);
     this.leases.move(key, previous?.lease ?? 0n, lease);
     return { type: 'put', revision: main, previous: operation.prevKv ? previous : undefined };
   }
@@ -192,7 +194,7 @@ export class MvccStore implements Disposable {
     // Only a later put or delete makes a version obsolete, so the history names every key that needs pruning.
     for (let i = 0; i < COMPACTION_STEP_CHANGES; i++) {
       const oldest = this.history.oldestBefore(this.#compactRevision);
-      if (oldest === undefined) return false;
+      if (oldest === undefined) return this.#archive?.defragmentStep() ?? false;
       this.history.dropOldest();
       this.#prune(oldest.key);
     }
@@ -262,13 +264,14 @@ export class MvccStore implements Disposable {
     this.leases.move(version.key, version.lease, 0n);
   }
 
-  #append(record: KeyRecord | undefined, version: Version): void {
-    this.#keep(record, version);
+  #append(record: KeyRecord | undefined, version: Version, value?: Buffer): void {
+    this.#keep(record, version, value);
     this.#changes.push(version);
     this.history.push(version);
   }
 
-  #keep(record: KeyRecord | undefined, version: Version): KeyRecord {
+  #keep(record: KeyRecord | undefined, written: Version, value?: Buffer): KeyRecord {
+    const version = this.#archive?.keep(written, value) ?? written;
     this.#sizeBytes += sizeOf(version);
     if (record !== undefined) {
       record.push(version);

@@ -1,3 +1,4 @@
+import { Buffer } from 'node:buffer';
 import type { BinaryReader, BinaryWriter } from '../codec/binary.ts';
 
 /**
@@ -23,12 +24,72 @@ export interface Version {
   readonly value: string;
 }
 
+/** Holds the values of archived versions. */
+export interface ValueSource {
+  bytesOf(version: ArchivedVersion): Buffer;
+}
+
+/**
+ * A version whose value is read from the archive on each access. The access can throw once compaction has removed the version, so a
+ * holder that cannot fail takes a copy with `inMemory`.
+ */
+export class ArchivedVersion implements Version {
+  readonly key: string;
+  readonly main: number;
+  readonly sub: number;
+  readonly create: number;
+  readonly version: number;
+  readonly lease: bigint;
+  readonly valueLength: number;
+  /** The archive changes this when it moves the value. */
+  position: number;
+  readonly #source: ValueSource;
+
+  constructor(from: Version, position: number, source: ValueSource) {
+    this.key = from.key;
+    this.main = from.main;
+    this.sub = from.sub;
+    this.create = from.create;
+    this.version = from.version;
+    this.lease = from.lease;
+    this.valueLength = from.value.length;
+    this.position = position;
+    this.#source = source;
+  }
+
+  get value(): string {
+    return this.bytes().toString('latin1');
+  }
+
+  /** The value without a copy on the heap, valid until the archive's next read. */
+  bytes(): Buffer {
+    return this.#source.bytesOf(this);
+  }
+}
+
+/** Returns a version that stays readable after compaction. */
+export function inMemory(from: Version | undefined): Version | undefined {
+  if (!(from instanceof ArchivedVersion)) return from;
+  const { key, main, sub, create, version, lease, value } = from;
+  return { key, main, sub, create, version, lease, value };
+}
+
+/** The length of a value, without reading it from the archive. */
+export function valueLength(version: Version): number {
+  return version instanceof ArchivedVersion ? version.valueLength : version.value.length;
+}
+
+/** A copy of a value's bytes. */
+export function valueBytes(version: Version): Buffer {
+  return version instanceof ArchivedVersion ? Buffer.from(version.bytes()) : Buffer.from(version.value, 'latin1');
+}
+
 /** Estimated bytes per version in addition to its key and value. */
 export const VERSION_OVERHEAD_BYTES = 200;
 
 /** A version's contribution to the store's size, whether or not it is archived. */
 export function sizeOf(version: Version): number {
-  return version.key.length + version.value.length + VERSION_OVERHEAD_BYTES;
+  return version.key.length + valueLength(version) + VERSION_OVERHEAD_BYTES;
 }
 
 /**
@@ -42,7 +103,8 @@ export function writeVersion(writer: BinaryWriter, version: Version): void {
   writer.uvarint(version.sub);
   writer.uvarint(version.create);
   writer.uvarint(version.version);
-  writer.latin1(version.value);
+  if (version instanceof ArchivedVersion) writer.bytes(version.bytes());
+  else writer.latin1(version.value);
   if (version.lease !== 0n) writer.i64(version.lease);
 }
 

@@ -25,9 +25,9 @@ export class RaftLog {
   /** Entry i of the log is at #entries[i - compactedIndex - 1]. */
   #entries: (Entry | ArchivedEntry)[];
   readonly #archive: EntryArchive | undefined;
-  /** Invariant: exactly the entries up to this index are archived or compacted. */
+  /** Invariant: the entries up to this index are archived or compacted. A later one is archived only if it was so at the start. */
   #archivedIndex: number;
-  /** Size of the applied entries after #archivedIndex. */
+  /** Size of the applied entries in memory. */
   #appliedBytes = 0;
   readonly #slabs = new SlabAllocator();
   #compactedIndex: number;
@@ -47,7 +47,7 @@ export class RaftLog {
   /** A received snapshot that has not been returned in a Ready yet. */
   #incoming: SnapshotMetadata | undefined;
 
-  constructor(snapshot: SnapshotMetadata, entries: readonly Entry[], archive?: EntryArchive) {
+  constructor(snapshot: SnapshotMetadata, entries: readonly (Entry | ArchivedEntry)[], archive?: EntryArchive) {
     this.snapshot = snapshot;
     this.#archive = archive;
     this.#archivedIndex = snapshot.index;
@@ -106,7 +106,7 @@ export class RaftLog {
   }
 
   #truncateAfter(index: number): void {
-    this.#entries.length = index - this.#compactedIndex;
+    this.#releaseArchived(this.#entries.splice(index - this.#compactedIndex));
     this.stableIndex = Math.min(this.stableIndex, index);
     this.#writing = Math.min(this.#writing, index);
     // Cap in-flight writes at the truncation point. Their acknowledgments must not mark the replacement entries as stable, even
@@ -231,7 +231,8 @@ export class RaftLog {
     if (archive === undefined) return;
     while (this.#appliedBytes > archive.keptBytesMax) {
       const at = this.#archivedIndex++ - this.#compactedIndex;
-      const entry = this.#entries[at] as Entry;
+      const entry = this.#entries[at] as Entry | ArchivedEntry;
+      if (!('data' in entry)) continue;
       this.#appliedBytes -= entry.data.length;
       this.#entries[at] = archive.pack(entry);
     }
@@ -240,8 +241,10 @@ export class RaftLog {
   /** Size of the data of the entries in (after, to] that are neither archived nor compacted. */
   #bytesInMemory(after: number, to: number): number {
     let bytes = 0;
-    for (let index = Math.max(after, this.#archivedIndex); index < to; index++)
-      bytes += (this.#entries[index - this.#compactedIndex] as Entry).data.length;
+    for (let index = Math.max(after, this.#archivedIndex); index < to; index++) {
+      const entry = this.#entries[index - this.#compactedIndex] as Entry | ArchivedEntry;
+      if ('data' in entry) bytes += entry.data.length;
+    }
     return bytes;
   }
 

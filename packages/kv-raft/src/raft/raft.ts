@@ -48,7 +48,7 @@ import {
 import { hup, shortenFirstElectionTimeout, suspectLeader, tickElection } from './election.ts';
 import { RaftLog } from './log.ts';
 import { NONE, type ConfState, type Entry, type HardState, type Message, type Proposal } from './message.ts';
-import type { EntryArchive } from './entry-archive.ts';
+import type { ArchivedEntry, EntryArchive } from './entry-archive.ts';
 import type { Role, SnapshotMetadata } from './message.ts';
 import { propose, type ProposeOutcome } from './proposals.ts';
 import { requestRead } from './read-index.ts';
@@ -63,7 +63,7 @@ export interface RaftStart {
   readonly hardState: HardState;
   /** The snapshot that precedes `entries`; its index is 0 if the log starts at the beginning. */
   readonly snapshot: SnapshotMetadata;
-  readonly entries: readonly Entry[];
+  readonly entries: readonly (Entry | ArchivedEntry)[];
   /** Overrides the snapshot's configuration, for a cluster that is being bootstrapped. */
   readonly confState?: ConfState;
   /** Takes the data of applied entries. Default: it stays in memory. */

@@ -7,7 +7,10 @@ import type { CredentialsOf } from './auth-guard.ts';
 import { encodeError, toEtcdError } from './gateway-errors.ts';
 import type { KvServer } from './kv-server.ts';
 
-/** Results beyond this many bytes are encoded one at a time, as the client reads them. */
+/**
+ * Results beyond this many bytes are encoded one at a time, as the client reads them. If it stalls until a result's value has been
+ * replaced and compacted, that line can be an internal error.
+ */
 const BUFFERED_BYTES_MAX = 256 * 1024;
 
 interface BatchRouteOptions {

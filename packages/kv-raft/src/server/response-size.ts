@@ -2,7 +2,7 @@
 import { getHeapStatistics } from 'node:v8';
 import { EtcdError } from '@naru/etcd';
 import type { OperationResult } from '../mvcc/operation.ts';
-import type { Version } from '../mvcc/version.ts';
+import { valueLength, type Version } from '../mvcc/version.ts';
 
 export type WireFormat = 'json' | 'protobuf';
 
@@ -20,7 +20,7 @@ const overheadBytes = { json: 200, protobuf: 64 } as const;
 /** An upper estimate of the encoded size of a key-value pair. */
 export function encodedBytes(version: Version | undefined, format: WireFormat, keysOnly = false): number {
   if (version === undefined) return 0;
-  const bytes = version.key.length + (keysOnly ? 0 : version.value.length);
+  const bytes = version.key.length + (keysOnly ? 0 : valueLength(version));
   return (format === 'json' ? Math.ceil((bytes * 4) / 3) : bytes) + overheadBytes[format];
 }
 

@@ -9,14 +9,14 @@ import type {
   TxnResponse,
 } from '@naru/etcd';
 import type { DeleteRangeResult, OperationResult, PutResult, RangeResult, TxnResult } from '../mvcc/operation.ts';
-import type { Version } from '../mvcc/version.ts';
+import { valueBytes, type Version } from '../mvcc/version.ts';
 
 const noValue = Buffer.alloc(0);
 
 export function keyValue(version: Version, keysOnly = false): KeyValue {
   return {
     key: Buffer.from(version.key, 'latin1'),
-    value: keysOnly ? noValue : Buffer.from(version.value, 'latin1'),
+    value: keysOnly ? noValue : valueBytes(version),
     createRevision: version.create,
     modRevision: version.main,
     version: version.version,

@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import { ChunkReader } from '../codec/chunk-reader.ts';
 import { readFileChunks, readWhole, type Disk } from '../disk/disk.ts';
+import type { ArchivedEntry, EntryArchive } from '../raft/entry-archive.ts';
 import type { Entry, HardState } from '../raft/message.ts';
 import {
   hasRecordAfter,
@@ -68,8 +69,9 @@ export async function listSegments(disk: Disk, directory: string): Promise<Segme
 export class WalReplay {
   metadata: WalMetadata | undefined;
   hardState: HardState = { term: 0, vote: 0n, commit: 0 };
-  /** The consecutive entries above index `after`. */
-  entries: Entry[] = [];
+  /** The consecutive entries above index `after` are these, followed by `archived`. */
+  readonly entries: Entry[] = [];
+  readonly archived: ArchivedEntry[] = [];
   /** Index of the last entry, whether or not it is retained in `entries`; 0 if there is none. */
   lastIndex = 0;
   /** The snapshots recorded in the WAL. Each was complete on disk when it was recorded. */
@@ -81,9 +83,15 @@ export class WalReplay {
   /** Bytes of a torn final write that were truncated. */
   tornBytes = 0;
   readonly #after: number;
+  readonly #archive: EntryArchive | undefined;
+  #readBytes = 0;
 
-  /** Entries up to index `after` are validated but not retained, because a snapshot covers them. */
-  constructor(after = 0) {
+  /**
+   * Entries up to index `after` are validated but not retained, because a snapshot covers them. The others can be as large as the store,
+   * so those beyond the archive's limit go there.
+   */
+  constructor(after = 0, archive?: EntryArchive) {
+    this.#archive = archive;
     this.#after = after;
   }
 
@@ -103,7 +111,7 @@ export class WalReplay {
         return;
       case 'reset':
         this.marks.push(item.mark);
-        this.entries = [];
+        this.#truncate(0);
         this.lastIndex = item.mark.index;
         return;
       default:
@@ -116,10 +124,17 @@ export class WalReplay {
       throw new Error(`entry ${entry.index} does not follow entry ${this.lastIndex}`);
     this.lastIndex = entry.index;
     // An entry with an existing index replaces that entry and all later ones.
-    const first = this.entries[0];
-    if (first !== undefined)
-      this.entries.length = Math.max(0, Math.min(this.entries.length, entry.index - first.index));
-    if (entry.index > this.#after) this.entries.push(entry);
+    this.#truncate(entry.index);
+    if (entry.index <= this.#after) return;
+    this.#readBytes += entry.data.length;
+    if (this.#archive === undefined || this.#readBytes <= this.#archive.keptBytesMax) this.entries.push(entry);
+    else this.archived.push(this.#archive.pack(entry));
+  }
+
+  /** Drops the entries from `index` on. */
+  #truncate(index: number): void {
+    while ((this.archived.at(-1)?.index ?? -1) >= index) this.#archive?.release(this.archived.pop() as ArchivedEntry);
+    while ((this.entries.at(-1)?.index ?? -1) >= index) this.entries.pop();
   }
 }
 
@@ -127,8 +142,8 @@ export class WalReplay {
  * Replays a WAL, without retaining entries up to index `after`. A torn write at the end is truncated durably.
  * @throws WalCorruptError
  */
-export async function replayWal(disk: Disk, directory: string, after = 0): Promise<WalReplay> {
-  const replay = new WalReplay(after);
+export async function replayWal(disk: Disk, directory: string, after = 0, archive?: EntryArchive): Promise<WalReplay> {
+  const replay = new WalReplay(after, archive);
   const segments = await listSegments(disk, directory);
   for (const [i, segment] of segments.entries()) {
     const path = join(directory, segment.name);

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { ByteWriter } from '../codec/bytes.ts';
 import type { Disk, DiskFile } from '../disk/disk.ts';
+import type { EntryArchive } from '../raft/entry-archive.ts';
 import type { Entry, HardState } from '../raft/message.ts';
 import {
   beginRecord,
@@ -110,6 +111,7 @@ export class Wal {
   static async open(
     options: WalOptions,
     after = 0,
+    archive?: EntryArchive,
   ): Promise<{ readonly wal: Wal; readonly replay: WalReplay } | undefined> {
     const { disk, directory } = options;
     await disk.makeDirectory(directory);
@@ -117,7 +119,7 @@ export class Wal {
     const segments = await listSegments(disk, directory);
     const last = segments.at(-1);
     if (last === undefined) return undefined;
-    const replay = await replayWal(disk, directory, after);
+    const replay = await replayWal(disk, directory, after, archive);
     assert(replay.metadata !== undefined, 'the log must begin with a metadata record');
     const file = await disk.open(join(directory, last.name), { syncsEachWrite: true });
     const wal = new Wal(options, {

@@ -21,12 +21,17 @@ export class MemoryScratch implements Scratch {
     assert(this.items.delete(position), 'bytes are released once');
   }
 
+  /** Arbitrary, so that each compaction moves some values. */
+  isFragment(position: number): boolean {
+    return position % 3 === 0;
+  }
+
   [Symbol.dispose](): void {
     this.items.clear();
   }
 }
 
-/** By default two small versions make a run, so that short tests have many. */
-export function newArchive(scratch = new MemoryScratch(), runBytesMin = 400): VersionArchive {
-  return new VersionArchive(scratch, { runBytesMin });
+/** By default two small versions make a run, and values of a few bytes are large, so that short tests have many of both. */
+export function newArchive(scratch = new MemoryScratch(), runBytesMin = 400, valueBytesMin = 2): VersionArchive {
+  return new VersionArchive(scratch, { runBytesMin, valueBytesMin, cacheBytes: 16 });
 }

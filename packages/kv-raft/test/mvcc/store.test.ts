@@ -245,42 +245,47 @@ await t.test('compaction frees space in bounded steps', async (t) => {
   t.equal(store.compact(store.revision)?.code, 'compacted');
 });
 
-await t.test('an archive changes neither size nor snapshots, and is empty when all is compacted', async (t) => {
-  let archived = 0;
-  fc.assert(
-    fc.property(
-      fc.array(step, { minLength: 40, maxLength: 120 }),
-      fc.integer({ min: 1, max: 1000 }),
-      (steps, runBytesMin) => {
-        const scratch = new MemoryScratch();
-        const store = new MvccStore(new LeaseStore(), newArchive(scratch, runBytesMin));
-        const plain = new MvccStore(new LeaseStore());
-        const [model, plainModel] = [new ModelStore(), new ModelStore()];
-        for (const each of steps) {
-          strict.same(both(store, model, each)[0], both(plain, plainModel, each)[0], each.type);
-          strict.equal(store.sizeBytes, plain.sizeBytes, 'size');
-        }
-        compareAll(strict, store, model);
-        const { compactRevision } = store;
-        for (let revision = Math.max(1, compactRevision); revision <= store.revision; revision++) {
-          const at = { revision, compactRevision };
-          strict.same(
-            [...wholePayloads(recordPayloads(store, at))],
-            [...wholePayloads(recordPayloads(plain, at))],
-            `records at ${revision}`,
-          );
-        }
-        archived += scratch.items.size;
-        store.compact(store.revision);
-        while (store.compactStep());
-        store.pruneAtCompactRevision();
-        strict.equal(scratch.items.size, 0, 'left in the archive');
-      },
-    ),
-    { seed: 1, numRuns: 200 },
-  );
-  t.ok(archived > 100, `${archived} runs`);
-});
+await t.test(
+  'an archive changes neither size nor snapshots, and is empty when all is deleted and compacted',
+  async (t) => {
+    let archived = 0;
+    fc.assert(
+      fc.property(
+        fc.array(step, { minLength: 40, maxLength: 120 }),
+        fc.integer({ min: 1, max: 1000 }),
+        (steps, runBytesMin) => {
+          const scratch = new MemoryScratch();
+          const store = new MvccStore(new LeaseStore(), newArchive(scratch, runBytesMin));
+          const plain = new MvccStore(new LeaseStore());
+          const [model, plainModel] = [new ModelStore(), new ModelStore()];
+          for (const each of steps) {
+            strict.same(both(store, model, each)[0], both(plain, plainModel, each)[0], each.type);
+            strict.equal(store.sizeBytes, plain.sizeBytes, 'size');
+          }
+          compareAll(strict, store, model);
+          const { compactRevision } = store;
+          for (let revision = Math.max(1, compactRevision); revision <= store.revision; revision++) {
+            const at = { revision, compactRevision };
+            strict.same(
+              [...wholePayloads(recordPayloads(store, at))],
+              [...wholePayloads(recordPayloads(plain, at))],
+              `records at ${revision}`,
+            );
+          }
+          archived += scratch.items.size;
+          store.deleteRange({ type: 'deleteRange', key: '\0', end: '\0', prevKv: false });
+          store.commit();
+          store.compact(store.revision);
+          while (store.compactStep());
+          store.pruneAtCompactRevision();
+          strict.equal(scratch.items.size, 0, 'left in the archive');
+        },
+      ),
+      { seed: 1, numRuns: 200 },
+    );
+    t.ok(archived > 100, `${archived} runs`);
+  },
+);
 
 await t.test('a store that is replaced keeps its archive for the snapshot that still reads it', async (t) => {
   const scratch = new MemoryScratch();

@@ -131,7 +131,8 @@ export class Host {
     this.isUp = true;
     const clock = new ProcessClock(this.#machineClock, clockRate);
     this.#clock = clock;
-    const replica = new Replica(clock, { newArchive: () => newArchive() });
+    // Values grow from two bytes to four or five, so each life archives a different share of them, and packs the others into runs.
+    const replica = new Replica(clock, { newArchive: () => newArchive(new MemoryScratch(), 400, 2 + (life % 3)) });
     const machine = new WatchedMachine(name, replica.machine, oracle);
     const { names, state } = this.#options.initialCluster();
     const opened = openMember<CommandResult>({

@@ -254,6 +254,20 @@ export const plants: readonly Plant[] = [
     budget: 15,
   },
   {
+    name: 'moved-value-keeps-its-old-position',
+    file: 'mvcc/version-archive.ts',
+    find: 'version.position = this.#scratch.append(',
+    replace: 'this.#scratch.append(',
+    budget: 15,
+  },
+  {
+    name: 'restart-loses-archived-entries',
+    file: 'driver/open-member.ts',
+    find: '[...replay.entries, ...replay.archived]',
+    replace: 'replay.entries',
+    budget: 15,
+  },
+  {
     name: 'compare-before-the-proposal',
     file: 'server/kv-server.ts',
     find: "return await this.#proposer.propose<'txn'>(operation",

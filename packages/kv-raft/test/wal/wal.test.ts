@@ -5,9 +5,11 @@ import { crc32c } from '@node-rs/crc32';
 import { SeededRandom, SimulatedDisk, VirtualClock } from '@naru/testkit';
 import t from '@naru/testkit/tap';
 import { nodeDisk } from '../../src/disk/node-disk.ts';
+import { EntryArchive } from '../../src/raft/entry-archive.ts';
 import type { Entry } from '../../src/raft/message.ts';
 import { WalCorruptError } from '../../src/wal/replay.ts';
 import { Wal, type WalOptions } from '../../src/wal/wal.ts';
+import { MemoryScratch } from '../mvcc/memory-scratch.ts';
 
 const metadata = { memberId: 0xabcn, clusterId: 0xdefn };
 
@@ -42,6 +44,27 @@ await t.test('the WAL on real files', async (t) => {
   });
   const lastSegment = async ({ directory }: WalOptions): Promise<string> =>
     join(directory, (await readdir(directory)).sort().at(-1) ?? '');
+
+  await t.test(
+    'a replay archives the entries beyond the limit, and releases those that were overwritten',
+    async (t) => {
+      const at = options();
+      const wal = await Wal.create(at, metadata);
+      await wal.append({ entries: entries(1, 9) });
+      await wal.append({ entries: entries(3, 5, 2) });
+      await wal.close();
+      const memory = new MemoryScratch();
+      const archive = new EntryArchive(memory, { keptBytesMax: 30 });
+      const opened = await Wal.open(at, 0, archive);
+      await opened?.wal.close();
+      t.same(opened?.replay.entries, entries(1, 2));
+      t.same(
+        opened?.replay.archived.map((each) => archive.unpack(each)),
+        entries(3, 5, 2),
+      );
+      t.equal(memory.items.size, 3);
+    },
+  );
 
   await t.test('appended entries are replayed in order after reopening', async (t) => {
     const at = options();
