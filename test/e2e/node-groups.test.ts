@@ -33,6 +33,15 @@ await t.test('an annotation stops one node, until the process restarts', async (
   );
 });
 
+await t.test('a created Node has a kubelet, also after a restart', async (t) => {
+  const metadata = { name: 'spot', annotations: { 'kwok.x-k8s.io/node': 'fake' } };
+  const dir = t.testdir({ 'node.json': JSON.stringify({ apiVersion: 'v1', kind: 'Node', metadata }) });
+  await cluster.kubectl('create', '-f', dir);
+  t.match(await cluster.kubectl('wait', '--for=condition=Ready', 'node/spot'), /condition met/u);
+  await control.act('restart', 'hollow-nodes');
+  await eventually(async () => await answers('spot'));
+});
+
 await t.test('a reset leaves no file', async (t) => {
   await cluster.naru('reset');
   t.same(existsSync(cluster.dataDir) ? readdirSync(cluster.dataDir) : [], []);

@@ -1,5 +1,5 @@
 /** Groups of hollow nodes, and the text forms of a node's labels, taints and capacity. */
-import type { Taint } from './object.ts';
+import type { KubeObject, Taint } from './object.ts';
 import { tryParseQuantity } from './quantity.ts';
 import { isDns1123Label, isQualifiedName, isValidLabelValue } from './validation.ts';
 
@@ -23,8 +23,12 @@ export interface GroupedNode {
   readonly capacity: Readonly<Record<string, string>>;
 }
 
-/** The most hollow nodes in a cluster. Each then has 62 pod addresses. */
-export const HOLLOW_NODES_MAX = 2000;
+/** The most hollow nodes that a cluster starts with: Kubernetes' own limit. */
+export const HOLLOW_NODES_MAX = 5000;
+
+/** Whether a Node asks for a simulated kubelet. The annotation is kwok's, which the autoscalers' kwok providers set. */
+export const isFakeNode = ({ metadata }: KubeObject): boolean =>
+  metadata.annotations?.['kwok.x-k8s.io/node'] === 'fake';
 
 /** With the value `true` on a Node, stops its kubelet if that runs in a shared process. */
 export const NODE_DOWN_ANNOTATION = 'hollow.naru.dev/down';

@@ -26,7 +26,7 @@ await t.test('an invalid group is refused with the reason', async (t) => {
     ['count=1,count=2', /^must be count=N/u],
     ['count=1.5', /^must be count=N/u],
     ['count=1,cpu=4', /^must be count=N/u],
-    ['count=2001', /^count must be an integer from 0 to 2000$/u],
+    ['count=5001', /^count must be an integer from 0 to 5000$/u],
     ['count=1,name=A', /^name "A": a lowercase RFC 1123 label/u],
     [`count=1,name=${'a'.repeat(59)}`, /^name must be no more than 58 characters$/u],
     ['count=1,zone=', /^a zone needs a name$/u],

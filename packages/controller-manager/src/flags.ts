@@ -62,6 +62,11 @@ export const controllerManagerFlags = {
     default: defaults.clusterCidr,
     description: 'CIDR for pod IPs; for dual-stack, one per IP family.',
   },
+  'overflow-cluster-cidr': {
+    type: 'string',
+    description:
+      "For hollow nodes: an IPv4 range to allocate from when --cluster-cidr is full. While it has room for 5,000 more nodes, a node's CIDR is enlarged to fit its pod capacity.",
+  },
   'service-cluster-ip-range': {
     type: 'list',
     description: 'CIDRs of ClusterIPs. Nodes get no pod CIDR that overlaps them.',
@@ -278,6 +283,14 @@ function checkedCidrs(values: Values, flag: 'cluster-cidr' | 'load-balancer-cidr
   return values[flag];
 }
 
+function overflowCidrOf({ 'overflow-cluster-cidr': cidr = '', 'cluster-cidr': cluster }: Values): string | undefined {
+  if (cidr === '') return undefined;
+  if (parseCidr(cidr)?.family !== 4) throw invalidArgument('overflow-cluster-cidr', cidr, 'must be an IPv4 CIDR');
+  if (!splitDualStack(cluster).map(familyOf).includes('IPv4'))
+    throw new UsageError('--overflow-cluster-cidr requires an IPv4 CIDR in --cluster-cidr');
+  return cidr;
+}
+
 /** As upstream, --node-cidr-mask-size is for single-stack clusters, and cannot be combined with a family's own flag. */
 function maskSizeOf(values: Values, family: IpFamilyName): number {
   const flag = family === 'IPv4' ? 'node-cidr-mask-size-ipv4' : 'node-cidr-mask-size-ipv6';
@@ -326,6 +339,7 @@ async function controllerOptionsOf(values: Values): Promise<ControllerManagerOpt
     mirroringMaxEndpointsPerSubset: values['mirroring-max-endpoints-per-subset'],
     allocateNodeCidrs: values['allocate-node-cidrs'],
     clusterCidr: values['allocate-node-cidrs'] ? checkedCidrs(values, 'cluster-cidr') : values['cluster-cidr'],
+    overflowClusterCidr: overflowCidrOf(values),
     serviceCidrs,
     nodeCidrMaskSize: maskSizeOf(values, 'IPv4'),
     nodeCidrMaskSizeIpv6: maskSizeOf(values, 'IPv6'),

@@ -2,5 +2,6 @@ export { selectControllers, selectedControllerNames } from './controllers.ts';
 export type { ControllerContext, ControlLoop } from './controller-context.ts';
 export { startControllerManager } from './deprecated.ts';
 export { controllerManagerFlags } from './flags.ts';
-export { defaultOptions, type ControllerManagerOptions } from './options.ts';
+export { NodeCidrs } from './node-ipam/plan.ts';
+export { defaultOptions, nodeCidrMaskSizes, type ControllerManagerOptions } from './options.ts';
 export { start, type ControllerManager, type ServerOptions } from './server.ts';

@@ -36,6 +36,8 @@ export interface ControllerManagerOptions {
   readonly allocateNodeCidrs: boolean;
   /** One CIDR for each IP family, separated by a comma. */
   readonly clusterCidr: string;
+  /** An IPv4 range for when `clusterCidr` is full. With it, a node's CIDR grows to fit its pod capacity. */
+  readonly overflowClusterCidr?: string | undefined;
   /** The ranges of ClusterIPs, which pod CIDRs must not overlap. Default: none. */
   readonly serviceCidrs?: readonly string[];
   /** The prefix length of a node's IPv4 CIDR. */

@@ -17,7 +17,7 @@ import { observeHealth, planConditions, planEvictionRates } from '../src/node-li
 import { TaintEvictionController } from '../src/node-lifecycle/taint-eviction-controller.ts';
 import { planLabels } from '../src/node-lifecycle/plan/labels.ts';
 import { planTaints, tolerationSeconds } from '../src/node-lifecycle/plan/taints.ts';
-import { CidrSet } from '../src/node-ipam/plan.ts';
+import { CidrSet, NodeCidrs } from '../src/node-ipam/plan.ts';
 import { NodeIpamController } from '../src/node-ipam/node-ipam-controller.ts';
 import { planPodGc } from '../src/pod-gc/plan.ts';
 import { ttlSeconds } from '../src/ttl/plan.ts';
@@ -366,4 +366,25 @@ await t.test('the controllers of a new node', async (t) => {
     await running.clock.advance(1000);
     t.same(await stateOf('denied'), [undefined, false, '0']);
   });
+});
+
+await t.test('with an overflow range, large nodes leave CIDRs for 5,000 others', async (t) => {
+  const cidrs = new NodeCidrs({ clusterCidr: '127.2.0.0/15', overflowCidr: '127.192.0.0/10', maskSize: 24 });
+  cidrs.occupy('127.2.0.0/15');
+  t.same(
+    [254, 255, 1e6].map((pods) => cidrs.allocate(pods)),
+    ['127.192.0.0/24', '127.192.2.0/23', '127.193.0.0/16'],
+  );
+  const all = Array.from({ length: 5000 }, () => cidrs.allocate(5000));
+  t.equal(new Set(all.flatMap((cidr) => cidr?.split('/')[0] ?? [])).size, 5000);
+  t.match([all[255], all[4999]], [/\/19$/u, /\/24$/u]);
+});
+
+await t.test('a node CIDR stays allocated until all smaller CIDRs within it are released', async (t) => {
+  const set = new CidrSet('10.0.0.0/24', 24);
+  for (const cidr of ['10.0.0.0/25', '10.0.0.128/25']) set.occupy(cidr);
+  set.release('10.0.0.0/25');
+  t.equal(set.allocate(), undefined);
+  set.release('10.0.0.128/25');
+  t.equal(set.allocate(), '10.0.0.0/24');
 });

@@ -5,12 +5,18 @@ import {
   start as startControllerManager,
   type ServerOptions as ControllerManagerOptions,
 } from '@naru/controller-manager';
-import { HollowNodes, type RunningKubelet } from '@naru/kubelet';
+import { HollowKubelets, HollowNodes } from '@naru/kubelet';
 import { start as startScheduler } from '@naru/scheduler';
 import type { ClusterCredentials } from './cluster-credentials.ts';
 import { hollowNodesIdentity } from './cluster-defaults.ts';
 import { runsController, type ClusterShape } from './cluster-shape.ts';
-import { controllerManagerOptions, hollowNodesOptions, podCidrOf, schedulerOptions } from './component-options.ts';
+import {
+  controllerManagerOptions,
+  hollowNodesOptions,
+  podCidrAllocator,
+  schedulerOptions,
+} from './component-options.ts';
+import type { ClusterTime } from './time/cluster-time.ts';
 
 type ControllerManager = Awaited<ReturnType<typeof startControllerManager>>;
 type Scheduler = Awaited<ReturnType<typeof startScheduler>>;
@@ -24,8 +30,7 @@ export interface ClientTokens {
 export interface ClusterClients extends Component {
   readonly controllerManager: Restartable<ControllerManager>;
   readonly scheduler: Restartable<Scheduler>;
-  /** By node name. */
-  readonly kubelets: ReadonlyMap<string, Restartable<RunningKubelet>>;
+  readonly kubelets: HollowKubelets;
   /** Rejects with an error that names the component. */
   readonly failed: Promise<never>;
 }
@@ -37,6 +42,7 @@ export interface ClientsOptions extends ClusterShape {
   readonly access: RestClientOptions;
   /** For an API server whose serving certificate and signing key are not those of `credentials`. */
   readonly serviceAccounts?: Pick<ControllerManagerOptions, 'rootCa' | 'serviceAccountKey'>;
+  readonly time?: Pick<ClusterTime, 'nodeChanged'>;
 }
 
 /** Creates a token for each client's usual identity. Call it before the API server starts. */
@@ -51,6 +57,9 @@ export function newClientTokens(credentials: ClusterCredentials): ClientTokens {
 export function componentFailure(component: string, cause: unknown): Error {
   return new Error(`${component} failed: ${messageOf(cause)}`, { cause });
 }
+
+/** As in `naru up`, the kubelet of `node-1` is `kubelet-1`. */
+const kubeletName = (node: string): string => `kubelet-${node.replace(/^node-/u, '')}`;
 
 /** Starts the clients. The nodes may not have registered when it resolves. */
 export async function startClients(
@@ -93,14 +102,15 @@ export async function startClients(
   );
   // Without the controller, a node would never get a pod CIDR. With it, a CIDR in the registration saves two writes per node.
   const cidrOption = runsController(options, 'node-ipam-controller') ? 'initialPodCIDR' : 'podCIDR';
-  const kubelets = new Map(
-    options.hollowNodes.map((node, i) => {
-      const settings = { ...node, [cidrOption]: podCidrOf(i, options) };
-      return [node.name, restartable(`kubelet-${i + 1}`, async (own) => await hollowNodes.startNode(settings, own))];
-    }),
-  );
+  const allocate = podCidrAllocator(options);
+  const kubelets = new HollowKubelets(hollowNodes, {
+    nodes: options.hollowNodes.map((node) => ({ ...node, [cidrOption]: allocate(node) })),
+    environmentOf: (node) => ({ ...environmentOf(kubeletName(node)), signal }),
+    onFailure: (node, cause) => failure.reject(componentFailure(kubeletName(node), cause)),
+    onRelease: () => options.time?.nodeChanged(),
+  });
 
-  const all = [controllerManager, scheduler, ...kubelets.values()];
+  const all = [controllerManager, scheduler, kubelets];
   stack.defer(async () => {
     await Promise.all(all.map(async (each) => await each[Symbol.asyncDispose]()));
   });

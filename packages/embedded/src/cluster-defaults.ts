@@ -34,17 +34,20 @@ export const nodeName = (i: number): string => `node-${i}`;
 /** The prefix length of the cluster's pod CIDR. It is large because hollow nodes run many pods. */
 export const POD_CIDR_BITS = 15;
 
-/** The prefix length of a hollow node's pod CIDR: as short as the number of nodes allows. */
+/** @deprecated The prefix length of a hollow node's pod CIDR up to release 65c707a0. It now follows the node's pod capacity. */
 export function hollowNodeCidrMaskSize(nodes: number): number {
   const bits = Math.ceil(Math.log2(Math.max(2, nodes)));
   return Math.max(18, POD_CIDR_BITS + bits);
 }
 
-/** The default pod capacity of a hollow node. In a cluster of more than 512 nodes, it is the number of addresses in the node's CIDR. */
-export function hollowMaxPods(nodes: number): number {
-  const maskSize = hollowNodeCidrMaskSize(nodes);
-  return maskSize <= 24 ? 5000 : 2 ** (32 - maskSize) - 2;
-}
+/** The default pod capacity of a hollow node. The pod ranges hold 256 large nodes, and 5,000 others with a /24 each. */
+export const hollowMaxPods = (nodes: number): number => (nodes <= 256 ? 5000 : 254);
+
+/**
+ * Where hollow nodes get their CIDRs once the pod range of 127.BLOCK.0.0/14 is full. It spans the blocks of other clusters, which
+ * is no conflict, because hollow pods bind no address. Outside 127.0.0.0/8, a connection to a pod would leave the machine.
+ */
+export const overflowPodCidr = (block: number): string => (block < 128 ? '127.192.0.0/10' : '127.64.0.0/10');
 
 /** The identity with which a process of hollow nodes watches the cluster, registers the Nodes and impersonates them. */
 export const hollowNodesIdentity = { user: 'system:hollow-nodes', groups: ['system:masters'] } as const;

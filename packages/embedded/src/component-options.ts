@@ -1,9 +1,9 @@
 /** The options of each component: those of `naru up --runtime hollow`, without files, leader election and health ports. */
-import { formatCidr, parseCidrs, signerNames, splitDualStack, subnetAt } from '@naru/api';
+import { familyOf, parseCidrs, parseQuantity, signerNames, splitDualStack, type GroupedNode } from '@naru/api';
 import { apiserverFlags, toOptions, type ApiserverStartOptions } from '@naru/apiserver';
 import { defaultLeaderElection, type RestClientOptions } from '@naru/client';
 import { formatHostPort, parseFlags, type Connect, type HostPort } from '@naru/component';
-import type { ServerOptions as ControllerManagerOptions } from '@naru/controller-manager';
+import { nodeCidrMaskSizes, NodeCidrs, type ServerOptions as ControllerManagerOptions } from '@naru/controller-manager';
 import { hollowNodeOptions, type HollowNodesOptions } from '@naru/kubelet';
 import { defaultConfig, type SchedulerOptions } from '@naru/scheduler';
 import { ClusterCredentials } from './cluster-credentials.ts';
@@ -11,16 +11,15 @@ import {
   apiserverPolicyFlags,
   DEFAULT_STORAGE_CLASS,
   hollowMaxPods,
-  hollowNodeCidrMaskSize,
   hollowNodeIps,
   LOOPBACK,
   loopbackRanges,
+  overflowPodCidr,
 } from './cluster-defaults.ts';
 import { runsController, type ClusterShape } from './cluster-shape.ts';
 
 /** No cluster of `naru up` uses block 0. Nothing binds these addresses, and a connection to an IPv4 one cannot leave the machine. */
 const rangesOf = ({ ipFamily }: ClusterShape) => loopbackRanges(0, ipFamily);
-const IPV6_NODE_CIDR_BITS = 64;
 /** The store has no address; its URL only names it in messages. */
 export const STORE_URL = 'http://in-process';
 /** The default of `--cluster-signing-duration`. */
@@ -98,14 +97,14 @@ export function controllerManagerOptions(
   { ca, serviceAccountKey }: ClusterCredentials,
   shape: ClusterShape,
 ): ControllerManagerOptions {
-  const [{ nodes, controllers }, ranges] = [shape, rangesOf(shape)];
+  const [{ controllers }, ranges] = [shape, rangesOf(shape)];
   return {
     api,
     controllers,
     leaderElection: { ...defaultLeaderElection('kube-controller-manager'), leaderElect: false },
     allocateNodeCidrs: true,
     clusterCidr: ranges.podCidr,
-    nodeCidrMaskSize: hollowNodeCidrMaskSize(nodes),
+    overflowClusterCidr: overflowPodCidr(0),
     loadBalancerCidr: parseCidrs(ranges.loadBalancerCidr),
     localStorageClass: DEFAULT_STORAGE_CLASS,
     rootCa: { ca: ca.cert },
@@ -143,10 +142,15 @@ export function hollowNodesOptions(
   };
 }
 
-/** The pod CIDRs of the node with index `i`, as a dual-stack list. */
-export function podCidrOf(i: number, shape: ClusterShape): string {
-  const bits = { 4: hollowNodeCidrMaskSize(shape.nodes), 6: IPV6_NODE_CIDR_BITS };
-  return parseCidrs(rangesOf(shape).podCidr)
-    .map((cidr) => formatCidr(subnetAt(cidr, bits[cidr.family], i)))
-    .join();
+/** Returns a function that allocates a node's pod CIDRs, as a dual-stack list, the way the controller would. */
+export function podCidrAllocator(shape: ClusterShape): (node: GroupedNode) => string {
+  const families = splitDualStack(rangesOf(shape).podCidr).map((clusterCidr) => {
+    const family = familyOf(clusterCidr);
+    const overflowCidr = family === 'IPv4' ? overflowPodCidr(0) : undefined;
+    return new NodeCidrs({ clusterCidr, overflowCidr, maskSize: nodeCidrMaskSizes[family] });
+  });
+  return ({ capacity }) => {
+    const pods = parseQuantity(capacity['pods'] ?? hollowMaxPods(shape.nodes)).toNumber();
+    return families.map((each) => each.allocate(pods)).join();
+  };
 }

@@ -101,12 +101,12 @@ export async function start(options: EmbeddedOptions, environment: Environment):
   const kubeconfigFor = (identity: Identity, build = kubeconfigOf): string =>
     `${JSON.stringify(build(server, identity.user, credentials.issue(identity)), undefined, 2)}\n`;
   const kubeletOf = (name: string): Restartable => {
-    const kubelet = kubelets.get(name);
+    const kubelet = kubelets.byName.get(name);
     if (kubelet === undefined) throw new UsageError(`the cluster has no node ${JSON.stringify(name)}`);
     return kubelet;
   };
   const kubeconfig = kubeconfigFor(admin, adminKubeconfig);
-  await time.start((name) => kubelets.get(name)?.current !== undefined);
+  await time.start((name) => kubelets.byName.get(name)?.current !== undefined);
   const changeNode = async (change: () => Promise<void>): Promise<void> =>
     await operations.run(async () => await change().finally(() => time.nodeChanged()));
   const running = stack.move();

@@ -118,7 +118,7 @@ export const flags = {
   'hollow-nodes': {
     type: 'list',
     separator: NODE_GROUP_SEPARATOR,
-    description: `Run a group of hollow nodes in this process, instead of one node: ${NODE_GROUP_SYNTAX}. Repeatable. Needs --port=0, and an administrator's --kubeconfig.`,
+    description: `Run a group of hollow nodes in this process, instead of one node: ${NODE_GROUP_SYNTAX}. Repeatable. It also runs the Nodes with the annotation kwok.x-k8s.io/node=fake. Needs --port=0, and an administrator's --kubeconfig.`,
   },
   'container-runtime-endpoint': {
     type: 'string',

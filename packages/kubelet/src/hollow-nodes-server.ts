@@ -4,13 +4,13 @@ import {
   collectProcessMetrics,
   DynamicTls,
   HealthServer,
-  Restartable,
   RestClientMetrics,
   type Component,
   type Environment,
 } from '@naru/component';
 import { Registry } from 'prom-client';
 import { followCredentials } from './certificate/kubeconfig-access.ts';
+import { HollowKubelets } from './hollow-kubelets.ts';
 import { HollowNodes } from './hollow-nodes.ts';
 import type { StartOptions } from './server.ts';
 
@@ -39,26 +39,18 @@ export async function startHollowNodes(
 
   const warn = (node: string, error: unknown): void =>
     logger.warn({ node, err: error }, 'failed to start or stop a node');
-  const kubelets = new Map(
-    group.map((node) => {
-      const own = { ...environment, logger: logger.child({ node: node.name }) };
-      const launch = async (): Promise<Component> => await shared.startNode(node, own);
-      return [node.name, new Restartable(launch, (error) => warn(node.name, error))];
-    }),
-  );
-  stack.defer(async () => {
-    await Promise.all(kubelets.values().map(async (each) => await each[Symbol.asyncDispose]()));
-  });
-  await Promise.all(kubelets.values().map(async (each) => await each.start()));
+  const environmentOf = (node: string): Environment => ({ ...environment, logger: logger.child({ node }) });
+  const kubelets = stack.use(new HollowKubelets(shared, { nodes: group, environmentOf, onFailure: warn }));
+  await kubelets.start();
   const added = (node: Stored<Node>): void => {
     const { name } = node.metadata;
-    if (!isDown(node) || !kubelets.has(name)) return;
+    if (!isDown(node) || !kubelets.byName.has(name)) return;
     const patch = { metadata: { annotations: { [NODE_DOWN_ANNOTATION]: null } } };
     shared.client.patch(nodes, name, 'merge', patch, { signal }).catch((error: unknown) => warn(name, error));
   };
   const updated = (node: Stored<Node>, old: Stored<Node>): void => {
     const { name } = node.metadata;
-    const kubelet = kubelets.get(name);
+    const kubelet = kubelets.byName.get(name);
     if (kubelet === undefined || isDown(node) === isDown(old)) return;
     (isDown(node) ? kubelet.stop() : kubelet.start()).catch((error: unknown) => warn(name, error));
   };

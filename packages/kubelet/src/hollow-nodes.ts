@@ -1,4 +1,13 @@
-import { nodes, pods, type GroupedNode, type KubeObject, type Node, type Resource } from '@naru/api';
+import {
+  HOLLOW_NODES_MAX,
+  nodes,
+  pods,
+  type GroupedNode,
+  type KubeObject,
+  type Node,
+  type Pod,
+  type Resource,
+} from '@naru/api';
 import {
   InformerPartitions,
   newCompactingTransform,
@@ -16,8 +25,12 @@ import { SharedKubeletServer } from './server/shared-kubelet-server.ts';
 
 /** The concurrent requests of all nodes. The API server batches concurrent writes, so more of them cost less each. */
 const REQUESTS_MAX = 128;
-/** The concurrent heartbeats. Those of 2,000 nodes time out in the queue only if the API server takes over 2.5 s for each. */
+/** The concurrent heartbeats. Those of 5,000 nodes time out in the queue only if the API server takes over 1 s for each. */
 const HEARTBEATS_MAX = 256;
+/** The most ports that are remembered, including those of deleted nodes. */
+const PORTS_MAX = 2 * HOLLOW_NODES_MAX;
+/** An adopted Node is not shaped by the options of the others. Without a pod capacity, it gets upstream's default. */
+const adoptedDefaults = { labels: {}, capacity: {}, maxPods: 110 };
 
 export interface HollowNodesOptions extends NodeOptions {
   /** An identity that can list Nodes, pods, ConfigMaps and Secrets, register Nodes, and impersonate them. */
@@ -29,7 +42,7 @@ export interface HollowNodesOptions extends NodeOptions {
 }
 
 /** The settings that differ between the nodes. */
-export type HollowNode = GroupedNode & Partial<Pick<NodeOptions, 'podCIDR' | 'initialPodCIDR'>>;
+export type HollowNode = GroupedNode & Partial<Pick<NodeOptions, 'podCIDR' | 'initialPodCIDR' | 'isAdopted'>>;
 
 /**
  * Runs the kubelets of many hollow nodes. They share the connections, one watch per resource, and the server of the kubelet API.
@@ -81,19 +94,23 @@ export class HollowNodes implements AsyncDisposable {
     const informers = resources.use(
       new SharedInformerFactory({ client, clock, random, logger, transform: newCompactingTransform() }),
     );
-    const bound = informers.informer(pods, {
-      fieldSelector: 'spec.nodeName!=',
-      indexers: { node: ({ spec }) => [spec?.nodeName ?? ''] },
-    });
-    const podsByNode = new InformerPartitions(bound, {
-      partitionOf: ({ spec }) => spec?.nodeName ?? '',
-      members: (name) => bound.byIndex('node', name),
-      logger,
-    });
+    const watchPods = (): InformerPartitions<Pod> => {
+      const bound = informers.informer(pods, {
+        fieldSelector: 'spec.nodeName!=',
+        indexers: { node: ({ spec }) => [spec?.nodeName ?? ''] },
+      });
+      informers.start(signal);
+      return new InformerPartitions(bound, {
+        partitionOf: ({ spec }) => spec?.nodeName ?? '',
+        members: (name) => bound.byIndex('node', name),
+        logger,
+      });
+    };
+    let podsByNode: InformerPartitions<Pod> | undefined;
     const byKey = new Map<Resource, InformerPartitions<KubeObject>>();
     this.nodes = informers.informer(nodes);
     this.#shared = {
-      pods: (nodeName) => podsByNode.partition(nodeName),
+      pods: (nodeName) => (podsByNode ??= watchPods()).partition(nodeName),
       // A resource is watched from its first use on, since many clusters have no pod with a ConfigMap or a Secret.
       object<T extends KubeObject>(resource: Resource<T>, key: string): Informer<T> {
         let partitions = byKey.get(resource);
@@ -120,11 +137,12 @@ export class HollowNodes implements AsyncDisposable {
       return await this.#start(settings, 0, environment);
     });
     this.#ports.set(node.name, kubelet.port);
+    if (this.#ports.size > PORTS_MAX) this.#ports.delete(this.#ports.keys().next().value ?? '');
     return kubelet;
   }
 
   async #start({ name, ...node }: HollowNode, port: number, environment: Environment): Promise<Kubelet> {
-    const options = this.#options;
+    const options = node.isAdopted === true ? { ...this.#options, ...adoptedDefaults } : this.#options;
     const { clock, random, logger } = environment;
     const user = { name: `system:node:${name}`, group: 'system:nodes' };
     const kubelet = new Kubelet({

@@ -1,4 +1,5 @@
 export { ExternalContainer, type ContainerLaunch, type VolumeMountPoint } from './external-container.ts';
+export { HollowKubelets } from './hollow-kubelets.ts';
 export { hollowNodeOptions } from './hollow-node.ts';
 export { HollowNodes, type HollowNode, type HollowNodesOptions } from './hollow-nodes.ts';
 export { Kubelet, kubeletVersion, type KubeletOptions } from './kubelet.ts';

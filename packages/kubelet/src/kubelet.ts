@@ -115,6 +115,8 @@ export interface KubeletOptions extends SharedRuntimeOptions, SharedHostOptions 
   readonly podCIDR?: string | undefined;
   /** The spec.podCIDRs with which the Node is first registered, in the same format. Default: the control plane allocates them. */
   readonly initialPodCIDR?: string | undefined;
+  /** Whether a hollow kubelet serves a Node that another client has created, instead of registering one. */
+  readonly isAdopted?: boolean;
   /** A CNI configuration list to keep in line with the pod CIDR. */
   readonly cniConfigFile?: string | undefined;
   readonly runtime: RuntimeName;
@@ -557,6 +559,10 @@ export class Kubelet implements AsyncDisposable, Suspendable {
       client: this.#options.heartbeatClient,
       registrationClient: this.#options.shared?.registrationClient ?? this.#options.heartbeatClient,
       initialPodCIDR: this.#options.initialPodCIDR,
+      hollow:
+        this.#options.runtime === 'hollow'
+          ? { isAdopted: this.#options.isAdopted === true, podCIDR: () => this.#podCIDR }
+          : undefined,
       informer: this.#nodeInformer,
       recorder: this.#recorder,
       clock: this.#clock,

@@ -121,5 +121,5 @@ await t.test('--hollow-nodes refuses the flags that describe one node', async (t
   t.throws(() => nodesWith('--container-runtime=process'), /needs --container-runtime=hollow/u);
   t.throws(() => nodesWith('--port=10250'), /needs --port=0/u);
   t.throws(() => nodesWith('--hostname-override=a'), /--hostname-override cannot be used with --hollow-nodes/u);
-  t.throws(() => nodesWith('--hollow-nodes=count=2000'), /at most 2000 nodes/u);
+  t.throws(() => nodesWith('--hollow-nodes=count=5000'), /at most 5000 nodes/u);
 });

@@ -20,13 +20,18 @@ await t.test('hollow nodes share a process if there are groups or more than 500'
     describeCluster(await resolveOptions(dataDir, { runtime: 'hollow', ...chosen })).processes.filter(({ role }) =>
       ['kubelet', 'kube-proxy'].includes(role),
     );
-  t.equal((await nodeProcesses({ nodes: 500 })).length, 1000);
+  t.equal((await nodeProcesses({ nodes: 500 })).length, 1001);
   const many = await nodeProcesses({ nodes: 1000 });
   t.same(
     many.map(({ name, args }) => [name, flagValue(args, 'max-pods')]),
-    [['hollow-nodes', '126']],
+    [['hollow-nodes', '254']],
   );
   t.equal(many.flatMap(registeredNodes).length, 1000);
+  const rotating = await nodeProcesses({ nodes: 1, extraConfig: ['kubelet.rotate-certificates=true'] });
+  t.same(
+    rotating.filter(({ args }) => args.includes('--rotate-certificates=true')).map(({ name }) => name),
+    ['kubelet-1'],
+  );
   const nodeGroups = 'count=1,name=gpu;count=1';
   t.same((await nodeProcesses({ nodeGroups })).map(registeredNodes), [['gpu-1', 'node-1']]);
   t.same((await nodeProcesses({ nodeGroups, nodes: 1 })).map(registeredNodes), [['node-1', 'gpu-1', 'node-2']]);
@@ -37,7 +42,7 @@ await t.test('options that cannot work are refused', async (t) => {
   for (const [chosen, problem] of [
     [{ nodeGroups: 'count=1' }, /^--node-group requires --runtime hollow$/u],
     [{ nodes: 501 }, /more than 500 nodes require --runtime hollow$/u],
-    [{ runtime: 'hollow', nodes: 1, nodeGroups: 'count=2000' }, /at most 2000 nodes, not 2001$/u],
+    [{ runtime: 'hollow', nodes: 1, nodeGroups: 'count=5000' }, /at most 5000 nodes, not 5001$/u],
     [{ runtime: 'hollow', nodeGroups: 'size=1' }, /^--node-group: must be count=N/u],
   ] as const) {
     const options = await resolveOptions(dataDir, chosen);
@@ -45,17 +50,17 @@ await t.test('options that cannot work are refused', async (t) => {
   }
 });
 
-await t.test('a cluster grows only as far as the CIDRs of its existing nodes leave room', async (t) => {
+await t.test('a saved cluster can grow to the largest size', async (t) => {
   const dataDir = t.testdir();
-  await saveOptions(await resolveOptions(dataDir, { runtime: 'hollow' }));
-  t.equal((await resolveOptions(dataDir, { nodes: 770 })).nodes, 770);
-  await t.rejects(resolveOptions(dataDir, { nodes: 771 }), /the 2 existing nodes leave too few pod addresses for 771/u);
-  await saveOptions(await resolveOptions(dataDir, { nodes: 0 }));
-  t.equal((await resolveOptions(dataDir, { nodes: 1000 })).nodes, 1000);
-  for (const nodes of [1000, 10, 2, 2]) await saveOptions(await resolveOptions(dataDir, { nodes }));
-  t.equal((await resolveOptions(dataDir, { nodes: 1000 })).nodes, 1000, 'a shrunk cluster can return to its size');
-  await saveOptions(await resolveOptions(dataDir, { nodes: 3 }));
-  await t.rejects(resolveOptions(dataDir, { nodes: 1000 }), /too few pod addresses/u);
+  for (const nodes of [8, 9, 5000]) {
+    await saveOptions(await resolveOptions(dataDir, { runtime: 'hollow', nodes }));
+    const { processes } = describeCluster(await resolveOptions(dataDir, {}));
+    t.equal(processes.flatMap(registeredNodes).length, nodes);
+    t.same(
+      processes.flatMap(({ args }) => flagValue(args, 'overflow-cluster-cidr') ?? []),
+      ['127.192.0.0/10'],
+    );
+  }
 });
 
 await t.test('a node does not hide a process of the same name', async (t) => {

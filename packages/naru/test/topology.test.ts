@@ -71,7 +71,10 @@ await t.test('the kube-proxies on the host keep Services off the ports of the co
 await t.test('--node-capacity is passed to every kubelet', async (t) => {
   const { processes } = describeCluster({ ...options, runtime: 'hollow', nodeCapacity: 'cpu=2,example.com/gpu=1' });
   const kubelets = processes.filter(({ role }) => role === 'kubelet');
-  t.equal(kubelets.length, 2);
+  t.same(
+    kubelets.map(({ name }) => name),
+    ['kubelet-1', 'kubelet-2', 'hollow-nodes'],
+  );
   for (const { args } of kubelets) t.ok(args.includes('--node-capacity=cpu=2,example.com/gpu=1'));
 });
 

@@ -45,7 +45,7 @@ export interface NodeGroup {
 export interface StartClusterOptions {
   /** The number of hollow nodes, named `node-1`, `node-2` and so on. Default: 1, or 0 with `nodeGroups`. */
   readonly nodes?: number | undefined;
-  /** More hollow nodes, with settings of their own. A cluster has at most 2,000 nodes. */
+  /** More hollow nodes, with settings of their own. A cluster has at most 5,000 nodes. */
   readonly nodeGroups?: readonly NodeGroup[] | undefined;
   /** The IP families of pods and Services. In `dual`, IPv4 is the primary one. Default: `ipv4`. */
   readonly ipFamily?: 'ipv4' | 'ipv6' | 'dual' | undefined;

@@ -20,7 +20,7 @@ import { timeMethods } from './time-methods.ts';
 import { WorkerConnection } from './worker-connection.ts';
 
 /** The same limit as `naru up --nodes`. This module is loaded in the caller's thread, so it does not import the API package. */
-const NODES_MAX = 2000;
+const NODES_MAX = 5000;
 
 const textsByName: Rule = {
   expected: 'an object whose values are strings',

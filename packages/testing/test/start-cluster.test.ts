@@ -322,7 +322,7 @@ await t.test('unknown and invalid options are errors', async (t) => {
     [async () => await startCluster({ node: 2 } as never), /^unknown option "node"; the options are nodes, /u],
     [
       async () => await startCluster({ nodes: -1 }),
-      /^the option "nodes" must be an integer from 0 to 2000, but is -1$/u,
+      /^the option "nodes" must be an integer from 0 to 5000, but is -1$/u,
     ],
     [async () => await startCluster({ nodeGroups: [{}] as never }), /^the count of a node group must be an integer /u],
     [

@@ -146,7 +146,7 @@ function mortalApiserver({ cluster, random }: FaultContext): string {
 /** All faults, by name. */
 export function faultsOf(view: NodeView): Readonly<Record<string, Fault>> {
   const nodeOf = ({ cluster, random }: FaultContext): { readonly node: string; readonly kubelet: string } => {
-    const kubelet = random.pick(cluster.namesOf('kubelet'));
+    const kubelet = random.pick(cluster.namesOf('kubelet').filter((name) => name.startsWith('kubelet-')));
     return { kubelet, node: kubelet.replace('kubelet', 'node') };
   };
   return {

@@ -4,6 +4,7 @@ import {
   isInvalid,
   isNotFound,
   nodes,
+  parseQuantity,
   podCIDRsOf,
   splitDualStack,
   type IpFamilyName,
@@ -16,7 +17,7 @@ import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { NODE_WORKERS } from '../node-patcher.ts';
 import { nodeCidrMaskSizes } from '../options.ts';
-import { CidrSet } from './plan.ts';
+import { NodeCidrs } from './plan.ts';
 
 const UNALLOCATED = 'unallocated';
 
@@ -24,7 +25,7 @@ const UNALLOCATED = 'unallocated';
 export class NodeIpamController extends KeyedLoop {
   readonly #nodes: Informer<Node>;
   /** The primary family comes first. */
-  readonly #sets = new Map<IpFamilyName, CidrSet>();
+  readonly #sets = new Map<IpFamilyName, NodeCidrs>();
   readonly #recorder: EventRecorder;
   /** The CIDRs of each node's failed patch, which may have been applied. They stay reserved for its retry. */
   readonly #unconfirmed = new Map<string, readonly string[]>();
@@ -40,8 +41,14 @@ export class NodeIpamController extends KeyedLoop {
     const maskSizes = { IPv4: nodeCidrMaskSize, IPv6: nodeCidrMaskSizeIpv6 };
     try {
       if (clusterCidr === '') throw new Error('must be a CIDR');
-      for (const cidr of splitDualStack(clusterCidr))
-        this.#sets.set(familyOf(cidr), new CidrSet(cidr, maskSizes[familyOf(cidr)], serviceCidrs));
+      for (const cidr of splitDualStack(clusterCidr)) {
+        const family = familyOf(cidr);
+        const overflowCidr = family === 'IPv4' ? context.options.overflowClusterCidr : undefined;
+        this.#sets.set(
+          family,
+          new NodeCidrs({ clusterCidr: cidr, overflowCidr, maskSize: maskSizes[family], excluded: serviceCidrs }),
+        );
+      }
     } catch (error) {
       throw new UsageError(`--cluster-cidr: ${messageOf(error)}`, {
         cause: error,
@@ -67,7 +74,7 @@ export class NodeIpamController extends KeyedLoop {
   }
 
   /** The ranges from which a node needs a CIDR. An allocated node needs one only if its cluster has become dual-stack. */
-  #missingIn(node: Node): readonly CidrSet[] {
+  #missingIn(node: Node): readonly NodeCidrs[] {
     const own = podCIDRsOf(node);
     const missing = [...this.#sets].filter(([family]) => findOfFamily(own, family) === undefined);
     return own.length > 0 && missing.length === this.#sets.size ? [] : missing.map(([, set]) => set);
@@ -90,7 +97,8 @@ export class NodeIpamController extends KeyedLoop {
     if (node === undefined) return this.#release(reserved);
     const missing = this.#missingIn(node);
     if (missing.length === 0) return this.#release(reserved.filter((cidr) => !podCIDRsOf(node).includes(cidr)));
-    const added = reserved.length > 0 ? reserved : missing.flatMap((set) => set.allocate() ?? []);
+    const pods = parseQuantity(node.status?.capacity?.['pods'] ?? node.status?.allocatable?.['pods'] ?? 0).toNumber();
+    const added = reserved.length > 0 ? reserved : missing.flatMap((set) => set.allocate(pods) ?? []);
     if (added.length < missing.length) {
       this.#release(added);
       const message = `Node ${name} status is now: CIDRNotAvailable`;

@@ -1,15 +1,18 @@
 /** Allocates per-node pod CIDRs from the cluster CIDR. */
-import { cidrSize, formatCidr, maskedCidr, parseCidr, subnetAt, type Cidr } from '@naru/api';
+import { cidrSize, formatCidr, HOLLOW_NODES_MAX, maskedCidr, parseCidr, subnetAt, type Cidr } from '@naru/api';
 
 /** Upstream's limit on how much longer the prefix of an IPv6 node CIDR may be than the cluster's. */
 const IPV6_INDEX_BITS_MAX = 16;
+/** The shortest prefix that a node gets for its pod capacity. */
+const FITTED_MASK_SIZE_MIN = 16;
 
 /** Tracks which node CIDRs within the cluster CIDR are allocated. */
 export class CidrSet {
   readonly #cluster: Cidr;
   readonly #maskSize: number;
   readonly #count: number;
-  readonly #taken = new Set<number>();
+  /** The CIDRs in use, by index. Several share one if they were allocated with a longer prefix. */
+  readonly #taken = new Map<number, Set<string>>();
   readonly #excluded: ReadonlySet<number>;
   #next = 0;
 
@@ -37,21 +40,39 @@ export class CidrSet {
 
   /** Marks the node CIDRs that overlap `cidr` as allocated. Any part outside the cluster CIDR is ignored. */
   occupy(cidr: string): void {
-    for (const index of this.#indexesOf(cidr)) this.#taken.add(index);
+    for (const index of this.#indexesOf(cidr))
+      this.#taken.set(index, (this.#taken.get(index) ?? new Set<string>()).add(cidr));
   }
 
   release(cidr: string): void {
-    for (const index of this.#indexesOf(cidr)) this.#taken.delete(index);
+    const isPart = (parseCidr(cidr)?.prefixLength ?? 0) > this.#maskSize;
+    for (const index of this.#indexesOf(cidr)) {
+      const users = this.#taken.get(index);
+      users?.delete(cidr);
+      if (!isPart || users?.size === 0) this.#taken.delete(index);
+    }
   }
 
-  /** Allocates round-robin, so that a released CIDR is not reused immediately. Returns undefined if none is free. */
-  allocate(): string | undefined {
-    for (let tried = 0; tried < this.#count; tried++) {
-      const index = (this.#next + tried) % this.#count;
-      if (this.#taken.has(index) || this.#excluded.has(index)) continue;
-      this.#taken.add(index);
-      this.#next = (index + 1) % this.#count;
-      return formatCidr(subnetAt(this.#cluster, this.#maskSize, index));
+  /** A lower bound on the number of free node CIDRs. */
+  get free(): number {
+    return Math.max(0, this.#count - this.#taken.size - this.#excluded.size);
+  }
+
+  /**
+   * Allocates round-robin, so that a released CIDR is not reused immediately. Returns undefined if none is free.
+   * @param extraBits makes the prefix this much shorter
+   */
+  allocate(extraBits = 0): string | undefined {
+    const width = 2 ** extraBits;
+    const blocks = Math.floor(this.#count / width);
+    for (let tried = 0; tried < blocks && this.#taken.size < this.#count; tried++) {
+      const block = (Math.ceil(this.#next / width) + tried) % blocks;
+      const indexes = Array.from({ length: width }, (_, i) => block * width + i);
+      if (indexes.some((index) => this.#taken.has(index) || this.#excluded.has(index))) continue;
+      const cidr = formatCidr(subnetAt(this.#cluster, this.#maskSize - extraBits, block));
+      this.occupy(cidr);
+      this.#next = ((block + 1) * width) % this.#count;
+      return cidr;
     }
     return undefined;
   }
@@ -66,5 +87,47 @@ export class CidrSet {
     const from = Math.max(0, first);
     const to = Math.min(this.#count - 1, last);
     return Array.from({ length: Math.max(0, to - from + 1) }, (_, i) => from + i);
+  }
+}
+
+/** The node CIDRs of one IP family. With an overflow range, which must be IPv4, each is large enough for its node's pods. */
+export class NodeCidrs {
+  readonly #sets: readonly CidrSet[];
+  readonly #maskSize: number;
+
+  /** @throws RangeError as `CidrSet` */
+  constructor(options: {
+    readonly clusterCidr: string;
+    readonly overflowCidr?: string | undefined;
+    readonly maskSize: number;
+    readonly excluded?: readonly string[] | undefined;
+  }) {
+    const { clusterCidr, overflowCidr, maskSize, excluded = [] } = options;
+    this.#maskSize = maskSize;
+    this.#sets = [
+      new CidrSet(clusterCidr, maskSize, excluded),
+      ...(overflowCidr === undefined ? [] : [new CidrSet(overflowCidr, maskSize, [...excluded, clusterCidr])]),
+    ];
+  }
+
+  occupy(cidr: string): void {
+    for (const set of this.#sets) set.occupy(cidr);
+  }
+
+  release(cidr: string): void {
+    for (const set of this.#sets) set.release(cidr);
+  }
+
+  /** A larger CIDR is granted only while it leaves enough ordinary ones for a cluster of the largest size. */
+  allocate(pods: number): string | undefined {
+    const [cluster, overflow] = this.#sets;
+    if (overflow === undefined) return cluster?.allocate();
+    const fitted = Math.max(FITTED_MASK_SIZE_MIN, 32 - Math.ceil(Math.log2(pods + 2)));
+    for (let bits = Math.max(0, this.#maskSize - fitted); bits >= 0; bits--) {
+      if (bits > 0 && overflow.free - 2 ** bits < HOLLOW_NODES_MAX) continue;
+      const cidr = cluster?.allocate(bits) ?? overflow.allocate(bits);
+      if (cidr !== undefined) return cidr;
+    }
+    return undefined;
   }
 }

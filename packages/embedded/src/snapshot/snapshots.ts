@@ -66,7 +66,9 @@ export class Snapshots implements AsyncDisposable {
       operations.run(async () => ({
         apiserverPort: components.apiserver.port,
         entries: await readContents(this.#client(), components.feed),
-        failedNodes: [...components.kubelets].filter(([, { current }]) => current === undefined).map(([name]) => name),
+        failedNodes: [...components.kubelets.byName]
+          .filter(([, { current }]) => current === undefined)
+          .map(([name]) => name),
       })),
     ]);
     return snapshot;
@@ -91,6 +93,7 @@ export class Snapshots implements AsyncDisposable {
           // The informers must have the restored state before anything acts on their caches.
           await this.#idle();
         } finally {
+          await components.kubelets.resume(new Set(snapshot.failedNodes));
           await Promise.all([...this.#controllers(), ...this.#kubelets()].map(async (each) => await each.resume()));
         }
         await this.#idle();
@@ -117,6 +120,7 @@ export class Snapshots implements AsyncDisposable {
     // Components stop only when their requests have been answered, so those must still pass.
     apiserver.writes.setRule(holdUsers);
     await Promise.all(this.#controllers().map(async (each) => await each.suspend()));
+    await components.kubelets.suspend();
     await this.#setFailedNodes(new Set(failedNodes));
     await Promise.all(this.#kubelets().map(async (each) => await each.suspend()));
     apiserver.writes.setRule(holdAll);
@@ -127,7 +131,7 @@ export class Snapshots implements AsyncDisposable {
   /** Done before the store is restored, which then also undoes what a starting kubelet writes. */
   async #setFailedNodes(failed: ReadonlySet<string>): Promise<void> {
     const { components, time } = this.#options;
-    const changed = [...components.kubelets].filter(
+    const changed = [...components.kubelets.byName].filter(
       ([name, { current }]) => failed.has(name) !== (current === undefined),
     );
     await Promise.all(
@@ -144,7 +148,7 @@ export class Snapshots implements AsyncDisposable {
   }
 
   #kubelets(): readonly Suspendable[] {
-    const kubelets = [...this.#options.components.kubelets.values()];
+    const kubelets = [...this.#options.components.kubelets.byName.values()];
     return kubelets.map(({ current }) => current).filter((each) => each !== undefined);
   }
 

@@ -13,6 +13,7 @@ import {
 } from '@naru/api';
 import type { Client, EventRecorder, Informer } from '@naru/client';
 import { backoffMs, messageOf, type Clock, type Logger } from '@naru/component';
+import { adoptedStatus, missingMetadata, withinPodCIDR } from '../plan/hollow-node-status.ts';
 import {
   newNode,
   nodeAnnotations,
@@ -44,6 +45,8 @@ interface NodeAgentOptions extends Pick<
   readonly client: Client;
   readonly registrationClient: Client;
   readonly initialPodCIDR: string | undefined;
+  /** Set for a hollow node, whose Node stays deleted until the kubelet restarts. An adopted one is never registered. */
+  readonly hollow?: { readonly isAdopted: boolean; readonly podCIDR: () => string | undefined } | undefined;
   /** An informer that watches only this Node. */
   readonly informer: Informer<Node>;
   readonly recorder: Pick<EventRecorder, 'event'>;
@@ -97,7 +100,8 @@ export class NodeAgent {
     const { clock, random, logger, signal } = this.#options;
     for (let failures = 0; ; failures++) {
       try {
-        this.#created = await this.#register(this.#options.initialPodCIDR);
+        if (this.#options.hollow?.isAdopted === true) await this.#adopt();
+        else this.#created = await this.#register(this.#options.initialPodCIDR);
         break;
       } catch (error) {
         if (signal.aborted) return;
@@ -178,12 +182,25 @@ export class NodeAgent {
     };
   }
 
+  #newNode(facts: NodeFacts, podCIDR: string | undefined): Node {
+    const node = newNode(facts, podCIDR);
+    return { ...node, status: withinPodCIDR(node.status ?? {}, this.#options.hollow?.podCIDR()) };
+  }
+
+  async #adopt(): Promise<void> {
+    const { client, signal, name } = this.#options;
+    const { node } = this;
+    const missing = node && missingMetadata(this.#facts(), node);
+    if (missing !== undefined)
+      await client.patch(nodes, name, 'merge', { metadata: { ...missing, uid: node?.metadata.uid } }, { signal });
+  }
+
   /** @returns the Node, if it was created */
   async #register(podCIDR?: string): Promise<Stored<Node> | undefined> {
     const { registrationClient: client, signal, name, logger } = this.#options;
     const facts = this.#facts();
     try {
-      const node = await client.create(nodes, newNode(facts, podCIDR), { signal });
+      const node = await client.create(nodes, this.#newNode(facts, podCIDR), { signal });
       logger.info({ node: name }, 'node registered');
       return node;
     } catch (error) {
@@ -213,22 +230,24 @@ export class NodeAgent {
   }
 
   async #writeStatus(): Promise<void> {
-    const { client, signal, name, clock, recorder, informer } = this.#options;
+    const { client, signal, name, clock, recorder, informer, hollow } = this.#options;
     // A restarted kubelet must know its runtime and its pod CIDR first: reporting NotReady would make all of its pods unready.
     await this.#options.runtimeChecked;
     if (!informer.hasSynced) await informer.synced({ signal });
     const known = informer.get('', name) ?? this.#created;
     this.#created = undefined;
+    if (known === undefined && hollow !== undefined) return;
     const node = known ?? (await this.#getOrRegister());
     const facts = this.#facts();
-    const status = nodeStatus(facts, node.status);
+    const own = nodeStatus(facts, node.status);
+    const status = withinPodCIDR(hollow?.isAdopted === true ? adoptedStatus(own, node) : own, hollow?.podCIDR());
     const now = clock.monotonic();
     if (!nodeStatusChanged(node.status, status) && now - this.#lastReportAt < REPORT_MS) return;
     try {
       const patch = { status: nodeStatusPatch(node.status, status) };
       await client.patch(nodes, name, 'strategic', patch, { subresource: 'status', signal });
     } catch (error) {
-      if (isNotFound(error)) await this.#register();
+      if (isNotFound(error) && hollow === undefined) await this.#register();
       throw error;
     }
     this.#lastReportAt = now;
@@ -250,7 +269,11 @@ export class NodeAgent {
   }
 
   async #renewLease(): Promise<void> {
-    const { client, signal, name } = this.#options;
+    const { client, signal, name, informer, hollow } = this.#options;
+    if (hollow !== undefined && informer.hasSynced && this.node === undefined) {
+      this.#lease = undefined;
+      return;
+    }
     try {
       const lease = this.#lease ?? (await client.get(leases, name, { namespace: LEASE_NAMESPACE, signal }));
       const spec = { ...lease.spec, ...this.#leaseSpec() };

@@ -3,6 +3,7 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { addAbortSignal } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
+import { HOLLOW_NODES_MAX } from '@naru/api';
 import { parseDuration, splitCommandLine, UsageError, type FlagTable, type FlagValues } from '@naru/component';
 import { messageOf } from '@naru/component/message-of';
 import type { Fault, FaultType } from '@naru/testing';
@@ -78,7 +79,7 @@ const exploreFlags = {
     max: 64,
     description: 'Number of clusters that run trials at once. Their operators must share no port or file. (default 1)',
   },
-  nodes: { type: 'integer', min: 0, max: 2000, default: 1, description: 'Number of hollow nodes.' },
+  nodes: { type: 'integer', min: 0, max: HOLLOW_NODES_MAX, default: 1, description: 'Number of hollow nodes.' },
   junit: { type: 'string', description: 'Write a JUnit XML report to this file.' },
   json: { type: 'string', description: 'Write a JSON report to this file.' },
   verbose: {

@@ -5,15 +5,14 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { isNotFound, NODE_DOWN_ANNOTATION, nodes, serviceAccounts } from '@naru/api';
-import { loadKubeconfig, RestClient, type RestClientOptions } from '@naru/client';
+import { isFakeNode, isNotFound, NODE_DOWN_ANNOTATION, nodes, serviceAccounts } from '@naru/api';
+import { loadKubeconfig, RestClient, unlessGone, type RestClientOptions } from '@naru/client';
 import { encodeYaml } from '@naru/component/configuration';
 import { runsController, shapeOf } from '@naru/embedded';
 import { kubeconfigOf } from '@naru/embedded/kubeconfig';
 import { ClusterError } from '@naru/testing';
 import type { Backend, ProcessControl, WorkerOptions } from '@naru/testing/worker';
 import { CertificateAuthority } from '../pki/certificate-authority.ts';
-import { HOLLOW_NODES } from '../spec/shared-nodes.ts';
 import { ControlClient } from '../supervisor/control-client.ts';
 import type { GuardMessage } from './guard.ts';
 
@@ -116,12 +115,16 @@ export async function startProcesses(options: WorkerOptions, stopped: AbortSigna
   const ca = await read('pki', 'ca.crt');
   const authority = await CertificateAuthority.load({ cert: ca, key: await read('pki', 'ca.key') });
   const processes = processControl(control, signal);
-  const checkNode = (name: string): string => {
-    if (shape.hollowNodes.some((each) => each.name === name)) return name;
-    throw new ClusterError(`the cluster has no node ${JSON.stringify(name)}`);
+  const separateNodes = new Set((await control.status()).processes.map(({ node }) => node));
+  const checkSharedNode = async (name: string): Promise<void> => {
+    if (shape.hollowNodes.some((each) => each.name === name)) return;
+    await using client = new RestClient(api);
+    const node = await unlessGone(client.get(nodes, name, { signal }));
+    if (node === undefined || !isFakeNode(node))
+      throw new ClusterError(`the cluster has no node ${JSON.stringify(name)}`);
   };
-  const isShared = (await control.status()).processes.some(({ name }) => name === HOLLOW_NODES);
   const setDown = async (name: string, value: 'true' | null): Promise<void> => {
+    await checkSharedNode(name);
     await using client = new RestClient(api);
     const patch = { metadata: { annotations: { [NODE_DOWN_ANNOTATION]: value } } };
     await client.patch(nodes, name, 'merge', patch, { signal });
@@ -148,12 +151,10 @@ export async function startProcesses(options: WorkerOptions, stopped: AbortSigna
       return encodeYaml(kubeconfigOf(api.server, user, { ...pair, ca }));
     },
     async stopNode(name) {
-      checkNode(name);
-      await (isShared ? setDown(name, 'true') : processes.kill(name));
+      await (separateNodes.has(name) ? processes.kill(name) : setDown(name, 'true'));
     },
     async startNode(name) {
-      checkNode(name);
-      if (isShared) return await setDown(name, null);
+      if (!separateNodes.has(name)) return await setDown(name, null);
       const status = await control.status();
       if (status.processes.some(({ node, state }) => node === name && state === 'killed'))
         await processes.restart(name);

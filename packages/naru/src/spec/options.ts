@@ -80,8 +80,6 @@ export interface ClusterOptions {
   readonly nodes: number;
   /** More hollow nodes, in the format of the kubelet's --hollow-nodes, separated by semicolons. */
   readonly nodeGroups?: string | undefined;
-  /** The earlier number of hollow nodes, for which the remaining ones' pod CIDRs were sized. Unset once a node is added. */
-  readonly shrunkFrom?: number | undefined;
   readonly runtime: ContainerRuntime;
   /** The IP families of pods and Services. In `dual`, IPv4 is the primary one. Default: `ipv4`. */
   readonly ipFamily?: 'ipv4' | 'ipv6' | 'dual' | undefined;

@@ -57,7 +57,8 @@ export interface Placement extends ClusterSpec {
 
 export const LOOPBACK_BLOCKS = 62;
 
-const blockOf = (portBase: number): number => 4 * (1 + (Math.floor(portBase / PORTS_PER_CLUSTER) % LOOPBACK_BLOCKS));
+export const blockOf = (portBase: number): number =>
+  4 * (1 + (Math.floor(portBase / PORTS_PER_CLUSTER) % LOOPBACK_BLOCKS));
 
 /** The address of all hollow nodes that share a process. */
 export const sharedNodesAddress = ({ portBase, portable }: Pick<ClusterOptions, 'portBase' | 'portable'>): string =>

@@ -71,12 +71,18 @@ export function parseExtraConfig(text: string): { readonly role: string; readonl
   return configurable.includes(role) ? { role, flag } : undefined;
 }
 
+/** Settings that describe one node, or may. They are meant for the separate kubelets, beside which `hollow-nodes` would refuse them. */
+const singleNodeSetting =
+  /^kubelet\.(?:config|port|healthz-[a-z-]+|hostname-override|pod-cidr|cni-config-file|bootstrap-kubeconfig|rotate-[a-z-]+)=/u;
+
 /** Applies the --extra-config flags for a process's role, overriding its defaults. */
 export function configure(spec: ProcessSpec, extraConfig: readonly string[]): ProcessSpec {
   // Never reconfigure the host's kube-proxy: in another proxy mode it would change the host's firewall, including other programs'
   // rules.
   if (spec.role === 'kube-proxy' && spec.node === undefined) return spec;
-  const chosen = extraConfig.filter((each) => parseExtraConfig(each)?.role === spec.role);
+  const chosen = extraConfig
+    .filter((each) => parseExtraConfig(each)?.role === spec.role)
+    .filter((each) => spec.sharedNodes?.length !== 0 || !singleNodeSetting.test(each));
   if (chosen.length === 0) return spec;
   return {
     ...spec,

@@ -1,6 +1,5 @@
 /** The hollow nodes that share one process. Pure. */
-import { countNodes, NODE_GROUP_SEPARATOR, nodesOfGroups, parseNodeGroup, type NodeGroup } from '@naru/api';
-import { hollowNodeCidrMaskSize, POD_CIDR_BITS } from '@naru/embedded/cluster-defaults';
+import { countNodes, NODE_GROUP_SEPARATOR, parseNodeGroup, type NodeGroup } from '@naru/api';
 import type { ClusterOptions } from './options.ts';
 import { portOffsets } from './ports.ts';
 
@@ -12,7 +11,7 @@ export const SEPARATE_NODES_MAX = 500;
 /** The same in a portable cluster, where each takes a port of the cluster's range. */
 const PORTABLE_NODES_MAX = portOffsets.last - portOffsets.kubeletHealth + 1;
 
-type NodeOptions = Pick<ClusterOptions, 'nodes' | 'nodeGroups' | 'shrunkFrom'>;
+type NodeOptions = Pick<ClusterOptions, 'nodes' | 'nodeGroups'>;
 
 /** Whether the nodes share a process, as they must share the one loopback address of IPv6. Otherwise each has its own kubelet and kube-proxy. */
 export function sharesProcess(
@@ -34,19 +33,3 @@ export function allGroups(options: NodeOptions): readonly NodeGroup[] {
 }
 
 export const nodeCount = (options: NodeOptions): number => countNodes(allGroups(options));
-
-/** Whether the pod range has room for more hollow nodes. The existing Nodes keep their CIDRs, which are larger. */
-export function canGrow(before: NodeOptions, after: NodeOptions): boolean {
-  const [old, wanted] = [nodeCount(before), nodeCount(after)];
-  const share = (nodes: number): number => 2 ** (POD_CIDR_BITS - hollowNodeCidrMaskSize(nodes));
-  const { shrunkFrom = 0 } = before;
-  const hasFitBefore = wanted <= shrunkFrom && share(wanted) === share(shrunkFrom);
-  return old * share(old) + (wanted - old) * share(wanted) <= 1 || wanted <= old || hasFitBefore;
-}
-
-/** The option `shrunkFrom` after a change. */
-export function nextShrunkFrom(before: NodeOptions, after: NodeOptions): number | undefined {
-  const names = new Set(nodesOfGroups(allGroups(before)).map(({ name }) => name));
-  if (nodesOfGroups(allGroups(after)).some(({ name }) => !names.has(name))) return undefined;
-  return before.shrunkFrom ?? (nodeCount(after) < names.size ? names.size : undefined);
-}

@@ -19,10 +19,10 @@ import {
   DEFAULT_STORAGE_CLASS,
   defaultControllers,
   hollowMaxPods,
-  hollowNodeCidrMaskSize,
   hollowNodeIps,
   LOOPBACK,
   nodeName,
+  overflowPodCidr,
 } from '@naru/embedded/cluster-defaults';
 import { isDisabled } from './addons.ts';
 import { specOf } from './cluster-spec.ts';
@@ -33,7 +33,7 @@ import type { LocalHostNode } from './host-node.ts';
 import { withDirectories } from './node-directories.ts';
 import { containerNodeFlags, hostNodeSettings, nodeProcesses, type RuntimeSettings } from './node-processes.ts';
 import type { ClusterOptions, EtcdOptions } from './options.ts';
-import { machinePlacement, sharedNodesAddress, type Placement } from './placement.ts';
+import { blockOf, machinePlacement, sharedNodesAddress, type Placement } from './placement.ts';
 import { ANY_ADDRESS, KUBE_PROXY_HEALTH_PORT, KUBELET_HEALTH_PORT, KUBELET_PORT, portOffsets } from './ports.ts';
 import {
   configure,
@@ -97,9 +97,7 @@ export function describePlacement(placement: Placement): Topology {
   const base = { ...placement, ...storeEndpointsOf(placement) };
   const { options, nodes, members, hostProxy } = base;
   const hasNodes = nodeCount(options) > 0 || base.expectsJoinedNodes;
-  // Hollow pods send and receive no traffic, so a node can have many.
-  const [maskSize, hasTraffic] =
-    nodes.kind === 'hollow' ? [hollowNodeCidrMaskSize(nodeCount(options)), false] : [24, hasNodes];
+  const hasTraffic = hasNodes && nodes.kind !== 'hollow';
   return {
     ...base,
     containers: nodes.kind === 'containerd' ? nodes.network : undefined,
@@ -107,7 +105,7 @@ export function describePlacement(placement: Placement): Topology {
     processes: [
       ...members.map((member) => kvProcess(base, member)),
       ...Array.from({ length: options.apiservers }, (_, i) => apiserverProcess(base, i + 1)),
-      controllerManagerProcess(base, maskSize),
+      controllerManagerProcess(base),
       schedulerProcess(base),
       ...(hasNodes ? [metricsServerProcess(base)] : []),
       ...(hasTraffic ? [clusterDnsProcess(base), ingressProcess(base)] : []),
@@ -245,7 +243,7 @@ function apiserverProcess(base: Placement & StoreEndpoints, i: number): ProcessS
   };
 }
 
-function controllerManagerProcess(base: Placement, maskSize: number): ProcessSpec {
+function controllerManagerProcess(base: Placement): ProcessSpec {
   const { dataDir, ipFamily = 'ipv4' } = base.options;
   const maskFlag = { ipv4: 'node-cidr-mask-size', dual: 'node-cidr-mask-size-ipv4', ipv6: undefined }[ipFamily];
   const health = healthAddress(base, portOffsets.controllerManager);
@@ -253,7 +251,9 @@ function controllerManagerProcess(base: Placement, maskSize: number): ProcessSpe
     kubeconfig: join(dataDir, 'controller-manager.kubeconfig'),
     'allocate-node-cidrs': 'true',
     'cluster-cidr': base.podCidr,
-    ...(maskFlag === undefined ? {} : { [maskFlag]: String(maskSize) }),
+    ...(maskFlag === undefined ? {} : { [maskFlag]: '24' }),
+    ...(base.nodes.kind === 'hollow' &&
+      ipFamily !== 'ipv6' && { 'overflow-cluster-cidr': overflowPodCidr(blockOf(base.options.portBase)) }),
     'load-balancer-cidr': isDisabled('load-balancer', base.options) ? '' : base.loadBalancerCidr,
     ...(base.options.loadBalancerPool === undefined ? {} : { 'load-balancer-pool': base.options.loadBalancerPool }),
     'local-storage-class': DEFAULT_STORAGE_CLASS,
@@ -428,13 +428,15 @@ function localNodeProcesses(base: Placement, i: number, address: string): readon
   return nodeProcesses({ ...settings, kubelet, node, suffix: `-${i}`, dataDir, address, labels });
 }
 
-/** The kubelet of the nodes that share a process. They have no kube-proxy. */
+/** The kubelet of the nodes that share a process, and of those that are created through the API. They have no kube-proxy. */
 function hollowNodesProcess({ options, pki }: Placement): readonly ProcessSpec[] {
-  if (!sharesProcess(options)) return [];
-  const groups = allGroups(options);
+  if (options.runtime !== 'hollow') return [];
+  const groups = sharesProcess(options) ? allGroups(options) : [{ count: 0 }];
   const names = nodesOfGroups(groups).map(({ name }) => name);
   const address = sharedNodesAddress(options);
-  const health = `${address}:${kubeletHealthPort(options, 1)}`;
+  // In a portable cluster, separate kubelets may take all of their ports. A hollow cluster has no ingress.
+  const port = options.portable === true ? options.portBase + portOffsets.ingressHealth : KUBELET_HEALTH_PORT;
+  const health = `${address}:${port}`;
   const flags = {
     kubeconfig: join(options.dataDir, `${HOLLOW_NODES}.kubeconfig`),
     'container-runtime': 'hollow',

@@ -38,7 +38,6 @@ export const clusterFileSchema = named(
       compact: boolean,
       nodes: integer({ minimum: 0 }),
       nodeGroups: string,
-      shrunkFrom: integer({ minimum: 0 }),
       runtime: enumOf(containerRuntimes),
       ipFamily: enumOf(ipFamilyModes),
       listen: string,

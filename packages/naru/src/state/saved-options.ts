@@ -8,7 +8,6 @@ import { mergeExtraConfig } from '../spec/extra-config.ts';
 import { describeJoinedNode, type JoinOptions } from '../spec/joined-node.ts';
 import type { MachineList } from '../spec/machines.ts';
 import { defaultOptions, optionTable, type ChosenOptions, type ClusterOptions } from '../spec/options.ts';
-import { canGrow, nextShrunkFrom, nodeCount } from '../spec/shared-nodes.ts';
 import { describeCluster, type Topology } from '../spec/topology.ts';
 import { canChangeFamily } from '../spec/validate-options.ts';
 import { clusterFileSchema, machinesFileSchema, nodeFileSchema } from './options-file-schema.ts';
@@ -41,16 +40,7 @@ export async function resolveOptions(dataDir: string, chosen: ChosenOptions): Pr
     throw fixedOptionError(dataDir, 'ip-family', before.ipFamily ?? 'ipv4');
   if (before !== undefined && before.cni !== options.cni)
     throw fixedOptionError(dataDir, 'cni', before.cni ?? 'bridge');
-  if (options.runtime === 'hollow' && before !== undefined && !canGrow(before, options))
-    throw new UsageError(
-      `the ${nodeCount(before)} existing nodes leave too few pod addresses for ${nodeCount(options)}; choose another --data-dir, or first remove them by starting with --nodes 0 --node-group ''`,
-    );
-  const shrunkFrom = options.runtime === 'hollow' && before !== undefined ? nextShrunkFrom(before, options) : undefined;
-  return {
-    ...options,
-    ...(shrunkFrom !== options.shrunkFrom && { shrunkFrom }),
-    machines: await readMachineList(dataDir),
-  };
+  return { ...options, machines: await readMachineList(dataDir) };
 }
 
 /**
