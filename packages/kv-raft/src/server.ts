@@ -87,7 +87,7 @@ export async function start(options: KvRaftOptions, environment: Environment): P
   const server = await Server.start({
     ...options,
     tls,
-    quotaBackendBytes: effectiveQuota(options.quotaBackendBytes, logger),
+    quotaHeapBytes: heapQuota(options.quotaBackendBytes, logger),
     scratchPath: join(dataDir, 'member', 'scratch'),
     signedTokens: jwt && new SignedTokens({ ...jwt, nowSeconds: () => clock.now() / 1000 }),
     corruptionCheck: corruptionCheck && {
@@ -134,13 +134,13 @@ export async function start(options: KvRaftOptions, environment: Environment): P
   return { clientAddresses, failed, ended, [Symbol.asyncDispose]: async () => await running.disposeAsync() };
 }
 
-function effectiveQuota(quotaBackendBytes: number, logger: Logger): number {
+function heapQuota(quotaBackendBytes: number, logger: Logger): number {
   const bytes = quotaWithinHeap(quotaBackendBytes);
   if (bytes < quotaBackendBytes)
     // The default is lowered on every small machine, where a larger heap would not help.
     logger[quotaBackendBytes === QUOTA_BACKEND_BYTES_DEFAULT ? 'debug' : 'warn'](
       { quotaBackendBytes, bytes },
-      "quota lowered to fit the heap limit; raise Node's --max-old-space-size for a larger one",
+      "quota of keys and small values lowered to fit the heap limit; raise Node's --max-old-space-size for a larger one",
     );
   return bytes;
 }

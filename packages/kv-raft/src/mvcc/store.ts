@@ -65,6 +65,11 @@ export class MvccStore implements Disposable {
     return this.#sizeBytes;
   }
 
+  /** `sizeBytes` without the large values, which are on disk. */
+  get heapBytes(): number {
+    return this.#sizeBytes - (this.#archive?.savedBytes ?? 0);
+  }
+
   /** Number of keys that have at least one uncompacted version. */
   get keyCount(): number {
     return this.#tree.size;

@@ -78,6 +78,7 @@ export class VersionArchive implements ValueSource, Disposable {
   readonly #cache: Buffer;
   readonly #cacheOffsets = new Map<ArchivedVersion, number>();
   #cacheEnd = 0;
+  #savedBytes = 0;
 
   constructor(scratch: Scratch, options: VersionArchiveOptions = {}) {
     this.#scratch = scratch;
@@ -86,12 +87,18 @@ export class VersionArchive implements ValueSource, Disposable {
     this.#cache = Buffer.allocUnsafeSlow(options.cacheBytes ?? CACHE_BYTES);
   }
 
+  /** The heap that archiving values saves. Each still counts with the minimum size, for its bookkeeping. */
+  get savedBytes(): number {
+    return this.#savedBytes;
+  }
+
   /** Returns the form in which the store keeps a new version. `bytes` is its value, if the caller has that at hand. */
   keep(version: Version, bytes?: Buffer): Version {
     if (version.value.length < this.#valueBytesMin) return version;
     const position = this.#scratch.append(bytes ?? Buffer.from(version.value, 'latin1'));
     const archived = new ArchivedVersion(version, position, this);
     this.#archived.add(archived);
+    this.#savedBytes += archived.valueLength - this.#valueBytesMin;
     return archived;
   }
 
@@ -111,8 +118,10 @@ export class VersionArchive implements ValueSource, Disposable {
 
   release(entry: Version | Run): void {
     if (isRun(entry)) entry.release();
-    else if (entry instanceof ArchivedVersion && this.#archived.delete(entry))
+    else if (entry instanceof ArchivedVersion && this.#archived.delete(entry)) {
       this.#scratch.release(entry.position, entry.valueLength);
+      this.#savedBytes -= entry.valueLength - this.#valueBytesMin;
+    }
   }
 
   /**

@@ -13,17 +13,20 @@ const DISARM_FRACTION = 0.9;
  */
 export class Quota {
   readonly bytesMax: number;
+  readonly #heapBytesMax: number;
   readonly #proposer: Proposer;
   readonly #machine: KvStateMachine;
   readonly #memberId: bigint;
 
   constructor(options: {
     readonly bytesMax: number;
+    readonly heapBytesMax: number;
     readonly proposer: Proposer;
     readonly machine: KvStateMachine;
     readonly memberId: bigint;
   }) {
     this.bytesMax = options.bytesMax;
+    this.#heapBytesMax = options.heapBytesMax;
     this.#proposer = options.proposer;
     this.#machine = options.machine;
     this.#memberId = options.memberId;
@@ -31,7 +34,7 @@ export class Quota {
 
   /** @throws EtcdError noSpace */
   async check(operation: Operation): Promise<void> {
-    if (this.#machine.store.sizeBytes + costOf(operation) <= this.bytesMax) return;
+    if (this.#usedFraction(costOf(operation)) <= 1) return;
     if (!this.#raised()) await this.#alarm({ activate: true, memberId: this.#memberId });
     throw new EtcdError('noSpace' satisfies ServerErrorCode);
   }
@@ -41,11 +44,16 @@ export class Quota {
    * one may be down or removed.
    */
   async disarmIfSpaceFreed({ isLeader }: { readonly isLeader: boolean }): Promise<void> {
-    if (this.#machine.store.sizeBytes > this.bytesMax * DISARM_FRACTION) return;
+    if (this.#usedFraction(0) > DISARM_FRACTION) return;
     const disarmed = this.#machine.alarms.filter(
       ({ alarm, memberId }) => alarm === 'NOSPACE' && (isLeader || memberId === this.#memberId),
     );
     for (const { memberId } of disarmed) await this.#alarm({ activate: false, memberId });
+  }
+
+  #usedFraction(addedBytes: number): number {
+    const { sizeBytes, heapBytes } = this.#machine.store;
+    return Math.max((sizeBytes + addedBytes) / this.bytesMax, (heapBytes + addedBytes) / this.#heapBytesMax);
   }
 
   #raised(): boolean {

@@ -32,6 +32,8 @@ const HOUSEKEEPING_MS = 5000;
 export interface ServicesOptions {
   readonly electionTimeoutMs: number;
   readonly quotaBackendBytes: number;
+  /** The quota of the part of the store that is on the heap. Default: `quotaBackendBytes`. */
+  readonly quotaHeapBytes?: number;
   readonly requestBytesMax: number;
   readonly txnOpsMax: number;
   /** The interval between progress notifications to idle watches. Default: 5 s. */
@@ -132,7 +134,8 @@ export class Services implements Disposable {
       clock,
     });
     const { memberId } = consensus.status();
-    const quota = new Quota({ bytesMax: options.quotaBackendBytes, proposer, machine, memberId });
+    const { quotaBackendBytes: bytesMax, quotaHeapBytes: heapBytesMax = bytesMax } = options;
+    const quota = new Quota({ bytesMax, heapBytesMax, proposer, machine, memberId });
     const kv = new KvServer({
       proposer,
       machine,

@@ -181,6 +181,15 @@ await t.test('requests over the limits are refused', async (t) => {
   t.match(await post(server, '/v3/kv/txn', deep), { status: 400, body: { code: 3 } });
 });
 
+await t.test("values on disk do not count against the heap's quota, and small ones do", async (t) => {
+  await using server = await startInProcessServer({ quotaHeapBytes: 100_000, scratchPath: `${t.testdir()}/scratch` });
+  await using client = new EtcdClient(server.access);
+  for (const key of 'abcde') await client.put({ key: bytes(key), value: Buffer.alloc(50_000) });
+  const { header } = await client.deleteRange({ key: bytes('a'), rangeEnd: bytes('e') });
+  await client.compact({ revision: header.revision, physical: true });
+  await t.rejects(fill(client, 300, 300), { code: 'noSpace' });
+});
+
 await t.test('a store over its quota refuses puts, and recovers after deletes and compaction', async (t) => {
   const clock = new VirtualClock();
   await using server = await startInProcessServer({ clock, quotaBackendBytes: 100_000 });
