@@ -8,6 +8,7 @@ import type { AuthenticationConfig } from './authentication/authentication-confi
 import type { TokenConfig } from './authentication/token-flags.ts';
 import type { AuthorizationConfig } from './authorization/authorization-config.ts';
 import type { WebhookAuthorizerOptions } from './authorization/webhook-authorizer.ts';
+import type { LargeObjectOptions } from './registry/resource-stack.ts';
 import type { Encryption } from './storage/encryption/encryption-config.ts';
 
 /** Gates that are off by default in Kubernetes, but guard fields that released versions of naru honor. */
@@ -29,6 +30,8 @@ export interface ApiserverConfig<Tls = DynamicTls> {
   readonly compactionIntervalMs: number;
   /** Limits the total size of the stored objects. Default: no quota. */
   readonly objectQuotaBytes?: number | undefined;
+  /** Default: all objects stay in memory. */
+  readonly largeObjects?: LargeObjectOptions | undefined;
   readonly eventTtlMs: number;
   /** Feature gates whose fields are kept. Default: `defaultEnabledGates`. */
   readonly enabledGates?: readonly string[];

@@ -1,5 +1,5 @@
 /** The flags of kube-apiserver, by upstream's names, and their conversion to the server's options. */
-import { readFile } from 'node:fs/promises';
+import { access, constants, readFile } from 'node:fs/promises';
 import { networkInterfaces } from 'node:os';
 import {
   certificatesOf,
@@ -84,6 +84,17 @@ export const apiserverFlags = {
     min: 0,
     description:
       'Refuse new and growing objects when all objects together count this many bytes, and limit their history in proportion; 0 disables both. `naru up` derives it from the memory limit.',
+  },
+  'large-object-dir': {
+    type: 'string',
+    description:
+      'Directory in which the watch cache keeps Secrets and ConfigMaps of 16 KiB or more, in an encrypted temporary file. If empty, they stay in memory.',
+  },
+  'large-object-quota-bytes': {
+    type: 'integer',
+    default: 0,
+    min: 0,
+    description: 'How many bytes of the objects in --large-object-dir do not count against --object-quota-bytes.',
   },
   'encryption-provider-config': {
     type: 'string',
@@ -418,6 +429,7 @@ export async function toOptions(flags: ApiserverFlags): Promise<ApiserverConfig>
     encryption,
     compactionIntervalMs: flags['etcd-compaction-interval'],
     objectQuotaBytes: flags['object-quota-bytes'] || undefined,
+    largeObjects: await largeObjectsOf(flags),
     eventTtlMs: flags['event-ttl'],
     bindAddresses: flags['bind-address'],
     port: flags['secure-port'],
@@ -623,6 +635,13 @@ async function readConfiguration<T>(
 ): Promise<T | undefined> {
   const path = flags[flag] ?? '';
   return path === '' ? undefined : await loadConfigurationFile(flag, path, parse);
+}
+
+async function largeObjectsOf(flags: ApiserverFlags): Promise<ApiserverConfig['largeObjects']> {
+  const { 'large-object-dir': dir = '', 'large-object-quota-bytes': quotaBytes } = flags;
+  if (dir === '') return undefined;
+  await readFiles('large-object-dir', async () => await access(`${dir}/`, constants.W_OK));
+  return { dir, quotaBytes };
 }
 
 async function readOptional(flag: string, path: string | undefined): Promise<string | undefined> {

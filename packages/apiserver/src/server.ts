@@ -205,6 +205,7 @@ export class KubeApiserver implements Component {
       uuid,
       eventTtlMs: config.eventTtlMs,
       objectQuotaBytes: config.objectQuotaBytes,
+      largeObjects: config.largeObjects,
       mayCompact: config.compactionIntervalMs > 0,
       enabledGates: config.enabledGates ?? defaultEnabledGates,
       etcdPrefix: config.etcdPrefix,

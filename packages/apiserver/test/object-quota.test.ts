@@ -50,7 +50,7 @@ await t.test('a full cluster refuses growth, and still starts, updates and delet
 
 await t.test('small writes have a bounded reserve, and deletions and the components have no bound', async (t) => {
   const quota = new ObjectQuota(MIB);
-  const cache = { size: 0, sizeBytes: 2 * MIB };
+  const cache = { size: 0, sizeBytes: 2 * MIB, diskBytes: 0 };
   quota.count([{ resource: configMaps, cache }]);
   const controller = 'system:kube-controller-manager';
   const writes: Record<string, Partial<QuotaWrite>> = {

@@ -4,7 +4,7 @@ import { silentLogger } from '@naru/component';
 import { eventually } from '@naru/testkit';
 import t from '@naru/testkit/tap';
 import { memoryFlags } from '../src/backends/compose/component-service.ts';
-import { memoryLimitBytes, OomKills } from '../src/base/machine-memory.ts';
+import { diskBackedDir, memoryLimitBytes, OomKills } from '../src/base/machine-memory.ts';
 import { ManagedProcess } from '../src/process/managed-process.ts';
 import { describeCompose } from '../src/spec/compose-cluster.ts';
 import { budgetArgs, describeMemoryShortage, objectQuotaBytes } from '../src/spec/memory-budget.ts';
@@ -43,6 +43,14 @@ await t.test('the budget follows the limit and the number of copies, and explici
   t.strictSame(flags(32_768), ['--object-quota-bytes 2660']);
   t.strictSame(flags(1024, { extraConfig: ['apiserver.object-quota-bytes=0', 'kv.log-cache-bytes=1'] }), []);
   t.strictSame(flags(1024, { extraConfig: ['kv.quota-backend-bytes=4000000000'] }), []);
+});
+
+await t.test('API servers keep large objects on disk if the quota is small', async (t) => {
+  const flags = (quotaMib: number): readonly string[] =>
+    inMib(budgetArgs({ role: 'apiserver', args: [] }, quotaMib * MIB, '/data'));
+  t.strictSame(flags(20), ['--object-quota-bytes 20', '--large-object-dir=/data', '--large-object-quota-bytes 300']);
+  t.strictSame(flags(320), ['--object-quota-bytes 320']);
+  t.strictSame(['/dev/shm', join(t.testdir(), 'missing')].map(diskBackedDir), [undefined, undefined]);
 });
 
 await t.test("under Compose, the host and the service's container both limit the budget", async (t) => {

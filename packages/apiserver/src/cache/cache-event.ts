@@ -84,7 +84,7 @@ export class CacheEvent {
 
   /** Bytes of object data that the event retains. */
   get size(): number {
-    return Math.max(this.object.bytes.length, this.previous?.bytes.length ?? 0);
+    return Math.max(this.object.size, this.previous?.size ?? 0);
   }
 
   /** Returns the cached frame for a watch that sees the event as `type`. Without an `encoder`, the frame is plain JSON. */
@@ -117,11 +117,9 @@ export function deletionOf(last: CachedObject, revision: number): CacheEvent {
 /** The same object with another resourceVersion. */
 function atRevision(object: CachedObject, revision: number): CachedObject {
   const from = `"resourceVersion":"${object.revision}"`;
-  const at = object.bytes.indexOf(from);
+  const { key, namespace, name, labels, fields, bytes: old } = object;
+  const at = old.indexOf(from);
   const to = `"resourceVersion":"${revision}"`;
-  const bytes =
-    at === -1
-      ? object.bytes
-      : Buffer.concat([object.bytes.subarray(0, at), Buffer.from(to), object.bytes.subarray(at + from.length)]);
-  return { ...object, revision, bytes };
+  const bytes = at === -1 ? old : Buffer.concat([old.subarray(0, at), Buffer.from(to), old.subarray(at + from.length)]);
+  return { key, namespace, name, revision, bytes, size: bytes.length, isOnDisk: false, labels, fields };
 }

@@ -10,6 +10,10 @@ export interface CachedObject {
   readonly revision: number;
   /** The object's JSON with its resourceVersion, as sent to clients. The buffer is shared and must not be modified. */
   readonly bytes: Buffer;
+  /** The length of `bytes`. */
+  readonly size: number;
+  /** Whether each access to `bytes` reads a file, and may throw. */
+  readonly isOnDisk: boolean;
   readonly labels: Readonly<Record<string, string>>;
   /** Values of the selectable fields, metadata.name and metadata.namespace included. */
   readonly fields: Readonly<Record<string, string>>;
@@ -33,5 +37,15 @@ export function newCachedObject(
   const fields: Record<string, string> = { 'metadata.name': name };
   if (namespace !== '') fields['metadata.namespace'] = namespace;
   for (const [field, valueOf] of Object.entries(selectable)) fields[field] = valueOf(parsed);
-  return { key, namespace, name, revision, bytes, labels: labels ?? noLabels, fields };
+  return {
+    key,
+    namespace,
+    name,
+    revision,
+    bytes,
+    size: bytes.length,
+    isOnDisk: false,
+    labels: labels ?? noLabels,
+    fields,
+  };
 }

@@ -155,10 +155,11 @@ export class StoreFeed {
     if (!this.#synced) return;
     this.#options.logger.warn({ reason, revision: this.#revision }, 'the store was restored, rebuilding the caches');
     this.#discardedRevision = Math.max(this.#discardedRevision, this.#revision);
-    this.#loseSync();
+    this.rebuild();
   }
 
-  #loseSync(): void {
+  /** Ends all watches with 410, and lists the store again. */
+  rebuild(): void {
     if (!this.#synced) return;
     this.#synced = false;
     this.#whenSynced = Promise.withResolvers();
@@ -214,7 +215,7 @@ export class StoreFeed {
         await this.#watch(AbortSignal.any([signal, this.#generation.signal]), () => (failures = 0));
       } catch (error) {
         if (signal.aborted) break;
-        if (isEtcdError(error, 'compacted')) this.#loseSync();
+        if (isEtcdError(error, 'compacted')) this.rebuild();
         logger.warn({ err: error, revision: this.#revision }, 'store watch ended');
       }
       if (signal.aborted) break;
@@ -237,7 +238,7 @@ export class StoreFeed {
     this.#attempts = { revision, count: this.#attempts.revision === revision ? this.#attempts.count + 1 : 1 };
     if (this.#attempts.count <= STALLED_WATCHES_MAX) return;
     logger.warn({ revision, current }, 'the store watch is stalled, rebuilding the caches');
-    this.#loseSync();
+    this.rebuild();
   }
 
   async #list(signal: AbortSignal): Promise<void> {
@@ -280,7 +281,7 @@ export class StoreFeed {
     for await (const response of stream) {
       if (signal.aborted) return;
       if (response.canceled) {
-        if (response.compactRevision > 0) this.#loseSync();
+        if (response.compactRevision > 0) this.rebuild();
         throw new Error(`watch canceled: ${response.cancelReason}`);
       }
       // An etcd proxy may omit the cluster ID.

@@ -1,6 +1,6 @@
 /**
  * The watch cache of one resource: every object's bytes by key, and a bounded history of events from which watches resume.
- * Changes arrive in revision order. All operations are synchronous and in memory.
+ * Changes arrive in revision order. All operations are synchronous.
  *
  * An unreadable value is neither served nor treated as deleted. Lists and watches that cover its key fail until it is deleted or
  * overwritten. `get` and `lastReadable` keep its last readable version for the server's own use, as an informer would.
@@ -15,6 +15,7 @@ import { CacheEvent, deletionOf, encodePut, type CacheEventType } from './cache-
 import { newCachedObject, type CachedObject, type SelectableFields } from './cached-object.ts';
 import type { CacheWatcher } from './cache-watcher.ts';
 import { FieldIndex } from './field-index.ts';
+import type { LargeObjectFile } from './large-object-file.ts';
 import { OwnWrites } from './own-writes.ts';
 import { covers, WatcherIndex, type WatchScope } from './watcher-index.ts';
 
@@ -44,6 +45,8 @@ export interface WatchCacheOptions {
   readonly selectableFields?: SelectableFields;
   /** Fields that objects and watchers are indexed by, such as spec.nodeName. An event reaches only the watchers of its field value. */
   readonly triggerFields?: readonly string[];
+  /** Default: all objects stay in memory. */
+  readonly largeObjects?: LargeObjectFile | undefined;
   readonly historyEventsMax?: number;
   readonly historyBytesMax?: number;
   /**
@@ -100,6 +103,7 @@ export class WatchCache {
   readonly #historyEventsMax: number;
   readonly #historyBytesMax: number;
   readonly #onChange: WatchCacheOptions['onChange'];
+  readonly #largeObjects: LargeObjectFile | undefined;
   readonly #objects = new Map<string, CachedObject>();
   readonly #tree: Tree = new BTree(undefined, compareKeys);
   readonly #unreadable = new Map<string, CorruptObjectError>();
@@ -109,6 +113,7 @@ export class WatchCache {
   #historyStart = 0;
   #historyBytes = 0;
   #sizeBytes = 0;
+  #diskBytes = 0;
   #windowStart = 0;
   #changedRevision = 0;
   /** The value of #changedRevision at each recent `evictStale` call, used to date events. */
@@ -124,6 +129,7 @@ export class WatchCache {
     this.#historyEventsMax = options.historyEventsMax ?? HISTORY_EVENTS_MAX;
     this.#historyBytesMax = options.historyBytesMax ?? HISTORY_BYTES_MAX;
     this.#onChange = options.onChange;
+    this.#largeObjects = options.largeObjects;
   }
 
   get size(): number {
@@ -133,6 +139,11 @@ export class WatchCache {
   /** The size of the current objects' JSON. */
   get sizeBytes(): number {
     return this.#sizeBytes;
+  }
+
+  /** The part of `sizeBytes` that is on disk. */
+  get diskBytes(): number {
+    return this.#diskBytes;
   }
 
   /** The estimated memory of the events that watches can resume from. */
@@ -231,11 +242,13 @@ export class WatchCache {
       if (value instanceof CorruptObjectError) throw value;
       const parsed = this.ownWrites.takePut(key, value, modRevision) ?? readObject(key, item);
       const object = newCachedObject(key, modRevision, encode(value), parsed, this.#selectable);
-      this.#objects.set(key, object);
+      const kept = this.#largeObjects?.keep(object) ?? object;
+      this.#objects.set(key, kept);
       this.#onChange?.(previous === undefined ? 'ADDED' : 'MODIFIED', parsed);
-      this.#tree.set(key, object);
+      this.#tree.set(key, kept);
       for (const index of this.#indexes.values()) index.update(previous, object);
-      this.#sizeBytes += object.bytes.length - (previous?.bytes.length ?? 0);
+      this.#count(kept, 1);
+      if (previous !== undefined) this.#count(previous, -1);
       return object;
     } catch (error) {
       // Indexes and observers throw on an object whose fields have the wrong types.
@@ -248,12 +261,17 @@ export class WatchCache {
     }
   }
 
+  #count({ size, isOnDisk }: CachedObject, sign: 1 | -1): void {
+    this.#sizeBytes += sign * size;
+    if (isOnDisk) this.#diskBytes += sign * size;
+  }
+
   #remove(key: string): CachedObject | undefined {
     const previous = this.#objects.get(key);
     if (previous === undefined) return undefined;
     this.#objects.delete(key);
     this.#tree.delete(key);
-    this.#sizeBytes -= previous.bytes.length;
+    this.#count(previous, -1);
     for (const index of this.#indexes.values()) index.update(previous, undefined);
     const own = this.ownWrites.takeDelete(key, previous.revision);
     this.#onChange?.('DELETED', own ?? parseBytes(previous));

@@ -1,5 +1,5 @@
 /**
- * Limits the total size of the stored objects, because the store and the caches keep all of them in memory. The store's own quota
+ * Limits the total size of the stored objects, because the caches keep them in memory. The store's own quota
  * refuses every put, which stops leader election and graceful deletion. This one refuses only growth, so a full cluster keeps running.
  */
 import { newForbidden, type GroupResource, type UnstructuredObject } from '@naru/api';
@@ -23,7 +23,7 @@ const opaque = new Set(['secrets', 'configmaps', 'events']);
 
 interface Counted {
   readonly resource: GroupResource & { readonly schema?: unknown };
-  readonly cache: Pick<WatchCache, 'size' | 'sizeBytes'>;
+  readonly cache: Pick<WatchCache, 'size' | 'sizeBytes' | 'diskBytes'>;
 }
 
 export interface QuotaWrite {
@@ -48,13 +48,16 @@ const isComponent = (user: string): boolean => /^system:(?!serviceaccount:|anony
 
 export class ObjectQuota {
   readonly #bytesMax: number;
+  readonly #diskBytesMax: number;
   /** One for each cache, because the versions of a resource share one. */
   #counted: readonly Counted[] = [];
   #inFlightBytes = 0;
   /** Where the reserve begins: at the quota or, in a cluster that was found above it, at the lowest usage seen. */
   #reserveStart = Infinity;
 
-  constructor(bytesMax: number) {
+  /** Up to `diskBytesMax` that the caches keep on disk do not count. */
+  constructor(bytesMax: number, { diskBytesMax = 0 }: { readonly diskBytesMax?: number | undefined } = {}) {
+    this.#diskBytesMax = diskBytesMax;
     this.#bytesMax = bytesMax;
   }
 
@@ -75,10 +78,16 @@ export class ObjectQuota {
     const cost = costOf(resource, oldBytes === undefined ? 1 : 0, bytes - (oldBytes ?? 0));
     if (cost <= 0) return 0;
     let used = this.#inFlightBytes;
-    for (const each of this.#counted) used += usageOf(each);
+    let diskBytes = 0;
+    for (const each of this.#counted) {
+      used += usageOf(each);
+      diskBytes += each.cache.diskBytes;
+    }
+    const exempt = Math.min(diskBytes, this.#diskBytesMax);
+    used -= exempt;
     this.#reserveStart = Math.min(this.#reserveStart, Math.max(used, this.#bytesMax));
     if (used + cost > this.#bytesMax && used + cost > this.#limitOf(write))
-      throw newForbidden(resource, metadata.name ?? '', this.#describe(used));
+      throw newForbidden(resource, metadata.name ?? '', this.#describe(used, exempt));
     this.#inFlightBytes += cost;
     return cost;
   }
@@ -96,11 +105,12 @@ export class ObjectQuota {
     return mayUseReserve ? this.#reserveStart + RESERVE_SHARE * this.#bytesMax : this.#bytesMax;
   }
 
-  #describe(used: number): string {
+  #describe(used: number, exempt: number): string {
     const largest = this.#counted
       .toSorted((a, b) => usageOf(b) - usageOf(a))
       .slice(0, LARGEST_NAMED)
       .map((each) => `${each.resource.resource} ${mib(usageOf(each))}`);
-    return `the cluster is full: its objects use ${mib(used)} of the ${mib(this.#bytesMax)} that fit in its memory (${largest.join(', ')}). Delete objects, add memory, or raise the API server's --object-quota-bytes`;
+    const onDisk = exempt === 0 ? '' : `, and ${mib(exempt)} on disk`;
+    return `the cluster is full: its objects use ${mib(used)} of the ${mib(this.#bytesMax)} that fit in its memory${onDisk} (${largest.join(', ')}). Delete objects, add memory, or raise the API server's --object-quota-bytes`;
   }
 }

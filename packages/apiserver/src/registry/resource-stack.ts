@@ -1,10 +1,11 @@
 /** The layers below HTTP: the store, the watch caches, and a registry for each resource. */
-import { events, eventsEvents, type KubeObject, type Resource } from '@naru/api';
+import { configMaps, events, eventsEvents, secrets, type KubeObject, type Resource } from '@naru/api';
 import { clusterTime, type Clock, type Logger } from '@naru/component';
 import type { EtcdClient } from '@naru/etcd-client';
 import { AdmissionChain } from './admission-chain.ts';
 import type { AdmissionPlugin } from './admission.ts';
 import { HistoryLimit } from '../cache/history-limit.ts';
+import { LargeObjectFile } from '../cache/large-object-file.ts';
 import { StoreFeed } from '../cache/store-feed.ts';
 import { WatchCache } from '../cache/watch-cache.ts';
 import { ParsedCaches } from './parsed-caches.ts';
@@ -22,6 +23,12 @@ import type { ObjectStore } from '../storage/object-store.ts';
 import { WriteGate } from '../storage/write-gate.ts';
 import { tableFor } from './tables/tables.ts';
 
+/** Where the watch caches keep large Secrets and ConfigMaps, and how many bytes of them are exempt from the object quota. */
+export interface LargeObjectOptions {
+  readonly dir: string;
+  readonly quotaBytes: number;
+}
+
 interface ResourceStackOptions {
   readonly client: EtcdClient;
   readonly store: ObjectStore;
@@ -32,7 +39,8 @@ interface ResourceStackOptions {
   readonly eventTtlMs: number;
   /** Default: no quota. */
   readonly objectQuotaBytes?: number | undefined;
-  /** Whether the store may be compacted to keep its history in proportion to that quota. */
+  readonly largeObjects?: LargeObjectOptions | undefined;
+  /** Whether the store may be compacted to keep its history in proportion to the object quota. */
   readonly mayCompact?: boolean;
   readonly enabledGates?: GenericRegistryOptions['enabledGates'];
   readonly etcdPrefix: string;
@@ -59,18 +67,21 @@ export class ResourceStack {
   readonly #custom = new Set<GenericRegistry>();
   readonly #options: ResourceStackOptions;
   readonly #quota: ObjectQuota | undefined;
+  readonly #largeObjects: LargeObjectFile | undefined;
 
   constructor(options: ResourceStackOptions) {
     this.#options = options;
-    const { client, clock, logger, random, etcdPrefix, objectQuotaBytes, mayCompact = false } = options;
+    const { client, clock, logger, random, etcdPrefix, objectQuotaBytes, largeObjects, mayCompact = false } = options;
     this.store = options.store;
     let historyLimit: HistoryLimit | undefined;
     if (objectQuotaBytes !== undefined) {
-      this.#quota = new ObjectQuota(objectQuotaBytes);
+      this.#quota = new ObjectQuota(objectQuotaBytes, { diskBytesMax: largeObjects?.quotaBytes });
       const compactStore = async (revision: number): Promise<void> => await compact(client, revision);
       historyLimit = new HistoryLimit({ objectQuotaBytes, compact: mayCompact ? compactStore : undefined, logger });
     }
     this.feed = new StoreFeed({ client, store: this.store, clock, logger, random, etcdPrefix, historyLimit });
+    this.#largeObjects =
+      largeObjects && new LargeObjectFile({ dir: largeObjects.dir, logger, onDamage: () => this.feed.rebuild() });
     const leases = new EventLeases(client, () => clusterTime(clock).monotonic());
     const eventTtlSeconds = Math.ceil(options.eventTtlMs / 1000);
     const byPrefix = new Map<string, WatchCache>();
@@ -85,6 +96,7 @@ export class ResourceStack {
           prefix,
           selectableFields: strategy.selectableFields ?? {},
           triggerFields: triggerFieldsOf(resource),
+          largeObjects: resource === secrets || resource === configMaps ? this.#largeObjects : undefined,
           onChange: observersOf(resource, options.observers),
         });
         byPrefix.set(prefix, cache);
@@ -142,6 +154,7 @@ export class ResourceStack {
   /** Keeps the watch caches up to date until the signal aborts. */
   async run(signal: AbortSignal): Promise<void> {
     await this.feed.run(signal);
+    this.#largeObjects?.[Symbol.dispose]();
   }
 }
 

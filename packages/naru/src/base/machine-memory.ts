@@ -1,7 +1,9 @@
 /** The memory limit and the OOM kills of this process's cgroup, v1 or v2. */
-import { readFileSync } from 'node:fs';
+import { accessSync, constants, readFileSync, statfsSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import { join } from 'node:path';
+
+const TMPFS_MAGIC = 0x01_02_19_94;
 
 /** Returns '' for a file that cannot be read. */
 type Read = (path: string) => string;
@@ -29,6 +31,16 @@ function readCgroups(names: readonly string[], read: Read): readonly string[] {
 export function memoryLimitBytes(read: Read = readOrEmpty): number {
   const limits = readCgroups(['memory.max', 'memory.high', 'memory.limit_in_bytes'], read).map(Number);
   return Math.min(totalmem(), ...limits.filter((bytes) => bytes > 0));
+}
+
+/** Returns the directory if files can be written there that do not count against the memory limit, as those of a tmpfs do. */
+export function diskBackedDir(dir: string): string | undefined {
+  try {
+    accessSync(dir, constants.W_OK);
+    return statfsSync(dir).type === TMPFS_MAGIC ? undefined : dir;
+  } catch {
+    return undefined;
+  }
 }
 
 /** Tells the kernel's OOM kills from other SIGKILLs, by the cgroup's counter. */

@@ -6,7 +6,7 @@ import { collectStartupGarbage, createLogger, type Logger } from '@naru/componen
 import { formatFlags } from '../base/command-line.ts';
 import { MustNotServeError } from '../base/errors.ts';
 import { commandFile } from '../base/installation.ts';
-import { memoryLimitBytes } from '../base/machine-memory.ts';
+import { diskBackedDir, memoryLimitBytes } from '../base/machine-memory.ts';
 import { followStopLimits, SECOND_CTRL_C } from '../base/stop-signals.ts';
 import { withCommands, type CommandContext } from '../base/terminal.ts';
 import { notifyReady } from '../host/systemd/notify.ts';
@@ -75,7 +75,7 @@ async function newSupervisor(
     dataDir,
     processes,
     extraConfig: options.extraConfig,
-    startArgs: (spec) => budgetArgs(spec, objectQuotaBytes(processes, memoryLimitBytes())),
+    startArgs: (spec) => budgetArgs(spec, objectQuotaBytes(processes, memoryLimitBytes()), diskBackedDir(dataDir)),
     print,
   });
   followStopLimits(context, (graceMs) => supervisor.shortenStop(graceMs));

@@ -13,6 +13,8 @@ const roleMib: Partial<Record<Role, number>> = { kv: 80, apiserver: 120, 'contro
 const BYTES_PER_BYTE = 2;
 /** The quota of a cluster that does not fit. It may still run, for example with swap. */
 const QUOTA_BYTES_MIN = 8 * MIB;
+/** If the quota is below this, the API servers keep large Secrets and ConfigMaps on disk, which makes up the difference. */
+const CAPACITY_BYTES_MIN = 320 * MIB;
 /** The share of the quota that a store member caches of its log, and the member's default. */
 const LOG_CACHE_SHARE = 1 / 8;
 const LOG_CACHE_BYTES_MAX = 32 * MIB;
@@ -34,12 +36,17 @@ export function objectQuotaBytes(processes: readonly Process[], limitBytes: numb
   return Math.max(QUOTA_BYTES_MIN, Math.floor((limitBytes - baseBytes(processes)) / bytesPerObjectByte(processes)));
 }
 
-/** The flags that keep a process within the budget, unless it has them already. */
-export function budgetArgs({ role, args }: Process, quotaBytes: number): readonly string[] {
-  const unlessSet = (name: string, bytes: number): readonly string[] =>
-    flagValue(args, name) === undefined ? toArgs({ [name]: String(Math.floor(bytes)) }) : [];
-  if (role === 'apiserver' && quotaBytes < Infinity) return unlessSet('object-quota-bytes', quotaBytes);
-  const logBytes = quotaBytes * LOG_CACHE_SHARE;
+/** The flags that keep a process within the budget, unless it has them already. `diskDir` is a directory for temporary files. */
+export function budgetArgs({ role, args }: Process, quotaBytes: number, diskDir?: string): readonly string[] {
+  const unlessSet = (name: string, value: number | string): readonly string[] =>
+    flagValue(args, name) === undefined ? toArgs({ [name]: String(value) }) : [];
+  if (role === 'apiserver' && quotaBytes < Infinity) {
+    const quota = unlessSet('object-quota-bytes', quotaBytes);
+    const diskBytes = CAPACITY_BYTES_MIN - quotaBytes;
+    if (diskDir === undefined || diskBytes <= 0) return quota;
+    return [...quota, ...unlessSet('large-object-dir', diskDir), ...unlessSet('large-object-quota-bytes', diskBytes)];
+  }
+  const logBytes = Math.floor(quotaBytes * LOG_CACHE_SHARE);
   return role === 'kv' && logBytes < LOG_CACHE_BYTES_MAX ? unlessSet('log-cache-bytes', logBytes) : [];
 }
 

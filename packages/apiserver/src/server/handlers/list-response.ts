@@ -56,10 +56,12 @@ export function objectListBody(resource: Resource, result: ListResult): ListBody
   const typeMeta = Buffer.from(`{"kind":"${resource.kind}","apiVersion":"${apiVersion}",`);
   const { objects } = result;
   if (resource.schema !== undefined) return customListBody(head, objects);
+  const items = itemsOf(objects, typeMeta);
+  if (objects.some(({ isOnDisk }) => isOnDisk)) return { head, items, tail: listTail, length: undefined };
   let length = head.length + listTail.length + Math.max(0, objects.length - 1);
   for (const { bytes } of objects)
     length += startsWith(bytes, typeMeta) ? bytes.length - typeMeta.length + 1 : bytes.length;
-  return { head, items: itemsOf(objects, typeMeta), tail: listTail, length };
+  return { head, items, tail: listTail, length };
 }
 
 /** Items of custom resource lists keep their kind and apiVersion, as upstream, where they are unstructured. */

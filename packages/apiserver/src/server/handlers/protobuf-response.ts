@@ -46,7 +46,7 @@ export async function protobufListBody(
     const item = encode(object);
     itemBytes += item.length;
     if (itemBytes <= keptBytesMax) kept.push(item);
-    turnBytes += object.bytes.length;
+    turnBytes += object.size;
     if (turnBytes < BYTES_PER_TURN && (i + 1) % OBJECTS_PER_TURN !== 0) continue;
     turnBytes = 0;
     await setImmediate();

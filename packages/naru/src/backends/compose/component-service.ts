@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
 import { totalmem } from 'node:os';
 import { LOOPBACK } from '@naru/embedded/cluster-defaults';
-import { memoryLimitBytes } from '../../base/machine-memory.ts';
+import { diskBackedDir, memoryLimitBytes } from '../../base/machine-memory.ts';
 import { followStopLimits } from '../../base/stop-signals.ts';
 import type { CommandContext } from '../../base/terminal.ts';
 import { componentCommand, componentEnvironment, type ComponentCommand } from '../../process/component-command.ts';
@@ -48,10 +48,12 @@ export function memoryFlags(
   { processes }: Topology,
   spec: ProcessSpec,
   { hostBytes, containerBytes }: { readonly hostBytes: number; readonly containerBytes: number },
+  diskDir?: string,
 ): readonly string[] {
   // The Compose files run two replicas of the API server.
   const all = [...processes, ...processes.filter(({ role }) => role === 'apiserver')];
-  return budgetArgs(spec, Math.min(objectQuotaBytes(all, hostBytes), objectQuotaBytes([spec], containerBytes)));
+  const quotaBytes = Math.min(objectQuotaBytes(all, hostBytes), objectQuotaBytes([spec], containerBytes));
+  return budgetArgs(spec, quotaBytes, diskDir);
 }
 
 /** Waits until a store member may start. @returns its arguments, or undefined if the signal aborted first */
@@ -92,7 +94,12 @@ export async function runComponent(
   const given = [
     ...spec.args,
     ...healthFlags,
-    ...memoryFlags(topology, spec, { hostBytes: totalmem(), containerBytes: memoryLimitBytes() }),
+    ...memoryFlags(
+      topology,
+      spec,
+      { hostBytes: totalmem(), containerBytes: memoryLimitBytes() },
+      diskBackedDir('/tmp'),
+    ),
     ...flags,
   ];
   const args = spec.role === 'kv' ? await memberArgs(topology, { ...spec, args: given }, context) : given;
