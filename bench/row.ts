@@ -4,7 +4,7 @@ import { print } from './machine.ts';
 export type Target =
   | { readonly kind: 'at least'; readonly ratio: number }
   | { readonly kind: 'at most'; readonly ratio: number }
-  | { readonly kind: 'below'; readonly bound: number };
+  | { readonly kind: 'below' | 'above'; readonly bound: number };
 
 /** One line of the table. */
 export interface Row {
@@ -27,13 +27,15 @@ function reaches({ ours, theirs = Number.NaN }: Row, target: Target): boolean {
       return ours <= target.ratio * theirs;
     case 'below':
       return ours <= target.bound;
+    case 'above':
+      return ours >= target.bound;
     default:
       return target satisfies never;
   }
 }
 
 function describe(target: Target, unit: string): string {
-  if (target.kind === 'below') return `<= ${target.bound} ${unit}`;
+  if ('bound' in target) return `${target.kind === 'above' ? '>=' : '<='} ${target.bound} ${unit}`;
   return `${target.kind === 'at least' ? '>=' : '<='} ${target.ratio} x`;
 }
 

@@ -8,6 +8,7 @@ import { measureFailover } from './failover.ts';
 import { deployHollowPods } from './hollow-pods.ts';
 import { measureIdle } from './idle.ts';
 import { measurePodWork } from './pod-work.ts';
+import { measureSecrets } from './secrets.ts';
 import { measureCreates, measurePuts } from './writes.ts';
 
 const root = join(import.meta.dirname, '..', '..');
@@ -79,6 +80,7 @@ const names: readonly string[] = [
   'pods',
   ...Object.keys(onDefaultCluster),
   'compact',
+  'secrets',
   ...Object.keys(onHollowCluster),
 ];
 
@@ -125,6 +127,7 @@ export const clusterBench: Bench = {
       await cluster.up(flags);
       await measure(cluster, ['compact', measureCompact]);
     }
+    if (only.includes('secrets')) rows.push(...(await measureSecrets({ root, portBase: PORT_BASE })));
     for (const each of wanted(onHollowCluster)) {
       await using cluster = await ProcessCluster.start({ root, portBase: PORT_BASE, flags: ['--runtime=hollow'] });
       await measure(cluster, each);

@@ -1,23 +1,15 @@
 // Fills clusters in memory cgroups. `ONLY=REGEXP` selects cases by `SHAPE: OBJECTS`.
-import assert from 'node:assert/strict';
-import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import type { IncomingMessage } from 'node:http';
-import { Agent, request } from 'node:https';
 import { join } from 'node:path';
-import { text } from 'node:stream/consumers';
 import { makeBundles } from '@naru/bundler';
-import { eventually, ProcessCluster, runProgram } from '@naru/testkit';
+import { eventually, ProcessCluster } from '@naru/testkit';
 import t, { type Test } from '@naru/testkit/tap';
+import { LimitedCluster, NS, patient, release, secrets, type Filling } from './limited-cluster.ts';
 import { MemoryCgroup, whyNoMemoryCgroup } from './memory-cgroup.ts';
 
-const NS = '/api/v1/namespaces/fill';
-const OBJECTS_MAX = 200_000;
-const patient = { deadlineMs: 360_000 };
 const only = new RegExp(process.env['ONLY'] ?? '', 'u');
 const skip = whyNoMemoryCgroup();
 
-const release = randomBytes(500 * 1024).toString('base64');
 const field = { type: 'string', description: 'A field of a large schema, as operators have them.' };
 const fields = (group: number) => Object.fromEntries(Array.from({ length: 32 }, (_, i) => [`f${group}x${i}`, field]));
 const properties = Object.fromEntries(
@@ -25,19 +17,6 @@ const properties = Object.fromEntries(
 );
 const containers = [{ name: 'main', image: 'naru.dev/hello' }];
 
-interface Filling {
-  readonly name: string;
-  readonly path: string;
-  readonly writers: number;
-  readonly object: (name: string) => object;
-}
-
-const secrets: Filling = {
-  name: 'Secrets of 500 KiB',
-  path: `${NS}/secrets`,
-  writers: 4,
-  object: (name) => ({ metadata: { name }, data: { release } }),
-};
 const definitions: Filling = {
   name: 'CRDs of 300 KB',
   path: '/apis/apiextensions.k8s.io/v1/customresourcedefinitions',
@@ -71,70 +50,6 @@ const fillings: readonly Filling[] = [
   },
 ];
 
-class LimitedCluster {
-  readonly cluster: ProcessCluster;
-  readonly cgroup: MemoryCgroup;
-  #agent: Agent | undefined;
-
-  constructor(cluster: ProcessCluster, cgroup: MemoryCgroup) {
-    this.cluster = cluster;
-    this.cgroup = cgroup;
-  }
-
-  /** @returns the warnings */
-  async up(flags: readonly string[] = []): Promise<string> {
-    const { cluster, cgroup } = this;
-    const command = cluster.command('up', '--detach', '--timeout=5m', `--port-base=${cluster.portBase}`, ...flags);
-    const { stderr } = await runProgram('sh', cgroup.wrap(command), { timeoutMs: patient.deadlineMs });
-    const pem = readFileSync(join(cluster.dataDir, 'admin.pem'));
-    this.#agent = new Agent({ keepAlive: true, ca: pem, cert: pem, key: pem });
-    return stderr;
-  }
-
-  async call(method: string, path: string, body?: object): Promise<{ readonly status: number; readonly text: string }> {
-    const options = { method, agent: this.#agent, headers: { 'content-type': 'application/json' } };
-    const response = await new Promise<IncomingMessage>((resolve, reject) => {
-      request(this.cluster.server + path, options, resolve)
-        .on('error', reject)
-        .end(JSON.stringify(body));
-    });
-    return { status: response.statusCode ?? 0, text: await text(response) };
-  }
-
-  async ok(method: string, path: string, body?: object): Promise<string> {
-    const answer = await this.call(method, path, body);
-    assert.ok(answer.status < 300, `${method} ${path}: ${answer.text.slice(0, 500)}`);
-    return answer.text;
-  }
-
-  async count(path: string): Promise<number> {
-    const { items } = JSON.parse(await this.ok('GET', path)) as { items: { metadata: { name: string } }[] };
-    return items.filter(({ metadata }) => metadata.name.includes('fill-')).length;
-  }
-
-  async delete(path: string): Promise<void> {
-    await this.ok('DELETE', path);
-    await eventually(async () => (await this.call('GET', path)).status === 404, patient);
-  }
-
-  async createUntilRefused({
-    path,
-    object,
-    writers,
-  }: Filling): Promise<{ readonly created: number; readonly refusals: readonly string[] }> {
-    let sent = 0;
-    const write = async (): Promise<string> => {
-      while (sent < OBJECTS_MAX) {
-        const answer = await this.call('POST', path, object(`fill-${sent++}`));
-        if (answer.status !== 201) return answer.text;
-      }
-      return 'no refusal';
-    };
-    const refusals = await Promise.all(Array.from({ length: writers }, write));
-    return { created: sent - writers, refusals };
-  }
-}
-
 async function fillAndEmpty(t: Test, api: LimitedCluster, filling: Filling): Promise<void> {
   const { cluster, cgroup } = api;
   const { path, object } = filling;
@@ -153,6 +68,7 @@ async function fillAndEmpty(t: Test, api: LimitedCluster, filling: Filling): Pro
   );
   survived(`${created} objects`);
   if (filling === secrets) {
+    t.ok(created >= 400, 'large Secrets are kept on disk');
     for (let i = 100; i < 300; i++)
       await api.ok('PUT', `${path}/fill-0`, { metadata: { name: 'fill-0' }, data: { release: i + release.slice(3) } });
     survived('200 updates');
@@ -203,7 +119,11 @@ if (only.test('no quota'))
     await using cgroup = new MemoryCgroup(320);
     await using cluster = await ProcessCluster.create();
     const api = new LimitedCluster(cluster, cgroup);
-    const warnings = await api.up([...compact, '--extra-config=apiserver.object-quota-bytes=0']);
+    const warnings = await api.up([
+      ...compact,
+      '--extra-config=apiserver.object-quota-bytes=0',
+      '--extra-config=apiserver.large-object-dir=',
+    ]);
     t.match(warnings, /needs about \d+ MiB of memory under load, but its machine or cgroup has 320 MiB/u);
     await t.rejects(api.createUntilRefused({ ...secrets, path: '/api/v1/namespaces/default/secrets' }), {
       code: /^(?:ECONNRESET|ECONNREFUSED|EPIPE)$/u,
