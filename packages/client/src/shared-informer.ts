@@ -12,7 +12,7 @@ import { backoffMs, realTime, type Clock, type Logger } from '@naru/component';
 import type { Client } from './client.ts';
 import { Indexer } from './indexer.ts';
 import type { Informer, InformerHandlers, InformerOptions } from './informer.ts';
-import { listAll } from './list-pages.ts';
+import { listPages } from './list-pages.ts';
 
 export interface SharedInformerDependencies {
   readonly client: Client;
@@ -185,11 +185,15 @@ export class SharedInformer<T extends KubeObject> implements Informer<T> {
     // '0' accepts any state, and '' only the latest. Later lists must not be older than this cache.
     const resourceVersion =
       this.#hasSynced || this.#dependencies.consistentStart === true ? this.#resourceVersion : '0';
-    const { items, resourceVersion: listedVersion } = await listAll(this.#dependencies.client, this.resource, {
-      ...this.#selection(),
-      resourceVersion,
-      signal,
-    });
+    const options = { ...this.#selection(), resourceVersion, signal };
+    let items: Stored<T>[] = [];
+    let listedVersion = '';
+    for await (const { page, restarted } of listPages(this.#dependencies.client, this.resource, options)) {
+      if (restarted) items = [];
+      // Transformed at once, so that only one page is in memory at its full size.
+      for (const item of page.items) items.push(this.#transform(item));
+      listedVersion = page.metadata.resourceVersion ?? '';
+    }
     signal.throwIfAborted();
     this.#replace(items, listedVersion);
   }
@@ -233,7 +237,7 @@ export class SharedInformer<T extends KubeObject> implements Informer<T> {
       switch (event.type) {
         case 'ADDED':
         case 'MODIFIED':
-          this.#upsert(event.object);
+          this.#upsert(this.#transform(event.object));
           break;
         case 'DELETED':
           this.#remove(keyOf(event.object), event.object);
@@ -259,14 +263,13 @@ export class SharedInformer<T extends KubeObject> implements Informer<T> {
     };
   }
 
-  #transform(received: Stored<T>, previous: Stored<T> | undefined): Stored<T> {
+  #transform(received: Stored<T>, previous = this.#indexer.getByKey(keyOf(received))): Stored<T> {
     const object = this.#dependencies.transform?.(received, previous) ?? received;
     return (this.#guarded('transform', object, () => this.#options.transform?.(object)) ?? object) as Stored<T>;
   }
 
-  #upsert(received: Stored<T>): void {
-    const old = this.#indexer.getByKey(keyOf(received));
-    const object = this.#transform(received, old);
+  #upsert(object: Stored<T>): void {
+    const old = this.#indexer.getByKey(keyOf(object));
     if (old === undefined || old.metadata.uid !== object.metadata.uid) {
       if (old !== undefined) this.#remove(keyOf(old));
       this.#indexer.set(object);
@@ -300,7 +303,9 @@ export class SharedInformer<T extends KubeObject> implements Informer<T> {
 
 /** A transform for components that do not read managedFields, which are often half of an object. Mutates the object. */
 export function withoutManagedFields<T extends KubeObject>(object: T): T {
-  delete object.metadata.managedFields;
+  // `delete` would turn the metadata into a hash table, which takes several times the memory.
+  const { managedFields, ...metadata } = object.metadata;
+  if (managedFields !== undefined) object.metadata = metadata;
   return object;
 }
 
