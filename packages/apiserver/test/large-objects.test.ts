@@ -101,10 +101,10 @@ await t.test('a conversion webhook gets a large list in several reviews', async 
   );
 });
 
-await t.test('the history counts the large version that a small one replaced', (t) => {
+await t.test('the history counts the large version that a small one with other labels replaced', (t) => {
   const cache = new WatchCache({ prefix: '/s/', historyBytesMax: 1000 });
   cache.replace([{ key: '/s/a', value: encodeObject(secret('a', 2000)), modRevision: 1 }], 1);
-  cache.put('/s/a', encodeObject(secret('a', 0)), 2);
+  cache.put('/s/a', encodeObject({ ...secret('a', 0), metadata: { name: 'a', labels: { size: 'small' } } }), 2);
   t.throws(() => cache.watch(new CacheWatcher({ output: new PassThrough() }), { namespace: '' }, 1), { code: 410 });
   t.end();
 });

@@ -68,7 +68,7 @@ export class CacheEvent {
   readonly revision: number;
   /** The object after the change. For DELETED, its last state with the revision of the deletion. */
   readonly object: CachedObject;
-  /** The object before the change; undefined for ADDED. For DELETED, it may have the revision of the deletion. */
+  /** The object before the change; undefined for ADDED. It may be `object` if no selector can tell the two apart. */
   readonly previous: CachedObject | undefined;
   /** The JSON frame of the event's own type, which most watchers get. */
   #frame: Buffer | undefined;
@@ -98,6 +98,11 @@ export class CacheEvent {
       (this.#otherFrames ??= new Map()).set(key, frame);
     }
     return frame;
+  }
+
+  /** Frees the frames of other types and formats. A watch that resumes from the history encodes them again. */
+  releaseFrames(): void {
+    this.#otherFrames = undefined;
   }
 
   #previousAtRevision(): CachedObject {

@@ -1,4 +1,4 @@
-import { namespaceOf, type Stored, type UnstructuredObject } from '@naru/api';
+import { equalJson, namespaceOf, shareJson, type Stored, type UnstructuredObject } from '@naru/api';
 
 /** An object in the watch cache: its JSON bytes, plus the labels and fields that selectors match. */
 export interface CachedObject {
@@ -24,16 +24,21 @@ export type SelectableFields = Readonly<Record<string, (object: UnstructuredObje
 
 const noLabels: Readonly<Record<string, string>> = Object.freeze({});
 
-/** Extracts the labels and selectable fields of an object. `parsed` is the decoded form of `bytes`. */
+/**
+ * Extracts the labels and selectable fields of an object. `parsed` is the decoded form of `bytes`. Labels and fields that equal those
+ * of `similar` are shared with it.
+ */
 export function newCachedObject(
   key: string,
   revision: number,
   bytes: Buffer,
   parsed: Stored<UnstructuredObject>,
   selectable: SelectableFields,
+  similar?: CachedObject,
 ): CachedObject {
-  const { name, labels } = parsed.metadata;
+  const { name } = parsed.metadata;
   const namespace = namespaceOf(parsed);
+  const labels = parsed.metadata.labels ?? noLabels;
   const fields: Record<string, string> = { 'metadata.name': name };
   if (namespace !== '') fields['metadata.namespace'] = namespace;
   for (const [field, valueOf] of Object.entries(selectable)) fields[field] = valueOf(parsed);
@@ -45,7 +50,7 @@ export function newCachedObject(
     bytes,
     size: bytes.length,
     isOnDisk: false,
-    labels: labels ?? noLabels,
-    fields,
+    labels: similar !== undefined && equalJson(labels, similar.labels) ? similar.labels : labels,
+    fields: shareJson(fields, similar?.fields),
   };
 }

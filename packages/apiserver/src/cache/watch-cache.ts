@@ -36,6 +36,8 @@ const HISTORY_FRESH_MS = 75_000;
 const HISTORY_EVENTS_MIN = 100;
 /** Maximum snapshots kept for continuing paginated lists. */
 const SNAPSHOTS_MAX = 16;
+/** A snapshot holds on to replaced objects. After this many bytes of changes between two pages, the rest is read from the store. */
+const SNAPSHOT_CHANGED_BYTES_MAX = 32 * 1024 * 1024;
 /** Below the default compaction interval, so that the store decides when a continue token expires, however often it is used. */
 const SNAPSHOT_AGE_MS_MAX = 240_000;
 
@@ -45,6 +47,8 @@ export interface WatchCacheOptions {
   readonly selectableFields?: SelectableFields;
   /** Fields that objects and watchers are indexed by, such as spec.nodeName. An event reaches only the watchers of its field value. */
   readonly triggerFields?: readonly string[];
+  /** Whether watchers may convert objects before they apply selectors. */
+  readonly mayConvert?: boolean;
   /** Default: all objects stay in memory. */
   readonly largeObjects?: LargeObjectFile | undefined;
   readonly historyEventsMax?: number;
@@ -87,6 +91,8 @@ export interface CacheLoader {
 
 interface KeptSnapshot {
   readonly tree: Tree;
+  /** The size of the objects that were replaced or deleted since a page was last read. */
+  changedBytes: number;
   /** Time of the first `evictStale` call since the snapshot was taken. */
   keptSinceMs?: number;
   /** Time of the first `evictStale` call since a page of the snapshot was last read. */
@@ -104,6 +110,7 @@ export class WatchCache {
   readonly #historyBytesMax: number;
   readonly #onChange: WatchCacheOptions['onChange'];
   readonly #largeObjects: LargeObjectFile | undefined;
+  readonly #mayConvert: boolean;
   readonly #objects = new Map<string, CachedObject>();
   readonly #tree: Tree = new BTree(undefined, compareKeys);
   readonly #unreadable = new Map<string, CorruptObjectError>();
@@ -130,6 +137,7 @@ export class WatchCache {
     this.#historyBytesMax = options.historyBytesMax ?? HISTORY_BYTES_MAX;
     this.#onChange = options.onChange;
     this.#largeObjects = options.largeObjects;
+    this.#mayConvert = options.mayConvert ?? false;
   }
 
   get size(): number {
@@ -241,14 +249,22 @@ export class WatchCache {
     try {
       if (value instanceof CorruptObjectError) throw value;
       const parsed = this.ownWrites.takePut(key, value, modRevision) ?? readObject(key, item);
-      const object = newCachedObject(key, modRevision, encode(value), parsed, this.#selectable);
+      const object = newCachedObject(
+        key,
+        modRevision,
+        encode(value),
+        parsed,
+        this.#selectable,
+        previous ?? this.#history.at(-1)?.object,
+      );
       const kept = this.#largeObjects?.keep(object) ?? object;
       this.#objects.set(key, kept);
       this.#onChange?.(previous === undefined ? 'ADDED' : 'MODIFIED', parsed);
       this.#tree.set(key, kept);
       for (const index of this.#indexes.values()) index.update(previous, object);
-      this.#count(kept, 1);
-      if (previous !== undefined) this.#count(previous, -1);
+      this.#sizeBytes += kept.size;
+      if (kept.isOnDisk) this.#diskBytes += kept.size;
+      if (previous !== undefined) this.#retire(previous);
       return object;
     } catch (error) {
       // Indexes and observers throw on an object whose fields have the wrong types.
@@ -261,9 +277,15 @@ export class WatchCache {
     }
   }
 
-  #count({ size, isOnDisk }: CachedObject, sign: 1 | -1): void {
-    this.#sizeBytes += sign * size;
-    if (isOnDisk) this.#diskBytes += sign * size;
+  /** Accounts for a version that is no longer current. */
+  #retire({ size, isOnDisk }: CachedObject): void {
+    this.#sizeBytes -= size;
+    if (isOnDisk) this.#diskBytes -= size;
+    else
+      for (const [revision, snapshot] of this.#snapshots) {
+        snapshot.changedBytes += size;
+        if (snapshot.changedBytes > SNAPSHOT_CHANGED_BYTES_MAX) this.#snapshots.delete(revision);
+      }
   }
 
   #remove(key: string): CachedObject | undefined {
@@ -271,7 +293,7 @@ export class WatchCache {
     if (previous === undefined) return undefined;
     this.#objects.delete(key);
     this.#tree.delete(key);
-    this.#count(previous, -1);
+    this.#retire(previous);
     for (const index of this.#indexes.values()) index.update(previous, undefined);
     const own = this.ownWrites.takeDelete(key, previous.revision);
     this.#onChange?.('DELETED', own ?? parseBytes(previous));
@@ -293,7 +315,11 @@ export class WatchCache {
       const place = parseKey(this.prefix, key);
       this.#watchers.fail(newStorageReadError([object]), (scope) => covers(scope, place));
     } else if (wasUnreadable) this.#clearHistory(revision);
-    else this.#publish(new CacheEvent(type, object, previous, frame));
+    else {
+      // The previous version is sent only to a watch whose selectors stop matching.
+      const selectsAlike = !this.#mayConvert && object.labels === previous?.labels && object.fields === previous.fields;
+      this.#publish(new CacheEvent(type, object, selectsAlike ? object : previous, frame));
+    }
   }
 
   delete(key: string, revision: number): void {
@@ -313,6 +339,7 @@ export class WatchCache {
     )
       this.#evictOldest();
     this.#watchers.deliver(event);
+    event.releaseFrames();
   }
 
   /**
@@ -397,7 +424,7 @@ export class WatchCache {
   keepSnapshot(revision: number): void {
     // Snapshots do not record unreadable objects. If there are any, later pages are read from the store.
     if (this.#snapshots.has(revision) || this.#unreadable.size > 0) return;
-    this.#snapshots.set(revision, { tree: this.#tree.clone() });
+    this.#snapshots.set(revision, { tree: this.#tree.clone(), changedBytes: 0 });
     if (this.#snapshots.size <= SNAPSHOTS_MAX) return;
     const [oldest] = this.#snapshots.keys();
     if (oldest !== undefined) this.#snapshots.delete(oldest);
@@ -408,6 +435,7 @@ export class WatchCache {
     const snapshot = this.#snapshots.get(revision);
     if (snapshot === undefined) return undefined;
     snapshot.unusedSinceMs = undefined;
+    snapshot.changedBytes = 0;
     return pageOf(snapshot.tree, this.prefix, options);
   }
 

@@ -341,7 +341,7 @@ export class CustomResources {
 }
 
 function newCache(prefix: string, definition: CustomResourceDefinition, conversion: VersionConversion): WatchCache {
-  return new WatchCache({ prefix, selectableFields: allSelectableFields(definition, conversion) });
+  return new WatchCache({ prefix, selectableFields: allSelectableFields(definition, conversion), mayConvert: true });
 }
 
 function registriesOf(served: Pick<ServedDefinition, 'versions'> | undefined): GenericRegistry[] {

@@ -450,3 +450,42 @@ await t.test('a page for one node looks only at the pods of that node, in key or
   t.strictSame(pathsOf('n', { namespace: 'b' }), ['b/x']);
   t.strictSame(pathsOf('n', { limit: 2 }), ['a/x', 'a/y']);
 });
+
+await t.test('the history holds a previous version only if selectors can tell it apart', async (t) => {
+  const holdsPrevious = (app: string, options: Partial<WatchCacheOptions> = {}): boolean => {
+    const cache = newCache(options);
+    const value = Buffer.concat([pod('a', 'x', { labels: { app: 'web' } }), Buffer.alloc(10_000, ' ')]);
+    cache.replace([{ key: `${prefix}a/x`, value, modRevision: 1 }], 1);
+    cache.put(`${prefix}a/x`, pod('a', 'x', { labels: { app } }), 2);
+    return cache.historyBytes > value.length;
+  };
+  t.strictSame(
+    [holdsPrevious('web'), holdsPrevious('db'), holdsPrevious('web', { mayConvert: true })],
+    [false, true, true],
+  );
+});
+
+await t.test('live watchers share a frame of another format, and the history does not hold it', async (t) => {
+  const cache = newCache();
+  let encoded = 0;
+  const encoder = { key: 'other', encode: () => Buffer.from(String(++encoded)) };
+  const watch = () => cache.watch(new CacheWatcher({ output: new PassThrough(), encoder }), { namespace: '' }, 0);
+  watch();
+  watch();
+  cache.put(`${prefix}a/x`, pod('a', 'x'), 1);
+  t.equal(encoded, 1);
+  watch();
+  t.equal(encoded, 2);
+});
+
+await t.test('a snapshot is dropped after 32 MiB of changes, unless its pages are being read', async (t) => {
+  const cache = newCache();
+  const value = Buffer.concat([pod('a', 'x'), Buffer.alloc(1 << 20, ' ')]);
+  const isKept = (revision: number): boolean => cache.snapshotPage(revision, { namespace: '', limit: 1 }) !== undefined;
+  for (let revision = 1; revision <= 36; revision++) {
+    cache.put(`${prefix}a/x`, value, revision);
+    if (revision <= 2) cache.keepSnapshot(revision);
+    isKept(1);
+  }
+  t.strictSame([1, 2].map(isKept), [true, false]);
+});
