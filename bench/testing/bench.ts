@@ -68,7 +68,7 @@ async function measureStart(dir: string, rounds: number): Promise<readonly Row[]
     };
   });
   return [
-    { work: 'start until two nodes are Ready, warm', unit: 'ms', ...warm, must: atMost(0.35), aim: atMost(0.2) },
+    { work: 'start until two nodes are Ready, warm', unit: 'ms', ...warm, must: atMost(0.2) },
     { work: 'the same with empty caches', unit: 'ms', ...cold, must: atMost(0.7), aim: atMost(0.4) },
     { work: 'resident memory', unit: 'MiB', ...resident, must: below(170), aim: below(120) },
   ];
@@ -88,14 +88,16 @@ const measurements: Readonly<Record<string, Measurement>> = {
   async nodes(dir, rounds) {
     // Fills the code cache.
     await run(dir, dir, 'start');
-    const { start = none, resident = none } = await compareSides(
-      rounds,
-      async (side) => await run(dir, dir, 'start', side === 'ours' ? MANY_NODES : 2),
-    );
+    const {
+      start = none,
+      settled = none,
+      resident = none,
+    } = await compareSides(rounds, async (side) => await run(dir, dir, 'start', side === 'ours' ? MANY_NODES : 2));
     const work = `start of ${MANY_NODES.toLocaleString('en')} nodes, to that of 2`;
     return [
-      { work, unit: 'x', ours: start.ours / start.theirs, must: below(5) },
+      { work, unit: 'x', ours: start.ours / start.theirs, must: below(4) },
       { work: '  until all are Ready', unit: 'ms', ours: start.ours },
+      { work: '  until the cluster has settled', unit: 'ms', ours: settled.ours },
       { work: '  resident memory', unit: 'MiB', ours: resident.ours },
     ];
   },

@@ -98,6 +98,7 @@ const { startCluster } = (await import(entryUrl)) as typeof Naru;
 await using cluster = await startCluster({ nodes: Number(nodes) });
 const start = performance.now() - startMs;
 await cluster.settle();
+const settled = performance.now() - startMs;
 const resident = process.memoryUsage.rss() / 2 ** 20;
 const more = await measurements[measurement]?.(cluster);
-process.stdout.write(JSON.stringify({ start, resident, ...more }));
+process.stdout.write(JSON.stringify({ start, settled, resident, ...more }));

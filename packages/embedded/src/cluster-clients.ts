@@ -16,6 +16,7 @@ import {
   podCidrAllocator,
   schedulerOptions,
 } from './component-options.ts';
+import type { NodeSeeder } from './node-seeder.ts';
 import type { ClusterTime } from './time/cluster-time.ts';
 
 type ControllerManager = Awaited<ReturnType<typeof startControllerManager>>;
@@ -42,6 +43,8 @@ export interface ClientsOptions extends ClusterShape {
   readonly access: RestClientOptions;
   /** For an API server whose serving certificate and signing key are not those of `credentials`. */
   readonly serviceAccounts?: Pick<ControllerManagerOptions, 'rootCa' | 'serviceAccountKey'>;
+  /** Default: the nodes register through the API. */
+  readonly seeder?: NodeSeeder;
   readonly time?: Pick<ClusterTime, 'nodeChanged'>;
 }
 
@@ -61,7 +64,7 @@ export function componentFailure(component: string, cause: unknown): Error {
 /** As in `naru up`, the kubelet of `node-1` is `kubelet-1`. */
 const kubeletName = (node: string): string => `kubelet-${node.replace(/^node-/u, '')}`;
 
-/** Starts the clients. The nodes may not have registered when it resolves. */
+/** Starts the clients. Without a seeder, the nodes may not have registered when it resolves. */
 export async function startClients(
   options: ClientsOptions,
   environmentOf: (component: string) => Environment,
@@ -104,7 +107,7 @@ export async function startClients(
   const cidrOption = runsController(options, 'node-ipam-controller') ? 'initialPodCIDR' : 'podCIDR';
   const allocate = podCidrAllocator(options);
   const kubelets = new HollowKubelets(hollowNodes, {
-    nodes: options.hollowNodes.map((node) => ({ ...node, [cidrOption]: allocate(node) })),
+    nodes: options.hollowNodes.map((node) => ({ ...node, [cidrOption]: allocate(node), seed: options.seeder?.seed })),
     environmentOf: (node) => ({ ...environmentOf(kubeletName(node)), signal }),
     onFailure: (node, cause) => failure.reject(componentFailure(kubeletName(node), cause)),
     onRelease: () => options.time?.nodeChanged(),
@@ -114,7 +117,10 @@ export async function startClients(
   stack.defer(async () => {
     await Promise.all(all.map(async (each) => await each[Symbol.asyncDispose]()));
   });
-  await Promise.all(all.map(async (each) => await each.start()));
+  await kubelets.start();
+  // The controllers must see all nodes at once, or they would annotate the first ones for a smaller cluster.
+  await options.seeder?.flush();
+  await Promise.all([controllerManager.start(), scheduler.start()]);
   const running = stack.move();
   const dispose = async (): Promise<void> => await running.disposeAsync();
   return { controllerManager, scheduler, kubelets, failed: failure.promise, [Symbol.asyncDispose]: dispose };

@@ -9,6 +9,7 @@ import { LOOPBACK } from './cluster-defaults.ts';
 import type { ClusterShape } from './cluster-shape.ts';
 import { apiserverOptions, STORE_URL } from './component-options.ts';
 import { InProcessNetwork } from './in-process-network.ts';
+import { NodeSeeder } from './node-seeder.ts';
 import { StoreFeed } from './store-feed.ts';
 import type { ClusterTime } from './time/cluster-time.ts';
 
@@ -28,7 +29,7 @@ export interface ClusterComponents extends ClusterClients {
   readonly api: RestClientOptions;
 }
 
-/** Starts every component. The API server is then ready, but the nodes may not have registered yet. */
+/** Starts every component. The API server and the nodes are then ready. */
 export async function startComponents(
   options: ClusterShape & { readonly time: ClusterTime },
   environment: Environment,
@@ -62,7 +63,9 @@ export async function startComponents(
   );
   environment.signal.throwIfAborted();
   const access = { server: `http://${LOOPBACK}:${apiserver.port}`, connect: network.connectTo(apiserver) };
-  const clients = stack.use(await startClients({ ...options, credentials, tokens, access }, environmentOf));
+  const caughtUp = async (): Promise<void> => await apiserver.caughtUp();
+  const seeder = new NodeSeeder({ shape: options, store, caughtUp }, environmentOf('node-seeder'));
+  const clients = stack.use(await startClients({ ...options, credentials, tokens, access, seeder }, environmentOf));
 
   const storeFailed = kv.failed.catch((cause: unknown) => {
     throw componentFailure('kv', cause);

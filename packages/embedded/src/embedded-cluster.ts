@@ -94,7 +94,8 @@ export async function start(options: EmbeddedOptions, environment: Environment):
   const snapshots = stack.use(new Snapshots({ components, operations, time, clock: environment.clock }));
   stack.use(operations);
   stack.defer(() => time.stop());
-  await Promise.race([untilUsable(client, shape, environment.signal), failed]);
+  // The nodes were seeded as Ready.
+  await Promise.race([untilUsable(client, { ...shape, hollowNodes: [] }, environment.signal), failed]);
 
   const server = `https://${LOOPBACK}:${components.apiserver.port}`;
   // JSON, which every YAML parser reads.

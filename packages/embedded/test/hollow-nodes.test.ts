@@ -53,7 +53,7 @@ await t.test('a group has its labels, zone, taints and capacity', async (t) => {
   t.equal((await client.list(leases, { namespace: 'kube-node-lease' })).items.length, 12);
 });
 
-await t.test('a node registers without reading or patching its status, and has no watch of its own', async (t) => {
+await t.test('a node starts without reading or patching its status, and has no watch of its own', async (t) => {
   t.equal(await metric('apiserver_request_total', 'resource="nodes"', 'subresource="status"'), 0);
   t.equal(await metric('apiserver_request_total', 'resource="leases"', 'code="404"'), 0);
   for (const resource of ['pods', 'nodes']) {

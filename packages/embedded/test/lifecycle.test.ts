@@ -35,7 +35,7 @@ await t.test('pods run without any controller', async (t) => {
 });
 
 await t.test('invalid options are usage errors', async (t) => {
-  for (const count of [-1, 1.5, Number.NaN, 2001])
+  for (const count of [-1, 1.5, Number.NaN, 5001])
     await t.rejects(start({ nodes: count }, testEnvironment()), UsageError);
   await t.rejects(start({ nodes: 0, controllers: ['ferry'] }, testEnvironment()), /"ferry" is not in the list/u);
 });

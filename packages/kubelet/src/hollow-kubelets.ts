@@ -65,10 +65,13 @@ export class HollowKubelets implements AsyncDisposable {
 
   #add(node: HollowNode): Restartable<RunningKubelet> {
     const { environmentOf, onFailure } = this.#options;
-    const kubelet = new Restartable(
-      async () => await this.#shared.startNode(node, environmentOf(node.name)),
-      (error) => onFailure(node.name, error),
-    );
+    let next = node;
+    const launch = async (): Promise<RunningKubelet> => {
+      const settings = next;
+      next = { ...node, initialPodCIDR: undefined, seed: undefined };
+      return await this.#shared.startNode(settings, environmentOf(node.name));
+    };
+    const kubelet = new Restartable(launch, (error) => onFailure(node.name, error));
     this.#kubelets.set(node.name, kubelet);
     return kubelet;
   }

@@ -42,7 +42,7 @@ export interface HollowNodesOptions extends NodeOptions {
 }
 
 /** The settings that differ between the nodes. */
-export type HollowNode = GroupedNode & Partial<Pick<NodeOptions, 'podCIDR' | 'initialPodCIDR' | 'isAdopted'>>;
+export type HollowNode = GroupedNode & Partial<Pick<NodeOptions, 'podCIDR' | 'initialPodCIDR' | 'isAdopted' | 'seed'>>;
 
 /**
  * Runs the kubelets of many hollow nodes. They share the connections, one watch per resource, and the server of the kubelet API.
@@ -131,10 +131,9 @@ export class HollowNodes implements AsyncDisposable {
   async startNode(node: HollowNode, environment: Environment): Promise<RunningKubelet> {
     // A restarted kubelet takes its former port if that is still free, so that its Node does not change.
     const port = this.#ports.get(node.name) ?? 0;
-    const settings = port === 0 ? node : { ...node, initialPodCIDR: undefined };
-    const kubelet = await this.#start(settings, port, environment).catch(async (error: unknown) => {
+    const kubelet = await this.#start(node, port, environment).catch(async (error: unknown) => {
       if ((error as NodeJS.ErrnoException).code !== 'EADDRINUSE') throw error;
-      return await this.#start(settings, 0, environment);
+      return await this.#start(node, 0, environment);
     });
     this.#ports.set(node.name, kubelet.port);
     if (this.#ports.size > PORTS_MAX) this.#ports.delete(this.#ports.keys().next().value ?? '');

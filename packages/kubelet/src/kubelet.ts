@@ -29,7 +29,7 @@ import { logDirectories } from './log/log-path.ts';
 import { CniConfigFile } from './node/cni-config-file.ts';
 import { EvictionManager, type EvictionPolicy } from './node/eviction-manager.ts';
 import { ImageGCManager, type ImageGCPolicy } from './node/image-gc-manager.ts';
-import { NodeAgent } from './node/node-agent.ts';
+import { NodeAgent, type NodeSeed } from './node/node-agent.ts';
 import { logind } from './node/logind.ts';
 import { ShutdownManager, type ShutdownPolicy } from './node/shutdown-manager.ts';
 import { measureVolumes } from './node/volume-usage.ts';
@@ -117,6 +117,8 @@ export interface KubeletOptions extends SharedRuntimeOptions, SharedHostOptions 
   readonly initialPodCIDR?: string | undefined;
   /** Whether a hollow kubelet serves a Node that another client has created, instead of registering one. */
   readonly isAdopted?: boolean;
+  /** Replaces the registration. */
+  readonly seed?: NodeSeed | undefined;
   /** A CNI configuration list to keep in line with the pod CIDR. */
   readonly cniConfigFile?: string | undefined;
   readonly runtime: RuntimeName;
@@ -559,6 +561,7 @@ export class Kubelet implements AsyncDisposable, Suspendable {
       client: this.#options.heartbeatClient,
       registrationClient: this.#options.shared?.registrationClient ?? this.#options.heartbeatClient,
       initialPodCIDR: this.#options.initialPodCIDR,
+      seed: this.#options.seed,
       hollow:
         this.#options.runtime === 'hollow'
           ? { isAdopted: this.#options.isAdopted === true, podCIDR: () => this.#podCIDR }

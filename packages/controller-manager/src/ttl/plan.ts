@@ -1,3 +1,5 @@
+export const TTL_ANNOTATION = 'node.alpha.kubernetes.io/ttl';
+
 /** How long kubelets may cache Secrets and ConfigMaps, by cluster size (upstream's boundaries). */
 const steps: readonly { readonly nodesMin: number; readonly nodesMax: number; readonly seconds: number }[] = [
   { nodesMin: 0, nodesMax: 100, seconds: 0 },

@@ -3,9 +3,7 @@ import { unlessGone, type Informer, type ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { NODE_WORKERS } from '../node-patcher.ts';
-import { ttlSeconds } from './plan.ts';
-
-const TTL = 'node.alpha.kubernetes.io/ttl';
+import { TTL_ANNOTATION, ttlSeconds } from './plan.ts';
 
 /** Annotates nodes with the TTL for which kubelets may cache Secrets and ConfigMaps. */
 export class TtlController extends KeyedLoop {
@@ -24,10 +22,10 @@ export class TtlController extends KeyedLoop {
   protected async reconcile(name: string, signal: AbortSignal): Promise<ReconcileResult> {
     const node = this.#nodes.get('', name);
     if (node === undefined) return {};
-    const annotated = node.metadata.annotations?.[TTL];
+    const annotated = node.metadata.annotations?.[TTL_ANNOTATION];
     const seconds = String(ttlSeconds(this.#nodeCount, annotated === undefined ? undefined : Number(annotated)));
     if (annotated === seconds) return {};
-    const metadata = { uid: node.metadata.uid, annotations: { [TTL]: seconds } };
+    const metadata = { uid: node.metadata.uid, annotations: { [TTL_ANNOTATION]: seconds } };
     await unlessGone(this.context.nodePatcher.patch(name, { metadata }, signal));
     return {};
   }

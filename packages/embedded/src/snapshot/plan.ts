@@ -15,6 +15,7 @@ export interface Step {
 }
 
 export const KEY_PREFIX = '/registry/';
+export const NODE_PREFIX = `${KEY_PREFIX}minions/`;
 export const NODE_LEASE_PREFIX = `${KEY_PREFIX}leases/kube-node-lease/`;
 
 /** Whether a key holds cluster state, as opposed to the API server's own bookkeeping. */

@@ -1,7 +1,7 @@
 import type { Node } from '@naru/api';
 import { toStoredJson } from '@naru/apiserver';
 import type { Version } from '@naru/kv-raft';
-import { isClusterState, KEY_PREFIX, NODE_LEASE_PREFIX } from '../snapshot/plan.ts';
+import { isClusterState, KEY_PREFIX, NODE_LEASE_PREFIX, NODE_PREFIX } from '../snapshot/plan.ts';
 import type { Timer } from './timeline.ts';
 
 /**
@@ -9,8 +9,6 @@ import type { Timer } from './timeline.ts';
  * eviction rate is one node per 100 seconds. Each step changes a Node, which starts this time again.
  */
 const NODE_FAILURE_STEP_MS_MAX = 120_000;
-
-const NODE_PREFIX = `${KEY_PREFIX}minions/`;
 
 const nameUnder = (prefix: string, key: string): string | undefined =>
   key.startsWith(prefix) ? key.slice(prefix.length) : undefined;

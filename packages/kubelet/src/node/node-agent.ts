@@ -38,6 +38,9 @@ const retry = { baseMs: 200, factor: 1.5, maxMs: 7000, jitter: 0.1 };
 export const heartbeatTimeoutMs = (options: { readonly statusUpdateMs: number }): number =>
   Math.min(options.statusUpdateMs, RENEW_MS);
 
+/** Stores a new Node and its Lease without the API server. @returns the stored Lease */
+export type NodeSeed = (node: Node, leaseOf: (nodeUid: string) => Lease) => Promise<Lease>;
+
 interface NodeAgentOptions extends Pick<
   NodeFacts,
   'name' | 'nodeIPs' | 'labels' | 'taints' | 'maxPods' | 'capacity' | 'reservation' | 'kubeletVersion' | 'port'
@@ -45,6 +48,7 @@ interface NodeAgentOptions extends Pick<
   readonly client: Client;
   readonly registrationClient: Client;
   readonly initialPodCIDR: string | undefined;
+  readonly seed?: NodeSeed | undefined;
   /** Set for a hollow node, whose Node stays deleted until the kubelet restarts. An adopted one is never registered. */
   readonly hollow?: { readonly isAdopted: boolean; readonly podCIDR: () => string | undefined } | undefined;
   /** An informer that watches only this Node. */
@@ -97,7 +101,8 @@ export class NodeAgent {
 
   /** Registers the Node, retrying until the signal aborts. Then starts the status and Lease updates in the background. */
   async start(): Promise<void> {
-    const { clock, random, logger, signal } = this.#options;
+    const { clock, random, logger, signal, seed } = this.#options;
+    if (seed !== undefined) return await this.#startSeeded(seed);
     for (let failures = 0; ; failures++) {
       try {
         if (this.#options.hollow?.isAdopted === true) await this.#adopt();
@@ -131,6 +136,16 @@ export class NodeAgent {
       }
     })().finally(() => (this.#updating = undefined));
     await this.#updating;
+  }
+
+  async #startSeeded(seed: NodeSeed): Promise<void> {
+    const { clock, initialPodCIDR, statusUpdateMs } = this.#options;
+    this.#lastReportAt = clock.monotonic();
+    this.#lease = await seed(this.#newNode(this.#facts(), initialPodCIDR), (uid) => this.#newLease(uid));
+    const later = (ms: number, task: () => Promise<void>): void =>
+      void clock.after(ms, () => this.#every(ms, task), { kind: 'heartbeat' });
+    later(RENEW_MS, async () => await this.#renewLease());
+    later(statusUpdateMs, async () => await this.updateStatus());
   }
 
   /** Runs `task` now and then every `ms`. A failure is retried sooner, with backoff. */
@@ -285,14 +300,18 @@ export class NodeAgent {
     }
   }
 
-  async #createLease({ metadata: { name, uid } }: Stored<Node>): Promise<void> {
+  async #createLease({ metadata }: Stored<Node>): Promise<void> {
     const { client, signal } = this.#options;
+    this.#lease = await client.create(leases, this.#newLease(metadata.uid), { signal });
+  }
+
+  #newLease(uid: string): Lease {
+    const { name } = this.#options;
     const metadata = {
       name,
       namespace: LEASE_NAMESPACE,
       ownerReferences: [{ apiVersion: 'v1', kind: 'Node', name, uid }],
     };
-    const lease = { apiVersion: 'coordination.k8s.io/v1', kind: 'Lease', metadata, spec: this.#leaseSpec() } as const;
-    this.#lease = await client.create(leases, lease, { signal });
+    return { apiVersion: 'coordination.k8s.io/v1', kind: 'Lease', metadata, spec: this.#leaseSpec() };
   }
 }
