@@ -1,3 +1,4 @@
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
 import { constants, createSecureServer, type Http2ServerRequest, type Http2ServerResponse } from 'node:http2';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
@@ -65,6 +66,20 @@ async function openWatch(client: RestClient): Promise<AsyncGenerator> {
 }
 
 const sessionsOf = ({ watches }: TestServer): number => new Set(watches.map(({ stream }) => stream.session)).size;
+
+await t.test("a watch that ends on an event is reset only after nghttp2's callback has returned", async (t) => {
+  const [server, client] = await start(t);
+  let resets = 0;
+  const count = (): void => {
+    resets++;
+  };
+  subscribe('http2.client.stream.close', count);
+  t.teardown(() => void unsubscribe('http2.client.stream.close', count));
+  await (await openWatch(client)).return(undefined);
+  t.equal(resets, 0);
+  await eventually(() => server.watches[0]?.stream.rstCode === constants.NGHTTP2_CANCEL);
+  t.equal(resets, 1);
+});
 
 await t.test('watches share a connection, and open another at the stream limit', async (t) => {
   const [server, client] = await start(t);

@@ -90,6 +90,7 @@ export { backoffMs, type BackoffOptions } from './time/backoff.ts';
 export { clusterTime, realTime, systemClock } from './time/clock.ts';
 export type { Cancel, Clock, TimerKind, TimerOptions, VirtualTime, Work } from './time/clock.ts';
 export { ExpiringCache } from './time/expiring-cache.ts';
+export { deferReset } from './http2/defer-reset.ts';
 export { startTimeout, timeoutSignal } from './time/timeout.ts';
 export { TurnBarrier } from './time/turn-barrier.ts';
 export { gitVersion, kubernetesRelease, kubernetesVersion, naruVersion } from './version.ts';

@@ -1,5 +1,5 @@
 import { constants, type ClientHttp2Session, type ClientHttp2Stream, type OutgoingHttpHeaders } from 'node:http2';
-import { startTimeout, type Cancel } from '@naru/component';
+import { deferReset, startTimeout, type Cancel } from '@naru/component';
 import { errors, type Dispatcher } from 'undici';
 
 /** One request and its response. The handler gets exactly one of `onResponseEnd` and `onResponseError`. */
@@ -52,7 +52,8 @@ export class Http2Exchange implements Dispatcher.DispatchController {
     });
     stream.on('end', () => {
       // A lost connection also ends the stream.
-      if (!hasResponse || stream.destroyed || stream.rstCode !== constants.NGHTTP2_NO_ERROR) stream.destroy();
+      if (!hasResponse || stream.destroyed || stream.rstCode !== constants.NGHTTP2_NO_ERROR)
+        deferReset(() => stream.destroy());
       else if (this.#settle()) this.#handler.onResponseEnd?.(this, {});
     });
     stream.on('error', (error: Error) => (failure = error));
@@ -75,8 +76,10 @@ export class Http2Exchange implements Dispatcher.DispatchController {
     if (!this.#settle()) return;
     this.aborted = true;
     this.reason = reason;
-    this.#stream?.close(constants.NGHTTP2_CANCEL);
-    this.#stream?.destroy();
+    deferReset(() => {
+      this.#stream?.close(constants.NGHTTP2_CANCEL);
+      this.#stream?.destroy();
+    });
     this.#handler.onResponseError?.(this, reason);
   }
 

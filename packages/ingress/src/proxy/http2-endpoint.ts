@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { constants, type ClientHttp2Session, type ClientHttp2Stream } from 'node:http2';
 import type { Socket } from 'node:net';
 import { Http2Pool, type PooledConnection } from '@naru/client';
-import type { Clock, FieldList } from '@naru/component';
+import { deferReset, type Clock, type FieldList } from '@naru/component';
 import {
   NoResponseError,
   type BackendConnection,
@@ -168,7 +168,8 @@ class Http2Request implements BackendStream {
   }
 
   end(): void {
-    this.#stream.end();
+    // Until its reset is sent, an aborted request must not look complete.
+    if (this.#handler !== undefined) this.#stream.end();
   }
 
   pause(): void {
@@ -182,7 +183,7 @@ class Http2Request implements BackendStream {
   /** Sends RST_STREAM with CANCEL. `stream.close` would end the request body first, so that it would look complete. */
   abort(): void {
     this.#handler = undefined;
-    this.#abort.abort();
+    deferReset(() => this.#abort.abort());
   }
 
   #onHead(raw: FieldList, flags: number): void {

@@ -1,5 +1,6 @@
 import { connect, type ClientHttp2Session, type ClientHttp2Stream } from 'node:http2';
 import { connect as connectTcp } from 'node:net';
+import { deferReset } from '@naru/component';
 import { Mutator, type SeededRandom } from '@naru/testkit';
 import { messageHead } from '../../src/grpc/frame-reader.ts';
 import { Pool } from 'undici';
@@ -157,14 +158,15 @@ export class GrpcTarget implements Target {
       });
     });
     stream.resume();
-    // A watch does not end by itself.
+    const close = (): void => deferReset(() => stream.close());
     if (random.chance(0.05)) {
       stream.write(body);
-      stream.close();
+      close();
     } else stream.end(random.chance(0.9) ? body : mutator.bytes(body));
+    // A watch does not end by itself.
     if (path.includes('Watch/Watch') || path.includes('KeepAlive')) {
-      stream.once('response', () => stream.close());
-      setTimeout(() => stream.close(), 200).unref();
+      stream.once('response', close);
+      setTimeout(close, 200).unref();
     }
     await answered;
   }

@@ -7,7 +7,7 @@ import type { Agent } from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { createSecureContext } from 'node:tls';
-import { hopByHopHeaders, https, newKubeconfig } from '@naru/component';
+import { deferReset, hopByHopHeaders, https, newKubeconfig } from '@naru/component';
 import {
   readRequest,
   type EmbeddedCluster,
@@ -99,7 +99,7 @@ export class Proxy implements Disposable {
       const done = this.#exchange(request, response)
         .then(handle)
         // One side has disconnected, or the request is malformed.
-        .catch((error: unknown) => void response.destroy(error as Error))
+        .catch((error: unknown) => deferReset(() => response.destroy(error as Error)))
         .finally(() => inFlight.delete(done));
       inFlight.add(done);
     });
@@ -178,7 +178,7 @@ export class Proxy implements Disposable {
         }
         output.end();
       },
-      drop: () => void response.destroy(new Error('the response is lost')),
+      drop: () => deferReset(() => response.destroy(new Error('the response is lost'))),
     };
   }
 }
