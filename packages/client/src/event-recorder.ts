@@ -32,8 +32,13 @@ export interface EventRecorderOptions {
 
 /** Maximum number of queued events; further ones are dropped. */
 const QUEUE_LENGTH_MAX = 1000;
-/** Maximum number of concurrent requests. It leaves half of a client's default limit to other requests. */
+/** The size of a batch after a burst. It leaves half of a client's default limit to other requests. */
 const BATCH_EVENTS_MAX = 16;
+/**
+ * A backlog of this length is sent at once, even during a burst. That outpaces the scheduler's concurrent bindings, whose Events upstream
+ * also sends concurrently.
+ */
+const BACKLOG_EVENTS_MAX = 128;
 /** Size of the LRU caches for deduplication, aggregation and rate limiting, as upstream. */
 const LRU_ENTRIES_MAX = 4096;
 /** Similar events are aggregated once they have this many distinct messages within the interval, as upstream. */
@@ -62,8 +67,8 @@ interface Similar {
  * Records core/v1 Events. `event` never blocks or throws: events are sent in the background, and dropped if they
  * exceed the queue or rate limit. A duplicate increments the count of the existing Event.
  *
- * While new events keep arriving, they are sent one at a time, so that they do not slow down the work that they report. The backlog
- * is then sent in concurrent batches, whose writes share the store's replication and fsync.
+ * While new events keep arriving, they are sent one at a time, so that they do not slow down the work that they report. When they stop
+ * or the backlog gets long, it is sent in concurrent batches, whose writes share the store's replication and fsync.
  */
 export class EventRecorder implements AsyncDisposable {
   readonly #options: EventRecorderOptions;
@@ -153,21 +158,25 @@ export class EventRecorder implements AsyncDisposable {
     // Yield first, so that sending never starts synchronously inside `event`.
     await Promise.resolve();
     while (this.#queue.length > 0 && !this.#stop.signal.aborted) {
-      const batch = this.#takeBatch(this.#hasNewEvents ? 1 : BATCH_EVENTS_MAX);
+      const usualSize = this.#hasNewEvents ? 1 : BATCH_EVENTS_MAX;
+      const batch = this.#takeBatch(this.#queue.length >= BACKLOG_EVENTS_MAX ? BACKLOG_EVENTS_MAX : usualSize);
       this.#hasNewEvents = false;
       await Promise.all(batch.map(async (event) => await this.#sendOne(event)));
     }
   }
 
-  /** Takes the oldest events, up to a second one about the same object. That keeps each object's events in order. */
+  /** Takes the oldest event of each object, which keeps each object's events in order. */
   #takeBatch(sizeMax: number): readonly Named<CoreEvent>[] {
-    const objects = new Set<string>();
+    const batch = new Map<string, Named<CoreEvent>>();
+    const later: Named<CoreEvent>[] = [];
     for (const event of this.#queue) {
+      if (batch.size === sizeMax) break;
       const key = sourceKey(event);
-      if (objects.size === sizeMax || objects.has(key)) break;
-      objects.add(key);
+      if (batch.has(key)) later.push(event);
+      else batch.set(key, event);
     }
-    return this.#queue.splice(0, objects.size);
+    this.#queue.splice(0, batch.size + later.length, ...later);
+    return [...batch.values()];
   }
 
   async #sendOne(event: Named<CoreEvent>): Promise<void> {

@@ -137,4 +137,17 @@ await t.test('a backlog is sent in bounded batches, with one event per object', 
     await clock.settle();
   }
   t.same(sizes, [1, 1, 16, 2, 1], 'batches begin when no new event has arrived');
+
+  // Per round trip, as many as the scheduler binds, and a run about one object, as from a ReplicaSet.
+  for (let round = 0; round < 40; round++) {
+    for (let i = 0; i < 64; i++) record(`pod-${round}-${i}`);
+    for (let i = 0; i < 5; i++) record(`owner-${round}`, `Reason${i}`);
+    for (const respond of pending.splice(0)) respond();
+    await clock.settle();
+  }
+  t.equal(recorder.dropped, 0, 'a long burst drops nothing');
+  while (pending.length > 0) {
+    for (const respond of pending.splice(0)) respond();
+    await clock.settle();
+  }
 });
