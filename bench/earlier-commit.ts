@@ -3,6 +3,7 @@ import { existsSync, globSync } from 'node:fs';
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
+import { componentCommand } from '../packages/naru/src/process/component-command.ts';
 import { print } from './machine.ts';
 
 const run = promisify(execFile);
@@ -36,8 +37,12 @@ export async function bundledCheckoutOf(commit: string): Promise<string> {
   return cwd;
 }
 
-/** The command that runs a component of another commit from its bundle. */
-export async function commandAtCommit(commit: string, component: string): Promise<readonly [string, ...string[]]> {
+/** The command that runs a component from its bundle. Without `commit`, that is this checkout's. */
+export async function commandAtCommit(
+  commit: string | undefined,
+  component: 'kv-raft' | 'apiserver' | 'ingress',
+): Promise<readonly [string, ...string[]]> {
+  if (commit === undefined) return (await componentCommand(console.error))(component);
   const cwd = await checkoutOf(commit);
   const [file] = globSync('packages/naru/src/*/component-command.ts', { cwd });
   const script = `

@@ -10,6 +10,7 @@ import { benchIngress } from './ingress/bench.ts';
 import { kvBench } from './kv/bench.ts';
 import { describeMachine, print } from './machine.ts';
 import { proxyBench } from './proxy/bench.ts';
+import { regressionBench } from './regression/bench.ts';
 import { benchScale } from './scale/bench.ts';
 import { schedulerBench } from './scheduler/bench.ts';
 import { summaryBench } from './summary.ts';
@@ -24,6 +25,7 @@ const benches: Readonly<Record<string, (args: readonly string[]) => Promise<void
   ingress: benchIngress,
   kv: commandOf(kvBench),
   proxy: commandOf(proxyBench),
+  regression: commandOf(regressionBench),
   scale: benchScale,
   scheduler: commandOf(schedulerBench),
   summary: commandOf(summaryBench),

@@ -6,10 +6,10 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { eventually, freePorts, type StoreCluster } from '@naru/testkit';
 import { Agent, request, type Dispatcher } from 'undici';
 import { CertificateAuthority } from '../../packages/naru/src/pki/certificate-authority.ts';
-import { componentCommand } from '../../packages/naru/src/process/component-command.ts';
 import { apiserverFlags } from '../../test/interop/apiserver-flags.ts';
 import { upstreamProgram } from '../../test/interop/upstream-programs.ts';
 import type { Side } from '../compare.ts';
+import { commandAtCommit } from '../earlier-commit.ts';
 import { membersCpuSeconds, membersResidentMiB, startStoreCluster } from '../kv/store-cluster.ts';
 import { cpuSecondsOf, residentMiBOf } from '../process-figures.ts';
 import { endProgram, startProgram, type Program } from '../program.ts';
@@ -41,6 +41,8 @@ export class ApiSystem implements AsyncDisposable {
     allowH2: false,
   });
   readonly #apiservers: Apiserver[] = [];
+  /** Of naru, if it is not this checkout. */
+  #commit: string | undefined;
 
   private constructor(side: Side, dir: string, store: StoreCluster, storeStartMs: number) {
     this.side = side;
@@ -50,17 +52,19 @@ export class ApiSystem implements AsyncDisposable {
   }
 
   /** The store and certificates; no apiserver yet. */
-  static async prepare(side: Side, storeMembers = 1): Promise<ApiSystem> {
+  static async prepare(side: Side, storeMembers = 1, commit?: string): Promise<ApiSystem> {
     const dir = await mkdtemp(join(tmpdir(), 'naru-bench-apiserver-'));
     await writeCertificates(dir);
     const startMs = performance.now();
-    const store = await startStoreCluster(side === 'ours' ? 'kv-raft' : 'etcd', storeMembers);
-    return new ApiSystem(side, dir, store, performance.now() - startMs);
+    const store = await startStoreCluster(side === 'ours' ? 'kv-raft' : 'etcd', storeMembers, commit);
+    const system = new ApiSystem(side, dir, store, performance.now() - startMs);
+    system.#commit = commit;
+    return system;
   }
 
   /** With one apiserver, and the ServiceAccount that Pods need. */
-  static async start(side: Side): Promise<ApiSystem> {
-    const system = await ApiSystem.prepare(side);
+  static async start(side: Side, commit?: string): Promise<ApiSystem> {
+    const system = await ApiSystem.prepare(side, 1, commit);
     try {
       await system.startApiserver();
       await system.createServiceAccount();
@@ -90,7 +94,7 @@ export class ApiSystem implements AsyncDisposable {
     const [port = 0] = await freePorts(1);
     const command =
       this.side === 'ours'
-        ? (await componentCommand(console.error))('apiserver')
+        ? await commandAtCommit(this.#commit, 'apiserver')
         : ([upstreamProgram('kube-apiserver')] as const);
     const started = performance.now();
     const program = startProgram([...command, ...flagsOf(port, this.store.urls.join())], { cwd: this.dir });

@@ -10,11 +10,11 @@ import { compareServers, serverNames } from './compare-servers.ts';
 import { measureProtocols } from './go-protocols.ts';
 import {
   configMapCreates,
+  createPods,
   load,
   measureScaling,
   podCreates,
   podLoads,
-  podName,
   PODS,
   throughput,
   warmUp,
@@ -22,11 +22,11 @@ import {
   type Effort,
   type Systems,
 } from './loads.ts';
-import { NAMESPACE, pod } from './objects.ts';
 import { measureYamlLists } from './yaml-list.ts';
 
 const full: Effort = { seconds: 5, rounds: 3, starts: 3, listSeconds: 10, watchSeconds: 2, settleMs: 10_000 };
 const quick: Effort = { seconds: 2, rounds: 1, starts: 1, listSeconds: 5, watchSeconds: 2, settleMs: 2000 };
+export const efforts = { full, quick };
 
 const LISTS = 10;
 const COLD_SECONDS = 10;
@@ -95,8 +95,7 @@ async function measureCold(effort: Effort): Promise<readonly Row[]> {
 async function populate(system: ApiSystem, effort: Effort): Promise<Readonly<Record<string, number>>> {
   await delay(effort.settleMs);
   const idle = await system.residentMiB();
-  const pods = Array.from({ length: PODS }, (_, i) => pod(podName(String(i).padStart(8, '0'))));
-  await system.createAll(`/api/v1/namespaces/${NAMESPACE}/pods`, pods);
+  await createPods(system);
   for (let i = 0; i < LISTS; i++) await system.call('GET', '/api/v1/pods');
   return { idle, listed: await system.residentMiB() };
 }

@@ -161,6 +161,13 @@ async function listRow(systems: Systems, effort: Effort, name: string, query: st
   ];
 }
 
+export async function createPods(system: ApiSystem): Promise<void> {
+  await system.createAll(
+    PODS_PATH,
+    Array.from({ length: PODS }, (_, i) => pod(podName(String(i).padStart(8, '0')))),
+  );
+}
+
 /** On systems that hold PODS Pods. */
 export const podLoads = {
   get: async (systems, effort) => {

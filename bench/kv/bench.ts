@@ -10,6 +10,7 @@ import { startStoreCluster } from './store-cluster.ts';
 
 const full: Effort = { seconds: 5, rounds: 3, watchPuts: 1000, memoryPuts: 1_000_000, kills: 20 };
 const quick: Effort = { seconds: 2, rounds: 1, watchPuts: 200, memoryPuts: 100_000, kills: 3 };
+export const efforts = { full, quick };
 
 const own = { memory: measureMemory, restart: measureRestart, failover: measureFailover } as const;
 const names: readonly string[] = [...Object.keys(loads), ...Object.keys(own)];
@@ -25,12 +26,12 @@ async function measureLoads(effort: Effort, wanted: (name: string) => boolean, r
   const chosen = Object.entries(loads).filter(([name]) => wanted(name));
   if (chosen.length === 0) return;
   await using ours = await startStoreCluster('kv-raft');
-  await using etcd = await startStoreCluster('etcd');
-  // The first calls compile code and fill caches, and the range needs its key.
-  await loads['put-64']({ ours, etcd }, { ...effort, rounds: 1 });
+  await using theirs = await startStoreCluster('etcd');
+  // The first calls compile code and fill caches.
+  await loads['put-64']({ ours, theirs }, { ...effort, rounds: 1 });
   for (const [name, measure] of chosen) {
     print(`measuring ${name}`);
-    rows.push(...(await measure({ ours, etcd }, effort)));
+    rows.push(...(await measure({ ours, theirs }, effort)));
   }
 }
 

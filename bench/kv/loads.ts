@@ -35,7 +35,7 @@ type Load = (url: string, effort: Effort) => Promise<Readonly<Record<string, num
 /** Both clusters under the same load in turn; each figure is the median of the rounds. */
 async function compare(clusters: Clusters, effort: Effort, load: Load): Promise<Figures> {
   return await compareSides(effort.rounds, async (side) => {
-    const cluster = side === 'ours' ? clusters.ours : clusters.etcd;
+    const cluster = clusters[side];
     const { clientUrl } = await cluster.leader();
     const cpuBefore = await membersCpuSeconds(cluster);
     const result = await load(clientUrl, effort);
@@ -47,7 +47,7 @@ async function compare(clusters: Clusters, effort: Effort, load: Load): Promise<
 
 export interface Clusters {
   readonly ours: StoreCluster;
-  readonly etcd: StoreCluster;
+  readonly theirs: StoreCluster;
 }
 
 function throughput(work: string, unit: string, figures: Figures, must: number, aim: number): readonly Row[] {
@@ -69,9 +69,16 @@ function withOperations(result: LoadResult, seconds: number): Readonly<Record<st
   return { ...result, operations: result.perSecond * seconds };
 }
 
-function wrkLoad(script: 'put.lua' | 'range.lua', connections: number): Load {
-  return async (url, { seconds }) =>
-    withOperations(await wrk({ url, script: join(import.meta.dirname, script), connections, seconds }), seconds);
+function wrkLoad(call: 'put' | 'range', connections: number, keys = 1000, valueBytes = 256): Load {
+  const script = join(import.meta.dirname, 'requests.lua');
+  const args = [call, String(keys), String(valueBytes)];
+  return async (url, { seconds }) => withOperations(await wrk({ url, script, args, connections, seconds }), seconds);
+}
+
+/** Writes the keys, and then measures reads of them in turn. */
+async function compareReads(clusters: Clusters, effort: Effort, keys: number, valueBytes: number): Promise<Figures> {
+  await compare(clusters, { ...effort, rounds: 1, seconds: 2 }, wrkLoad('put', 64, keys, valueBytes));
+  return await compare(clusters, effort, wrkLoad('range', 64, keys, 0));
 }
 
 function putLoad(shape: Omit<GrpcLoadOptions, 'url' | 'seconds' | 'count' | 'keys'>): Load {
@@ -97,23 +104,11 @@ type Measure = (clusters: Clusters, effort: Effort) => Promise<readonly Row[]>;
 /** The measurements on two running clusters, by name. */
 export const loads = {
   'put-64': async (clusters, effort) =>
-    throughput(
-      'put 256 B, JSON, 64 connections',
-      '/s',
-      await compare(clusters, effort, wrkLoad('put.lua', 64)),
-      1.5,
-      2,
-    ),
+    throughput('put 256 B, JSON, 64 connections', '/s', await compare(clusters, effort, wrkLoad('put', 64)), 1.5, 2),
   'put-256': async (clusters, effort) =>
-    throughput(
-      'put 256 B, JSON, 256 connections',
-      '/s',
-      await compare(clusters, effort, wrkLoad('put.lua', 256)),
-      1,
-      2,
-    ),
+    throughput('put 256 B, JSON, 256 connections', '/s', await compare(clusters, effort, wrkLoad('put', 256)), 1, 2),
   'put-1': async (clusters, effort) => {
-    const figures = await compare(clusters, effort, wrkLoad('put.lua', 1));
+    const figures = await compare(clusters, effort, wrkLoad('put', 1));
     return [
       {
         work: 'put 256 B, JSON, 1 connection, p50',
@@ -152,7 +147,15 @@ export const loads = {
     throughput(
       'linearizable range of one key, JSON, 64 connections',
       '/s',
-      await compare(clusters, effort, wrkLoad('range.lua', 64)),
+      await compareReads(clusters, effort, 1, 256),
+      0.3,
+      1,
+    ),
+  'range-large': async (clusters, effort) =>
+    throughput(
+      'linearizable range of one of 1,000 keys of 4 KiB',
+      '/s',
+      await compareReads(clusters, effort, 1000, 4096),
       0.3,
       1,
     ),

@@ -1,13 +1,14 @@
 import { StoreCluster } from '@naru/testkit';
-import { componentCommand, componentEnvironment } from '../../packages/naru/src/process/component-command.ts';
+import { componentEnvironment } from '../../packages/naru/src/process/component-command.ts';
+import { commandAtCommit } from '../earlier-commit.ts';
 import { cpuSecondsOf, residentMiBOf } from '../process-figures.ts';
 
 export type StoreName = 'kv-raft' | 'etcd';
 
 /** Starts kv-raft as `naru up` runs it, or etcd, with the same flags: plain HTTP on loopback, one disk, fsync on. */
-export async function startStoreCluster(store: StoreName, size = 3): Promise<StoreCluster> {
+export async function startStoreCluster(store: StoreName, size = 3, commit?: string): Promise<StoreCluster> {
   const command =
-    store === 'etcd' ? (['etcd', '--log-level=error'] as const) : (await componentCommand(console.error))('kv-raft');
+    store === 'etcd' ? (['etcd', '--log-level=error'] as const) : await commandAtCommit(commit, 'kv-raft');
   return await StoreCluster.start({ size, command, env: componentEnvironment(process.env) });
 }
 

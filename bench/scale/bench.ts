@@ -17,7 +17,7 @@ Creates, scales, rolls and deletes ${PODS_PER_NODE} pods per hollow node, on nar
 --quick: 10 and 20 nodes, and a fifth of the single pods.
 --side: runs only that side.
 --timeout: after how long a phase fails; default: 3600.
---verbose: also prints the process IDs, and the requests and watch events per pod.
+--verbose: also prints the process IDs, each single pod's startup time, and the requests and watch events per pod.
 --profile: writes CPU profiles of naru's processes, named by process ID, to the directory.
 `;
 
@@ -61,6 +61,8 @@ function rowsOf(size: Size): readonly Row[] {
   // The CPU time and memory of a failed run cover only part of the work.
   const isComplete = Object.values(runs).every(({ failure }) => failure === undefined);
   const partial = isComplete ? '' : ', until the failure';
+  const isAlone = runs.theirs === undefined;
+  const memoryTarget = isAlone ? below(12 * 1024) : atMost(0.25);
   const title = `${nodes.toLocaleString('en')} nodes`;
   return [
     ...Object.values(runs).flatMap(({ failure }) =>
@@ -72,14 +74,16 @@ function rowsOf(size: Size): readonly Row[] {
     ...details('CPU seconds', 's'),
     rowOf(`${title}: CPU per pod`, 'ms', (side) => perPod(size, side, cpuSeconds) * 1000),
     rowOf('  write requests', 'per pod', (side) => perPod(size, side, ['write requests'])),
-    row(`${title}: peak memory${partial}`, 'MiB', peaksMiB, isComplete ? atMost(0.3) : undefined),
+    row(`${title}: Events written`, 'writes', ['Events'], { kind: 'at least', ratio: 1 }),
+    row(`${title}: peak memory${partial}`, 'MiB', peaksMiB, isComplete ? memoryTarget : undefined),
     ...details('peak MiB', 'MiB'),
     ...(['writes', 'reads'] as const).flatMap((kind) => [
       row(`${title}: p99 of ${kind === 'reads' ? 'single reads' : kind}`, 'ms', [`probe p99 ms: ${kind}`], below(1000)),
       row("  all clients, bucket of the server's histogram", 'ms', [`server p99 ms: ${kind}`], below(1000)),
     ]),
     row(`${title}: failed probes`, 'requests', ['failed probes']),
-    row(`${title}: p99 of pod startup`, 'ms', ['startup p99 ms'], below(5000)),
+    row(`${title}: p99 of pod startup`, 'ms', ['startup p99 ms'], isAlone ? below(5000) : atMost(1)),
+    row('  median', 'ms', ['startup p50 ms']),
     row(`${title}: write outage after kill -9 of the store leader`, 'ms', ['outage ms']),
   ];
 }

@@ -2,7 +2,7 @@
 import { loadKubeconfig, RestClient } from '@naru/client';
 import { messageOf } from '@naru/component/message-of';
 import type { NamedProcess } from '../cluster/idle.ts';
-import { parseWork } from '../cluster/pod-work.ts';
+import { parseWork, workSince, type WorkCounts } from '../cluster/pod-work.ts';
 import type { Side } from '../compare.ts';
 import { startWithoutNodes, type Layout } from '../control-plane/control-plane.ts';
 import { percentile, print } from '../machine.ts';
@@ -30,7 +30,8 @@ export type FigureName =
   | `${'probe' | 'server'} p99 ms: ${'writes' | 'reads'}`
   | 'failed probes'
   | 'write requests'
-  | 'startup p99 ms'
+  | 'Events'
+  | `startup p${50 | 99} ms`
   | 'outage ms';
 
 export interface RunOptions {
@@ -38,7 +39,7 @@ export interface RunOptions {
   readonly nodes: number;
   readonly singlePods: number;
   readonly phaseTimeoutSeconds: number;
-  /** Whether to print the process IDs, and the requests and watch events per pod. */
+  /** Whether to print the process IDs, each single pod's startup time, and the requests and watch events per pod. */
   readonly verbose: boolean;
 }
 
@@ -89,7 +90,12 @@ export class Run {
         for (const phase of ['create', 'scale', 'roll'] as const)
           await this.#timed(phase, async (signal) => await load[phase](signal));
         await this.#run('pod startup', async (signal) => {
-          this.figures.set('startup p99 ms', percentile(await load.startSinglePods(singlePods, signal), 99));
+          const before = verbose ? parseWork(await plane.system.call('GET', '/metrics')) : undefined;
+          const latencies = await load.startSinglePods(singlePods, signal);
+          for (const rank of [50, 99] as const) this.figures.set(`startup p${rank} ms`, percentile(latencies, rank));
+          if (before === undefined) return;
+          print(`  startup ms, in order: ${latencies.map((each) => each.toFixed(0)).join(' ')}`);
+          printPerPod(workSince(before, parseWork(await plane.system.call('GET', '/metrics'))), singlePods);
         });
       });
       await this.#run('kill the store leader', async (signal) => {
@@ -162,10 +168,13 @@ export class Run {
     this.figures.set('write requests', writes.count);
     this.figures.set('server p99 ms: writes', writes.p99Ms);
     this.figures.set('server p99 ms: reads', requestsIn(metrics, ['GET']).p99Ms);
-    if (!this.#options.verbose) return;
-    for (const [name, count] of [...parseWork(metrics)].toSorted(([, a], [, b]) => b - a)) {
-      const perPod = count / (this.#options.nodes * PODS_PER_NODE);
-      if (perPod >= 0.02) print(`  ${perPod.toFixed(2)} per pod, ${name}`);
-    }
+    const work = parseWork(metrics);
+    this.figures.set('Events', (work.get('request: POST events') ?? 0) + (work.get('request: PATCH events') ?? 0));
+    if (this.#options.verbose) printPerPod(work, this.#options.nodes * PODS_PER_NODE);
   }
+}
+
+function printPerPod(work: WorkCounts, pods: number): void {
+  for (const [name, count] of [...work].toSorted(([, a], [, b]) => b - a))
+    if (count / pods >= 0.02) print(`  ${(count / pods).toFixed(2)} per pod, ${name}`);
 }
