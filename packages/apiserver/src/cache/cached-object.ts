@@ -26,7 +26,7 @@ const noLabels: Readonly<Record<string, string>> = Object.freeze({});
 
 /**
  * Extracts the labels and selectable fields of an object. `parsed` is the decoded form of `bytes`. Labels and fields that equal those
- * of `similar` are shared with it.
+ * of `previous` are shared with it.
  */
 export function newCachedObject(
   key: string,
@@ -34,7 +34,7 @@ export function newCachedObject(
   bytes: Buffer,
   parsed: Stored<UnstructuredObject>,
   selectable: SelectableFields,
-  similar?: CachedObject,
+  previous?: CachedObject,
 ): CachedObject {
   const { name } = parsed.metadata;
   const namespace = namespaceOf(parsed);
@@ -50,7 +50,7 @@ export function newCachedObject(
     bytes,
     size: bytes.length,
     isOnDisk: false,
-    labels: similar !== undefined && equalJson(labels, similar.labels) ? similar.labels : labels,
-    fields: shareJson(fields, similar?.fields),
+    labels: previous !== undefined && equalJson(labels, previous.labels) ? previous.labels : labels,
+    fields: shareJson(fields, previous?.fields),
   };
 }

@@ -249,14 +249,7 @@ export class WatchCache {
     try {
       if (value instanceof CorruptObjectError) throw value;
       const parsed = this.ownWrites.takePut(key, value, modRevision) ?? readObject(key, item);
-      const object = newCachedObject(
-        key,
-        modRevision,
-        encode(value),
-        parsed,
-        this.#selectable,
-        previous ?? this.#history.at(-1)?.object,
-      );
+      const object = newCachedObject(key, modRevision, encode(value), parsed, this.#selectable, previous);
       const kept = this.#largeObjects?.keep(object) ?? object;
       this.#objects.set(key, kept);
       this.#onChange?.(previous === undefined ? 'ADDED' : 'MODIFIED', parsed);

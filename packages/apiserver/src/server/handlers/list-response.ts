@@ -57,10 +57,12 @@ export function objectListBody(resource: Resource, result: ListResult): ListBody
   const { objects } = result;
   if (resource.schema !== undefined) return customListBody(head, objects);
   const items = itemsOf(objects, typeMeta);
-  if (objects.some(({ isOnDisk }) => isOnDisk)) return { head, items, tail: listTail, length: undefined };
   let length = head.length + listTail.length + Math.max(0, objects.length - 1);
-  for (const { bytes } of objects)
+  for (const object of objects) {
+    if (object.isOnDisk) return { head, items, tail: listTail, length: undefined };
+    const { bytes } = object;
     length += startsWith(bytes, typeMeta) ? bytes.length - typeMeta.length + 1 : bytes.length;
+  }
   return { head, items, tail: listTail, length };
 }
 
@@ -74,7 +76,9 @@ export function listKindOf({ kind, listKind = `${kind}List` }: Resource): string
 }
 
 function startsWith(bytes: Buffer, prefix: Buffer): boolean {
-  return bytes.length >= prefix.length && bytes.compare(prefix, 0, prefix.length, 0, prefix.length) === 0;
+  // Faster than `Buffer.compare` for so few bytes.
+  for (let i = 0; i < prefix.length; i++) if (bytes[i] !== prefix[i]) return false;
+  return true;
 }
 
 function* itemsOf(objects: readonly CachedObject[], typeMeta: Buffer | undefined): Generator<Buffer> {
