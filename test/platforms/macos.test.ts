@@ -95,7 +95,7 @@ await t.test('the store fails over, and a node and the API server restart', asyn
 
 await t.test("up and down end a killed supervisor's processes, but not from a copy of the directory", async (t) => {
   const running = await killSupervisor();
-  t.match((await attempt('status')).stderr, /8 of its processes still run/u);
+  t.match((await attempt('status')).stderr, /9 of its processes still run/u);
   const copy = join(home.path, 'copy');
   for (const file of ['cluster.json', 'processes.json']) cpSync(join(dataDir, file), join(copy, file));
   t.match((await attempt('down', copy)).stderr, /no cluster is running/u);
