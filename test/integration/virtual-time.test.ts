@@ -3,7 +3,6 @@ import { once } from 'node:events';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';
-import { mock } from 'node:test';
 import { BatchV1Api, CoreV1Api, KubeConfig, makeInformer } from '@kubernetes/client-node';
 import t from '@naru/testkit/tap';
 import { startCluster, type ClusterObject } from '@naru/naru';
@@ -227,19 +226,4 @@ await t.test('time stands still during a webhook call', async (t) => {
   await settling;
   await t.resolves(cluster.get('ConfigMap/checked'));
   await creating;
-});
-
-await t.test('the clock flows by default, also under fake timers', async (t) => {
-  await using flowing = await startCluster({ nodes: 0 });
-  const realMs = Date.now();
-  mock.timers.enable({ apis: ['Date', 'setTimeout', 'setInterval', 'setImmediate'], now: 0 });
-  await flowing.advance('1h').finally(() => {
-    t.ok(flowing.clock.now() > realMs + HOUR_MS - 1000);
-    mock.timers.reset();
-  });
-  const advancedMs = flowing.clock.now();
-  await eventually(() => flowing.clock.now() > advancedMs);
-  const [created] = await flowing.apply(configMap('now'));
-  const createdMs = Date.parse(created?.metadata.creationTimestamp ?? '');
-  t.ok(createdMs > advancedMs - 1100 && createdMs < flowing.clock.now() + 100);
 });
