@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
-import type { Logger } from '@naru/component';
+import type { Clock, Logger } from '@naru/component';
 import { MembershipError, type CommandEntry, type StateMachine } from '../consensus.ts';
 import { decodeConfChange } from '../raft/conf-change.ts';
 import type { Entry, SnapshotMetadata } from '../raft/message.ts';
 import type { Raft } from '../raft/raft.ts';
+import { pacedChunks } from '../snapshot/paced-chunks.ts';
 import { decodeSnapshot } from '../snapshot/snapshot-file.ts';
 import type { SnapshotStore } from '../snapshot/snapshot-store.ts';
 import type { SnapshotMark } from '../wal/record.ts';
@@ -19,6 +20,8 @@ const SNAPSHOTS_KEPT = 3;
  * log must also be as large as the last snapshot, which keeps snapshot work proportional to write volume.
  */
 const LOG_BYTES_MIN = 32 << 20;
+/** A snapshot goes on at full speed once this much has been written since it began. */
+const PACED_LOG_BYTES_MAX = LOG_BYTES_MIN / 2;
 
 interface ApplierOptions<R> {
   readonly raft: Raft;
@@ -30,6 +33,9 @@ interface ApplierOptions<R> {
   readonly proposals: PendingProposals<R>;
   readonly snapshotCount: number;
   readonly snapshotCatchUpEntries: number;
+  readonly clock: Clock;
+  /** Aborts when the member stops. */
+  readonly signal: AbortSignal;
   readonly logger: Logger;
   readonly membershipChanged: () => void;
   readonly wake: () => void;
@@ -152,10 +158,12 @@ export class Applier<R> {
 
   /** Pins the current state synchronously, then writes it while later entries are applied. */
   async #saveSnapshot(index: number): Promise<void> {
-    const { raft, wal, snapshots, membership, stateMachine, logger } = this.#options;
+    const { raft, wal, snapshots, membership, stateMachine, clock, signal, logger } = this.#options;
     const metadata = { index, term: this.#appliedTerm, confState: raft.status.confState };
     const context = membership.encode();
-    const { chunks } = stateMachine.snapshot();
+    // A snapshot blocks compaction, a restore and the shutdown, so it must not drag on while the store grows or those wait.
+    const isUrgent = (): boolean => this.#logBytes >= PACED_LOG_BYTES_MAX || this.#taskCount > 1 || signal.aborted;
+    const chunks = pacedChunks(stateMachine.snapshot().chunks, clock, isUrgent);
     this.#snapshotBytes = await snapshots.save({ ...metadata, context }, chunks);
     await wal.append({ snapshot: metadata });
     raft.snapshotSaved(metadata);

@@ -109,6 +109,8 @@ export class Member<R> implements Consensus<R> {
     this.failed.catch(() => undefined);
     this.#applier = new Applier({
       ...options,
+      clock: options.ports.clock,
+      signal: this.#stop.signal,
       proposals: this.#proposals,
       membershipChanged: () => this.#membershipChanged(),
       wake: () => this.#wake(),

@@ -17,7 +17,7 @@ import { alarmTypes, type AlarmType } from './command.ts';
 import { NO_END } from '../mvcc/operation.ts';
 import { MvccStore } from '../mvcc/store.ts';
 import { isRun, type Run, type VersionArchive } from '../mvcc/version-archive.ts';
-import { readVersion, sizeOf, writeVersion, type Version } from '../mvcc/version.ts';
+import { ArchivedVersion, readVersion, sizeOf, writeVersion, type Version } from '../mvcc/version.ts';
 
 const HEADER = 1;
 const RECORDS = 2;
@@ -26,6 +26,8 @@ const AUTH = 4;
 
 /** Target size of a records payload. It ends after the first key that reaches this size. */
 const RECORDS_BYTES = 256 * 1024;
+/** A value on disk counts as at least this toward that size, which bounds the synchronous reads per payload. */
+const READ_BYTES_MIN = 4096;
 /** Maximum number of keys visited per payload, which bounds how long the event loop is blocked. */
 const RECORDS_KEYS = 2000;
 /** A part of a payload ends after the first version that reaches this size. */
@@ -112,7 +114,10 @@ export function* recordPayloads(
       const versions = record.visible(at);
       if (versions.length === 0) return true;
       records.push({ key: record.key, versions });
-      for (const each of versions) bytes += isRun(each) ? each.sizeBytes : sizeOf(each);
+      for (const each of versions)
+        bytes += isRun(each)
+          ? each.sizeBytes
+          : Math.max(sizeOf(each), each instanceof ArchivedVersion ? READ_BYTES_MIN : 0);
       return true;
     });
     keys += records.length;
