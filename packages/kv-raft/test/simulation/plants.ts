@@ -140,6 +140,8 @@ export const plants: readonly Plant[] = [
     find: 'this.#term = term;',
     replace: 'this.#term ??= term;',
     budget: 15,
+    // A member must lead twice without a restart.
+    faults: ['transfer'],
   },
   {
     name: 'lease-ended-by-a-late-decision',
