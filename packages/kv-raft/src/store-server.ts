@@ -49,7 +49,7 @@ export interface ServerOptions extends Omit<ServicesOptions, 'clock'> {
   readonly requestTimeoutMs?: number;
   /** Idle time after which a simple token expires. Default: 5 minutes. */
   readonly authTokenTtlMs?: number;
-  /** Path of the scratch file that holds superseded versions until they are compacted. Default: they stay in memory. */
+  /** Path of the scratch file that holds large values and superseded versions until they are compacted. Default: they stay in memory. */
   readonly scratchPath?: string;
   /** Called when an idle member can return memory that a compaction freed. Default: nothing is collected. */
   readonly collectGarbage?: () => void;

@@ -161,7 +161,7 @@ export class Applier<R> {
     const { raft, wal, snapshots, membership, stateMachine, clock, signal, logger } = this.#options;
     const metadata = { index, term: this.#appliedTerm, confState: raft.status.confState };
     const context = membership.encode();
-    // A snapshot blocks compaction, a restore and the shutdown, so it must not drag on while the store grows or those wait.
+    // A snapshot blocks compaction, a restore and the shutdown, so pacing ends when the store grows or one of the latter two waits.
     const isUrgent = (): boolean => this.#logBytes >= PACED_LOG_BYTES_MAX || this.#taskCount > 1 || signal.aborted;
     const chunks = pacedChunks(stateMachine.snapshot().chunks, clock, isUrgent);
     this.#snapshotBytes = await snapshots.save({ ...metadata, context }, chunks);

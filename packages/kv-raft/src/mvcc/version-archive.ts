@@ -92,7 +92,7 @@ export class VersionArchive implements ValueSource, Disposable {
     return this.#savedBytes;
   }
 
-  /** Returns the form in which the store keeps a new version. `bytes` is its value, if the caller has that at hand. */
+  /** Returns the form in which the store keeps a new version. `bytes` is its value, if the caller already has it as a Buffer. */
   keep(version: Version, bytes?: Buffer): Version {
     if (version.value.length < this.#valueBytesMin) return version;
     const position = this.#scratch.append(bytes ?? Buffer.from(version.value, 'latin1'));
@@ -125,7 +125,7 @@ export class VersionArchive implements ValueSource, Disposable {
   }
 
   /**
-   * Moves some values that have outlived their neighbors, which would otherwise each hold a page of the scratch file for good.
+   * Moves some values that have outlived their neighbors, which would otherwise each hold a page of the scratch file indefinitely.
    * @returns whether the pass has more steps
    */
   defragmentStep(): boolean {

@@ -3,7 +3,7 @@ import type { Clock } from '@naru/component';
 /** Work goes on for this long between pauses. */
 const SLICE_MS = 4;
 const PAUSE_PER_WORK = 7;
-/** The measured time includes other tasks and stalls. This also bounds how late a hurry is noticed. */
+/** The measured time includes other tasks and stalls. This also bounds the interval between checks of `isUrgent`. */
 const PAUSE_MS_MAX = 100;
 
 /**

@@ -25,7 +25,7 @@ function baseBytes(processes: readonly Process[]): number {
   return MIB * separate.reduce((sum, { role }) => sum + (roleMib[role] ?? OTHER_MIB), shared);
 }
 
-/** Each store member and API server has a copy of the objects, and their clients together have another. */
+/** Each API server has a copy of the objects, and their clients together have another. So has each member, if the objects are small. */
 function bytesPerObjectByte(processes: readonly Process[]): number {
   return BYTES_PER_BYTE * (1 + processes.filter(({ role }) => role === 'kv' || role === 'apiserver').length);
 }
