@@ -130,6 +130,20 @@ await t.test('bodies beyond the limit, and clients that leave a failing server, 
   t.equal(await leaving.raw('GET', '/'), '1.1');
 });
 
+await t.test('a backlog of small bodies stays on HTTP/2, and passes a large request that hangs', async (t) => {
+  const [server, client] = await start(t, { connections: 256 });
+  const { onCall } = server;
+  const held = Promise.withResolvers<Http2ServerResponse>();
+  server.onCall = (request, response) =>
+    request.url === '/slow' ? request.resume().on('end', () => held.resolve(response)) : onCall(request, response);
+  const slow = client.raw('POST', '/slow', { body: 'x'.repeat(60_000) });
+  const response = await held.promise;
+  const calls = Array.from({ length: 60 }, async () => await client.raw('POST', '/', { body: 'x'.repeat(3000) }));
+  t.strictSame([...new Set(await Promise.all(calls))], ['2.0']);
+  response.end();
+  await slow;
+});
+
 await t.test('a URL that is too long for HTTP/2 uses HTTP/1.1', async (t) => {
   const [server, client] = await start(t);
   Object.assign(server.http, { maxHeaderSize: 1024 * 1024 });

@@ -7,10 +7,14 @@ import { Http2Exchange } from './http2-exchange.ts';
 import { Http2Pool, type PooledConnection } from './http2-pool.ts';
 
 /**
- * The total size of the request bodies in flight over HTTP/2. A request that would exceed it uses HTTP/1.1. node:http2 may stop
- * reading while a write is pending, so two Node processes could deadlock if both filled their socket buffers.
+ * The total size of the request bodies in flight over HTTP/2. node:http2 may stop reading while a write is pending, so two Node
+ * processes could deadlock if both filled their socket buffers.
  */
 const BODY_BYTES_MAX = 96 * 1024;
+/** A request with a body up to this size waits until it fits. Over HTTP/1.1, a backlog would open a connection per request. */
+const SMALL_BODY_BYTES = 3 * 1024;
+/** A larger body uses HTTP/1.1 if the total would exceed this, so that a slow request leaves room for the small ones. */
+const LARGE_BODIES_BYTES_MAX = 64 * 1024;
 /** A request with a longer URL and headers uses HTTP/1.1, because nghttp2 limits them to 64 KiB. */
 const HEAD_LENGTH_MAX = 32 * 1024;
 /** A request that was refused this often uses HTTP/1.1. An API server takes one unauthenticated request per HTTP/2 connection. */
@@ -48,6 +52,7 @@ export class Http2Dispatcher extends Dispatcher {
   readonly #http2: Http2Pool;
   readonly #waiting = new Set<Http2Exchange>();
   readonly #sent = new Set<Http2Exchange>();
+  #sentBodyBytes = 0;
   #dial: Duplex | undefined;
   #unusedConnections = 0;
   #lacksHttp2 = false;
@@ -113,26 +118,33 @@ export class Http2Dispatcher extends Dispatcher {
 
   #forget(exchange: Http2Exchange): void {
     this.#waiting.delete(exchange);
-    this.#sent.delete(exchange);
+    this.#removeSent(exchange);
     if (this.#waiting.size + this.#sent.size === 0) this.#onIdle?.();
+  }
+
+  #removeSent(exchange: Http2Exchange): void {
+    if (this.#sent.delete(exchange)) this.#sentBodyBytes -= exchange.bodyBytes;
   }
 
   #sendWaiting(): void {
     for (const exchange of this.#waiting) {
       if (this.#sent.size >= (this.#options.requestsMax ?? Infinity)) return;
-      const bodyBytes = this.#sent.values().reduce((sum, each) => sum + each.bodyBytes, exchange.bodyBytes);
-      if (bodyBytes > BODY_BYTES_MAX || exchange.sends >= SENDS_MAX) {
+      const bodyBytes = this.#sentBodyBytes + exchange.bodyBytes;
+      const isTooLarge = exchange.bodyBytes > SMALL_BODY_BYTES && bodyBytes > LARGE_BODIES_BYTES_MAX;
+      if (isTooLarge || exchange.sends >= SENDS_MAX) {
         exchange.handOver(this.#http1);
         continue;
       }
+      if (bodyBytes > BODY_BYTES_MAX) return;
       const connection = this.#http2.find();
       if (connection === undefined) return this.#connect();
       this.#waiting.delete(exchange);
       this.#sent.add(exchange);
+      this.#sentBodyBytes = bodyBytes;
       this.#unusedConnections = 0;
       try {
         const stream = exchange.send(connection.session, () => {
-          this.#sent.delete(exchange);
+          this.#removeSent(exchange);
           this.#waiting.add(exchange);
         });
         if (connection.streams === 0) connection.socket.ref();
