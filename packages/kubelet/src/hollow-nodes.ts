@@ -17,6 +17,7 @@ import {
   type RestClientOptions,
 } from '@naru/client';
 import { DynamicTls, type Environment, type TlsMaterial } from '@naru/component';
+import { concurrencyLimit } from './node/concurrency-limit.ts';
 import { heartbeatTimeoutMs } from './node/node-agent.ts';
 import { Kubelet, type SharedParts } from './kubelet.ts';
 import type { NodeOptions, RunningKubelet } from './server.ts';
@@ -25,8 +26,10 @@ import { SharedKubeletServer } from './server/shared-kubelet-server.ts';
 
 /** The concurrent requests of all nodes. The API server batches concurrent writes, so more of them cost less each. */
 const REQUESTS_MAX = 128;
-/** The concurrent heartbeats. Those of 5,000 nodes time out in the queue only if the API server takes over 1 s for each. */
-const HEARTBEATS_MAX = 256;
+/** The concurrent Lease renewals. 5,000 nodes stay within the default grace period while the API server takes up to 1.5 s for each. */
+const LEASE_RENEWALS_MAX = 160;
+/** Status updates have their own queue, because all nodes report at about the same time, and would delay the Leases. */
+const STATUS_UPDATES_MAX = 32;
 /** The most ports that are remembered, including those of deleted nodes. */
 const PORTS_MAX = 2 * HOLLOW_NODES_MAX;
 /** An adopted Node is not shaped by the options of the others. Without a pod capacity, it gets upstream's default. */
@@ -65,7 +68,11 @@ export class HollowNodes implements AsyncDisposable {
     const client = stack.use(new RestClient({ ...api, connections: REQUESTS_MAX }));
     // Unlike a single kubelet's heartbeats, these use HTTP/2: one failure would otherwise replace hundreds of connections.
     const heartbeatClient = stack.use(
-      new RestClient({ ...api, timeoutMs: heartbeatTimeoutMs(options), connections: HEARTBEATS_MAX }),
+      new RestClient({
+        ...api,
+        timeoutMs: heartbeatTimeoutMs(options),
+        connections: LEASE_RENEWALS_MAX + STATUS_UPDATES_MAX,
+      }),
     );
     const [tls, clientCA] = [options.tls, options.clientCA].map((each) => each && DynamicTls.of(each));
     const server = stack.use(
@@ -123,6 +130,7 @@ export class HollowNodes implements AsyncDisposable {
       },
       listen: async (port, api) => await server.listen(port, api),
       registrationClient: client,
+      heartbeatLimits: { lease: concurrencyLimit(LEASE_RENEWALS_MAX), status: concurrencyLimit(STATUS_UPDATES_MAX) },
     };
     informers.start(signal);
   }

@@ -29,7 +29,7 @@ import { logDirectories } from './log/log-path.ts';
 import { CniConfigFile } from './node/cni-config-file.ts';
 import { EvictionManager, type EvictionPolicy } from './node/eviction-manager.ts';
 import { ImageGCManager, type ImageGCPolicy } from './node/image-gc-manager.ts';
-import { NodeAgent, type NodeSeed } from './node/node-agent.ts';
+import { NodeAgent, type HeartbeatLimits, type NodeSeed } from './node/node-agent.ts';
 import { logind } from './node/logind.ts';
 import { ShutdownManager, type ShutdownPolicy } from './node/shutdown-manager.ts';
 import { measureVolumes } from './node/volume-usage.ts';
@@ -71,6 +71,7 @@ export interface SharedParts {
   readonly listen: (port: number, api: () => NodeApi) => Promise<NodeListener>;
   /** Registers the Node. Unlike a node, it may set any label. */
   readonly registrationClient: Client;
+  readonly heartbeatLimits?: HeartbeatLimits;
 }
 
 export interface KubeletOptions extends SharedRuntimeOptions, SharedHostOptions {
@@ -560,6 +561,7 @@ export class Kubelet implements AsyncDisposable, Suspendable {
     return new NodeAgent({
       client: this.#options.heartbeatClient,
       registrationClient: this.#options.shared?.registrationClient ?? this.#options.heartbeatClient,
+      limits: this.#options.shared?.heartbeatLimits,
       initialPodCIDR: this.#options.initialPodCIDR,
       seed: this.#options.seed,
       hollow:

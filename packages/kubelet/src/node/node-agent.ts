@@ -11,8 +11,9 @@ import {
   type Node,
   type Stored,
 } from '@naru/api';
-import type { Client, EventRecorder, Informer } from '@naru/client';
+import { withoutManagedFields, type Client, type EventRecorder, type Informer } from '@naru/client';
 import { backoffMs, messageOf, type Clock, type Logger } from '@naru/component';
+import { unlimited, type ConcurrencyLimit } from './concurrency-limit.ts';
 import { adoptedStatus, missingMetadata, withinPodCIDR } from '../plan/hollow-node-status.ts';
 import {
   newNode,
@@ -41,12 +42,16 @@ export const heartbeatTimeoutMs = (options: { readonly statusUpdateMs: number })
 /** Stores a new Node and its Lease without the API server. @returns the stored Lease */
 export type NodeSeed = (node: Node, leaseOf: (nodeUid: string) => Lease) => Promise<Lease>;
 
+/** The queues of the nodes that share a client. A heartbeat's timeout starts only when it leaves its queue. */
+export type HeartbeatLimits = Readonly<Record<'lease' | 'status', ConcurrencyLimit>>;
+
 interface NodeAgentOptions extends Pick<
   NodeFacts,
   'name' | 'nodeIPs' | 'labels' | 'taints' | 'maxPods' | 'capacity' | 'reservation' | 'kubeletVersion' | 'port'
 > {
   readonly client: Client;
   readonly registrationClient: Client;
+  readonly limits?: HeartbeatLimits | undefined;
   readonly initialPodCIDR: string | undefined;
   readonly seed?: NodeSeed | undefined;
   /** Set for a hollow node, whose Node stays deleted until the kubelet restarts. An adopted one is never registered. */
@@ -77,6 +82,7 @@ interface NodeAgentOptions extends Pick<
 /** Registers the Node, updates its status and renews its Lease. */
 export class NodeAgent {
   readonly #options: NodeAgentOptions;
+  readonly #limits: HeartbeatLimits;
   #lease: Lease | undefined;
   /** The Node that `start` has created. It stands in for the cached one in the first status update. */
   #created: Stored<Node> | undefined;
@@ -86,6 +92,7 @@ export class NodeAgent {
 
   constructor(options: NodeAgentOptions) {
     this.#options = options;
+    this.#limits = options.limits ?? { lease: unlimited, status: unlimited };
   }
 
   /** The Node from the informer's cache; undefined until it is there. */
@@ -116,13 +123,14 @@ export class NodeAgent {
     }
     let owner = this.#created;
     if (owner !== undefined) this.#lastReportAt = clock.monotonic();
-    this.#every(RENEW_MS, async () => {
+    const heartbeat = async (): Promise<void> => {
       const created = owner;
       owner = undefined;
       await (created === undefined
         ? this.#renewLease()
         : this.#createLease(created).catch(async () => await this.#renewLease()));
-    });
+    };
+    this.#every(RENEW_MS, async () => await this.#limits.lease(heartbeat));
     this.#every(this.#options.statusUpdateMs, async () => await this.updateStatus());
   }
 
@@ -132,7 +140,7 @@ export class NodeAgent {
     this.#updating ??= (async () => {
       while (this.#updateAgain && !this.#options.signal.aborted) {
         this.#updateAgain = false;
-        await this.#writeStatus();
+        await this.#limits.status(async () => await this.#writeStatus());
       }
     })().finally(() => (this.#updating = undefined));
     await this.#updating;
@@ -144,7 +152,7 @@ export class NodeAgent {
     this.#lease = await seed(this.#newNode(this.#facts(), initialPodCIDR), (uid) => this.#newLease(uid));
     const later = (ms: number, task: () => Promise<void>): void =>
       void clock.after(ms, () => this.#every(ms, task), { kind: 'heartbeat' });
-    later(RENEW_MS, async () => await this.#renewLease());
+    later(RENEW_MS, async () => await this.#limits.lease(async () => await this.#renewLease()));
     later(statusUpdateMs, async () => await this.updateStatus());
   }
 
@@ -292,7 +300,9 @@ export class NodeAgent {
     try {
       const lease = this.#lease ?? (await client.get(leases, name, { namespace: LEASE_NAMESPACE, signal }));
       const spec = { ...lease.spec, ...this.#leaseSpec() };
-      this.#lease = await client.update(leases, { ...lease, spec }, { namespace: LEASE_NAMESPACE, signal });
+      const renewed = await client.update(leases, { ...lease, spec }, { namespace: LEASE_NAMESPACE, signal });
+      // The managed fields are half of a Lease, and an update without them keeps them.
+      this.#lease = withoutManagedFields(renewed);
     } catch (error) {
       this.#lease = undefined;
       if (!isNotFound(error)) throw error;
