@@ -58,6 +58,11 @@ export interface CommandEntry {
   readonly data: Uint8Array;
 }
 
+export interface SnapshotOptions {
+  /** Whether a chunk may be overwritten once the next is requested. Copies would pile up between garbage collections. */
+  readonly reusesBuffers?: boolean;
+}
+
 /** The replicated state machine. Only snapshot streaming is asynchronous: state transitions must not await. */
 export interface StateMachine<R> {
   /** Applies committed commands in order, each exactly once; returns one result per command. Deterministic. */
@@ -65,7 +70,7 @@ export interface StateMachine<R> {
   /** Index of the last applied command; restored together with the data. */
   readonly appliedIndex: number;
   /** Pins the current state and streams it, in chunks of at most 1 MiB, while later commands are applied. */
-  snapshot(): { readonly index: number; readonly chunks: AsyncIterable<Uint8Array> };
+  snapshot(options?: SnapshotOptions): { readonly index: number; readonly chunks: AsyncIterable<Uint8Array> };
   /** Replaces the whole state with a streamed snapshot. On failure the old state is kept. */
   restore(chunks: AsyncIterable<Uint8Array>): Promise<void>;
   /**

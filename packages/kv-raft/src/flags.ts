@@ -79,7 +79,8 @@ export const flags = {
     type: 'integer',
     default: 100_000,
     min: 1,
-    description: 'Number of committed transactions that trigger a snapshot to disk.',
+    description:
+      'Number of committed transactions that trigger a snapshot to disk. A store above 256 MiB waits for proportionally more.',
   },
   'unsafe-no-fsync': {
     type: 'boolean',

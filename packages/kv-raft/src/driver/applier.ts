@@ -7,6 +7,7 @@ import type { Raft } from '../raft/raft.ts';
 import { pacedChunks } from '../snapshot/paced-chunks.ts';
 import { decodeSnapshot } from '../snapshot/snapshot-file.ts';
 import type { SnapshotStore } from '../snapshot/snapshot-store.ts';
+import { isSnapshotDue } from '../snapshot/snapshot-trigger.ts';
 import type { SnapshotMark } from '../wal/record.ts';
 import type { Wal } from '../wal/wal.ts';
 import { decodeEnvelope, type PeerUrlsUpdate, type RequestId } from './envelope.ts';
@@ -15,13 +16,8 @@ import type { PendingProposals } from './proposals.ts';
 
 /** Number of snapshot files to retain. An older one is the fallback if the newest is corrupt. */
 const SNAPSHOTS_KEPT = 3;
-/**
- * Log size that triggers a snapshot before `snapshotCount` is reached, because a restart applies the log since then again. The
- * log must also be as large as the last snapshot, which keeps snapshot work proportional to write volume.
- */
-const LOG_BYTES_MIN = 32 << 20;
 /** A snapshot goes on at full speed once this much has been written since it began. */
-const PACED_LOG_BYTES_MAX = LOG_BYTES_MIN / 2;
+const PACED_LOG_BYTES_MAX = 16 << 20;
 
 interface ApplierOptions<R> {
   readonly raft: Raft;
@@ -136,8 +132,8 @@ export class Applier<R> {
 
   #maybeSnapshot(applied: number): void {
     const { snapshotCount, logger } = this.#options;
-    const isLarge = this.#logBytes >= Math.max(LOG_BYTES_MIN, this.#snapshotBytes);
-    if (this.#taskCount > 0 || (applied - this.#snapshotIndex < snapshotCount && !isLarge)) return;
+    const log = { entries: applied - this.#snapshotIndex, bytes: this.#logBytes };
+    if (this.#taskCount > 0 || !isSnapshotDue(log, snapshotCount, this.#snapshotBytes)) return;
     this.#logBytes = 0;
     this.#snapshotIndex = applied;
     this.#run(
@@ -163,7 +159,7 @@ export class Applier<R> {
     const context = membership.encode();
     // A snapshot blocks compaction, a restore and the shutdown, so pacing ends when the store grows or one of the latter two waits.
     const isUrgent = (): boolean => this.#logBytes >= PACED_LOG_BYTES_MAX || this.#taskCount > 1 || signal.aborted;
-    const chunks = pacedChunks(stateMachine.snapshot().chunks, clock, isUrgent);
+    const chunks = pacedChunks(stateMachine.snapshot({ reusesBuffers: true }).chunks, clock, isUrgent);
     this.#snapshotBytes = await snapshots.save({ ...metadata, context }, chunks);
     await wal.append({ snapshot: metadata });
     raft.snapshotSaved(metadata);

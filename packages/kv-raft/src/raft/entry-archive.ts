@@ -1,8 +1,8 @@
 import { Buffer } from 'node:buffer';
 import type { Entry } from './message.ts';
 
-/** Bytes of the latest applied entries that stay in memory. A small store takes a snapshot at about this size, and archives little. */
-export const KEPT_BYTES_MAX = 32 << 20;
+/** Bytes of the latest applied entries that stay in memory. Only a follower that lags by more needs the others. */
+export const KEPT_BYTES_MAX = 4 << 20;
 
 /** Off-heap byte storage. It need not be durable, because the WAL holds the same entries. */
 export interface EntryScratch {

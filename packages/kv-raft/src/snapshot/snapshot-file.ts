@@ -52,15 +52,17 @@ export function readConfState(reader: ByteReader): ConfState {
   };
 }
 
-/** Encodes a header and state machine chunks as a stream of checksummed blocks. */
+/** Encodes a header and state machine chunks as a stream of checksummed blocks. Each is valid until the next is requested. */
 export async function* encodeSnapshot(
   header: SnapshotHeader,
   chunks: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<Uint8Array> {
   let crc = 0;
+  const blockWriter = new ByteWriter();
   const block = (bytes: Uint8Array): Uint8Array => {
     crc = crc32c(bytes, crc);
-    return new ByteWriter(BLOCK_HEADER_BYTES + bytes.length).u32(bytes.length).u32(crc).raw(bytes).view();
+    blockWriter.reset();
+    return blockWriter.u32(bytes.length).u32(crc).raw(bytes).view();
   };
   const writer = new ByteWriter().u53(header.index).u53(header.term);
   writeConfState(writer, header.confState);

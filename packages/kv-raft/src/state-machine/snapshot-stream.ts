@@ -7,6 +7,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { crc32 } from 'node:zlib';
 import { ChunkReader } from '../codec/chunk-reader.ts';
+import type { SnapshotOptions } from '../consensus.ts';
 import { SnapshotLoader, snapshotPayloads, type Payload, type SnapshotHeader } from './snapshot.ts';
 import type { MvccStore } from '../mvcc/store.ts';
 import type { VersionArchive } from '../mvcc/version-archive.ts';
@@ -25,8 +26,9 @@ export function writeSnapshot(
   store: MvccStore,
   header: SnapshotHeader,
   unpin: () => void,
+  { reusesBuffers = false }: SnapshotOptions = {},
 ): AsyncGenerator<Uint8Array, void, undefined> {
-  const chunks = chunksOf(store, header, unpin);
+  const chunks = chunksOf(store, header, unpin, reusesBuffers);
   // `return` on an unstarted generator does not run its `finally` block, so unpin explicitly.
   const giveUp = chunks.return.bind(chunks);
   chunks.return = async (value) => {
@@ -40,10 +42,12 @@ async function* chunksOf(
   store: MvccStore,
   header: SnapshotHeader,
   unpin: () => void,
+  reusesBuffers: boolean,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   try {
     yield MAGIC;
-    for (const payload of snapshotPayloads(store, header)) yield* frameOf(payload);
+    for (const payload of snapshotPayloads(store, header))
+      for await (const chunk of frameOf(payload)) yield reusesBuffers ? chunk : Buffer.from(chunk);
   } finally {
     unpin();
   }
@@ -64,8 +68,7 @@ async function* frameOf(payload: Payload): AsyncGenerator<Uint8Array, void, unde
   head.writeUInt32LE(checksum, 4);
   yield head;
   for (const part of only === undefined ? payload() : [only]) {
-    for (let at = 0; at < part.length; at += CHUNK_BYTES_MAX)
-      yield Buffer.from(part.subarray(at, at + CHUNK_BYTES_MAX));
+    for (let at = 0; at < part.length; at += CHUNK_BYTES_MAX) yield part.subarray(at, at + CHUNK_BYTES_MAX);
     await nextTurn();
   }
 }

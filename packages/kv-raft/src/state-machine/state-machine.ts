@@ -2,7 +2,7 @@ import { refuseCommand } from './access.ts';
 import type { AuthOperation } from '../auth/auth-operation.ts';
 import { AuthStore } from '../auth/auth-store.ts';
 import { AUTH_TOKEN_TTL_MS_DEFAULT, SimpleTokens } from '../auth/simple-tokens.ts';
-import type { CommandEntry, StateMachine } from '../consensus.ts';
+import type { CommandEntry, SnapshotOptions, StateMachine } from '../consensus.ts';
 import { LeaseClock } from '../lease/lease-clock.ts';
 import { LeaseStore } from '../lease/lease-store.ts';
 import { alarmTypes, decodeProposal, type Command, type Origin } from './command.ts';
@@ -96,7 +96,7 @@ export class KvStateMachine implements StateMachine<CommandResult> {
     return results;
   }
 
-  snapshot(): { readonly index: number; readonly chunks: AsyncIterable<Uint8Array> } {
+  snapshot(options?: SnapshotOptions): { readonly index: number; readonly chunks: AsyncIterable<Uint8Array> } {
     const store = this.#store;
     const header = {
       appliedIndex: this.#appliedIndex,
@@ -106,7 +106,7 @@ export class KvStateMachine implements StateMachine<CommandResult> {
       alarms: this.alarms,
       auth: this.#auth.encode(),
     };
-    return { index: this.#appliedIndex, chunks: writeSnapshot(store, header, store.pin()) };
+    return { index: this.#appliedIndex, chunks: writeSnapshot(store, header, store.pin(), options) };
   }
 
   async restore(chunks: AsyncIterable<Uint8Array>): Promise<void> {

@@ -1,6 +1,6 @@
 import { silentLogger } from '@naru/component';
 import { SimulatedDisk, type SeededRandom, type VirtualClock } from '@naru/testkit';
-import type { CommandEntry, StateMachine } from '../../src/consensus.ts';
+import type { CommandEntry, SnapshotOptions, StateMachine } from '../../src/consensus.ts';
 import type { Member } from '../../src/driver/member.ts';
 import { openMember } from '../../src/driver/open-member.ts';
 import type { Message } from '../../src/raft/message.ts';
@@ -51,8 +51,8 @@ class WatchedMachine implements StateMachine<CommandResult> {
     return results;
   }
 
-  snapshot(): ReturnType<StateMachine<CommandResult>['snapshot']> {
-    return this.#machine.snapshot();
+  snapshot(options?: SnapshotOptions): ReturnType<StateMachine<CommandResult>['snapshot']> {
+    return this.#machine.snapshot(options);
   }
 
   async restore(chunks: AsyncIterable<Uint8Array>): Promise<void> {

@@ -7,6 +7,7 @@ import { nodeDisk } from '../../src/disk/node-disk.ts';
 import { emptyConfState } from '../../src/raft/conf-change.ts';
 import { decodeSnapshot, encodeSnapshot, type SnapshotHeader } from '../../src/snapshot/snapshot-file.ts';
 import { SnapshotStore } from '../../src/snapshot/snapshot-store.ts';
+import { isSnapshotDue } from '../../src/snapshot/snapshot-trigger.ts';
 
 function header(index: number, term = 2): SnapshotHeader {
   const confState = { ...emptyConfState, voters: [1n, 2n], learners: [3n] };
@@ -111,4 +112,12 @@ await t.test('the snapshot directory', async (t) => {
     await store.start();
     t.notOk((await readdir(directory)).includes('x.snap.1.tmp'));
   });
+});
+
+await t.test('a larger store waits for a proportionally longer log before its next snapshot', async (t) => {
+  const MIB = 2 ** 20;
+  const isDue = (entries: number, logMib: number, snapshotMib: number): boolean =>
+    isSnapshotDue({ entries, bytes: logMib * MIB }, 1000, snapshotMib * MIB);
+  t.strictSame([isDue(999, 31, 1), isDue(1000, 0, 1), isDue(1, 32, 1)], [false, true, true]);
+  t.strictSame([isDue(7999, 2047, 2048), isDue(8000, 0, 2048), isDue(1, 2048, 2048)], [false, true, true]);
 });

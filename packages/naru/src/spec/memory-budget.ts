@@ -17,7 +17,7 @@ const QUOTA_BYTES_MIN = 8 * MIB;
 const CAPACITY_BYTES_MIN = 320 * MIB;
 /** The share of the quota that a store member caches of its log, and the member's default. */
 const LOG_CACHE_SHARE = 1 / 8;
-const LOG_CACHE_BYTES_MAX = 32 * MIB;
+const LOG_CACHE_BYTES_MAX = 4 * MIB;
 
 function baseBytes(processes: readonly Process[]): number {
   const separate = processes.filter(({ compact }) => compact !== true);
