@@ -5,6 +5,7 @@ import { eventually } from '@naru/testkit';
 import t from '@naru/testkit/tap';
 import { memoryFlags } from '../src/backends/compose/component-service.ts';
 import { diskBackedDir, memoryLimitBytes, OomKills } from '../src/base/machine-memory.ts';
+import { nodeFlagsOf } from '../src/process/component-command.ts';
 import { ManagedProcess } from '../src/process/managed-process.ts';
 import { describeCompose } from '../src/spec/compose-cluster.ts';
 import { budgetArgs, describeMemoryShortage, objectQuotaBytes } from '../src/spec/memory-budget.ts';
@@ -37,12 +38,21 @@ await t.test('the budget follows the limit and the number of copies, and explici
     const processes = processesOf(options);
     return inMib(processes.flatMap((spec) => budgetArgs(spec, objectQuotaBytes(processes, limitMib * MIB))));
   };
-  t.strictSame(flags(512, compact), ['--log-cache-bytes 4', '--object-quota-bytes 33']);
+  t.strictSame(flags(512, compact), ['--object-quota-bytes 33']);
   t.strictSame(flags(1024), ['--log-cache-bytes 1', '--object-quota-bytes 15']);
   t.strictSame(flags(512), ['--log-cache-bytes 1', '--object-quota-bytes 8']);
   t.strictSame(flags(32_768), ['--object-quota-bytes 2660']);
   t.strictSame(flags(1024, { extraConfig: ['apiserver.object-quota-bytes=0', 'kv.log-cache-bytes=1'] }), []);
   t.strictSame(flags(1024, { extraConfig: ['kv.quota-backend-bytes=4000000000'] }), []);
+});
+
+await t.test('only an API server with ample memory gets a larger young generation', async (t) => {
+  const isLarger = (component: string, limitMib: number): boolean =>
+    !nodeFlagsOf(component, limitMib * MIB).includes('--max-semi-space-size=8');
+  t.strictSame(
+    [isLarger('apiserver', 8192), isLarger('apiserver', 4096), isLarger('kv-raft', 8192)],
+    [true, false, false],
+  );
 });
 
 await t.test('API servers keep large objects on disk if the quota is small', async (t) => {

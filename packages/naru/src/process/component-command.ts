@@ -2,18 +2,22 @@
 import { bundleOf, entryOf, isSourceRequested, makeBundles } from '@naru/bundler';
 import { messageOf } from '@naru/component/message-of';
 import { isSource, root } from '../base/installation.ts';
+import { memoryLimitBytes } from '../base/machine-memory.ts';
 import { compileCache } from '../base/user-cache.ts';
 import { namespaceFile } from '../spec/container-network.ts';
 import type { ProcessSpec } from '../spec/process-spec.ts';
 
+/** From this much memory on, an API server's young generation may grow. */
+const AMPLE_MEMORY_BYTES = 8 * 2 ** 30;
+
 /**
- * Node flags for the components. A small young generation keeps their heaps small, and single-threaded scavenging uses less CPU.
+ * Node flags for a component. A small young generation keeps its heap small, and single-threaded scavenging uses less CPU. An API
+ * server with hundreds of requests in flight would promote all of them to the old generation, so it gets a larger one.
  */
-const nodeFlags = [
-  '--disable-warning=ExperimentalWarning',
-  '--max-semi-space-size=8',
-  '--no-parallel-scavenge',
-] as const;
+export function nodeFlagsOf(component: string, memoryBytes: number): readonly string[] {
+  const semiSpaceMib = component === 'apiserver' && memoryBytes >= AMPLE_MEMORY_BYTES ? 32 : 8;
+  return ['--disable-warning=ExperimentalWarning', `--max-semi-space-size=${semiSpaceMib}`, '--no-parallel-scavenge'];
+}
 
 /** containerd's umask applies to the root directory of every container, which the container's user must be able to enter. */
 const withDefaultUmask = ['sh', '-c', 'umask 022 && exec "$@"', 'sh'] as const;
@@ -30,12 +34,13 @@ export type ComponentCommand = (component: string) => readonly [string, ...strin
  * bundles. `print` reports the start and the failure of a build.
  */
 export async function componentCommand(print: (message: string) => void): Promise<ComponentCommand> {
-  const node = [process.execPath, ...nodeFlags] as const;
-  const fromSource: ComponentCommand = (component) => [...node, entryOf(root, component)];
+  const memoryBytes = memoryLimitBytes();
+  const node = (component: string) => [process.execPath, ...nodeFlagsOf(component, memoryBytes)] as const;
+  const fromSource: ComponentCommand = (component) => [...node(component), entryOf(root, component)];
   if (isSource && isSourceRequested()) return fromSource;
   try {
     if (isSource) await makeBundles(root, () => print('bundling the components'));
-    return (component) => [...node, bundleOf(root, component)];
+    return (component) => [...node(component), bundleOf(root, component)];
   } catch (error) {
     print(`failed to bundle the components; running them from source: ${messageOf(error)}`);
     return fromSource;
