@@ -1,3 +1,4 @@
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import {
   apiVersionOf,
   isGone,
@@ -32,6 +33,8 @@ export interface SharedInformerDependencies {
 const WATCH_TIMEOUT_SECONDS_MIN = 150;
 /** A watch that ended sooner than this, without an event, counts as a failure. */
 const WATCH_SHORT_MS = 1000;
+/** The first list reaches the handlers in parts. In a large cluster, they need longer than the deadline for renewing a leader's Lease. */
+const OBJECTS_PER_TURN = 1000;
 const backoff = { baseMs: 100, factor: 1.5, maxMs: 15_000, jitter: 0.5 };
 
 /** Retry interval for a resource that the server does not serve. */
@@ -195,7 +198,7 @@ export class SharedInformer<T extends KubeObject> implements Informer<T> {
       listedVersion = page.metadata.resourceVersion ?? '';
     }
     signal.throwIfAborted();
-    this.#replace(items, listedVersion);
+    await this.#replace(items, listedVersion, signal);
   }
 
   /** Marks the informer as synced and empty. A server of another version may lack the resource, which must not block startup. */
@@ -206,9 +209,11 @@ export class SharedInformer<T extends KubeObject> implements Informer<T> {
     this.#synced.resolve();
   }
 
-  #replace(items: readonly Stored<T>[], resourceVersion: string): void {
+  async #replace(items: readonly Stored<T>[], resourceVersion: string, signal: AbortSignal): Promise<void> {
     const gone = new Set(this.#indexer.keys());
-    for (const item of items) {
+    for (const [i, item] of items.entries()) {
+      // A relist is applied at once, because it changes few objects and the cache is in use.
+      if (!this.#hasSynced && i > 0 && i % OBJECTS_PER_TURN === 0) await nextTurn(undefined, { signal });
       gone.delete(keyOf(item));
       this.#upsert(item);
     }

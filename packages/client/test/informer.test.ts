@@ -307,3 +307,23 @@ await t.test('compacted pods are complete, and share parts with other pods and t
   t.equal(informer.get(namespace, 'a')?.spec, before?.spec);
   t.equal(informer.get(namespace, 'b')?.spec?.containers, before?.spec?.containers);
 });
+
+await t.test('a large first list does not block the event loop, and is synced only when it is complete', async (t) => {
+  await using server = new FakeApiServer();
+  await using client = new RestClient(server.access);
+  const items = Array.from({ length: 2500 }, (_, i) => configMap(`map-${i}`, ''));
+  Object.assign(client, { list: async () => ({ metadata: { resourceVersion: '1' }, items }) });
+  await using factory = new SharedInformerFactory({ client, clock: new VirtualClock(), logger: silentLogger() });
+  const informer = factory.informer(configMaps);
+  const atNextTurn = Promise.withResolvers();
+  informer.addHandlers({
+    added({ metadata }) {
+      if (metadata.name === 'map-0')
+        setImmediate(() => atNextTurn.resolve([informer.list().length, informer.hasSynced]));
+    },
+  });
+  factory.start(new AbortController().signal);
+  await factory.synced();
+  t.equal(informer.list().length, 2500);
+  t.strictSame(await atNextTurn.promise, [1000, false]);
+});

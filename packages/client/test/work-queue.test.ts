@@ -198,3 +198,14 @@ await t.test('a requeue delay of NaN is a failure with backoff, not a busy loop'
   await settle();
   t.equal(controller.queue.numRequeues('a'), 1);
 });
+
+await t.test('a long queue of reconciles without I/O does not block the event loop', async (t) => {
+  const queue = new WorkQueue<number>();
+  for (let key = 0; key < 1000; key++) queue.add(key);
+  const leftAtNextTurn = new Promise((resolve) => void setImmediate(() => resolve(queue.length)));
+  const reconcile = async (key: number): Promise<void> => {
+    if (key === 999) queue.shutDown();
+  };
+  await queue.run({ workers: 2, reconcile, failed: () => {} }, new AbortController().signal);
+  t.equal(await leftAtNextTurn, 800);
+});

@@ -1,6 +1,13 @@
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { WorkQueueMetrics } from '../metrics/work-queue-metrics.ts';
 import { backoffMs } from './backoff.ts';
 import { systemClock, type Cancel, type Clock, type TimerKind } from './clock.ts';
+
+/**
+ * A worker lets the event loop run after this many keys. Reconciles that change nothing do no I/O, so a long queue of them would block
+ * everything else, including the renewal of the leader's Lease.
+ */
+const KEYS_PER_TURN = 100;
 
 export interface WorkQueueOptions {
   readonly clock?: Clock;
@@ -185,6 +192,7 @@ export class WorkQueue<K extends string | number> {
   }
 
   async #work(workers: QueueWorkers<K>): Promise<void> {
+    let count = 0;
     for (let key = await this.get(); key !== undefined; key = await this.get()) {
       try {
         const result = await workers.reconcile(key);
@@ -199,6 +207,7 @@ export class WorkQueue<K extends string | number> {
       } finally {
         this.done(key);
       }
+      if (++count % KEYS_PER_TURN === 0 && this.length > 0) await nextTurn();
     }
   }
 }
