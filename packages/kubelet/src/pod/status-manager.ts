@@ -92,8 +92,10 @@ export class StatusManager {
     const entry = this.#entries.get(uid);
     if (entry === undefined) return;
     entry.pod = pod;
-    if (versionOf(pod) <= entry.knownVersion) return;
+    if (versionOf(pod) < entry.knownVersion) return;
+    // For the same version, this frees the copy from the PATCH response.
     entry.known = pod.status ?? {};
+    if (versionOf(pod) === entry.knownVersion) return;
     entry.knownVersion = versionOf(pod);
     this.#enqueue(uid);
   }
@@ -217,7 +219,7 @@ export class StatusManager {
     try {
       const result = await client.patch(pods, name, 'strategic', patch, { namespace, subresource: 'status', signal });
       entry.failures = 0;
-      if (versionOf(result) >= entry.knownVersion) {
+      if (versionOf(result) > entry.knownVersion) {
         entry.known = result.status ?? {};
         entry.knownVersion = versionOf(result);
       }
