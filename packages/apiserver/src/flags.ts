@@ -639,6 +639,7 @@ async function readConfiguration<T>(
 
 async function largeObjectsOf(flags: ApiserverFlags): Promise<ApiserverConfig['largeObjects']> {
   const { 'large-object-dir': dir = '', 'large-object-quota-bytes': quotaBytes } = flags;
+  if (dir === '' && quotaBytes > 0) throw new UsageError('--large-object-quota-bytes needs --large-object-dir');
   if (dir === '') return undefined;
   await readFiles('large-object-dir', async () => await access(`${dir}/`, constants.W_OK));
   return { dir, quotaBytes };

@@ -56,10 +56,11 @@ await t.test('only an API server with ample memory gets a larger young generatio
 });
 
 await t.test('API servers keep large objects on disk if the quota is small', async (t) => {
-  const flags = (quotaMib: number): readonly string[] =>
-    inMib(budgetArgs({ role: 'apiserver', args: [] }, quotaMib * MIB, '/data'));
+  const flags = (quotaMib: number, ...args: string[]): readonly string[] =>
+    inMib(budgetArgs({ role: 'apiserver', args }, quotaMib * MIB, '/data'));
   t.strictSame(flags(20), ['--object-quota-bytes 20', '--large-object-dir=/data', '--large-object-quota-bytes 300']);
   t.strictSame(flags(320), ['--object-quota-bytes 320']);
+  t.strictSame(flags(20, '--large-object-dir='), ['--object-quota-bytes 20']);
   t.strictSame(['/dev/shm', join(t.testdir(), 'missing')].map(diskBackedDir), [undefined, undefined]);
 });
 

@@ -94,4 +94,6 @@ await t.test('an object stays in memory if it has much metadata or cannot be wri
   t.equal(broken.keep(cached('a')).isOnDisk, false);
   const flags = parseFlags(apiserverFlags, ['--etcd-servers=http://127.0.0.1:1', `--large-object-dir=${missing}`]);
   await t.rejects(toOptions(flags), /--large-object-dir: ENOENT/u);
+  const withoutDir = { ...flags, 'large-object-dir': '', 'large-object-quota-bytes': 1 };
+  await t.rejects(toOptions(withoutDir), /--large-object-quota-bytes needs --large-object-dir/u);
 });

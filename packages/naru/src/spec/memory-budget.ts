@@ -43,7 +43,7 @@ export function budgetArgs({ role, args }: Process, quotaBytes: number, diskDir?
   if (role === 'apiserver' && quotaBytes < Infinity) {
     const quota = unlessSet('object-quota-bytes', quotaBytes);
     const diskBytes = CAPACITY_BYTES_MIN - quotaBytes;
-    if (diskDir === undefined || diskBytes <= 0) return quota;
+    if (diskDir === undefined || diskBytes <= 0 || flagValue(args, 'large-object-dir') === '') return quota;
     return [...quota, ...unlessSet('large-object-dir', diskDir), ...unlessSet('large-object-quota-bytes', diskBytes)];
   }
   const logBytes = Math.floor(quotaBytes * LOG_CACHE_SHARE);

@@ -96,7 +96,7 @@ export async function runComponent(
     ...healthFlags,
     ...memoryFlags(
       topology,
-      spec,
+      { ...spec, args: [...spec.args, ...flags] },
       { hostBytes: totalmem(), containerBytes: memoryLimitBytes() },
       diskBackedDir('/tmp'),
     ),
