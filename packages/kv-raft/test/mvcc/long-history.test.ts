@@ -20,6 +20,14 @@ await t.test('the history of one key is hashed and written in parts, in the rele
     chunks.every(({ buffer }) => buffer.byteLength < 2 ** 20),
     'no buffer holds the whole history',
   );
+  const [views, copies]: [Uint8Array[], Buffer[]] = [[], []];
+  for await (const view of writeSnapshot(store, header, store.pin(), { reusesBuffers: true })) {
+    views.push(view);
+    copies.push(Buffer.from(view));
+  }
+  t.ok(Buffer.concat(copies).equals(Buffer.concat(chunks)), 'reused buffers give the same bytes');
+  const buffers = [...new Set(views.map(({ buffer }) => buffer))];
+  t.ok(buffers.reduce((sum, { byteLength }) => sum + byteLength, 0) < 2 ** 21, 'they are smaller than the snapshot');
   const restored = await readSnapshot(ReadableStream.from(chunks));
   for (const each of [store, restored.store]) t.equal((await hashKeySpace(each, 0)).hash, RELEASED_HASH);
 });
