@@ -1,6 +1,6 @@
 /** Support for processes that share listening ports through SO_REUSEPORT: API servers, and a process and its replacement. */
-import { readFile, writeFile } from 'node:fs/promises';
-import { listeningSockets } from '@naru/node';
+import { readFile, readlink, writeFile } from 'node:fs/promises';
+import { listeningSockets, socketInodesOf } from '@naru/node';
 import type { ProcessSpec } from '../spec/process-spec.ts';
 import type { ManagedProcess } from './managed-process.ts';
 
@@ -17,12 +17,19 @@ export function sharedPortArgs({ role }: ProcessSpec, all: Iterable<ManagedProce
   return role === 'apiserver' && isServed ? ['--listen-when-ready'] : [];
 }
 
+/** Also true for a process that may not be inspected, such as one with file capabilities. */
+async function mayOwnAny(pid: number, inodes: readonly string[]): Promise<boolean> {
+  if ((await readlink(`/proc/${pid}/exe`).catch(() => undefined)) === undefined) return true;
+  const own = await socketInodesOf(pid);
+  return inodes.some((each) => own.has(each));
+}
+
 /**
  * Returns a readiness check for a process that is about to start. The kernel picks the process that answers on a shared port, so
  * the check requires a new listening socket, and a series of successes on separate connections.
  */
 export async function sharedPortCheck(
-  spec: ProcessSpec,
+  spec: Pick<ProcessSpec, 'healthUrl'>,
   { sharers, pid, passes }: { readonly sharers: number; readonly pid: number; readonly passes: () => Promise<boolean> },
 ): Promise<(newPid: number) => Promise<boolean>> {
   const port = Number(new URL(spec.healthUrl).port);
@@ -30,7 +37,9 @@ export async function sharedPortCheck(
     (await listeningSockets(of, 'tcp')).filter((each) => each.port === port).map(({ inode }) => inode);
   const before = new Set(await socketsOf(pid));
   return async (newPid) => {
-    if ((await socketsOf(newPid)).every((each) => before.has(each))) return false;
+    const added = (await socketsOf(newPid)).filter((each) => !before.has(each));
+    // The kernel's table is not read atomically, so `before` can lack the socket of the old process.
+    if (added.length === 0 || !(await mayOwnAny(newPid, added))) return false;
     for (let i = 0; i < CHECKS_PER_PROCESS * sharers; i++) if (!(await passes())) return false;
     return true;
   };
