@@ -33,7 +33,7 @@ export interface SharedInformerDependencies {
 const WATCH_TIMEOUT_SECONDS_MIN = 150;
 /** A watch that ended sooner than this, without an event, counts as a failure. */
 const WATCH_SHORT_MS = 1000;
-/** The first list reaches the handlers in parts. In a large cluster, they need longer than the deadline for renewing a leader's Lease. */
+/** The initial list is applied in batches. In a large cluster, its handlers would block the event loop past the leader's renew deadline. */
 const OBJECTS_PER_TURN = 1000;
 const backoff = { baseMs: 100, factor: 1.5, maxMs: 15_000, jitter: 0.5 };
 

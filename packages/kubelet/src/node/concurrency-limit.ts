@@ -1,4 +1,4 @@
-/** Runs a task when fewer than the limit's number of tasks are running. */
+/** A semaphore: runs a task as soon as a slot is free. */
 export type ConcurrencyLimit = <T>(task: () => Promise<T>) => Promise<T>;
 
 export const unlimited: ConcurrencyLimit = async (task) => await task();
