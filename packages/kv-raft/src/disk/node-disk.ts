@@ -11,8 +11,21 @@ const fdatasync = promisify(fs.fdatasync);
 const fstat = promisify(fs.fstat);
 const ftruncate = promisify(fs.ftruncate);
 const open = promisify(fs.open);
-const read = promisify(fs.read);
-const write = promisify(fs.write);
+
+/** Resolves with the number of bytes. The result of `promisify` would change its shape if a preloaded module wraps `fs`. */
+function transfer(
+  call: 'read' | 'write',
+  fd: number,
+  bytes: Uint8Array,
+  offset: number,
+  position: number,
+): Promise<number> {
+  return new Promise((done, fail) => {
+    (fs[call] as typeof fs.read)(fd, bytes, offset, bytes.length - offset, position + offset, (error, count) =>
+      error === null ? done(count) : fail(error),
+    );
+  });
+}
 
 /** The Disk implementation backed by the real file system. */
 export const nodeDisk: Disk = {
@@ -42,10 +55,7 @@ async function openFile(path: string, flags: number, { syncsEachWrite = false }:
 
 /** Writes all of `bytes` at `position`. */
 export async function writeWhole(fd: number, bytes: Uint8Array, position: number): Promise<void> {
-  for (let total = 0; total < bytes.length;) {
-    const { bytesWritten } = await write(fd, bytes, total, bytes.length - total, position + total);
-    total += bytesWritten;
-  }
+  for (let total = 0; total < bytes.length;) total += await transfer('write', fd, bytes, total, position);
 }
 
 /** Uses the callback API instead of FileHandle, because write and sync are on the critical path of every proposal. */
@@ -66,7 +76,7 @@ class NodeFile implements DiskFile {
   async read(target: Uint8Array, position: number): Promise<number> {
     let total = 0;
     while (total < target.length) {
-      const { bytesRead } = await read(this.#fd, target, total, target.length - total, position + total);
+      const bytesRead = await transfer('read', this.#fd, target, total, position);
       if (bytesRead === 0) break;
       total += bytesRead;
     }
