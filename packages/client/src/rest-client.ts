@@ -222,6 +222,8 @@ export class RestClient implements Client, AsyncDisposable {
     const path = `${pathOf(resource, { namespace: options.namespace })}${queryOf(listQuery(options))}`;
     const accept = options.metadataOnly === true ? METADATA_LIST_ACCEPT : undefined;
     const list = (await this.#call('GET', path, { ...options, accept, read: parseList })) as KubeList<Stored<T>>;
+    // Go encodes a nil slice as null, for example in kube-apiserver's empty lists of metadata.
+    if ((list.items as unknown) === null) return { ...list, items: [] };
     for (const item of list.items) setTypeMeta(item, resource);
     return list;
   }

@@ -49,3 +49,13 @@ await t.test('a list of metadata has the type meta of its resource', async (t) =
   t.match(server.requests.at(-1)?.headers, { accept: /^application\/json;as=PartialObjectMetadataList;/u });
   t.strictSame(items, [{ kind: 'ConfigMap', apiVersion: 'v1', metadata: { name: 'a' } }]);
 });
+
+await t.test('a list whose items are null is empty', async (t) => {
+  await using server = new FakeApiServer();
+  await using client = new RestClient(server.access);
+  server.reactor = (_request, response) => {
+    response.writeHead(200, { 'content-type': 'application/json' }).end('{"metadata":{},"items":null}');
+    return true;
+  };
+  t.strictSame(await client.list(configMaps, { metadataOnly: true }), { metadata: {}, items: [] });
+});
