@@ -10,6 +10,9 @@ import type { ListenerPlan } from '../plan/listener-plan.ts';
 
 type Port = Pick<ListenerPlan, 'protocol' | 'address' | 'port'>;
 
+/** While other sockets open and close, up to one read of the kernel's table in a hundred skips an entry. */
+const TABLE_READS = 3;
+
 /** Rejects with the error of an exclusive bind, such as EADDRINUSE. */
 export async function requireFree({ protocol, address, port }: Port): Promise<void> {
   const socket =
@@ -24,8 +27,9 @@ export async function portsOf(pid: number): Promise<(port: Port) => boolean> {
   const own = await socketInodesOf(pid);
   const keys = new Set<string>();
   for (const protocol of ['tcp', 'udp'] as const)
-    for (const { address, port, inode } of await listeningSockets(pid, protocol))
-      if (own.has(inode)) keys.add(`${protocol}/${address ?? 'IPv6'}/${port}`);
+    for (let i = 0; i < TABLE_READS; i++)
+      for (const { address, port, inode } of await listeningSockets(pid, protocol))
+        if (own.has(inode)) keys.add(`${protocol}/${address ?? 'IPv6'}/${port}`);
   return ({ protocol, address, port }) =>
     keys.has(`${protocol.toLowerCase()}/${address.includes(':') ? 'IPv6' : address}/${port}`);
 }
