@@ -3,12 +3,11 @@ import { join } from 'node:path';
 import t from '@naru/testkit/tap';
 import { startCluster, type Cluster } from '@naru/naru';
 import { eventually, runProgram } from '@naru/testkit';
-import { ensureClientGo } from '../../scripts/programs.ts';
 import { appsDir, deployApps } from '../e2e/example-apps.ts';
+import { compileGo, skip } from './go-compiler.ts';
 
 const root = join(import.meta.dirname, '..', '..');
 const zeroValues = join(root, 'test', 'compat', 'zero-values.yaml');
-const BUILD_TIMEOUT_MS = 400_000;
 /** The kinds of examples/apps that client-go has no types for. */
 const unstructuredKinds = ['CustomResourceDefinition', 'Ferry', 'HTTPRoute', 'Issuer', 'ScaledObject'];
 
@@ -25,9 +24,6 @@ interface Outcome {
   readonly written: Version;
   readonly error?: string;
 }
-
-const toolchain = await ensureClientGo();
-const skip = toolchain === undefined && 'Go and client-go cannot be fetched; that needs micromamba and apt';
 
 async function kubectl({ kubeconfigPath }: Cluster, ...args: readonly string[]): Promise<string> {
   return (await runProgram('kubectl', [`--kubeconfig=${kubeconfigPath}`, ...args])).stdout;
@@ -53,11 +49,8 @@ async function podsAndRevisions(cluster: Cluster): Promise<string[]> {
 }
 
 await t.test('a read-and-update round trip through client-go replaces no pod', { skip }, async (t) => {
-  const { go = '', env = {} } = toolchain ?? {};
   const program = join(t.testdir(), 'write-back');
-  // Without optimizations, the compiler is faster.
-  const build = ['build', '-gcflags=all=-N -l', '-o', program, join(import.meta.dirname, 'client-go', 'main.go')];
-  await runProgram(go, build, { env, timeoutMs: BUILD_TIMEOUT_MS });
+  await compileGo('build', ['-o', program, join(import.meta.dirname, 'client-go', 'main.go')]);
 
   await using cluster = await startCluster({ nodes: 3 });
   await deployApps(cluster.kubeconfigPath);

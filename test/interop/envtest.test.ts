@@ -3,22 +3,16 @@ import { mkdir, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t, { type Test } from '@naru/testkit/tap';
 import { runProgram } from '@naru/testkit';
-import { ensureClientGo, ensureEtcd, ensureKubectl } from '../../scripts/programs.ts';
+import { ensureEtcd, ensureKubectl } from '../../scripts/programs.ts';
+import { compileGo, skip } from './go-compiler.ts';
 import { upstreamProgram, withoutUpstream } from './upstream-programs.ts';
 
 const TIMEOUT_MS = 400_000;
 
-const toolchain = await ensureClientGo();
-const skip = toolchain === undefined && 'Go and client-go cannot be fetched; that needs micromamba and apt';
 const directory = t.testdir();
 const suite = join(directory, 'operator.test');
 
-if (toolchain !== undefined) {
-  // The compiler flags are those of client-go.test.ts, so that both share the build cache.
-  const build = ['test', '-c', '-vet=off', '-gcflags=all=-N -l', '-o', suite];
-  const cwd = join(import.meta.dirname, 'envtest');
-  await runProgram(toolchain.go, build, { cwd, env: toolchain.env, timeoutMs: TIMEOUT_MS });
-}
+await compileGo('test', ['-c', '-vet=off', '-o', suite], { cwd: join(import.meta.dirname, 'envtest') });
 
 async function naruAssets(...flags: readonly string[]): Promise<string> {
   const naru = join(import.meta.dirname, '..', '..', 'packages', 'naru', 'src', 'main.ts');

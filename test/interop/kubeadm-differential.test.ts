@@ -211,7 +211,7 @@ await t.test("naru's components run from kubeadm's files", { skip }, async (t) =
     t.strictSame(ours, await answers(port + 100), `${program} responds like upstream's`);
     t.match(ours, {
       'anonymous /healthz': '200',
-      'anonymous /metrics': '403',
+      'anonymous /metrics': /^403 /u,
       'a token with permission /metrics': '200',
     });
   }
