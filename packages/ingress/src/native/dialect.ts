@@ -42,6 +42,8 @@ export interface Dialect extends Pick<PlanOptions, 'unsupported'> {
   readonly log: Readonly<
     Record<'started' | 'reloaded' | 'refused' | 'workerStarted' | 'workerExited' | 'routine', RegExp>
   >;
+  /** See `lineSplitter`. */
+  readonly stderrLineStart?: RegExp;
   /** The configuration's files by name, without the certificates. Pure. */
   render(sites: readonly NativeSite[], settings: Settings): Readonly<Record<string, string>>;
   readonly runtimeApi?: {

@@ -230,6 +230,7 @@ export const haproxy: Dialect = {
     routine:
       /^\[NOTICE\]|^(?:\[WARNING\] +\(\d+\) : )?(?:Proxy|Server|Exiting|All workers) |worker \(\d+\) exited with code (?:0|143) /u,
   },
+  stderrLineStart: /(?=\[(?:NOTICE|WARNING|ALERT)\] +\(\d+\) : )/u,
   unsupported({ protocol, bodyBytesMax, readTimeoutMs, sendTimeoutMs }) {
     if (protocol !== 'http' && protocol !== 'h2c') return 'TLS to the backend';
     if (bodyBytesMax > 0) return 'body limit';

@@ -10,6 +10,7 @@ import { promisify } from 'node:util';
 import { messageOf, systemClock, type Logger } from '@naru/component';
 import { CONNECTIONS_MAX, DRAIN_TIMEOUT_MS } from '../proxy/limits.ts';
 import { COMMAND_SOCKET, currentLink, HOLD_SOCKET, type Dialect, type Settings } from './dialect.ts';
+import { lineSplitter } from './log-lines.ts';
 
 const run = promisify(execFile);
 const LOAD_TIMEOUT_MS = 60_000;
@@ -226,12 +227,9 @@ export class ProxyProcess implements AsyncDisposable {
     this.#master = master;
     this.#watchdog.stdin?.write(`${pid ?? ''}\n`);
     for (const output of [master.stdout, master.stderr]) {
-      // readline also ends a line at U+2028, which a client can put into nginx's errors.
-      let rest = '';
+      const split = lineSplitter(output === master.stderr ? dialect.stderrLineStart : undefined);
       output.setEncoding('utf8').on('data', (chunk: string) => {
-        const lines = (rest + chunk).split('\n');
-        rest = lines.pop() ?? '';
-        for (const line of lines) this.#onLine(line);
+        for (const line of split(chunk)) this.#onLine(line);
       });
     }
     master.on('error', ({ message }) => this.#problems.push(message));
