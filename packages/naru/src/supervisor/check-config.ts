@@ -85,6 +85,14 @@ async function startMembers({ processes }: Topology, { dataDir, env, print }: Ru
   return members;
 }
 
+type ListKeys = () => Promise<ReadonlySet<string>>;
+
+/** The keys that only `listOld` finds. Other machines may be writing, so a key must exist both before and after `listNew`. */
+export async function lostKeys(listOld: ListKeys, listNew: ListKeys): Promise<readonly string[]> {
+  const missing = (await listOld()).difference(await listNew());
+  return missing.size === 0 ? [] : [...missing.intersection(await listOld())];
+}
+
 /**
  * Reads the store of a stopped cluster with the saved and with the new --extra-config, if they differ in how objects are stored.
  * @throws RefusedError if only the saved one can read some object
@@ -106,23 +114,23 @@ export async function refuseUnreadableData(
   const readable = async (extraConfig: readonly string[] | undefined): Promise<ReadonlySet<string>> => {
     const spec = describeCluster({ ...options, extraConfig }).processes.find(({ role }) => role === 'apiserver');
     const args = [...apiserver, ...(spec?.args ?? []), '--list-readable-keys', '--log-level=fatal'];
-    return new Set((await run(runner, args)).split('\n'));
+    return new Set((await run(runner, args)).split('\n').filter((each) => each !== ''));
   };
   await using _members = await startMembers(topology, runner);
   const what = `--extra-config: the change of ${[...changed].join(' and ')}`;
-  const [before, after] = await Promise.all([
+  const lost = await lostKeys(
     // The saved file may be gone. It then reads nothing.
-    readable(saved).catch((error: unknown) =>
-      error instanceof UsageError ? new Set<string>() : Promise.reject(error as Error),
-    ),
-    readable(options.extraConfig),
-  ]).catch((cause: Error) => {
+    async () =>
+      await readable(saved).catch((error: unknown) =>
+        error instanceof UsageError ? new Set<string>() : Promise.reject(error as Error),
+      ),
+    async () => await readable(options.extraConfig),
+  ).catch((cause: Error) => {
     throw new RefusedError(
       `${what} cannot be checked against the stored data (${cause.message}); --force skips the check`,
       { cause },
     );
   });
-  const lost = [...before.difference(after)].filter((each) => each !== '');
   if (lost.length === 0) return;
   const remedy = changed.has('apiserver.encryption-provider-config')
     ? 'List the new provider first and the old ones after it, rewrite the objects (`kubectl get secrets -A -o json | kubectl replace -f -`), and only then remove the old ones.'
