@@ -30,7 +30,7 @@ interface HttpTransportOptions {
   readonly random: () => number;
 }
 
-/** Maximum number of remotes: members that have connected but are not in the local member list. */
+/** Maximum number of members that have connected but are not in the local member list, like etcd's remotes. */
 const REMOTES_MAX = 16;
 
 /** The peer transport: long-lived HTTP streams, with mutual TLS for https URLs. */
@@ -39,8 +39,8 @@ export class HttpTransport implements Transport {
   readonly #streams = new Map<bigint, { readonly urls: string; readonly stream: PeerStream }>();
   readonly #lookup = cachedLookup();
   #peers = new Map<bigint, Peer>();
-  /** Members that have connected but are not in the local member list yet, like etcd's remotes. */
-  readonly #remotes = new Map<bigint, Peer>();
+  /** The members that have connected, with the URLs that they advertise. */
+  readonly #advertised = new Map<bigint, Peer>();
   readonly #tls: DynamicTls;
   #server: PeerServer | undefined;
   #handlers: TransportHandlers | undefined;
@@ -68,10 +68,9 @@ export class HttpTransport implements Transport {
 
   setPeers(peers: readonly Peer[]): void {
     this.#peers = new Map(peers.map((peer) => [peer.id, peer]));
-    for (const id of this.#remotes.keys())
-      if (this.#peers.has(id) || this.#handlers?.isRemoved(id) === true) this.#remotes.delete(id);
+    for (const id of this.#advertised.keys()) if (this.#handlers?.isRemoved(id) === true) this.#advertised.delete(id);
     for (const [id, { urls, stream }] of this.#streams) {
-      const peer = this.#peerOf(id);
+      const peer = this.#peers.get(id) ?? this.#advertised.get(id);
       if (peer?.peerUrls.join() === urls) continue;
       if (peer === undefined) stream.finish();
       else stream.close();
@@ -79,10 +78,6 @@ export class HttpTransport implements Transport {
     }
     for (const peer of peers) this.#openTo(peer);
     this.#server?.dropRemoved();
-  }
-
-  #peerOf(id: bigint): Peer | undefined {
-    return this.#peers.get(id) ?? this.#remotes.get(id);
   }
 
   #openTo({ id, peerUrls }: Peer): void {
@@ -93,10 +88,11 @@ export class HttpTransport implements Transport {
   #connected(id: bigint, urls: readonly string[]): void {
     // An inbound connection shows that the peer is up, so skip the outbound stream's reconnect backoff.
     this.#streams.get(id)?.stream.retry();
-    if (this.#peers.has(id) || this.#remotes.size >= REMOTES_MAX || !urls.every(isHttpUrl)) return;
-    const known = this.#remotes.get(id);
-    if (known?.peerUrls.join() === urls.join()) return;
-    this.#remotes.set(id, { id, peerUrls: urls });
+    const isListed = this.#peers.has(id);
+    if (!urls.every(isHttpUrl) || this.#advertised.get(id)?.peerUrls.join() === urls.join()) return;
+    if (!isListed && new Set(this.#advertised.keys()).difference(this.#peers).size >= REMOTES_MAX) return;
+    this.#advertised.set(id, { id, peerUrls: urls });
+    if (isListed) return;
     this.#streams.get(id)?.stream.close();
     this.#streams.delete(id);
     this.#openTo({ id, peerUrls: urls });
@@ -116,7 +112,8 @@ export class HttpTransport implements Transport {
     return new PeerStream({
       ids,
       peerId,
-      urls,
+      // A member that lags behind may have the leader's former URL, and learns the new one only if it can respond.
+      urls: () => [...new Set([...urls, ...(this.#advertised.get(peerId)?.peerUrls ?? [])])],
       tls: this.#tls,
       ownUrls,
       lookup: this.#lookup,
@@ -154,7 +151,7 @@ export class HttpTransport implements Transport {
     options: { readonly signal: AbortSignal },
   ): Promise<void> {
     const { ids, snapshotIdleTimeoutMs = SNAPSHOT_IDLE_TIMEOUT_MS } = this.#options;
-    const url = this.#peerOf(message.to)?.peerUrls[0];
+    const url = this.#streams.get(message.to)?.stream.url;
     if (url === undefined) throw new Error('the member has no known peer URL');
     const request = openRequest(
       { ids, peerId: message.to, tls: this.#tls, ownUrls: this.#ownUrls, lookup: this.#lookup },

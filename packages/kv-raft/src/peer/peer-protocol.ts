@@ -22,7 +22,7 @@ export const HASH_PATH = '/members/hashkv';
 export const CLUSTER_HEADER = 'x-etcd-cluster-id';
 export const FROM_HEADER = 'x-server-from';
 export const TO_HEADER = 'x-raft-to';
-/** The sender's peer URLs, comma-separated. They let the receiver respond to a member that it does not know yet. */
+/** The sender's peer URLs, comma-separated. They let the receiver respond to a member whose URLs it does not know yet. */
 export const PEER_URLS_HEADER = 'x-peerurls';
 
 /** Interval between pings. They are sent even on a busy stream, because only pings get a response on the same connection. */

@@ -33,7 +33,8 @@ const CONNECT_TIMEOUT_MS = 2000;
 interface PeerStreamOptions {
   readonly ids: WalMetadata;
   readonly peerId: bigint;
-  readonly urls: readonly string[];
+  /** The URLs to try in turn. */
+  readonly urls: () => readonly string[];
   readonly tls: DynamicTls;
   /** This member's advertised peer URLs. */
   readonly ownUrls: readonly string[];
@@ -78,6 +79,7 @@ export class PeerStream {
   #isOpen = false;
   #failures = 0;
   #urlIndex = 0;
+  #url: string | undefined;
   /** Counted in ticks, so that a stall of this process is not taken for silence. */
   #silentTicks = 0;
   #openedAt: number | undefined;
@@ -92,6 +94,11 @@ export class PeerStream {
   /** The monotonic time in milliseconds at which the stream opened; undefined if it is not open. */
   get openSince(): number | undefined {
     return this.#isOpen ? this.#openedAt : undefined;
+  }
+
+  /** The URL of the current connection, or of the last attempt. */
+  get url(): string | undefined {
+    return this.#url;
   }
 
   /** @returns whether the messages were queued; false if the stream is not open or its buffer is full */
@@ -133,11 +140,13 @@ export class PeerStream {
   }
 
   #connect(): void {
-    const { clock, peerId, logger, urls } = this.#options;
+    const { clock, peerId, logger } = this.#options;
+    const urls = this.#options.urls();
     const url = urls[this.#urlIndex++ % urls.length];
     if (this.#closed || url === undefined) return;
     const request = openRequest(this.#options, url, STREAM_PATH);
     this.#request = request;
+    this.#url = url;
     const cancelTimeout = startTimeout(
       CONNECT_TIMEOUT_MS,
       () => request.destroy(new Error('connect timed out')),

@@ -1,6 +1,8 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { Readable } from 'node:stream';
+import { text } from 'node:stream/consumers';
 import t from '@naru/testkit/tap';
 import { silentLogger, systemClock } from '@naru/component';
 import { eventually, freePort, SeededRandom, VirtualClock } from '@naru/testkit';
@@ -87,3 +89,41 @@ await t.test('a stream stays open when each ping coincides with a message in fli
   await eventually(() => losses > 0 || received > 8);
   t.equal(losses, 0, 'a stall of the sender does not count as a peer timeout');
 });
+
+// A new member replays old member lists after the leader has connected. A restarted member begins with its old list.
+for (const order of ['before', 'after'])
+  await t.test(`a peer is reached at its advertised URL if a stale one is listed ${order} it connects`, async (t) => {
+    const open = async (memberId: bigint): Promise<HttpTransport> =>
+      new HttpTransport({
+        ids: { memberId, clusterId: 9n },
+        listenUrls: [`http://127.0.0.1:${await freePort()}`],
+        logger: silentLogger(),
+        clock: systemClock,
+        random: new SeededRandom(1).next,
+      });
+    await using moved = await open(1n);
+    await using lagging = await open(2n);
+    const received: string[] = [];
+    await moved.start({
+      ...handlers,
+      messages: (messages) => received.push(...messages.map(({ type }) => type)),
+      snapshot: async (_, content) => void received.push(await text(content)),
+    });
+    await lagging.start(handlers);
+    // On another machine, the peer's former loopback URL leads to the member itself.
+    const peerUrls = [`http://127.0.0.1:${lagging.ports[0]}`];
+    if (order === 'before') lagging.setPeers([{ id: 1n, peerUrls }]);
+    moved.setPeers([{ id: 2n, peerUrls }]);
+    await eventually(() => moved.activeSince(2n) !== undefined);
+    if (order === 'after') lagging.setPeers([{ id: 1n, peerUrls }]);
+
+    await eventually(() => lagging.activeSince(1n) !== undefined);
+    const header = { from: 2n, to: 1n, term: 1 };
+    lagging.send([{ type: 'MsgTimeoutNow', ...header }]);
+    await eventually(() => received.length > 0);
+    const snapshot = { index: 5, term: 1, confState: emptyConfState };
+    const content = Readable.from([Buffer.from('snapshot')]);
+    const { signal } = new AbortController();
+    await lagging.sendSnapshot({ type: 'MsgSnap', ...header, snapshot }, content, { signal });
+    t.same(received, ['MsgTimeoutNow', 'snapshot']);
+  });
