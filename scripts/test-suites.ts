@@ -24,6 +24,9 @@ const suiteOfArea: Readonly<Record<string, Suite>> = {
   'virtual-machine': 'long',
 };
 
+/** An emulator needs the host's cores for itself, and so do the long tests of Compose and of a failover between four machines. */
+const EXCLUSIVE = /^test\/(?:virtual-machine\/|platforms\/|runtimes\/compose|high-availability\/high-availability)/u;
+
 export interface TestFile {
   /** Relative to the root. */
   readonly path: string;
@@ -62,11 +65,11 @@ export function allTestFiles(): readonly TestFile[] {
 /**
  * Orders files for a run. Stages run one after another; a stage lists its processes, and a process lists its files. In the system and
  * long suites each directory of `test/` is a stage, because container nodes and process nodes compete for the host's NodePorts.
- * An emulator needs the host's cores for itself, and so does a long test of Compose, so each of those files is a stage.
+ * A file that needs all cores is a stage of its own.
  */
 export function stagesOf(files: readonly TestFile[]): readonly (readonly (readonly TestFile[])[])[] {
   const stageKey = ({ path, suite, area }: TestFile): string => {
-    if (area === 'virtual-machine' || area === 'platforms' || path.startsWith('test/runtimes/compose')) return path;
+    if (EXCLUSIVE.test(path)) return path;
     return suite !== 'default' && path.startsWith('test/') ? area : suite;
   };
   // Long processes should start first. Unlike recorded times, size gives the same order on every machine. A file in `test/` starts
