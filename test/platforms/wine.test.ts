@@ -4,6 +4,7 @@ import { cp, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t, { containing } from '@naru/testkit/tap';
+import { runProgram } from '@naru/testkit';
 import manifest from '../../package.json' with { type: 'json' };
 import { ensureConda, ensureWine } from '../../scripts/programs.ts';
 import { stepsOf } from '../e2e/manual.ts';
@@ -80,7 +81,7 @@ await t.test('the package works under Wine', { skip }, async (t) => {
     // Wine has no network here, so an installation into another project fills its cache.
     const elsewhere = [`--prefix=${directory}/other`, `--cache=${drive}/cache`];
     await runSlowly(['npm', 'install', ...FOR_WINDOWS, ...elsewhere, join(drive, tarball)], { cwd });
-    const registry = (await runSlowly(['npm', 'config', 'get', 'registry'], { cwd })).trim();
+    const registry = (await runProgram('npm', ['config', 'get', 'registry'], { cwd })).stdout.trim();
     const flags = `--offline --cache C:/cache --registry ${registry}`;
     t.match(await wine(`npm install ${flags} --save-dev ../${tarball}`, { cwd }), /^added \d+ packages/mu);
     const types = await readFile(join(cwd, 'node_modules/naru/dist/types/naru/src/index.d.ts'), 'utf8');
