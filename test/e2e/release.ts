@@ -37,6 +37,7 @@ export async function ensureRelease(release: keyof typeof commits): Promise<stri
   const target = join(cache, `naru-${release}`);
   const main = join(target, 'packages', 'naru', 'src', 'main.ts');
   if (existsSync(main)) return main;
+  process.stderr.write(`building release ${release} for the tests…\n`);
   await mkdir(cache, { recursive: true });
   const dir = await mkdtemp(`${target}-`);
   try {
