@@ -53,6 +53,24 @@ await t.test('a kubelet records an event only when it changes the Ready conditio
   t.equal((await recorded())['ready'], ready + 1);
 });
 
+await t.test('nodes that start together report an unchanged status at different times', async (t) => {
+  const { cluster, list } = await startTimed(t, { nodes: 8 });
+  const reports = new Map<string, Set<number>>();
+  for (let minute = 0; minute <= 14; minute++) {
+    for (const { metadata, status } of await list(nodes)) {
+      const reportedAt = Date.parse(status?.conditions?.[0]?.lastHeartbeatTime ?? '') / 60_000;
+      reports.set(metadata.name, (reports.get(metadata.name) ?? new Set<number>()).add(reportedAt));
+    }
+    // A report that falls due is written at the end of the advance.
+    await cluster.advance('61s');
+  }
+  const firstPeriods = [...reports.values()].map(([a = 0, b = 0]) => Math.round(b - a));
+  const secondPeriods = [...reports.values()].map(([, b = 0, c = 0]) => Math.round(c - b));
+  t.ok(Math.min(...firstPeriods) >= 3 && Math.max(...firstPeriods) <= 8, 'within half a period', { firstPeriods });
+  t.ok(new Set(firstPeriods).size > 2, 'spread out', { firstPeriods });
+  t.strictSame([...new Set(secondPeriods)], [5], 'and then every five minutes');
+});
+
 await t.test('monitors run on time for objects that no kubelet serves', async (t) => {
   const { cluster, client, create, list, align } = await startTimed(t);
   await cluster.advance('1h');

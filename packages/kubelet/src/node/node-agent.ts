@@ -86,7 +86,8 @@ export class NodeAgent {
   #lease: Lease | undefined;
   /** The Node that `start` has created. It stands in for the cached one in the first status update. */
   #created: Stored<Node> | undefined;
-  #lastReportAt = -Infinity;
+  /** When an unchanged status is written next; undefined before the first report. */
+  #reportDueAt: number | undefined;
   #updating: Promise<void> | undefined;
   #updateAgain = false;
 
@@ -122,7 +123,7 @@ export class NodeAgent {
       }
     }
     let owner = this.#created;
-    if (owner !== undefined) this.#lastReportAt = clock.monotonic();
+    if (owner !== undefined) this.#scheduleReport(clock.monotonic());
     const heartbeat = async (): Promise<void> => {
       const created = owner;
       owner = undefined;
@@ -148,7 +149,7 @@ export class NodeAgent {
 
   async #startSeeded(seed: NodeSeed): Promise<void> {
     const { clock, initialPodCIDR, statusUpdateMs } = this.#options;
-    this.#lastReportAt = clock.monotonic();
+    this.#scheduleReport(clock.monotonic());
     this.#lease = await seed(this.#newNode(this.#facts(), initialPodCIDR), (uid) => this.#newLease(uid));
     const later = (ms: number, task: () => Promise<void>): void =>
       void clock.after(ms, () => this.#every(ms, task), { kind: 'heartbeat' });
@@ -265,7 +266,8 @@ export class NodeAgent {
     const own = nodeStatus(facts, node.status);
     const status = withinPodCIDR(hollow?.isAdopted === true ? adoptedStatus(own, node) : own, hollow?.podCIDR());
     const now = clock.monotonic();
-    if (!nodeStatusChanged(node.status, status) && now - this.#lastReportAt < REPORT_MS) return;
+    const isChanged = nodeStatusChanged(node.status, status);
+    if (!isChanged && now < (this.#reportDueAt ?? -Infinity)) return;
     try {
       const patch = { status: nodeStatusPatch(node.status, status) };
       await client.patch(nodes, name, 'strategic', patch, { subresource: 'status', signal });
@@ -273,13 +275,19 @@ export class NodeAgent {
       if (isNotFound(error) && hollow === undefined) await this.#register();
       throw error;
     }
-    this.#lastReportAt = now;
+    this.#scheduleReport(now, isChanged);
     const isReady = facts.notReady === undefined;
     const before = findCondition(node.status?.conditions, 'Ready');
     if (before !== undefined && before.status !== (isReady ? 'True' : 'False')) {
       const reason = isReady ? 'NodeReady' : 'NodeNotReady';
       recorder.event(node, { type: 'Normal', reason, message: `Node ${name} status is now: ${reason}` });
     }
+  }
+
+  /** As upstream, the period after the first report or a change is random, so that nodes that start together do not report together. */
+  #scheduleReport(reportedAt: number, isChanged = true): void {
+    const periods = isChanged || this.#reportDueAt === undefined ? 0.5 + this.#options.random() : 1;
+    this.#reportDueAt = reportedAt + periods * REPORT_MS;
   }
 
   #leaseSpec(): NonNullable<Lease['spec']> {
