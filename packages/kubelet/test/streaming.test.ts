@@ -300,7 +300,8 @@ await t.test('a resize that precedes the terminal is applied later', async (t) =
   const terminal = new TerminalResizer(file, () => false);
   terminal.resize({ width: 80, height: 24 });
   terminal.resize({ width: 99, height: 33 });
-  const script = `tty >${file}; until stty size | grep -v '^0 0'; do sleep 0.02; done`;
+  // stty sets the rows and the columns with separate calls, so wait for both.
+  const script = `tty >${file}; until stty size | grep -vw 0; do sleep 0.02; done`;
   const child = spawn('script', ['-q', '-e', '-c', script, '/dev/null'], { stdio: ['pipe', 'pipe', 'ignore'] });
   let text = '';
   child.stdout.on('data', (chunk: Buffer) => (text += chunk.toString()));
