@@ -17,7 +17,8 @@ export interface StoreState {
 
 /** Creates an archive that keeps large values and superseded versions off the heap, in an unlinked temporary file. */
 export function scratchArchive(): VersionArchive {
-  return new VersionArchive(new ScratchFile(join(tmpdir(), `kv-raft-${randomUUID()}`), silentLogger()));
+  const path = join(tmpdir(), `kv-raft-${randomUUID()}`);
+  return new VersionArchive(new ScratchFile(path, silentLogger(), { isUnlinked: true }));
 }
 
 /** Encodes the state as a kv-raft snapshot stream. */

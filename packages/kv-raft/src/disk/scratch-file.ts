@@ -18,8 +18,16 @@ interface Page {
   liveBytes: number;
 }
 
+function tryUnlink(path: string): void {
+  try {
+    fs.unlinkSync(path);
+  } catch {
+    // The file is absent, or the disk has a fault that the next write reports.
+  }
+}
+
 /**
- * Append-only storage in an unlinked file that is never synced and disappears when the process exits. Appends never block or
+ * Append-only storage in a file that is never synced, and never read by a later process. Appends never block or
  * fail, because a page stays in memory until it is written. Reads are synchronous, like reads from etcd's memory-mapped file.
  *
  *     item = crc32:u32le bytes          positions count all items ever appended; an item may span pages
@@ -27,6 +35,7 @@ interface Page {
 export class ScratchFile implements Disposable {
   readonly #path: string;
   readonly #logger: Logger;
+  readonly #isUnlinked: boolean;
   readonly #pages = new Map<number, Page>();
   /** Full pages that are still in memory, oldest first. */
   readonly #unwritten = new Set<Page>();
@@ -42,10 +51,17 @@ export class ScratchFile implements Disposable {
   #isWriteQueued = false;
   #isFailing = false;
 
-  /** The file is created at `path` when the first page fills, and is unlinked immediately. */
-  constructor(path: string, logger: Logger) {
+  /**
+   * Unlinks any earlier file at `path`, which stays usable if it is open. The new one is created when the first page fills.
+   *
+   * With `isUnlinked`, the file disappears however the process exits. Members must not use that: Linux may free a killed
+   * process's unlinked files before it closes the sockets, which delays the failover.
+   */
+  constructor(path: string, logger: Logger, { isUnlinked = false } = {}) {
     this.#path = path;
     this.#logger = logger;
+    this.#isUnlinked = isUnlinked;
+    tryUnlink(path);
   }
 
   /** The size of the file, which is the high-water mark of its contents. */
@@ -106,8 +122,11 @@ export class ScratchFile implements Disposable {
     this.#unwritten.clear();
     const fd = this.#fd;
     this.#fd = undefined;
+    if (fd === undefined) return;
+    // If the file is already unlinked, a later one may have its path.
+    if (fs.fstatSync(fd).nlink > 0) tryUnlink(this.#path);
     // Close only after pending writes, which could otherwise hit another file that reuses the descriptor.
-    if (fd !== undefined) this.#writing = this.#writing.then(async () => await promisify(fs.close)(fd)).catch(() => {});
+    this.#writing = this.#writing.then(async () => await promisify(fs.close)(fd)).catch(() => {});
   }
 
   #add(bytes: Buffer): void {
@@ -183,8 +202,9 @@ export class ScratchFile implements Disposable {
 
   #open(): number {
     if (this.#fd === undefined) {
-      this.#fd = fs.openSync(this.#path, 'w+', 0o600);
-      fs.unlinkSync(this.#path);
+      tryUnlink(this.#path);
+      this.#fd = fs.openSync(this.#path, 'wx+', 0o600);
+      if (this.#isUnlinked) fs.unlinkSync(this.#path);
     }
     return this.#fd;
   }

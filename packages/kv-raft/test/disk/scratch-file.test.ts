@@ -35,7 +35,20 @@ await t.test('appended bytes are read back intact across other appends and relea
     }),
     { seed: 1, numRuns: 40 },
   );
-  t.notOk(existsSync(path), 'the file is unlinked');
+  t.notOk(existsSync(path), 'disposal removes the file');
+});
+
+await t.test('two files can share a path, and the earlier one’s disposal leaves it to the later one', async (t) => {
+  const path = join(t.testdir(), 'scratch');
+  using earlier = new ScratchFile(path, logger);
+  using later = new ScratchFile(path, logger);
+  for (const [i, file] of [earlier, later].entries()) {
+    file.append(Buffer.alloc(MiB, i));
+    await file.idle();
+  }
+  for (const [i, file] of [earlier, later].entries()) t.ok(file.read(0, MiB).equals(Buffer.alloc(MiB, i)));
+  earlier[Symbol.dispose]();
+  t.ok(existsSync(path));
 });
 
 await t.test('released space is reused', async (t) => {
@@ -66,7 +79,7 @@ await t.test('bytes stay in memory until the disk accepts the write', async (t) 
 const onLinux = { skip: process.platform !== 'linux' && 'needs /proc' };
 await t.test('reading damaged bytes throws, and disposal closes the file', onLinux, async (t) => {
   const path = join(t.testdir(), 'scratch');
-  const file = new ScratchFile(path, logger);
+  const file = new ScratchFile(path, logger, { isUnlinked: true });
   const position = file.append(Buffer.alloc(MiB));
   await file.idle();
   writeFileSync(descriptorOf(path) ?? '', 'a bad sector', { flag: 'r+' });
