@@ -39,6 +39,8 @@ async function defaultBenches(): Promise<void> {
 // Exit handlers end what was started; a signal alone would not run them.
 process.once('SIGINT', () => process.exit(130));
 process.once('SIGTERM', () => process.exit(143));
+// Each child process has an exit handler, and two control planes have more than Node's default limit.
+process.setMaxListeners(0);
 
 const [name, ...args] = process.argv.slice(2);
 const bench = name === undefined ? defaultBenches : benches[name];
