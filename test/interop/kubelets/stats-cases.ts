@@ -117,14 +117,14 @@ export const statsCases: readonly KubeletCase[] = [
             {
               name: 'c',
               image: IMAGE,
-              command: ['sh', '-c', 'echo ready; exec sleep 1000'],
+              command: ['sleep', '1000'],
               startupProbe: { exec: { command: ['true'] }, periodSeconds: 2, timeoutSeconds: 30 },
               livenessProbe: { exec: { command: ['true'] }, periodSeconds: 5, timeoutSeconds: 30 },
               readinessProbe: { tcpSocket: { host: '::1', port: 9 }, periodSeconds: 2 },
             },
           ],
         },
-        until: 'runs',
+        until: { matches: '"started":true' },
       },
       { events: 'probed', reasons: ['Unhealthy'] },
       {
