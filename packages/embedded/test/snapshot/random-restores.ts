@@ -99,11 +99,14 @@ async function recountQuotas(fixture: SnapshotFixture, round: number): Promise<v
     await fixture.patch('ResourceQuota', metadata.name, { spec }, metadata.namespace);
 }
 
-/** A restore also ends the backoff of a workload whose pod a quota has refused. A change to the workload does so before the snapshot. */
-async function retryWorkloads(fixture: SnapshotFixture, round: number): Promise<void> {
+/**
+ * A restore also ends the backoff of a workload whose pod a quota has refused, and that of a namespace whose deletion waits for
+ * finalizers. A change to the object does so before the snapshot.
+ */
+async function endBackoffs(fixture: SnapshotFixture, round: number): Promise<void> {
   await fixture.cluster.settle();
   const patch = { metadata: { annotations: { 'example.com/round': String(round) } } };
-  for (const kind of ['ReplicaSet', 'StatefulSet', 'DaemonSet', 'Job'])
+  for (const kind of ['ReplicaSet', 'StatefulSet', 'DaemonSet', 'Job', 'Namespace'])
     for (const { metadata } of await fixture.list<Stored>(kind, ''))
       await fixture.patch(kind, metadata.name, patch, metadata.namespace).catch((error: unknown) => {
         if (!isStatusError(error) || error.reason !== 'NotFound') throw error;
@@ -127,7 +130,7 @@ export async function checkRandomRestores(t: Test, { seed, rounds }: { seed: num
   for (let round = 0; round < rounds; round++) {
     await change();
     await recountQuotas(fixture, round);
-    await retryWorkloads(fixture, round);
+    await endBackoffs(fixture, round);
     taken.push({ snapshot: await cluster.snapshot(), dump: await fixture.dump() });
     await change();
     const { snapshot, dump } = random.pick(taken);
