@@ -258,3 +258,20 @@ await t.test('concurrent operations run in the order of their calls, until the c
   await other.cluster[Symbol.asyncDispose]();
   await Promise.all(rejected);
 });
+
+await t.test('a deleted pod that a finalizer holds keeps its final status', async (t) => {
+  await using other = await SnapshotFixture.start({ nodes: 1 });
+  const containers = [{ name: 'main', image: 'app:1', envFrom: [{ secretRef: { name: 'missing' } }] }];
+  await other.create({ kind: 'Pod', metadata: { name: 'held' }, spec: podSpec({ containers }) });
+  await other.patch('Pod', 'held', { metadata: { finalizers: ['example.com/hold'] } });
+  await other.cluster.settle();
+  await other.delete('Pod', 'held');
+  await other.cluster.advance('1s');
+  const snapshot = await other.cluster.snapshot();
+  const { status } = await other.get<Pod>('Pod', 'held');
+  t.equal(status?.phase, 'Failed');
+  await other.patch('Pod', 'held', { metadata: { finalizers: null } });
+  await other.cluster.settle();
+  await other.cluster.restore(snapshot);
+  t.strictSame((await other.get<Pod>('Pod', 'held')).status, status);
+});

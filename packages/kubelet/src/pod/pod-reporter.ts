@@ -1,4 +1,4 @@
-import { allContainers, type Pod, type PodStatus, type Stored } from '@naru/api';
+import { allContainers, findCondition, isTerminalPhase, type Pod, type PodStatus, type Stored } from '@naru/api';
 import type { Cancel, Clock } from '@naru/component';
 import { specOf } from '../plan/pod-spec.ts';
 import { podStatus, withProbeResults } from '../plan/pod-status.ts';
@@ -36,6 +36,14 @@ export class PodReporter {
 
   constructor(options: PodReporterOptions) {
     this.#options = options;
+  }
+
+  /** Keeps the final status that an earlier worker reported for a deleted pod. */
+  resume({ metadata, status }: Stored<Pod>): void {
+    this.#hasFinalStatus =
+      metadata.deletionGracePeriodSeconds === 0 &&
+      isTerminalPhase(status?.phase) &&
+      findCondition(status?.conditions, 'PodReadyToStartContainers')?.status === 'False';
   }
 
   /** The status as last reported, or else the API's, which may lag behind. */

@@ -55,7 +55,7 @@ interface PodWorkerOptions extends Omit<Environment, 'uuid'> {
   readonly admit: (pod: Stored<Pod>, reserve: () => void) => Promise<Refusal | undefined>;
   readonly setup: Pick<PodSetup, 'beforeSync'>;
   /** See `SyncPolicy`. */
-  readonly syncPolicy: { readonly stopMs?: number; readonly resumesWaiting?: boolean };
+  readonly syncPolicy: { readonly stopMs?: number; readonly resumesFromStatus?: boolean };
   /** The pod has terminated and was deleted from the API, so the worker can be dropped. */
   readonly onFinished: () => void;
 }
@@ -106,7 +106,10 @@ export class PodWorker {
       signal,
     });
     this.#starts = new StartAttempts({ loop: this.#loop, recorder, clock });
-    if (syncPolicy.resumesWaiting === true) this.#starts.resume(this.#pod);
+    if (syncPolicy.resumesFromStatus === true) {
+      this.#starts.resume(this.#pod);
+      this.#options.reporter.resume(this.#pod);
+    }
   }
 
   get pod(): Stored<Pod> {

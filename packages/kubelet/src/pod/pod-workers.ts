@@ -20,8 +20,8 @@ export interface SyncPolicy {
   readonly needsSync: (pod: Stored<Pod>, previous: Stored<Pod>) => boolean;
   /** How long a deleted pod keeps running, for a runtime whose containers would stop instantly. Default: 0. */
   readonly stopMs?: number;
-  /** Whether a new worker takes its containers' waiting reasons and restart backoff from the pod's status. Default: false. */
-  readonly resumesWaiting?: boolean;
+  /** Whether a new worker takes waiting reasons, restart backoff and a deleted pod's final status from the API. Default: false. */
+  readonly resumesFromStatus?: boolean;
 }
 
 interface PodWorkersOptions {

@@ -46,7 +46,7 @@ const syncPolicy: SyncPolicy = {
   resyncMs: undefined,
   needsSync,
   stopMs: STOP_MS,
-  resumesWaiting: true,
+  resumesFromStatus: true,
 };
 
 /** A container uses what its pod's annotations declare, and the node uses the sum of its containers. */
