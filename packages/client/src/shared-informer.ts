@@ -33,6 +33,8 @@ export interface SharedInformerDependencies {
 const WATCH_TIMEOUT_SECONDS_MIN = 150;
 /** A watch that ended sooner than this, without an event, counts as a failure. */
 const WATCH_SHORT_MS = 1000;
+/** A list that fails after this long may be too large for the server's request timeout. */
+const LIST_SLOW_MS = 5000;
 /** The initial list is applied in batches. In a large cluster, its handlers would block the event loop past the leader's renew deadline. */
 const OBJECTS_PER_TURN = 1000;
 const backoff = { baseMs: 100, factor: 1.5, maxMs: 15_000, jitter: 0.5 };
@@ -186,8 +188,24 @@ export class SharedInformer<T extends KubeObject> implements Informer<T> {
 
   async #list(signal: AbortSignal): Promise<void> {
     // '0' accepts any state, and '' only the latest. Later lists must not be older than this cache.
-    const resourceVersion =
-      this.#hasSynced || this.#dependencies.consistentStart === true ? this.#resourceVersion : '0';
+    if (this.#hasSynced || this.#dependencies.consistentStart === true)
+      return await this.#listAt(this.#resourceVersion, signal);
+    const clock = realTime(this.#dependencies.clock);
+    const startedMs = clock.monotonic();
+    try {
+      await this.#listAt('0', signal);
+    } catch (error) {
+      if (signal.aborted || isStatusError(error) || clock.monotonic() - startedMs < LIST_SLOW_MS) throw error;
+      // The server does not paginate at '0', so every retry would be cut off too.
+      this.#dependencies.logger.warn(
+        { resource: this.resource.resource, err: error },
+        'list failed, retrying in pages',
+      );
+      await this.#listAt('', signal);
+    }
+  }
+
+  async #listAt(resourceVersion: string, signal: AbortSignal): Promise<void> {
     const options = { ...this.#selection(), resourceVersion, signal };
     let items: Stored<T>[] = [];
     let listedVersion = '';

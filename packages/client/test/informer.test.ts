@@ -327,3 +327,29 @@ await t.test('a large first list does not block the event loop, and is synced on
   t.equal(informer.list().length, 2500);
   t.strictSame(await atNextTurn.promise, [1000, false]);
 });
+
+for (const { title, afterMs, isPaged } of [
+  { title: "a first list that the server's timeout cuts off is retried in pages", afterMs: 60_000, isPaged: true },
+  { title: 'a first list that fails at once is retried without needing a quorum', afterMs: 0, isPaged: false },
+])
+  await t.test(title, async (t) => {
+    await using server = new FakeApiServer();
+    await using client = new RestClient(server.access);
+    await client.create(configMaps, configMap('a', '1'));
+    const clock = new VirtualClock();
+    server.reactor = ({ query }, response) => {
+      if (query.get('resourceVersion') !== '0') return false;
+      response.writeHead(200, { 'content-type': 'application/json' }).write('{"items":[');
+      clock.after(afterMs, () => response.destroy());
+      return true;
+    };
+    await using factory = new SharedInformerFactory({ client, clock, logger: silentLogger(), random: () => 0 });
+    const informer = factory.informer(configMaps);
+    factory.start(new AbortController().signal);
+    await settle();
+    await clock.advance(afterMs + 1000);
+    const retry = server.requests.filter(({ method }) => method === 'GET')[1];
+    t.equal(retry?.query.get('resourceVersion') ?? '', isPaged ? '' : '0');
+    t.equal(retry?.query.get('limit'), '500');
+    t.equal(informer.list().length, isPaged ? 1 : 0);
+  });
