@@ -102,6 +102,8 @@ async function startClusterOf(root: string): Promise<NamesByOwner> {
     advance: cluster.advance(0, unknown),
     failPod: cluster.failPod('Pod/a', unknown),
     kubeconfigFor: cluster.kubeconfigFor(unknown),
+    runOperator: cluster.runOperator(unknown),
+    explore: cluster.explore(unknown),
   };
   const options = Object.entries(calls).map(async ([name, call]) => {
     const message = await (call as Promise<unknown>).then(String, String);

@@ -24,6 +24,9 @@ export const record: Rule = {
   accepts: (value) => typeof value === 'object' && value !== null && !Array.isArray(value),
 };
 
+/** For a value that the launcher or the worker validates. Names are checked first, because a misspelled callback cannot be sent to the worker. */
+export const checkedLater: Rule = { expected: 'any value', accepts: () => true };
+
 export const integer = (min: number, max: number): Rule => ({
   expected: `an integer from ${min} to ${max}`,
   accepts: (value) => Number.isInteger(value) && (value as number) >= min && (value as number) <= max,

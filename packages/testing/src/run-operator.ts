@@ -1,11 +1,11 @@
 /** `runOperator()` in the caller's thread. The worker drives the operator; this thread runs the user's functions. */
 import { controlOf, Launcher } from './launcher.ts';
 import type { RunningOperator, RunOperatorOptions } from './operators.ts';
-import { checkValue, record } from './option-rules.ts';
+import { checkedLater, checkOptions } from './option-rules.ts';
 import type { WorkerConnection } from './worker-connection.ts';
 
 export async function runOperator(connection: WorkerConnection, options: RunOperatorOptions): Promise<RunningOperator> {
-  checkValue('the options', options, record);
+  checkOptions(options, { operator: checkedLater, identity: checkedLater, timeout: checkedLater });
   const { operator, ...rest } = options;
   const launcher = new Launcher(operator);
   const control = connection.register(controlOf(launcher));

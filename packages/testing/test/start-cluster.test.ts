@@ -335,6 +335,14 @@ await t.test('unknown and invalid options are errors', async (t) => {
     [async () => await cluster.get('po/a', { ns: 'a' } as never), /^unknown option "ns"/u],
     [async () => await cluster.waitFor('po/a', { timeout: 1 } as never), /^the predicate must be a function/u],
     [async () => await cluster.waitForDeletion('po/a', { timeout: 'soon' }), /^the option "timeout" must be/u],
+    [
+      async () => await cluster.explore({ operator() {}, scenario() {}, invarient() {} } as never),
+      /^unknown option "invarient"; the options are operator, scenario, invariant, /u,
+    ],
+    [
+      async () => await cluster.runOperator({ operator() {}, scenario() {} } as never),
+      /^unknown option "scenario"; the options are operator, identity, timeout$/u,
+    ],
     [async () => await cluster.kill('kv-leader'), /^kill\(\) requires startCluster\(\{ processes: true \}\)$/u],
   ];
   for (const [call, message] of cases) t.match((await errorOf(call())).message, message);

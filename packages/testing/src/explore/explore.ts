@@ -4,7 +4,7 @@ import { rmSync } from 'node:fs';
 import type { Cluster, ExploreOptions } from '../cluster.ts';
 import { controlOf, Launcher, type OperatorControl } from '../launcher.ts';
 import type { ExploreProgress, ExploreReport, ExploreSettings, ExploreSubject, Fault } from '../operators.ts';
-import { callable, checkOptions, checkValue, integer, record } from '../option-rules.ts';
+import { callable, checkedLater, checkOptions, checkValue, integer, record } from '../option-rules.ts';
 import type { WorkerConnection } from '../worker-connection.ts';
 import type { Learned } from '../worker/explore/exploration.ts';
 import { Schedule, type RunResult } from './schedule.ts';
@@ -99,9 +99,24 @@ export async function explore(
   options: ExploreOptions,
   startAnother: () => Promise<ConnectedCluster>,
 ): Promise<ExploreReport> {
-  checkValue('the options', options, record);
+  checkOptions(options, {
+    operator: checkedLater,
+    scenario: callable,
+    invariant: callable,
+    onProgress: callable,
+    parallel: record,
+    identity: checkedLater,
+    timeout: checkedLater,
+    faults: checkedLater,
+    targets: checkedLater,
+    shard: checkedLater,
+    ignore: checkedLater,
+    budget: checkedLater,
+    seed: checkedLater,
+    patience: checkedLater,
+    replay: checkedLater,
+  });
   const { operator, scenario, invariant, onProgress, parallel, ...shared } = options;
-  checkOptions({ onProgress, parallel }, { onProgress: callable, parallel: record });
   checkParallel(parallel);
   const report = onProgress === undefined ? printProgress() : (progress: ExploreProgress) => onProgress(progress);
   const planned = Promise.withResolvers<Schedule>();
