@@ -9,7 +9,7 @@ import { startStoreCluster } from '../kv/store-cluster.ts';
 import { print } from '../machine.ts';
 import type { Row } from '../row.ts';
 
-const LAST_RELEASE = '65c707a0';
+const LAST_RELEASE = 'eb81d06e';
 
 type Measure = (commit: string, size: 'full' | 'quick') => Promise<readonly Row[]>;
 

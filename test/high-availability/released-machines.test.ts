@@ -1,4 +1,4 @@
-// Three control-plane machines of a release are upgraded one at a time. Those of 022c0b7a publish no reports; those of 65c707a0 do.
+// Three control-plane machines of a release are upgraded one at a time. Those of 022c0b7a publish no reports; later ones do.
 import t, { type Test } from '@naru/testkit/tap';
 import { eventually } from '@naru/testkit';
 import { requireContainerd } from '../containers/container-cluster.ts';
@@ -60,5 +60,5 @@ async function upgradeFrom(t: Test, release: string): Promise<void> {
   });
 }
 
-for (const release of ['022c0b7a', '65c707a0'] as const)
+for (const release of ['022c0b7a', '65c707a0', 'eb81d06e'] as const)
   await t.test(`machines of ${release} are upgraded`, async (t) => await upgradeFrom(t, await ensureRelease(release)));
