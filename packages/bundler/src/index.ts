@@ -85,13 +85,13 @@ const pageFiles = [
 const missingGlobal = join(import.meta.dirname, 'async-disposable-stack.ts');
 
 /**
- * Stubs out undici's `fetch`, WebSocket, cache, interceptor and mock modules. naru does not use them, and loading them would take
+ * Stubs out undici's `fetch`, WebSocket, cache and mock modules. naru does not use them, and loading them would take
  * a tenth of every process's startup time.
  */
 const unusedOfUndici: Plugin = {
   name: 'unused-of-undici',
   setup: ({ onResolve, onLoad }) => {
-    onResolve({ filter: /^\.\/lib\/(?:web|mock|interceptor|cache)\// }, ({ path, importer }) =>
+    onResolve({ filter: /^\.\/lib\/(?:web|mock|cache)\// }, ({ path, importer }) =>
       importer.endsWith(join('undici', 'index.js')) ? { path, namespace: 'unused' } : undefined,
     );
     onLoad({ filter: /./, namespace: 'unused' }, () => ({ contents: 'exports.CacheStorage = class {};' }));
