@@ -26,6 +26,7 @@ export {
   type IssueOptions,
   type SubjectFields,
 } from './test-authority.ts';
+export * from './openssl-pki.ts';
 export { SeededRandom } from './seeded-random.ts';
 export { SimulatedDisk, type DiskFault, type SimulatedDiskOptions, type SimulatedFile } from './simulated-disk.ts';
 export { SimulatedNetwork, type NetworkFaults, type SimulatedNetworkOptions } from './simulated-network.ts';
