@@ -1,45 +1,53 @@
-import { createSecureContext, type SecureContext } from 'node:tls';
+import { createPrivateKey, X509Certificate } from 'node:crypto';
+import { createSecureContext } from 'node:tls';
 import type { Secret } from '@naru/api';
-import type { Logger } from '@naru/component';
+import type { KeyPairPem, Logger } from '@naru/component';
 import { certificateOf, type Certificate } from './native/plan.ts';
 
 /** Informer options that select only TLS Secrets. */
 export const tlsSecrets = { fieldSelector: 'type=kubernetes.io/tls' };
 
-function pemsOf({ data }: Secret): { readonly cert: string; readonly key: string } {
+/** @throws Error if the certificate or the key is invalid, or if they do not belong together */
+function keyPairOf({ data }: Secret): KeyPairPem {
   const decode = (key: string): string => Buffer.from(data?.[key] ?? '', 'base64').toString();
-  return { cert: decode('tls.crt'), key: decode('tls.key') };
+  const pair = { cert: decode('tls.crt'), key: decode('tls.key') };
+  createSecureContext(pair);
+  // A TLS context accepts a missing key, or one of another type than the certificate's, and then fails every handshake.
+  if (!new X509Certificate(pair.cert).checkPrivateKey(createPrivateKey(pair.key)))
+    throw new Error('the private key does not match the certificate');
+  return pair;
 }
 
-/** Parses and caches the serving certificates in TLS Secrets. */
+/** Validates and caches the serving certificates in TLS Secrets. */
 export class SecretCertificates {
   readonly #logger: Logger;
-  /** The parsed certificate of each Secret; undefined if it is invalid. */
-  readonly #contexts = new WeakMap<Secret, SecureContext | undefined>();
+  /** The certificate and key of each Secret; undefined if they are invalid. */
+  readonly #pairs = new WeakMap<Secret, KeyPairPem | undefined>();
   readonly #files = new WeakMap<Secret, Certificate>();
 
   constructor(logger: Logger) {
     this.#logger = logger;
   }
 
-  /** The Secret's TLS context; undefined if the Secret is missing or its certificate or key is invalid. */
-  of(secret: Secret | undefined): SecureContext | undefined {
-    if (secret === undefined || this.#contexts.has(secret)) return secret && this.#contexts.get(secret);
-    let context: SecureContext | undefined;
+  /** The Secret's certificate and key; undefined if the Secret is missing or they are invalid. */
+  of(secret: Secret | undefined): KeyPairPem | undefined {
+    if (secret === undefined || this.#pairs.has(secret)) return secret && this.#pairs.get(secret);
+    let pair: KeyPairPem | undefined;
     try {
-      context = createSecureContext(pemsOf(secret));
+      pair = keyPairOf(secret);
     } catch (error) {
       const { namespace, name } = secret.metadata;
       this.#logger.warn({ err: error, secret: `${namespace}/${name}` }, 'invalid tls certificate or key in secret');
     }
-    this.#contexts.set(secret, context);
-    return context;
+    this.#pairs.set(secret, pair);
+    return pair;
   }
 
   /** The same certificate, for nginx or HAProxy. */
   fileOf(secret: Secret | undefined): Certificate | undefined {
-    if (secret === undefined || this.of(secret) === undefined) return undefined;
-    if (!this.#files.has(secret)) this.#files.set(secret, certificateOf(pemsOf(secret)));
+    const pair = this.of(secret);
+    if (secret === undefined || pair === undefined) return undefined;
+    if (!this.#files.has(secret)) this.#files.set(secret, certificateOf(pair));
     return this.#files.get(secret);
   }
 }

@@ -1,4 +1,3 @@
-import type { SecureContext } from 'node:tls';
 import type { Cidr } from '@naru/api';
 import {
   newInstanceSlice,
@@ -19,6 +18,7 @@ import {
   type DynamicTls,
   type Environment,
   type HostPort,
+  type TlsMaterial,
 } from '@naru/component';
 import { renewingCertificate } from '@naru/component/self-signed-certificate';
 import { Registry } from 'prom-client';
@@ -188,7 +188,7 @@ export async function start(options: IngressOptions, environment: Environment): 
   const sources = { routing, gateways, certificates };
   const sites = { http: sharedSite('http', sources), https: sharedSite('https', sources) };
   const metrics = new IngressMetrics(registry);
-  const certificateFor = (name: string): SecureContext | undefined => certificates.of(routing.secretFor(name));
+  const certificateFor = (name: string): TlsMaterial | undefined => certificates.of(routing.secretFor(name));
   /** The standard ports of the process that this one replaces. */
   const inherited = new Set<string>();
   const listeners: IngressListeners = cleanup.use(

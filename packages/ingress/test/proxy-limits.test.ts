@@ -2,7 +2,7 @@
 // and moves only after the socket event that shows a timer to be armed, or while no other timer can end the exchange.
 import { once } from 'node:events';
 import { constants } from 'node:http2';
-import { createServer } from 'node:net';
+import { connect, createServer, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { eventually, VirtualClock } from '@naru/testkit';
 import t, { type Test } from '@naru/testkit/tap';
@@ -232,4 +232,15 @@ await t.test('a closed listener finishes its requests, within a time limit', asy
   await clock.advance(limits.DRAIN_TIMEOUT_MS);
   await closed;
   t.equal(await stuck.client.closed, '');
+});
+
+await t.test('a connection is closed if its ClientHello stalls, is cut off, or is plain HTTP', async (t) => {
+  const { proxy, timeUntil } = await setUp(t);
+  const open = (): Socket => connect(proxy.tlsPort, '127.0.0.1');
+  const start = Buffer.of(22, 3, 1, 1, 0, 1);
+  t.equal(await new Peer(open().end(start)).closed, '');
+  t.match(await new Peer(open()).send('GET / HTTP/1.1||').closed, /^HTTP\/1.0 400 .*HTTP request to an HTTPS server/su);
+  const stalled = open();
+  stalled.write(start);
+  t.ok((await timeUntil(new Peer(stalled).closed, limits.HEAD_TIMEOUT_MS / 4)) >= limits.HEAD_TIMEOUT_MS);
 });

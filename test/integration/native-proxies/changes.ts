@@ -7,7 +7,14 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { endpointSlices, ingresses } from '@naru/api';
 import { start } from '@naru/ingress';
-import { eventually, freePort, selfSignedCertificate, settle, testEnvironment } from '@naru/testkit';
+import {
+  eventually,
+  freePort,
+  opensslCertificate,
+  selfSignedCertificate,
+  settle,
+  testEnvironment,
+} from '@naru/testkit';
 import t from '@naru/testkit/tap';
 import { OLD_GENERATIONS_MAX } from '../../../packages/ingress/src/native/proxy-process.ts';
 import { nginx, rule } from '../../../packages/ingress/test/ingress-fixture.ts';
@@ -184,18 +191,26 @@ await t.test('responses outlast reloads and a shutdown, but the number of old wo
 });
 
 await t.test('a refused certificate affects only its host', async (t) => {
-  await using fixture = await observedIngress({ accessLog: false });
+  // At this security level, the proxy refuses a 2048-bit RSA key, which Node accepts.
+  const dir = t.testdir({
+    'openssl.cnf': 'openssl_conf=a\n[a]\nssl_conf=b\n[b]\nsystem_default=c\n[c]\nCipherString=DEFAULT:@SECLEVEL=3\n',
+  });
+  const program = join(dir, proxy.name);
+  await writeFile(program, `#!/bin/sh\nOPENSSL_CONF='${dir}/openssl.cnf' exec '${proxy.program}' "$@"\n`, {
+    mode: 0o755,
+  });
+  await using fixture = await observedIngress({ accessLog: false, nativeProxy: { ...proxy, program } });
   await fixture.service('web', [await fixture.listen(newPod('pod'))]);
   await fixture.apply('web', web());
   await fixture.reloads();
   await using traffic = load(fixture.ingress.httpPort);
-  const { cert, key } = await selfSignedCertificate('good.test', ['good.test']);
-  // Node accepts a certificate without a key.
-  for (const [name, own] of Object.entries({ bad: '', good: key })) {
-    await fixture.secret(name, { 'tls.crt': cert, 'tls.key': own }, 'kubernetes.io/tls');
+  const good = await selfSignedCertificate('good.test', ['good.test']);
+  const bad = opensslCertificate({ type: 'RSA', subject: '/CN=bad.test' });
+  for (const [name, { cert, key }] of Object.entries({ bad, good })) {
+    await fixture.secret(name, { 'tls.crt': cert, 'tls.key': key }, 'kubernetes.io/tls');
     await fixture.apply(name, { ...web(`${name}.test`), tls: [{ secretName: name }] });
   }
-  t.match(await fixture.get('good.test', '/', { tls: cert }), { body: 'pod' });
+  t.match(await fixture.get('good.test', '/', { tls: good.cert }), { body: 'pod' });
   t.match(await fixture.get('bad.test', '/', { tls: true }), { body: 'pod' }, 'with the default certificate');
   t.strictSame(
     (await fixture.metric('naru_ingress_host_native')).filter((each) => !each.endsWith('reason=""} 1')),

@@ -1,6 +1,6 @@
 /** The proxy's limits. The timeouts are those of nginx unless noted. */
 
-/** Time limit for a client's TLS handshake, and for its request headers. */
+/** Time limit for a client's ClientHello, for the rest of its TLS handshake, and for its request headers. */
 export const HEAD_TIMEOUT_MS = 60_000;
 /** Idle timeout of client connections that have no request in flight. */
 export const CLIENT_IDLE_TIMEOUT_MS = 75_000;
@@ -18,6 +18,10 @@ export const CONNECT_TIMEOUT_MS = 5000;
 /** Idle timeout of backend connections without a Keep-Alive header. It is shorter than that of most servers. */
 export const BACKEND_IDLE_TIMEOUT_MS = 4000;
 
+/** A larger ClientHello gets the default certificate. One with a post-quantum key share has about 2 KiB. */
+export const CLIENT_HELLO_BYTES_MAX = 16 * 1024;
+/** A ClientHello that is split into more TLS records gets the default certificate. */
+export const CLIENT_HELLO_RECORDS_MAX = 32;
 /** Endpoints that are tried for one request. */
 export const TRIES_MAX = 3;
 /** The default of `--max-connections`, as for an ingress-nginx worker. */

@@ -3,7 +3,6 @@ import { once } from 'node:events';
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import { Server as NetServer, type Socket } from 'node:net';
 import { setImmediate } from 'node:timers/promises';
-import { type SecureContext, type TlsOptions } from 'node:tls';
 import {
   http,
   https,
@@ -11,7 +10,6 @@ import {
   listen,
   onUpgrade,
   refusePlainHttp,
-  renewServer,
   sharePort,
   type Clock,
   type DynamicTls,
@@ -28,12 +26,11 @@ import {
   http2ClientLimits,
   PIPELINED_MAX,
 } from './limits.ts';
+import { terminateTls, type CertificateLookup } from './tls-termination.ts';
 import { upgradeOffer } from './upgrade.ts';
 
 /** How long a listener that hands over waits for requests on its open connections. */
 export const HANDOVER_MS = 1000;
-
-type CertificateLookup = (serverName: string) => SecureContext | undefined;
 
 export interface ListenerOptions {
   /** A string is the path of a Unix socket for nginx or HAProxy. Its directory must keep other users out. */
@@ -68,10 +65,9 @@ export interface Listener extends AsyncDisposable {
  * @throws Error with the code of the failed bind, such as EADDRINUSE or EACCES.
  */
 export async function openListener(options: ListenerOptions): Promise<Listener> {
-  const { address, certificateFor, defaultCertificate, reusePort = false, clock, logger } = options;
+  const { address, certificateFor, reusePort = false, clock, logger } = options;
   const { purpose = certificateFor === undefined ? 'http' : 'https' } = options;
-  const tls = certificateFor === undefined ? undefined : tlsOptions(certificateFor, options);
-  const http1 = new Http1Connections(tls, options);
+  const http1 = new Http1Connections(options);
   const http2 = new Http2Server({
     ...http2ClientLimits,
     prefaceTimeoutMs: options.idleTimeoutMs ?? HEAD_TIMEOUT_MS,
@@ -82,7 +78,7 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
     handle: options.proxy.request,
   });
   const { server } = http1;
-  if (tls !== undefined) renewServer(server, [defaultCertificate], () => defaultCertificate.current);
+  if (certificateFor !== undefined) terminateTls(server, { ...options, certificateFor });
   const shared = sharePort(server, (socket) => http2.accept(socket));
   const sockets = new Set<Socket>();
   server.on('connection', (socket: Socket) => track(sockets, socket));
@@ -122,23 +118,6 @@ function track(sockets: Set<Socket>, socket: Socket): void {
   socket.once('close', () => sockets.delete(socket));
 }
 
-function tlsOptions(certificateFor: CertificateLookup, { defaultCertificate, logger }: ListenerOptions): TlsOptions {
-  const contextFor: CertificateLookup = (name) => {
-    try {
-      return certificateFor(name);
-    } catch (error) {
-      logger.error({ err: error, name }, 'failed to look up a certificate');
-      return undefined;
-    }
-  };
-  return {
-    ...defaultCertificate.current,
-    ALPNProtocols: ['h2', 'http/1.1'],
-    handshakeTimeout: HEAD_TIMEOUT_MS,
-    SNICallback: (name, done) => done(null, contextFor(name)),
-  };
-}
-
 /** A request whose Upgrade header counts only if it is offered to the backend. Node parses the others as ordinary requests. */
 class Http1Request extends http.IncomingMessage {
   declare private asksForUpgrade: boolean | null;
@@ -160,7 +139,7 @@ class Http1Connections {
   readonly #waiting = new WeakMap<Socket, number>();
   #isDraining = false;
 
-  constructor(tls: TlsOptions | undefined, { address, proxy, clock, idleTimeoutMs }: ListenerOptions) {
+  constructor({ address, proxy, certificateFor, clock, idleTimeoutMs }: ListenerOptions) {
     this.#proxy = proxy;
     const headersTimeout = idleTimeoutMs ?? HEAD_TIMEOUT_MS;
     const options = {
@@ -172,7 +151,7 @@ class Http1Connections {
       ...(typeof address === 'string' && { requireHostHeader: false, maxHeaderSize: http2ClientLimits.headerBytesMax }),
       keepAliveTimeout: idleTimeoutMs ?? CLIENT_IDLE_TIMEOUT_MS,
     };
-    const server = tls === undefined ? http.createServer(options) : https.createServer({ ...options, ...tls });
+    const server = certificateFor === undefined ? http.createServer(options) : https.createServer(options);
     this.server = server;
     // The size limit bounds the headers. Beyond a count limit, Node would drop them silently.
     server.maxHeadersCount = 0;
@@ -183,7 +162,7 @@ class Http1Connections {
       proxy.upgrade(request, socket, head);
     };
     onUpgrade(server, onUpgradeRequest, clock);
-    if (tls === undefined) return;
+    if (certificateFor === undefined) return;
     refusePlainHttp(this.server);
     keepParsingWhilePaused(this.server);
   }
