@@ -201,6 +201,22 @@ await t.test('a Secret can be renewed with another key type', async (t) => {
   }
 });
 
+await t.test('a Secret can hold the key and the chain in one file, or have other line endings', async (t) => {
+  const pair = pairs['rsa-pkcs1'];
+  const { cert, key } = pair;
+  const spellings = {
+    'key-first': { cert: key + cert, key: key + cert },
+    'key-last': { cert: cert + key, key: cert + key },
+    'ca-in-key': { cert, key: root.cert + key },
+    crlf: { cert: cert.replaceAll('\n', '\r\n'), key: key.replaceAll('\n', '\r\n') },
+    trimmed: { cert: cert.trim(), key: key.trim() },
+    'bag-attributes': { cert: cert.replaceAll('-----BEGIN', 'Bag Attributes\n    localKeyID: 01\n$&'), key },
+    bom: { cert: `\uFEFF${cert}`, key: `\uFEFF${key}` },
+  };
+  await expose(spellings);
+  for (const name of Object.keys(spellings)) t.equal(await handshake(`${name}.test`), served(pair), name);
+});
+
 await t.test('the host of an invalid Secret gets the default certificate, and other hosts keep theirs', async (t) => {
   const { cert, key } = pairs['p256-sec1'];
   const invalid = {

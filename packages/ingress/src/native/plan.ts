@@ -2,7 +2,7 @@
  * Decides what nginx or HAProxy serves itself. Pure. The rules are not interpreted again: the route table is asked for one sample
  * of each set of hosts and paths that it treats alike.
  */
-import { hash } from 'node:crypto';
+import { createPrivateKey, hash } from 'node:crypto';
 import type { HostPort, TlsMaterial } from '@naru/component';
 import type { Backend, BackendProtocol, RequestAttributes, Route } from '../plan/model/route.ts';
 import type { Endpoints } from '../plan/request/endpoints.ts';
@@ -29,8 +29,9 @@ export interface Certificate {
   readonly pem: string;
 }
 
-export function certificateOf({ cert, key }: TlsMaterial): Certificate {
-  const pem = `${String(key)}\n${String(cert)}\n`;
+export function certificateOf({ cert = '', key = '' }: TlsMaterial): Certificate {
+  // Certificates in the key's file must not join the chain. `trim` removes a byte order mark, which would hide the first one.
+  const pem = `${createPrivateKey(key).export({ type: 'pkcs8', format: 'pem' }).toString()}${cert.trim()}\n`;
   return { file: `${hash('sha256', pem).slice(0, 32)}.pem`, pem };
 }
 
