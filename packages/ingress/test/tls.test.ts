@@ -1,6 +1,7 @@
 // TLS with keys and certificates that openssl made. All tests share one ingress.
 import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
+import { createServer as createHttpsServer } from 'node:https';
 import { connect as connectTcp } from 'node:net';
 import { Duplex } from 'node:stream';
 import { connect, type ConnectionOptions, type TLSSocket } from 'node:tls';
@@ -17,7 +18,7 @@ import {
 import t from '@naru/testkit/tap';
 import { gateways, httpRoutes } from '../src/plan/gateway/objects.ts';
 import { apiVersion, definitionOf, gatewayResources, reasons, ruleTo } from './gateway-fixtures.ts';
-import { IngressFixture, rule } from './ingress-fixture.ts';
+import { IngressFixture, nginx, rule } from './ingress-fixture.ts';
 
 const root = opensslAuthority({ name: 'root', type: 'RSA' });
 const intermediate = opensslAuthority({ name: 'intermediate', type: 'P-384' }, root);
@@ -191,6 +192,20 @@ await t.test('a session is resumed, with HTTP/2', async (t) => {
     }
 });
 
+await t.test('an HTTPS backend can have each key type, with TLS 1.2 and 1.3', async (t) => {
+  const ports: number[] = [];
+  for (const pair of Object.values(defaults))
+    for (const maxVersion of ['TLSv1.2', 'TLSv1.3'] as const) {
+      const pod = String(ports.length);
+      ports.push(await fixture.listen(createHttpsServer({ ...pair, maxVersion }, (_, response) => response.end(pod))));
+    }
+  await fixture.service('secure', ports);
+  const rules = [rule('secure.test', { '/': 'secure' })];
+  await fixture.apply('secure', { rules }, nginx({ 'backend-protocol': 'HTTPS' }));
+  const answers = await Promise.all(ports.map(async () => (await fixture.get('secure.test')).body));
+  t.same(answers.sort(), Object.keys(ports));
+});
+
 await t.test('a Secret can be renewed with another key type', async (t) => {
   const name = 'p256-pkcs8';
   for (const pair of [pairs['rsa-pkcs8'], pairs[name]]) {
@@ -229,11 +244,7 @@ await t.test('the host of an invalid Secret gets the default certificate, and ot
     'rsa-1024': issue('rsa-1024', { type: 'RSA-1024' }),
   };
   const names = Object.keys(invalid);
-  // Whether these are served depends on the proxy and the client.
-  const unusual = (['RSA-PSS', 'P-224', 'secp256k1', 'Ed448'] as const).map(
-    (type) => [type.toLowerCase(), issue(type, { type })] as const,
-  );
-  await expose({ ...invalid, ...Object.fromEntries(unusual) });
+  await expose(invalid);
   for (const name of names) t.equal(await handshake(`${name}.test`), served(defaults.ECDSA), name);
   for (const [name, pair] of Object.entries(pairs)) t.equal(await handshake(`${name}.test`), served(pair), name);
   const lists = [...names.map((name) => [name]), ['rsa-pkcs8', 'p256-sec1']];

@@ -7,6 +7,7 @@ const files = [
     (name) => `../../../packages/ingress/test/${name}.test.ts`,
   ),
   '../gateway-conformance.test.ts',
+  '../ingress-go-client.test.ts',
   'messages.ts',
   'routes.ts',
   'changes.ts',
