@@ -1,6 +1,14 @@
 /** Builds authentication, authorization and admission from the configuration. */
-import { createPrivateKey, createPublicKey, type KeyObject } from 'node:crypto';
-import { CertificateAuthority, UsageError, type Clock, type DynamicTls, type Logger } from '@naru/component';
+import { createPublicKey } from 'node:crypto';
+import {
+  CertificateAuthority,
+  parseServiceAccountKey,
+  parseServiceAccountPublicKeys,
+  UsageError,
+  type Clock,
+  type DynamicTls,
+  type Logger,
+} from '@naru/component';
 import type { StoredObjects } from './cache/stored-objects.ts';
 import type { AdmissionPlugin } from './registry/admission.ts';
 import { createAdmissionPlugins } from './admission/admission-plugins.ts';
@@ -108,8 +116,10 @@ export function createIdentity(
   const { config, clock } = options;
   const { issuers, audiences, signingKey, keys, looksUp, extendsExpiration } = config.serviceAccounts;
   const signing =
-    signingKey === undefined ? undefined : readKey(signingKey, createPrivateKey, 'service-account-signing-key-file');
-  const publicKeys = keys.map((key) => readKey(key, createPublicKey, 'service-account-key-file'));
+    signingKey === undefined
+      ? undefined
+      : readKey(signingKey, parseServiceAccountKey, 'service-account-signing-key-file');
+  const publicKeys = keys.flatMap((key) => readKey(key, parseServiceAccountPublicKeys, 'service-account-key-file'));
   const [issuer] = issuers;
   const tokens = new ServiceAccountTokens({
     issuers,
@@ -214,7 +224,7 @@ function readAuthority(ca: DynamicTls | undefined, flag: string): CertificateAut
   }
 }
 
-function readKey(pem: string, read: (pem: string) => KeyObject, flag: string): KeyObject {
+function readKey<T>(pem: string, read: (pem: string) => T, flag: string): T {
   try {
     return read(pem);
   } catch (error) {

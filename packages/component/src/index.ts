@@ -38,12 +38,12 @@ export {
   decodeJwt,
   isJwtSignedBy,
   issueJwt,
-  jwsAlgorithmOf,
   keyIdOf,
   signJwt,
   verifyJwt,
   type Claims,
 } from './pki/jwt.ts';
+export { jwsAlgorithmOf, parseServiceAccountKey, parseServiceAccountPublicKeys } from './pki/keys.ts';
 export { needsRenewal } from './pki/renewal.ts';
 export { readTlsFiles, trustedAuthorities, type TlsFiles, type TlsMaterial } from './pki/tls.ts';
 export { defaultTlsPolicy, tlsPolicyFlags, tlsPolicyOf, type TlsPolicy } from './pki/tls-policy.ts';

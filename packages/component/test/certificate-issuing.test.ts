@@ -23,6 +23,7 @@ const pemOf = (key: KeyObject): string => key.export({ type: 'pkcs8', format: 'p
 await t.test('a CA of each key type issues certificates that still verify after its renewal', async (t) => {
   const keys = [
     generateKeyPairSync('rsa', { modulusLength: 2048 }),
+    generateKeyPairSync('ed25519'),
     ...['P-256', 'P-384', 'P-521'].map((namedCurve) => generateKeyPairSync('ec', { namedCurve })),
   ];
   for (const { privateKey } of keys) {
@@ -36,7 +37,7 @@ await t.test('a CA of each key type issues certificates that still verify after 
       t.equal(extensionOf(cert, expected.type), hex(expected.rawData));
     }
   }
-  await t.rejects(selfSign(template, pemOf(generateKeyPairSync('ed25519').privateKey)), /must be RSA, or EC/u);
+  await t.rejects(selfSign(template, pemOf(generateKeyPairSync('ed448').privateKey)), /unsupported key type ed448/u);
 });
 
 await t.test("a certificate repeats the name and key identifier of another tool's CA", async (t) => {

@@ -19,7 +19,7 @@ export function issuerDiscovery(options: {
     jwks_uri: options.jwksUri,
     response_types_supported: ['id_token'],
     subject_types_supported: ['public'],
-    id_token_signing_alg_values_supported: [...algorithms],
+    id_token_signing_alg_values_supported: [...algorithms].toSorted(),
   };
   const set = [...keys].map(([kid, key]) => ({
     use: 'sig',

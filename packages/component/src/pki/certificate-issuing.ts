@@ -17,6 +17,7 @@ import { isIP } from 'node:net';
 import type { JsonGeneralName } from '@peculiar/x509';
 import type { CertificateRequest } from './certificate-request.ts';
 import { contentOf, der, membersOf, oid, type Tag } from './der.ts';
+import { keyTypeOf, type KeyType } from './keys.ts';
 
 /** A certificate and its private key, in PEM. */
 export interface KeyPairPem {
@@ -118,12 +119,13 @@ const oids = {
   extensionRequest: '1.2.840.113549.1.9.14',
 } as const;
 
-/** The hash and the algorithm's identifier, by curve or key type. */
-const signatureAlgorithms: Readonly<Record<string, readonly [string, string]>> = {
+/** The hash and the algorithm's identifier, by key type. Ed25519 has no separate hash. */
+const signatureAlgorithms: Readonly<Record<KeyType, readonly [string | null, string]>> = {
   rsa: ['sha256', '1.2.840.113549.1.1.11'],
   prime256v1: ['sha256', '1.2.840.10045.4.3.2'],
   secp384r1: ['sha384', '1.2.840.10045.4.3.3'],
   secp521r1: ['sha512', '1.2.840.10045.4.3.4'],
+  ed25519: [null, '1.3.101.112'],
 };
 
 const contextTags = { keyIdentifier: 0x80, version: 0xa0, attributes: 0xa0, extensions: 0xa3 } as const;
@@ -131,10 +133,8 @@ const nameTags: Readonly<Record<string, number>> = { email: 0x81, dns: 0x82, url
 const VERSION_3 = 2;
 const TRUE = [0xff];
 
-function algorithmOf(key: KeyObject): { readonly hash: string; readonly identifier: Buffer } {
-  const [hash, id] = signatureAlgorithms[key.asymmetricKeyDetails?.namedCurve ?? key.asymmetricKeyType ?? ''] ?? [];
-  if (hash === undefined || id === undefined)
-    throw new Error('the signing key must be RSA, or EC with curve P-256, P-384 or P-521');
+function algorithmOf(key: KeyObject): { readonly hash: string | null; readonly identifier: Buffer } {
+  const [hash, id] = signatureAlgorithms[keyTypeOf(key)];
   return { hash, identifier: der('sequence', oid(id), key.asymmetricKeyType === 'rsa' ? der('null') : []) };
 }
 
@@ -324,7 +324,7 @@ export class CertificateSigner {
 
   /**
    * Uses the first certificate of a bundle.
-   * @throws Error if the certificate or key is malformed, or the key is neither RSA nor EC with a NIST curve
+   * @throws Error if the certificate or key is malformed, or the key's type is unsupported
    */
   static async load(pem: KeyPairPem): Promise<CertificateSigner> {
     return await Promise.resolve(new CertificateSigner(pem));

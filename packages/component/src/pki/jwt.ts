@@ -3,6 +3,7 @@
  * expiry and audience differ between service account, OIDC and etcd tokens.
  */
 import { constants, createHash, createPublicKey, sign, verify, type KeyObject } from 'node:crypto';
+import { jwsAlgorithmOf } from './keys.ts';
 
 export type Claims = Readonly<Record<string, unknown>>;
 
@@ -10,19 +11,6 @@ interface JwsHeader {
   readonly alg: string;
   readonly kid?: string;
   readonly typ?: string;
-}
-
-const curveAlgorithms: Readonly<Record<string, string>> = {
-  prime256v1: 'ES256',
-  secp384r1: 'ES384',
-  secp521r1: 'ES512',
-};
-
-/** The `alg` of service account tokens: RS256 for an RSA key; ES256, ES384 or ES512 by the curve. @throws Error for other keys */
-export function jwsAlgorithmOf(key: KeyObject): string {
-  const alg = key.asymmetricKeyType === 'rsa' ? 'RS256' : curveAlgorithms[key.asymmetricKeyDetails?.namedCurve ?? ''];
-  if (alg === undefined) throw new Error('a service account key must be RSA or EC with curve P-256, P-384 or P-521');
-  return alg;
 }
 
 /** The `kid` of service account tokens: the hash of the public key's DER encoding, as upstream computes it. */
