@@ -1,5 +1,5 @@
 /** Guards that depend on other objects or on the request. The field walk in test/interop covers the rules of single fields. */
-import { settle } from '@naru/testkit';
+import { settle, signingRequestFor } from '@naru/testkit';
 import t from '@naru/testkit/tap';
 import { ApiFixture, etcdClientOf, startVirtualStore, type Answer } from './api-fixture.ts';
 
@@ -260,7 +260,7 @@ await t.test("a pod's binding and claim statuses must have valid names", async (
 
 await t.test('only an approver of the signer can approve a certificate request', async (t) => {
   const requests = '/apis/certificates.k8s.io/v1/certificatesigningrequests';
-  const request = Buffer.from('-----BEGIN CERTIFICATE REQUEST-----\n').toString('base64');
+  const request = await signingRequestFor([{ CN: ['r'] }]);
   await must(post(requests, 'r', { spec: { request, signerName: 'example.com/s', usages: ['any'] } }));
   const rbac = '/apis/rbac.authorization.k8s.io/v1';
   const rule = (verb: string, ...resources: string[]): object => ({

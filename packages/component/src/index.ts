@@ -45,6 +45,7 @@ export {
 } from './pki/jwt.ts';
 export { jwsAlgorithmOf, parseServiceAccountKey, parseServiceAccountPublicKeys } from './pki/keys.ts';
 export { needsRenewal } from './pki/renewal.ts';
+export { requestProblem } from './pki/request-signature.ts';
 export { readTlsFiles, trustedAuthorities, type TlsFiles, type TlsMaterial } from './pki/tls.ts';
 export { defaultTlsPolicy, tlsPolicyFlags, tlsPolicyOf, type TlsPolicy } from './pki/tls-policy.ts';
 export { TokenFile } from './pki/token-file.ts';

@@ -52,7 +52,7 @@ await t.test('a malformed CSR is refused', async (t) => {
   const { cert } = await authority.issue({ subject: [{ CN: ['x'] }] });
   await t.rejects(parseCertificateRequest(''), /PEM block type must be CERTIFICATE REQUEST/u);
   await t.rejects(parseCertificateRequest(btoa(cert)), /PEM block type must be CERTIFICATE REQUEST/u);
-  const pem = '-----BEGIN CERTIFICATE REQUEST-----\nAAAA\n-----END CERTIFICATE REQUEST-----\n';
+  const pem = '-----BEGIN CERTIFICATE REQUEST-----\nMAA=\n-----END CERTIFICATE REQUEST-----\n';
   await t.rejects(parseCertificateRequest(btoa(pem)), /does not match to CertificationRequest/u);
 });
 

@@ -1,10 +1,11 @@
 import { builtInResources, type UnstructuredObject } from '@naru/api';
 import { nameProblems, nameRuleOf } from '@naru/api/rules';
+import { signingRequestFor } from '@naru/testkit';
 import t from '@naru/testkit/tap';
 import { csrStrategy } from '../../src/registry/strategies/certificates/certificate-signing-request.ts';
 import { checkDefaults, checkErrors, context, objectOf, spec, strategyOf } from './strategy-fixture.ts';
 
-const request = Buffer.from('-----BEGIN CERTIFICATE REQUEST-----').toString('base64');
+const request = await signingRequestFor([{ CN: ['alice'] }]);
 
 await t.test("a CSR records the requester's identity, not the one in its spec", (t) => {
   checkDefaults(t, [

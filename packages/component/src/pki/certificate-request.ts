@@ -1,6 +1,7 @@
 import 'reflect-metadata';
 import * as x509 from '@peculiar/x509';
 import { readSubject } from './certificate-subject.ts';
+import { requestBytesOf, requestProblem } from './request-signature.ts';
 
 /** The subject and subject alternative names of a PKCS #10 request. */
 export interface RequestedCertificate {
@@ -12,8 +13,6 @@ export interface RequestedCertificate {
   readonly uris: readonly string[];
 }
 
-const pemBlock = /-----BEGIN ([^-]+)-----[^-]+-----END \1-----/u;
-
 export function encodeGeneralName({ type, value }: x509.JsonGeneralName): Buffer {
   return Buffer.from(new x509.GeneralName(type, value).rawData);
 }
@@ -21,14 +20,14 @@ export function encodeGeneralName({ type, value }: x509.JsonGeneralName): Buffer
 /** A parsed PKCS #10 certificate signing request. */
 export class CertificateRequest {
   readonly requested: RequestedCertificate;
+  readonly #pem: string;
   readonly #request: x509.Pkcs10CertificateRequest;
   readonly #names: readonly x509.GeneralName[];
 
   /** Parses the first PEM block. @throws Error if it is not a certificate request. */
   constructor(pem: string) {
-    const [block = '', type] = pemBlock.exec(pem) ?? [];
-    if (type !== 'CERTIFICATE REQUEST') throw new Error('PEM block type must be CERTIFICATE REQUEST');
-    this.#request = new x509.Pkcs10CertificateRequest(block);
+    this.#pem = pem;
+    this.#request = new x509.Pkcs10CertificateRequest(requestBytesOf(pem));
     const names = this.#request.extensions.find((each) => each instanceof x509.SubjectAlternativeNameExtension);
     this.#names = names?.names.items ?? [];
     const subject = this.#request.subjectName;
@@ -57,6 +56,6 @@ export class CertificateRequest {
 
   /** Verifies the request's self-signature, which proves that the requester has the private key. */
   async isSigned(): Promise<boolean> {
-    return await this.#request.verify();
+    return await Promise.resolve(requestProblem(this.#pem) === undefined);
   }
 }

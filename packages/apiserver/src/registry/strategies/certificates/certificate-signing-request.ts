@@ -1,5 +1,6 @@
 import { fieldDuplicate, fieldInvalid, fieldRequired, pushAll, type FieldError, type Unvalidated } from '@naru/api';
 import { optionalOneOf } from '@naru/api/rules';
+import { requestProblem } from '@naru/component';
 import { keepAllButStatus } from '../reset-fields.ts';
 import type { Strategy } from '../../strategy.ts';
 import { keepFields } from '../keep-fields.ts';
@@ -63,11 +64,8 @@ export const csrStrategy: Strategy = {
   validate(object) {
     const { request = '', signerName = '', usages = [], expirationSeconds } = specOf<CsrSpec>(object);
     const errors: FieldError[] = [];
-    const pem = Buffer.from(request, 'base64').toString();
-    if (!pem.includes('-----BEGIN CERTIFICATE REQUEST-----'))
-      errors.push(
-        fieldInvalid('spec.request', request === '' ? null : request, 'PEM block type must be CERTIFICATE REQUEST'),
-      );
+    const problem = requestProblem(Buffer.from(request, 'base64').toString('latin1'));
+    if (problem !== undefined) errors.push(fieldInvalid('spec.request', request === '' ? null : request, problem));
     if (usages.length === 0) errors.push(fieldRequired('spec.usages'));
     const seen = new Set<string>();
     for (const [i, usage] of usages.entries()) {

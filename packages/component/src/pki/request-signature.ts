@@ -1,0 +1,71 @@
+/** Verifies the self-signature of a PKCS #10 request, with the algorithms and messages of Go's crypto/x509. */
+import { constants, createPublicKey, verify } from 'node:crypto';
+import { contentOf, membersOf, oid } from './der.ts';
+
+const pemBlock = /-----BEGIN ([^-]+)-----([^-]+)-----END \1-----/u;
+
+/** The DER encoding of the request in the first PEM block. @throws Error if that block is of another type */
+export function requestBytesOf(pem: string): Buffer<ArrayBuffer> {
+  const [, type, content = ''] = pemBlock.exec(pem) ?? [];
+  if (type !== 'CERTIFICATE REQUEST') throw new Error('PEM block type must be CERTIFICATE REQUEST');
+  return Buffer.from(content, 'base64');
+}
+
+const RSA_PSS = '1.2.840.113549.1.1.10';
+
+/** The identifier, key type and hash of each algorithm. RSASSA-PSS is listed by the identifier of the hash in its parameters. */
+const algorithms = [
+  ['1.2.840.113549.1.1.5', 'rsa', 'sha1'],
+  ['1.2.840.113549.1.1.11', 'rsa', 'sha256'],
+  ['1.2.840.113549.1.1.12', 'rsa', 'sha384'],
+  ['1.2.840.113549.1.1.13', 'rsa', 'sha512'],
+  ['2.16.840.1.101.3.4.2.1', 'rsa', 'sha256'],
+  ['2.16.840.1.101.3.4.2.2', 'rsa', 'sha384'],
+  ['2.16.840.1.101.3.4.2.3', 'rsa', 'sha512'],
+  ['1.2.840.10045.4.1', 'ec', 'sha1'],
+  ['1.2.840.10045.4.3.2', 'ec', 'sha256'],
+  ['1.2.840.10045.4.3.3', 'ec', 'sha384'],
+  ['1.2.840.10045.4.3.4', 'ec', 'sha512'],
+  ['1.3.101.112', 'ed25519', null],
+] as const;
+
+const failures = {
+  rsa: 'crypto/rsa: verification error',
+  ec: 'x509: ECDSA verification failure',
+  ed25519: 'x509: Ed25519 verification failure',
+} as const;
+
+/** Go parses P-224, although its TLS cannot use it. */
+const curves: ReadonlySet<string> = new Set(['secp224r1', 'prime256v1', 'secp384r1', 'secp521r1']);
+
+/** Returns why the request is malformed or does not prove that the requester has the private key; undefined if it is valid. */
+export function requestProblem(pem: string): string | undefined {
+  let bytes: Buffer | undefined;
+  try {
+    bytes = requestBytesOf(pem);
+    return signatureProblem(bytes);
+  } catch (error) {
+    return bytes === undefined ? (error as Error).message : 'x509: malformed certificate request';
+  }
+}
+
+function signatureProblem(request: Buffer): string | undefined {
+  const none = Buffer.alloc(0);
+  const [content = none, algorithm, signature = none] = membersOf(request);
+  const key = createPublicKey({ key: membersOf(content)[2] ?? none, type: 'spki', format: 'der' });
+  if (key.asymmetricKeyType === 'ec' && !curves.has(key.asymmetricKeyDetails?.namedCurve ?? ''))
+    return 'x509: unsupported elliptic curve';
+  const [identifier = none, parameters] = membersOf(algorithm);
+  const isPss = identifier.equals(oid(RSA_PSS));
+  const [listed = none] = isPss ? membersOf(membersOf(membersOf(parameters)[0])[0]) : [identifier];
+  const [, type, hash] = algorithms.find(([id]) => listed.equals(oid(id))) ?? [];
+  if (type === undefined || type !== key.asymmetricKeyType)
+    return 'x509: cannot verify signature: algorithm unimplemented';
+  const padding = isPss
+    ? { padding: constants.RSA_PKCS1_PSS_PADDING, saltLength: constants.RSA_PSS_SALTLEN_DIGEST }
+    : {};
+  // A bit string starts with the number of its unused bits.
+  return verify(hash, content, { key, ...padding }, contentOf(signature).content.subarray(1))
+    ? undefined
+    : failures[type];
+}
