@@ -2,12 +2,12 @@
 import { access, constants, readFile } from 'node:fs/promises';
 import { networkInterfaces } from 'node:os';
 import {
-  certificatesOf,
   changedFlags,
   DynamicTls,
   invalidArgument,
   parseBindAddress,
   parseFeatureGates,
+  readTlsFlags,
   tlsPolicyFlags,
   tlsPolicyOf,
   UsageError,
@@ -396,11 +396,7 @@ export function warnOfIgnoredSettings(flags: ApiserverFlags, logger: Logger): vo
 /** Validates the flags and reads the files that they name. @throws UsageError with the flag's name. */
 export async function toOptions(flags: ApiserverFlags): Promise<ApiserverConfig> {
   const gates = parseFeatureGates(flags['feature-gates']);
-  const etcdTls = await readTls('etcd-cafile', {
-    ca: flags['etcd-cafile'],
-    cert: flags['etcd-certfile'],
-    key: flags['etcd-keyfile'],
-  });
+  const etcdTls = await readTls(flags, { ca: 'etcd-cafile', cert: 'etcd-certfile', key: 'etcd-keyfile' });
   for (const url of flags['etcd-servers'])
     if (!/^https?:\/\/[^/]+/u.test(url))
       throw new UsageError(`invalid argument ${JSON.stringify(url)} for "--etcd-servers" flag: must be a URL`);
@@ -408,10 +404,10 @@ export async function toOptions(flags: ApiserverFlags): Promise<ApiserverConfig>
   const keys = await Promise.all(
     flags['service-account-key-file'].map(async (path) => (await readOptional('service-account-key-file', path)) ?? ''),
   );
-  const kubeletTls = await readTls('kubelet-client-certificate', {
-    ca: flags['kubelet-certificate-authority'],
-    cert: flags['kubelet-client-certificate'],
-    key: flags['kubelet-client-key'],
+  const kubeletTls = await readTls(flags, {
+    ca: 'kubelet-certificate-authority',
+    cert: 'kubelet-client-certificate',
+    key: 'kubelet-client-key',
   });
   const requestHeader = await readRequestHeader(flags);
   const authenticationConfig = await readAuthenticationConfig(flags);
@@ -496,14 +492,12 @@ export async function toOptions(flags: ApiserverFlags): Promise<ApiserverConfig>
 }
 
 /** Loads TLS files, or returns undefined if no path is given. @throws UsageError with the flag's name. */
-async function readTls(flag: string, files: TlsFiles): Promise<DynamicTls | undefined> {
-  if (Object.values(files).every((path) => path === undefined || path === '')) return undefined;
-  return await readFiles(flag, async () => {
-    const tls = await DynamicTls.ofFiles(files);
-    // With an empty bundle, the host's CAs would be trusted instead.
-    if (tls.current.ca !== undefined) certificatesOf(tls.current.ca);
-    return tls;
-  });
+async function readTls<Flag extends string>(
+  flags: Readonly<Partial<Record<NoInfer<Flag>, string | undefined>>>,
+  names: Readonly<Partial<Record<keyof TlsFiles, Flag>>>,
+): Promise<DynamicTls | undefined> {
+  const tls = await readTlsFlags(flags, names);
+  return Object.keys(tls.current).length === 0 ? undefined : tls;
 }
 
 /** Reads a certificate and its key, which must be given together. @throws UsageError with the flag's name. */
@@ -512,7 +506,7 @@ async function readKeyPair(
   certFlag: 'tls-cert-file' | 'proxy-client-cert-file',
   keyFlag: 'tls-private-key-file' | 'proxy-client-key-file',
 ): Promise<DynamicTls | undefined> {
-  const tls = await readTls(certFlag, { cert: flags[certFlag], key: flags[keyFlag] });
+  const tls = await readTls(flags, { cert: certFlag, key: keyFlag });
   if (tls !== undefined && (tls.current.cert === undefined || tls.current.key === undefined))
     throw new UsageError(`--${certFlag} and --${keyFlag} must be given together`);
   return tls;
@@ -587,7 +581,7 @@ async function readServerTls(flags: ApiserverFlags): Promise<ApiserverConfig['tl
       throw new UsageError(`--${name} needs --tls-cert-file or --cert-dir; without them, the server serves plain HTTP`);
     return undefined;
   }
-  const clientCa = await readTls('client-ca-file', { ca: flags['client-ca-file'] });
+  const clientCa = await readTls(flags, { ca: 'client-ca-file' });
   return { certificate, clientCa };
 }
 
@@ -600,9 +594,7 @@ async function readCertDir(flags: ApiserverFlags): Promise<DynamicTls | undefine
 }
 
 async function readRequestHeader(flags: ApiserverFlags): Promise<ApiserverConfig['requestHeader']> {
-  const clientCa = await readTls('requestheader-client-ca-file', {
-    ca: flags['requestheader-client-ca-file'],
-  });
+  const clientCa = await readTls(flags, { ca: 'requestheader-client-ca-file' });
   if (clientCa === undefined) return undefined;
   return {
     clientCa,

@@ -86,7 +86,13 @@ export async function followKubeconfig(
 ): Promise<RestClientOptions & { readonly tls: DynamicTls }> {
   const { readPair } = context;
   const read = async (): Promise<TlsMaterial> => ({ ...(await loadKubeconfig(path)).tls, ...(await readPair?.()) });
-  const tls = new DynamicTls(await read(), read);
+  const first = await read();
+  let tls: DynamicTls;
+  try {
+    tls = new DynamicTls(first, read);
+  } catch (cause) {
+    throw new KubeconfigError(`--kubeconfig ${path}: ${(cause as Error).message}`, { cause });
+  }
   void tls.follow(context, context.signal);
   return { ...(await loadKubeconfig(path)), tls, clock: context.clock };
 }

@@ -1,11 +1,12 @@
 /** The flags of the HTTPS health and metrics port of the scheduler and the controller manager. */
 import { isIP } from 'node:net';
 import {
-  DynamicTls,
   invalidArgument,
   parseBindAddress,
+  readTlsFlags,
   realTime,
   UsageError,
+  type DynamicTls,
   type Environment,
   type FlagTable,
   type FlagValues,
@@ -88,6 +89,8 @@ export async function healthServingOf(
   const misplaced = alwaysAllowPaths.find((path) => path.slice(0, -1).includes('*'));
   if (misplaced !== undefined)
     throw invalidArgument('authorization-always-allow-paths', misplaced, 'only a final * is allowed');
+  const authority = async (ca: 'client-ca-file' | 'requestheader-client-ca-file') =>
+    (values[ca] ?? '') === '' ? undefined : await readTlsFlags(values, { ca });
   const access = async (flag: 'authentication-kubeconfig' | 'authorization-kubeconfig') =>
     await readFlag(values, flag, async (path) => await followKubeconfig(path, environment));
   return {
@@ -96,8 +99,8 @@ export async function healthServingOf(
       host,
       port,
       tls: await servingCertificate(values, { name, now: () => realTime(environment.clock).now() }),
-      clientCA: await readFlag(values, 'client-ca-file', readAuthority),
-      frontProxyCA: await readFlag(values, 'requestheader-client-ca-file', readAuthority),
+      clientCA: await authority('client-ca-file'),
+      frontProxyCA: await authority('requestheader-client-ca-file'),
       frontProxyNames: values['requestheader-allowed-names'] ?? [],
       authentication: await access('authentication-kubeconfig'),
       authorization: await access('authorization-kubeconfig'),
@@ -122,13 +125,6 @@ async function readFlag<T>(
   }
 }
 
-async function readAuthority(ca: string): Promise<DynamicTls> {
-  const tls = await DynamicTls.ofFiles({ ca });
-  if (tls.current.ca?.includes('-----BEGIN CERTIFICATE-----') !== true)
-    throw new Error(`${ca} contains no certificate`);
-  return tls;
-}
-
 /** Reads the files of `servingCertificateFlags`; undefined if they are unset. @throws UsageError */
 export async function servingCertificateOf(
   values: FlagValues<typeof servingCertificateFlags>,
@@ -136,7 +132,7 @@ export async function servingCertificateOf(
   const { 'tls-cert-file': certFile = '', 'tls-private-key-file': key = '' } = values;
   if ((certFile === '') !== (key === ''))
     throw new UsageError('--tls-cert-file and --tls-private-key-file must be set together');
-  return await readFlag(values, 'tls-cert-file', async (cert) => await DynamicTls.ofFiles({ cert, key }));
+  return key === '' ? undefined : await readTlsFlags(values, { cert: 'tls-cert-file', key: 'tls-private-key-file' });
 }
 
 async function servingCertificate(

@@ -19,7 +19,7 @@ export { checkpointMetrics } from './metrics/registry.ts';
 export { RestClientMetrics } from './metrics/rest-client-metrics.ts';
 export { WorkQueueMetrics } from './metrics/work-queue-metrics.ts';
 export type { Registry } from 'prom-client';
-export { CertificateAuthority, certificatesOf } from './pki/certificate-authority.ts';
+export { CertificateAuthority } from './pki/certificate-authority.ts';
 export {
   alternativeNames,
   CertificateSigner,
@@ -32,21 +32,28 @@ export {
 export type { AlternativeName, CertificateProfile, KeyPairPem, SubjectFields } from './pki/certificate-issuing.ts';
 export type { CertificateRequest, RequestedCertificate } from './pki/certificate-request.ts';
 export { readSubject, type CertificateSubject } from './pki/certificate-subject.ts';
-export { ClientCertificates, credentialIdOf, type ClientCertificate } from './pki/client-certificates.ts';
-export { DynamicTls, renewServer, RenewedConnections } from './pki/dynamic-tls.ts';
 export {
-  decodeJwt,
-  isJwtSignedBy,
-  issueJwt,
-  keyIdOf,
-  signJwt,
-  verifyJwt,
-  type Claims,
-} from './pki/jwt.ts';
+  clientCertificateOptions,
+  ClientCertificates,
+  credentialIdOf,
+  type ClientCertificate,
+} from './pki/client-certificates.ts';
+export { DynamicTls, renewServer, RenewedConnections } from './pki/dynamic-tls.ts';
+export { decodeJwt, isJwtSignedBy, issueJwt, keyIdOf, signJwt, verifyJwt, type Claims } from './pki/jwt.ts';
 export { jwsAlgorithmOf, parseServiceAccountKey, parseServiceAccountPublicKeys } from './pki/keys.ts';
 export { needsRenewal } from './pki/renewal.ts';
 export { requestProblem } from './pki/request-signature.ts';
-export { readTlsFiles, trustedAuthorities, type TlsFiles, type TlsMaterial } from './pki/tls.ts';
+export {
+  certificatesOf,
+  checkTls,
+  clientTlsOptions,
+  InvalidTlsError,
+  readTlsFiles,
+  trustedAuthorities,
+  type TlsFiles,
+  type TlsMaterial,
+} from './pki/tls.ts';
+export { readTlsFlags } from './pki/tls-flags.ts';
 export { defaultTlsPolicy, tlsPolicyFlags, tlsPolicyOf, type TlsPolicy } from './pki/tls-policy.ts';
 export { TokenFile } from './pki/token-file.ts';
 export { collectGarbage, collectStartupGarbage } from './process/collect-garbage.ts';

@@ -60,7 +60,7 @@ await t.test('a server reloads a renewed certificate from its files', async (t) 
 await t.test('a bundle that holds no certificate is refused', async (t) => {
   const tls = new DynamicTls({ ca: one.cert });
   t.throws(() => tls.use({ ca: '' }), /no certificate/u);
-  t.throws(() => tls.use({ cert: one.cert, key: two.key }), { code: 'ERR_OSSL_X509_KEY_VALUES_MISMATCH' });
+  t.throws(() => tls.use({ cert: one.cert, key: two.key }), /does not match/u);
   t.same(tls.current, { ca: one.cert });
   t.ok(tls.use({ ca: one.cert + two.cert }));
   t.notOk(tls.use({ ca: one.cert + two.cert }), 'an unchanged bundle is not a change');

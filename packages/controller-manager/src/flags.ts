@@ -1,4 +1,4 @@
-import { createPrivateKey, type KeyObject } from 'node:crypto';
+import type { KeyObject } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import {
   dualStackProblem,
@@ -21,10 +21,11 @@ import {
   secureServingFlags,
 } from '@naru/client';
 import {
-  DynamicTls,
   invalidArgument,
   messageOf,
   parseFeatureGates,
+  parseServiceAccountKey,
+  readTlsFlags,
   UsageError,
   type Environment,
   type FlagTable,
@@ -360,7 +361,7 @@ async function controllerOptionsOf(values: Values): Promise<ControllerManagerOpt
     nodeEvictionRatePerSecond: numberOf(values, 'node-eviction-rate'),
     terminatedPodGcThreshold: values['terminated-pod-gc-threshold'],
     resourceQuotaSyncPeriodMs: values['resource-quota-sync-period'],
-    rootCa: rootCaFile === '' ? undefined : await readRootCa(rootCaFile),
+    rootCa: rootCaFile === '' ? undefined : await readTlsFlags(values, { ca: 'root-ca-file' }),
     serviceAccountKey: await readKey(values['service-account-private-key-file']),
     signing: await readSigningOptions(values),
     legacyServiceAccountTokens: parseFeatureGates(values['feature-gates']).get(legacyTokenGate) === false,
@@ -377,16 +378,8 @@ function numberOf(values: Values, flag: 'horizontal-pod-autoscaler-tolerance' | 
 async function readKey(file: string): Promise<KeyObject | undefined> {
   if (file === '') return undefined;
   try {
-    return createPrivateKey(await readFile(file));
+    return parseServiceAccountKey(await readFile(file, 'utf8'));
   } catch (error) {
     throw new UsageError(`--service-account-private-key-file: ${messageOf(error)}`, { cause: error });
-  }
-}
-
-async function readRootCa(file: string): Promise<DynamicTls> {
-  try {
-    return await DynamicTls.ofFiles({ ca: file });
-  } catch (error) {
-    throw new UsageError(`--root-ca-file: ${messageOf(error)}`, { cause: error });
   }
 }

@@ -1,5 +1,5 @@
 import { Client } from 'undici';
-import { DynamicTls, timeoutSignal, type TlsMaterial } from '@naru/component';
+import { clientTlsOptions, DynamicTls, timeoutSignal, type TlsMaterial } from '@naru/component';
 import { encodeRangeRequest, type EtcdErrorCode } from '@naru/etcd';
 import { errorOfText, isHttp2Response, untrustedServerCodes } from './wire-error.ts';
 
@@ -44,6 +44,11 @@ const grpcOnly: EndpointProblem = {
     "the port serves only gRPC, and naru needs the JSON gateway. Use the URL in etcd's --listen-client-http-urls",
 };
 
+/** Empty for plain HTTP, which need not load the system's CAs. */
+export function tlsOptionsFor(url: string, tls: EtcdTls): TlsMaterial {
+  return url.startsWith('https:') ? clientTlsOptions(DynamicTls.of(tls).current) : {};
+}
+
 /**
  * Checks an endpoint with one linearizable read through its JSON gateway. Resolves within `timeoutMs`, to undefined if the
  * read succeeded. Rejects only with the signal's reason.
@@ -55,7 +60,7 @@ export async function checkEndpoint(url: string, options: CheckOptions = {}): Pr
   let client: Client | undefined;
   let problem: EndpointProblem | undefined;
   try {
-    const connect = { ...DynamicTls.of(tls).current, signal: stop };
+    const connect = { ...tlsOptionsFor(url, tls), signal: stop };
     client = new Client(new URL(url).origin, { connect, maxResponseSize: RESPONSE_BYTES_MAX });
     const { statusCode, body } = await client.request({
       method: 'POST',

@@ -10,7 +10,7 @@ import {
 } from '@naru/component';
 import { StreamDispatcher } from '@naru/component/stream-dispatcher';
 import { EtcdError } from '@naru/etcd';
-import { checkEndpoint, type EtcdTls } from './check-endpoint.ts';
+import { checkEndpoint, tlsOptionsFor, type EtcdTls } from './check-endpoint.ts';
 import { HangDetector } from './hang-detector.ts';
 import { StoreIdentity } from './store-identity.ts';
 import { OtherStore } from './wire-error.ts';
@@ -141,18 +141,18 @@ export class Endpoints implements AsyncDisposable {
 
   #newPool(url: string, connections: number): Dispatcher {
     if (this.#connect !== undefined) return new StreamDispatcher(this.#connect, connections);
-    return new Pool(url, { connections, pipelining: 1, connect: this.#connectOptions });
+    return new Pool(url, { connections, pipelining: 1, connect: this.#connectOptions(url) });
   }
 
   /** Creates a dispatcher with a connection of its own and no timeouts. The caller must destroy it. */
   newClient(url: string): Dispatcher {
     if (this.#connect !== undefined) return new StreamDispatcher(this.#connect);
-    return new Client(url, { connect: this.#connectOptions, headersTimeout: 0, bodyTimeout: 0 });
+    return new Client(url, { connect: this.#connectOptions(url), headersTimeout: 0, bodyTimeout: 0 });
   }
 
   /** undici's options for a new connection, with the current TLS material. */
-  get #connectOptions(): Readonly<Record<string, unknown>> {
-    return { timeout: CONNECT_TIMEOUT_MS, lookup: this.#lookup, ...this.#tls.current };
+  #connectOptions(url: string): Readonly<Record<string, unknown>> {
+    return { timeout: CONNECT_TIMEOUT_MS, lookup: this.#lookup, ...tlsOptionsFor(url, this.#tls) };
   }
 
   /**

@@ -20,16 +20,17 @@ import {
 import { apiServersFlag } from '@naru/client';
 import {
   changedFlags,
-  DynamicTls,
   featureGateFlags,
   formatHostPort,
   invalidArgument,
   messageOf,
   parseDuration,
   parseHostPort,
+  readTlsFlags,
   tlsPolicyFlags,
   tlsPolicyOf,
   UsageError,
+  type DynamicTls,
   type FlagTable,
   type FlagValues,
   type HostPort,
@@ -392,7 +393,7 @@ export function hollowNodesOf(values: Values): readonly GroupedNode[] | undefine
 }
 
 async function readServingCertificate(values: Values): Promise<DynamicTls | undefined> {
-  const tls = await DynamicTls.ofFiles({ cert: values['tls-cert-file'], key: values['tls-private-key-file'] });
+  const tls = await readTlsFlags(values, { cert: 'tls-cert-file', key: 'tls-private-key-file' });
   const { cert, key } = tls.current;
   if ((cert === undefined) !== (key === undefined))
     throw new UsageError('--tls-cert-file and --tls-private-key-file must be set together');
@@ -582,7 +583,7 @@ export async function toOptions(values: Values): Promise<StartOptions> {
     health: healthAddress(values),
     rotateServerCertificates,
     tls: rotateServerCertificates ? undefined : await readServingCertificate(values),
-    clientCA: clientCAFile === '' ? undefined : await DynamicTls.ofFiles({ ca: clientCAFile }),
+    clientCA: clientCAFile === '' ? undefined : await readTlsFlags(values, { ca: 'client-ca-file' }),
     authenticateByWebhook: values['authentication-token-webhook'],
     tlsPolicy: tlsPolicyOf(values),
     tokenTtlMs: values['authentication-token-webhook-cache-ttl'],

@@ -1,10 +1,11 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import {
-  DynamicTls,
   parseDuration,
   parseFeatureGates,
+  readTlsFlags,
   UsageError,
+  type DynamicTls,
   type FlagTable,
   type FlagValues,
 } from '@naru/component';
@@ -377,10 +378,10 @@ export async function toOptions(values: Flags): Promise<KvRaftOptions> {
   const segments = await readdir(join(dataDir, 'member', 'wal')).catch(() => []);
   if (segments.length === 0) checkInitialCluster(values, initialCluster);
   const readTls = async (prefix: '' | 'peer-'): Promise<DynamicTls> =>
-    await DynamicTls.ofFiles({
-      ca: values[`${prefix}trusted-ca-file`],
-      cert: values[`${prefix}cert-file`],
-      key: values[`${prefix}key-file`],
+    await readTlsFlags(values, {
+      ca: `${prefix}trusted-ca-file`,
+      cert: `${prefix}cert-file`,
+      key: `${prefix}key-file`,
     });
   return {
     member: {

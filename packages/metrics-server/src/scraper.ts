@@ -1,10 +1,10 @@
 import { nodes, type Node, type Stored } from '@naru/api';
 import type { Informer, InformerFactory } from '@naru/client';
 import {
+  clientTlsOptions,
   formatHostPort,
   RenewedConnections,
   timeoutSignal,
-  trustedAuthorities,
   type Clock,
   type DynamicTls,
   type Logger,
@@ -52,7 +52,7 @@ export class Scraper implements AsyncDisposable {
       options.tls,
       (material) =>
         new Agent({
-          connect: { ...material, ...trustedAuthorities(material.ca), rejectUnauthorized: !options.insecure },
+          connect: { ...clientTlsOptions(material), rejectUnauthorized: !options.insecure },
         }),
     );
   }

@@ -1,4 +1,4 @@
-import { createSecureContext, type SecureContextOptions } from 'node:tls';
+import type { SecureContextOptions } from 'node:tls';
 import { configMaps } from '@naru/api';
 import { RestClient, SharedInformerFactory, withoutManagedFields, type RestClientOptions } from '@naru/client';
 import {
@@ -67,18 +67,17 @@ export async function start(options: MetricsServerOptions, environment: Environm
   // TLS libraries look up a CA by its subject, so the certificates in the APIService's bundle need different ones.
   const subject = () => ({ commonName: `metrics-server@${environment.uuid()}`, dnsNames: [host] });
   const own = options.tls ?? (await renewingCertificate(subject, () => realTime(clock).now()));
-  let clientCa: string | undefined;
+  const clientCa = new DynamicTls({});
   // Accept only API servers, which have already authorized the request. Until their CA is known, every client is rejected.
-  const context = (ca: string | undefined): SecureContextOptions => ({ ...own.current, ca: ca ?? own.current.cert });
-  const server = https.createServer({ ...context(undefined), requestCert: true, rejectUnauthorized: true }, handle);
-  renewServer(server, [own], () => context(clientCa));
+  const context = (): SecureContextOptions => ({ ...own.current, ca: clientCa.current.ca ?? [] });
+  const server = https.createServer({ ...context(), requestCert: true, rejectUnauthorized: true }, handle);
+  renewServer(server, [own, clientCa], context);
   // Node would silently drop the groups beyond its limit on the number of headers.
   server.maxHeadersCount = 0;
   const follow = ({ data }: { readonly data?: Readonly<Record<string, string>> }): void => {
     try {
-      createSecureContext(context(data?.[CA_KEY]));
-      clientCa = data?.[CA_KEY];
-      server.setSecureContext(context(clientCa));
+      const ca = data?.[CA_KEY];
+      clientCa.use(ca === undefined ? {} : { ca });
     } catch (error) {
       logger.warn(
         { err: error },

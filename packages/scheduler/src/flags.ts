@@ -6,9 +6,10 @@ import {
   leaderElectionOf,
   secureServingFlags,
 } from '@naru/client';
-import { featureGateFlags, type Environment, type FlagTable, type FlagValues } from '@naru/component';
+import { featureGateFlags, UsageError, type Environment, type FlagTable, type FlagValues } from '@naru/component';
 import { loadConfigurationFile } from '@naru/component/configuration';
 import { defaultConfig, parseConfig } from './config/config.ts';
+import { readExtenderTls } from './extender/http-extender.ts';
 import type { SchedulerOptions } from './server.ts';
 
 export const flags = {
@@ -35,6 +36,10 @@ export async function toOptions(values: FlagValues<typeof flags>, environment: E
   const config = path === undefined ? defaultConfig() : await loadConfigurationFile('config', path, parseConfig);
   for (const entry of config.warnings ?? [])
     environment.logger.warn({ entry }, 'an entry of --config has no effect or is not portable');
+  for (const extender of config.extenders)
+    await readExtenderTls(extender).catch((cause: Error) => {
+      throw new UsageError(`--config: tlsConfig of extender ${extender.urlPrefix}: ${cause.message}`, { cause });
+    });
   return {
     config: { ...config, leaderElection: leaderElectionOf(values, config.leaderElection) },
     api: await apiAccessFromFlags(

@@ -13,6 +13,7 @@ import {
 } from 'fastify';
 import { isForbidden, newBadRequest, newInternalError, newStatusError, newUnauthorized } from '@naru/api';
 import {
+  clientCertificateOptions,
   defaultTlsPolicy,
   handleClientError,
   keepParsingWhilePaused,
@@ -173,7 +174,6 @@ export function createHttpServer(options: HttpServerOptions): HttpServer {
       : {
           https: {
             ...secureContext(tls),
-            ...clientCertificates(tls),
             ALPNProtocols: http2 === undefined ? ['http/1.1'] : ['h2', 'http/1.1'],
             shouldUpgradeCallback,
             maxHeaderSize: HEADER_BYTES_MAX,
@@ -225,13 +225,12 @@ function clientCasOf({ clientCa, requestHeaderCa }: TlsOptions): DynamicTls[] {
 function secureContext(tls: TlsOptions): SecureContextOptions {
   const { cert, key } = tls.certificate.current;
   const ca = new Set(clientCasOf(tls).map(({ current }) => current.ca ?? ''));
-  return { cert, key, ...(tls.policy ?? defaultTlsPolicy), ...(ca.size === 0 ? {} : { ca: [...ca] }) };
-}
-
-function clientCertificates(tls: TlsOptions): object {
-  const requestsCert = clientCasOf(tls).length > 0;
-  // A missing or untrusted client certificate must not fail the handshake. The authenticators handle it, with a 401 if need be.
-  return requestsCert ? { requestCert: true, rejectUnauthorized: false } : {};
+  return {
+    cert,
+    key,
+    ...(tls.policy ?? defaultTlsPolicy),
+    ...(ca.size === 0 ? {} : { ca: [...ca], ...clientCertificateOptions }),
+  };
 }
 
 function notFound(_request: FastifyRequest, reply: FastifyReply): void {

@@ -3,13 +3,13 @@ import { readFile } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import {
   backoffMs,
+  clientTlsOptions,
   DynamicTls,
   kubeconfigTls,
   readKubeconfig,
   RenewedConnections,
   timeoutSignal,
   TokenFile,
-  trustedAuthorities,
   UsageError,
   type Clock,
   type TlsMaterial,
@@ -86,7 +86,7 @@ export class ReviewWebhook {
     this.#refreshedMs = clock.monotonic();
     this.#connections = new RenewedConnections(tls, (current) => {
       const servername = serverName === undefined ? {} : { servername: serverName };
-      const connect = { ...current, ...trustedAuthorities(current.ca), rejectUnauthorized: !insecure, ...servername };
+      const connect = { ...clientTlsOptions(current), rejectUnauthorized: !insecure, ...servername };
       return new Agent({ connect });
     });
   }

@@ -1,17 +1,9 @@
-import { X509Certificate } from 'node:crypto';
+import type { X509Certificate } from 'node:crypto';
 import type { DynamicTls } from './dynamic-tls.ts';
+import { certificatesOf } from './tls.ts';
 
 /** The maximum number of certificates of a client's chain that are considered. */
 const CHAIN_LENGTH_MAX = 10;
-
-const pemBlock = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/gu;
-
-/** @throws Error if the bundle has no certificate, or an invalid one. */
-export function certificatesOf(pem: string): X509Certificate[] {
-  const certificates = [...pem.matchAll(pemBlock)].map(([block]) => new X509Certificate(block));
-  if (certificates.length === 0) throw new Error('no certificate found');
-  return certificates;
-}
 
 /** The client's certificate, followed by the others that it sent. Despite its name, `issuerCertificate` is just the next one. */
 export function presentedChain(certificate: X509Certificate): readonly X509Certificate[] {
@@ -41,8 +33,8 @@ export class CertificateAuthority {
   }
 
   /**
-   * Whether a CA in the bundle issued the certificate, directly or through the chain that the client presented. Validity periods
-   * and key usages are left to the TLS handshake.
+   * Whether the certificate is in the bundle, or a CA in the bundle issued it, directly or through the chain that the client
+   * presented. Validity periods and key usages are left to the TLS handshake.
    */
   signed(certificate: X509Certificate): boolean {
     let answer = this.#answers.get(certificate);
@@ -59,7 +51,7 @@ export class CertificateAuthority {
     // A Set's iteration also visits the issuers that the loop adds.
     const verified = new Set([certificate]);
     for (const subject of verified) {
-      if (this.#certificates.some((each) => isIssuedBy(subject, each))) return true;
+      if (this.#certificates.some((each) => each.raw.equals(subject.raw) || isIssuedBy(subject, each))) return true;
       for (const each of intermediates) if (!verified.has(each) && isIssuedBy(subject, each)) verified.add(each);
     }
     return false;

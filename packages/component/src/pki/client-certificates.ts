@@ -1,9 +1,20 @@
-import type { X509Certificate } from 'node:crypto';
+import { constants, type X509Certificate } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { realTime, type Clock } from '../time/clock.ts';
 import { presentedChain } from './certificate-authority.ts';
 import { readSubject, type CertificateSubject } from './certificate-subject.ts';
+
+/**
+ * The options of a TLS server that uses `ClientCertificates`. Pass them to `setSecureContext` too. A missing or untrusted
+ * certificate does not fail the handshake, so that the request can get a 401. Sessions are not resumed, because a session ticket
+ * omits the client's intermediate CAs, which `CertificateAuthority` needs.
+ */
+export const clientCertificateOptions = {
+  requestCert: true,
+  rejectUnauthorized: false,
+  secureOptions: constants.SSL_OP_NO_TICKET,
+} as const;
 
 /** A verified client certificate and its subject. */
 export interface ClientCertificate extends CertificateSubject {

@@ -1,8 +1,8 @@
 import type { Server } from 'node:net';
-import { createSecureContext, type SecureContextOptions, type Server as TlsServer } from 'node:tls';
+import type { SecureContextOptions, Server as TlsServer } from 'node:tls';
 import type { Logger } from '../process/logger.ts';
 import { realTime, type Cancel, type Clock } from '../time/clock.ts';
-import { readTlsFiles, readTlsFilesOnce, type TlsFiles, type TlsMaterial } from './tls.ts';
+import { checkTls, readTlsFiles, readTlsFilesOnce, type TlsFiles, type TlsMaterial } from './tls.ts';
 
 /** How often the files are checked for changes. */
 const POLL_INTERVAL_MS = 5000;
@@ -16,13 +16,17 @@ export class DynamicTls {
   readonly #listeners = new Set<() => void>();
   #current: TlsMaterial;
 
-  /** Without `read`, the material changes only through `use`. */
+  /**
+   * Without `read`, the material changes only through `use`.
+   * @throws InvalidTlsError if `read` is given, and `current` would be refused as a reload
+   */
   constructor(current: TlsMaterial, read?: () => Promise<TlsMaterial>) {
+    if (read !== undefined) checkTls(current);
     this.#current = current;
     this.#read = read;
   }
 
-  /** @throws Error with the path when a file cannot be read. */
+  /** @throws InvalidTlsError, or Error with the path when a file cannot be read. */
   static async ofFiles(files: TlsFiles): Promise<DynamicTls> {
     return new DynamicTls(await readTlsFiles(files), async () => await readTlsFilesOnce(files));
   }
@@ -50,10 +54,7 @@ export class DynamicTls {
   use(tls: TlsMaterial): boolean {
     const { ca, cert, key } = this.#current;
     if (tls.ca === ca && tls.cert === cert && tls.key === key) return false;
-    // OpenSSL would accept an empty bundle.
-    if (tls.ca !== undefined && !tls.ca.includes('-----BEGIN '))
-      throw new Error('the CA bundle contains no certificate');
-    createSecureContext(tls);
+    checkTls(tls);
     this.#current = tls;
     for (const listener of this.#listeners) listener();
     return true;
@@ -86,10 +87,25 @@ export class DynamicTls {
   }
 }
 
-/** Updates a TLS server's certificate and client CAs for new connections whenever any of `tls` changes, until it closes. */
+/**
+ * Updates a TLS server's certificate and client CAs for new connections whenever any of `tls` changes, until it closes. Every
+ * certificate of a client CA bundle becomes a trust anchor, as in Go.
+ */
 export function renewServer(server: Server, tls: readonly DynamicTls[], options: () => SecureContextOptions): void {
-  const update = (): void => (server as TlsServer).setSecureContext(options());
+  const update = (): void => {
+    const current = options();
+    (server as TlsServer).setSecureContext(current);
+    if (current.ca !== undefined) allowPartialTrustChain(server);
+  };
+  if (options().ca !== undefined) allowPartialTrustChain(server);
   for (const each of tls) server.once('close', each.onChange(update));
+}
+
+/** Node's servers ignore the option of this name, so it is set on their context. */
+function allowPartialTrustChain(
+  server: Server & { readonly _sharedCreds?: { readonly context: { setAllowPartialTrustChain?(): void } } },
+): void {
+  server._sharedCreds?.context.setAllowPartialTrustChain?.();
 }
 
 interface Closable {

@@ -1,7 +1,9 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
-import { getCACertificates, setDefaultCACertificates } from 'node:tls';
+import { createSecureContext, getCACertificates, setDefaultCACertificates } from 'node:tls';
+import { messageOf } from '../message-of.ts';
+import { keyTypeOf, parsePrivateKey } from './keys.ts';
 
 /** Paths of PEM files, as given by flags. */
 export interface TlsFiles {
@@ -15,6 +17,51 @@ export interface TlsMaterial {
   readonly ca?: string;
   readonly cert?: string;
   readonly key?: string;
+}
+
+const pemBlock = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/gu;
+
+/** @throws Error if the bundle has no certificate, or an invalid one. */
+export function certificatesOf(pem: string): X509Certificate[] {
+  const certificates = [...pem.matchAll(pemBlock)].map(([block]) => new X509Certificate(block));
+  if (certificates.length === 0) throw new Error('no certificate found');
+  return certificates;
+}
+
+export class InvalidTlsError extends Error {
+  override readonly name = 'InvalidTlsError';
+  /** The part of the material that is at fault. */
+  readonly part: keyof TlsMaterial;
+
+  constructor(part: keyof TlsMaterial, message: string, options?: ErrorOptions) {
+    super(message, options);
+    this.part = part;
+  }
+}
+
+function checkPart<T>(part: keyof TlsMaterial, check: () => T): T {
+  try {
+    return check();
+  } catch (cause) {
+    throw new InvalidTlsError(part, messageOf(cause), { cause });
+  }
+}
+
+/**
+ * Refuses material with which handshakes would fail. OpenSSL itself accepts an empty bundle, key types that Go does not know, and a
+ * key of another algorithm than the certificate's.
+ * @throws InvalidTlsError
+ */
+export function checkTls({ ca, cert, key }: TlsMaterial): void {
+  if (ca !== undefined) checkPart('ca', () => certificatesOf(ca));
+  if (cert === undefined || key === undefined) return;
+  const [certificate] = checkPart('cert', () => certificatesOf(cert));
+  const privateKey = checkPart('key', () => parsePrivateKey(key));
+  checkPart('key', () => keyTypeOf(privateKey));
+  if (certificate?.checkPrivateKey(privateKey) !== true)
+    throw new InvalidTlsError('cert', 'the private key does not match the certificate');
+  // This finds keys and signatures below OpenSSL's security level. Without `ca`, it would load the public root CAs.
+  checkPart('cert', () => createSecureContext({ cert, key, ca: [] }));
 }
 
 /** The pauses before a certificate and key that do not match are read again. */
@@ -75,4 +122,9 @@ export function trustedAuthorities(ca: string | undefined): {
   if (machine.size > 0 && (trusted.length !== machine.size || trusted.some((each) => !machine.has(each))))
     setDefaultCACertificates([...machine]);
   return {};
+}
+
+/** The TLS options of a client that verifies its server, and presents the material's certificate if there is one. */
+export function clientTlsOptions(tls: TlsMaterial): TlsMaterial & ReturnType<typeof trustedAuthorities> {
+  return { ...tls, ...trustedAuthorities(tls.ca) };
 }

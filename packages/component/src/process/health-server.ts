@@ -4,6 +4,7 @@ import { Registry } from 'prom-client';
 import { http, https, refusePlainHttp } from '../http/http.ts';
 import { listen } from '../http/listen.ts';
 import { collectProcessMetrics } from '../metrics/process-metrics.ts';
+import { clientCertificateOptions } from '../pki/client-certificates.ts';
 import { renewServer, type DynamicTls } from '../pki/dynamic-tls.ts';
 import { healthMetricsOf, pingChecks, runHealthChecks, type HealthCheck } from './health-checks.ts';
 import type { Logger } from './logger.ts';
@@ -102,9 +103,9 @@ function createHttpsServer({ certificate, clientCA }: NonNullable<HealthServerOp
   const context = (): SecureContextOptions => {
     const { cert, key } = certificate.current;
     // An absent `ca` would stand for the public root CAs.
-    return { cert, key, ca: clientCA.current.ca ?? [], minVersion: 'TLSv1.2' };
+    return { cert, key, ca: clientCA.current.ca ?? [], minVersion: 'TLSv1.2', ...clientCertificateOptions };
   };
-  const server = https.createServer({ ...context(), requestCert: true, rejectUnauthorized: false });
+  const server = https.createServer(context());
   renewServer(server, [certificate, clientCA], context);
   refusePlainHttp(server);
   return server;

@@ -1,7 +1,6 @@
 /** Loads and validates the signers that the `--cluster-signing-*` flags configure. */
-import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { signerNames } from '@naru/api';
-import { DynamicTls, messageOf, UsageError, type FlagTable, type FlagValues } from '@naru/component';
+import { readTlsFlags, UsageError, type DynamicTls, type FlagTable, type FlagValues } from '@naru/component';
 
 export interface SigningOptions {
   /** CA certificate and key by signer name. */
@@ -42,41 +41,19 @@ export const signingFlags = {
 
 type Values = FlagValues<typeof signingFlags>;
 
+const ownFlagPrefixes = [
+  [signerNames.client, 'cluster-signing-kube-apiserver-client'],
+  [signerNames.kubeletClient, 'cluster-signing-kubelet-client'],
+  [signerNames.kubeletServing, 'cluster-signing-kubelet-serving'],
+  [signerNames.legacyUnknown, 'cluster-signing-legacy-unknown'],
+] as const;
+
 /** Returns undefined if no signer is configured. @throws UsageError naming the invalid flag. */
 export async function readSigningOptions(values: Values): Promise<SigningOptions | undefined> {
-  const all = await readPair(
-    'cluster-signing',
-    values['cluster-signing-cert-file'],
-    values['cluster-signing-key-file'],
-  );
+  const all = await readPair(values, 'cluster-signing');
   const own = new Map<string, DynamicTls>();
-  for (const [signer, name, cert, key] of [
-    [
-      signerNames.client,
-      'kube-apiserver-client',
-      values['cluster-signing-kube-apiserver-client-cert-file'],
-      values['cluster-signing-kube-apiserver-client-key-file'],
-    ],
-    [
-      signerNames.kubeletClient,
-      'kubelet-client',
-      values['cluster-signing-kubelet-client-cert-file'],
-      values['cluster-signing-kubelet-client-key-file'],
-    ],
-    [
-      signerNames.kubeletServing,
-      'kubelet-serving',
-      values['cluster-signing-kubelet-serving-cert-file'],
-      values['cluster-signing-kubelet-serving-key-file'],
-    ],
-    [
-      signerNames.legacyUnknown,
-      'legacy-unknown',
-      values['cluster-signing-legacy-unknown-cert-file'],
-      values['cluster-signing-legacy-unknown-key-file'],
-    ],
-  ] as const) {
-    const pair = await readPair(`cluster-signing-${name}`, cert, key);
+  for (const [signer, name] of ownFlagPrefixes) {
+    const pair = await readPair(values, name);
     if (pair !== undefined) own.set(signer, pair);
   }
   if (all !== undefined && own.size > 0)
@@ -87,19 +64,12 @@ export async function readSigningOptions(values: Values): Promise<SigningOptions
   return signers.size === 0 ? undefined : { signers, durationMs: values['cluster-signing-duration'] };
 }
 
-async function readPair(name: string, certFile: string, keyFile: string): Promise<DynamicTls | undefined> {
-  if (certFile === '' && keyFile === '') return undefined;
-  if (certFile === '' || keyFile === '')
-    throw new UsageError(`--${name}-cert-file and --${name}-key-file must be given together`);
-  try {
-    const tls = await DynamicTls.ofFiles({ cert: certFile, key: keyFile });
-    const { cert = '', key = '' } = tls.current;
-    if (!new X509Certificate(cert).checkPrivateKey(createPrivateKey(key)))
-      throw new Error('the private key does not match the certificate');
-    return tls;
-  } catch (error) {
-    throw new UsageError(`--${name}-cert-file: ${messageOf(error)}`, {
-      cause: error,
-    });
-  }
+async function readPair(
+  values: Values,
+  prefix: 'cluster-signing' | (typeof ownFlagPrefixes)[number][1],
+): Promise<DynamicTls | undefined> {
+  const [cert, key] = [`${prefix}-cert-file`, `${prefix}-key-file`] as const;
+  if (values[cert] === '' && values[key] === '') return undefined;
+  if (values[cert] === '' || values[key] === '') throw new UsageError(`--${cert} and --${key} must be given together`);
+  return await readTlsFlags(values, { cert, key });
 }

@@ -5,6 +5,7 @@ import type { SecureContextOptions } from 'node:tls';
 import { isDns1123Subdomain } from '@naru/api';
 import type { DelegatingAuthenticator } from '@naru/client';
 import {
+  clientCertificateOptions,
   defaultTlsPolicy,
   handleClientError,
   healthMetricsOf,
@@ -70,7 +71,8 @@ export class KubeletServer implements AsyncDisposable {
     const { tls, clientCA, authenticator } = options;
     const context = (): SecureContextOptions => {
       const { cert, key } = tls.current;
-      return { cert, key, ca: clientCA?.current.ca, ...(options.tlsPolicy ?? defaultTlsPolicy) };
+      const clients = clientCA && { ca: clientCA.current.ca, ...clientCertificateOptions };
+      return { cert, key, ...clients, ...(options.tlsPolicy ?? defaultTlsPolicy) };
     };
     this.#app = fastify({
       logger: false,
@@ -78,11 +80,7 @@ export class KubeletServer implements AsyncDisposable {
       clientErrorHandler: (error, socket) => handleClientError(error, socket, options),
       schemaController: withoutSchemas,
       routerOptions: { maxParamLength: HEADER_BYTES_MAX },
-      https: {
-        maxHeaderSize: HEADER_BYTES_MAX,
-        ...context(),
-        ...(clientCA === undefined ? {} : { requestCert: true, rejectUnauthorized: false }),
-      },
+      https: { maxHeaderSize: HEADER_BYTES_MAX, ...context() },
     });
     // Node would silently drop headers beyond the count limit. Their total size is still limited.
     this.#app.server.maxHeadersCount = 0;

@@ -1,5 +1,5 @@
 import type { IncomingMessage } from 'node:http';
-import { http, https, startTimeout, type DynamicTls } from '@naru/component';
+import { clientTlsOptions, http, https, startTimeout, type DynamicTls } from '@naru/component';
 import { EtcdError, grpcCodes } from '@naru/etcd';
 import type { PeerReport } from './discovery.ts';
 import { CLUSTER_HEADER, HASH_PATH, MEMBERS_PATH, REPORT_PATH } from './peer-protocol.ts';
@@ -92,7 +92,7 @@ function get(
     };
     const request =
       url.protocol === 'https:'
-        ? https.get(url, { ...options, ...tls.current }, onResponse)
+        ? https.get(url, { ...options, ...clientTlsOptions(tls.current) }, onResponse)
         : http.get(url, options, onResponse);
     const cancelTimeout = startTimeout(timeoutMs, () => request.destroy(new Error('peer request timed out')));
     request.on('close', cancelTimeout);

@@ -2,6 +2,7 @@ import type { LookupFunction } from 'node:net';
 import type { ClientRequest } from 'node:http';
 import {
   backoffMs,
+  clientTlsOptions,
   http,
   https,
   startTimeout,
@@ -68,7 +69,7 @@ export function openRequest(
   // Use a dedicated connection, so that no request queues behind an endless body.
   const common = { method: 'POST', headers, agent: false, lookup: options.lookup } as const;
   return target.protocol === 'https:'
-    ? https.request(target, { ...common, ...options.tls.current })
+    ? https.request(target, { ...common, ...clientTlsOptions(options.tls.current) })
     : http.request(target, common);
 }
 

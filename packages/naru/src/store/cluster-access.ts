@@ -1,8 +1,9 @@
-import { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import {
+  checkTls,
   DynamicTls,
+  InvalidTlsError,
   kubeconfigTls,
   readKubeconfig,
   silentLogger,
@@ -11,7 +12,7 @@ import {
   type TlsMaterial,
 } from '@naru/component';
 import { NotRunningError, RefusedError } from '../base/errors.ts';
-import { damagedCredentials, isPair, parses } from '../pki/pem-files.ts';
+import { damagedCredentials, parses } from '../pki/pem-files.ts';
 import { files } from '../spec/data-dir-layout.ts';
 import type { ClusterOptions, EtcdOptions } from '../spec/options.ts';
 import { storeTlsFiles } from '../spec/topology.ts';
@@ -37,15 +38,14 @@ export function storeMembersOf({ storeEndpoints, allMembers, etcd }: ClusterEndp
 }
 
 /** @throws RefusedError that names a missing, unreadable or damaged file */
-async function openOwnStoreFiles(paths: TlsFiles): Promise<DynamicTls> {
-  const tls = await DynamicTls.ofFiles(paths).catch((cause: NodeJS.ErrnoException) => {
-    if (cause.code === 'ENOENT') throw damagedCredentials(cause.path ?? '', cause);
+async function openStoreFiles(paths: TlsFiles, { isOwn }: { readonly isOwn: boolean }): Promise<DynamicTls> {
+  return await DynamicTls.ofFiles(paths).catch((cause: NodeJS.ErrnoException) => {
+    // `naru up` regenerates its own files, but those of an external etcd belong to the user.
+    if (isOwn && cause instanceof InvalidTlsError)
+      throw damagedCredentials(cause.part === 'ca' ? (paths.ca ?? '') : `${paths.cert} or its key`, cause);
+    if (isOwn && cause.code === 'ENOENT') throw damagedCredentials(cause.path ?? '', cause);
     throw new RefusedError(`failed to read the store's credentials: ${cause.message}`, { cause });
   });
-  const { ca = '', cert = '', key = '' } = tls.current;
-  if (!parses(() => new X509Certificate(ca))) throw damagedCredentials(paths.ca ?? '');
-  if (!isPair({ cert, key })) throw damagedCredentials(`${paths.cert} or its key`);
-  return tls;
 }
 
 /**
@@ -66,11 +66,9 @@ export async function watchCredentials(
     if (error.code === 'EACCES') throw new RefusedError(error.message, { cause: error });
     return undefined;
   });
-  if (admin === undefined || !isPair({ cert: '', key: '', ...admin })) throw damagedCredentials(kubeconfig);
+  if (admin?.cert === undefined || !parses(() => checkTls(admin))) throw damagedCredentials(kubeconfig);
   const cluster = new DynamicTls(admin, readAdmin);
-  const storeFiles = storeTlsFiles(pki, etcd);
-  // The TLS files of an external etcd belong to the user, and `naru up` checks them.
-  const store = etcd === undefined ? await openOwnStoreFiles(storeFiles) : await DynamicTls.ofFiles(storeFiles);
+  const store = await openStoreFiles(storeTlsFiles(pki, etcd), { isOwn: etcd === undefined });
   for (const each of [cluster, store]) void each.follow({ clock: systemClock, logger: silentLogger() }, signal);
   return { cluster, store };
 }

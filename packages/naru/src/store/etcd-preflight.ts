@@ -1,6 +1,5 @@
 /** Preflight checks of an external etcd. `naru up` runs them before it starts or changes anything. */
-import { createSecureContext } from 'node:tls';
-import { readTlsFiles, UsageError, type TlsMaterial } from '@naru/component';
+import { checkTls, readTlsFiles, UsageError, type TlsMaterial } from '@naru/component';
 import { prefixRangeEnd } from '@naru/etcd';
 import { checkEndpoint, EtcdClient, type EndpointProblem } from '@naru/etcd-client';
 import { RefusedError } from '../base/errors.ts';
@@ -14,7 +13,7 @@ const transient: readonly EndpointProblem['cause'][] = ['unreachable', 'unavaila
 async function readTls(etcd: EtcdOptions): Promise<TlsMaterial> {
   try {
     const tls = await readTlsFiles(etcd);
-    createSecureContext(tls);
+    checkTls(tls);
     return tls;
   } catch (error) {
     throw new UsageError(`--etcd-cafile, --etcd-certfile or --etcd-keyfile: ${(error as Error).message}`, {

@@ -4,7 +4,7 @@ import { mkdtemp, open, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join, relative, resolve } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import { syncDirectory, UsageError } from '@naru/component';
+import { clientTlsOptions, syncDirectory, UsageError } from '@naru/component';
 import { removeTree } from '@naru/node';
 import { Agent } from 'undici';
 import { NotRunningError, RefusedError } from '../base/errors.ts';
@@ -112,7 +112,7 @@ export async function takeBackup(options: SnapshotOptions, context: CommandConte
       return error;
     },
   );
-  const dispatcher = new Agent(tls instanceof Error ? {} : { connect: tls });
+  const dispatcher = new Agent(tls instanceof Error ? {} : { connect: clientTlsOptions(tls) });
   try {
     const { live, failures } =
       tls instanceof Error

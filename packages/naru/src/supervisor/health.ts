@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { connect, type NetConnectOpts } from 'node:net';
 import { findCondition, wellKnownTaints, type Node as NodeObject, type Stored } from '@naru/api';
-import { messageOf, RenewedConnections, timeoutSignal } from '@naru/component';
+import { clientTlsOptions, messageOf, RenewedConnections, timeoutSignal, type DynamicTls } from '@naru/component';
 import { Agent, request } from 'undici';
 import type { ClusterOptions } from '../spec/options.ts';
 import type { ProcessSpec } from '../spec/process-spec.ts';
@@ -31,14 +31,16 @@ export class HealthProbe implements AsyncDisposable {
     stop: AbortController,
   ) {
     this.#endpoints = endpoints;
-    const options = { headersTimeout: HEALTH_TIMEOUT_MS, bodyTimeout: HEALTH_TIMEOUT_MS };
+    const timeouts = { headersTimeout: HEALTH_TIMEOUT_MS, bodyTimeout: HEALTH_TIMEOUT_MS };
+    const connections = (tls: DynamicTls, options: Agent.Options = {}): RenewedConnections<Agent> =>
+      new RenewedConnections(
+        tls,
+        (current) => new Agent({ ...timeouts, ...options, connect: clientTlsOptions(current) }),
+      );
     // Disable keep-alive, so that each request to the shared port can reach a different API server.
-    this.#cluster = new RenewedConnections(
-      cluster,
-      (connect) => new Agent({ ...options, pipelining: 0, allowH2: false, connect }),
-    );
-    this.#store = new RenewedConnections(store, (connect) => new Agent({ ...options, connect }));
-    this.#peers = new RenewedConnections(cluster, (connect) => new Agent({ ...options, connect }));
+    this.#cluster = connections(cluster, { pipelining: 0, allowH2: false });
+    this.#store = connections(store);
+    this.#peers = connections(cluster);
     this.store = new StoreAdmin(storeMembersOf(endpoints), () => this.#store.current);
     this.#stop = stop;
   }

@@ -1,6 +1,6 @@
 /** The HTTP client for one extender, using upstream's extender/v1 protocol. */
 import { readFile } from 'node:fs/promises';
-import { timeoutSignal, trustedAuthorities } from '@naru/component';
+import { checkTls, clientTlsOptions, timeoutSignal, type TlsMaterial } from '@naru/component';
 import { initAndRegularContainers, type Binding, type Node, type Pod, type Stored } from '@naru/api';
 import { Agent, request } from 'undici';
 import type { ExtenderConfig } from './extender-config.ts';
@@ -165,7 +165,8 @@ function field(answer: object, name: string): unknown {
   return key === undefined ? undefined : (answer as Readonly<Record<string, unknown>>)[key];
 }
 
-async function newAgent({ tls }: ExtenderConfig): Promise<Agent> {
+/** Reads an extender's CA bundle, client certificate and key. @throws Error if they are unreadable or invalid */
+export async function readExtenderTls({ tls }: ExtenderConfig): Promise<TlsMaterial> {
   const pem = async (data = '', file = ''): Promise<string | undefined> => {
     if (data !== '') return Buffer.from(data, 'base64').toString();
     return file === '' ? undefined : await readFile(file, 'utf8');
@@ -175,12 +176,21 @@ async function newAgent({ tls }: ExtenderConfig): Promise<Agent> {
     await pem(tls.certData, tls.certFile),
     await pem(tls.keyData, tls.keyFile),
   ];
+  const material = {
+    ...(ca === undefined ? {} : { ca }),
+    ...(cert === undefined || key === undefined ? {} : { cert, key }),
+  };
+  checkTls(material);
+  return material;
+}
+
+async function newAgent(config: ExtenderConfig): Promise<Agent> {
+  const { insecure, serverName } = config.tls;
   return new Agent({
     connect: {
-      ...trustedAuthorities(ca),
-      rejectUnauthorized: tls.insecure !== true,
-      ...(tls.serverName === undefined ? {} : { servername: tls.serverName }),
-      ...(cert === undefined || key === undefined ? {} : { cert, key }),
+      ...clientTlsOptions(await readExtenderTls(config)),
+      rejectUnauthorized: insecure !== true,
+      ...(serverName === undefined ? {} : { servername: serverName }),
     },
   });
 }

@@ -17,7 +17,7 @@ import {
 } from './forwarded-headers.ts';
 import { HtmlLinks } from './html-links.ts';
 import { ProxyTargets, type ProxyTarget, type ProxyTargetsOptions } from './proxy-target.ts';
-import type { UpgradeTunnels } from './upgrade-tunnels.ts';
+import { backendTlsOptions, type UpgradeTunnels } from './upgrade-tunnels.ts';
 
 export interface ResourceProxyOptions extends ProxyTargetsOptions, Pick<ForwardOptions, 'isIdentityHeader'> {
   /** The API server's kubelet client credentials. They are never presented to other backends. */
@@ -50,12 +50,11 @@ function linkFilters(
   return encoding === 'gzip' ? [createGunzip(), filter, createGzip()] : [];
 }
 
-/** Creates the connection pool for kubelets. Their serving certificates are verified only if a CA is configured. */
+/** Creates the connection pool for kubelets. */
 export function kubeletConnections(tls: DynamicTls, timeout: number): RenewedConnections<Agent> {
   return new RenewedConnections(
     tls,
-    (current) =>
-      new Agent({ connect: { ...current, rejectUnauthorized: current.ca !== undefined, timeout }, ...noTimeouts }),
+    (current) => new Agent({ connect: { ...backendTlsOptions(current), timeout }, ...noTimeouts }),
   );
 }
 

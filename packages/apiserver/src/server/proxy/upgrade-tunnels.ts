@@ -1,10 +1,17 @@
 /** Handles upgraded connections. It tunnels them to a backend, or streams a backend's output over a WebSocket. */
 import type { IncomingMessage, RequestOptions } from 'node:http';
 import type { Socket } from 'node:net';
-import type { ConnectionOptions } from 'node:tls';
 import type { Duplex, Readable } from 'node:stream';
 import { newBadRequest, newInternalError, newStatusError } from '@naru/api';
-import { http, https, onUpgrade, upgradeResponse, type DynamicTls } from '@naru/component';
+import {
+  clientTlsOptions,
+  http,
+  https,
+  onUpgrade,
+  upgradeResponse,
+  type DynamicTls,
+  type TlsMaterial,
+} from '@naru/component';
 import type { HttpRequest, HttpResponse } from '@naru/component/http2';
 import type { FastifyInstance } from 'fastify';
 import type { buildConnector } from 'undici';
@@ -51,7 +58,7 @@ interface UpgradeTunnelsOptions {
 
 /** TLS options and headers for tunnels other than exec, attach and port-forward. */
 interface TunnelOptions {
-  readonly tls?: ConnectionOptions;
+  readonly tls?: TlsMaterial;
   /** Opens and verifies the connection, in place of `tls`. */
   readonly connect?: buildConnector.connector;
   readonly headers: Readonly<Record<string, string | string[]>>;
@@ -177,8 +184,7 @@ export class UpgradeTunnels {
         ...(options?.connect === undefined
           ? { agent: false }
           : { createConnection: connectionTo(url, options.connect) }),
-        rejectUnauthorized: tls.ca !== undefined,
-        ...tls,
+        ...backendTlsOptions(tls),
       });
       const giveUp = (): void => void request.destroy(new Error('timed out'));
       let timer = setTimeout(giveUp, connectTimeoutMs);
@@ -239,4 +245,11 @@ function joinSockets(a: Duplex, b: Duplex): void {
       if (!to.destroyed) to.end(() => to.destroy());
     });
   }
+}
+
+/** A backend's serving certificate is verified only if a CA is configured. */
+export function backendTlsOptions(tls: TlsMaterial): TlsMaterial & { readonly rejectUnauthorized: boolean } {
+  return tls.ca === undefined
+    ? { ...tls, rejectUnauthorized: false }
+    : { ...clientTlsOptions(tls), rejectUnauthorized: true };
 }

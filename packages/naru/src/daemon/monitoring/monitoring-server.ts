@@ -7,6 +7,8 @@ import { pipeline } from 'node:stream/promises';
 import type { SecureContextOptions, TLSSocket } from 'node:tls';
 import {
   CertificateAuthority,
+  clientCertificateOptions,
+  clientTlsOptions,
   DynamicTls,
   http,
   https,
@@ -97,10 +99,11 @@ export class MonitoringServer implements AsyncDisposable {
     const context = (): SecureContextOptions => ({
       ...this.#certificate.current,
       ...this.#clientCa.current,
+      ...clientCertificateOptions,
       minVersion: 'TLSv1.2',
     });
     const server = https.createServer(
-      { ...context(), requestCert: true, rejectUnauthorized: false, handshakeTimeout: HANDSHAKE_TIMEOUT_MS },
+      { ...context(), handshakeTimeout: HANDSHAKE_TIMEOUT_MS },
       (request, response) => void this.#handle(request, response),
     );
     server.maxConnections = CONNECTIONS_MAX;
@@ -173,7 +176,7 @@ export class MonitoringServer implements AsyncDisposable {
     response.once('close', () => gone.abort());
     try {
       const { storeTls = {} } = this.#options.machine;
-      const tls = role === 'kv' ? await readTlsFiles(storeTls) : {};
+      const tls = role === 'kv' ? clientTlsOptions(await readTlsFiles(storeTls)) : {};
       const options = { ...tls, agent: false, signal: gone.signal, timeout: SCRAPE_TIMEOUT_MS };
       const answer = await new Promise<IncomingMessage>((resolve, reject) => {
         const scrape = (url.protocol === 'https:' ? https : http).get(url, options, resolve);

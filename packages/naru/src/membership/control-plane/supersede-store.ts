@@ -18,7 +18,10 @@ const FORMER_MS = 30 * 86_400_000;
 /** Whether the URL is served with a certificate from one of these CAs. That needs no credentials, quorum or recent release. */
 async function isServed(url: string, ca: readonly string[]): Promise<boolean> {
   const { hostname: host, port } = new URL(url);
-  const socket = connect({ host, port: Number(port), ca: [...ca] }).on('error', () => undefined);
+  const socket = connect({ host, port: Number(port), ca: [...ca], allowPartialTrustChain: true }).on(
+    'error',
+    () => undefined,
+  );
   return await once(socket, 'secureConnect', { signal: timeoutSignal(CONNECT_TIMEOUT_MS) })
     .then(
       () => true,

@@ -1,5 +1,5 @@
 import type { LookupFunction } from 'node:net';
-import type { DynamicTls } from '@naru/component';
+import { clientTlsOptions, type DynamicTls } from '@naru/component';
 import type { MemberSample } from '@naru/dashboard';
 import { decodeStatusResponse } from '@naru/etcd';
 import { buildConnector, Client } from 'undici';
@@ -29,7 +29,7 @@ export class MemberPoller implements AsyncDisposable {
     this.name = name;
     this.#options = options;
     this.#client = new Client(url, {
-      connect: (target, callback) => buildConnector({ ...tls.current, lookup })(target, callback),
+      connect: (target, callback) => buildConnector({ ...clientTlsOptions(tls.current), lookup })(target, callback),
     });
     this.#client.on('disconnect', options.onDisconnect);
   }

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { RenewedConnections, type DynamicTls } from '@naru/component';
+import { clientTlsOptions, RenewedConnections, type DynamicTls } from '@naru/component';
 import type { WriteSample } from '@naru/dashboard';
 import { Agent, request } from 'undici';
 
@@ -37,7 +37,10 @@ export class WriteProbe implements AsyncDisposable {
 
   constructor(server: string, tls: DynamicTls) {
     this.#server = server;
-    this.#api = new RenewedConnections(tls, (connect) => new Agent({ connect, allowH2: false }));
+    this.#api = new RenewedConnections(
+      tls,
+      (current) => new Agent({ connect: clientTlsOptions(current), allowH2: false }),
+    );
   }
 
   /** With `reconnect`, the connection is closed afterwards, so that the next write to the shared port can reach another API server. */
