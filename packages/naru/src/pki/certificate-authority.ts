@@ -2,6 +2,7 @@ import { createPrivateKey, X509Certificate } from 'node:crypto';
 import {
   alternativeNames,
   CertificateSigner,
+  certificatesOf,
   selfSign,
   type CertificateProfile,
   type KeyPairPem,
@@ -58,15 +59,14 @@ export class CertificateAuthority {
 
   /**
    * The same CA with a new validity period. The certificates that it has issued stay valid. The period never ends earlier than
-   * before, since the clock may be behind.
+   * before, since the clock may be behind. The other certificates of a bundle stay.
    */
   async renewed(nowMs: number): Promise<CertificateAuthority> {
     const renewal = caProfile(nowMs);
     const notAfterMs = Math.max(renewal.notAfterMs, Date.parse(new X509Certificate(this.pem.cert).validTo));
-    return await CertificateAuthority.load({
-      cert: await this.#signer.renew({ ...renewal, notAfterMs }),
-      key: this.pem.key,
-    });
+    const others = certificatesOf(this.pem.cert).slice(1);
+    const cert = [await this.#signer.renew({ ...renewal, notAfterMs }), ...others].join('');
+    return await CertificateAuthority.load({ cert, key: this.pem.key });
   }
 
   /** Whether this CA signed the certificate. */

@@ -5,6 +5,7 @@
 import { createPrivateKey, createPublicKey, generateKeyPair, X509Certificate } from 'node:crypto';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { messageOf, parseServiceAccountKey } from '@naru/component';
 import { RefusedError } from '../base/errors.ts';
 import { CertificateAuthority } from './certificate-authority.ts';
 import { isFromFuture } from './certificate-expiry.ts';
@@ -41,11 +42,19 @@ export async function ensureAuthority(path: string, options: AuthorityOptions): 
     throw refusal(`${keyFile}: ${error.message}`);
   });
   if (!needsRenewal(cert)) return loaded;
-  // Signing it again would cut it off from its root.
-  if (isFromFuture(cert, nowMs) && !loaded.issued(cert))
-    throw new RefusedError(
-      `${certFile} is valid only from ${new X509Certificate(cert).validFrom}, but this machine's clock says ${new Date(nowMs).toISOString()}; set the clock`,
-    );
+  const { validFrom, validTo } = new X509Certificate(cert);
+  // Signing an intermediate CA again would cut it off from its root.
+  if (!loaded.issued(cert)) {
+    if (isFromFuture(cert, nowMs))
+      throw new RefusedError(
+        `${certFile} is valid only from ${validFrom}, but this machine's clock says ${new Date(nowMs).toISOString()}; set the clock`,
+      );
+    if (Date.parse(validTo) < nowMs)
+      throw new RefusedError(
+        `${certFile} expired on ${validTo}. It is an intermediate CA, so have its issuer renew it`,
+      );
+    return loaded;
+  }
   const renewed = await loaded.renewed(nowMs);
   await writePublic(certFile, renewed.pem.cert);
   return renewed;
@@ -62,6 +71,11 @@ export async function ensureServiceAccountKey(dir: string, onRebuilt: (path: str
       `${keyFile} is ${stateOf(key)}\nRestore it from a backup, or delete both ${keyFile} and ${publicFile} to create a new key. ` +
         'All existing service account tokens then stop working.',
     );
+  try {
+    parseServiceAccountKey(key);
+  } catch (cause) {
+    throw new RefusedError(`${keyFile}: ${messageOf(cause)}`, { cause });
+  }
   if (isNew) await writePrivate(keyFile, key);
   if (publicKey !== undefined && parses(() => createPublicKey(publicKey))) return;
   await writePublic(publicFile, createPublicKey(key).export({ type: 'spki', format: 'pem' }).toString());
