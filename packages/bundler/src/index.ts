@@ -7,13 +7,14 @@
  */
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { readFileSync, statSync } from 'node:fs';
+import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
-import { basename, join, parse, relative } from 'node:path';
+import { basename, join, parse } from 'node:path';
 import { promisify } from 'node:util';
-import type { BuildOptions, Plugin } from 'esbuild';
+import type { BuildOptions } from 'esbuild';
 import { buildAll } from './build-all.ts';
 import { fixLoweredUsing } from './lowered-using.ts';
+import { omissions } from './omissions.ts';
 
 /** The cluster's components. Each is a package with a `src/main.ts`. */
 export const components = [
@@ -81,34 +82,8 @@ const pageFiles = [
   { in: 'icon.svg', out: 'icon.svg' },
 ];
 
-/** Injected into the bundles as a polyfill for the DisposableStack and AsyncDisposableStack globals, which Node 22 lacks. */
-const missingGlobal = join(import.meta.dirname, 'async-disposable-stack.ts');
-
-/**
- * Stubs out undici's `fetch`, WebSocket, cache and mock modules. naru does not use them, and loading them would take
- * a tenth of every process's startup time.
- */
-const unusedOfUndici: Plugin = {
-  name: 'unused-of-undici',
-  setup: ({ onResolve, onLoad }) => {
-    onResolve({ filter: /^\.\/lib\/(?:web|mock|cache)\// }, ({ path, importer }) =>
-      importer.endsWith(join('undici', 'index.js')) ? { path, namespace: 'unused' } : undefined,
-    );
-    onLoad({ filter: /./, namespace: 'unused' }, () => ({ contents: 'exports.CacheStorage = class {};' }));
-  },
-};
-
-/** prom-client loads OpenTelemetry's API, but calls it only for exemplars, which naru does not enable. */
-const withoutOpenTelemetry: Plugin = {
-  name: 'without-opentelemetry',
-  setup: ({ onResolve, onLoad }) => {
-    onResolve({ filter: /^@opentelemetry\/api$/ }, ({ path }) => ({ path, namespace: 'empty' }));
-    onLoad({ filter: /./, namespace: 'empty' }, () => ({ contents: 'module.exports = {};' }));
-  },
-};
-
-/** fastify never loads these, because every server passes `withoutSchemas`. A process keeps its bundle's whole source in memory. */
-const schemaCompilers = ['@fastify/ajv-compiler', '@fastify/fast-json-stringify-compiler'];
+/** Relative to the root, because this module also runs inside the command's bundle. */
+const ownDir = join('packages', 'bundler', 'src');
 
 /** The modification time of each input file of the bundles, by path relative to the root. */
 type Inputs = Readonly<Record<string, number>>;
@@ -227,6 +202,8 @@ export async function makeBundles(root: string, onStart?: () => void): Promise<v
   const { dependencies } = JSON.parse(await readFile(join(root, 'package.json'), 'utf8')) as {
     readonly dependencies: Readonly<Record<string, string>>;
   };
+  // Node 22 lacks the globals DisposableStack and AsyncDisposableStack.
+  const polyfill = join(root, ownDir, 'async-disposable-stack.ts');
   const common = {
     absWorkingDir: root,
     outdir: distDirOf(root),
@@ -242,10 +219,10 @@ export async function makeBundles(root: string, onStart?: () => void): Promise<v
     const define = { NARU_COMMIT: JSON.stringify(commit) };
     const ours = {
       ...common,
+      ...omissions,
       // esbuild is needed only in checkouts, where it is installed.
-      external: [...Object.keys(dependencies), 'esbuild', ...schemaCompilers],
-      inject: [missingGlobal],
-      plugins: [unusedOfUndici, withoutOpenTelemetry],
+      external: [...Object.keys(dependencies), 'esbuild'],
+      inject: [polyfill],
     };
     const results = await buildAll(build, [
       {
@@ -272,15 +249,13 @@ export async function makeBundles(root: string, onStart?: () => void): Promise<v
         outExtension: { '.js': '.cjs' },
         format: 'cjs',
         define: { 'import.meta.filename': '__filename', 'import.meta.dirname': '__dirname' },
-        inject: [missingGlobal],
+        inject: [polyfill],
         // The polyfill needs the symbols as it loads. A banner precedes esbuild's own directive.
         banner: { js: `'use strict';\n${disposeSymbols}` },
       },
       {
         ...common,
         entryPoints: libraries,
-        // Only grpc-js's channelz and ORCA services load it, and they are unused.
-        external: ['@grpc/proto-loader'],
         outExtension: { '.js': '.cjs' },
         format: 'cjs',
       },
@@ -303,7 +278,7 @@ export async function makeBundles(root: string, onStart?: () => void): Promise<v
     ]);
     const inputs = new Set([
       'package.json',
-      relative(root, import.meta.filename),
+      ...readdirSync(join(root, ownDir)).map((name) => join(ownDir, name)),
       ...results.flatMap(({ metafile }) => Object.keys(metafile.inputs)),
     ]);
     const times = [...inputs].map((file) => [file, changedMs(join(root, file))] as const);

@@ -1,9 +1,6 @@
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { runInThisContext } from 'node:vm';
 import t from '@naru/testkit/tap';
 import { stop, transform } from 'esbuild';
-import { makeBundles } from '../src/index.ts';
 import { fixLoweredUsing } from '../src/lowered-using.ts';
 
 const retryLoop = (keyword: string): string => `(async () => {
@@ -30,12 +27,6 @@ await t.test('a retry loop with a lowered `using` behaves as the native one', as
     }
 });
 
-await t.test('every disposal in a bundle has the fix', async (t) => {
-  const root = join(import.meta.dirname, '..', '..', '..');
-  await makeBundles(root);
-  const calls = readFileSync(join(root, 'dist', 'internal', 'naru.cjs'), 'utf8').match(/__callDispose\([^()]*\)/gu);
-  t.same(
-    calls?.filter((each) => !each.endsWith('=false)')),
-    [],
-  );
+await t.test('a disposal in another form fails the build', async (t) => {
+  t.throws(() => fixLoweredUsing('__callDispose2(stack, error, hasError)'), /unknown form: __callDispose2\(stack,/u);
 });
