@@ -5,7 +5,7 @@ import { compileBundle, type CompiledBundle } from '@naru/component/code-cache';
 import t from '@naru/testkit/tap';
 
 const root = t.testdir({
-  internal: { 'mark.cjs': '(function (require, importMeta) { importMeta.ran = true; })' },
+  internal: { 'mark.cjs': '(function (require, importMeta) { importMeta.ran = /µs/.source; })' },
   file: '',
 });
 
@@ -29,7 +29,7 @@ await t.test('a private cache is created for its owner alone, and is replaced if
     writeFileSync(file, damaged);
     const { run, save, meta } = compile(dir);
     run();
-    t.match(meta, { ran: true });
+    t.match(meta, { ran: 'µs' });
     t.type(save, 'function');
     save?.();
     t.equal(compile(dir).save, undefined);
@@ -40,4 +40,10 @@ await t.test('a cache that cannot be written is ignored', async (t) => {
   const { save } = compile(join(root, 'file', 'cache'));
   t.type(save, 'function');
   t.doesNotThrow(() => save?.());
+});
+
+await t.test('a regular expression keeps its non-ASCII characters, which esbuild does not escape', async (t) => {
+  const { run, meta } = compile(join(root, 'file', 'cache'));
+  run();
+  t.match(meta, { ran: 'µs' });
 });

@@ -37,7 +37,7 @@ export function compileBundle({ name, digest, meta }: Bundle, cache: CodeCacheOp
   const filename = join(meta.dirname, 'internal', `${name}.cjs`);
   const file = cache && join(cache.dir, `${name}-${process.version}.code`);
   const cachedData = file === undefined ? undefined : readCode(file, digest);
-  const script = new Script(readFileSync(filename, 'latin1'), {
+  const script = new Script(readFileSync(filename, 'utf8'), {
     filename,
     ...(cachedData === undefined ? {} : { cachedData }),
     importModuleDynamically: constants.USE_MAIN_CONTEXT_DEFAULT_LOADER,
