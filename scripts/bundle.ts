@@ -1,11 +1,13 @@
-// Makes dist/: a file per component and one for the command, which images and the npm package run, and the types and licence
-// notices of the package. `naru up` makes its own bundles when sources have changed.
+// Makes dist/: a file per component and one for the command, which images and the npm package run, and the package's types,
+// licence notices and SBOM. `naru up` makes its own bundles when sources have changed.
 import { execFileSync } from 'node:child_process';
 import { existsSync, globSync } from 'node:fs';
 import { lchown, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join, relative, sep } from 'node:path';
 import { expireBundlesOfOtherCommit, makeBundles } from '@naru/bundler';
+import { bundledPackages, packageIn } from './bundled-packages.ts';
 import { licenceNotices } from './licence-notices.ts';
+import { sbomOf } from './sbom.ts';
 
 const root = join(import.meta.dirname, '..');
 const tsc = join(root, 'node_modules', 'typescript', 'bin', 'tsc');
@@ -28,7 +30,9 @@ async function makeTypes(): Promise<void> {
 
 await expireBundlesOfOtherCommit(root);
 await makeBundles(root);
-await writeFile(join(root, 'dist', 'THIRD-PARTY-NOTICES.txt'), await licenceNotices(root));
+const bundled = await bundledPackages(root);
+await writeFile(join(root, 'dist', 'THIRD-PARTY-NOTICES.txt'), await licenceNotices(bundled));
+await writeFile(join(root, 'dist', 'sbom.cdx.json'), sbomOf(await packageIn(root), bundled));
 // An installation for production has no compiler, and needs no types. Nor does `npx naru`, and tsc does not fit in 512 MiB.
 if (existsSync(tsc) && process.env['npm_command'] !== 'exec') await makeTypes();
 // After `sudo npx naru`, the checkout's owner must still be able to replace these files.

@@ -1,21 +1,10 @@
 // The licence notices of third-party packages whose code or data the npm package contains.
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { bundledFilesOf } from '@naru/bundler';
-
-/** The API schemas in packages/api/generated are derived from this package's models. */
-const SCHEMA_SOURCE = 'node_modules/@kubernetes/client-node';
-
-interface Manifest {
-  readonly name: string;
-  readonly version: string;
-  readonly license?: string;
-  readonly author?: string | { readonly name: string };
-}
+import type { Package } from './bundled-packages.ts';
 
 /** @throws Error if the package declares no license */
-async function noticeOf(dir: string): Promise<string> {
-  const { name, version, license, author } = JSON.parse(await readFile(join(dir, 'package.json'), 'utf8')) as Manifest;
+async function noticeOf({ dir, name, version, license, author }: Package): Promise<string> {
   const files = (await readdir(dir)).filter((file) => /^(?:licen[cs]e|copying|(?:copyright)?notice)/iu.test(file));
   const texts = await Promise.all(
     files.toSorted().map(async (file) => (await readFile(join(dir, file), 'utf8')).trim()),
@@ -30,16 +19,9 @@ async function noticeOf(dir: string): Promise<string> {
   return [`${name} ${version}${license === undefined ? '' : ` (${license})`}`, ...texts].join('\n\n');
 }
 
-/** The notices for the bundles in `root`/dist. */
-export async function licenceNotices(root: string): Promise<string> {
-  // A colon marks a module that the bundler has replaced with a stub.
-  const dirs = bundledFilesOf(root).flatMap(
-    (file) => /^(?:[^:]*\/)?node_modules\/(?:@[^/]+\/)?[^/]+(?=\/)/u.exec(file) ?? [],
-  );
-  const notices = await Promise.all(
-    [...new Set([...dirs, SCHEMA_SOURCE])].map(async (dir) => await noticeOf(join(root, dir))),
-  );
+export async function licenceNotices(packages: readonly Package[]): Promise<string> {
+  const notices = await Promise.all(packages.map(noticeOf));
   const heading =
     'naru contains code or data from the following packages. For its .proto files, see packages/*/proto/README.md.';
-  return `${[heading, ...new Set(notices.toSorted())].join(`\n\n${'-'.repeat(80)}\n\n`)}\n`;
+  return `${[heading, ...notices].join(`\n\n${'-'.repeat(80)}\n\n`)}\n`;
 }
