@@ -1,7 +1,5 @@
-import { createPrivateKey, X509Certificate } from 'node:crypto';
-import { createSecureContext } from 'node:tls';
 import type { Secret } from '@naru/api';
-import type { KeyPairPem, Logger } from '@naru/component';
+import { checkTls, type KeyPairPem, type Logger } from '@naru/component';
 import { certificateOf, type Certificate } from './native/plan.ts';
 
 /** Informer options that select only TLS Secrets. */
@@ -11,10 +9,7 @@ export const tlsSecrets = { fieldSelector: 'type=kubernetes.io/tls' };
 function keyPairOf({ data }: Secret): KeyPairPem {
   const decode = (key: string): string => Buffer.from(data?.[key] ?? '', 'base64').toString();
   const pair = { cert: decode('tls.crt'), key: decode('tls.key') };
-  createSecureContext(pair);
-  // A TLS context accepts a missing key, or one of another type than the certificate's, and then fails every handshake.
-  if (!new X509Certificate(pair.cert).checkPrivateKey(createPrivateKey(pair.key)))
-    throw new Error('the private key does not match the certificate');
+  checkTls(pair);
   return pair;
 }
 
