@@ -164,7 +164,7 @@ kind: Config
 current-context: one
 clusters:
 - {name: c1, cluster: {server: 'https://127.0.0.1:6443', certificate-authority-data: ${base64('CA')}}}
-- {name: c2, cluster: {server: 'http://127.0.0.1:8080/prefix'}}
+- {name: c2, cluster: {server: 'http://127.0.0.1:8080/prefix', certificate-authority-data: ''}}
 users:
 - {name: u1, user: {client-certificate-data: ${base64('CERT')}, client-key: key.pem}}
 - {name: u2, user: {token: abc}}

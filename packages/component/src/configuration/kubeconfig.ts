@@ -87,9 +87,9 @@ export async function readKubeconfig(
  * @throws Error if a file is unreadable, or only one of the certificate and the key is given
  */
 export async function kubeconfigTls(path: string, { cluster, user }: KubeconfigContext): Promise<TlsMaterial> {
-  const pem = async (data: string | undefined, file: string | undefined): Promise<string | undefined> => {
-    if (data !== undefined) return Buffer.from(data, 'base64').toString();
-    return file === undefined ? undefined : await readFile(resolve(dirname(path), file), 'utf8');
+  const pem = async (data = '', file = ''): Promise<string | undefined> => {
+    if (data !== '') return Buffer.from(data, 'base64').toString();
+    return file === '' ? undefined : await readFile(resolve(dirname(path), file), 'utf8');
   };
   const ca = await pem(cluster['certificate-authority-data'], cluster['certificate-authority']);
   const cert = await pem(user['client-certificate-data'], user['client-certificate']);
