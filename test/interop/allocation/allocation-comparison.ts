@@ -1,4 +1,4 @@
-/** Whether a pod's claims can be allocated on each node, and with which devices. naru's scheduler runs without an API server. */
+/** Whether a pod's claims can be allocated on each node, and with which devices. */
 import { isDeepStrictEqual } from 'node:util';
 import {
   deviceClasses,
@@ -12,10 +12,8 @@ import {
   type ResourceClaim,
 } from '@naru/api';
 import { RestClient } from '@naru/client';
-import { defaultConfig } from '@naru/scheduler';
-import { eventually, settle } from '@naru/testkit';
+import { eventually, startControlPlaneProcesses } from '@naru/testkit';
 import { ScenarioCluster } from '../../../packages/scheduler/test/scenario-cluster.ts';
-import { SimulatedCluster } from '../../../packages/scheduler/test/simulated-cluster.ts';
 import type { Comparison, Side } from '../comparison.ts';
 import { allocationCases, nodeNames, zones, type AllocationCase } from './allocation-cases.ts';
 
@@ -103,46 +101,50 @@ function outcomeOf({ isOrdered }: AllocationCase, pod: Pod | undefined, claims: 
   );
 }
 
-async function observeOurs(cases: readonly AllocationCase[]): Promise<Answer[]> {
-  const cluster = new SimulatedCluster(defaultConfig());
-  await using cleanup = new AsyncDisposableStack();
-  const write = (items: readonly Item[]) => items.map((item) => cluster.write(...item));
-  const remove = (items: readonly Item[]) => items.map(([resource, name]) => cluster.delete(resource, name));
-  write(nodeItems);
-  cluster.startScheduler(cleanup);
-  const answers: Answer[] = [];
-  for (const each of cases) {
-    const [inventory, answer]: [Item[], Answer] = [inventoryOf(each, 'ours'), {}];
-    write(inventory);
-    for (const node of nodeNames) {
-      const workload = workloadOf(each, node);
-      write(workload);
-      await settle();
-      const claims = each.claims.flatMap((_, i) => cluster.get(resourceClaims, `${each.name}-${i}`) ?? []);
-      answer[node] = outcomeOf(each, cluster.get(pods, each.name), claims);
-      remove(workload.toReversed());
-    }
-    remove(inventory);
-    answers.push(answer);
-  }
-  return answers;
+interface ControlPlane extends AsyncDisposable {
+  readonly client: RestClient;
+  /** `feature` is the feature gate that upstream's scheduler needs, or ''. */
+  readonly startScheduler: (feature: string) => Promise<AsyncDisposable>;
 }
 
-async function observeUpstream(cases: readonly AllocationCase[], log: (line: string) => void): Promise<Answer[]> {
+async function startOurs(): Promise<ControlPlane> {
+  const processes = await startControlPlaneProcesses('system:kube-scheduler');
+  const startScheduler = async (): Promise<AsyncDisposable> => {
+    const { child, exited } = await processes.start('scheduler', ['--leader-elect=false']);
+    return {
+      async [Symbol.asyncDispose]() {
+        child.kill('SIGKILL');
+        await exited;
+      },
+    };
+  };
+  return { ...processes, startScheduler };
+}
+
+async function startUpstream(): Promise<ControlPlane> {
   const { UpstreamParts } = await import('../upstream-parts.ts');
-  await using parts = await UpstreamParts.prepare();
+  await using starting = new AsyncDisposableStack();
+  const parts = starting.use(await UpstreamParts.prepare());
   await parts.startApiserver('upstream', gates, '--runtime-config=resource.k8s.io/v1alpha3=true');
   const server = `https://127.0.0.1:${parts.port}`;
-  await using client = new RestClient({ server, bearerToken: 'secret', insecureSkipTlsVerify: true });
+  const client = starting.use(new RestClient({ server, bearerToken: 'secret', insecureSkipTlsVerify: true }));
+  const flags = [`--kubeconfig=${parts.kubeconfig}`, '--secure-port=0', '--leader-elect=false', '--kube-api-qps=5000'];
+  const startScheduler = async (feature: string): Promise<AsyncDisposable> => {
+    const gate = feature === '' ? [] : [`--feature-gates=${feature}=true`];
+    return await Promise.resolve(parts.start('kube-scheduler', 'upstream', [...flags, ...gate]));
+  };
+  const stack = starting.move();
+  return { client, startScheduler, [Symbol.asyncDispose]: async () => await stack.disposeAsync() };
+}
+
+async function observe(side: Side, cases: readonly AllocationCase[], log: (line: string) => void): Promise<Answer[]> {
+  await using controlPlane = await (side === 'ours' ? startOurs() : startUpstream());
+  const { client, startScheduler } = controlPlane;
   await ScenarioCluster.prepare(client);
   const labels = { 'resource.kubernetes.io/admin-access': 'true' };
   await client.patch(namespaces, 'default', 'merge', { metadata: { labels } });
-  const flags = [`--kubeconfig=${parts.kubeconfig}`, '--secure-port=0', '--leader-elect=false', '--kube-api-qps=5000'];
   const create = async (items: readonly Item[], feature = ''): Promise<ScenarioCluster> => {
-    const gate = feature === '' ? [] : [`--feature-gates=${feature}=true`];
-    const startScheduler = async () =>
-      await Promise.resolve(parts.start('kube-scheduler', 'upstream', [...flags, ...gate]));
-    const cluster = new ScenarioCluster(client, startScheduler);
+    const cluster = new ScenarioCluster(client, async () => await startScheduler(feature));
     for (const [resource, name, fields] of items) {
       await cluster.create(resource, name, fields);
       if (resource === resourceClaims && 'status' in fields)
@@ -152,9 +154,12 @@ async function observeUpstream(cases: readonly AllocationCase[], log: (line: str
   };
   await create(nodeItems);
   const answers = new Map(cases.map((each): [AllocationCase, Answer] => [each, {}]));
-  const batches = Map.groupBy(cases, ({ feature }, i) => `${feature} ${Math.floor(i / BATCH)}`);
+  const batches = Map.groupBy(
+    cases,
+    ({ feature }, i) => `${side === 'upstream' ? feature : ''} ${Math.floor(i / BATCH)}`,
+  );
   for (const [name, batch] of batches) {
-    await using _inventory = await create(batch.flatMap((each) => inventoryOf(each, 'upstream')));
+    await using _inventory = await create(batch.flatMap((each) => inventoryOf(each, side)));
     for (const node of nodeNames) {
       await using cluster = await create(
         batch.flatMap((each) => workloadOf(each, node)),
@@ -179,7 +184,7 @@ export const allocationComparison: Comparison<AllocationCase, Answer> = {
   name: 'allocation',
   setup: gates,
   requests: allocationCases(RECORDED_CASES),
-  observe: async (side, cases, log) => await (side === 'ours' ? observeOurs(cases) : observeUpstream(cases, log)),
+  observe,
   check(t, exchanges) {
     for (const { request, ours, upstream } of exchanges)
       if (!isDeepStrictEqual(ours, upstream)) t.strictSame(ours, upstream, request.name);

@@ -6,10 +6,8 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { formatTime } from '@naru/api';
-import { parseProgramFlags } from '@naru/component';
 import { newSelfSignedCertificate } from '@naru/component/self-signed-certificate';
-import { program } from '@naru/controller-manager/program';
-import { testEnvironment } from '@naru/testkit';
+import { componentMain } from '@naru/testkit';
 import { endProgram, startProgram } from '../../../bench/program.ts';
 import { ensureKubernetes } from '../../../scripts/programs.ts';
 import type { Comparison, Side } from '../comparison.ts';
@@ -208,18 +206,12 @@ async function startController(side: Side, server: ApiserverUnderTest): Promise<
     'current-context': 'test',
   };
   await writeFile(path, JSON.stringify(kubeconfig));
-  if (side === 'ours') {
-    const argv = [`--kubeconfig=${path}`, '--healthz-bind-address=127.0.0.1:0', ...flags];
-    const { values, given } = parseProgramFlags(program, argv);
-    await using stack = new AsyncDisposableStack();
-    // The kubeconfig's files are polled until this signal aborts.
-    const { signal } = stack.adopt(new AbortController(), (each) => each.abort());
-    stack.use(await program.start(values, testEnvironment({ signal }), given));
-    return stack.move();
-  }
-  const command = join((await ensureKubernetes()) ?? '', 'kube-controller-manager');
-  const upstream = startProgram([command, `--kubeconfig=${path}`, ...upstreamFlags]);
-  return { [Symbol.asyncDispose]: async () => await endProgram(upstream, 'SIGKILL') };
+  const command: readonly [string, ...string[]] =
+    side === 'ours'
+      ? [process.execPath, componentMain('controller-manager'), '--healthz-bind-address=127.0.0.1:0', ...flags]
+      : [join((await ensureKubernetes()) ?? '', 'kube-controller-manager'), ...upstreamFlags];
+  const controller = startProgram([...command, `--kubeconfig=${path}`]);
+  return { [Symbol.asyncDispose]: async () => await endProgram(controller, 'SIGKILL') };
 }
 
 async function snapshot(server: ApiserverUnderTest, requests: readonly NamedCase[]): Promise<Observed[]> {

@@ -4,9 +4,7 @@ import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { apiserverFlags as flagTable, start, toOptions } from '@naru/apiserver';
-import { parseFlags } from '@naru/component';
-import { eventually, freePort, startStore, testEnvironment } from '@naru/testkit';
+import { componentMain, eventually, freePort, startStore } from '@naru/testkit';
 import { Agent, request as send } from 'undici';
 import { CertificateAuthority } from '../../../packages/naru/src/pki/certificate-authority.ts';
 import { ensureKubernetes } from '../../../scripts/programs.ts';
@@ -72,32 +70,47 @@ async function newFiles(): Promise<Readonly<Record<string, string>>> {
   };
 }
 
+/** The server has refused its flags or configuration files. */
 export class ApiserverExitError extends Error {
   override readonly name = 'ApiserverExitError';
 }
 
-/** Starts kube-apiserver, and waits until `isReady`. */
-async function startUpstream(flags: readonly string[], isReady: () => Promise<boolean>): Promise<AsyncDisposable> {
+/** Tells a configuration that naru refuses from a crash. */
+const USAGE_EXIT_CODE = 2;
+
+/** Starts an API server's process, and waits until `isReady`. */
+async function startServer(
+  side: Side,
+  flags: readonly string[],
+  isReady: () => Promise<boolean>,
+): Promise<AsyncDisposable> {
   await using stack = new AsyncDisposableStack();
-  const program = join((await ensureKubernetes()) ?? '', 'kube-apiserver');
-  const child = spawn(program, flags, { stdio: ['ignore', 'ignore', 'pipe'] });
+  const [program, ...args] =
+    side === 'ours'
+      ? [process.execPath, componentMain('apiserver')]
+      : [join((await ensureKubernetes()) ?? '', 'kube-apiserver')];
+  const child = spawn(program, [...args, ...flags], { stdio: ['ignore', 'pipe', 'pipe'] });
   let output = '';
-  child.stderr.on('data', (chunk: Buffer) => (output = (output + chunk.toString()).slice(-OUTPUT_CHARS_MAX)));
+  for (const stream of [child.stdout, child.stderr])
+    stream.on('data', (chunk: Buffer) => (output = (output + chunk.toString()).slice(-OUTPUT_CHARS_MAX)));
   const closed = once(child, 'close');
   const kill = (): boolean => child.kill('SIGKILL');
   process.once('exit', kill);
   stack.defer(async () => {
-    process.off('exit', kill);
-    kill();
+    // A killed process would not write its coverage.
+    child.kill(side === 'ours' ? 'SIGTERM' : 'SIGKILL');
     await closed;
+    process.off('exit', kill);
   });
   const hasExited = (): boolean => child.exitCode !== null;
   await eventually(async () => hasExited() || (await isReady()), { deadlineMs: READY_DEADLINE_MS });
-  if (hasExited()) throw new ApiserverExitError(`kube-apiserver exited: ${output}`);
-  return stack.move();
+  if (!hasExited()) return stack.move();
+  await closed;
+  const isRefusal = side === 'upstream' || child.exitCode === USAGE_EXIT_CODE;
+  throw new (isRefusal ? ApiserverExitError : Error)(`the API server exited with ${child.exitCode}: ${output}`);
 }
 
-/** naru's API server in this process on the in-memory store, or kube-apiserver on etcd, with the same flags. */
+/** naru's API server on the in-memory store, or kube-apiserver on etcd, with the same flags. `npm test` runs naru's from its bundle. */
 export class ApiserverUnderTest implements AsyncDisposable {
   /** Contains `ca.crt`, `sa.key`, and the `client.crt` and `client.key` of a user. It is deleted on disposal. */
   readonly dir: string;
@@ -124,21 +137,13 @@ export class ApiserverUnderTest implements AsyncDisposable {
     const { clientUrl } = stack.use(await startStore(side === 'ours' ? 'in-memory' : 'etcd'));
     const server = new ApiserverUnderTest(side, { dir, storeUrl: clientUrl });
     const hasOwnAuthorizers = moreFlags.some((flag) => /^--authorization-(?:mode|config)=/u.test(flag));
-    const flagsWith = (port: number): string[] => [
-      ...flagsOf(side, { port, etcdServers: clientUrl, dir }).filter(
-        (flag) => !hasOwnAuthorizers || !flag.startsWith('--authorization-mode='),
-      ),
-      ...moreFlags,
-    ];
-    if (side === 'ours') {
-      const options = await toOptions(parseFlags(flagTable, flagsWith(0)));
-      server.#port = stack.use(await start(options, testEnvironment())).port;
-    } else {
-      server.#port = await freePort();
-      const isReady = async (): Promise<boolean> =>
-        (await server.#once({ name: '', method: 'GET', path: '/readyz' })).status === 200;
-      stack.use(await startUpstream(flagsWith(server.#port), isReady));
-    }
+    server.#port = await freePort();
+    const flags = flagsOf(side, { port: server.#port, etcdServers: clientUrl, dir }).filter(
+      (flag) => !hasOwnAuthorizers || !flag.startsWith('--authorization-mode='),
+    );
+    const isReady = async (): Promise<boolean> =>
+      (await server.#once({ name: '', method: 'GET', path: '/readyz' })).status === 200;
+    stack.use(await startServer(side, [...flags, ...moreFlags], isReady));
     server.#resources = stack.move();
     return server;
   }

@@ -1,16 +1,18 @@
 /** Sends requests and backend responses through naru's ingress, nginx and HAProxy, and compares what backend and client receive. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { createServer, request as httpRequest, type IncomingMessage } from 'node:http';
 import { connect as connectHttp2 } from 'node:http2';
-import { connect } from 'node:net';
+import { connect, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Duplex } from 'node:stream';
 import { isDeepStrictEqual } from 'node:util';
-import { eventually, freePorts } from '@naru/testkit';
+import { ingressClasses, ingresses, services } from '@naru/api';
+import { eventually, freePort, freePorts, startControlPlaneProcesses } from '@naru/testkit';
 import { endProgram, startProgram } from '../../../bench/program.ts';
-import { http2Request, TestProxy, toBytes } from '../../../packages/ingress/test/proxy-fixture.ts';
+import { http2Request, toBytes } from '../../../packages/ingress/test/proxy-fixture.ts';
 import { ensureHaproxy, ensureNginx } from '../../../scripts/programs.ts';
 import type { Comparison, Side } from '../comparison.ts';
 import { corpus, differences, HOST, type Case, type Rival } from './corpus.ts';
@@ -151,10 +153,11 @@ function configOf(rival: Rival, place: Ports & { readonly backendPort: number; r
             proxy_set_header host $host; proxy_set_header upgrade $http_upgrade; proxy_set_header connection $connection_upgrade; } } }`;
 }
 
-async function startRival(
-  rival: Rival,
-  backendPort: number,
-): Promise<Ports & AsyncDisposable & { readonly output: () => string }> {
+interface Proxy extends Ports, AsyncDisposable {
+  readonly output?: () => string;
+}
+
+async function startRival(rival: Rival, backendPort: number): Promise<Proxy> {
   const dir = await mkdtemp(join(tmpdir(), 'naru-ingress-differential-'));
   const [port = 0, http2Port = 0] = await freePorts(2);
   const config = join(dir, 'proxy.conf');
@@ -175,29 +178,50 @@ async function startRival(
   };
 }
 
+/** Starts naru's ingress controller, with an Ingress that leads to the backend. */
+async function startNaru(backendPort: number): Promise<Proxy> {
+  await using starting = new AsyncDisposableStack();
+  const processes = starting.use(await startControlPlaneProcesses('system:ingress'));
+  const [port, metadata, scope] = [await freePort(), { name: 'backend' }, { namespace: 'default' }];
+  const { client } = processes;
+  const networking = { apiVersion: 'networking.k8s.io/v1', metadata };
+  await client.create(ingressClasses, {
+    ...networking,
+    kind: 'IngressClass',
+    spec: { controller: 'naru.dev/ingress' },
+  });
+  const external = { type: 'ExternalName', externalName: '127.0.0.1' };
+  await client.create(services, { apiVersion: 'v1', kind: 'Service', metadata, spec: external }, scope);
+  const backend = { service: { name: metadata.name, port: { number: backendPort } } };
+  const rules = [{ host: HOST, http: { paths: [{ path: '/', pathType: 'Prefix', backend }] } }];
+  const spec = { ingressClassName: metadata.name, rules };
+  await client.create(ingresses, { ...networking, kind: 'Ingress', spec }, scope);
+  await processes.start('ingress', [
+    `--http-bind-address=127.0.0.1:${port}`,
+    '--https-bind-address=',
+    '--enable-external-name-services',
+    '--external-name-allowed-cidrs=127.0.0.1/32',
+  ]);
+  const stack = starting.move();
+  return { port, http2Port: port, [Symbol.asyncDispose]: async () => await stack.disposeAsync() };
+}
+
 type Answers = Partial<Record<Rival | 'naru', unknown>>;
 
 async function observe(side: Side, cases: readonly Case[]): Promise<Answers[]> {
-  await using naru = await TestProxy.start();
   const backend = new Backend();
-  const backendPort = await naru.listen(backend.server);
+  await once(backend.server.listen(0, '127.0.0.1'), 'listening');
+  using _ = { [Symbol.dispose]: () => backend.server.close().closeAllConnections() };
+  const { port: backendPort } = backend.server.address() as AddressInfo;
   const answers = cases.map((): Answers => ({}));
-  const send = async (proxy: keyof Answers, ports: Ports): Promise<void> => {
-    for (const [i, each] of cases.entries())
-      answers[i] = { ...answers[i], [proxy]: await backend.exchange(ports, each) };
-  };
-  if (side === 'ours') {
-    naru.route([backendPort], { host: HOST });
-    await send('naru', { port: naru.port, http2Port: naru.port });
-    return answers;
-  }
-  for (const name of rivals) {
-    await using rival = await startRival(name, backendPort);
+  for (const name of side === 'ours' ? (['naru'] as const) : rivals) {
+    await using proxy = await (name === 'naru' ? startNaru(backendPort) : startRival(name, backendPort));
     await eventually(async () => {
-      const probe = await backend.exchange(rival, { request: `GET / HTTP/1.0|host: ${HOST}||`, response: '' });
-      assert.ok(probe.backend, `${name} does not forward: ${rival.output()}`);
+      const probe = await backend.exchange(proxy, { request: `GET / HTTP/1.0|host: ${HOST}||`, response: '' });
+      assert.ok(probe.backend, `${name} does not forward: ${proxy.output?.() ?? ''}`);
     });
-    await send(name, rival);
+    for (const [i, each] of cases.entries())
+      answers[i] = { ...answers[i], [name]: await backend.exchange(proxy, each) };
   }
   return answers;
 }

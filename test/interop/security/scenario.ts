@@ -7,7 +7,6 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { UsageError } from '@naru/component';
 import { TestAuthority } from '@naru/testkit';
 import type { Side } from '../comparison.ts';
 import { ApiserverExitError, ApiserverUnderTest } from '../differential/apiserver-under-test.ts';
@@ -78,7 +77,7 @@ export async function runScenario(side: Side, scenario: Scenario): Promise<Resul
   for (const [name, content] of Object.entries({ 'ca.crt': authority.cert, ...scenario.files }))
     await writeFile(join(dir, name), fill(typeof content === 'string' ? content : JSON.stringify(content)));
   const server = await ApiserverUnderTest.start(side, scenario.flags.map(fill)).catch((error: unknown) => {
-    if (!(error instanceof UsageError || error instanceof ApiserverExitError)) throw error;
+    if (!(error instanceof ApiserverExitError)) throw error;
   });
   if (server === undefined) return { starts: false };
   stack.use(server);

@@ -3,9 +3,9 @@ import { join } from 'node:path';
 import type { Test } from '@naru/testkit/tap';
 import type { KeyValue, WatchCreateRequest } from '@naru/etcd';
 import { EtcdClient } from '@naru/etcd-client';
+import { StoreCluster } from '@naru/testkit';
 import { authCorpus } from './auth-corpus.ts';
 import { corpus } from './gateway-corpus.ts';
-import { startTestServer } from './test-server.ts';
 
 /** etcd's answers. `long/record-etcd.test.ts` writes this file. */
 export const RECORDING = join(import.meta.dirname, 'etcd-answers.json');
@@ -133,22 +133,22 @@ async function metricTypes(url: string): Promise<StoreAnswers['metrics']> {
 }
 
 /** @param start starts an empty store */
-export async function collectAnswers(
-  start: () => Promise<AsyncDisposable & { readonly url: string }>,
-): Promise<StoreAnswers> {
-  await using store = await start();
-  await using authStore = await start();
+export async function collectAnswers(kind: 'kv-raft' | 'etcd'): Promise<StoreAnswers> {
+  const options = { kind, size: 1, flags: ['--bcrypt-cost=4'] };
+  await using store = await StoreCluster.start(options);
+  await using authStore = await StoreCluster.start(options);
+  const [[url = ''], [authUrl = '']] = [store.urls, authStore.urls];
   return {
-    gateway: await gatewayAnswers(store.url),
-    watches: await watchAnswers(store.url),
-    auth: await authAnswers(authStore.url),
-    metrics: await metricTypes(store.url),
+    gateway: await gatewayAnswers(url),
+    watches: await watchAnswers(url),
+    auth: await authAnswers(authUrl),
+    metrics: await metricTypes(url),
   };
 }
 
 /** Asserts that kv-raft gives the answers that etcd gave. */
 export async function compareWithEtcd(t: Test, etcd: StoreAnswers): Promise<void> {
-  const ours = await collectAnswers(async () => await startTestServer({ bcryptCost: 4 }));
+  const ours = await collectAnswers('kv-raft');
   for (const [part, title] of [
     ['gateway', 'gateway responses equal those of etcd byte for byte'],
     ['watches', 'watches deliver the same events and refusals as on etcd'],
