@@ -7,7 +7,6 @@ import { refuse } from './refusal.ts';
 
 const group = 'rbac.authorization.k8s.io';
 const roleResources = ['roles', 'clusterroles'];
-const bindingResources = ['rolebindings', 'clusterrolebindings'];
 const everything: PolicyRule[] = [
   { verbs: ['*'], apiGroups: ['*'], resources: ['*'] },
   { verbs: ['*'], nonResourceURLs: ['*'] },
@@ -22,15 +21,24 @@ type RoleRef = Model<'V1RoleRef'>;
 export function rbacEscalation(authorizer: ObservingAuthorizer): AdmissionPlugin {
   return {
     name: 'RBACEscalation',
-    handles: (operation, resource, subresource) =>
-      (operation === 'CREATE' || operation === 'UPDATE') && subresource === '' && resource.group === group,
+    handles: (_operation, resource) => resource.group === group,
     async validate(attributes) {
-      const { object, resource, user } = attributes;
+      const { object, oldObject, resource, user } = attributes;
       if (object === undefined || user.groups.includes('system:masters')) return;
+      if (oldObject !== undefined && semanticDeepEqual(withoutGcFields(object), withoutGcFields(oldObject))) return;
       if (roleResources.includes(resource.resource)) await checkRole(attributes, object, authorizer);
-      else if (bindingResources.includes(resource.resource)) await checkBinding(attributes, object, authorizer);
+      else await checkBinding(attributes, object, authorizer);
     },
   };
+}
+
+/**
+ * The garbage collector must be able to update any role or binding. Every other change is checked, even with the same rules: a label
+ * can add a ClusterRole's rules to an aggregated role.
+ */
+function withoutGcFields(object: UnstructuredObject): object {
+  const { ownerReferences: _owners, finalizers: _finalizers, managedFields: _fields, ...metadata } = object.metadata;
+  return { ...object, metadata };
 }
 
 async function checkRole(
@@ -39,14 +47,12 @@ async function checkRole(
   authorizer: ObservingAuthorizer,
 ): Promise<void> {
   const { oldObject, namespace } = attributes;
-  const isSame =
-    semanticDeepEqual(object['rules'], oldObject?.['rules']) &&
-    semanticDeepEqual(object['aggregationRule'], oldObject?.['aggregationRule']);
-  if (oldObject !== undefined && isSame) return;
   if (await mayDo(attributes, authorizer, 'escalate', attributes.resource.resource, object.metadata.name ?? '')) return;
-  if (object['aggregationRule'] !== undefined && !covers(attributes, authorizer, everything, ''))
-    throw refuse(attributes, 'must have cluster-admin privileges to use an aggregationRule');
   refuseUncovered(attributes, authorizer, (object['rules'] ?? []) as PolicyRule[], namespace);
+  // Removing an aggregationRule would keep the role's rules after they are revoked in its sources.
+  const isAggregated = [object, oldObject].some((each) => each?.['aggregationRule'] !== undefined);
+  if (isAggregated && !covers(attributes, authorizer, everything, ''))
+    throw refuse(attributes, 'must have cluster-admin privileges to use the aggregationRule');
 }
 
 async function checkBinding(
@@ -54,12 +60,8 @@ async function checkBinding(
   object: UnstructuredObject,
   authorizer: ObservingAuthorizer,
 ): Promise<void> {
-  const { oldObject, namespace } = attributes;
+  const { namespace } = attributes;
   const roleRef = object['roleRef'] as RoleRef;
-  const isSame =
-    semanticDeepEqual(roleRef, oldObject?.['roleRef']) &&
-    semanticDeepEqual(object['subjects'], oldObject?.['subjects']);
-  if (oldObject !== undefined && isSame) return;
   const resource = roleRef.kind === 'ClusterRole' ? 'clusterroles' : 'roles';
   if (await mayDo(attributes, authorizer, 'bind', resource, roleRef.name)) return;
   const rules = authorizer.rbac.rulesOfRole(roleRef, namespace);
