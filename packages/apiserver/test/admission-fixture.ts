@@ -29,6 +29,7 @@ export interface AdmissionRequest {
   readonly subresource?: string;
   readonly user?: UserInfo;
   readonly warn?: AdmissionAttributes['warn'];
+  readonly annotate?: AdmissionAttributes['annotate'];
 }
 
 /** Lets a request through every plugin, or rejects with the first refusal. */
@@ -52,6 +53,7 @@ export async function admit(
     object,
     oldObject,
     warn: request.warn ?? (() => undefined),
+    annotate: request.annotate ?? (() => undefined),
   };
   const concerned = list.filter((plugin) => plugin.handles(operation, resource, subresource));
   for (const plugin of concerned) await plugin.admit?.(attributes, store);

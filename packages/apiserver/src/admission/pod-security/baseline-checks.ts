@@ -203,14 +203,19 @@ function appArmorProfile(spec: PodSpec, annotations: Readonly<Record<string, str
   if (spec.securityContext?.appArmorProfile?.type === 'Unconfined') setters.push('pod');
   const names = namesOf(spec, (context) => context.appArmorProfile?.type === 'Unconfined');
   if (names.length > 0) setters.push(named('container', names));
-  const parts =
-    setters.length === 0 ? [] : [`${setters.join(' and ')} must not set AppArmor profile type to "Unconfined"`];
+  const types = setters.length === 0 ? [] : ['Unconfined'];
   const wrong = Object.entries(annotations)
     .filter(([key, value]) => key.startsWith(APP_ARMOR) && !/^(?:|runtime\/default|localhost\/.*)$/u.test(value))
     .map(([key, value]) => `${key}=${JSON.stringify(value)}`)
     .toSorted();
-  if (wrong.length > 0) parts.push(`annotation${wrong.length === 1 ? '' : 's'} ${wrong.join(', ')}`);
-  return when(parts, `forbidden AppArmor profile${wrong.length + setters.length === 1 ? '' : 's'}`);
+  if (wrong.length > 0) setters.push(`annotation${wrong.length === 1 ? '' : 's'}`);
+  if (setters.length === 0) return undefined;
+  const values = [...types, ...wrong];
+  return {
+    reason: `forbidden AppArmor profile${values.length === 1 ? '' : 's'}`,
+    // As upstream, quotes inside a value are not escaped.
+    detail: `${setters.join(' and ')} must not set AppArmor profile type to "${values.join('", "')}"`,
+  };
 }
 
 function windowsHostProcess(spec: PodSpec): Violation | undefined {
