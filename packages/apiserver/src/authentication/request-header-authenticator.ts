@@ -42,18 +42,21 @@ export class RequestHeaderAuthenticator implements Authenticator {
     const name = firstOf(request, usernameHeaders);
     if (name === '' || !this.#isProxy(request)) return Promise.resolve(undefined);
     const uid = firstOf(request, uidHeaders);
-    const extra: Record<string, string[]> = {};
+    const extra = new Map<string, string[]>();
     for (const prefix of extraHeadersPrefix) {
       const lower = prefix.toLowerCase();
-      for (const [header, values] of Object.entries(request.headersDistinct))
-        if (header.startsWith(lower) && values !== undefined)
-          extra[unescapeExtraKey(header.slice(lower.length))] = values.map(decodeHeader);
+      for (const [header, values = []] of Object.entries(request.headersDistinct)) {
+        if (!header.startsWith(lower)) continue;
+        const key = unescapeExtraKey(header.slice(lower.length));
+        extra.set(key, [...(extra.get(key) ?? []), ...values.map(decodeHeader)]);
+      }
     }
+    const groups = groupHeaders.flatMap((each) => request.headersDistinct[each.toLowerCase()] ?? []);
     return Promise.resolve({
       name,
       ...(uid === '' ? {} : { uid }),
-      groups: groupHeaders.flatMap((each) => (request.headersDistinct[each.toLowerCase()] ?? []).map(decodeHeader)),
-      ...(Object.keys(extra).length === 0 ? {} : { extra }),
+      groups: groups.filter((each) => each !== '').map(decodeHeader),
+      ...(extra.size === 0 ? {} : { extra: Object.fromEntries(extra) }),
     });
   }
 
