@@ -35,6 +35,7 @@ const identities: Readonly<Record<string, UserInfo>> = {
   node: known('system:node:n1', 'system:nodes'),
   unnamed: known('system:node:', 'system:nodes'),
   ungrouped: known('system:node:n1'),
+  unprefixed: known('system:user:n1', 'system:nodes'),
   proxy: known('system:kube-proxy'),
   scheduler: known('system:kube-scheduler'),
   manager: known('system:kube-controller-manager'),
@@ -113,17 +114,21 @@ node
 + create,update,patch nodes /n1
 + update,patch nodes/status /n1
 - delete,deletecollection nodes /n1
-- get nodes/proxy,nodes/metrics /n1
+- get nodes/proxy,nodes/metrics,nodes/status /n1
+- create,delete nodes/status /n1
 + list,watch pods ?spec.nodeName=n1
 - list,watch pods ?spec.nodeName=n2
 - list,watch pods ?spec.nodeName!=n1
+- list,watch pods ?spec.serviceAccountName=n1
 - list,watch pods
 + get,list,watch pods team/own
 - get,list,watch pods team/far
 + create,delete pods team/x
 - update,patch pods team/own
 + update,patch pods/status team/own
+- get,create,delete pods/status team/own
 + create pods/eviction team/own
+- get,update,delete pods/eviction team/own
 - create pods/binding,pods/exec team/own
 + get,list,watch secrets team/mounted
 + get,list,watch configmaps team/mounted
@@ -137,11 +142,18 @@ node
 - list,watch,update persistentvolumeclaims team/claim
 + update,patch persistentvolumeclaims/status team/claim
 - update persistentvolumeclaims/status team/other
+- get,create,delete persistentvolumeclaims/status team/claim
 + get persistentvolumes /volume
 - get persistentvolumes /other
+- get persistentvolumes /far
+- get persistentvolumes/status /volume
 - list,watch,update persistentvolumes /volume
 + get secrets team/staged
+- get configmaps team/staged
 - get secrets team/controllers
++ get secrets team/defaulted
++ get secrets drivers/expanded
+- get secrets team/expanded
 + create serviceaccounts/token team/runner
 + get serviceaccounts team/runner
 - create serviceaccounts/token team/other
@@ -153,6 +165,8 @@ node
 + get,create,update,patch,delete storage.k8s.io:csinodes /n1
 - get,update,patch,delete storage.k8s.io:csinodes /n2
 - list,watch storage.k8s.io:csinodes
+- list,watch,deletecollection storage.k8s.io:csinodes /n1
+- get,update storage.k8s.io:csinodes/status /n1
 + get storage.k8s.io:volumeattachments /mine
 - get storage.k8s.io:volumeattachments /others
 + create resource.k8s.io:resourceslices /x
@@ -161,8 +175,11 @@ node
 + list,watch,deletecollection resource.k8s.io:resourceslices ?spec.nodeName=n1
 - list,watch,deletecollection resource.k8s.io:resourceslices ?spec.nodeName=n2
 - list,watch,deletecollection resource.k8s.io:resourceslices
+- get,update resource.k8s.io:resourceslices/status /mine
 + get resource.k8s.io:resourceclaims team/gpu
++ get resource.k8s.io:resourceclaims team/generated
 - get resource.k8s.io:resourceclaims team/other
++ get persistentvolumeclaims team/own-d
 + get,list,watch services
 + get,list,watch storage.k8s.io:csidrivers
 + get,list,watch node.k8s.io:runtimeclasses
@@ -174,7 +191,12 @@ node
 - get,list,delete namespaces /team
 - get,list apps:deployments,daemonsets team/x
 - get,list rbac.authorization.k8s.io:clusterroles
+unprefixed
+- get nodes /n1
+- create pods team/x
 unnamed
+- create pods team/x
+- list nodes
 - get nodes /n1
 - get secrets team/mounted
 ungrouped
@@ -295,6 +317,7 @@ const volumes = [
   { name: 'a', secret: { secretName: 'mounted' } },
   { name: 'b', configMap: { name: 'mounted' } },
   { name: 'c', persistentVolumeClaim: { claimName: 'claim' } },
+  { name: 'd', ephemeral: {} },
 ];
 const containers = [{ name: 'c', image: 'i' }];
 const pod = (name: string, spec: object, metadata: object = {}): KubeObject =>
@@ -307,13 +330,19 @@ const rolesOf = { viewer: 'view', editor: 'edit', owner: 'admin' } as const;
 const objects: readonly (readonly [string, KubeObject])[] = [
   [
     'pods.',
-    pod('own', {
-      nodeName: 'n1',
-      serviceAccountName: 'runner',
-      containers,
-      volumes,
-      resourceClaims: [{ name: 'g', resourceClaimName: 'gpu' }],
-    }),
+    Object.assign(
+      pod('own', {
+        nodeName: 'n1',
+        serviceAccountName: 'runner',
+        containers,
+        volumes,
+        resourceClaims: [
+          { name: 'g', resourceClaimName: 'gpu' },
+          { name: 't', resourceClaimTemplateName: 'other' },
+        ],
+      }),
+      { status: { resourceClaimStatuses: [{ name: 't', resourceClaimName: 'generated' }] } },
+    ),
   ],
   ['pods.', pod('far', { nodeName: 'n2', containers, volumes: [{ name: 'a', secret: { secretName: 'far' } }] })],
   [
@@ -332,8 +361,17 @@ const objects: readonly (readonly [string, KubeObject])[] = [
         driver: 'd',
         volumeHandle: 'h',
         nodeStageSecretRef: { name: 'staged', namespace: 'team' },
+        nodePublishSecretRef: { name: 'defaulted' },
+        nodeExpandSecretRef: { name: 'expanded', namespace: 'drivers' },
         controllerPublishSecretRef: { name: 'controllers', namespace: 'team' },
       },
+    }),
+  ],
+  [
+    'persistentvolumes.',
+    other('PersistentVolume', 'far', {
+      claimRef: { namespace: 'team', name: 'far' },
+      csi: { nodeStageSecretRef: { name: 'far', namespace: 'team' } },
     }),
   ],
   ['volumeattachments.storage.k8s.io', other('VolumeAttachment', 'mine', { nodeName: 'n1' })],

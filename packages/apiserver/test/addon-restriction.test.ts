@@ -68,6 +68,8 @@ const writes: Readonly<Record<string, readonly Write[]>> = {
     [false, 'PUT', `${other}/web`, slice('web', 'g-naru', GATEWAY)],
     [false, 'POST', other, slice('new', 'web', GATEWAY)],
     [false, 'POST', other, slice('new', 'app-naru', GATEWAY)],
+    [false, 'POST', other, slice('new', 'g-naru', 'endpointslice-controller.k8s.io')],
+    [false, 'POST', servicesIn('default'), service('naru-ingress')],
     [false, 'DELETE', `${own}/dns`],
     [false, 'POST', LEASES, { metadata: { name: 'kube-scheduler' } }],
   ],
@@ -75,11 +77,13 @@ const writes: Readonly<Record<string, readonly Write[]>> = {
     [true, 'POST', servicesIn('kube-system'), service('kube-dns')],
     [true, 'POST', LEASES, { metadata: { name: 'kube-dns' } }],
     [true, 'PUT', `${own}/unlabeled`, slice('unlabeled', 'kube-dns', DNS)],
+    [true, 'PUT', `${own}/dns`, slice('dns', 'kube-dns', DNS)],
     [true, 'DELETE', `${own}/dns`],
     [false, 'DELETE', `${own}/foreign`],
     [false, 'PUT', `${own}/foreign`, slice('foreign', 'kube-dns', DNS)],
     [false, 'POST', own, slice('new', 'metrics-server', DNS)],
     [false, 'POST', servicesIn('kube-system'), service('webhook')],
+    [false, 'POST', servicesIn('kube-system'), service('h-naru', ofGateway)],
   ],
   'system:metrics-server': [
     [true, 'POST', API_SERVICES, apiService('v1beta1', 'metrics.k8s.io')],
@@ -118,4 +122,15 @@ await t.test("an add-on may keep or clear its Service's external IPs, but not se
   await t.resolves(update(['192.0.2.1'], []));
   await t.rejects(update([], ['192.0.2.1']), { code: 403 });
   await t.rejects(update(['192.0.2.1'], ['192.0.2.2']), { code: 403 });
+});
+
+await t.test('the ingress may create a GatewayClass only for its own controller', async (t) => {
+  const create = async (controllerName: string): Promise<unknown> =>
+    await admit([addonRestriction], cluster(), {
+      resource: { ...services, group: 'gateway.networking.k8s.io', resource: 'gatewayclasses' },
+      user: { name: 'system:ingress', groups: [] },
+      object: { metadata: { name: 'a' }, spec: { controllerName } },
+    });
+  await t.resolves(create(addonNames.gateway.controller));
+  await t.rejects(create('example.com/other'), { code: 403 });
 });

@@ -14,6 +14,7 @@ import {
   persistentVolumes,
   pods,
   priorityClasses,
+  resourceClaims,
   resourceQuotas,
   runtimeClasses,
   serviceAccounts,
@@ -26,6 +27,7 @@ import t, { containing } from '@naru/testkit/tap';
 import { readAdmissionConfig } from '../src/admission/admission-config.ts';
 import { certificateSigning } from '../src/admission/certificates.ts';
 import { denyPrivileged } from '../src/admission/deny-privileged.ts';
+import { deviceAdminAccess } from '../src/admission/device-admin-access.ts';
 import { eventRateLimit, type EventLimit } from '../src/admission/event-rate-limit.ts';
 import { priority } from '../src/admission/priority.ts';
 import type { UserInfo } from '../src/authentication/authenticator.ts';
@@ -794,4 +796,23 @@ await t.test("changing a CSR's certificate or any of its conditions requires the
   }
   await t.resolves(update('', withCondition('Queued'), withCondition('Queued')), 'an unchanged status is admitted');
   await t.resolves(update('', {}, { conditions: [] }), 'an empty list of conditions is no change');
+});
+
+await t.test("an allocation with admin access needs the namespace's label when it is first written", async (t) => {
+  const claim = (...adminAccess: boolean[]) => ({
+    metadata: { name: 'c', namespace: 'ns' },
+    status: { allocation: { devices: { results: adminAccess.map((each) => ({ adminAccess: each })) } } },
+  });
+  const update = async (oldObject: ReturnType<typeof claim>, object: ReturnType<typeof claim>): Promise<unknown> =>
+    await admit([deviceAdminAccess], cluster(), {
+      resource: resourceClaims,
+      operation: 'UPDATE',
+      subresource: 'status',
+      oldObject,
+      object,
+    });
+  await t.resolves(update(claim(), claim(false)));
+  await t.resolves(update(claim(true), claim(true)));
+  await t.rejects(update(claim(), claim(true)), { code: 422, message: /results\[0\]\.adminAccess: Forbidden/u });
+  await t.rejects(update(claim(), claim(false, true)), { code: 422, message: /results\[1\]\.adminAccess: Forbidden/u });
 });

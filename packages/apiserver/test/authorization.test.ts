@@ -2,17 +2,21 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
+import { json } from 'node:stream/consumers';
 import {
   clusterRoleBindings,
   clusterRoles,
   findResourceByKind,
   parseApiVersion,
+  persistentVolumes,
   pods,
+  resourceSlices,
   roleBindings,
   roles,
   type KubeObject,
   type Pod,
   type PolicyRule,
+  type Resource,
 } from '@naru/api';
 import { celEnvironment, compileCel } from '@naru/cel';
 import { silentLogger } from '@naru/component';
@@ -23,7 +27,7 @@ import { parseAuthorizationConfig } from '../src/authorization/authorization-con
 import type { AuthorizationAttributes, Authorizer } from '../src/authorization/authorizer.ts';
 import { bootstrapPolicy } from '../src/authorization/bootstrap-policy.ts';
 import { createAuthorizer, type ObservingAuthorizer } from '../src/authorization/cluster-authorizer.ts';
-import { expressionAuthorizer } from '../src/authorization/expression-authorizer.ts';
+import { expressionAuthorizer, withWebhookDecisions } from '../src/authorization/expression-authorizer.ts';
 import { newForbiddenRequest } from '../src/authorization/forbidden.ts';
 import { NodeAuthorizer } from '../src/authorization/node-authorizer.ts';
 import { RbacAuthorizer } from '../src/authorization/rbac-authorizer.ts';
@@ -172,6 +176,8 @@ await t.test('RBAC rules match names, subresources, groups and paths as upstream
     { verbs: ['update'], apiGroups: ['*'], resources: ['*/scale'] },
     { verbs: ['*'], apiGroups: ['apps'], resources: ['deployments'] },
     { verbs: ['get'], nonResourceURLs: ['/metrics', '/logs/*'] },
+    { verbs: ['get'], apiGroups: [''], resources: ['secrets'], resourceNames: [] },
+    { verbs: ['delete'], apiGroups: [''] },
   ];
   const name = 'mixed';
   tell(authorizer, { apiVersion: '', kind: 'ClusterRole', metadata: { name }, rules } as KubeObject);
@@ -193,7 +199,11 @@ await t.test('RBAC rules match names, subresources, groups and paths as upstream
     ['create extensions:deployments a', false],
     ['get /logs/x/y', true],
     ['get /logs', false],
+    ['get /x/logs/y', false],
+    ['get /metrics/slis', false],
     ['post /metrics', false],
+    ['get secrets a/x', true],
+    ['delete secrets a/x', false],
   ] as const)
     t.equal(authorizer.authorize(request(bob, text)).decision === 'allow', allowed, text);
 });
@@ -339,6 +349,7 @@ await t.test('reconciliation restores missing rules and subjects of default role
   const admin = find('ClusterRole', 'admin');
   t.same(reconcile(admin, { rules: [own] }), { type: 'none' }, 'the rules of an aggregated role are not reconciled');
   t.match(reconcile(admin, { aggregationRule: undefined }), { type: 'update' });
+  t.match(reconcile(admin, { aggregationRule: { clusterRoleSelectors: [{}] } }), { type: 'update' });
 });
 
 await t.test('bootstrap objects are unique and of known kinds', async (t) => {
@@ -367,8 +378,18 @@ const attributes = (changes: Partial<AuthorizationAttributes> = {}): Authorizati
   ...changes,
 });
 
-/** A webhook that rejects every review. */
-await using server = createServer((_request, response) => response.writeHead(400).end()).listen(0, '127.0.0.1');
+/** The statuses with which the webhook answers, by the review's user. It rejects the reviews of other users. */
+const statuses = new Map<string, object>();
+const reviewedSpecs: object[] = [];
+await using server = createServer((request, response) => {
+  void json(request).then((review) => {
+    const { spec } = review as { readonly spec: { readonly user: string } };
+    const status = statuses.get(spec.user);
+    reviewedSpecs.push(spec);
+    response.writeHead(status === undefined ? 400 : 200, { 'content-type': 'application/json' });
+    return response.end(JSON.stringify({ ...(review as object), status }));
+  });
+}).listen(0, '127.0.0.1');
 await once(server, 'listening');
 const kubeconfig = {
   clusters: [{ name: 'c', cluster: { server: `http://127.0.0.1:${(server.address() as AddressInfo).port}` } }],
@@ -378,7 +399,7 @@ const kubeconfig = {
 };
 const kubeConfigFile = join(t.testdir({ kubeconfig: JSON.stringify(kubeconfig) }), 'kubeconfig');
 
-async function parseWebhook(fields: object): Promise<WebhookAuthorizerOptions> {
+async function parseWebhook(fields: object, type = 'Webhook'): Promise<WebhookAuthorizerOptions> {
   const webhook = {
     timeout: '3s',
     subjectAccessReviewVersion: 'v1',
@@ -391,7 +412,7 @@ async function parseWebhook(fields: object): Promise<WebhookAuthorizerOptions> {
     JSON.stringify({
       apiVersion: 'apiserver.config.k8s.io/v1',
       kind: 'AuthorizationConfiguration',
-      authorizers: [{ type: 'Webhook', name: 'w', webhook }],
+      authorizers: [{ type, name: 'w', webhook }],
     }),
   );
   return options as WebhookAuthorizerOptions;
@@ -399,7 +420,7 @@ async function parseWebhook(fields: object): Promise<WebhookAuthorizerOptions> {
 
 await t.test('by default, allowed requests are cached for 5 minutes and others for 30 seconds', async (t) => {
   for (const [fields, authorizedTtlMs, unauthorizedTtlMs] of [
-    [{}, 300_000, 30_000],
+    [{ timeout: '30s' }, 300_000, 30_000],
     [{ authorizedTTL: '0s', unauthorizedTTL: '0s' }, 300_000, 30_000],
     [{ authorizedTTL: '1m', unauthorizedTTL: '2s' }, 60_000, 2000],
     [{ cacheAuthorizedRequests: false }, 0, 30_000],
@@ -410,6 +431,8 @@ await t.test('by default, allowed requests are cached for 5 minutes and others f
 
 await t.test('an invalid timeout or match condition is reported with its field path', async (t) => {
   for (const [fields, message] of [
+    [{ timeout: '0s' }, /authorizers\[0\]\.webhook\.timeout: Invalid value: must be > 0s and <= 30s$/u],
+    [{ authorizedTTL: '-1s' }, /authorizers\[0\]\.webhook\.authorizedTTL: Invalid value: must be > 0s$/u],
     [{ timeout: '31s' }, /authorizers\[0\]\.webhook\.timeout: Invalid value: must be > 0s and <= 30s$/u],
     [
       { matchConditions: [{ expression: 'request.user ==' }] },
@@ -585,5 +608,177 @@ await t.test('unsupported and invalid requirements of a SubjectAccessReview are 
     labelSelector: { requirements: [supported, ...dropped] },
   });
   t.same(reviewed.fieldSelector, [{ field: 'a', operator: '=', value: '1' }]);
+  const negated = { fieldSelector: [{ field: 'a', operator: '!=', value: '1' }] };
+  t.same(reviewedSelectors({ fieldSelector: { requirements: [{ ...supported, operator: 'NotIn' }] } }), negated);
+  t.match(reviewedSelectors({ fieldSelector: { rawSelector: 'a!=1' }, labelSelector: { rawSelector: 'b' } }), {
+    ...negated,
+    labelSelector: [{ key: 'b', operator: 'exists' }],
+  });
   t.match(reviewed.labelSelector, [{ key: 'a', operator: 'in', values: ['1'] }]);
+});
+
+await t.test('a node loses access to an object once nothing relates it to the node', async (t) => {
+  const authorizer = new NodeAuthorizer();
+  const change = (type: 'MODIFIED' | 'DELETED', resource: Resource, name: string, spec: object): void => {
+    const metadata = resource.namespaced ? { name, namespace: 'ns' } : { name };
+    authorizer.observe({ type, resource, object: asStored({ apiVersion: '', kind: '', metadata, spec }) });
+  };
+  const targets = ['pods ns/a', 'secrets ns/s', 'persistentvolumes /v', 'resource.k8s.io:resourceslices /s'];
+  const readable = (): string[] =>
+    targets
+      .filter(
+        (each) =>
+          authorizer.authorize(request(user('system:node:n1', 'system:nodes'), `get ${each}`)).decision === 'allow',
+      )
+      .map((each) => each.replace(/^.*:| .*$/gu, ''));
+  const volumes = [{ persistentVolumeClaim: { claimName: 'c' } }];
+  const pod = { nodeName: 'n1', containers: [], imagePullSecrets: [{ name: 's' }], volumes };
+  const bound = { claimRef: { namespace: 'ns', name: 'c' } };
+  const slice = { nodeName: 'n1' };
+  for (const [type, resource, name, spec, wanted] of [
+    ['MODIFIED', pods, 'a', pod, ['pods', 'secrets']],
+    ['MODIFIED', pods, 'b', pod, ['pods', 'secrets']],
+    ['DELETED', pods, 'a', pod, ['secrets']],
+    ['MODIFIED', persistentVolumes, 'v', bound, ['secrets', 'persistentvolumes']],
+    ['MODIFIED', persistentVolumes, 'v', {}, ['secrets']],
+    ['MODIFIED', persistentVolumes, 'v', bound, ['secrets', 'persistentvolumes']],
+    ['DELETED', persistentVolumes, 'v', bound, ['secrets']],
+    ['MODIFIED', pods, 'b', { ...pod, nodeName: 'n2' }, []],
+    ['MODIFIED', resourceSlices, 's', slice, ['resourceslices']],
+    ['DELETED', resourceSlices, 's', slice, []],
+  ] as const) {
+    change(type, resource, name, spec);
+    t.same(readable(), wanted, `${type} ${resource.resource} ${name}`);
+  }
+});
+
+await t.test("deleting a binding keeps the subject's other bindings", async (t) => {
+  const authorizer = bootstrapped();
+  const binding = (name: string) => ({
+    apiVersion: '',
+    kind: 'ClusterRoleBinding',
+    metadata: { name },
+    roleRef: { kind: 'ClusterRole', name },
+    subjects: [{ kind: 'User', name: 'bob' }],
+  });
+  tell(authorizer, binding('view'));
+  tell(authorizer, binding('edit'));
+  tell(authorizer, binding('edit'), 'DELETED');
+  t.equal(authorizer.authorize(request(user('bob'), 'create pods ns')).decision, 'no-opinion');
+  t.equal(
+    authorizer.authorize(request(user('bob'), 'list pods')).reason,
+    'RBAC: allowed by ClusterRoleBinding "view" of ClusterRole "view" to User "bob"',
+  );
+});
+
+await t.test("a namespace with a slash does not select another subject's RoleBinding", async (t) => {
+  const authorizer = bootstrapped();
+  const binding = {
+    apiVersion: '',
+    kind: 'RoleBinding',
+    metadata: { name: 'b', namespace: 'ns' },
+    roleRef: { kind: 'ClusterRole', name: 'view' },
+    subjects: [{ kind: 'User', name: 'a/User alice' }],
+  };
+  tell(authorizer, binding);
+  t.equal(authorizer.authorize(attributes({ namespace: 'ns/User a' })).decision, 'no-opinion');
+});
+
+await t.test('a webhook allows a request only with allowed and without denied, and each has its own TTL', async (t) => {
+  const clock = new VirtualClock();
+  await using authorizer = new WebhookAuthorizer(await parseWebhook({}), { clock, logger: silentLogger() });
+  const decisions = async (): Promise<string[]> =>
+    await Promise.all(
+      ['allowed', 'silent', 'both'].map(
+        async (name) => (await authorizer.decide(attributes({ user: user(name) }))).decision,
+      ),
+    );
+  statuses.set('allowed', { allowed: true }).set('silent', {}).set('both', { allowed: true, denied: true });
+  const first = await authorizer.decide(attributes({ user: user('both') }));
+  t.match(first, { decision: 'deny', error: /returned both allow and deny/u });
+  t.same(await decisions(), ['allow', 'no-opinion', 'deny']);
+  statuses.set('allowed', { denied: true }).set('silent', { allowed: true });
+  await clock.advance(30_000);
+  t.same(await decisions(), ['allow', 'allow', 'deny']);
+  await clock.advance(270_000);
+  t.same(await decisions(), ['deny', 'allow', 'deny']);
+});
+
+await t.test("a webhook gets the user's attributes and the path, if its match conditions hold", async (t) => {
+  const options = await parseWebhook({
+    subjectAccessReviewVersion: 'v1beta1',
+    matchConditions: [
+      { expression: "has(request.nonResourceAttributes) || request.resourceAttributes.resource == 'jobs'" },
+    ],
+  });
+  await using authorizer = new WebhookAuthorizer(options, { clock: new VirtualClock(), logger: silentLogger() });
+  statuses.set('bob', { allowed: true });
+  reviewedSpecs.length = 0;
+  const bob = { name: 'bob', groups: ['g'], extra: { scopes: ['read'] } };
+  t.same(await authorizer.decide(request(bob, 'list pods')), { decision: 'no-opinion', reason: '' });
+  t.equal((await authorizer.decide(request(bob, 'get /metrics'))).decision, 'allow');
+  t.same(reviewedSpecs, [
+    { nonResourceAttributes: { path: '/metrics', verb: 'get' }, user: 'bob', group: ['g'], extra: bob.extra },
+  ]);
+});
+
+/** An authorizer that decides asynchronously, like a webhook. */
+const remote = (decide: NonNullable<Authorizer['decide']>): Authorizer => ({
+  authorize: () => ({ decision: 'no-opinion', reason: '' }),
+  decide,
+});
+
+await t.test(
+  "a webhook's error is kept unless a later authorizer decides, and masters need no authorizer",
+  async (t) => {
+    const failing = remote(() => ({ decision: 'no-opinion', reason: '', error: 'down' }));
+    t.same(await createAuthorizer({ modes: [failing, 'AlwaysDeny'] }).decide?.(attributes()), {
+      decision: 'no-opinion',
+      reason: 'Everything is forbidden.',
+      error: 'down',
+    });
+    const allowed = { decision: 'allow', reason: '' };
+    t.same(await createAuthorizer({ modes: [failing, 'AlwaysAllow'] }).decide?.(attributes()), allowed);
+    t.same(createAuthorizer({ modes: [] }).authorize(attributes({ user: user('a', 'system:masters') })), allowed);
+  },
+);
+
+await t.test(
+  "CEL's authorizer reports a webhook's decisions, and fails for a check that was not rehearsed",
+  async (t) => {
+    const webhook = remote(({ path }) => ({ decision: path === '/denied' ? 'deny' : 'allow', reason: '' }));
+    const evaluate = (authorizer: Authorizer | undefined, expression: string): unknown =>
+      compileCel(celEnvironment(['authorizer']), expression).evaluate({
+        authorizer: authorizer && expressionAuthorizer(authorizer, user('alice'), {}),
+      });
+    const check = (path: string): string => `authorizer.path('${path}').check('get').allowed()`;
+    for (const [expression, wanted] of [
+      [`${check('/a')} ? ${check('/b')} : false`, true],
+      [check('/denied'), false],
+    ] as const) {
+      const decided = await withWebhookDecisions(createAuthorizer({ modes: [webhook, 'AlwaysAllow'] }), (rehearsal) =>
+        evaluate(rehearsal, expression),
+      );
+      t.equal(evaluate(decided, expression), wanted, expression);
+      t.throws(() => evaluate(decided, check('/other')), /depends on too many other checks/u);
+    }
+  },
+);
+
+await t.test('an AuthorizationConfiguration needs authorizers whose fields fit their types', async (t) => {
+  for (const [authorizers, message] of [
+    [[], /authorizers: Required value/u],
+    [[{ type: 'Webhook', name: 'a' }], /authorizers\[0\]\.webhook: Required value/u],
+    [
+      [
+        { type: 'RBAC', name: 'a' },
+        { type: 'RBAC', name: 'b' },
+      ],
+      /authorizers\[1\]\.type: Duplicate value: "RBAC"/u,
+    ],
+  ] as const) {
+    const config = { apiVersion: 'apiserver.config.k8s.io/v1', kind: 'AuthorizationConfiguration', authorizers };
+    await t.rejects(parseAuthorizationConfig(JSON.stringify(config)), { message });
+  }
+  await t.rejects(parseWebhook({}, 'AlwaysAllow'), { message: /may only be specified when type=Webhook/u });
 });

@@ -1,9 +1,13 @@
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from '@naru/testkit/tap';
 import { parseFlags } from '@naru/component';
-import { testEnvironment } from '@naru/testkit';
+import { eventually, testEnvironment, VirtualClock } from '@naru/testkit';
 import type { ApiserverConfig } from '../src/config.ts';
 import { apiserverFlags, toOptions } from '../src/flags.ts';
+import { requestInfoOf } from '../src/request/request-info.ts';
+import { createAccessControl } from '../src/security.ts';
+import { WebhookClient } from '../src/webhook/webhook-client.ts';
 import { ApiFixture, startStore } from './api-fixture.ts';
 
 const head = (kind: string): string => `apiVersion: apiserver.config.k8s.io/v1\nkind: ${kind}\n`;
@@ -85,4 +89,33 @@ await t.test('an egress selector causes a warning', async (t) => {
   await using store = await startStore();
   await using _api = await ApiFixture.start(store, { authenticationConfig }, environment);
   t.match(warnings()[0]?.args, [{ issuer: 'https://127.0.0.1:1' }, /egressSelectorType has no effect/u]);
+});
+
+await t.test('a reloaded AuthorizationConfiguration takes effect, unless it adds or removes RBAC', async (t) => {
+  const textOf = (...types: string[]): string =>
+    `${head('AuthorizationConfiguration')}authorizers: ${JSON.stringify(types.map((type) => ({ type, name: type.toLowerCase() })))}`;
+  const path = join(t.testdir({ config: textOf('RBAC', 'AlwaysAllow') }), 'config');
+  const clock = new VirtualClock();
+  const environment = testEnvironment({ clock });
+  const [reloads, failures] = [t.capture(environment.logger, 'info'), t.capture(environment.logger, 'warn')];
+  const webhooks = new WebhookClient({ ...environment, endpointRouting: true, now: () => clock.now() });
+  const { authorizer, follow } = createAccessControl(
+    { ...environment, config: await load('authorization-config', path) },
+    webhooks,
+  );
+  const stop = new AbortController();
+  const following = follow(stop.signal);
+  const attributes = { user: { name: 'joe', groups: [] }, ...requestInfoOf('GET', '/metrics', new URLSearchParams()) };
+  t.equal(authorizer.authorize(attributes).decision, 'allow');
+  for (const [types, logged] of [
+    [['RBAC'], reloads],
+    [['AlwaysAllow'], failures],
+  ] as const) {
+    await writeFile(path, textOf(...types));
+    await clock.advance(2000);
+    await eventually(() => logged().length > 0);
+    t.equal(authorizer.authorize(attributes).decision, 'no-opinion', types.join());
+  }
+  stop.abort();
+  await following;
 });

@@ -66,6 +66,13 @@ await t.test('a mirror pod must be owned by its node, and may reference no API o
     [volume({ persistentVolumeClaim: { claimName: 'c' } }), 'persistentvolumeclaims'],
     [volume({ ephemeral: { volumeClaimTemplate: {} } }), 'persistentvolumeclaims (via ephemeral volumes)'],
     [volume({ csi: { driver: 'd' } }), 'csidrivers (via CSI volumes)'],
+    [volume({ glusterfs: { endpoints: 'e' } }), 'endpoints (via glusterFS volumes)'],
+    [volume({ configMap: {} }), 'configmaps (via configmap volumes)'],
+    [volume({ secret: {} }), 'secrets (via secret volumes)'],
+    [volume({ azureFile: {} }), 'secrets (via azureFile volumes)'],
+    [projected({ configMap: {} }), 'configmaps (via projected volumes)'],
+    [projected({ secret: {} }), 'secrets (via projected volumes)'],
+    [{ volumes: [...harmless, { name: 'v', csi: { driver: 'd' } }] }, 'csidrivers (via CSI volumes)'],
     [{ resourceClaims: [{ name: 'gpu' }] }, 'resourceclaims'],
   ] as const)
     t.equal(
@@ -88,6 +95,12 @@ await t.test('a mirror pod must be owned by its node, and may reference no API o
     await messageOf({ resource: pods, object: mirror({}, { ownerReferences: [{ ...owner, uid: 'old' }] }) }),
     'pods "p" is forbidden: node n1 UID mismatch: expected old got n1-uid',
   );
+  t.match(
+    await messageOf({ resource: pods, object: mirror({ nodeName: 'n2' }) }),
+    /can only create pods with spec\.nodeName set to itself$/u,
+  );
+  const withoutUid = mirror({}, { ownerReferences: [{ ...owner, uid: undefined }] });
+  t.equal(await messageOf({ resource: pods, object: withoutUid }, cluster()), 'nodes "n1" not found');
   const bySomebody = { resource: pods, object: mirror(volume({ secret: { secretName: 's' } })) };
   t.match(await refusalOf(admit(plugins(), store(), bySomebody)), { message: /mirror pod may not reference secrets/u });
 });
@@ -143,11 +156,15 @@ await t.test('a kubelet may request tokens only for its pods and their audiences
     { name: 'c', csi: { driver: 'inline' } },
     { name: 'd', persistentVolumeClaim: { claimName: 'claim' } },
   ];
+  const noToken = [{ name: 'a', projected: { sources: [{ downwardAPI: {} }] } }];
   const metadata = { name: 'p', namespace: 'ns', uid: 'p-uid' };
-  const driver = (name: string) => ({ metadata: { name }, spec: { tokenRequests: [{ audience: `for-${name}` }] } });
+  const driver = (name: string) => ({
+    metadata: { name },
+    spec: { tokenRequests: [{ audience: 'shared' }, { audience: `for-${name}` }] },
+  });
   const objects = store()
     .set(pods, { metadata, spec: { nodeName: 'n1', containers: [], volumes } })
-    .set(pods, { metadata: { ...metadata, name: 'bare' }, spec: { nodeName: 'n1', containers: [] } })
+    .set(pods, { metadata: { ...metadata, name: 'bare' }, spec: { nodeName: 'n1', containers: [], volumes: noToken } })
     .set(pods, { metadata: { ...metadata, name: 'far' }, spec: { nodeName: 'n2', containers: [], volumes } })
     .set(persistentVolumeClaims, { metadata: { name: 'claim', namespace: 'ns' }, spec: { volumeName: 'pv' } })
     .set(persistentVolumes, { metadata: { name: 'pv' }, spec: { csi: { driver: 'bound', volumeHandle: 'x' } } })
@@ -193,6 +210,9 @@ await t.test('a kubelet may request tokens only for its pods and their audiences
     [ask([], 'far'), 'node requested token bound to a pod scheduled on a different node'],
     [ask([], 'p', { uid: '' }), 'node requested token with a pod binding without a uid'],
     [ask([], 'p', { kind: 'Secret' }), 'node requested token not bound to a pod'],
+    [ask([], 'p', { apiVersion: 'example.com/v1' }), 'node requested token not bound to a pod'],
+    [ask([], ''), 'node requested token not bound to a pod'],
+    [ask([], 'p', { uid: 'old' }), 'the UID in the bound object reference (old) does not match'],
     [ask([], 'gone'), 'pods "gone" not found'],
   ] as const)
     t.match((await refusalOf(asked)).message, containing(why));
@@ -210,6 +230,8 @@ await t.test('a kubelet may request certificates only for its own name', async (
       t.match((await refusalOf(ask(names, signer))).message, /can only create a node CSR with CN=system:node:n1/u);
   }
   await ask(['anything'], 'example.com/other');
+  const object = { metadata: { name: 'csr' }, spec: { signerName: 'kubernetes.io/kubelet-serving', request: '' } };
+  t.match(await messageOf({ resource: certificateSigningRequests, object }), /unable to parse csr/u);
 });
 
 await t.test('a kubelet that is authorized to delete a CertificateSigningRequest may do so', async (t) => {
@@ -273,4 +295,96 @@ await t.test('NodeRestriction admits the deletion of a Node only by its own kube
     });
   await t.resolves(remove('n1'));
   await t.rejects(remove('n2'), { code: 403, message: /node "n1" is not allowed to modify node "n2"$/u });
+});
+
+const outcomeOf = async (request: AdmissionRequest, objects = cluster()): Promise<string> =>
+  await admit([nodeRestriction(undefined)], objects, { user, ...request }).then(
+    () => 'admitted',
+    ({ message }: Error) => message,
+  );
+const ADMITTED = /^admitted$/u;
+
+await t.test('a kubelet may delete and evict only its own pods, and may use no other pod operation', async (t) => {
+  const [own, far] = [newPod({ nodeName: 'n1' }, { name: 'own' }), newPod({ nodeName: 'n2' }, { name: 'far' })];
+  const objects = cluster().set(pods, own).set(pods, far);
+  const eviction = (name: string) => ({ subresource: 'eviction', object: { metadata: { name, namespace: 'ns' } } });
+  const update = { operation: 'UPDATE', object: own, oldObject: own } as const;
+  for (const [request, outcome] of [
+    [{ operation: 'DELETE', oldObject: own }, ADMITTED],
+    [eviction('own'), ADMITTED],
+    [eviction('far'), /can only evict pods with spec\.nodeName set to itself$/u],
+    [eviction('gone'), /^pods "gone" not found$/u],
+    [update, /unexpected operation "UPDATE", node "n1" can only create and delete mirror pods$/u],
+    [{ ...update, subresource: 'eviction' }, /unexpected operation "UPDATE"$/u],
+    [{ ...update, subresource: 'ephemeralcontainers' }, /unexpected pod subresource "ephemeralcontainers"/u],
+    [{ subresource: 'binding', object: own }, /unexpected pod subresource "binding"/u],
+    [{ subresource: 'status', object: own }, /unexpected operation "CREATE"$/u],
+  ] as const)
+    t.match(await outcomeOf({ resource: pods, ...request }, objects), outcome);
+});
+
+await t.test("a kubelet cannot set, change or remove its Node's labels in the reserved domains", async (t) => {
+  for (const [label, isAllowed] of Object.entries({
+    'kubernetes.io': true,
+    'notkubernetes.io/a': true,
+    'a.kubernetes.io.example.com/a': true,
+    'kubernetes.io/os': true,
+    'node.kubernetes.io/a': true,
+    'a.kubelet.kubernetes.io/a': true,
+    'kubernetes.io/role': false,
+    'k8s.io/a': false,
+    'a.k8s.io/a': false,
+    'notnode.kubernetes.io/a': false,
+    'a.node.kubernetes.io.k8s.io/a': false,
+    'node-restriction.kubernetes.io/a': false,
+    'a.node-restriction.kubernetes.io/a': false,
+  })) {
+    const node = (value?: string) => ({
+      metadata: { name: 'n1', labels: value === undefined ? {} : { [label]: value } },
+    });
+    const update = async (before?: string, after?: string): Promise<string> =>
+      await outcomeOf({ resource: nodes, operation: 'UPDATE', oldObject: node(before), object: node(after) });
+    const created = await outcomeOf({ resource: nodes, object: node('a') });
+    for (const outcome of [created, await update(undefined, ''), await update('a', 'b'), await update('a')])
+      t.match(outcome, isAllowed ? ADMITTED : containing(`labels: ${label}`), label);
+    t.equal(await update('a', 'a'), 'admitted', `${label} is unchanged`);
+  }
+});
+
+await t.test("a kubelet may keep or remove its Node's configSource, but not set it", async (t) => {
+  const node = (name?: string) => ({
+    metadata: { name: 'n1' },
+    spec: name === undefined ? {} : { configSource: { configMap: { name } } },
+  });
+  t.match(await outcomeOf({ resource: nodes, object: node('a') }), /with a non-nil configSource$/u);
+  for (const [before, after, outcome] of [
+    ['a', 'a', ADMITTED],
+    ['a', undefined, ADMITTED],
+    [undefined, 'a', /not allowed to update configSource/u],
+    ['a', 'b', /not allowed to update configSource/u],
+  ] as const)
+    t.match(
+      await outcomeOf({ resource: nodes, operation: 'UPDATE', oldObject: node(before), object: node(after) }),
+      outcome,
+    );
+});
+
+await t.test('a kubelet may create, update and delete the ResourceSlices of its own node', async (t) => {
+  const slice = (nodeName: string) => ({ metadata: { name: 's' }, spec: { nodeName } });
+  for (const [request, outcome] of [
+    [{ object: slice('n1') }, ADMITTED],
+    [{ operation: 'UPDATE', object: slice('n1'), oldObject: slice('n1') }, ADMITTED],
+    [{ operation: 'DELETE', oldObject: slice('n1') }, ADMITTED],
+    [{ operation: 'DELETE', oldObject: slice('n2') }, /can only delete ResourceSlice with the same NodeName/u],
+  ] as const)
+    t.match(await outcomeOf({ resource: resourceSlices, ...request }), outcome);
+});
+
+await t.test('NodeRestriction applies to users with both the group and the name prefix of a node', async (t) => {
+  for (const [name, groups, outcome] of [
+    ['system:node:', ['system:nodes'], /could not determine node from user "system:node:"$/u],
+    ['system:node:n1', [], ADMITTED],
+    ['oidc:system:node:n1', ['system:nodes'], ADMITTED],
+  ] as const)
+    t.match(await outcomeOf({ resource: pods, object: newPod(), user: { name, groups } }), outcome, name);
 });

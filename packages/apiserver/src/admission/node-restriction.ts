@@ -174,7 +174,7 @@ function restrictNodes({ attributes, node }: Restriction): void {
   const name = objectNameOf(attributes);
   const quoted = JSON.stringify(node);
   if (name !== node) throw refuse(attributes, `node ${quoted} is not allowed to modify node ${JSON.stringify(name)}`);
-  if (operation === 'DELETE' || object === undefined) return;
+  if (object === undefined) return;
   const labels = object.metadata.labels ?? {};
   const before = oldObject?.metadata.labels ?? {};
   const forbidden = [...new Set([...Object.keys(labels), ...Object.keys(before)])]
