@@ -1,4 +1,4 @@
-import { pods, secrets, serviceAccounts } from '@naru/api';
+import { formatTime, nodes, pods, secrets, serviceAccounts, type KubeObject } from '@naru/api';
 import { CertificateAuthority, decodeJwt, DynamicTls, isJwtSignedBy, issueJwt } from '@naru/component';
 import { TestAuthority, testEnvironment, VirtualClock } from '@naru/testkit';
 import { generateKeyPairSync } from 'node:crypto';
@@ -7,10 +7,13 @@ import type { IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { connect, createServer, type TLSSocket } from 'node:tls';
 import t from '@naru/testkit/tap';
-import { createAuthenticator } from '../src/authentication/cluster-authenticator.ts';
+import type { TokenUser } from '../src/authentication/authenticator.ts';
+import { BootstrapTokenAuthenticator } from '../src/authentication/bootstrap-token-authenticator.ts';
+import { createAuthenticator, type AuthenticationOptions } from '../src/authentication/cluster-authenticator.ts';
 import { ServiceAccountTokens } from '../src/authentication/service-account-tokens.ts';
 import { parseTokenFile } from '../src/authentication/token-file-authenticator.ts';
 import { userOfSubject } from '../src/authentication/x509-authenticator.ts';
+import type { AuthorizationAttributes, Authorizer } from '../src/authorization/authorizer.ts';
 import { createAuthorizer } from '../src/authorization/cluster-authorizer.ts';
 import { createReviewResources } from '../src/registry/review-resources.ts';
 import { createTokenRequest } from '../src/registry/token-request.ts';
@@ -22,17 +25,22 @@ const ec = generateKeyPairSync('ec', { namedCurve: 'P-256' });
 const issuer = 'https://kubernetes.default.svc';
 const alice = { name: 'alice', groups: ['devs', 'system:authenticated'] };
 
-function fixture() {
+function fixture({ looksUp = true } = {}) {
   const clock = new VirtualClock();
   const store = new MemoryObjects()
     .set(serviceAccounts, { metadata: { name: 'sa', namespace: 'ns', uid: 'sa-uid' } })
     .set(pods, {
       metadata: { name: 'p', namespace: 'ns', uid: 'pod-uid' },
       spec: { serviceAccountName: 'sa', nodeName: 'n1', containers: [] },
+    })
+    .set(pods, {
+      metadata: { name: 'foreign', namespace: 'ns' },
+      spec: { serviceAccountName: 'other', containers: [] },
     });
   const tokens = new ServiceAccountTokens({
     issuers: [issuer],
     signingKey: rsa.privateKey,
+    looksUp,
     store,
     clock,
     uuid: testEnvironment().uuid,
@@ -42,10 +50,10 @@ function fixture() {
     kind: 'ServiceAccount',
     metadata: { name: 'sa', namespace: 'ns', uid: 'sa-uid' },
   };
-  const requestToken = async (spec: Record<string, unknown>) => {
-    const answer = await createTokenRequest({ tokens, store }).create(
+  const requestToken = async (spec: Record<string, unknown>, { metadata = {}, extendsExpiration = true } = {}) => {
+    const answer = await createTokenRequest({ tokens, store, extendsExpiration }).create(
       account,
-      { apiVersion: 'authentication.k8s.io/v1', kind: 'TokenRequest', metadata: {}, spec },
+      { apiVersion: 'authentication.k8s.io/v1', kind: 'TokenRequest', metadata, spec },
       { user: alice, namespace: 'ns', dryRun: false, nowMs: 0 },
     );
     return answer['status'] as { token: string; expirationTimestamp: string };
@@ -113,6 +121,15 @@ await t.test('the expiration of an automounted token is extended to a year', asy
   t.equal(expirationTimestamp, '2026-01-01T01:00:07Z');
   const claims = decodeJwt(token)?.claims;
   t.equal(Number(claims?.['exp']) - Number(claims?.['iat']), 365 * 24 * 3600);
+  for (const [spec, extendsExpiration] of [
+    [{ expirationSeconds: 3608, boundObjectRef }, true],
+    [{ expirationSeconds: 3607, boundObjectRef, audiences: ['vault'] }, true],
+    [{ expirationSeconds: 3607 }, true],
+    [{ expirationSeconds: 3607, boundObjectRef }, false],
+  ] as const) {
+    const other = decodeJwt((await requestToken(spec, { extendsExpiration })).token)?.claims;
+    t.equal(Number(other?.['exp']) - Number(other?.['iat']), spec.expirationSeconds, JSON.stringify(spec));
+  }
 });
 
 await t.test("an invalid TokenRequest is rejected with upstream's message", async (t) => {
@@ -123,7 +140,11 @@ await t.test("an invalid TokenRequest is rejected with upstream's message", asyn
       { expirationSeconds: 60 },
       'TokenRequest.authentication.k8s.io "" is invalid: spec.expirationSeconds: Invalid value: 60: may not specify a duration less than 10 minutes',
     ],
+    [{ expirationSeconds: 2 ** 32 + 1 }, /may not specify a duration larger than 2\^32 seconds$/u],
     [{ boundObjectRef: { ...pod, name: 'q' } }, 'pods "q" not found'],
+    [{ boundObjectRef: { ...pod, name: 'foreign' } }, /to pod running with different serviceaccount name/u],
+    [{ boundObjectRef: { ...pod, apiVersion: 'a/v1' } }, 'cannot bind token to object of type a/v1, Kind=Pod'],
+    [{ boundObjectRef: { ...pod, kind: 'constructor' } }, 'cannot bind token to object of type /v1, Kind=constructor'],
     [
       { boundObjectRef: { ...pod, uid: 'x' } },
       'Operation cannot be fulfilled on pods "p": the UID in the bound object reference (x) does not match the UID in record. The object might have been deleted and then recreated',
@@ -134,6 +155,13 @@ await t.test("an invalid TokenRequest is rejected with upstream's message", asyn
     ],
   ] as const)
     await t.rejects(requestToken(spec), { message });
+  for (const [metadata, message] of [
+    [{ uid: 'old' }, /does not match the UID of the service account/u],
+    [{ name: 'other' }, /does not match the name on the URL/u],
+    [{ namespace: 'other' }, /does not match the namespace sent on the request/u],
+  ] as const)
+    await t.rejects(requestToken({}, { metadata }), { message });
+  await t.resolves(requestToken({}, { metadata: { name: 'sa', namespace: 'ns', uid: 'sa-uid' } }));
 });
 
 await t.test('a request is authenticated by its bearer token, or gets 401', async (t) => {
@@ -173,7 +201,7 @@ await t.test('a request is authenticated by its bearer token, or gets 401', asyn
       name: 'system:anonymous',
       groups: ['system:unauthenticated'],
     });
-  t.throws(() => parseTokenFile('a,b'), { message: /line 1/u });
+  for (const line of ['a,b', 'a', ',b,c']) t.throws(() => parseTokenFile(line), { message: /line 1/u }, line);
 });
 
 await t.test("a client certificate's subject becomes the user", async (t) => {
@@ -181,6 +209,7 @@ await t.test("a client certificate's subject becomes the user", async (t) => {
   t.equal(userOfSubject({ commonName: '', organizations: ['x'] }), undefined);
   t.equal(userOfSubject({ commonName: 'a', organizations: [], uids: ['1'] })?.uid, '1');
   t.equal(userOfSubject({ commonName: 'a', organizations: [], uids: ['1', '2'] }), undefined);
+  t.equal(userOfSubject({ commonName: 'a', organizations: [], uids: [''] }), undefined);
 });
 
 await t.test('with anonymous access, an untrusted client certificate is 401 unless a token is valid', async (t) => {
@@ -319,8 +348,210 @@ await t.test('a legacy ServiceAccount token is valid only while its Secret conta
     uid: 'sa-uid',
     groups: ['system:serviceaccounts', 'system:serviceaccounts:ns'],
   });
+  t.ok(await tokens.authenticate(token, ['vault', issuer]), "one of the audiences is the API server's");
+  t.equal(await tokens.authenticate(token, ['vault']), undefined, 'another audience');
+  store.set(secrets, { ...secret, metadata: { ...secret.metadata, deletionTimestamp: '2026-01-01T00:00:00Z' } });
+  t.equal(await tokens.authenticate(token, []), undefined, 'the Secret is being deleted');
   store.set(secrets, { ...secret, data: { token: 'b3RoZXI=' } });
   t.equal(await tokens.authenticate(token, []), undefined, 'another token');
   store.set(secrets, secret).delete(serviceAccounts, 'ns', 'sa');
   t.equal(await tokens.authenticate(token, []), undefined, 'no ServiceAccount');
+  const withoutLookup = fixture({ looksUp: false }).tokens;
+  t.ok(await withoutLookup.authenticate(token, []), '--service-account-lookup=false needs no Secret');
+  t.equal(await withoutLookup.authenticate(await issueJwt(claims, ec.privateKey), []), undefined, 'another key');
+  const otherSubject = await issueJwt({ ...claims, sub: 'system:serviceaccount:ns:other' }, rsa.privateKey);
+  t.equal(await withoutLookup.authenticate(otherSubject, []), undefined, 'another subject');
+});
+
+await t.test(
+  "a ServiceAccount token needs the server's signature, its issuer and a current validity period",
+  async (t) => {
+    const { clock, tokens, requestToken } = fixture();
+    const { token } = await requestToken({});
+    const { claims = {} } = decodeJwt(token) ?? {};
+    t.match(await tokens.authenticate(token, []), {
+      extra: { 'authentication.kubernetes.io/credential-id': [`JTI=${String(claims['jti'])}`] },
+    });
+    const now = clock.now() / 1000;
+    const changed = Buffer.from(JSON.stringify({ ...claims, exp: now + 7200 })).toString('base64url');
+    for (const [why, forged] of Object.entries({
+      'another key': await issueJwt(claims, ec.privateKey),
+      'changed claims': token.split('.').with(1, changed).join('.'),
+      'no signature': token.split('.').with(2, '').join('.'),
+    }))
+      for (const attempt of ['first', 'repeated'])
+        t.equal(await tokens.authenticate(forged, []), undefined, `${why}, ${attempt}`);
+    for (const [change, isValid] of [
+      [{ nbf: now + 60 }, true],
+      [{ nbf: undefined }, true],
+      [{ nbf: now + 61 }, false],
+      [{ exp: String(now + 600) }, false],
+      [{ iss: 'https://other.example.com' }, false],
+      [{ 'kubernetes.io': undefined }, false],
+    ] as const) {
+      const user = await tokens.authenticate(await issueJwt({ ...claims, ...change }, rsa.privateKey), []);
+      t.equal(user !== undefined, isValid, Object.entries(change).join());
+    }
+  },
+);
+
+await t.test(
+  "a bound token is invalid a minute after its object's deletion starts, or once it is replaced",
+  async (t) => {
+    for (const resource of [pods, secrets, nodes]) {
+      const { clock, store, tokens, requestToken } = fixture();
+      const { kind } = resource;
+      const metadata = { name: 'b', uid: '1', ...(resource.namespaced ? { namespace: 'ns' } : {}) };
+      const object = { metadata, spec: { serviceAccountName: 'sa' } };
+      const set = (change: object): unknown =>
+        store.set<KubeObject>(resource, { ...object, metadata: { ...metadata, ...change } });
+      set({});
+      const { token } = await requestToken({ boundObjectRef: { apiVersion: 'v1', kind, name: 'b' } });
+      t.ok(await tokens.authenticate(token, []), kind);
+      set({ uid: '2' });
+      t.equal(await tokens.authenticate(token, []), undefined, `another ${kind} of that name`);
+      set({ deletionTimestamp: formatTime(clock.now()) });
+      await clock.advance(59_999);
+      t.ok(await tokens.authenticate(token, []), `the ${kind} is terminating`);
+      await clock.advance(1);
+      t.equal(await tokens.authenticate(token, []), undefined, `the ${kind} has been terminating for a minute`);
+    }
+  },
+);
+
+await t.test("a bootstrap token needs a live Secret of its type, with the token's ID and secret", async (t) => {
+  const clock = new VirtualClock();
+  const metadata = { name: 'bootstrap-token-abcdef', namespace: 'kube-system' };
+  const fields = { 'token-id': 'abcdef', 'token-secret': '0123456789abcdef', 'usage-bootstrap-authentication': 'true' };
+  for (const [ofSecret, ofData, name] of [
+    [{}, {}, 'system:bootstrap:abcdef'],
+    [{ type: 'Opaque' }, {}],
+    [{ metadata: { ...metadata, deletionTimestamp: formatTime(clock.now()) } }, {}],
+    [{}, { 'token-id': 'ghijkl' }],
+    [{}, { 'token-secret': '0123' }],
+    [{}, { expiration: formatTime(clock.now()) }],
+    [{}, { expiration: 'tomorrow' }],
+    [{}, { 'auth-extra-groups': 'system:bootstrappers:a,system:masters' }],
+  ] as const) {
+    const data = Object.fromEntries(Object.entries({ ...fields, ...ofData }).map(([key, value]) => [key, btoa(value)]));
+    const store = new MemoryObjects().set(secrets, {
+      metadata,
+      type: 'bootstrap.kubernetes.io/token',
+      data,
+      ...ofSecret,
+    });
+    const user = new BootstrapTokenAuthenticator(store, clock).authenticateToken('abcdef.0123456789abcdef');
+    t.equal(user?.name, name, JSON.stringify([ofSecret, ofData]));
+  }
+});
+
+const authenticatorWith = (options: Omit<AuthenticationOptions, 'clock'>) =>
+  createAuthenticator({ clock: new VirtualClock(), ...options });
+
+await t.test('anonymous access can be turned on, turned off, or limited to exact paths', async (t) => {
+  const paths = ['/healthz', '/a', '/a?b', '/a/b'];
+  for (const [anonymous, wanted] of [
+    [true, paths],
+    [false, []],
+    [['/a'], ['/a', '/a?b']],
+  ] as const) {
+    const authenticator = authenticatorWith({ anonymous });
+    const results = await Promise.allSettled(
+      paths.map(async (path) => await authenticator.authenticate(requestWith(path))),
+    );
+    t.same(
+      paths.filter((_, i) => results[i]?.status === 'fulfilled'),
+      wanted,
+      String(anonymous),
+    );
+  }
+});
+
+await t.test('system:authenticated is added once, and never to an anonymous or unauthenticated user', async (t) => {
+  for (const user of [
+    { name: 'system:anonymous', groups: [] },
+    { name: 'a', groups: ['system:unauthenticated'] },
+    { name: 'a', groups: ['system:authenticated'] },
+  ])
+    t.same(
+      await authenticatorWith({ tokens: new Map([['t', user]]) }).authenticate(requestWith('/', 'Bearer t')),
+      user,
+    );
+});
+
+await t.test("a token is valid only for its own audiences, which default to the API server's", async (t) => {
+  for (const [checksAudiences, own, requested, granted] of [
+    [false, {}, [], ['api']],
+    [false, {}, ['vault', 'api'], ['api']],
+    [false, {}, ['vault'], undefined],
+    [true, {}, ['vault'], undefined],
+    [true, { audiences: ['vault'] }, ['vault', 'other'], ['vault']],
+    [true, { audiences: ['vault'] }, [], undefined],
+  ] as const) {
+    const user: TokenUser = { ...alice, ...own };
+    const authenticator = authenticatorWith({
+      audiences: ['api'],
+      others: [{ checksAudiences, authenticateToken: () => user }],
+    });
+    t.same(
+      (await authenticator.authenticateToken('t', requested))?.audiences,
+      granted,
+      JSON.stringify([own, requested]),
+    );
+  }
+});
+
+await t.test('a SubjectAccessReview passes its whole subject to the authorizer, and reports a denial', async (t) => {
+  const asked: AuthorizationAttributes[] = [];
+  const denying: Authorizer = {
+    authorize(attributes) {
+      asked.push(attributes);
+      return { decision: 'deny', reason: 'no', error: 'down' };
+    },
+  };
+  const reviews = createReviewResources({
+    authenticator: authenticatorWith({}),
+    authorizer: createAuthorizer({ modes: [denying] }),
+  });
+  const ask = async (resource: string, spec: object): Promise<unknown> => {
+    const review = reviews.find((each) => each.resource.resource === resource);
+    const object = { apiVersion: '', kind: '', metadata: {}, spec };
+    return (await review?.create?.(object, { user: alice, namespace: 'ns', dryRun: false, nowMs: 0 }))?.['status'];
+  };
+  const subject = { groups: ['g'], uid: '7', extra: { scopes: ['read'] } };
+  const nonResourceAttributes = { verb: 'get', path: '/metrics' };
+  t.same(await ask('subjectaccessreviews', { ...subject, nonResourceAttributes }), {
+    allowed: false,
+    denied: true,
+    reason: 'no',
+    evaluationError: 'down',
+  });
+  t.match(asked, [{ user: subject, isResourceRequest: false, ...nonResourceAttributes }]);
+  const selecting = (fieldSelector: object) => ({ resourceAttributes: { fieldSelector } });
+  const requirements = [{ key: 'a', operator: 'In', values: ['1'] }];
+  for (const [fieldSelector, evaluationError] of [
+    [{ rawSelector: 'a=1' }, /^down$/u],
+    [{ rawSelector: 'a' }, /fieldSelector ignored due to parse error$/u],
+    [{ requirements: [...requirements, { key: 'b', operator: 'Future' }] }, /fieldSelector partially ignored/u],
+  ] as const)
+    t.match(await ask('selfsubjectaccessreviews', selecting(fieldSelector)), { evaluationError });
+  for (const [resource, spec, message] of [
+    ['localsubjectaccessreviews', { ...subject, nonResourceAttributes }, /disallowed on this kind of request/u],
+    ['subjectaccessreviews', { nonResourceAttributes }, /at least one of user or group must be specified/u],
+    [
+      'selfsubjectaccessreviews',
+      { nonResourceAttributes, resourceAttributes: {} },
+      /cannot be specified in combination/u,
+    ],
+    ['selfsubjectaccessreviews', selecting({}), /requirements or rawSelector is required/u],
+    ['selfsubjectaccessreviews', selecting({ rawSelector: 'a=1', requirements }), /at the same time as requirements/u],
+    [
+      'selfsubjectaccessreviews',
+      selecting({ requirements: [{ key: 'a', operator: 'In' }] }),
+      /values: Required value/u,
+    ],
+    ['selfsubjectrulesreviews', {}, /no namespace on request/u],
+    ['tokenreviews', {}, /token is required/u],
+  ] as const)
+    await t.rejects(ask(resource, spec), { message });
 });

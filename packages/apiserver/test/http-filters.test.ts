@@ -1,5 +1,6 @@
 /** The filters before a handler: authentication, impersonation, authorization and audit. */
 import { once } from 'node:events';
+import type { IncomingMessage } from 'node:http';
 import { acceptStream, silentLogger } from '@naru/component';
 import { InProcessNetwork, settle, testEnvironment, VirtualClock } from '@naru/testkit';
 import t from '@naru/testkit/tap';
@@ -7,8 +8,10 @@ import { parseAuditPolicy } from '../src/audit/audit-policy.ts';
 import { Auditor } from '../src/audit/auditor.ts';
 import type { UserInfo } from '../src/authentication/authenticator.ts';
 import { createAuthenticator } from '../src/authentication/cluster-authenticator.ts';
-import type { Authorizer } from '../src/authorization/authorizer.ts';
+import type { AuthorizationAttributes, Authorizer } from '../src/authorization/authorizer.ts';
+import { requestInfoOf, splitUrl } from '../src/request/request-info.ts';
 import type { ApiRequest } from '../src/server/api-request.ts';
+import { impersonatedUser } from '../src/server/filters/impersonation.ts';
 import { createHttpServer } from '../src/server/http-server.ts';
 import { ServerMetrics } from '../src/server/metrics.ts';
 import { ApiClient, type Answer } from './api-fixture.ts';
@@ -18,12 +21,15 @@ const tokens = new Map<string, UserInfo>([
   ['admin', { name: 'admin', groups: ['system:masters'] }],
   ['joe', { name: 'joe', groups: [] }],
 ]);
-/** Admins may do anything, others read. */
+/** Admins may do anything, others read. Nothing can be decided for the name `undecided`. */
 const authorizer: Authorizer = {
-  authorize: ({ user, verb }) => ({
-    decision: user.groups.includes('system:masters') || verb === 'get' ? 'allow' : 'no-opinion',
-    reason: '',
-  }),
+  authorize: ({ user, verb, name }) =>
+    name === 'undecided'
+      ? { decision: 'no-opinion', reason: '', error: 'down' }
+      : {
+          decision: user.groups.includes('system:masters') || verb === 'get' ? 'allow' : 'no-opinion',
+          reason: '',
+        },
 };
 
 interface AuditEvent {
@@ -125,13 +131,94 @@ await t.test('impersonation headers keep commas and non-ASCII characters', async
       ['system:serviceaccounts', 'system:serviceaccounts:ns', 'system:authenticated'],
     ],
     [['impersonate-user: system:serviceaccount:NS:sa'], ['system:authenticated']],
+    [['impersonate-user: system:serviceaccount:ns:SA'], ['system:authenticated']],
+    [
+      ['impersonate-user: system:serviceaccount:ns:sa', 'impersonate-group: system:authenticated'],
+      ['system:authenticated'],
+    ],
     [['impersonate-user: system:anonymous'], ['system:unauthenticated']],
     [['impersonate-user: x', 'impersonate-group: system:unauthenticated'], ['system:unauthenticated']],
   ] as const) {
     await sendRaw(asAdmin(secrets, ...headers));
     t.same(handled?.user.groups, groups, headers.join(', '));
   }
-  t.match(await sendRaw(asAdmin(secrets, 'impersonate-group: devs')), /^HTTP\/1\.1 500/u);
+  for (const header of ['impersonate-group: devs', 'impersonate-uid: 7', 'impersonate-extra-a: b'])
+    t.match(await sendRaw(asAdmin(secrets, header)), /^HTTP\/1\.1 500/u, `${header} without a user`);
+});
+
+await t.test('impersonation is authorized for the user and for each group, extra value and UID', async (t) => {
+  const impersonate = async (headers: Record<string, string[]>, refused?: string): Promise<string[]> => {
+    const checks: string[] = [];
+    const authorize = (check: AuthorizationAttributes): ReturnType<Authorizer['authorize']> => {
+      t.match(check, { user: { name: 'joe' }, verb: 'impersonate', isResourceRequest: true });
+      const text = `${check.group}:${check.resource}/${check.subresource} ${check.namespace}/${check.name}`;
+      checks.push(text);
+      return { decision: text === refused ? 'no-opinion' : 'allow', reason: '' };
+    };
+    const request = { headers, headersDistinct: headers } as unknown as IncomingMessage;
+    await impersonatedUser(request, { name: 'joe', groups: [] }, { authorize });
+    return checks;
+  };
+  const headers = {
+    'impersonate-user': ['ann'],
+    'impersonate-group': ['a', 'b'],
+    'impersonate-extra-example.com%2fscopes': ['c', 'd'],
+    'x-impersonate-extra-a': ['ignored'],
+    'impersonate-uid': ['7'],
+  };
+  const checks = [
+    ':users/ /ann',
+    ':groups/ /a',
+    ':groups/ /b',
+    'authentication.k8s.io:userextras/example.com/scopes /c',
+    'authentication.k8s.io:userextras/example.com/scopes /d',
+    'authentication.k8s.io:uids/ /7',
+  ];
+  t.same(await impersonate(headers), checks);
+  for (const refused of checks) await t.rejects(impersonate(headers, refused), { code: 403 }, refused);
+  t.same(await impersonate({ 'impersonate-user': ['system:serviceaccount:ns:sa'] }), [':serviceaccounts/ ns/sa']);
+});
+
+await t.test('the method, path and query determine what a request is authorized for', async (t) => {
+  const pods = '/api/v1/namespaces/ns/pods';
+  const byName = 'fieldSelector=metadata.name=p';
+  for (const [method, url, wanted] of [
+    ['GET', '/apis/apps/v1', 'get /apis/apps/v1'],
+    ['POST', '/logs/a/b/c%20d', 'post /logs/a/b/c d'],
+    ['HEAD', `${pods}/p`, 'get :pods/ ns/p'],
+    ['GET', '/api/v1/namespaces/n%73/pods/p/%65xec', 'get :pods/exec ns/p'],
+    ['PUT', '/apis/apps/v1/namespaces/ns/deployments/d/scale', 'update apps:deployments/scale ns/d'],
+    ['PUT', '/api/v1/namespaces/ns/finalize', 'update :namespaces/finalize ns/ns'],
+    ['DELETE', '/api/v1/namespaces/ns', 'delete :namespaces/ ns/ns'],
+    ['DELETE', `${pods}?${byName}`, 'deletecollection :pods/ ns/ with a selector'],
+    ['POST', `${pods}?${byName}`, 'create :pods/ ns/'],
+    ['GET', `${pods}?watch=1&${byName}`, 'watch :pods/ ns/p with a selector'],
+    ['GET', `${pods}/q?${byName}`, 'get :pods/ ns/q'],
+    ['GET', `${pods}?fieldSelector=metadata.name!=p`, 'list :pods/ ns/ with a selector'],
+    ['GET', `${pods}?fieldSelector=spec.nodeName=p`, 'list :pods/ ns/ with a selector'],
+    ['GET', `${pods}?fieldSelector=metadata.name=..`, 'list :pods/ ns/ with a selector'],
+    ['GET', `/api/v1/watch/namespaces/ns/pods?${byName}`, 'watch :pods/ ns/'],
+  ] as const) {
+    const { path, query } = splitUrl(url);
+    const info = requestInfoOf(method, path, query);
+    const target = `${info.group}:${info.resource}/${info.subresource} ${info.namespace}/${info.name}`;
+    const selector = info.fieldSelector === undefined ? '' : ' with a selector';
+    t.equal(`${info.verb} ${info.isResourceRequest ? target : info.path}${selector}`, wanted, `${method} ${url}`);
+  }
+});
+
+await t.test("a GET of a pod's stream also needs the create verb, and an authorizer's error is a 500", async (t) => {
+  const pods = '/api/v1/namespaces/x/pods';
+  for (const [path, status] of [
+    [`${pods}/p/exec`, 403],
+    [`${pods}/p/attach`, 403],
+    [`${pods}/p/portforward`, 403],
+    [`${pods}/p/log`, 200],
+    ['/apis/example.com/v1/namespaces/x/pods/p/exec', 200],
+    [`${secrets}/exec`, 200],
+    [`${pods}/undecided`, 500],
+  ] as const)
+    t.equal((await client.request('GET', path, { token: 'joe' })).status, status, path);
 });
 
 await t.test('authentication failures and impersonation are audited under the real user', async (t) => {
@@ -215,9 +302,9 @@ await t.test('a WebSocket can carry its bearer token as a subprotocol', async (t
     `base64url.bearer.authorization.k8s.io.${Buffer.from(text).toString('base64url')}`;
   t.match(await offer(token('admin'), 'v5.channel.k8s.io'), /^HTTP\/1\.1 200/u);
   t.equal(handled?.user.name, 'admin');
-  t.equal(
-    handled?.raw.headers['sec-websocket-protocol'],
-    'v5.channel.k8s.io',
+  t.same(
+    [handled?.raw.headers['sec-websocket-protocol'], handled?.raw.headersDistinct['sec-websocket-protocol']],
+    ['v5.channel.k8s.io', ['v5.channel.k8s.io']],
     'the token is removed before the handler runs',
   );
   for (const protocols of [
@@ -228,6 +315,8 @@ await t.test('a WebSocket can carry its bearer token as a subprotocol', async (t
     ['v5.channel.k8s.io'],
   ])
     t.match(await offer(...protocols), /^HTTP\/1\.1 401/u, protocols.join(', '));
+  const headers = { 'sec-websocket-protocol': `${token('admin')}, v5.channel.k8s.io` };
+  t.equal((await client.request('GET', secrets, { token: '', headers })).status, 401, 'without an upgrade');
 });
 
 await t.test('an incomplete body ends at the request timeout', async (t) => {

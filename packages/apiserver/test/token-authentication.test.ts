@@ -91,6 +91,7 @@ await t.test('bootstrap, OIDC and webhook tokens authenticate', async (t) => {
   issuerKeys.push(publicKey);
   await using fixture = await ApiFixture.start(store, {
     authorizationModes: ['AlwaysAllow'],
+    serviceAccounts: { issuers: [], audiences: ['api'], signingKey: undefined, keys: [], jwksUri: undefined },
     otherTokens: await configOf(
       '--enable-bootstrap-token-auth',
       `--oidc-issuer-url=${issuer}`,
@@ -192,7 +193,9 @@ await t.test('bootstrap, OIDC and webhook tokens authenticate', async (t) => {
     const expected = { username: 'hook', uid: '7', groups: ['g', 'system:authenticated'], extra: { k: ['v'] } };
     t.same(userOf(await whoAmI(fixture, 'opaque')), expected);
     t.same(userOf(await whoAmI(fixture, 'opaque')), expected);
-    t.match(reviews, [{ apiVersion: 'authentication.k8s.io/v1', kind: 'TokenReview', spec: { token: 'opaque' } }]);
+    t.match(reviews, [
+      { apiVersion: 'authentication.k8s.io/v1', kind: 'TokenReview', spec: { token: 'opaque', audiences: ['api'] } },
+    ]);
     t.equal(reviews.length, 1);
     t.notMatch(JSON.stringify(reviews), /creationTimestamp/u);
     t.equal((await whoAmI(fixture, 'unknown')).status, 401);
@@ -207,6 +210,13 @@ await t.test('bootstrap, OIDC and webhook tokens authenticate', async (t) => {
       { error: 'invalid bearer token' },
       'without audiences, the token is only for the API',
     );
+    answer = () => ({ authenticated: true, user: { username: 'hook' }, audiences: ['vault'] });
+    t.equal((await whoAmI(fixture, 'for-vault')).status, 401, 'a token for another audience');
+    const forVault = await fixture.request('POST', '/apis/authentication.k8s.io/v1/tokenreviews', {
+      body: { spec: { token: 'for-vault', audiences: ['vault'] } },
+    });
+    t.match(forVault.body.status, { authenticated: true, audiences: ['vault'] });
+    t.same(reviews.at(-1)?.spec['audiences'], ['vault']);
   });
 });
 
@@ -330,10 +340,16 @@ await t.test('token and webhook flags are validated', async (t) => {
     configOf('--oidc-issuer-url=https://x', '--oidc-client-id=y', '--oidc-signing-algs=none'),
     UsageError,
   );
+  const oidc = ['--oidc-issuer-url=https://x', '--oidc-client-id=y'];
+  await t.rejects(configOf(...oidc, '--oidc-required-claim==a'), /must be KEY=VALUE/u);
+  await t.rejects(configOf(...oidc, `--oidc-ca-file=${webhookFile}`), /--oidc-ca-file: no certificate found/u);
+  await t.rejects(configOf(...oidc, '--authentication-config=a'), /mutually exclusive/u);
   await t.rejects(configOf('--authentication-token-webhook-config-file=/nowhere'), /-config-file: ENOENT/u);
   const flags = parseFlags(authorizationWebhookFlags, []);
   await t.rejects(readAuthorizationWebhook(flags, ['ABAC']), /ABAC is not supported/u);
   await t.rejects(readAuthorizationWebhook(flags, ['Webhook']), /config file not passed/u);
+  const unused = { ...flags, 'authorization-webhook-config-file': webhookFile };
+  await t.rejects(readAuthorizationWebhook(unused, ['RBAC']), /without mode Webhook/u);
 });
 
 await t.test('ExpiringCache loads a value once until it expires', async (t) => {

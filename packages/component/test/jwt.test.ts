@@ -1,4 +1,4 @@
-import { createSecretKey, generateKeyPairSync } from 'node:crypto';
+import { createSecretKey, generateKeyPairSync, sign } from 'node:crypto';
 import t from '@naru/testkit/tap';
 import { decodeJwt, isJwtSignedBy, issueJwt, keyIdOf, signJwt, verifyJwt } from '../src/index.ts';
 
@@ -35,6 +35,9 @@ await t.test('a token verifies only with the expected algorithm and a key of tha
     }
   const mislabeled = await issueJwt(claims, shortRsa.privateKey, { alg: 'ES256' });
   t.notOk(await isJwtSignedBy(mislabeled, publicKeys, 'ES256'));
+  const input = `${Buffer.from('{"alg":"none"}').toString('base64url')}.e30`;
+  const signature = sign('sha256', Buffer.from(input), shortRsa.privateKey).toString('base64url');
+  t.notOk(await isJwtSignedBy(`${input}.${signature}`, publicKeys), 'the header names another algorithm');
   const secret = createSecretKey(Buffer.from('secret'));
   const hmac = await issueJwt(claims, secret, { alg: 'HS256' });
   t.ok(await isJwtSignedBy(hmac, [secret], 'HS256'));
@@ -44,4 +47,7 @@ await t.test('a token verifies only with the expected algorithm and a key of tha
 await t.test('malformed and unsigned tokens are rejected', async (t) => {
   for (const token of ['', 'a.b', 'a.b.c', `${Buffer.from('{"alg":"none"}').toString('base64url')}.e30.`])
     t.strictSame([await isJwtSignedBy(token, publicKeys), verifyJwt(token, publicKeys)], [false, false], token);
+  const part = (json: string): string => Buffer.from(json).toString('base64url');
+  for (const token of ['e30.e30', 'e30.e30..', `e30.${part('null')}.`, `${part('1')}.e30.`])
+    t.equal(decodeJwt(token), undefined, token);
 });
