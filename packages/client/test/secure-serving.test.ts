@@ -45,7 +45,11 @@ await t.test('an invalid flag is refused by name', async (t) => {
 await t.test('without an API server, only system:masters may read more than the allowed paths', async (t) => {
   const authority = await TestAuthority.create('clients');
   const dir = t.testdir({ 'ca.crt': authority.cert });
-  const flags = [`--cert-dir=${dir}`, `--client-ca-file=${dir}/ca.crt`, '--authorization-always-allow-paths=/live*'];
+  const flags = [
+    `--cert-dir=${dir}`,
+    `--client-ca-file=${dir}/ca.crt`,
+    '--authorization-always-allow-paths=/live*,health,readyz',
+  ];
   const { secureServing } = await servingOf(...flags);
   if (secureServing === undefined) throw new Error('no HTTPS port');
   const ca = await readFile(join(dir, 'test.crt'), 'utf8');
@@ -60,5 +64,6 @@ await t.test('without an API server, only system:masters may read more than the 
     return statusCode;
   };
   t.same([await get('/livez'), await get('/healthz'), await get('/metrics')], [200, 403, 403]);
+  t.same([await get('/readyz'), await get('/readyz/ping'), await get('/metrics/livez')], [200, 403, 403]);
   t.same([await get('/metrics', 'users'), await get('/metrics', 'system:masters')], [403, 200]);
 });

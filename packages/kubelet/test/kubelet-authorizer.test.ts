@@ -1,10 +1,15 @@
+import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
+import { get } from 'node:https';
 import t from '@naru/testkit/tap';
 import type { SubjectAccessReview, TokenReview } from '@naru/api';
-import type { Client } from '@naru/client';
-import { VirtualClock } from '@naru/testkit';
+import type { Caller, Client } from '@naru/client';
+import { DynamicTls, silentLogger } from '@naru/component';
+import { selfSignedCertificate, VirtualClock } from '@naru/testkit';
 import { newKubeletAuthenticator } from '../src/server/kubelet-authenticator.ts';
 import { KubeletAuthorizer } from '../src/server/kubelet-authorizer.ts';
+import { KubeletServer } from '../src/server/kubelet-server.ts';
+import type { NodeApi } from '../src/server/node-api.ts';
 
 type Spec = SubjectAccessReview['spec'];
 
@@ -33,6 +38,7 @@ await t.test("a request's path maps to a node subresource, and its method to a v
     ['GET', '/metrics/cadvisor', 'get', 'metrics'],
     ['GET', '/metrics/slis', 'get', 'metrics'],
     ['GET', '/metricsfoo', 'get', 'proxy'],
+    ['GET', '/exec/metrics/web/web', 'get', 'proxy'],
     ['HEAD', '/stats/summary', 'get', 'stats'],
     ['PUT', '/spec/', 'update', 'spec'],
     ['DELETE', '/logs/', 'delete', 'log'],
@@ -98,4 +104,57 @@ await t.test('a bearer token is authenticated by a TokenReview, which is cached 
   t.equal(asked.length, 3);
   const certificatesOnly = newKubeletAuthenticator({ clock, client, allowsAnonymous: false });
   t.equal(await certificatesOnly.authenticate(request('Bearer good')), undefined);
+});
+
+await t.test("a SubjectAccessReview has the caller's UID and extra attributes", async (t) => {
+  const { client, asked } = answering(() => true);
+  const attributes = { uid: '7', extra: { scopes: ['read'] } };
+  const authorizer = new KubeletAuthorizer({ client, nodeName: 'node-1', clock: new VirtualClock() });
+  await authorizer.allows({ ...proxy, ...attributes }, 'GET', '/stats');
+  t.match(asked, [attributes]);
+});
+
+const serving = await selfSignedCertificate('kubelet', ['127.0.0.1']);
+
+await t.test('by default, anonymous requests are allowed only without a client CA', async (t) => {
+  const options = { clock: new VirtualClock(), client: answering(() => true).client };
+  const request = { socket: {}, headers: {} } as IncomingMessage;
+  t.match(await newKubeletAuthenticator(options).authenticate(request), { name: 'system:anonymous' });
+  const clientCA = new DynamicTls({ ca: serving.cert });
+  t.equal(await newKubeletAuthenticator({ ...options, clientCA }).authenticate(request), undefined);
+});
+
+await t.test('the kubelet API serves a request only after it is authenticated and authorized', async (t) => {
+  const unreachable = (): Promise<never> => Promise.reject(new Error('unreachable'));
+  const node: Pick<NodeApi, 'authorizer' | 'pods'> = {
+    authorizer: {
+      allows: ({ name }, method, path) =>
+        name === 'undecided' ? unreachable() : Promise.resolve(`${name} ${method} ${path}` === 'admin GET /pods'),
+    },
+    pods: () => [],
+  };
+  const authenticate = ({ headers: { from } }: IncomingMessage): Promise<Caller | undefined> =>
+    from === 'unreviewed'
+      ? unreachable()
+      : Promise.resolve(from === undefined ? undefined : { name: from, groups: [] });
+  const options = {
+    host: '127.0.0.1',
+    port: 0,
+    tls: new DynamicTls(serving),
+    clock: new VirtualClock(),
+    logger: silentLogger(),
+  };
+  await using server = new KubeletServer({ ...options, authenticator: { authenticate } }, () => node as NodeApi);
+  const port = await server.start();
+  for (const [headers, status] of [
+    [{ from: 'admin' }, 200],
+    [{}, 401],
+    [{ from: 'unreviewed' }, 401],
+    [{ from: 'joe' }, 403],
+    [{ from: 'undecided' }, 500],
+  ] as const) {
+    const request = get(`https://127.0.0.1:${port}/pods?a`, { ca: serving.cert, agent: false, headers });
+    const [response] = (await once(request, 'response')) as [IncomingMessage];
+    t.equal(response.resume().statusCode, status, JSON.stringify(headers));
+  }
 });
