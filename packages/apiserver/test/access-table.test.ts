@@ -138,6 +138,7 @@ node
 - create,update,patch,delete secrets,configmaps team/mounted
 - get,list,watch secrets team/mirrored
 - get secrets team/far
+- get secrets,configmaps,persistentvolumeclaims team/undefined
 + get persistentvolumeclaims team/claim
 - list,watch,update persistentvolumeclaims team/claim
 + update,patch persistentvolumeclaims/status team/claim

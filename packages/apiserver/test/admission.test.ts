@@ -811,6 +811,8 @@ await t.test("an allocation with admin access needs the namespace's label when i
       oldObject,
       object,
     });
+  const spec = { devices: { requests: [{ exactly: { adminAccess: false } }] } };
+  await t.resolves(admit([deviceAdminAccess], cluster(), { resource: resourceClaims, object: { ...claim(), spec } }));
   await t.resolves(update(claim(), claim(false)));
   await t.resolves(update(claim(true), claim(true)));
   await t.rejects(update(claim(), claim(true)), { code: 422, message: /results\[0\]\.adminAccess: Forbidden/u });

@@ -50,11 +50,14 @@ function fixture({ looksUp = true } = {}) {
     kind: 'ServiceAccount',
     metadata: { name: 'sa', namespace: 'ns', uid: 'sa-uid' },
   };
-  const requestToken = async (spec: Record<string, unknown>, { metadata = {}, extendsExpiration = true } = {}) => {
+  const requestToken = async (
+    spec: Record<string, unknown>,
+    { metadata = {}, extendsExpiration = true, dryRun = false } = {},
+  ) => {
     const answer = await createTokenRequest({ tokens, store, extendsExpiration }).create(
       account,
       { apiVersion: 'authentication.k8s.io/v1', kind: 'TokenRequest', metadata, spec },
-      { user: alice, namespace: 'ns', dryRun: false, nowMs: 0 },
+      { user: alice, namespace: 'ns', dryRun, nowMs: 0 },
     );
     return answer['status'] as { token: string; expirationTimestamp: string };
   };
@@ -98,7 +101,11 @@ await t.test(
       name: 'system:serviceaccount:ns:sa',
       uid: 'sa-uid',
       groups: ['system:serviceaccounts', 'system:serviceaccounts:ns'],
-      extra: { 'authentication.kubernetes.io/pod-name': ['p'], 'authentication.kubernetes.io/node-name': ['n1'] },
+      extra: {
+        'authentication.kubernetes.io/pod-name': ['p'],
+        'authentication.kubernetes.io/pod-uid': ['pod-uid'],
+        'authentication.kubernetes.io/node-name': ['n1'],
+      },
     });
     t.equal(await tokens.authenticate(token, ['other']), undefined, 'another audience');
     store.set(pods, { metadata: { name: 'p', namespace: 'ns', uid: 'another' } });
@@ -130,6 +137,10 @@ await t.test('the expiration of an automounted token is extended to a year', asy
     const other = decodeJwt((await requestToken(spec, { extendsExpiration })).token)?.claims;
     t.equal(Number(other?.['exp']) - Number(other?.['iat']), spec.expirationSeconds, JSON.stringify(spec));
   }
+});
+
+await t.test('a dry run of a TokenRequest issues no token', async (t) => {
+  t.equal(await fixture().requestToken({}, { dryRun: true }), undefined);
 });
 
 await t.test("an invalid TokenRequest is rejected with upstream's message", async (t) => {
@@ -176,6 +187,7 @@ await t.test('a request is authenticated by its bearer token, or gets 401', asyn
     uid: '7',
     groups: ['devs', 'ops', 'system:authenticated'],
   });
+  t.match(await authenticator.authenticate(requestWith('/api', 'Bearer other')), { groups: ['system:authenticated'] });
   const { token } = await requestToken({});
   t.match(await authenticator.authenticate(requestWith('/api', `Bearer ${token}`)), {
     name: 'system:serviceaccount:ns:sa',

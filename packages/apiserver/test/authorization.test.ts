@@ -178,6 +178,7 @@ await t.test('RBAC rules match names, subresources, groups and paths as upstream
     { verbs: ['get'], nonResourceURLs: ['/metrics', '/logs/*'] },
     { verbs: ['get'], apiGroups: [''], resources: ['secrets'], resourceNames: [] },
     { verbs: ['delete'], apiGroups: [''] },
+    { verbs: ['delete'], apiGroups: [''], resources: ['*/'] },
   ];
   const name = 'mixed';
   tell(authorizer, { apiVersion: '', kind: 'ClusterRole', metadata: { name }, rules } as KubeObject);

@@ -94,7 +94,7 @@ await t.test('an egress selector causes a warning', async (t) => {
 await t.test('a reloaded AuthorizationConfiguration takes effect, unless it adds or removes RBAC', async (t) => {
   const textOf = (...types: string[]): string =>
     `${head('AuthorizationConfiguration')}authorizers: ${JSON.stringify(types.map((type) => ({ type, name: type.toLowerCase() })))}`;
-  const path = join(t.testdir({ config: textOf('RBAC', 'AlwaysAllow') }), 'config');
+  const path = join(t.testdir({ config: textOf('RBAC') }), 'config');
   const clock = new VirtualClock();
   const environment = testEnvironment({ clock });
   const [reloads, failures] = [t.capture(environment.logger, 'info'), t.capture(environment.logger, 'warn')];
@@ -106,15 +106,16 @@ await t.test('a reloaded AuthorizationConfiguration takes effect, unless it adds
   const stop = new AbortController();
   const following = follow(stop.signal);
   const attributes = { user: { name: 'joe', groups: [] }, ...requestInfoOf('GET', '/metrics', new URLSearchParams()) };
-  t.equal(authorizer.authorize(attributes).decision, 'allow');
-  for (const [types, logged] of [
-    [['RBAC'], reloads],
-    [['AlwaysAllow'], failures],
+  t.equal(authorizer.authorize(attributes).decision, 'no-opinion');
+  for (const [types, logged, decision] of [
+    [['AlwaysAllow'], failures, 'no-opinion'],
+    [['RBAC', 'AlwaysAllow'], reloads, 'allow'],
+    [['RBAC'], reloads, 'no-opinion'],
   ] as const) {
     await writeFile(path, textOf(...types));
     await clock.advance(2000);
     await eventually(() => logged().length > 0);
-    t.equal(authorizer.authorize(attributes).decision, 'no-opinion', types.join());
+    t.equal(authorizer.authorize(attributes).decision, decision, types.join());
   }
   stop.abort();
   await following;

@@ -20,6 +20,9 @@ const clock = new VirtualClock();
 const tokens = new Map<string, UserInfo>([
   ['admin', { name: 'admin', groups: ['system:masters'] }],
   ['joe', { name: 'joe', groups: [] }],
+  // A malformed WebSocket token must not decode to one of these.
+  ['', { name: 'empty', groups: ['system:masters'] }],
+  ['\uFFFD', { name: 'replaced', groups: ['system:masters'] }],
 ]);
 /** Admins may do anything, others read. Nothing can be decided for the name `undecided`. */
 const authorizer: Authorizer = {
@@ -198,6 +201,7 @@ await t.test('the method, path and query determine what a request is authorized 
     ['GET', `${pods}?fieldSelector=spec.nodeName=p`, 'list :pods/ ns/ with a selector'],
     ['GET', `${pods}?fieldSelector=metadata.name=..`, 'list :pods/ ns/ with a selector'],
     ['GET', `/api/v1/watch/namespaces/ns/pods?${byName}`, 'watch :pods/ ns/'],
+    ['DELETE', '/api/v1/watch/nodes', 'delete :watch/ /nodes'],
   ] as const) {
     const { path, query } = splitUrl(url);
     const info = requestInfoOf(method, path, query);
@@ -312,6 +316,7 @@ await t.test('a WebSocket can carry its bearer token as a subprotocol', async (t
     [token('admin'), token('admin'), 'v5.channel.k8s.io'],
     [token('wrong'), 'v5.channel.k8s.io'],
     [token(''), 'v5.channel.k8s.io'],
+    [`${token('')}_w`, 'v5.channel.k8s.io'],
     ['v5.channel.k8s.io'],
   ])
     t.match(await offer(...protocols), /^HTTP\/1\.1 401/u, protocols.join(', '));

@@ -7,13 +7,18 @@ import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { secrets } from '@naru/api';
 import { ExpiringCache, issueJwt, keyIdOf, parseFlags, silentLogger, UsageError } from '@naru/component';
-import { selfSignedCertificate, VirtualClock } from '@naru/testkit';
+import { eventually, selfSignedCertificate, testEnvironment, VirtualClock } from '@naru/testkit';
 import t from '@naru/testkit/tap';
 import { OidcAuthenticator } from '../src/authentication/oidc-authenticator.ts';
 import { readTokenConfig, tokenFlags, type TokenConfig } from '../src/authentication/token-flags.ts';
+import { createAuthorizer } from '../src/authorization/cluster-authorizer.ts';
 import { authorizationWebhookFlags, readAuthorizationWebhook } from '../src/authorization/webhook-flags.ts';
+import { apiserverFlags, toOptions } from '../src/flags.ts';
+import { createIdentity } from '../src/security.ts';
 import { ApiFixture, startStore, type Answer } from './api-fixture.ts';
+import { MemoryObjects } from './object-fixture.ts';
 import { rsaKeys } from './rsa-keys.ts';
 
 const dir = await mkdtemp(join(tmpdir(), 'naru-tokens-'));
@@ -257,6 +262,58 @@ await t.test("an issuer's keys are refetched for an unknown key", async (t) => {
   await clock.advance(600_000);
   t.equal(await authenticator.authenticateToken(rotated), undefined, 'a cached token expires');
   t.equal(await authenticator.authenticateToken(await issueJwt({ ...claims, iss: 'x' }, second.privateKey)), undefined);
+});
+
+async function identityOf(flags: readonly string[], environment = testEnvironment(), store = new MemoryObjects()) {
+  const config = await toOptions(parseFlags(apiserverFlags, ['--etcd-servers=http://127.0.0.1:1', ...flags]));
+  return createIdentity({ ...environment, config }, createAuthorizer(), store);
+}
+
+await t.test('bootstrap tokens are accepted only with --enable-bootstrap-token-auth', async (t) => {
+  const store = new MemoryObjects().set(secrets, {
+    metadata: { name: 'bootstrap-token-abcdef', namespace: 'kube-system' },
+    type: 'bootstrap.kubernetes.io/token',
+    data: {
+      'token-id': btoa('abcdef'),
+      'token-secret': btoa('0123456789abcdef'),
+      'usage-bootstrap-authentication': btoa('true'),
+    },
+  });
+  for (const [flags, name] of [[['--enable-bootstrap-token-auth'], 'system:bootstrap:abcdef'], [[]]] as const) {
+    const { authenticator } = await identityOf(flags, testEnvironment(), store);
+    t.equal((await authenticator.authenticateToken('abcdef.0123456789abcdef', []))?.user.name, name);
+  }
+});
+
+await t.test("an issuer's tokens are accepted until it is removed from --authentication-config", async (t) => {
+  const textOf = (...urls: string[]): string =>
+    JSON.stringify({
+      apiVersion: 'apiserver.config.k8s.io/v1',
+      kind: 'AuthenticationConfiguration',
+      jwt: urls.map((url) => ({
+        issuer: { url, audiences: ['naru'], certificateAuthority: tls.cert },
+        claimMappings: { username: { claim: 'sub', prefix: '' } },
+      })),
+    });
+  const path = join(dir, 'authentication.json');
+  await writeFile(path, textOf(`${issuer}/other`, issuer));
+  const clock = new VirtualClock();
+  const environment = testEnvironment({ clock });
+  const reloads = t.capture(environment.logger, 'info');
+  const { authenticator, follow } = await identityOf([`--authentication-config=${path}`], environment);
+  const stop = new AbortController();
+  t.teardown(() => stop.abort());
+  void follow(stop.signal);
+  issuerKeys.splice(0, Infinity, rsaKeys.publicKey);
+  const token = await issueJwt(
+    { iss: issuer, aud: 'naru', sub: 'jane', exp: clock.now() / 1000 + 600 },
+    rsaKeys.privateKey,
+  );
+  t.match(await authenticator.authenticateToken(token, []), { user: { name: 'jane' } });
+  await writeFile(path, textOf());
+  await clock.advance(2000);
+  await eventually(() => reloads().length > 0);
+  t.equal(await authenticator.authenticateToken(token, []), undefined);
 });
 
 await t.test('an authorization webhook allows, denies or defers to RBAC', async (t) => {

@@ -6,7 +6,7 @@ import { configMaps, type SubjectAccessReview, type TokenReview } from '@naru/ap
 import { DynamicTls } from '@naru/component';
 import { FakeApiServer, settle, TestAuthority, testEnvironment, VirtualClock, type CertifiedKey } from '@naru/testkit';
 import t from '@naru/testkit/tap';
-import { RestClient, serveSecurely } from '../src/index.ts';
+import { DelegatingAuthenticator, RestClient, serveSecurely } from '../src/index.ts';
 import type { SecureServingOptions } from '../src/secure-serving.ts';
 
 const [clients, proxies, others] = await Promise.all([
@@ -131,4 +131,9 @@ await t.test('the CA of a flag replaces the published one, and is trusted only u
   ca.use({ ca: proxies.cert });
   t.same(await byClientFlag.ask(stranger), unauthorized);
   t.same(await byProxyFlag.ask(stranger, { 'x-remote-user': 'reader' }), unauthorized);
+});
+
+await t.test('by default, a request without credentials is not authenticated', async (t) => {
+  const authenticator = new DelegatingAuthenticator({ clock: new VirtualClock(), tokenTtlMs: 0 });
+  t.equal(await authenticator.authenticate({ socket: {}, headers: {} } as IncomingMessage), undefined);
 });

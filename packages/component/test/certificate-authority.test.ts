@@ -1,4 +1,4 @@
-import type { X509Certificate } from 'node:crypto';
+import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import { connect, createServer, type TLSSocket } from 'node:tls';
@@ -60,4 +60,15 @@ await t.test("appending another CA's public certificates does not make a client 
   t.strictSame(await acceptedBy(client, await issue(frontProxy, 'proxy')), [true, false], 'a leaf certificate');
   const namesake = await issue(frontProxy, 'cluster-ca', { isCa: true });
   t.strictSame(await acceptedBy(await issue(cluster, 'bob'), cluster, namesake), [true, false], "its issuer's name");
+});
+
+await t.test('only a CA certificate can be an intermediate of a chain', async (t) => {
+  const authority = new CertificateAuthority(new DynamicTls({ ca: frontProxy.cert }));
+  for (const isCa of [true, false]) {
+    const intermediate = await issue(frontProxy, 'intermediate', { isCa });
+    const { cert } = await issue(intermediate, 'proxy');
+    // The chain is built directly, because a handshake would reject it first.
+    const value = new X509Certificate(intermediate.cert);
+    t.equal(authority.signed(Object.defineProperty(new X509Certificate(cert), 'issuerCertificate', { value })), isCa);
+  }
 });

@@ -164,7 +164,6 @@ const ownLabels: ReadonlySet<string> = new Set([
 function isRestrictedLabel(label: string): boolean {
   const [domain = ''] = label.includes('/') ? label.split('/', 1) : [''];
   const inDomain = (parent: string): boolean => domain === parent || domain.endsWith(`.${parent}`);
-  if (inDomain('node-restriction.kubernetes.io')) return true;
   if (!inDomain('kubernetes.io') && !inDomain('k8s.io')) return false;
   return !ownLabels.has(label) && !inDomain('kubelet.kubernetes.io') && !inDomain('node.kubernetes.io');
 }

@@ -35,7 +35,7 @@ function nameMatches(list: readonly string[] | undefined, name: string): boolean
 }
 
 function urlMatches(pattern: string, path: string): boolean {
-  if (pattern === '*' || pattern === path) return true;
+  if (pattern === path) return true;
   return pattern.endsWith('*') && path.startsWith(pattern.replace(/(?<!\*)\*+$/u, ''));
 }
 
