@@ -366,7 +366,13 @@ await t.test('a legacy ServiceAccount token is valid only while its Secret conta
   t.equal(await tokens.authenticate(token, []), undefined, 'the Secret is being deleted');
   store.set(secrets, { ...secret, data: { token: 'b3RoZXI=' } });
   t.equal(await tokens.authenticate(token, []), undefined, 'another token');
-  store.set(secrets, secret).delete(serviceAccounts, 'ns', 'sa');
+  const labels = { 'kubernetes.io/legacy-token-invalid-since': '2026-01-01' };
+  store.set(secrets, { ...secret, metadata: { ...secret.metadata, labels } });
+  t.equal(await tokens.authenticate(token, []), undefined, 'the Secret is marked as invalid');
+  const deleting = { name: 'sa', namespace: 'ns', uid: 'sa-uid', deletionTimestamp: '2026-01-01T00:00:00Z' };
+  store.set(secrets, secret).set(serviceAccounts, { metadata: deleting });
+  t.equal(await tokens.authenticate(token, []), undefined, 'the ServiceAccount is being deleted');
+  store.delete(serviceAccounts, 'ns', 'sa');
   t.equal(await tokens.authenticate(token, []), undefined, 'no ServiceAccount');
   const withoutLookup = fixture({ looksUp: false }).tokens;
   t.ok(await withoutLookup.authenticate(token, []), '--service-account-lookup=false needs no Secret');

@@ -53,10 +53,13 @@ interface KubernetesClaims {
 /** Issuer of legacy Secret-based tokens. */
 const LEGACY_ISSUER = 'kubernetes/serviceaccount';
 
+/** Revokes the legacy token in a Secret. */
+const INVALID_SINCE_LABEL = 'kubernetes.io/legacy-token-invalid-since';
+
 /** Size of the cache of tokens with a verified signature. */
 const VERIFIED_MAX = 4096;
 
-/** How long a token stays valid after the deletionTimestamp of its ServiceAccount or bound object. */
+/** How long a bound token stays valid after the deletionTimestamp of its ServiceAccount or bound object. */
 const DELETION_LEEWAY_MS = 60_000;
 
 /** Issues and verifies ServiceAccount tokens. A token is valid only while its ServiceAccount and its bound object exist. */
@@ -153,7 +156,9 @@ export class ServiceAccountTokens {
     const secret = await this.#options.store.getConsistent(secrets, namespace, of('secret.name'));
     if (secret === undefined || secret.metadata.deletionTimestamp !== undefined) return undefined;
     if (Buffer.from(secret.data?.['token'] ?? '', 'base64').toString() !== token) return undefined;
-    if (!(await this.#boundObjectsExist({ namespace, serviceaccount }))) return undefined;
+    if ((secret.metadata.labels?.[INVALID_SINCE_LABEL] ?? '') !== '') return undefined;
+    const account = await this.#find(serviceAccounts, namespace, serviceaccount);
+    if (account === undefined || account.metadata.deletionTimestamp !== undefined) return undefined;
     return userOf({ namespace, serviceaccount }, undefined);
   }
 
@@ -170,14 +175,19 @@ export class ServiceAccountTokens {
     return node === undefined || (await this.#isAlive(nodes, '', node));
   }
 
-  /** Whether the referenced object exists with the same UID. A cache miss falls back to a consistent read of the store. */
-  async #isAlive(resource: Resource, namespace: string, { name, uid }: Reference): Promise<boolean> {
-    const { store, clock } = this.#options;
+  async #isAlive(resource: Resource, namespace: string, reference: Reference): Promise<boolean> {
+    const object = await this.#find(resource, namespace, reference);
+    if (object === undefined) return false;
+    const deleted = object.metadata.deletionTimestamp;
+    return deleted === undefined || this.#options.clock.now() < Date.parse(deleted) + DELETION_LEEWAY_MS;
+  }
+
+  /** The referenced object, if it has the same UID. A cache miss falls back to a consistent read of the store. */
+  async #find(resource: Resource, namespace: string, { name, uid }: Reference): Promise<Stored | undefined> {
+    const { store } = this.#options;
     const cached = store.get(resource, namespace, name);
     const object = cached?.metadata.uid === uid ? cached : await store.getConsistent(resource, namespace, name);
-    if (object === undefined || object.metadata.uid !== uid) return false;
-    const deleted = object.metadata.deletionTimestamp;
-    return deleted === undefined || clock.now() < Date.parse(deleted) + DELETION_LEEWAY_MS;
+    return object?.metadata.uid === uid ? object : undefined;
   }
 }
 
