@@ -321,7 +321,7 @@ await t.test("a namespace's labels must be valid, unless an update leaves them u
     [{ 'enforce-version': '1.30' }, /enforce-version\]: Invalid value: "1\.30": must be "latest" or "v1\.x"$/u],
   ] as const) {
     t.match((await outcomeOf({}, relabel({}, labels))).refusal, message);
-    t.equal((await outcomeOf({}, relabel(labels, labels))).refusal, undefined);
+    t.equal((await outcomeOf({}, relabel(labels, { ...labels, warn: 'baseline' }))).refusal, undefined);
   }
 });
 

@@ -1,5 +1,14 @@
 /** PodSecurity enforces the Pod Security Standards that a namespace's labels select (k8s.io/pod-security-admission). */
-import { equalJson, fieldInvalid, namespaces, newInvalid, pods, type Labels, type Pod } from '@naru/api';
+import {
+  equalJson,
+  fieldInvalid,
+  namespaces,
+  newInvalid,
+  pods,
+  type FieldError,
+  type Labels,
+  type Pod,
+} from '@naru/api';
 import type { StoredObjects } from '../../cache/stored-objects.ts';
 import type { AdmissionAttributes, AdmissionPlugin } from '../../registry/admission.ts';
 import { hasPodTemplate, podTemplateOf } from '../pod-templates.ts';
@@ -157,10 +166,8 @@ function isSignificant(pod: Pod, old: Pod): boolean {
   return !equalJson(relevant(pod), relevant(old));
 }
 
-function checkNamespace(attributes: AdmissionAttributes, store: StoredObjects, config: PodSecurityConfig): void {
-  const { object, oldObject, resource } = attributes;
-  const labels = object?.metadata.labels ?? {};
-  const errors = Object.entries(labels).flatMap(([key, value]) => {
+function labelErrors(labels: Labels = {}): FieldError[] {
+  return Object.entries(labels).flatMap(([key, value]) => {
     const mode = /^pod-security\.kubernetes\.io\/(?:enforce|audit|warn)(-version)?$/u.exec(key);
     if (mode === null) return [];
     const field = `metadata.labels[${key}]`;
@@ -170,8 +177,14 @@ function checkNamespace(attributes: AdmissionAttributes, store: StoredObjects, c
         : [fieldInvalid(field, value, `must be one of ${levels.join(', ')}`)];
     return policyVersion.test(value) ? [] : [fieldInvalid(field, value, 'must be "latest" or "v1.x"')];
   });
-  // Invalid labels are tolerated if the update does not change the labels.
-  if (errors.length > 0 && !equalJson(labels, oldObject?.metadata.labels))
+}
+
+function checkNamespace(attributes: AdmissionAttributes, store: StoredObjects, config: PodSecurityConfig): void {
+  const { object, oldObject, resource } = attributes;
+  const labels = object?.metadata.labels ?? {};
+  const errors = labelErrors(labels);
+  // Invalid labels are tolerated if the update does not change them.
+  if (errors.length > 0 && !equalJson(errors, labelErrors(oldObject?.metadata.labels)))
     throw newInvalid({ group: resource.group, kind: resource.kind }, object?.metadata.name ?? '', errors);
   if (oldObject === undefined || config.exemptions.namespaces.includes(object?.metadata.name ?? '')) return;
   const now = policiesOf(labels, config)('enforce');
