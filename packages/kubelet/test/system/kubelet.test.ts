@@ -186,9 +186,11 @@ await t.test('a pod’s CPU and memory usage is reported in the summary and in m
   const script = `
     const work = (ms) => { for (const end = Date.now() + ms; Date.now() < end; ); };
     const kept = Buffer.alloc(64 << 20, 1);
-    setInterval(() => work(50), 100);`;
+    setInterval(() => work(50), 100);
+    console.log('allocated');`;
   await create('busy', { containers: [{ name: 'main', image: 'host', command: [process.execPath, '-e', script] }] });
   await until('busy', isReady);
+  await eventually(async () => (await logs('busy')) === 'allocated\n');
   await summaryOf('busy');
   const busy = await eventually(async () => {
     const found = await summaryOf('busy');
