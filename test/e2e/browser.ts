@@ -7,14 +7,23 @@ import { ensureChromium } from '../../scripts/programs.ts';
 
 const STEP_TIMEOUT_MS = 120_000;
 
-async function launch(executablePath: string, address: string): Promise<Browser> {
-  // No name resolves, so the browser's own background requests stay on this machine.
-  const args = [`--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE ${address}`, '--disable-gpu', '--no-proxy-server'];
+/** An HTTPS host on loopback. */
+interface Site {
+  readonly host: string;
+  /** The SHA-256 of its public key, in base64. The browser trusts no other certificate for it. */
+  readonly key: string;
+}
+
+async function launch(executablePath: string, address: string, site?: Site): Promise<Browser> {
+  // No other name resolves, so the browser's own background requests stay on this machine.
+  const rules = [...(site ? [`MAP ${site.host} ${address}`] : []), 'MAP * ~NOTFOUND', `EXCLUDE ${address}`];
+  const args = [`--host-resolver-rules=${rules.join(', ')}`, '--disable-gpu', '--no-proxy-server'];
+  if (site !== undefined) args.push(`--ignore-certificate-errors-spki-list=${site.key}`);
   return await chromium.launch({ executablePath, args, timeout: STEP_TIMEOUT_MS });
 }
 
-export async function launchBrowser(): Promise<Browser> {
-  return await launch(await ensureChromium(), '127.0.0.1');
+export async function launchBrowser(site?: Site): Promise<Browser> {
+  return await launch(await ensureChromium(), '127.0.0.1', site);
 }
 
 /**

@@ -1,102 +1,71 @@
-/** naru as a package: installed from its tarball and from its git URL into empty directories, far from any checkout. */
-import { chmod, mkdir, mkdtemp, readFile, readdir, rm, stat, writeFile } from 'node:fs/promises';
+/**
+ * The packed tarball, installed by a user without root, far from any checkout. Its features run on the oldest supported Node and on this
+ * one. A feature that loads code at first use, starts a worker or calls another server needs a step in `package/`.
+ */
+import { Resolver } from 'node:dns/promises';
+import { chmod, mkdir, mkdtemp, readFile, readdir, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import t, { type Test } from '@naru/testkit/tap';
 import { commitOf } from '@naru/bundler';
 import { naruVersion } from '@naru/component';
-import { reservePortBase, runProgram } from '@naru/testkit';
-import { testInstalledLibrary } from './installed-library.ts';
-import { nodePortOf } from './node-port.ts';
-import { env, pack } from './tarball.ts';
+import { testApi } from './package/api.ts';
+import { configurationOf } from './package/configuration.ts';
+import { testControllers } from './package/controllers.ts';
+import { testData } from './package/data.ts';
+import { testFirstSteps } from './package/first-steps.ts';
+import { testIngress } from './package/ingress.ts';
+import { Installation } from './package/installation.ts';
+import { testNodePlugins } from './package/node-plugins.ts';
+import { testNodes } from './package/nodes.ts';
+import { OUTSIDE_ADDRESS, startOutsideServices } from './package/outside-services.ts';
+import { testSecurity } from './package/security.ts';
+import { testStoreTokens } from './package/store.ts';
+import { testTestingTools } from './package/testing-tools.ts';
+import { pack } from './tarball.ts';
+import { OLDEST_NODE, UserProject } from './user-project.ts';
 
 const root = join(import.meta.dirname, '..', '..');
-const { portBase } = await reservePortBase();
 const PACKED_BYTES_MAX = 12e6;
-const INSTALL_TIMEOUT_MS = 600_000;
 
+await using cleanup = new AsyncDisposableStack();
 const dir = await mkdtemp(join(tmpdir(), 'naru-package-'));
-t.teardown(async () => await rm(dir, { recursive: true, force: true }));
-
-async function run(cwd: string, program: string, ...args: readonly string[]): Promise<string> {
-  return (await runProgram(program, args, { cwd, env, timeoutMs: INSTALL_TIMEOUT_MS })).stdout;
-}
-
-async function emptyDir(name: string): Promise<string> {
-  const path = join(dir, name);
-  await mkdir(path);
-  return path;
-}
-
-/** A new user's first steps; `naru` is the command and its first arguments. */
-async function useCluster(
-  t: Test,
-  cwd: string,
-  examples: string,
-  ...naru: readonly [string, ...string[]]
-): Promise<void> {
-  const [program, ...args] = naru;
-  const kubectl = async (...rest: readonly string[]): Promise<string> =>
-    await run(cwd, 'kubectl', '--kubeconfig=.naru/admin.kubeconfig', ...rest);
-  try {
-    const shape = program === 'npx' ? ['--compact'] : ['--kv=1', '--apiservers=1'];
-    const flags = [...shape, '--nodes=1', `--port-base=${portBase}`];
-    const banner = await run(cwd, program, ...args, 'up', '--detach', ...flags);
-    t.match(banner, /^ready in /mu);
-    t.equal(banner.includes('npx'), program === 'npx', 'npx is suggested only in a project that has naru');
-    t.match(banner, /^To run images, .*: (?:npx )?\S*naru\S* up --runtime (?:docker|containerd)/mu);
-    const hello = await readFile(resolve(cwd, examples, 'hello.yaml'), 'utf8');
-    await writeFile(join(cwd, 'hello.yaml'), hello.replaceAll('30080', String(nodePortOf(portBase))));
-    await kubectl('apply', '-f', 'hello.yaml');
-    await kubectl('rollout', 'status', 'deployment/hello', '--timeout=60s');
-    for (const each of ['pod', 'deployment', 'ingress', 'volume'])
-      await kubectl('apply', '-f', join(examples, `${each}.yaml`));
-    await kubectl('wait', '--for=condition=Available', 'deployments', '--all', '--timeout=60s');
-    await kubectl('wait', '--for=condition=Ready', 'pods', '--all', '--timeout=60s');
-    t.equal(await kubectl('exec', 'deployment/hello', '--', 'echo', 'from inside'), 'from inside\n');
-    // A YAML body of this size is parsed by a worker thread, which is a bundle of its own.
-    await writeFile(join(cwd, 'large.yaml'), `metadata: { name: large }\ndata: { text: ${'x'.repeat(20_000)} }\n`);
-    const post = ['--cacert', '.naru/admin.pem', '--cert', '.naru/admin.pem', '-H', 'content-type: application/yaml'];
-    const url = `https://127.0.0.1:${portBase + 3}/api/v1/namespaces/default/configmaps`;
-    t.match(await run(cwd, 'curl', '-s', ...post, '--data-binary', '@large.yaml', url), /"text": ?"x{20000}"/u);
-    const [, dashboard = '', token = ''] = /^dashboard: (\S+)#token=(\S+)$/mu.exec(banner) ?? [];
-    t.match(await run(cwd, 'curl', '-sf', `${dashboard}page.mjs`), /Kill the leader/u);
-    await run(cwd, 'curl', '-sf', '--oauth2-bearer', token, '--json', '{}', `${dashboard}api/example/deploy`);
-    await kubectl('rollout', 'status', '-n', 'naru-demo', 'deployment/hello', '--timeout=60s');
-    t.match(await run(cwd, program, ...args, 'down'), /stopped/u);
-  } finally {
-    await run(cwd, program, ...args, 'reset');
-  }
-}
-
+cleanup.defer(async () => await rm(dir, { recursive: true, force: true }));
+await chmod(dir, 0o711);
+await mkdir(join(dir, 'user'));
 const commit = (await commitOf(root)).replace(/(?<=^\w{8})\w+/u, '');
 const tarball = await pack(dir);
+const user = await UserProject.create(join(dir, 'user'), tarball);
+const prefix = user.path('home', 'global');
+const [oldestNodeBin] = await Promise.all([
+  user.installOldestNode(),
+  user.npmInstall(['--global', `--prefix=${prefix}`, '../naru.tgz']),
+  user.npmInstall(['--prefix=library', '../naru.tgz']),
+]);
+const [naru, packageDir] = [join(prefix, 'bin', 'naru'), join(prefix, 'lib', 'node_modules', 'naru')];
+const services = cleanup.use(await startOutsideServices());
 
-await t.test('the tarball, installed globally, runs a cluster', async (t) => {
+await t.test('the package is small, names its commit, and has no path of the build', async (t) => {
   t.ok((await stat(tarball)).size < PACKED_BYTES_MAX, 'the tarball is within its size limit');
-  const prefix = await emptyDir('global');
-  await run(prefix, 'npm', 'install', '--global', `--prefix=${prefix}`, '--prefer-offline', tarball);
-  const installed = join(prefix, 'lib', 'node_modules', 'naru');
-  for (const entry of await readdir(installed, { recursive: true, withFileTypes: true }))
+  for (const entry of await readdir(packageDir, { recursive: true, withFileTypes: true }))
     if (entry.isFile() && (await readFile(join(entry.parentPath, entry.name))).includes(root))
       t.fail(`${entry.name} contains the path of the build directory`);
-  t.equal(await run(prefix, join(prefix, 'bin', 'naru'), '--version'), `naru ${naruVersion} (${commit})\n`);
-  const assets = (await run(prefix, join(prefix, 'bin', 'naru'), 'envtest', '--controllers', '--bin-dir=.')).trim();
-  t.match(await run(prefix, join(assets, 'kube-apiserver'), '--help'), /hollow nodes/u);
-  const notices = await readFile(join(installed, 'dist', 'THIRD-PARTY-NOTICES.txt'), 'utf8');
-  for (const name of ['fastify', 'pino', 'undici', 'protobufjs', 'preact'])
-    t.match(
-      notices,
-      new RegExp(`^${name} \\d.*\\n\\n[^]{0,300}Copyright`, 'mu'),
-      `the notices include the license of ${name}`,
-    );
-  await useCluster(t, await emptyDir('anywhere'), join(installed, 'examples'), join(prefix, 'bin', 'naru'));
+  t.equal((await user.run([naru, '--version'])).stdout, `naru ${naruVersion} (${commit})\n`);
+});
 
+await t.test('the notices and the SBOM list the bundled packages', async (t) => {
+  const read = async (file: string): Promise<string> => await readFile(join(packageDir, 'dist', file), 'utf8');
+  const [notices, sbom] = [await read('THIRD-PARTY-NOTICES.txt'), await read('sbom.cdx.json')];
+  for (const name of ['fastify', 'pino', 'undici', 'protobufjs', 'preact']) {
+    t.match(notices, new RegExp(`^${name} \\d.*\\n\\n[^]{0,300}Copyright`, 'mu'), `the license of ${name}`);
+    t.match(sbom, new RegExp(`"purl": "pkg:npm/${name}@\\d`, 'u'), `the version of ${name}`);
+  }
+});
+
+await t.test('an older Node and an unsupported platform are refused', async (t) => {
   const pretend = async (property: string, value: string): Promise<unknown> => {
-    const preload = `Object.defineProperty(process, '${property}', { value: ${value} })`;
-    const node = ['--import', `data:text/javascript,${preload}`];
-    const args = [...node, join(prefix, 'bin', 'naru'), 'up'];
-    const { code, stdout, stderr } = await runProgram(process.execPath, args, { cwd: dir, env, allowFailure: true });
+    const preload = `data:text/javascript,Object.defineProperty(process, '${property}', { value: ${value} })`;
+    const { code, stdout, stderr } = await user.run(['node', '--import', preload, naru, 'up'], { allowFailure: true });
     return [code, stdout + stderr];
   };
   t.strictSame(await pretend('versions', "{ node: '20.20.2' }"), [
@@ -109,30 +78,36 @@ await t.test('the tarball, installed globally, runs a cluster', async (t) => {
   ]);
 });
 
-await t.test('the tarball, installed into a project without root, tests an operator', async (t) => {
-  await chmod(dir, 0o711);
-  await testInstalledLibrary(t, await emptyDir('user'), tarball);
-});
-
-await t.test('the git URL, installed into a project, runs a cluster and has types', async (t) => {
-  const repository = join(dir, 'naru.git');
-  await run(dir, 'git', 'clone', '--quiet', '--bare', root, repository);
-  const project = await emptyDir('project');
-  await writeFile(join(project, 'package.json'), JSON.stringify({ type: 'module' }));
-  await run(project, 'npm', 'install', '--prefer-offline', `git+file://${repository}`);
-  await useCluster(t, project, join('node_modules', 'naru', 'examples'), 'npx', '--offline', 'naru');
-
-  const source = `import { defaultOptions, describeCluster, type Topology } from 'naru';
-const { server }: Topology = describeCluster({ ...defaultOptions, dataDir: '/data' });
-export const port: number = server;
-`;
-  await writeFile(join(project, 'port.ts'), source);
-  const tsc = join(root, 'node_modules', '.bin', 'tsc');
-  const flags = ['--noEmit', '--strict', '--module', 'nodenext', 'port.ts'];
-  const { stdout } = await runProgram(tsc, flags, {
-    cwd: project,
-    env,
-    allowFailure: true,
+async function testFeatures(t: Test, version: string, nodeBin: string): Promise<void> {
+  const options = { packageDir, path: [nodeBin, join(prefix, 'bin')] };
+  await using installation = await Installation.open(user, { ...options, dir: user.path('home', version) });
+  t.equal(await installation.sh('node --version'), `v${version}\n`);
+  const { files, flag } = configurationOf(services, installation.portBase);
+  await installation.write(files);
+  const banner = await installation.up(['--kv=1', '--apiservers=1', '--nodes=1', flag]);
+  await t.test('first steps', async (t) => await testFirstSteps(t, installation, banner));
+  await t.test('security', async (t) => await testSecurity(t, installation, services));
+  await t.test('API', async (t) => await testApi(t, installation, services));
+  await t.test('nodes', async (t) => await testNodes(t, installation));
+  await t.test('a pod gets a CSI volume and a device', async (t) => await testNodePlugins(t, installation));
+  await t.test('controllers', async (t) => await testControllers(t, installation));
+  await t.test('ingress', async (t) => await testIngress(t, installation));
+  await t.test('cluster-dns forwards external names', async (t) => {
+    const resolver = new Resolver();
+    resolver.setServers([`127.0.0.1:${installation.portBase + 6}`]);
+    t.same(await resolver.resolve4('outside.example'), [OUTSIDE_ADDRESS]);
   });
-  t.match(stdout, /^port\.ts\(3,14\): error TS2322: Type 'string' is not assignable to type 'number'\.\n$/u);
-});
+  await t.test('data', async (t) => await testData(t, installation, services));
+  await t.test(
+    'a store member authenticates etcdctl with signed tokens',
+    async (t) => await testStoreTokens(t, installation),
+  );
+  const project = await Installation.open(user, { ...options, dir: user.path('project', 'library', version) });
+  await t.test('testing tools', async (t) => await testTestingTools(t, project));
+}
+
+for (const [version, nodeBin] of [
+  [OLDEST_NODE, oldestNodeBin],
+  [process.versions.node, user.path('bin')],
+] as const)
+  await t.test(`the features work on Node ${version}`, async (t) => await testFeatures(t, version, nodeBin));

@@ -2,11 +2,14 @@ import { copyFile, mkdir, readdir } from 'node:fs/promises';
 import { delimiter, join } from 'node:path';
 import type { Test } from '@naru/testkit/tap';
 import { runProgram, type Result } from '@naru/testkit';
+import { ensureKubectl } from '../../scripts/programs.ts';
 import { copyNode } from './node-copy.ts';
 import { env } from './tarball.ts';
 
 const NOBODY = 65_534;
 export const TIMEOUT_MS = 600_000;
+/** The oldest Node that the package supports. */
+export const OLDEST_NODE = '22.19.0';
 export const isRoot = process.getuid?.() === 0;
 const asUser = isRoot ? ['setpriv', `--reuid=${NOBODY}`, `--regid=${NOBODY}`, '--clear-groups'] : [];
 
@@ -17,7 +20,7 @@ interface RunOptions {
   readonly allowFailure?: boolean;
 }
 
-/** A user without root, who has a new home, a temporary directory, a project and `../naru.tgz`. */
+/** A user without root, who has a new home, a temporary directory, Node, kubectl, a project and `../naru.tgz`. */
 export class UserProject {
   readonly #directory: string;
   readonly #env: NodeJS.ProcessEnv;
@@ -42,14 +45,15 @@ export class UserProject {
   static async create(
     directory: string,
     tarball: string,
-    addFiles: (user: UserProject) => Promise<void>,
+    addFiles?: (user: UserProject) => Promise<void>,
   ): Promise<UserProject> {
     const user = new UserProject(directory);
     for (const each of ['bin', 'home', 'npm-tmp', 'tmp', 'project']) await mkdir(user.path(each));
     // The checkout may be in a directory that the user cannot read.
     await copyNode(directory);
+    await copyFile(await ensureKubectl(), user.path('bin', 'kubectl'));
     await copyFile(tarball, user.path('naru.tgz'));
-    await addFiles(user);
+    await addFiles?.(user);
     if (isRoot) await runProgram('chown', ['-R', `${NOBODY}:${NOBODY}`, directory]);
     return user;
   }
@@ -71,6 +75,13 @@ export class UserProject {
   async npmInstall(args: readonly string[]): Promise<void> {
     const registry = (await runProgram('npm', ['config', 'get', 'registry'], { env })).stdout.trim();
     await this.run(['npm', 'install', '--no-audit', `--registry=${registry}`, ...args]);
+  }
+
+  /** @returns the directory of its `node` */
+  async installOldestNode(): Promise<string> {
+    const name = `node-linux-${process.arch}`;
+    await this.npmInstall(['--prefix=old-node', `${name}@${OLDEST_NODE}`]);
+    return this.path('project', 'old-node', 'node_modules', name, 'bin');
   }
 
   /** Runs Node with an empty temporary directory, and checks that it is empty afterwards. */

@@ -1,11 +1,10 @@
 // `naru explore` as the maintainer of a Go operator runs it: from the installed package, without root, on the files of go-operator/.
 import assert from 'node:assert/strict';
-import { chmod, copyFile, cp, mkdtemp, readFile, rm } from 'node:fs/promises';
+import { chmod, cp, mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t, { containing } from '@naru/testkit/tap';
 import type { ExploreFailure, ExploreReport } from '@naru/naru';
-import { ensureKubectl } from '../../scripts/programs.ts';
 import { pack } from '../e2e/tarball.ts';
 import { UserProject } from '../e2e/user-project.ts';
 import { buildGoOperator, skip } from './go-operator/build.ts';
@@ -28,7 +27,6 @@ await t.test('the installed command explores an operator from its manifests', { 
   await chmod(directory, 0o711);
   const user = await UserProject.create(directory, await pack(directory), async (user) => {
     await cp(join(import.meta.dirname, 'go-operator'), user.path('project'), { recursive: true });
-    await copyFile(await ensureKubectl(), user.path('bin', 'kubectl'));
     await buildGoOperator(user.path('project', 'manager'));
   });
   await user.npmInstall(['--global', `--prefix=${directory}`, '../naru.tgz']);

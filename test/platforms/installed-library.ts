@@ -2,10 +2,10 @@
 import { cp, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { containing, type Test } from '@naru/testkit/tap';
+import { codeOf } from '../e2e/manual.ts';
+import { pretendPlatform } from '../e2e/other-platform.ts';
+import { isRoot, TIMEOUT_MS, UserProject } from '../e2e/user-project.ts';
 import { testInstalledExplore } from './installed-explore.ts';
-import { codeOf, textOf } from './manual.ts';
-import { pretendPlatform } from './other-platform.ts';
-import { isRoot, TIMEOUT_MS, UserProject } from './user-project.ts';
 
 /** A hundred trials on an overloaded machine. */
 const EXPLORE_TIMEOUT_MS = 1_800_000;
@@ -18,12 +18,9 @@ exec "$@"`;
 
 /** Each is installed into a CommonJS project of its own, below the operator's. */
 const JEST_VERSIONS = ['29.7.0', '30.5.2'];
-/** The oldest Node that the package supports. */
-const OLD_NODE = { name: `node-linux-${process.arch}`, version: '22.19.0' };
-const OLD_NODE_BIN = join('old-node', 'node_modules', OLD_NODE.name, 'bin');
 const TYPES_CHECKER = '@arethetypeswrong/cli@0.18.5';
 
-/** Writes the README's example as a script and as a test for each runner, and a project for each version of Jest. */
+/** Writes the README's example as a test for each runner, and a project for each version of Jest. */
 async function writeRunnerFiles(project: string): Promise<void> {
   const script = await codeOf('README.md', 'js');
   const [load, ...lines] = script.split('\n');
@@ -31,7 +28,6 @@ async function writeRunnerFiles(project: string): Promise<void> {
   const body = lines.filter((line) => !/cluster\.stop|console\.log/u.test(line)).join('\n');
   const example = `'the example', async () => {${body.replace('const cluster', 'await using cluster')}}`;
   const files = {
-    'cron.mjs': script,
     'readme.node.mjs': `${load} import { test } from 'node:test'; test(${example});`,
     'readme.vitest.test.ts': `${load} import { test } from 'vitest'; test(${example}, ${TIMEOUT_MS});`,
     'jest/readme.test.js': `const { startCluster } = require('naru'); test(${example}, ${TIMEOUT_MS});`,
@@ -63,7 +59,6 @@ async function exploreExamples(): Promise<string> {
 
 async function addFiles(user: UserProject): Promise<void> {
   await cp(join(import.meta.dirname, 'installed-library'), user.path('project'), { recursive: true });
-  await writeFile(user.path('project', 'web.test.mjs'), await codeOf('docs/guides/testing.md', 'js'));
   await writeFile(user.path('project', 'explore.node.mjs'), await exploreExamples());
   await writeRunnerFiles(user.path('project'));
 }
@@ -73,7 +68,6 @@ async function install(directory: string, tarball: string): Promise<UserProject>
   await user.run(['tar', '-xzf', '../naru.tgz', '--strip-components=3', 'package/examples/operator']);
   const installs = [
     ['--save-dev', '../naru.tgz', TYPES_CHECKER],
-    ['--prefix=old-node', `${OLD_NODE.name}@${OLD_NODE.version}`],
     ...JEST_VERSIONS.map((each) => [`--prefix=jest-${each}`]),
   ];
   await Promise.all(installs.map(async (args) => await user.npmInstall(args)));
@@ -83,6 +77,7 @@ async function install(directory: string, tarball: string): Promise<UserProject>
 /** @param directory empty, and reachable by all users */
 export async function testInstalledLibrary(t: Test, directory: string, tarball: string): Promise<void> {
   const user = await install(directory, tarball);
+  const oldestNode = join(await user.installOldestNode(), 'node');
   const source = await readFile(user.path('project', 'test', 'operator-tests.ts'), 'utf8');
   const count = source.match(/^ {2}test\(/gmu)?.length ?? 0;
   t.ok(count > 0, `the example has ${count} tests`);
@@ -91,15 +86,8 @@ export async function testInstalledLibrary(t: Test, directory: string, tarball: 
     t.match(stdout, containing(`# pass ${tests}\n# fail 0\n# cancelled 0\n# skipped 0\n`));
   };
 
-  await t.test('the first example of the guide passes with empty caches, and so does that of the README', async (t) => {
-    await passes(t, 'web.test.mjs', 1);
+  await t.test("the README's example passes under node:test with empty caches", async (t) => {
     await passes(t, 'readme.node.mjs', 1);
-  });
-
-  await t.test(`the first examples of the README and of the guide run on Node ${OLD_NODE.version}`, async (t) => {
-    const node = join(OLD_NODE_BIN, 'node');
-    t.equal((await user.run([node, 'cron.mjs'])).stdout, await textOf('README.md', 'Test an operator'));
-    t.match((await user.run([node, '--test', '--test-reporter=tap', 'web.test.mjs'])).stdout, /^# pass 1\n# fail 0$/mu);
   });
 
   await t.test("the operator's tests pass under node:test, and a cluster works under its fake timers", async (t) => {
@@ -116,9 +104,8 @@ export async function testInstalledLibrary(t: Test, directory: string, tarball: 
   await t.test(
     "vitest's vmThreads pool gets values of its own realm, and `await using` works there on Node 22",
     async (t) => {
-      const node = join(OLD_NODE_BIN, 'node');
       const vitest = ['node_modules/.bin/vitest', 'run', '--pool=vmThreads', 'values.vitest', 'readme.vitest'];
-      t.match((await user.run([node, ...vitest])).stdout, containing('Tests  2 passed (2)'));
+      t.match((await user.run([oldestNode, ...vitest])).stdout, containing('Tests  2 passed (2)'));
     },
   );
 
@@ -152,12 +139,7 @@ export async function testInstalledLibrary(t: Test, directory: string, tarball: 
   });
 
   await t.test("the manual's examples of faults pass on Node 22, with the operator as a command", async (t) => {
-    const { stdout } = await user.run([
-      join(OLD_NODE_BIN, 'node'),
-      '--test',
-      '--test-reporter=tap',
-      'explore.node.mjs',
-    ]);
+    const { stdout } = await user.run([oldestNode, '--test', '--test-reporter=tap', 'explore.node.mjs']);
     t.match(stdout, /^# pass 3\n# fail 0\n# cancelled 0\n# skipped 0$/mu);
   });
 
