@@ -1,6 +1,6 @@
 // Finds the test files. A file's directory decides its suite, and whether it shares a process with others.
 import { globSync, statSync } from 'node:fs';
-import { basename, join, resolve } from 'node:path';
+import { basename, join, relative, resolve } from 'node:path';
 
 const root = join(import.meta.dirname, '..');
 
@@ -9,7 +9,7 @@ const CLUSTER_WEIGHT = 100_000;
 export const suites = ['default', 'system', 'long'] as const;
 export type Suite = (typeof suites)[number];
 
-/** The suite of each directory in `test/` whose files run in their own processes. */
+/** The suite of each directory in `test/` whose files run in their own processes, except for its `long/` directory. */
 const suiteOfArea: Readonly<Record<string, Suite>> = {
   docs: 'default',
   compat: 'system',
@@ -26,6 +26,12 @@ const suiteOfArea: Readonly<Record<string, Suite>> = {
 
 /** An emulator needs the host's cores for itself, and so do the long tests of Compose and of a failover between four machines. */
 const EXCLUSIVE = /^test\/(?:virtual-machine\/|platforms\/|runtimes\/compose|high-availability\/high-availability)/u;
+
+/** The system tests whose process nodes serve NodePorts on the host. Container nodes would compete for those ports. */
+const PROCESS_NODES = /^test\/(?:e2e\/|compat\/compat\.)/u;
+
+/** The files that take minutes, and would otherwise keep a stage running when all others have ended. */
+const SLOWEST = /\/(?:compose|container-nodes|compat|package|tour|workloads|field-walk-replay)\.test\.ts$/u;
 
 export interface TestFile {
   /** Relative to the root. */
@@ -44,7 +50,7 @@ export interface TestFile {
 export function testFileAt(path: string): TestFile {
   const [, area] = /^test\/([^/]+)/u.exec(path) ?? [];
   if (area !== undefined && area !== 'integration') {
-    const suite = suiteOfArea[area];
+    const suite = path.startsWith(`test/${area}/long/`) ? 'long' : suiteOfArea[area];
     if (suite === undefined)
       throw new Error(`${path} belongs to no suite: move it, or add test/${area} to scripts/test-suites.ts`);
     return { path, suite, area, processKey: path };
@@ -62,23 +68,37 @@ export function allTestFiles(): readonly TestFile[] {
   return paths.toSorted().map(testFileAt);
 }
 
+/** The files of the suites or, with names, those of the files, directories and areas. @throws Error for an unknown name */
+export function selectFiles(chosen: readonly Suite[], names: readonly string[]): readonly TestFile[] {
+  const all = allTestFiles();
+  const isChosen = ({ suite }: TestFile): boolean => chosen.includes(suite);
+  if (names.length === 0) return all.filter(isChosen);
+  const selected = names.flatMap((name) => {
+    const absolute = resolve(root, name);
+    const path = absolute.startsWith(`${root}/`) ? relative(root, absolute) : absolute;
+    if (statSync(absolute, { throwIfNoEntry: false })?.isFile() === true) return [testFileAt(path)];
+    const files = all.filter((each) => each.area === name || each.path.startsWith(`${path}/`));
+    if (files.length === 0) throw new Error(`no test file, directory or area is named ${name}`);
+    return files.some(isChosen) ? files.filter(isChosen) : files;
+  });
+  return [...new Map(selected.map((each) => [each.path, each])).values()];
+}
+
 /**
- * Orders files for a run. Stages run one after another; a stage lists its processes, and a process lists its files. In the system and
- * long suites each directory of `test/` is a stage, because container nodes and process nodes compete for the host's NodePorts.
- * A file that needs all cores is a stage of its own.
+ * Orders files for a run. Stages run one after another; a stage lists its processes, and a process lists its files. The system suite has
+ * two stages. In the long suite each directory of `test/` is one, and so is a file that needs all cores.
  */
 export function stagesOf(files: readonly TestFile[]): readonly (readonly (readonly TestFile[])[])[] {
   const stageKey = ({ path, suite, area }: TestFile): string => {
     if (EXCLUSIVE.test(path)) return path;
-    return suite !== 'default' && path.startsWith('test/') ? area : suite;
+    if (suite === 'long') return path.startsWith('test/') ? area : suite;
+    return PROCESS_NODES.test(path) ? 'process nodes' : suite;
   };
   // Long processes should start first. Unlike recorded times, size gives the same order on every machine. A file in `test/` starts
   // a cluster, so it counts as a medium package.
-  const weightOf = (group: readonly TestFile[]): number =>
-    group.reduce(
-      (sum, { path }) => sum + statSync(resolve(root, path)).size + (path.startsWith('test/') ? CLUSTER_WEIGHT : 0),
-      0,
-    );
+  const weightOfFile = ({ path }: TestFile): number =>
+    statSync(resolve(root, path)).size + (path.startsWith('test/') ? CLUSTER_WEIGHT : 0) * (SLOWEST.test(path) ? 2 : 1);
+  const weightOf = (group: readonly TestFile[]): number => group.reduce((sum, each) => sum + weightOfFile(each), 0);
   return [...Map.groupBy(files, stageKey).values()].map((stage) =>
     [...Map.groupBy(stage, ({ processKey }) => processKey).values()].toSorted((a, b) => weightOf(b) - weightOf(a)),
   );

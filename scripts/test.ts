@@ -1,13 +1,13 @@
 // The test runner. It ends with the line `N passed, N failed, N skipped`, and exits 0 only if nothing failed and something passed.
-import { existsSync, mkdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
-import { join, relative, resolve } from 'node:path';
+import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { isSourceRequested, makeBundles } from '@naru/bundler';
 import { reportCoverage, startCoverage } from './coverage.ts';
 import { ensurePrograms, ensureSystemPrograms } from './programs.ts';
 import { runAlone, runTogether, type FileOutput } from './test-process.ts';
-import { allTestFiles, stagesOf, suites, testFileAt, type Suite, type TestFile } from './test-suites.ts';
+import { selectFiles, stagesOf, suites, type Suite } from './test-suites.ts';
 import { TestTally } from './test-tally.ts';
 
 const usage = `usage: npm test -- [OPTION…] [FILE | DIRECTORY | AREA]…
@@ -21,7 +21,7 @@ directory in test/) runs its files in the chosen suites, or all of them if it ha
   --resume           leave out the files that passed when they last ran
   --coverage         report which lines of the sources ran, also as HTML in .cache/coverage
   --list             print the files instead of running them
-  --jobs N           processes at a time (default: the number of cores, at most 8)
+  --jobs N           processes at a time (default: the number of cores, one more in the system suite, and at most 8)
   --timeout SECONDS  end a file that prints nothing for this long (default: 180 in the default suite, else 420)
 `;
 
@@ -38,24 +38,17 @@ function exitWithUsage(message: string): never {
   process.exit(2);
 }
 
+function orUsage<T>(read: () => T): T {
+  try {
+    return read();
+  } catch (error) {
+    return exitWithUsage((error as Error).message);
+  }
+}
+
 function positiveInteger(flag: string, text: string | undefined): number | undefined {
   if (text !== undefined && !/^[1-9]\d*$/u.test(text)) exitWithUsage(`--${flag} must be a positive integer`);
   return text === undefined ? undefined : Number(text);
-}
-
-function selectFiles(chosen: readonly Suite[], names: readonly string[]): readonly TestFile[] {
-  const all = allTestFiles();
-  const isChosen = ({ suite }: TestFile): boolean => chosen.includes(suite);
-  if (names.length === 0) return all.filter(isChosen);
-  const selected = names.flatMap((name) => {
-    const absolute = resolve(root, name);
-    const path = absolute.startsWith(`${root}/`) ? relative(root, absolute) : absolute;
-    if (statSync(absolute, { throwIfNoEntry: false })?.isFile() === true) return [testFileAt(path)];
-    const files = all.filter((each) => each.area === name || each.path.startsWith(`${path}/`));
-    if (files.length === 0) exitWithUsage(`no test file, directory or area is named ${name}`);
-    return files.some(isChosen) ? files.filter(isChosen) : files;
-  });
-  return [...new Map(selected.map((each) => [each.path, each])).values()];
 }
 
 const flag = { type: 'boolean', default: false } as const;
@@ -71,24 +64,19 @@ const options = {
   jobs: text,
   timeout: text,
 };
-const { values, positionals } = (() => {
-  try {
-    return parseArgs({ options, allowPositionals: true });
-  } catch (error) {
-    return exitWithUsage((error as Error).message);
-  }
-})();
-const jobs = positiveInteger('jobs', values.jobs) ?? Math.min(availableParallelism(), JOBS_MAX);
+const { values, positionals } = orUsage(() => parseArgs({ options, allowPositionals: true }));
+const givenJobs = positiveInteger('jobs', values.jobs);
+/** A system test waits for timers and other processes during about a third of its time. */
+const jobsOf = (suite: Suite): number =>
+  givenJobs ?? Math.min(availableParallelism() + (suite === 'system' ? 1 : 0), JOBS_MAX);
 const timeoutSeconds = positiveInteger('timeout', values.timeout);
 const isOn: Readonly<Record<Suite, boolean>> = {
   default: values.all || !(values.system || values.long),
   system: values.all || values.system,
   long: values.long,
 };
-const selected = selectFiles(
-  suites.filter((each) => isOn[each]),
-  positionals,
-);
+const chosen = suites.filter((each) => isOn[each]);
+const selected = orUsage(() => selectFiles(chosen, positionals));
 const files = values.resume ? selected.filter(({ path }) => !existsSync(markerOf(path))) : selected;
 if (values.help || values.list) {
   process.stdout.write(values.help ? usage : files.map(({ path }) => `${path}\n`).join(''));
@@ -116,7 +104,7 @@ async function runSuite(suite: Suite): Promise<void> {
         else await runTogether(paths, silenceSeconds, record);
       }
     };
-    await Promise.all(Array.from({ length: jobs }, work));
+    await Promise.all(Array.from({ length: jobsOf(suite) }, work));
   }
 }
 

@@ -4,34 +4,68 @@ on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: '17 2 * * *'
+  workflow_dispatch:
 
 permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
+  group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
+  # Together, these run what .ci/run does. scripts/test/workflow.test.ts checks that no file is left out.
   test:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 90
-    # The system suite needs root on Debian. It creates namespaces and cgroups, and containerd's overlay mounts cannot be
-    # on the container's own overlay, so /tmp is a volume.
-    container:
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - arguments: ''
+          - arguments: --system packages test/integration compat
+          - arguments: --system containers
+          - arguments: --system e2e
+          # The package's test also runs on the oldest supported Node.
+          - { arguments: test/e2e/package.test.ts, image: 'node:current-bookworm' }
+    uses: ./.github/workflows/suite.yml
+    with:
+      arguments: ${{ matrix.arguments }}
+      image: ${{ matrix.image || 'node:24-bookworm' }}
+      minutes: 45
+
+  long:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    strategy:
+      fail-fast: false
+      matrix:
+        areas:
+          - packages scripts compat
+          - conformance
+          - high-availability
+          - interop
+          - platforms
+          - robustness
+          - runtimes
+          - virtual-machine
+    uses: ./.github/workflows/suite.yml
+    with:
+      arguments: --long ${{ matrix.areas }}
       image: node:24-bookworm
-      options: --privileged --init --cgroupns=host --volume /tmp
+      minutes: 180
+
+  # The workspaces' dependencies are the packages in the bundles.
+  audit:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
     steps:
       - uses: actions/checkout@v5
         with:
-          # The upgrade tests build earlier releases from the history.
-          fetch-depth: 0
           persist-credentials: false
-      - name: Prepare the container
-        run: |
-          git config --system --add safe.directory "$GITHUB_WORKSPACE"
-          apt-get update
-      - run: .ci/run
+      - uses: actions/setup-node@v5
+        with:
+          node-version: '24'
+      - run: npm audit --omit=dev --package-lock-only
 
   # Packs and installs the package, and runs the checks that the long suite runs under Wine.
   portable:

@@ -11,8 +11,8 @@ const COMMAND = 'node test/platforms/native.ts';
 
 const actionlint = (await ensureConda(['actionlint'])) ?? '';
 
-await t.test('actionlint accepts the workflow', { skip: actionlint === '' && 'needs micromamba' }, async (t) => {
-  t.equal(await runSlowly([join(actionlint, 'bin', 'actionlint'), WORKFLOW], { cwd: root }), '');
+await t.test('actionlint accepts the workflows', { skip: actionlint === '' && 'needs micromamba' }, async (t) => {
+  t.equal(await runSlowly([join(actionlint, 'bin', 'actionlint')], { cwd: root }), '');
 });
 
 await t.test("the portable jobs' command passes on Linux", async (t) => {

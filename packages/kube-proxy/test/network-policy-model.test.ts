@@ -154,7 +154,7 @@ await t.test('the rules allow exactly the connections that the policies allow', 
         assert.fail(`${JSON.stringify(packet)} must be ${expected ? 'allowed' : 'denied'}`);
     }
   });
-  // system/network-policy-model.test.ts runs more.
+  // long/network-policy-model.test.ts runs more.
   const numRuns = Number(process.env['RUNS'] ?? 100);
   fc.assert(property, { seed: 1, numRuns });
   t.ok(counts.allowed > 35 * numRuns && counts.denied > 35 * numRuns, JSON.stringify(counts));

@@ -7,7 +7,7 @@ import { SpdyHeaders } from '../src/streaming/spdy-headers.ts';
 import { SpdySession, type SpdyStream } from '../src/streaming/spdy-session.ts';
 import { SpdyFrames } from './support/spdy-client.ts';
 
-/** system/spdy.test.ts runs more. */
+/** long/spdy.test.ts runs more. */
 const run = { seed: 1, numRuns: Number(process.env['RUNS'] ?? 30) } as const;
 const bytes = (maxLength: number): fc.Arbitrary<Buffer> =>
   fc.uint8Array({ maxLength }).map((each) => Buffer.from(each));

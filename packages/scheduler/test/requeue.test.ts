@@ -10,7 +10,7 @@ import { infoOf } from './fixtures.ts';
 import { features, randomChanges } from './random-changes.ts';
 import { SimulatedCluster } from './simulated-cluster.ts';
 
-/** system/requeue.test.ts runs more. */
+/** long/requeue.test.ts runs more. */
 const SEEDS = Number(process.env['NARU_TEST_SEEDS'] ?? 5);
 const CHANGES = 50;
 

@@ -1,5 +1,5 @@
 import t from '@naru/testkit/tap';
 import { testZeroValues } from './zero-values.ts';
 
-// Only the minimal objects. ../system/zero-values.test.ts adds random ones.
+// Only the minimal objects. ../long/zero-values.test.ts adds random ones.
 await t.test('a protobuf round trip changes nothing', async (t) => await testZeroValues(t, 1));

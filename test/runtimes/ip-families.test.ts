@@ -1,9 +1,9 @@
 // Container nodes with IPv6.
 import t from '@naru/testkit/tap';
 import { eventually, runProgram, type ProcessCluster } from '@naru/testkit';
-import { BUSYBOX_IMAGE } from './busybox-image.ts';
-import { field, networkOf, requireContainerd, startContainerCluster } from './container-cluster.ts';
-import { testIpFamilies, type FamilyCluster } from './ip-families.ts';
+import { BUSYBOX_IMAGE } from '../containers/busybox-image.ts';
+import { field, networkOf, requireContainerd, startContainerCluster } from '../containers/container-cluster.ts';
+import { testIpFamilies, type FamilyCluster } from '../containers/ip-families.ts';
 
 await requireContainerd(t);
 

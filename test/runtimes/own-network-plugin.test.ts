@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import type { KubeList, Node } from '@naru/api';
 import { eventually } from '@naru/testkit';
 import t, { containing } from '@naru/testkit/tap';
-import { apply, field, networkOf, startContainerCluster } from './container-cluster.ts';
-import { networkPlugin, nodeAgent, webServerOn } from './network-plugin.ts';
+import { apply, field, networkOf, startContainerCluster } from '../containers/container-cluster.ts';
+import { networkPlugin, nodeAgent, webServerOn } from '../containers/network-plugin.ts';
 
 const nodes = ['node-1', 'node-2'];
 const hostName = hostname();

@@ -173,6 +173,7 @@ await t.test('the directory decides the suite and the process', async (t) => {
     ['test/integration/system/a.test.ts', 'system'],
     ['test/docs/a.test.ts', 'default'],
     ['test/e2e/a.test.ts', 'system'],
+    ['test/e2e/long/a.test.ts', 'long'],
     ['test/interop/a.test.ts', 'long'],
   ] as const)
     t.match(testFileAt(path), { suite, processKey: processKey ?? path }, path);
