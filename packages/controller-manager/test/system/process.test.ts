@@ -3,12 +3,13 @@ import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import t from '@naru/testkit/tap';
 import { configMaps, leases, namespaces, nodes, serviceAccounts } from '@naru/api';
-import { componentMain, eventually, startControlPlaneProcesses } from '@naru/testkit';
+import { componentMain, eventually, selfSignedCertificate, startControlPlaneProcesses } from '@naru/testkit';
 
 await using controlPlane = await startControlPlaneProcesses('system:kube-controller-manager');
 const { client } = controlPlane;
+const { cert } = await selfSignedCertificate('ca');
 const flags = [
-  `--root-ca-file=${join(t.testdir({ 'ca.crt': 'a certificate\n' }), 'ca.crt')}`,
+  `--root-ca-file=${join(t.testdir({ 'ca.crt': cert }), 'ca.crt')}`,
   '--allocate-node-cidrs',
   '--cluster-cidr=127.202.0.0/15',
   // No wait in this file outlasts the Lease, so a takeover shows that it was released.
@@ -18,7 +19,7 @@ const first = await controlPlane.start('controller-manager', flags);
 
 await t.test('the flags set the published CA and the pod CIDRs', async (t) => {
   const ca = await eventually(async () => await client.get(configMaps, 'kube-root-ca.crt', { namespace: 'default' }));
-  t.equal(ca.data?.['ca.crt'], 'a certificate\n');
+  t.equal(ca.data?.['ca.crt'], cert);
   await client.create(nodes, { apiVersion: 'v1', kind: 'Node', metadata: { name: 'n1' } });
   t.equal(await eventually(async () => (await client.get(nodes, 'n1')).spec?.podCIDR ?? false), '127.202.0.0/24');
 });
