@@ -31,7 +31,7 @@ const EXCLUSIVE = /^test\/(?:virtual-machine\/|platforms\/|runtimes\/compose|hig
 const PROCESS_NODES = /^test\/(?:e2e\/|compat\/compat\.)/u;
 
 /** The files that take minutes, and would otherwise keep a stage running when all others have ended. */
-const SLOWEST = /\/(?:compose|container-nodes|compat|package|tour|workloads|field-walk-replay)\.test\.ts$/u;
+const SLOWEST = /\/(?:compose|container-nodes|compat|package|workloads|field-walk-replay)\.test\.ts$/u;
 
 export interface TestFile {
   /** Relative to the root. */

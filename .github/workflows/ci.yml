@@ -42,6 +42,7 @@ jobs:
         areas:
           - packages scripts compat
           - conformance
+          - e2e
           - high-availability
           - interop
           - platforms

@@ -1,5 +1,5 @@
 // The README's tour without containers. This is the default suite's only cluster of real processes. To save time, it has one API
-// server and one node; test/e2e/tour.test.ts starts the same command with two of each.
+// server and one node; test/e2e/long/tour.test.ts starts the same command with two of each.
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ProcessCluster } from '@naru/testkit';

@@ -5,7 +5,7 @@ import { normalizeOutput, stepsOf, type Step } from './manual.ts';
 import { quote } from './shell-session.ts';
 
 export const TUTORIAL = 'docs/tutorial.md';
-/** The heading of the last section with commands. Its output is abridged, so tour.test.ts runs it with checks of its own. */
+/** The heading of the last section with commands. Its output is abridged, so long/tour.test.ts runs it with checks of its own. */
 export const KUBECTL_TOUR = 'A tour with kubectl';
 
 /** Separates a block's output from the shell state that the next block inherits. */

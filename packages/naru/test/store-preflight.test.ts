@@ -1,4 +1,4 @@
-// The checks of the store before `naru up` starts a process. test/e2e/store-repair.test.ts has one real case of each repair.
+// The checks of the store before `naru up` starts a process. test/e2e/long/store-repair.test.ts has one real case of each repair.
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from '@naru/testkit/tap';

@@ -5,10 +5,10 @@ import { isPortInUse } from '@naru/component';
 import { nativeProxies } from '@naru/node';
 import { eventually, ProcessCluster } from '@naru/testkit';
 import t, { containing } from '@naru/testkit/tap';
-import { portOffsets } from '../../packages/naru/src/spec/ports.ts';
-import { ensureHaproxy, ensureNginx } from '../../scripts/programs.ts';
-import { answersHello, apply, helloManifest, patiently, publishedUrls } from './hello-ingress.ts';
-import { underTraffic } from './steady-requests.ts';
+import { portOffsets } from '../../../packages/naru/src/spec/ports.ts';
+import { ensureHaproxy, ensureNginx } from '../../../scripts/programs.ts';
+import { answersHello, apply, helloManifest, patiently, publishedUrls } from '../hello-ingress.ts';
+import { underTraffic } from '../steady-requests.ts';
 
 process.env['PATH'] += `:${dirname(await ensureNginx())}:${dirname(await ensureHaproxy())}`;
 await using cluster = await ProcessCluster.create();

@@ -6,9 +6,9 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import t, { containing } from '@naru/testkit/tap';
 import { ProcessCluster, runProgram } from '@naru/testkit';
-import { shellWord } from '../../packages/naru/src/base/shell.ts';
-import { rerunUnshared } from '../containers/private-namespaces.ts';
-import { fillDisk } from './full-disk.ts';
+import { shellWord } from '../../../packages/naru/src/base/shell.ts';
+import { rerunUnshared } from '../../containers/private-namespaces.ts';
+import { fillDisk } from '../full-disk.ts';
 
 rerunUnshared(['--mount']);
 

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import t from '@naru/testkit/tap';
 import { isMountPoint, mountsBelow, readOrEmpty, removeTree } from '@naru/node';
 import { eventually, ProcessCluster } from '@naru/testkit';
-import { ensureBindfs } from '../../scripts/programs.ts';
+import { ensureBindfs } from '../../../scripts/programs.ts';
 
 const skip = process.getuid?.() !== 0 && 'only root can mount';
 /** More than the threads of Node's pool. */

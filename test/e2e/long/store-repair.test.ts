@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import t, { containing } from '@naru/testkit/tap';
 import { eventually, ProcessCluster } from '@naru/testkit';
 import { Agent, request } from 'undici';
-import { portOffsets } from '../../packages/naru/src/spec/ports.ts';
-import { allRunning, leaderOf, processes, storeMembers, wholeStore } from './cluster-status.ts';
+import { portOffsets } from '../../../packages/naru/src/spec/ports.ts';
+import { allRunning, leaderOf, processes, storeMembers, wholeStore } from '../cluster-status.ts';
 
 const patiently = { deadlineMs: 120_000 } as const;
 
