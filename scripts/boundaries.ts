@@ -60,6 +60,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
     'grpc',
   ],
   apiserver: [
+    'long-work',
     'storage',
     'protobuf',
     'cache',

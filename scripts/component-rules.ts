@@ -62,7 +62,7 @@ const systemUsers: Readonly<Record<string, readonly string[]>> = {
     'kv-raft/grpc/grpc-server.ts',
     'kv-raft/server.ts',
   ],
-  'measurements of real durations': ['apiserver/server/handlers/list-response.ts', 'kv-raft/wal/wal.ts'],
+  'measurements of real durations': ['apiserver/long-work/time-slicer.ts', 'kv-raft/wal/wal.ts'],
   'TLS peers check validity against the real date': ['apiserver/cert-dir.ts', 'kubelet/server/serving-certificate.ts'],
   'names of temporary files': ['kv-raft/backup/store-state.ts', 'node/remove-tree.ts'],
   "a socket's method of that name": ['embedded/in-process-network.ts'],

@@ -71,6 +71,7 @@ import { Listeners } from './server/listeners.ts';
 import { KubeletProxy } from './server/proxy/kubelet-proxy.ts';
 import { ServerMetrics } from './server/metrics.ts';
 import { NonResourceHandler } from './server/handlers/non-resource-handler.ts';
+import { ProtobufItems } from './server/handlers/protobuf-response.ts';
 import { ResourceHandler } from './server/handlers/resource-handler.ts';
 import type { ServedResources } from './server/handlers/served-resource.ts';
 import { SubresourceHandler } from './server/handlers/subresource-handler.ts';
@@ -134,6 +135,7 @@ export class KubeApiserver implements Component {
   readonly #watchConfiguration: (signal: AbortSignal) => Promise<void>;
   readonly #allocation: ServiceAllocation;
   readonly #handler: ResourceHandler;
+  readonly #protobufItems = new ProtobufItems();
   readonly #kubelets: KubeletProxy;
   readonly #metrics = new ServerMetrics();
   readonly #flowControl: FlowControl;
@@ -193,7 +195,7 @@ export class KubeApiserver implements Component {
       ...options,
       metrics: this.#metrics,
       stack: () => this.#stack,
-      countOf: (info) => resources.get(info.group, info.version, info.resource)?.registry?.cache.size,
+      sizeOf: (info) => resources.get(info.group, info.version, info.resource)?.registry?.cache,
     });
     this.#addonPolicy = new AddonPolicy(config.disabledAddons ?? [], { clock, logger });
     this.#stack = new ResourceStack({
@@ -246,6 +248,7 @@ export class KubeApiserver implements Component {
     this.#handler = new ResourceHandler({
       resources,
       reads,
+      protobufItems: this.#protobufItems,
       metrics: this.#metrics,
       admission: this.#stack.admission,
       clock,
@@ -286,6 +289,7 @@ export class KubeApiserver implements Component {
       metrics: this.#metrics.registry,
       address: () => formatHostPort({ host: config.advertiseAddress, port: this.#port }),
       checks: (endpoint) => this.#checks(endpoint),
+      dumpFlowControl: (path, query) => this.#flowControl.dump(path, query),
       remoteOpenApiV3: async (path) => await this.#aggregator.openApiV3(path),
       issuerDiscovery,
     });
@@ -306,7 +310,7 @@ export class KubeApiserver implements Component {
       delegate: this.#aggregator,
       handleApi: async (request) =>
         request.info.isResourceRequest ? await this.#handleResource(request) : nonResources.discover(request),
-      handlePath: async (info, query, raw, response) => await nonResources.handle(info.path, query, raw, response),
+      handlePath: async (request) => await nonResources.handle(request),
     });
   }
 
@@ -539,6 +543,7 @@ export class KubeApiserver implements Component {
     const { clock } = this.#options;
     while (!signal.aborted) {
       await clock.sleep(BOOKMARK_INTERVAL_MS, { signal }).catch(() => undefined);
+      this.#protobufItems.clear();
       for (const { cache } of this.#stack.registries()) {
         cache.bookmark(this.#stack.feed.revision);
         cache.evictStale(clock.monotonic());

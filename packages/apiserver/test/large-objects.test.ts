@@ -7,8 +7,9 @@ import { EtcdError } from '@naru/etcd';
 import { CacheWatcher } from '../src/cache/cache-watcher.ts';
 import { newCachedObject, type CachedObject } from '../src/cache/cached-object.ts';
 import { WatchCache } from '../src/cache/watch-cache.ts';
+import { serverWork } from '../src/long-work/time-slicer.ts';
 import { ObjectConverter } from '../src/server/negotiation/object-converter.ts';
-import { protobufListBody } from '../src/server/handlers/protobuf-response.ts';
+import { ProtobufItems, protobufListBody } from '../src/server/handlers/protobuf-response.ts';
 import { encodeObject } from '../src/storage/object-codec.ts';
 import { ObjectStore } from '../src/storage/object-store.ts';
 import { PAGE_KEYS_FIRST, PAGE_KEYS_MAX, scanRange, type RangeReader } from '../src/storage/range-scan.ts';
@@ -76,7 +77,8 @@ await t.test('a protobuf list is the same when its items do not fit in memory', 
   const objects = ['a', 'b', 'c'].map((name) => cached(name, 400));
   const list = { objects, revision: 1, continue: undefined, remainingItemCount: undefined };
   const bytesOf = async (keptBytesMax: number): Promise<Buffer> => {
-    const body = await protobufListBody({ resource: secrets, view: undefined, as: 'object' }, list, keptBytesMax);
+    const form = { resource: secrets, view: undefined, as: 'object' } as const;
+    const body = await serverWork.run(protobufListBody(form, list, new ProtobufItems(keptBytesMax)));
     const bytes = Buffer.concat([body.head, ...body.items, body.tail]);
     t.equal(body.length, bytes.length);
     return bytes;

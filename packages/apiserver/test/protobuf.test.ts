@@ -13,6 +13,7 @@ import {
 } from '@naru/api';
 import { messageNameOf, ProtobufMessages } from '../src/protobuf/messages.ts';
 import { protobufCodec } from '../src/protobuf/protobuf-codec.ts';
+import { parseWithRawFields } from '../src/protobuf/raw-fields.ts';
 import { protobufEncoder } from '../src/server/handlers/protobuf-response.ts';
 import { ApiFixture, startVirtualStore } from './api-fixture.ts';
 import { decodeEvent } from './protobuf-events.ts';
@@ -247,3 +248,18 @@ function readEvent(bytes: Buffer): [string, Record<string, unknown>] {
   const { type, object } = decodeEvent(bytes);
   return [type, object];
 }
+
+await t.test('managedFields are encoded alike whether they are parsed or left as text', async (t) => {
+  const text = fc.string({ unit: fc.constantFrom('{', '}', '"', '\\', '<', 'é', 'a', ',"fieldsV1":{') });
+  const fields = fc.dictionary(text, fc.dictionary(text, fc.constant({})));
+  const entry = fc.record({ manager: text, fieldsV1: fields }, { requiredKeys: ['manager'], noNullPrototype: true });
+  const metadata = fc.record({ name: text, managedFields: fc.array(entry, { maxLength: 3 }) });
+  const revision = fc.record({ metadata, data: fc.oneof(fc.constant({}), fc.record({ metadata })) });
+  const property = fc.property(revision, (own) => {
+    const object = { kind: 'ControllerRevision', apiVersion: 'apps/v1', ...own };
+    return protobufCodec
+      .encode(parseWithRawFields(Buffer.from(JSON.stringify(object))))
+      .equals(protobufCodec.encode(object));
+  });
+  t.doesNotThrow(() => fc.assert(property, { seed: 1, numRuns: 200 }));
+});

@@ -8,8 +8,6 @@ import { patchTypes } from '@naru/api';
 import { decodeYaml } from '@naru/component/configuration';
 import { settle, VirtualClock } from '@naru/testkit';
 import { parseAuditPolicy } from '../src/audit/audit-policy.ts';
-import type { ListResult } from '../src/server/handlers/cache-reads.ts';
-import { writeYamlList } from '../src/server/handlers/list-response.ts';
 import { INLINE_YAML_BYTES_MAX, readRequestBody } from '../src/server/negotiation/request-body.ts';
 import { WORKER_IDLE_MS, YamlWorkerPool } from '../src/server/negotiation/yaml-worker-pool.ts';
 import { ApiFixture, startVirtualStore } from './api-fixture.ts';
@@ -65,20 +63,6 @@ await t.test("a body that exceeds a worker's heap fails alone", async (t) => {
   const next = pool.convert(Buffer.from('a: 1'), { signal });
   await t.rejects(huge, { code: 413 });
   t.strictSame(await next, { json: '{"a":1}', duplicates: [] });
-});
-
-await t.test('a YAML list lets the event loop turn between items, and ends when the client is gone', async (t) => {
-  const response = { setHeader: () => undefined, destroyed: false, end: () => t.fail('the list was completed') };
-  const result = { revision: 1, objects: [{}, {}, {}] } as unknown as ListResult;
-  let encoded = 0;
-  const written = writeYamlList(response as unknown as ServerResponse, result, ({ objects }) => {
-    encoded += objects.length;
-    const items = objects.map(() => Buffer.from('{}'));
-    return { head: Buffer.from('{"items":['), items, tail: Buffer.from(']}'), length: undefined };
-  });
-  setImmediate(() => (response.destroyed = true));
-  await written;
-  t.equal(encoded, 2);
 });
 
 await t.test('YAML bodies and lists work through the API', async (t) => {

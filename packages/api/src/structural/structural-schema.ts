@@ -62,16 +62,23 @@ export function someSchema(schema: JsonSchema, test: (each: JsonSchema) => boole
   return test(schema) || nestedSchemasOf(schema).some(([, each]) => someSchema(each, test));
 }
 
+const junctorLists = ['allOf', 'oneOf', 'anyOf'] as const;
+
 /** The schemas directly nested in this one, each with its relative path, such as `properties[a]` or `anyOf[0]`. */
 export function nestedSchemasOf(schema: JsonSchema): [path: string, schema: JsonSchema][] {
   const { items, additionalProperties, not, properties } = schema;
-  const all = [
-    ...Object.entries(properties ?? {}).map(([name, each]) => [`properties[${name}]`, each]),
-    ...Object.entries({ additionalProperties, items, not }),
-    ...(['allOf', 'oneOf', 'anyOf'] as const).flatMap((keyword) => {
-      const list: unknown = schema[keyword];
-      return Array.isArray(list) ? list.map((each: unknown, i) => [`${keyword}[${i}]`, each]) : [];
-    }),
-  ];
-  return all.filter((entry): entry is [string, JsonSchema] => isJsonObject(entry[1]));
+  // A large CRD has ten thousand nodes, and a write visits each of them many times.
+  const found: [string, JsonSchema][] = [];
+  const add = (path: string, each: unknown): void => {
+    if (isJsonObject(each)) found.push([path, each]);
+  };
+  for (const name in properties) add(`properties[${name}]`, properties[name]);
+  add('additionalProperties', additionalProperties);
+  add('items', items);
+  add('not', not);
+  for (const keyword of junctorLists) {
+    const list: unknown = schema[keyword];
+    if (Array.isArray(list)) for (const [i, each] of list.entries()) add(`${keyword}[${i}]`, each);
+  }
+  return found;
 }

@@ -1,5 +1,7 @@
 import { newExpired, type StatusError } from '@naru/api';
 import type { BodyWriter } from '@naru/component/http2';
+import type { Steps } from '../long-work/time-slicer.ts';
+import { writeSteps } from '../long-work/write-steps.ts';
 import {
   encodeFrame,
   encodeControlFrame,
@@ -68,49 +70,23 @@ export class CacheWatcher {
     this.#startRevision = revision;
   }
 
-  /** Writes the initial objects as ADDED events with backpressure, then goes live. */
-  async start(initial: Iterable<CachedObject> | undefined, options: { readonly endBookmark: boolean }): Promise<void> {
-    if (initial !== undefined) {
-      const revision = this.#startRevision;
-      await this.#writeInitial(initial);
-      if (options.endBookmark && !this.#ended) {
-        const frame = this.#options.bookmark?.(revision, true, this.#nextEncoder());
-        if (frame !== undefined) this.#output.write(frame);
-      }
-    }
+  /** Writes the initial objects as ADDED events, with backpressure. No step may run once the output has ended. */
+  *initialSteps(initial: readonly CachedObject[], options: { readonly endBookmark: boolean }): Steps<void> {
+    const frames = initial.values().map((object) => {
+      const encoder = this.#nextEncoder();
+      this.#options.onEvent?.();
+      return encoder === undefined ? encodeFrame('ADDED', object.bytes) : encoder.encode('ADDED', object);
+    });
+    const rest = yield* writeSteps(this.#output, frames);
+    if (rest.length > 0) this.#output.write(rest);
+    const end = options.endBookmark && this.#options.bookmark?.(this.#startRevision, true, this.#nextEncoder());
+    if (end instanceof Buffer) this.#output.write(end);
+  }
+
+  /** Sends the events that have been queued so far, and later ones as they come. */
+  goLive(): void {
     this.#starting = false;
     this.flush();
-  }
-
-  async #writeInitial(initial: Iterable<CachedObject>): Promise<void> {
-    let chunks: Buffer[] = [];
-    let size = 0;
-    for (const object of initial) {
-      const encoder = this.#nextEncoder();
-      const frame = encoder === undefined ? encodeFrame('ADDED', object.bytes) : encoder.encode('ADDED', object);
-      this.#options.onEvent?.();
-      chunks.push(frame);
-      size += frame.length;
-      if (size < WRITE_BYTES) continue;
-      const ready = this.#output.write(Buffer.concat(chunks, size));
-      chunks = [];
-      size = 0;
-      if (!ready) await this.#drained();
-      if (this.#ended) return;
-    }
-    if (size > 0) this.#output.write(Buffer.concat(chunks, size));
-  }
-
-  async #drained(): Promise<void> {
-    await new Promise<void>((resolve) => {
-      const done = (): void => {
-        this.#output.off('drain', done);
-        this.#output.off('close', done);
-        resolve();
-      };
-      this.#output.on('drain', done);
-      this.#output.on('close', done);
-    });
   }
 
   /** Queues the event if it matches this watch. Returns true if the watcher needs a flush. */

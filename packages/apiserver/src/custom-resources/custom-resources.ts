@@ -22,12 +22,17 @@ import type { EquivalentResources } from '../registry/admission.ts';
 import { loopbackContext } from '../request/request-context.ts';
 import type { WebhookClient } from '../webhook/webhook-client.ts';
 import { WatchCache } from '../cache/watch-cache.ts';
+import { serverWork } from '../long-work/time-slicer.ts';
 import { deleteObject } from '../registry/deletion.ts';
 import type { GenericRegistry } from '../registry/generic-registry.ts';
 import type { ObjectChange } from '../cache/object-observer.ts';
 import type { StorageHooks } from '../registry/storage-hooks.ts';
 import { cleanupFinalizer } from '../registry/strategies/apiextensions/custom-resource-definition.ts';
-import { definitionStatus, deletionCompleted } from '../registry/strategies/apiextensions/definition-status.ts';
+import {
+  definitionStatus,
+  deletionCompleted,
+  nonStructuralCondition,
+} from '../registry/strategies/apiextensions/definition-status.ts';
 import type { ResourceStack } from '../registry/resource-stack.ts';
 import type { ServedResource, ServedResources } from '../server/handlers/served-resource.ts';
 import { resourcePrefix } from '../storage/keys.ts';
@@ -70,6 +75,11 @@ export class CustomResources {
   readonly #served = new Map<string, ServedDefinition>();
   /** Running deletions of a CRD's objects, keyed by CRD UID. */
   readonly #finalizing = new Map<string, Promise<void>>();
+  /** By CRD name: the last check of its schemas, which is slow, and which a change of the status cannot affect. */
+  readonly #checked = new Map<
+    string,
+    { readonly key: string; readonly result: ReturnType<typeof nonStructuralCondition> }
+  >();
   #wake = Promise.withResolvers<void>();
   /** Resolved while no CRD is waiting to be reconciled. */
   #settled = Promise.withResolvers<void>();
@@ -144,6 +154,7 @@ export class CustomResources {
   async #reconcile(name: string, signal: AbortSignal): Promise<void> {
     const definition = this.#definition(name);
     if (definition === undefined) {
+      this.#checked.delete(name);
       this.#unserve(name);
       // The deleted CRD's names may resolve naming conflicts of other CRDs in its group.
       const group = name.slice(name.indexOf('.') + 1);
@@ -162,9 +173,15 @@ export class CustomResources {
   async #updateStatus(definition: Stored<CustomResourceDefinition>): Promise<boolean> {
     const { stack, clock } = this.#options;
     const statusOf = (each: CustomResourceDefinition): CustomResourceDefinition['status'] =>
-      definitionStatus(each, stack.caches.list(customResourceDefinitions), builtInResources, formatTime(clock.now()));
+      definitionStatus(
+        each,
+        stack.caches.list(customResourceDefinitions),
+        builtInResources,
+        formatTime(clock.now()),
+        this.#checkSchemas,
+      );
     const registry = this.#definitionRegistry();
-    if (equalJson(statusOf(definition), definition.status)) return false;
+    if (equalJson(await serverWork.call(() => statusOf(definition)), definition.status)) return false;
     try {
       const make = (old: UnstructuredObject): UnstructuredObject => ({
         ...old,
@@ -181,6 +198,15 @@ export class CustomResources {
     return true;
   }
 
+  readonly #checkSchemas: typeof nonStructuralCondition = (definition) => {
+    const { name = '', uid, generation } = definition.metadata;
+    const key = `${uid} ${generation}`;
+    const known = this.#checked.get(name);
+    const result = known?.key === key ? known.result : nonStructuralCondition(definition);
+    this.#checked.set(name, { key, result });
+    return result;
+  };
+
   #definitionRegistry(): GenericRegistry {
     const registry = this.#options.stack.registryOf(customResourceDefinitions);
     if (registry === undefined) throw new Error('customresourcedefinitions are not served');
@@ -195,7 +221,7 @@ export class CustomResources {
     if (before !== undefined && equalJson(before.source, source)) return;
     const convert = conversionWebhook(definition, { client, store: stack.caches });
     const conversion = new VersionConversion({ definition, convert });
-    const versions = customVersionsOf(definition, conversion);
+    const versions = await serverWork.call(() => customVersionsOf(definition, conversion));
     const equivalents = conversion.equivalents(spec.versions.map((each) => resourceOf(definition, each)));
     const stored = versions.find((each) => each.storage);
     if (stored === undefined) return this.#unserve(name);

@@ -7,6 +7,7 @@ import type { RequestInfo } from '../request/request-info.ts';
 import type { LimiterMetrics, RequestLimiter } from './request-limiter.ts';
 import { BootstrapConfiguration } from './bootstrap-configuration.ts';
 import { PriorityAndFairness } from './priority-and-fairness.ts';
+import type { ResourceSize } from './queuing/work-estimate.ts';
 
 /** A request may be queued for a quarter of the request timeout, as upstream. */
 const QUEUE_WAIT_DIVISOR = 4;
@@ -22,7 +23,7 @@ interface FlowControlOptions {
   readonly logger: Logger;
   readonly metrics: LimiterMetrics;
   readonly stack: () => ResourceStack;
-  readonly countOf: (info: RequestInfo) => number | undefined;
+  readonly sizeOf: (info: RequestInfo) => ResourceSize | undefined;
 }
 
 export class FlowControl {
@@ -32,7 +33,7 @@ export class FlowControl {
   readonly #fairness: PriorityAndFairness | undefined;
 
   constructor(options: FlowControlOptions) {
-    const { config, clock, metrics, countOf } = options;
+    const { config, clock, metrics, sizeOf } = options;
     const { maxRequestsInflight, maxMutatingRequestsInflight } = config;
     this.#configuration = new BootstrapConfiguration(options);
     if (config.priorityAndFairness) {
@@ -41,7 +42,7 @@ export class FlowControl {
         requestWaitLimitMs: config.requestTimeoutMs / QUEUE_WAIT_DIVISOR,
         clock,
         metrics,
-        countOf,
+        sizeOf,
       });
       this.limiter = this.#fairness;
       this.observers = [this.#fairness, this.#configuration];
@@ -49,6 +50,11 @@ export class FlowControl {
       this.limiter = new InflightLimits({ maxRequestsInflight, maxMutatingRequestsInflight, metrics });
       this.observers = [this.#configuration];
     }
+  }
+
+  /** Undefined for an unknown path, and without priority and fairness. */
+  dump(path: string, query: URLSearchParams): string | undefined {
+    return this.#fairness?.dump(path, query);
   }
 
   /** Creates the default FlowSchemas and PriorityLevelConfigurations. */

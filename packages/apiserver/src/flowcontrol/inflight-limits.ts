@@ -24,6 +24,10 @@ export class InflightLimits implements RequestLimiter {
     this.#options = options;
   }
 
+  flowOf({ name }: LimitedRequest['user']): readonly [string, string] {
+    return ['users', name];
+  }
+
   acquire({ info, user, longRunning }: LimitedRequest): () => void {
     if (longRunning) return () => undefined;
     const { maxRequestsInflight, maxMutatingRequestsInflight, metrics } = this.#options;

@@ -2,8 +2,8 @@
  * API Priority and Fairness (flowcontrol.apiserver.k8s.io). A FlowSchema assigns each request to a flow and a priority level. The
  * request occupies seats of that level and may be queued until they are free. Each API server enforces its limits independently.
  *
- * JavaScript is single-threaded, so seats do not bound CPU use. They bound the requests that wait for the store or for slow
- * clients, and the memory that those hold.
+ * Seats bound the requests in progress, and the memory that those hold. `long-work/` divides the one thread among them, by the same
+ * levels and flows.
  */
 import { createHash } from 'node:crypto';
 import {
@@ -44,9 +44,10 @@ import {
   type LevelLimits,
 } from './queuing/concurrency-limits.ts';
 import { distinguisherValue, FlowClassifier } from './queuing/flow-classifier.ts';
-import { newTicket, QueueSet, type Ticket } from './queuing/queue-set.ts';
+import { newTicket, QueueSet } from './queuing/queue-set.ts';
 import { dealHand } from './queuing/shuffle-sharding.ts';
-import { estimateSeats } from './queuing/work-estimate.ts';
+import { estimateSeats, type ResourceSize } from './queuing/work-estimate.ts';
+import { dumpState, type DumpedRequest } from './state-dump.ts';
 
 /** Interval between adjustments of seat borrowing. */
 const BORROWING_INTERVAL_MS = 10_000;
@@ -60,8 +61,8 @@ interface PriorityAndFairnessOptions {
   readonly requestWaitLimitMs: number;
   readonly clock: Clock;
   readonly metrics: LimiterMetrics;
-  /** Returns the object count of a request's resource, or undefined if it is unknown. */
-  readonly countOf: (info: RequestInfo) => number | undefined;
+  /** Returns undefined for a resource that this server does not store. */
+  readonly sizeOf: (info: RequestInfo) => ResourceSize | undefined;
 }
 
 /** The shuffle-sharding hand of all flows at a level without queuing. */
@@ -80,6 +81,8 @@ interface Level {
   /** Cached shuffle-sharding hands, by FlowSchema name and flow distinguisher. */
   readonly hands: Map<string, Map<string, readonly number[]>>;
   readonly flowStats: Map<string, FlowStats>;
+  /** The waiting and the executing requests. */
+  readonly requests: Set<TrackedRequest>;
 }
 
 export class PriorityAndFairness implements RequestLimiter, ObjectObserver {
@@ -122,8 +125,9 @@ export class PriorityAndFairness implements RequestLimiter, ObjectObserver {
     response.setHeader('X-Kubernetes-PF-FlowSchema-UID', compiled.schema.metadata.uid ?? '');
     response.setHeader('X-Kubernetes-PF-PriorityLevel-UID', level.config.metadata.uid ?? '');
     const { queuing, seatsMax } = level;
-    const hand = queuing === undefined ? onlyHand : handOf(level, schemaName, distinguisherValue(compiled, user, info));
-    const ticket = newTicket(estimateSeats(info, query, this.#options.countOf, seatsMax), hand);
+    const distinguisher = distinguisherValue(compiled, user, info);
+    const hand = queuing === undefined ? onlyHand : handOf(level, schemaName, distinguisher);
+    const ticket = newTicket(estimateSeats(info, query, this.#options.sizeOf, seatsMax), hand);
     let stats = level.flowStats.get(schemaName);
     if (stats === undefined) level.flowStats.set(schemaName, (stats = new FlowStats(levelName, schemaName)));
     const refusal = level.queues.enqueue(ticket, this.#options.clock.monotonic());
@@ -134,8 +138,27 @@ export class PriorityAndFairness implements RequestLimiter, ObjectObserver {
       ticket,
       type: isWatch ? 'watch' : 'regular',
       kind: requestKindOf(info.verb),
+      distinguisher,
+      user: user.name,
+      info,
     };
+    level.requests.add(tracked);
     return ticket.state === 'executing' ? this.#begin(tracked) : this.#wait(tracked, request);
+  }
+
+  flowOf(user: LimitedRequest['user'], info: RequestInfo): readonly [string, string] {
+    const compiled = this.#classifier.classify(user, info);
+    if (compiled === undefined) return ['', ''];
+    const { spec, metadata } = compiled.schema;
+    return [
+      spec?.priorityLevelConfiguration.name ?? '',
+      `${metadata.name}/${distinguisherValue(compiled, user, info)}`,
+    ];
+  }
+
+  dump(path: string, query: URLSearchParams): string | undefined {
+    const { clock } = this.#options;
+    return dumpState(path, query, this.#levels, clock.now() - clock.monotonic());
   }
 
   /** Adjusts seat borrowing periodically until the signal aborts. */
@@ -186,7 +209,7 @@ export class PriorityAndFairness implements RequestLimiter, ObjectObserver {
       if (limits === undefined) continue;
       const seats = isExempt(config) ? Infinity : Math.max(1, limits.initial);
       const queuing = queuingOf(config);
-      const seatsMax = seatsMaxOf(limits.nominal, queuing?.handSize ?? 1);
+      const seatsMax = queuing === undefined ? Infinity : seatsMaxOf(limits.nominal, queuing.handSize);
       const level = this.#levels.get(name);
       if (level === undefined)
         this.#levels.set(name, {
@@ -199,6 +222,7 @@ export class PriorityAndFairness implements RequestLimiter, ObjectObserver {
           queues: new QueueSet(seats, queuing, nowMs),
           hands: new Map(),
           flowStats: new Map(),
+          requests: new Set(),
         });
       else if (level.config !== config || level.limits.nominal !== limits.nominal) {
         level.config = config;
@@ -217,7 +241,8 @@ export class PriorityAndFairness implements RequestLimiter, ObjectObserver {
     );
   }
 
-  #begin({ level, stats, ticket, type, kind }: TrackedRequest): () => void {
+  #begin(tracked: TrackedRequest): () => void {
+    const { level, stats, ticket, type, kind } = tracked;
     const { clock, metrics } = this.#options;
     metrics.setInflight(kind, ++this.#inflight[kind]);
     stats.dispatched++;
@@ -231,6 +256,7 @@ export class PriorityAndFairness implements RequestLimiter, ObjectObserver {
       stats.executing--;
       stats.seatsInUse -= ticket.seats;
       stats.executions[type].observe((nowMs - ticket.startedMs) / 1000);
+      level.requests.delete(tracked);
       level.queues.finish(ticket, nowMs);
     };
   }
@@ -253,15 +279,14 @@ export class PriorityAndFairness implements RequestLimiter, ObjectObserver {
     response.off('close', leave);
     stats.waiting--;
     if (reason === undefined) return this.#begin(tracked);
+    level.requests.delete(tracked);
     stats.waits.false.observe((clock.monotonic() - ticket.arrivedMs) / 1000);
     throw reject(stats, reason);
   }
 }
 
-interface TrackedRequest {
+interface TrackedRequest extends DumpedRequest {
   readonly level: Level;
-  readonly stats: FlowStats;
-  readonly ticket: Ticket;
   readonly type: 'regular' | 'watch';
   readonly kind: RequestKind;
 }

@@ -17,6 +17,8 @@ export interface LimitedRequest {
 export interface RequestLimiter {
   /** Acquires capacity, waiting if necessary. Returns an idempotent release function. @throws TooManyRequests. */
   acquire(request: LimitedRequest): (() => void) | Promise<() => void>;
+  /** The priority level and the flow, by which a request's long work shares the thread. */
+  flowOf(user: UserInfo, info: RequestInfo): readonly [string, string];
 }
 
 export type RequestKind = 'mutating' | 'readOnly';

@@ -108,7 +108,11 @@ class ProtobufCodec {
     const message = this.encodeMessage(object);
     // This version's PartialObjectMetadataList is the only list whose items are field 1.
     const tag = object['apiVersion'] === 'meta.k8s.io/v1beta1' ? TAG_ONE : TAG_TWO;
-    return Buffer.concat([lengthPrefix(tag, message.length), message]);
+    const prefix = lengthPrefix(tag, message.length);
+    // Items are kept for a while, and a slice of Node's buffer pool would keep the garbage beside it.
+    const item = Buffer.allocUnsafeSlow(prefix.length + message.length);
+    message.copy(item, prefix.copy(item));
+    return item;
   }
 
   /** Encodes the bytes before and after the items of a list. `itemBytes` is the total size of the items. */

@@ -5,6 +5,7 @@
 import type * as Protobuf from 'protobufjs';
 import { LargeInteger, parseTime, withGoEscapes } from '@naru/api';
 import type { ProtobufMessages } from './messages.ts';
+import { RawJson } from './raw-fields.ts';
 import { apiextensionsPackage, schemaUnions } from './schema-unions.ts';
 
 type Json = Readonly<Record<string, unknown>>;
@@ -140,7 +141,7 @@ const tag = { one: tagOf(1, LENGTH_DELIMITED), secondString: tagOf(3, LENGTH_DEL
 const varint = { one: tagOf(1, VARINT), two: tagOf(2, VARINT) };
 
 const writeRaw: WriteValue = (writer, value) =>
-  void writer.uint32(tag.one).bytes(Buffer.from(withGoEscapes(JSON.stringify(value))));
+  void writer.uint32(tag.one).string(withGoEscapes(value instanceof RawJson ? value.text : JSON.stringify(value)));
 
 const writeItems: WriteValue = (writer, value) => {
   for (const each of value as readonly unknown[]) writer.uint32(tag.one).string(String(each));

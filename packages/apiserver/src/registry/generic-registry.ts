@@ -1,6 +1,7 @@
 /** The generic registry implements create, get, update and patch for every kind (k8s.io/apiserver/pkg/registry/generic). */
 import {
   apiVersionOf,
+  customResourceDefinitions,
   equalJson,
   fieldInvalid,
   formatTime,
@@ -27,6 +28,7 @@ import type { AdmissionChain } from './admission-chain.ts';
 import type { AdmissionAttributes } from './admission.ts';
 import type { CachedObject } from '../cache/cached-object.ts';
 import type { WatchCache } from '../cache/watch-cache.ts';
+import { serverWork } from '../long-work/time-slicer.ts';
 import { objectKey } from '../storage/keys.ts';
 import { decodeObject, encodeObject, readObject, responseBytes } from '../storage/object-codec.ts';
 import type { ObjectStore, StoredValue, WriteResult } from '../storage/object-store.ts';
@@ -156,6 +158,11 @@ export class GenericRegistry {
     this.#hasStatus = this.resource.subresources.some((each) => each.name === 'status');
   }
 
+  /** Runs a pass over the whole object. For a CRD that is long work, since a schema can take a tenth of a second in each pass. */
+  #pass<T>(pass: () => T): T | Promise<T> {
+    return this.resource === customResourceDefinitions ? serverWork.call(pass) : pass();
+  }
+
   keyOf(namespace: string, name: string): string {
     return objectKey(this.cache.prefix, namespace, name);
   }
@@ -178,7 +185,7 @@ export class GenericRegistry {
     ensureNamespace(object, this.resource, context.namespace);
     clearObjectMeta(object.metadata);
     // Defaults, field ownership and mutations come before the name is generated, so they do not depend on it.
-    this.strategy.applyDefaults?.(object);
+    await this.#pass(() => this.strategy.applyDefaults?.(object));
     const track = async (): Promise<void> => await this.#trackFields(object, undefined, context);
     await (this.#templateFields?.set(object, context, track) ?? track());
     await this.admit(this.attributes('CREATE', '', object, undefined, context));
@@ -215,10 +222,8 @@ export class GenericRegistry {
     this.hooks.prepare?.(object, undefined);
     if (strategy.emptyStatus !== undefined) object['status'] ??= structuredClone(strategy.emptyStatus);
     if (resource.schema === undefined) normalizeZeroValues(resource.model, object);
-    this.check(object, [
-      ...validateObjectMeta(object.metadata, resource),
-      ...(strategy.validate?.(object, strategyContext(context)) ?? []),
-    ]);
+    const errors = await this.#pass(() => strategy.validate?.(object, strategyContext(context)) ?? []);
+    this.check(object, [...validateObjectMeta(object.metadata, resource), ...errors]);
     for (const warning of strategy.warnings?.(object) ?? []) context.warn(warning);
     const transition = await this.hooks.beforeCreate?.(object, context);
     await orRollback(transition, async () => {
@@ -369,7 +374,7 @@ export class GenericRegistry {
       if (current === undefined) throw newNotFound(this.resource, name);
       const stored: StoredValue = current;
       const old = await this.#fromStored(readObject(key, stored));
-      this.#normalizeStored(old);
+      await this.#pass(() => this.#normalizeStored(old));
       try {
         const done = await this.#tryUpdate(key, old, stored, context, step);
         if ('current' in done) {
@@ -466,7 +471,7 @@ export class GenericRegistry {
   ): Promise<Transition | undefined> {
     const { strategy, resource } = this;
     ensureNamespace(object, resource, context.namespace);
-    strategy.applyDefaults?.(object);
+    await this.#pass(() => strategy.applyDefaults?.(object));
     await this.#trackFields(object, old, context);
     // A kubelet retries a conflict, but NodeRestriction would refuse its stale Node for changing the taints.
     if (isNode(context.user)) checkPreconditions(resource, old, undefined, requiredVersionOf(object));
@@ -505,14 +510,13 @@ export class GenericRegistry {
       this.check(object, [...errors, ...own.validateUpdate(object, old)]);
     } else {
       this.#prepareMainUpdate(object, old, context);
-      this.check(object, [
-        ...validateObjectMeta(object.metadata, resource, 'path-segment'),
-        ...errors,
-        ...this.#ratchetErrors(
+      const ownErrors = await this.#pass(() =>
+        this.#ratchetErrors(
           strategy.validateUpdate?.(object, old, strategyContext(context)) ?? strategy.validate?.(object),
           () => strategy.validate?.(old),
         ),
-      ]);
+      );
+      this.check(object, [...validateObjectMeta(object.metadata, resource, 'path-segment'), ...errors, ...ownErrors]);
     }
     // Skip warnings if the generation is unchanged, so that controllers are not warned about a spec that they did not write.
     const { generation } = object.metadata;

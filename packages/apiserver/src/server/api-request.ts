@@ -1,6 +1,7 @@
 import type { HttpRequest, HttpResponse } from '@naru/component/http2';
 import type { AuditEntry } from '../audit/auditor.ts';
 import type { UserInfo } from '../authentication/authenticator.ts';
+import type { LongWork } from '../long-work/time-slicer.ts';
 import type { RequestContext } from '../request/request-context.ts';
 import type { TableConvertor } from '../registry/strategy.ts';
 import type { GenericRegistry } from '../registry/generic-registry.ts';
@@ -27,10 +28,15 @@ export interface ApiRequest {
   authorize(verb: string): Promise<void>;
   /** Frees the request's seats in priority and fairness before its response ends. */
   readonly releaseSeats: () => void;
+  /** Runs the request's long work within its flow's share of the thread. */
+  readonly work: LongWork;
   /** The request's entry in the audit log. */
   readonly audit?: AuditEntry | undefined;
   readonly warnings: Warnings;
 }
+
+/** A request to a path outside `/api` and `/apis`. */
+export type PathRequest = Pick<ApiRequest, 'info' | 'query' | 'raw' | 'response' | 'work'>;
 
 export type ApiResponse =
   /** One object of a registry's kind, as JSON bytes. */

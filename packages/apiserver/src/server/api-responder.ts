@@ -12,6 +12,7 @@ import type { HttpResponse } from '@naru/component/http2';
 import type { TableConvertor } from '../registry/strategy.ts';
 import type { Logger } from '@naru/component';
 import { encodeYaml } from '@naru/component/configuration';
+import { AbandonedWork } from '../long-work/time-slicer.ts';
 import { protobufCodec } from '../protobuf/protobuf-codec.ts';
 import { toStatusError } from '../storage/storage-errors.ts';
 import type { ApiRequest, ApiResponse } from './api-request.ts';
@@ -127,8 +128,8 @@ export function writeError(
   error: unknown,
   options: { readonly logger: Logger; readonly encoding?: MediaType['encoding']; readonly path: string },
 ): void {
-  // The request timed out, and the 504 has been sent.
-  if (response.writableEnded) return;
+  // The request timed out and the 504 has been sent, or the client has left.
+  if (response.writableEnded || error instanceof AbandonedWork) return;
   const known = isStackOverflow(error) ? newBadRequest('exceeded max depth') : toStatusError(error);
   let failure: StatusError;
   if (isStatusError(known)) {

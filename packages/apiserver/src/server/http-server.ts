@@ -33,7 +33,8 @@ import type { AuditedRequest, AuditEntry, Auditor } from '../audit/auditor.ts';
 import type { Authenticator, UserInfo } from '../authentication/authenticator.ts';
 import { decide, type AuthorizationAttributes, type Authorizer, type Verdict } from '../authorization/authorizer.ts';
 import { newForbiddenRequest } from '../authorization/forbidden.ts';
-import type { ApiRequest, ApiResponse } from './api-request.ts';
+import { timeSlicer, type LongWork } from '../long-work/time-slicer.ts';
+import type { ApiRequest, ApiResponse, PathRequest } from './api-request.ts';
 import { writeApiResponse, writeError, writeNotFound } from './api-responder.ts';
 import { impersonatedUser } from './filters/impersonation.ts';
 import { HEADER_BYTES_MAX, HEADERS_TIMEOUT_MS, KEEP_ALIVE_TIMEOUT_MS } from './connection-limits.ts';
@@ -76,7 +77,7 @@ interface HttpServerOptions {
   readonly limiter: RequestLimiter;
   /** `--request-timeout`. */
   readonly requestTimeoutMs: number;
-  /** Whether the server has stopped listening. Open connections then close after their next response. */
+  /** Whether the server is not listening. Open connections then close after their next response. */
   readonly isClosing: () => boolean;
   /** Whether the server is draining for shutdown. New API requests are then rejected. */
   readonly isDraining: () => boolean;
@@ -87,12 +88,7 @@ interface HttpServerOptions {
   /** Answers requests to `/api…` and `/apis…`. */
   readonly handleApi: (request: ApiRequest) => Promise<ApiResponse>;
   /** Handles all other paths. Returns false for an unknown path. */
-  readonly handlePath: (
-    info: RequestInfo,
-    query: URLSearchParams,
-    raw: HttpRequest,
-    response: HttpResponse,
-  ) => Promise<boolean>;
+  readonly handlePath: (request: PathRequest) => Promise<boolean>;
 }
 
 /** Proxies the requests for some paths to another server. */
@@ -387,6 +383,7 @@ class RequestFilters {
     // The audit log already has the request's last event, so the request must have no effect.
     if (audit !== undefined && response.closed) return;
     using _audited = audit?.hold();
+    const work = this.#longWorkOf(passed, response);
     let encoding: MediaType['encoding'] = 'json';
     try {
       if (request.body instanceof Buffer && isTooDeep(request.body)) throw newBadRequest('exceeded max depth');
@@ -418,16 +415,26 @@ class RequestFilters {
           nowMs,
           authorize,
           releaseSeats: release,
+          work,
           audit,
           warnings: new Warnings(response),
         };
-        writeApiResponse(api, await handleApi(api));
+        const answer = await handleApi(api);
+        if (encoding === 'yaml' && answer.type !== 'streamed') await work.call(() => writeApiResponse(api, answer));
+        else writeApiResponse(api, answer);
         // A watch holds its seat only until it is established.
         if (info.verb === 'watch') release();
-      } else if (!(await handlePath(info, query, raw, response))) writeNotFound(response);
+      } else if (!(await handlePath({ info, query, raw, response, work }))) writeNotFound(response);
     } catch (error) {
       writeError(response, error, { logger, encoding, path: info.path });
     }
+  }
+
+  #longWorkOf({ info, user }: Passed, response: HttpResponse): LongWork {
+    return timeSlicer.workOf({
+      flow: () => this.#options.limiter.flowOf(user, info),
+      isGone: () => response.destroyed || response.closed || response.writableEnded,
+    });
   }
 }
 

@@ -75,17 +75,22 @@ function spliceParsed(stored: Buffer, revision: number, head: string, tail: stri
 export function metadataOf(bytes: Buffer): Buffer {
   const offset = spliceOffset(bytes);
   if (offset === -1) return Buffer.from(JSON.stringify((parseJson(bytes.toString()) as UnstructuredObject).metadata));
-  const start = offset - 1;
+  return bytes.subarray(offset - 1, endOfObject(bytes, offset - 1));
+}
+
+/** The offset after the JSON object that opens at `start`. */
+export function endOfObject(bytes: Buffer, start: number): number {
   let depth = 0;
   let i = start;
   do {
-    const byte = bytes[i];
+    const byte = bytes[i++];
     if (byte === openBrace) depth++;
     else if (byte === closeBrace) depth--;
-    else if (byte === openQuote) i = endOfString(bytes, i);
-    i++;
+    // The strings of metadata are too short for `endOfString` to pay off.
+    else if (byte === openQuote)
+      while (i < bytes.length && bytes[i++] !== openQuote) if (bytes[i - 1] === backslash) i++;
   } while (depth > 0 && i < bytes.length);
-  return bytes.subarray(start, i);
+  return i;
 }
 
 /** The offset of the quote that closes the JSON string opening at `start`, or the length if it is unterminated. */

@@ -245,21 +245,19 @@ await t.test('with many watchers, events are coalesced into one write', async (t
   const store = new ScriptedStore(10, [[]]);
   await runFeed(store, async (feed, cache, clock) => {
     await feed.waitFor(10);
-    const clients = await Promise.all(
-      Array.from({ length: 100 }, async () => {
-        const writes: Buffer[] = [];
-        const output = new Writable({
-          write: (chunk: Buffer, _encoding, done) => {
-            writes.push(chunk);
-            done();
-          },
-        });
-        const watcher = new CacheWatcher({ output });
-        cache.watch(watcher, { namespace: '' }, 10);
-        await watcher.start(undefined, { endBookmark: false });
-        return writes;
-      }),
-    );
+    const clients = Array.from({ length: 100 }, () => {
+      const writes: Buffer[] = [];
+      const output = new Writable({
+        write: (chunk: Buffer, _encoding, done) => {
+          writes.push(chunk);
+          done();
+        },
+      });
+      const watcher = new CacheWatcher({ output });
+      cache.watch(watcher, { namespace: '' }, 10);
+      watcher.goLive();
+      return writes;
+    });
     const names = (writes: readonly Buffer[]): unknown[] =>
       writes.map((each) => Array.from(each.toString().matchAll(/"name":"(\w+)"/gu), ([, name]) => name));
     const first = [['one']];

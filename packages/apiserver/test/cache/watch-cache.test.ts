@@ -8,6 +8,7 @@ import { WatchCache, type WatchCacheOptions } from '../../src/cache/watch-cache.
 import type { CachedObject } from '../../src/cache/cached-object.ts';
 import { OWN_WRITES_MAX } from '../../src/cache/own-writes.ts';
 import type { WatchScope } from '../../src/cache/watcher-index.ts';
+import { serverWork } from '../../src/long-work/time-slicer.ts';
 import { encodeObject } from '../../src/storage/object-codec.ts';
 
 const prefix = '/registry/pods/';
@@ -59,8 +60,9 @@ class Client {
     cache.watch(this.watcher, options.scope ?? { namespace: '' }, from);
   }
 
-  async begin(initial?: Iterable<CachedObject>): Promise<void> {
-    await this.watcher.start(initial, { endBookmark: false });
+  async begin(initial: readonly CachedObject[] = []): Promise<void> {
+    await serverWork.run(this.watcher.initialSteps(initial, { endBookmark: false }));
+    this.watcher.goLive();
   }
 
   seen(): Seen[] {
@@ -287,7 +289,7 @@ await t.test('events that arrive during the initial list are sent after it', asy
   const watcher = new CacheWatcher({ output });
   const { objects } = cache.page({ namespace: '', limit: 0 });
   cache.watch(watcher, { namespace: '' }, 500);
-  const started = watcher.start(objects, { endBookmark: false });
+  const started = serverWork.run(watcher.initialSteps(objects, { endBookmark: false })).then(() => watcher.goLive());
   cache.put(`${prefix}a/late`, pod('a', 'late'), 501);
   cache.flush();
   const lines: string[] = [];
@@ -318,7 +320,7 @@ for (const [unit, limit] of Object.entries({ events: { queueEventsMax: 10 }, byt
       let ended = 0;
       const watcher = new CacheWatcher({ output: slow, ...limit, onEnd: () => ended++ });
       const remove = cache.watch(watcher, { namespace: '' }, 1);
-      await watcher.start(undefined, { endBookmark: false });
+      watcher.goLive();
       const fast = new Client(cache, 1);
       await fast.begin();
       for (let revision = 2; revision < 40; revision++) {

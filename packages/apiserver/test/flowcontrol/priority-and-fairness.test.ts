@@ -155,6 +155,17 @@ await t.test('API Priority and Fairness classifies and limits requests', async (
     const waits = fixture.request('GET', '/api/v1/namespaces/default/configmaps/none', { token: 'jim' });
     t.equal(await metric(fixture, waiting), 1);
     const refused = await fixture.request('GET', '/api/v1/namespaces/default', { token: 'jim' });
+    const dump = async (table: string): Promise<string> =>
+      (await fixture.request('GET', `/debug/api_priority_and_fairness/dump_${table}`)).text.replaceAll(/, +/gu, ',');
+    t.match(
+      await dump('priority_levels'),
+      /^PriorityLevelName,ActiveQueues,.*\n[^]*^slow,1,false,false,1,5,5,1,0,0$/mu,
+    );
+    t.match(await dump('queues'), /^slow,0,1,5,5,[\d.]+ss,1,1,0\.00300000ss$/mu);
+    t.match(
+      await dump('requests?includeRequestDetails=1'),
+      /^slow,slow,0,0,jim,[^,]+Z,1,0,0s,0001-01-01T00:00:00Z,jim,get,[^,]+,default,none,v1,configmaps,$/mu,
+    );
     t.equal(refused.status, 429);
     t.equal(refused.headers.get('retry-after'), '1');
     t.equal(refused.text, 'Too many requests, please try again later.\n');

@@ -16,9 +16,9 @@ import {
 import { FlowClassifier } from '../../src/flowcontrol/queuing/flow-classifier.ts';
 import { newTicket, QueueSet, type Ticket } from '../../src/flowcontrol/queuing/queue-set.ts';
 import { dealHand } from '../../src/flowcontrol/queuing/shuffle-sharding.ts';
-import { estimateSeats } from '../../src/flowcontrol/queuing/work-estimate.ts';
+import { estimateSeats, type ResourceSize } from '../../src/flowcontrol/queuing/work-estimate.ts';
 import { requiredEntropyBits } from '../../src/registry/strategies/flowcontrol/priority-and-fairness.ts';
-import { requestInfoOf } from '../../src/request/request-info.ts';
+import { requestInfoOf, splitUrl } from '../../src/request/request-info.ts';
 
 const levels = [...mandatoryPriorityLevels, ...suggestedPriorityLevels];
 const classifier = new FlowClassifier([...suggestedFlowSchemas, ...mandatoryFlowSchemas]);
@@ -99,6 +99,8 @@ await t.test('FlowSchemas match by precedence, then by name, subject and rule', 
   t.equal(match('/debug/x'), 'b');
   t.equal(match('/debug'), '');
   t.equal(match('/metrics'), 'b');
+  t.equal(match('/metrics/slis'), 'b', 'a path matches those below it');
+  t.equal(match('/metricsx'), '');
 });
 
 await t.test('nominal and minimum seat limits match upstream', async (t) => {
@@ -174,22 +176,32 @@ await t.test('shuffle sharding deals each flow distinct queues, evenly', async (
   t.equal(requiredEntropyBits(128, 6), 42);
 });
 
-await t.test('the seats of a list are estimated from its object count', async (t) => {
-  const seats = (path: string, count: number | undefined, seatsMax = 10): number => {
-    const [at = '', query = ''] = path.split('?');
-    const params = new URLSearchParams(query);
-    return estimateSeats(requestInfoOf('GET', at, params), params, () => count, seatsMax);
-  };
-  t.equal(seats('/api/v1/pods', 0), 1);
-  t.equal(seats('/api/v1/pods', 101), 2);
-  t.equal(seats('/api/v1/pods', 100_000), 10);
-  t.equal(seats('/api/v1/pods', 100_000, 4), 4);
-  t.equal(seats('/api/v1/pods', undefined), 1);
-  t.equal(seats('/api/v1/pods?limit=500', 100_000), 5);
-  t.equal(seats('/api/v1/pods?fieldSelector=metadata.name%3Dx', 1000), 1);
-  t.equal(seats('/api/v1/namespaces/a/pods/x', 1000), 1);
-  t.equal(seats('/api/v1/pods?watch=1', 1000), 1);
-  t.equal(seats('/api/v1/pods?watch=1&sendInitialEvents=true', 1000), 10);
+await t.test('the seats of a list or a watch are estimated from the size of its objects', async (t) => {
+  for (const [path, count, bytesEach, expected, seatsMax = Infinity] of [
+    ['pods', 0, 0, 1],
+    ['pods', 20, 5000, 1],
+    ['pods', 21, 5000, 2],
+    ['pods', 3, 300_000, 9],
+    ['pods', 100_000, 5000, 10],
+    ['pods', 100_000, 5000, 4, 4],
+    ['pods?limit=100', 100_000, 5000, 5],
+    ['pods?limit=500&continue=x', 100_000, 5000, 25],
+    ['pods?limit=500&resourceVersion=7', 100_000, 5000, 25],
+    ['pods?limit=500&resourceVersion=7&resourceVersionMatch=NotOlderThan', 100_000, 5000, 10],
+    ['pods?resourceVersion=7&resourceVersionMatch=Exact', 100_000, 5000, 100],
+    ['pods?limit=1&continue=x&labelSelector=a', 1000, 5000, 25],
+    ['pods?fieldSelector=metadata.name%3Dx', 1000, 5000, 1],
+    ['pods?fieldSelector=metadata.name%3Dx', 1000, 300_000, 3],
+    ['namespaces/a/pods/x', 1000, 300_000, 1],
+    ['pods?watch=1', 1000, 5000, 10],
+    ['pods?watch=1&resourceVersion=0', 1000, 5000, 10],
+    ['pods?watch=1&resourceVersion=7', 1000, 5000, 1],
+    ['pods?watch=1&resourceVersion=7&sendInitialEvents=true', 1000, 5000, 10],
+  ] as const) {
+    const { path: at, query } = splitUrl(`/api/v1/${path}`);
+    const sizeOf = (): ResourceSize => ({ size: count, sizeBytes: count * bytesEach });
+    t.equal(estimateSeats(requestInfoOf('GET', at, query), query, sizeOf, seatsMax), expected, `${path} of ${count}`);
+  }
 });
 
 await t.test('a QueueSet dispatches, queues, rejects and cancels requests', async (t) => {

@@ -162,7 +162,9 @@ function matchesResource(rule: ResourceRule, attributes: FlowRequest): boolean {
   return namespace === '' ? rule.clusterScope === true : has(rule.namespaces, namespace);
 }
 
+/** As upstream, a pattern also matches the paths below it, with or without `/*`. */
 function matchesPath(pattern: string, path: string): boolean {
   if (pattern === '*' || pattern === path) return true;
-  return pattern.endsWith('/*') && path.startsWith(pattern.slice(0, -1));
+  const prefix = pattern.endsWith('*') ? pattern.slice(0, -1) : pattern;
+  return path.startsWith(prefix.endsWith('/') ? prefix : `${prefix}/`);
 }

@@ -6,7 +6,7 @@
  */
 
 /** The assumed duration of a request, until its actual duration is known. */
-const ESTIMATED_SERVICE_MS = 3;
+export const ESTIMATED_SERVICE_MS = 3;
 
 interface QueuingConfig {
   /** Requests that may wait in one queue. */
@@ -102,6 +102,11 @@ export class QueueSet {
 
   get activeQueues(): number {
     return this.#queues.size;
+  }
+
+  /** The state of a queue, also of an idle one. */
+  queueAt(index: number): Readonly<Queue> {
+    return this.#queues.get(index) ?? this.#newQueue(index);
   }
 
   /** Changes the limits for later requests. Requests that are already queued stay queued. */

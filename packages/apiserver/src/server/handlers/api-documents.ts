@@ -1,6 +1,5 @@
 /** Serves the discovery and OpenAPI documents. The large ones are built on first request and cached as bytes. */
 import { createHash } from 'node:crypto';
-import { setImmediate } from 'node:timers/promises';
 import {
   aggregatedDiscoveryDocument,
   apiGroupDocument,
@@ -15,6 +14,8 @@ import {
   type Resource,
 } from '@naru/api';
 import type { HttpRequest, HttpResponse } from '@naru/component/http2';
+import { serverWork, type Steps } from '../../long-work/time-slicer.ts';
+import type { PathRequest } from '../api-request.ts';
 import {
   mergeAggregated,
   mergeGroup,
@@ -23,7 +24,7 @@ import {
   remoteOpenApiV2,
   type RemoteGroupVersion,
 } from './merged-documents.ts';
-import { writeBytes } from './list-response.ts';
+import { bytesSteps } from './list-response.ts';
 import { acceptClauses } from '../negotiation/negotiation.ts';
 import { encodeOpenApi, v2Json, v2Protobuf, v3Json, type EncodedDocument } from './openapi-encoding.ts';
 
@@ -108,8 +109,8 @@ export class ApiDocuments {
   }
 
   /** Serves `/openapi/v2`, `/openapi/v3` and the v3 group version documents. Returns false if the path has no document. */
-  async serveOpenApi(path: string, request: HttpRequest, response: HttpResponse): Promise<boolean> {
-    const [, , kind = '', ...rest] = path.split('/');
+  async serveOpenApi({ info, raw: request, response, work }: PathRequest): Promise<boolean> {
+    const [, , kind = '', ...rest] = info.path.split('/');
     const isV2 = kind === 'v2' && rest.length === 0;
     if (!isV2 && kind !== 'v3') return false;
     const type = isV2 ? openApiV2TypeOf(request) : 'application/json';
@@ -122,13 +123,13 @@ export class ApiDocuments {
     if (document === undefined) return false;
     // The request may have timed out during the build.
     if (!response.headersSent && beginResponse(request, response, document, type))
-      await writeBytes(response, document.bytes);
+      await work.run(bytesSteps(response, document.bytes));
     return true;
   }
 
   async #v2(type: string): Promise<EncodedDocument> {
     const format = type === openApiV2Protobuf ? v2Protobuf : v2Json;
-    return await this.#cached(`v2 ${type}`, async () => await encodeOpenApi(this.#v2Parts(), format));
+    return await this.#cached(`v2 ${type}`, encodeOpenApi(this.#v2Parts(), format));
   }
 
   *#v2Parts(): Generator<JsonObject> {
@@ -137,9 +138,9 @@ export class ApiDocuments {
   }
 
   async #v3(path: string): Promise<EncodedDocument | undefined> {
-    if (path === '') return await this.#cached('v3', async () => encodeJson(await this.#v3Index()));
+    if (path === '') return await this.#cached('v3', this.#v3Index());
     if (!this.#all().some((each) => openApiV3Path(each) === path)) return undefined;
-    return await this.#cached(`v3 ${path}`, async () => await encodeOpenApi(this.#v3Parts(path), v3Json));
+    return await this.#cached(`v3 ${path}`, encodeOpenApi(this.#v3Parts(path), v3Json));
   }
 
   *#v3Parts(path: string): Generator<JsonObject> {
@@ -148,26 +149,26 @@ export class ApiDocuments {
     for (const each of this.#all()) if (openApiV3Path(each) === path) yield openApiV3Document([each], this.#options);
   }
 
-  async #v3Index(): Promise<object> {
+  *#v3Index(): Steps<EncodedDocument> {
     const documents: { path: string; hash: string }[] = [];
     for (const [path, own] of Map.groupBy(this.#all(), openApiV3Path)) {
       // A document depends only on its resources and the version. Hashing those avoids building every document.
       let hash = this.#options.version;
       for (const resource of own) {
         hash = hashOf(hash + JSON.stringify(resource));
-        if (resource.schema !== undefined) await setImmediate();
+        yield;
       }
       documents.push({ path, hash });
     }
-    return mergeOpenApiV3Index(openApiV3Index(documents), this.#options.remotes());
+    return encodeJson(mergeOpenApiV3Index(openApiV3Index(documents), this.#options.remotes()));
   }
 
   /** Concurrent requests share a build. A document has one build at a time, which bounds memory while CRDs keep changing. */
-  async #cached(key: string, build: () => Promise<EncodedDocument>): Promise<EncodedDocument> {
+  async #cached(key: string, build: Steps<EncodedDocument>): Promise<EncodedDocument> {
     if (!this.#openApi.has(key)) await this.#building.get(key)?.catch(() => undefined);
     const known = this.#openApi.get(key);
     if (known !== undefined) return await known;
-    const document = build();
+    const document = serverWork.run(build);
     this.#openApi.set(key, document);
     this.#building.set(key, document);
     try {

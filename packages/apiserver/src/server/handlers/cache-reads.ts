@@ -5,6 +5,7 @@ import type { CachedObject, SelectableFields } from '../../cache/cached-object.t
 import { newCachedObject } from '../../cache/cached-object.ts';
 import type { StoreFeed } from '../../cache/store-feed.ts';
 import { parseKey, type CachePage, type PageOptions, type WatchCache } from '../../cache/watch-cache.ts';
+import type { LongWork } from '../../long-work/time-slicer.ts';
 import { CorruptObjectError, newStorageReadError } from '../../storage/corrupt-object.ts';
 import { readObject, spliceRevision } from '../../storage/object-codec.ts';
 import type { ObjectStore } from '../../storage/object-store.ts';
@@ -25,6 +26,14 @@ export interface ListResult {
   readonly continue: string | undefined;
   /** Undefined on the last page, and when selectors make the count unknown. */
   readonly remainingItemCount: number | undefined;
+}
+
+interface ListSource {
+  readonly cache: WatchCache;
+  readonly namespace: string;
+  readonly selectable: SelectableFields;
+  /** A selector is matched against every object, which is long work. */
+  readonly work: LongWork;
 }
 
 export class CacheReads {
@@ -54,12 +63,8 @@ export class CacheReads {
     return this.#feed.revision;
   }
 
-  async list(
-    cache: WatchCache,
-    namespace: string,
-    options: ListOptions,
-    selectable: SelectableFields,
-  ): Promise<ListResult> {
+  async list(source: ListSource, options: ListOptions): Promise<ListResult> {
+    const { cache, namespace, work } = source;
     const matches = predicateOf(options, '');
     // As upstream, a list with resourceVersion=0 ignores the limit, because it is served from memory.
     const limit = options.resourceVersion === 0 && options.continue === '' ? 0 : options.limit;
@@ -68,38 +73,38 @@ export class CacheReads {
       if (options.resourceVersion !== undefined && options.resourceVersion !== 0)
         throw newBadRequest('specifying resource version is not allowed when using continue');
       const { revision, startKey } = decodeContinue(options.continue, cache.prefix);
-      if (revision > 0) return await this.#listAt(cache, revision, { ...page, startKey }, selectable);
-      await this.waitFor(undefined);
-      return this.#result(cache, cache.page({ ...page, startKey }), this.#feed.revision, { matches });
+      if (revision > 0) return await this.#listAt(source, revision, { ...page, startKey });
+      return await this.#whenCurrent(work, undefined, () => this.#page(cache, { ...page, startKey }));
     }
-    if (isExact(options)) {
-      const revision = options.resourceVersion ?? 0;
-      await this.waitFor(revision);
-      if (revision < cache.changedRevision) return await this.#listAt(cache, revision, page, selectable);
-      // Nothing changed since: the current state is the state at that revision.
-      return this.#result(cache, cache.page(page), revision, { matches });
+    if (!isExact(options)) return await this.#whenCurrent(work, options.resourceVersion, () => this.#page(cache, page));
+    const revision = options.resourceVersion ?? 0;
+    // If nothing has changed since, the current state is the state at that revision.
+    const unchanged = await this.#whenCurrent(work, revision, () =>
+      revision < cache.changedRevision ? undefined : this.#page(cache, page, revision),
+    );
+    return unchanged ?? (await this.#listAt(source, revision, page));
+  }
+
+  /** Reads in a time slice once the caches have reached `resourceVersion`. They may lose sync while it waits for the slice. */
+  async #whenCurrent<T>(work: LongWork, resourceVersion: number | undefined, read: () => T): Promise<T> {
+    for (;;) {
+      await this.waitFor(resourceVersion);
+      const result = await work.call(() => this.#feed.synced && { value: read() });
+      if (result !== false) return result.value;
     }
-    await this.waitFor(options.resourceVersion);
-    return this.#result(cache, cache.page(page), this.#feed.revision, { matches });
   }
 
   /** Lists a version that needs conversion. Selectors apply to the converted objects. */
-  async listConverted(
-    converter: ObjectConverter,
-    cache: WatchCache,
-    namespace: string,
-    options: ListOptions,
-    selectable: SelectableFields,
-  ): Promise<ListResult> {
+  async listConverted(converter: ObjectConverter, source: ListSource, options: ListOptions): Promise<ListResult> {
     const matches = predicateOf(options, '');
     const { requirements = [] } = options.fieldSelector ?? {};
     // Conversion preserves names and namespaces, so selectors on them can be applied first.
     if (options.labelSelector === undefined && requirements.every(({ field }) => field.startsWith('metadata.'))) {
-      const list = await this.list(cache, namespace, options, selectable);
+      const list = await this.list(source, options);
       return { ...list, objects: await converter.objects(list.objects) };
     }
     const everything = { ...options, labelSelector: undefined, fieldSelector: undefined, limit: 0 };
-    const all = await this.list(cache, namespace, everything, selectable);
+    const all = await this.list(source, everything);
     const objects = (await converter.objects(all.objects)).filter((each) => matches?.(each) ?? true);
     const isWhole = options.resourceVersion === 0 && options.continue === '';
     const next = isWhole || options.limit === 0 ? undefined : objects[options.limit];
@@ -108,18 +113,14 @@ export class CacheReads {
     return {
       objects: objects.slice(0, options.limit),
       revision,
-      continue: encodeContinue({ revision, startKey: next.key }, cache.prefix),
+      continue: encodeContinue({ revision, startKey: next.key }, source.cache.prefix),
       remainingItemCount: undefined,
     };
   }
 
-  #result(
-    cache: WatchCache,
-    page: CachePage,
-    revision: number,
-    options: { readonly matches: PageOptions['matches'] },
-  ): ListResult {
-    const { objects, nextKey, remaining } = page;
+  /** A page of the current state, which is the store's at `revision`. */
+  #page(cache: WatchCache, options: PageOptions, revision = this.#feed.revision): ListResult {
+    const { objects, nextKey, remaining } = cache.page(options);
     if (nextKey === undefined) return { objects, revision, continue: undefined, remainingItemCount: undefined };
     cache.keepSnapshot(revision);
     return {
@@ -130,13 +131,10 @@ export class CacheReads {
     };
   }
 
-  async #listAt(
-    cache: WatchCache,
-    revision: number,
-    options: PageOptions,
-    selectable: SelectableFields,
-  ): Promise<ListResult> {
-    const page = cache.snapshotPage(revision, options) ?? (await this.#storePage(cache, revision, options, selectable));
+  async #listAt({ cache, selectable, work }: ListSource, revision: number, options: PageOptions): Promise<ListResult> {
+    const page =
+      (await work.call(() => cache.snapshotPage(revision, options))) ??
+      (await this.#storePage(cache, revision, options, selectable));
     const { objects, nextKey, remaining } = page;
     return {
       objects,

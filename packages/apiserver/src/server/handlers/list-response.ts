@@ -1,10 +1,11 @@
 /** Streams list responses from cached bytes, with backpressure. A whole list is never parsed or encoded in one piece. */
 import { constants, createGzip } from 'node:zlib';
-import { setImmediate } from 'node:timers/promises';
 import { apiVersionOf, parseJson, type Resource } from '@naru/api';
 import { encodeYaml } from '@naru/component/configuration';
 import type { BodyWriter, HttpResponse } from '@naru/component/http2';
 import type { CachedObject } from '../../cache/cached-object.ts';
+import type { Steps } from '../../long-work/time-slicer.ts';
+import { WRITE_BYTES, writeSteps } from '../../long-work/write-steps.ts';
 import type { TableConvertor } from '../../registry/strategy.ts';
 import { listTableOf } from '../../registry/tables/storage.ts';
 import type { ListResult } from './cache-reads.ts';
@@ -20,10 +21,6 @@ import {
   type TableOptions,
 } from '../negotiation/table.ts';
 
-/** Bytes gathered into one write. */
-const WRITE_BYTES = 128 * 1024;
-/** Yield to the event loop after this long. A byte limit is not enough, because small table rows can come from large objects. */
-const TURN_MS = 50;
 /** Smaller responses are not compressed, as upstream. */
 const GZIP_BYTES_MIN = 128 * 1024;
 
@@ -165,94 +162,44 @@ export function parseListBody({ head, items, tail }: ListBody, bytesMax: number)
 }
 
 /** Writes a list body with backpressure. Large bodies are gzipped if the client accepts that. */
-export async function writeList(
+export function* listSteps(
   response: HttpResponse,
   body: ListBody,
   options: { readonly gzip: boolean; readonly contentType: string },
-): Promise<void> {
+): Steps<void> {
   response.statusCode = 200;
   response.setHeader('content-type', options.contentType);
-  const gzip = options.gzip && (body.length ?? GZIP_BYTES_MIN) >= GZIP_BYTES_MIN;
-  if (!gzip) {
-    if (body.length !== undefined) response.setHeader('content-length', body.length);
-    await writeChunks(response, body);
-    return;
-  }
-  response.setHeader('content-encoding', 'gzip');
-  response.setHeader('vary', 'accept-encoding');
-  const compressor = createGzip({ level: constants.Z_BEST_SPEED });
-  compressor.pipe(response);
-  response.once('close', () => compressor.destroy());
-  await writeChunks(compressor, body);
+  let output: BodyWriter = response;
+  if (options.gzip && (body.length ?? GZIP_BYTES_MIN) >= GZIP_BYTES_MIN) {
+    response.setHeader('content-encoding', 'gzip');
+    response.setHeader('vary', 'accept-encoding');
+    const compressor = createGzip({ level: constants.Z_BEST_SPEED });
+    compressor.pipe(response);
+    response.once('close', () => compressor.destroy());
+    output = compressor;
+  } else if (body.length !== undefined) response.setHeader('content-length', body.length);
+  output.end(Buffer.concat([yield* writeSteps(output, body.items, body.head), body.tail]));
 }
 
-/** Writes a large body in pieces, because TLS encrypts all of one write at once. */
-export async function writeBytes(response: HttpResponse, bytes: Buffer): Promise<void> {
-  const items: Buffer[] = [];
-  for (let at = 0; at < bytes.length; at += WRITE_BYTES) items.push(bytes.subarray(at, at + WRITE_BYTES));
-  await writeChunks(response, { head: Buffer.alloc(0), items, tail: Buffer.alloc(0), length: bytes.length });
+/** Writes a large body in pieces. */
+export function* bytesSteps(response: HttpResponse, bytes: Buffer): Steps<void> {
+  const pieces: Buffer[] = [];
+  for (let at = 0; at < bytes.length; at += WRITE_BYTES) pieces.push(bytes.subarray(at, at + WRITE_BYTES));
+  response.end(yield* writeSteps(response, pieces));
 }
 
-async function writeChunks(output: BodyWriter, body: ListBody): Promise<void> {
-  let chunks: Buffer[] = [body.head];
-  let size = body.head.length;
-  let turnEndsMs = performance.now() + TURN_MS;
-  for (const item of body.items) {
-    if (performance.now() > turnEndsMs) {
-      await setImmediate();
-      if (output.destroyed || output.writableEnded) return;
-      turnEndsMs = performance.now() + TURN_MS;
-    }
-    chunks.push(item);
-    size += item.length;
-    if (size < WRITE_BYTES) continue;
-    const ready = output.write(chunks.length === 1 ? item : Buffer.concat(chunks, size));
-    chunks = [];
-    size = 0;
-    if (!ready) await drained(output);
-    if (output.destroyed || output.closed) return;
-  }
-  chunks.push(body.tail);
-  output.end(Buffer.concat(chunks, size + body.tail.length));
-}
-
-async function drained(output: BodyWriter): Promise<void> {
-  if (output.destroyed || output.closed) return;
-  await new Promise<void>((resolve) => {
-    const done = (): void => {
-      output.off('drain', done);
-      output.off('close', done);
-      resolve();
-    };
-    output.on('drain', done);
-    output.on('close', done);
-  });
-}
-
-/** Writes the list as YAML an item at a time, and lets other requests run between items. `bodyOf` gives any list as JSON. */
-export async function writeYamlList(
-  response: HttpResponse,
-  result: ListResult,
-  bodyOf: (list: ListResult) => ListBody,
-): Promise<void> {
+/** Builds a list body as YAML, an item at a time. `bodyOf` gives any list as JSON. */
+export function yamlListBody(result: ListResult, bodyOf: (list: ListResult) => ListBody): ListBody {
   const { head, tail } = bodyOf({ ...result, objects: [] });
   // The items are the last field, so this ends in `items: []` or `rows: []`.
   const emptyList = encodeYaml(parseJson(Buffer.concat([head, tail]).toString()));
-  response.setHeader('content-type', 'application/yaml');
-  if (result.objects.length === 0) {
-    response.end(emptyList);
-    return;
-  }
-  let text = emptyList.replace(/ \[\]\n$/u, '\n');
-  for (const object of result.objects) {
-    const item = Buffer.concat([...bodyOf({ ...result, objects: [object] }).items]);
-    text += encodeYaml([parseJson(item.toString())]);
-    if (text.length >= WRITE_BYTES) {
-      if (!response.write(text)) await drained(response);
-      text = '';
-    }
-    await setImmediate();
-    if (response.destroyed || response.writableEnded) return;
-  }
-  response.end(text);
+  return {
+    head: Buffer.from(result.objects.length === 0 ? emptyList : emptyList.replace(/ \[\]\n$/u, '\n')),
+    items: result.objects.values().map((object) => {
+      const item = Buffer.concat([...bodyOf({ ...result, objects: [object] }).items]);
+      return Buffer.from(encodeYaml([parseJson(item.toString())]));
+    }),
+    tail: Buffer.alloc(0),
+    length: undefined,
+  };
 }

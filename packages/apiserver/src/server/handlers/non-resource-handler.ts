@@ -7,10 +7,10 @@ import {
   type HealthCheck,
   type HealthEndpoint,
 } from '@naru/component';
-import type { HttpRequest, HttpResponse } from '@naru/component/http2';
+import type { HttpResponse } from '@naru/component/http2';
 import type { Registry } from 'prom-client';
 import type { ApiDocuments } from './api-documents.ts';
-import type { ApiRequest, ApiResponse } from '../api-request.ts';
+import type { ApiRequest, ApiResponse, PathRequest } from '../api-request.ts';
 import { plainText, writeNotFound } from '../api-responder.ts';
 import { noSuchResource, verbNotAllowed } from './request-checks.ts';
 
@@ -41,6 +41,8 @@ interface NonResourceHandlerOptions {
   /** HOST:PORT, as advertised to clients. */
   readonly address: () => string;
   readonly checks: (endpoint: HealthEndpoint) => ReadonlyMap<string, HealthCheck>;
+  /** The state of priority and fairness; undefined for a path that has none. */
+  readonly dumpFlowControl: (path: string, query: URLSearchParams) => string | undefined;
   /** The document of the aggregated server behind `/apis/GROUP/VERSION`, if there is one. */
   readonly remoteOpenApiV3: (path: string) => Promise<unknown>;
   /** Undefined when ServiceAccount tokens have no issuer to discover. */
@@ -76,8 +78,10 @@ export class NonResourceHandler {
   }
 
   /** Serves the paths outside `/api` and `/apis`. @returns false if there is no such path */
-  async handle(path: string, query: URLSearchParams, raw: HttpRequest, response: HttpResponse): Promise<boolean> {
-    const { checks, metrics } = this.#options;
+  async handle(request: PathRequest): Promise<boolean> {
+    const { checks, metrics, dumpFlowControl } = this.#options;
+    const { info, query, response } = request;
+    const { path } = info;
     const [, root = '', ...rest] = path.split('/');
     switch (root) {
       case '':
@@ -97,7 +101,12 @@ export class NonResourceHandler {
       case 'openid':
         return this.#serveIssuer(path, response);
       case 'openapi':
-        return await this.#serveOpenApi(path, raw, response);
+        return await this.#serveOpenApi(request);
+      case 'debug': {
+        const text = dumpFlowControl(path, query);
+        if (text !== undefined) response.writeHead(200, plainText).end(text);
+        return text !== undefined;
+      }
       case 'metrics': {
         const registry = path === '/metrics/slis' ? healthMetricsOf(metrics).registry : metrics;
         response.setHeader('content-type', registry.contentType);
@@ -124,10 +133,11 @@ export class NonResourceHandler {
     return [...this.#options.documents.paths(), ...health, ...issuer, ...others].toSorted();
   }
 
-  async #serveOpenApi(path: string, raw: HttpRequest, response: HttpResponse): Promise<boolean> {
-    const remote = /^\/openapi\/v3(\/apis\/.+)$/u.exec(path)?.[1];
+  async #serveOpenApi(request: PathRequest): Promise<boolean> {
+    const { info, response } = request;
+    const remote = /^\/openapi\/v3(\/apis\/.+)$/u.exec(info.path)?.[1];
     const document = remote === undefined ? undefined : await this.#options.remoteOpenApiV3(remote);
-    if (document === undefined) return await this.#options.documents.serveOpenApi(path, raw, response);
+    if (document === undefined) return await this.#options.documents.serveOpenApi(request);
     response.setHeader('content-type', 'application/json');
     response.end(JSON.stringify(document));
     return true;

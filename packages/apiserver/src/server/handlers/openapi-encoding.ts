@@ -1,16 +1,13 @@
 /** Encodes an OpenAPI document from one part per resource, so that other requests run in between. It can be tens of megabytes. */
 import { createHash } from 'node:crypto';
-import { setImmediate } from 'node:timers/promises';
 import type { JsonObject } from '@naru/api';
+import type { Steps } from '../../long-work/time-slicer.ts';
 import {
   encodeOpenApiV2,
   encodeOpenApiV2Entry,
   openApiV2Section,
   type OpenApiSection,
 } from '../../protobuf/openapi-v2-document.ts';
-
-/** The event loop gets a turn after this many bytes are hashed. */
-const TURN_BYTES = 1024 * 1024;
 
 /** An encoded document and its hash, which is the ETag. */
 export interface EncodedDocument {
@@ -55,7 +52,7 @@ export const v2Protobuf: Format = {
 };
 
 /** Merges documents. Of equal names, the last path and the first definition count. */
-export async function encodeOpenApi(parts: Iterable<JsonObject>, format: Format): Promise<EncodedDocument> {
+export function* encodeOpenApi(parts: Iterable<JsonObject>, format: Format): Steps<EncodedDocument> {
   let head: JsonObject | undefined;
   const paths = new Map<string, Buffer>();
   const definitions = new Map<string, Buffer>();
@@ -65,26 +62,23 @@ export async function encodeOpenApi(parts: Iterable<JsonObject>, format: Format)
     for (const [name, value] of Object.entries(own as JsonObject)) paths.set(name, format.entry('paths', name, value));
     for (const [name, value] of Object.entries(format.definitionsOf(part) as JsonObject))
       if (!definitions.has(name)) definitions.set(name, format.entry('definitions', name, value));
-    await setImmediate();
+    yield;
   }
-  return await concatenate(format.join(head ?? {}, sortedByName(paths), sortedByName(definitions)));
+  return yield* concatenate(format.join(head ?? {}, sortedByName(paths), sortedByName(definitions)));
 }
 
 function sortedByName(entries: ReadonlyMap<string, Buffer>): Buffer[] {
   return [...entries].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, bytes]) => bytes);
 }
 
-async function concatenate(chunks: readonly Buffer[]): Promise<EncodedDocument> {
+function* concatenate(chunks: readonly Buffer[]): Steps<EncodedDocument> {
   const bytes = Buffer.allocUnsafe(chunks.reduce((sum, { length }) => sum + length, 0));
   const hash = createHash('sha256');
   let offset = 0;
-  let turnStart = 0;
   for (const chunk of chunks) {
     offset += chunk.copy(bytes, offset);
     hash.update(chunk);
-    if (offset - turnStart < TURN_BYTES) continue;
-    await setImmediate();
-    turnStart = offset;
+    yield;
   }
   return { bytes, hash: hash.digest('hex').toUpperCase() };
 }

@@ -1,21 +1,20 @@
 /** Lists and watches in Kubernetes protobuf. */
-import { setImmediate } from 'node:timers/promises';
 import { apiVersionOf, type Resource } from '@naru/api';
 import type { FrameEncoder } from '../../cache/cache-event.ts';
 import type { CachedObject } from '../../cache/cached-object.ts';
+import type { Steps } from '../../long-work/time-slicer.ts';
 import { protobufCodec } from '../../protobuf/protobuf-codec.ts';
+import { parseWithRawFields } from '../../protobuf/raw-fields.ts';
 import type { ListResult } from './cache-reads.ts';
 import { listKindOf, listMetadata, type ListBody } from './list-response.ts';
 import { metaApiVersionOf, type MediaType } from '../negotiation/negotiation.ts';
 import { concatChunks, parseCached, partialMetadataChunks } from '../negotiation/table.ts';
 import type { ReadView } from '../negotiation/version-view.ts';
 
-/** Objects to encode before yielding to the event loop. */
-const OBJECTS_PER_TURN = 256;
-/** Bytes to encode before yielding to the event loop. */
-const BYTES_PER_TURN = 1024 * 1024;
-/** Maximum size of the encoded items that one list keeps in memory. */
+/** Maximum size of the encoded items that are kept for all lists together. */
 const KEPT_BYTES_MAX = 32 * 1024 * 1024;
+/** The memory of a kept item in addition to its bytes. */
+const ITEM_OVERHEAD_BYTES = 200;
 
 interface ProtobufForm extends Pick<MediaType, 'as' | 'metaVersion'> {
   readonly resource: Resource;
@@ -24,35 +23,50 @@ interface ProtobufForm extends Pick<MediaType, 'as' | 'metaVersion'> {
 
 function shownObject(form: ProtobufForm, bytes: Buffer): Record<string, unknown> {
   const { view, as } = form;
-  if (as === 'metadata') return parseCached(concatChunks(partialMetadataChunks({ bytes }, metaApiVersionOf(form))));
-  const object = parseCached(bytes);
-  return view?.fromStored(object) ?? object;
+  if (as === 'metadata')
+    return parseWithRawFields(concatChunks(partialMetadataChunks({ bytes }, metaApiVersionOf(form))));
+  return view === undefined ? parseWithRawFields(bytes) : view.fromStored(parseCached(bytes));
 }
 
-/**
- * Builds a protobuf list body. Its length comes first, so all items are encoded in advance. Items beyond `keptBytesMax` are
- * discarded and encoded again when they are sent.
- */
-export async function protobufListBody(
-  form: ProtobufForm,
-  result: ListResult,
-  keptBytesMax = KEPT_BYTES_MAX,
-): Promise<ListBody> {
-  const encode = ({ bytes }: CachedObject): Buffer => protobufCodec.encodeItem(shownObject(form, bytes));
-  const kept: Buffer[] = [];
-  let itemBytes = 0;
-  let turnBytes = 0;
-  for (const [i, object] of result.objects.entries()) {
-    const item = encode(object);
-    itemBytes += item.length;
-    if (itemBytes <= keptBytesMax) kept.push(item);
-    turnBytes += object.size;
-    if (turnBytes < BYTES_PER_TURN && (i + 1) % OBJECTS_PER_TURN !== 0) continue;
-    turnBytes = 0;
-    await setImmediate();
+const keyOf = (form: ProtobufForm): string =>
+  `protobuf ${form.as === 'metadata' ? metaApiVersionOf(form) : apiVersionOf(form.resource)}`;
+
+/** The encoded items of recent lists. Lists share them, so neither time nor memory grows with the number of clients. */
+export class ProtobufItems {
+  readonly #bytesMax: number;
+  readonly #byForm = new Map<string, WeakMap<CachedObject, Buffer>>();
+  #bytes = 0;
+
+  constructor(bytesMax = KEPT_BYTES_MAX) {
+    this.#bytesMax = bytesMax;
   }
-  function* items(): Generator<Buffer> {
-    for (const [i, object] of result.objects.entries()) yield kept[i] ?? encode(object);
+
+  encoderOf(form: ProtobufForm): (object: CachedObject) => Buffer {
+    const key = keyOf(form);
+    return (object) => {
+      let item = this.#byForm.get(key)?.get(object);
+      if (item !== undefined) return item;
+      item = protobufCodec.encodeItem(shownObject(form, object.bytes));
+      if (this.#bytes > this.#bytesMax) this.clear();
+      this.#bytes += item.length + ITEM_OVERHEAD_BYTES;
+      this.#byForm.set(key, (this.#byForm.get(key) ?? new WeakMap()).set(object, item));
+      return item;
+    };
+  }
+
+  clear(): void {
+    this.#byForm.clear();
+    this.#bytes = 0;
+  }
+}
+
+/** Builds a protobuf list body. Its length comes first, so all items are encoded in advance, and again if `kept` has dropped them. */
+export function* protobufListBody(form: ProtobufForm, result: ListResult, kept: ProtobufItems): Steps<ListBody> {
+  const encode = kept.encoderOf(form);
+  let itemBytes = 0;
+  for (const object of result.objects) {
+    itemBytes += encode(object).length;
+    yield;
   }
   const { resource, as } = form;
   const typeMeta =
@@ -60,14 +74,13 @@ export async function protobufListBody(
       ? { apiVersion: metaApiVersionOf(form), kind: 'PartialObjectMetadataList' }
       : { apiVersion: apiVersionOf(resource), kind: listKindOf(resource) };
   const { head, tail } = protobufCodec.encodeList({ ...typeMeta, metadata: listMetadata(result) }, itemBytes);
-  return { head, items: items(), tail, length: head.length + itemBytes + tail.length };
+  return { head, items: result.objects.values().map(encode), tail, length: head.length + itemBytes + tail.length };
 }
 
 /** Encodes watch frames as protobuf. */
 export function protobufEncoder(form: ProtobufForm): FrameEncoder {
-  const { resource, as } = form;
   return {
-    key: `protobuf ${as === 'metadata' ? metaApiVersionOf(form) : apiVersionOf(resource)}`,
+    key: keyOf(form),
     encode: (type, { bytes }) => protobufCodec.frame(type, protobufCodec.encode(shownObject(form, bytes))),
     encodeControlFrame: (type, object) => protobufCodec.frame(type, protobufCodec.encode(object)),
   };

@@ -15,6 +15,7 @@ import {
 } from '@naru/api';
 import type { Clock } from '@naru/component';
 import type { FrameEncoder } from '../../cache/cache-event.ts';
+import type { Steps } from '../../long-work/time-slicer.ts';
 import type { AdmissionChain } from '../../registry/admission-chain.ts';
 import { isReview } from '../../registry/admission.ts';
 import { respondsWithObject, deleteObject } from '../../registry/deletion.ts';
@@ -35,17 +36,17 @@ import type { CacheReads, ListResult } from './cache-reads.ts';
 import { parseListOptions, parseResourceVersion } from './list-options.ts';
 import { isTableOnly, metaApiVersionOf, newNotAcceptable } from '../negotiation/negotiation.ts';
 import {
+  listSteps,
   metadataListBody,
   objectListBody,
   parseListBody,
   tableListBody,
   viewListBody,
-  writeList,
-  writeYamlList,
+  yamlListBody,
   type ListBody,
 } from './list-response.ts';
 import { decodeObjectBody, protobufType } from '../negotiation/object-body.ts';
-import { protobufEncoder, protobufListBody } from './protobuf-response.ts';
+import { protobufEncoder, protobufListBody, type ProtobufItems } from './protobuf-response.ts';
 import { isApply, newApplyPatch, newPatch } from './patch.ts';
 import { readComputed } from './computed-reads.ts';
 import { checkName, inScope, noSuchResource, verbNotAllowed } from './request-checks.ts';
@@ -70,6 +71,7 @@ const UPDATE_OR_CREATE_TRIES_MAX = 5;
 interface ResourceHandlerOptions {
   readonly resources: ServedResources;
   readonly reads: CacheReads;
+  readonly protobufItems: ProtobufItems;
   readonly metrics: Pick<ServerMetrics, 'watchEventCounter'>;
   readonly admission: AdmissionChain;
   readonly clock: Clock;
@@ -188,20 +190,24 @@ export class ResourceHandler {
   }
 
   async #list(request: ApiRequest, served: StoredResource): Promise<ApiResponse> {
-    const { info, query } = request;
-    const { registry } = served;
-    const options = parseListOptions(query, served, { watch: false });
-    const selectable = registry.strategy.selectableFields ?? {};
-    const { reads } = this.#options;
-    const where = [registry.cache, info.namespace, options, selectable] as const;
-    const { converter } = served;
-    const result = await (converter === undefined ? reads.list(...where) : reads.listConverted(converter, ...where));
-    await this.#writeList(request, served, result);
+    await this.#writeList(request, served, await this.#select(request, served));
     return { type: 'streamed' };
   }
 
+  /** The objects of a list or a deletecollection. */
+  async #select({ info, query, work }: ApiRequest, served: StoredResource): Promise<ListResult> {
+    const { registry, converter } = served;
+    const { reads } = this.#options;
+    const selectable = registry.strategy.selectableFields ?? {};
+    const source = { cache: registry.cache, namespace: info.namespace, selectable, work };
+    const options = parseListOptions(query, served, { watch: false });
+    return await (converter === undefined
+      ? reads.list(source, options)
+      : reads.listConverted(converter, source, options));
+  }
+
   async #writeList(request: ApiRequest, served: StoredResource, result: ListResult): Promise<void> {
-    const { query, response, raw } = request;
+    const { query, response, raw, work } = request;
     const { registry, readView, resource } = served;
     const view = served.view ?? readView;
     const mediaType = mediaTypeFor(request.mediaType, apiVersionOf(resource), resource.kind);
@@ -217,11 +223,16 @@ export class ResourceHandler {
       return view === undefined ? objectListBody(resource, list) : viewListBody(view, list);
     };
     auditResponse(response, () => parseListBody(bodyOf(result), AUDITED_LIST_BYTES_MAX));
-    if (mediaType.encoding === 'protobuf') {
-      const body = await protobufListBody({ ...mediaType, resource, view }, result);
-      await writeList(response, body, { gzip, contentType: protobufType });
-    } else if (mediaType.encoding === 'yaml') await writeYamlList(response, result, bodyOf);
-    else await writeList(response, bodyOf(result), { gzip, contentType: 'application/json' });
+    const { protobufItems } = this.#options;
+    function* steps(): Steps<void> {
+      if (mediaType.encoding === 'protobuf') {
+        const body = yield* protobufListBody({ ...mediaType, resource, view }, result, protobufItems);
+        yield* listSteps(response, body, { gzip, contentType: protobufType });
+      } else if (mediaType.encoding === 'yaml')
+        yield* listSteps(response, yamlListBody(result, bodyOf), { gzip: false, contentType: 'application/yaml' });
+      else yield* listSteps(response, bodyOf(result), { gzip, contentType: 'application/json' });
+    }
+    await work.run(steps());
   }
 
   async #watch(request: ApiRequest, served: StoredResource): Promise<ApiResponse> {
@@ -241,6 +252,7 @@ export class ResourceHandler {
     else if (mediaType.as === 'metadata') encoder = metadataEncoder(metaApiVersionOf(mediaType));
     else if (view !== undefined) encoder = viewEncoder(view);
     await serveWatch(response, reads, {
+      work: request.work,
       cache: registry.cache,
       converter,
       resource,
@@ -352,19 +364,13 @@ export class ResourceHandler {
   }
 
   async #deleteCollection(request: ApiRequest, served: StoredResource): Promise<ApiResponse> {
-    const { info, query } = request;
     const { registry } = served;
     const options = deleteOptionsOf(request.query, request.body);
     refuseUnsafeDelete(options, 'DELETECOLLECTION');
     warnOfOrphans(request, registry, options);
     const base = requestContextOf(request);
     const context = { ...base, dryRun: options.dryRun !== undefined };
-    const listOptions = parseListOptions(query, served, { watch: false });
-    const selectable = registry.strategy.selectableFields ?? {};
-    const { reads } = this.#options;
-    const where = [registry.cache, info.namespace, listOptions, selectable] as const;
-    const { converter } = served;
-    const list = await (converter === undefined ? reads.list(...where) : reads.listConverted(converter, ...where));
+    const list = await this.#select(request, served);
     const pending = list.objects.values();
     const worker = async (): Promise<void> => {
       for (const { namespace, name } of pending) {

@@ -8,6 +8,7 @@ import { encodeControlFrame, type FrameEncoder } from '../../cache/cache-event.t
 import type { CachedObject } from '../../cache/cached-object.ts';
 import type { WatchCache } from '../../cache/watch-cache.ts';
 import type { WatchScope } from '../../cache/watcher-index.ts';
+import type { LongWork } from '../../long-work/time-slicer.ts';
 import type { CacheReads } from './cache-reads.ts';
 import { predicateOf, scopeOf, type ListOptions } from './list-options.ts';
 import type { ObjectConverter } from '../negotiation/object-converter.ts';
@@ -16,6 +17,7 @@ import type { ObjectConverter } from '../negotiation/object-converter.ts';
 const UNREAD_END_MS = 10_000;
 
 interface WatchRequestOptions {
+  readonly work: LongWork;
   readonly cache: WatchCache;
   /** Converts cached objects to the watched version. */
   readonly converter?: ObjectConverter | undefined;
@@ -98,10 +100,11 @@ export async function serveWatch(
     const page = { ...scope, limit: 0, matches: converter === undefined ? matches : undefined };
     const initial = wantsInitial ? cache.page(page).objects : undefined;
     remove = cache.watch(watcher, scope, revision);
-    const converted = initial === undefined ? undefined : await converter?.objects(initial);
-    await watcher.start(converted?.filter((each) => matches?.(each) ?? true) ?? initial, {
-      endBookmark: sendInitialEvents === true,
-    });
+    if (initial !== undefined) {
+      const converted = (await converter?.objects(initial))?.filter((each) => matches?.(each) ?? true);
+      await request.work.run(watcher.initialSteps(converted ?? initial, { endBookmark: sendInitialEvents === true }));
+    }
+    watcher.goLive();
   } catch (error) {
     if (!isStatusError(error)) throw error;
     watcher.fail(error);

@@ -31,13 +31,14 @@ interface TakenNames {
 /**
  * Computes the desired status of a CRD. Names that no other resource in the group uses are accepted. Once all names are accepted
  * and its caBundle is valid, the CRD is Established and stays so.
- * The result equals the current status if that is up to date.
+ * The result equals the current status if that is up to date. A caller may pass `nonStructuralOf` to memoize that check.
  */
 export function definitionStatus(
   definition: CustomResourceDefinition,
   others: readonly CustomResourceDefinition[],
   builtIn: readonly Resource[],
   now: string,
+  nonStructuralOf = nonStructuralCondition,
 ): Status {
   const { metadata, spec, status } = definition;
   const before = status ?? {};
@@ -49,7 +50,7 @@ export function definitionStatus(
       : { type: 'NamesAccepted', status: 'False', ...conflict };
   const isDeleting =
     metadata.deletionTimestamp !== undefined && metadata.finalizers?.includes(cleanupFinalizer) === true;
-  const nonStructural = nonStructuralCondition(definition);
+  const nonStructural = nonStructuralOf(definition);
   const wanted: readonly (Condition | undefined)[] = [
     approvalCondition(definition),
     namesAccepted,
@@ -93,7 +94,7 @@ function establishedCondition(
 }
 
 /** Only CRDs that were stored under laxer rules, such as those of v1beta1, can have this condition. */
-function nonStructuralCondition({ spec }: CustomResourceDefinition): Condition | undefined {
+export function nonStructuralCondition({ spec }: CustomResourceDefinition): Condition | undefined {
   const errors =
     spec.preserveUnknownFields === true ? [fieldInvalid('spec.preserveUnknownFields', true, 'must be false')] : [];
   for (const [i, version] of spec.versions.entries()) {

@@ -34,7 +34,7 @@ export function decodeNestedSchemas(schema: JsonSchema): string | undefined {
     if (error !== undefined) return error;
   }
   // Drops unknown metadata from defaults. Validation reports what cannot be decoded.
-  decodeEmbeddedResources(embeddedResourcesOf(schema.default, schema));
+  if (schema.default !== undefined) decodeEmbeddedResources(embeddedResourcesOf(schema.default, schema));
   return undefined;
 }
 

@@ -1,0 +1,36 @@
+import type { BodyWriter } from '@naru/component/http2';
+import type { Steps } from './time-slicer.ts';
+
+/** Bytes gathered into one write. TLS encrypts all of a write at once. */
+export const WRITE_BYTES = 128 * 1024;
+
+/** Writes chunks with backpressure, and takes one of them in each step. @returns the rest, which is too small for a write of its own */
+export function* writeSteps(output: BodyWriter, chunks: Iterable<Buffer>, first?: Buffer): Steps<Buffer> {
+  let gathered = first === undefined ? [] : [first];
+  let size = first?.length ?? 0;
+  for (const chunk of chunks) {
+    gathered.push(chunk);
+    size += chunk.length;
+    let isReady = true;
+    if (size >= WRITE_BYTES) {
+      isReady = output.write(gathered.length === 1 ? chunk : Buffer.concat(gathered, size));
+      gathered = [];
+      size = 0;
+    }
+    yield isReady ? undefined : drained(output);
+  }
+  return Buffer.concat(gathered, size);
+}
+
+async function drained(output: BodyWriter): Promise<void> {
+  if (output.destroyed || output.closed) return;
+  await new Promise<void>((resolve) => {
+    const done = (): void => {
+      output.off('drain', done);
+      output.off('close', done);
+      resolve();
+    };
+    output.on('drain', done);
+    output.on('close', done);
+  });
+}
