@@ -68,6 +68,7 @@ import { ApiDocuments } from './server/handlers/api-documents.ts';
 import { createHttpServer, isWrite, type HttpServer } from './server/http-server.ts';
 import { createHttp2Server } from './server/http2-server.ts';
 import { Listeners } from './server/listeners.ts';
+import { leavePortWhileBehind } from './server/port-sharing.ts';
 import { KubeletProxy } from './server/proxy/kubelet-proxy.ts';
 import { ServerMetrics } from './server/metrics.ts';
 import { NonResourceHandler } from './server/handlers/non-resource-handler.ts';
@@ -303,7 +304,7 @@ export class KubeApiserver implements Component {
       metrics: this.#metrics,
       auditor: this.#newAuditor(),
       requestTimeoutMs: config.requestTimeoutMs,
-      isClosing: () => this.#closing,
+      isClosing: () => this.#closing || this.#listeners.isSuspended,
       isDraining: () => this.#draining.signal.aborted,
       limiter: this.#flowControl.limiter,
       whenReady: () => (this.#bootstrapped ? undefined : this.#untilReady()),
@@ -445,6 +446,7 @@ export class KubeApiserver implements Component {
     );
     this.#running.push(this.#policyTypes.run(signal));
     if (config.reconcilesEndpoints) this.#running.push(this.#joinService());
+    if (this.#listeners.isShared) this.#running.push(this.#sharePort());
     this.#republishAuthentication();
     logger.info('ready');
   }
@@ -454,6 +456,14 @@ export class KubeApiserver implements Component {
     const [host = '0.0.0.0', ...others] = config.bindAddresses;
     this.#port = await this.#listeners.listen([host, ...others], config.port);
     logger.info({ host: config.bindAddresses.join(','), port: this.#port, purpose: 'api' }, 'listening');
+  }
+
+  async #sharePort(): Promise<void> {
+    const { clock, logger } = this.#options;
+    const { feed, store } = this.#stack;
+    const dismissClients = (): void => this.#http2.drain();
+    const options = { listeners: this.#listeners, feed, store, dismissClients, clock, logger };
+    await leavePortWhileBehind(options, this.#shutdown.signal);
   }
 
   /** Starts to serve the API. Idempotent. */

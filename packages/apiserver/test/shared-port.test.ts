@@ -1,11 +1,13 @@
 /** Starting and stopping a server whose port other servers can share. */
 import { once } from 'node:events';
 import { connect } from 'node:http2';
+import { createServer } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { eventually, freePort, TestAuthority } from '@naru/testkit';
 import t, { type Test } from '@naru/testkit/tap';
 import { request } from 'undici';
 import { ApiFixture, startVirtualStore } from './api-fixture.ts';
+import { StoreProxy } from './store-proxy.ts';
 
 const host = '127.0.0.1';
 const MAPS = '/api/v1/namespaces/default/configmaps';
@@ -72,6 +74,37 @@ await t.test('a stopping server sends GOAWAY while it still serves requests', as
   const stopped = api[Symbol.asyncDispose]();
   await t.resolves(eventually(() => session.closed));
   t.equal((await api.request('POST', MAPS, { body: { metadata: { name: 'late' } } })).status, 201);
+  await store.clock.advance(1000);
+  await stopped;
+});
+
+await t.test('a server that is behind the store leaves the port to another, unless it is the last', async (t) => {
+  await using store = await startVirtualStore();
+  await using lagging = await new StoreProxy(store).listen();
+  const port = await freePort();
+  const api = await ApiFixture.start({ ...store, connect: lagging.connect }, { port });
+  const other = createServer((_request, response) => void response.writeHead(204).end());
+  const joinPort = async (): Promise<unknown> => await once(other.listen({ host, port, reusePort: true }), 'listening');
+  /** Lets time pass until the port is served by the API server, which has most of its sockets, or by the other alone. */
+  const untilServedBy = async (status: number): Promise<unknown> =>
+    await eventually(async () => {
+      await store.clock.advance(1000);
+      const statuses = await Promise.all(Array.from({ length: 8 }, async () => await statusOf(port, '/livez')));
+      return statuses.every((each) => each === status);
+    });
+  await joinPort();
+  lagging.hold();
+  await api.request('POST', MAPS, { body: { metadata: { name: 'unseen' } } });
+  await t.resolves(untilServedBy(204), 'it leaves');
+  await other[Symbol.asyncDispose]();
+  await t.resolves(untilServedBy(200), 'it returns when the other has gone');
+  await joinPort();
+  await t.resolves(untilServedBy(204), 'it leaves again');
+  lagging.release();
+  await t.resolves(untilServedBy(200), 'it returns when it has caught up');
+  await other[Symbol.asyncDispose]();
+  const stopped = api[Symbol.asyncDispose]();
+  await eventually(async () => (await statusOf(port, '/livez').catch(() => 0)) === 0);
   await store.clock.advance(1000);
   await stopped;
 });

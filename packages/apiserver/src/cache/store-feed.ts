@@ -1,5 +1,5 @@
 /**
- * Keeps all watch caches in sync with the store. It lists all resources in one scan, then opens a single watch on all keys.
+ * Keeps all watch caches in sync with the store. It opens a single watch on all keys, and lists all resources in one scan beside it.
  * That watch sees every write, so its last event gives the revision that all caches have reached. A consistent read compares this
  * with the store's revision and needs no progress notification.
  *
@@ -12,8 +12,9 @@ import type { EtcdClient } from '@naru/etcd-client';
 import { newExpired, newStatusError } from '@naru/api';
 import type { CorruptObjectError } from '../storage/corrupt-object.ts';
 import type { ObjectStore } from '../storage/object-store.ts';
-import { scanPrefixes } from '../storage/range-scan.ts';
+import type { RangeItem } from '../storage/range-scan.ts';
 import type { HistoryLimit } from './history-limit.ts';
+import { Listing, type LookUp } from './listing.ts';
 import type { WatchCache } from './watch-cache.ts';
 
 /** How long a read waits for the caches to reach its revision. */
@@ -49,8 +50,8 @@ export class StoreFeed {
   readonly #prefix: string;
   /** Caches by key prefix, which is the first two or three segments of a key. */
   readonly #caches = new Map<string, WatchCache>();
-  /** By prefix: the changes that arrive while a new cache is being listed. */
-  readonly #filling = new Map<string, WatchEvent[]>();
+  /** The lists in progress, of all caches or of a new one. */
+  readonly #listings = new Set<Listing>();
   #revision = 0;
   #synced = false;
   #whenSynced = Promise.withResolvers<void>();
@@ -90,20 +91,14 @@ export class StoreFeed {
     for (;;) {
       await this.untilSynced(signal);
       const generation = this.#generation.signal;
-      const events: WatchEvent[] = [];
-      this.#filling.set(prefix, events);
       try {
-        const { revision } = await this.#options.store.readHeader({ signal });
-        await this.#load([cache], revision, signal);
-        // Wait until the watch passes the list's revision. Older events would roll the new cache back.
-        await this.waitFor(revision);
-        if (generation.aborted) continue;
-        this.#caches.get(prefix)?.endWatches();
-        this.#caches.set(prefix, cache);
-        for (const event of events) if (event.kv.modRevision > revision) this.#applyTo(cache, event);
+        await this.#load([cache], AbortSignal.any([signal, generation]), () => {
+          this.#caches.get(prefix)?.endWatches();
+          this.#caches.set(prefix, cache);
+        });
         return;
-      } finally {
-        this.#filling.delete(prefix);
+      } catch (error) {
+        if (!generation.aborted || signal.aborted) throw error;
       }
     }
   }
@@ -114,7 +109,7 @@ export class StoreFeed {
     cache.endWatches();
   }
 
-  /** Every change up to this revision is in the caches and was given to their watches. */
+  /** While `synced`, every change up to this revision is in the caches and was given to their watches. */
   get revision(): number {
     return this.#revision;
   }
@@ -211,8 +206,11 @@ export class StoreFeed {
     while (!signal.aborted) {
       try {
         if (this.#synced) await this.#checkResumable(signal);
-        if (!this.#synced) await this.#list(signal);
-        await this.#watch(AbortSignal.any([signal, this.#generation.signal]), () => (failures = 0));
+        const onProgress = (): void => {
+          if (this.#synced) failures = 0;
+        };
+        if (this.#synced) await this.#watch(AbortSignal.any([signal, this.#generation.signal]), onProgress);
+        else await this.#listAndWatch(signal, onProgress);
       } catch (error) {
         if (signal.aborted) break;
         if (isEtcdError(error, 'compacted')) this.rebuild();
@@ -241,29 +239,48 @@ export class StoreFeed {
     this.rebuild();
   }
 
-  async #list(signal: AbortSignal): Promise<void> {
+  /** Lasts as long as the watch. If the list or the watch fails, the other ends too. */
+  async #listAndWatch(signal: AbortSignal, onProgress: () => void): Promise<void> {
     const { logger, store } = this.#options;
     const { revision, clusterId } = await store.readHeader({ signal });
-    const caches = [...this.#caches.values()];
-    await this.#load(caches, revision, signal);
-    const count = caches.reduce((sum, cache) => sum + cache.size, 0);
     this.#clusterId = clusterId;
     this.#lastEvent = undefined;
     this.#generation = new AbortController();
-    this.#synced = true;
-    this.#whenSynced.resolve();
     // The revision can decrease here, if the store was restored from a backup.
     this.#revision = revision;
-    this.#advance(revision);
-    logger.info({ revision, count }, 'listed the store');
+    const end = new AbortController();
+    const both = AbortSignal.any([signal, this.#generation.signal, end.signal]);
+    const caches = [...this.#caches.values()];
+    const listed = this.#load(caches, both, () => {
+      this.#synced = true;
+      this.#whenSynced.resolve();
+      this.#advance(this.#revision);
+      onProgress();
+      const count = caches.reduce((sum, cache) => sum + cache.size, 0);
+      logger.info({ revision: this.#revision, count }, 'listed the store');
+    });
+    const watched = this.#watch(both, onProgress);
+    try {
+      await Promise.race([watched, listed.then(async () => await watched)]);
+    } finally {
+      end.abort();
+      await Promise.allSettled([listed, watched]);
+    }
   }
 
-  async #load(caches: readonly WatchCache[], revision: number, signal: AbortSignal): Promise<void> {
-    const loaders = new Map(caches.map((cache) => [cache.prefix, cache.load()]));
-    for await (const { items } of scanPrefixes(this.#options.store, [...loaders.keys()].sort(), { revision, signal }))
-      for (const item of items) this.#lookUp(loaders, item.key)?.add([item]);
-    for (const loader of loaders.values()) loader.finish(revision);
-    for (const cache of caches) for (const error of cache.readErrors({ namespace: '' })) this.#logUnreadable(error);
+  /** Loads caches while the watch runs. `onLoaded` is called before any further event. */
+  async #load(caches: readonly WatchCache[], signal: AbortSignal, onLoaded: () => void): Promise<void> {
+    const listing = new Listing(caches, this.#revision, this.#lookUp);
+    this.#listings.add(listing);
+    try {
+      await listing.read(this.#options.store, signal);
+      signal.throwIfAborted();
+      listing.finish();
+      for (const cache of caches) for (const error of cache.readErrors({ namespace: '' })) this.#logUnreadable(error);
+      onLoaded();
+    } finally {
+      this.#listings.delete(listing);
+    }
   }
 
   #logUnreadable({ key, description }: CorruptObjectError): void {
@@ -315,8 +332,8 @@ export class StoreFeed {
       revision = event.kv.modRevision;
       if (revision <= this.#revision) continue;
       const key = event.kv.key.toString();
-      if (this.#filling.size > 0) this.#bufferForFilling(key, event);
-      const cache = this.#lookUp(this.#caches, key);
+      for (const listing of this.#listings) listing.change(key, () => this.#itemOf(key, event));
+      const cache = this.#synced ? this.#lookUp(this.#caches, key) : undefined;
       if (cache === undefined) continue;
       this.#applyTo(cache, event, key);
       this.#touched.add(cache);
@@ -326,7 +343,7 @@ export class StoreFeed {
     this.#options.historyLimit?.enforce(events, this.#caches);
   }
 
-  #applyTo(cache: WatchCache, { type, kv }: WatchEvent, key = kv.key.toString()): void {
+  #applyTo(cache: WatchCache, { type, kv }: WatchEvent, key: string): void {
     if (type === 'DELETE') return cache.delete(key, kv.modRevision);
     cache.put(key, this.#options.store.open(key, kv), kv.modRevision);
     const error = cache.readError(key);
@@ -355,21 +372,22 @@ export class StoreFeed {
     });
   }
 
-  #bufferForFilling(key: string, event: WatchEvent): void {
-    for (const [prefix, events] of this.#filling) if (key.startsWith(prefix)) events.push(event);
+  #itemOf(key: string, { type, kv }: WatchEvent): RangeItem | undefined {
+    if (type === 'DELETE') return undefined;
+    return { key, value: this.#options.store.open(key, kv), modRevision: kv.modRevision };
   }
 
   #advance(revision: number): void {
     if (revision > this.#revision) this.#revision = revision;
-    if (this.#waiters.length === 0) return;
+    for (const listing of this.#listings) listing.advance(this.#revision);
+    if (!this.#synced || this.#waiters.length === 0) return;
     const ready = this.#waiters.filter((each) => each.revision <= this.#revision);
     if (ready.length === 0) return;
     this.#waiters = this.#waiters.filter((each) => each.revision > this.#revision);
     for (const waiter of ready) waiter.resolve();
   }
 
-  /** The entry for the prefix of the key's resource. */
-  #lookUp<T>(byPrefix: ReadonlyMap<string, T>, key: string): T | undefined {
+  readonly #lookUp: LookUp = (byPrefix, key) => {
     if (!key.startsWith(this.#prefix)) return undefined;
     const first = key.indexOf('/', this.#prefix.length);
     if (first === -1) return undefined;
@@ -377,7 +395,7 @@ export class StoreFeed {
     if (entry !== undefined) return entry;
     const second = key.indexOf('/', first + 1);
     return second === -1 ? undefined : byPrefix.get(key.slice(0, second + 1));
-  }
+  };
 }
 
 /** Index of the first event that has the last event's revision. */

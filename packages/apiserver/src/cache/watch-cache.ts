@@ -85,6 +85,7 @@ export interface PageOptions {
 /** Replaces a cache's contents page by page, so that old and new are never both in memory. */
 export interface CacheLoader {
   add(items: Iterable<RangeItem>): void;
+  remove(key: string): void;
   /** Removes the objects that were not added. The cache then equals the store's state at `revision`. */
   finish(revision: number): void;
 }
@@ -207,7 +208,12 @@ export class WatchCache {
   load(): CacheLoader {
     this.expire();
     const gone = new Set([...this.#objects.keys(), ...this.#unreadable.keys()]);
+    const remove = (key: string): void => {
+      this.#unreadable.delete(key);
+      this.#remove(key);
+    };
     return {
+      remove,
       add: (items) => {
         for (const item of items) {
           gone.delete(item.key);
@@ -217,10 +223,7 @@ export class WatchCache {
       },
       finish: (revision) => {
         this.ownWrites.clear();
-        for (const key of gone) {
-          this.#unreadable.delete(key);
-          this.#remove(key);
-        }
+        for (const key of gone) remove(key);
         this.#clearHistory(revision);
       },
     };

@@ -52,12 +52,12 @@ export interface RangeReader {
 interface ScanOptions {
   /** The first key to read. Default: the prefix itself. */
   readonly start?: string | undefined;
-  /** The revision to read at. Default: the store's revision at the first page. */
-  readonly revision?: number | undefined;
+  /** The revision to read at, or `latest` for each page's own. Default: the store's revision at the first page. */
+  readonly revision?: number | 'latest' | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
-/** The keys below a prefix in order, all at one revision. @throws EtcdError, such as `compacted`. */
+/** The keys below a prefix in order. @throws EtcdError, such as `compacted`. */
 export function scanRange(
   store: RangeReader,
   prefix: string,
@@ -88,7 +88,7 @@ export async function* scanPrefixes(
       page = await store.range(start, end, {
         limit,
         limitBytes: LIMIT_BYTES,
-        revision,
+        revision: revision === 'latest' ? 0 : revision,
         responseBytesMax,
         signal: options.signal,
       });

@@ -49,10 +49,15 @@ export class Http2Server {
     if (this.#isClosed) connection.drain();
   }
 
-  /** Sends GOAWAY on all connections. Each closes once its open streams have ended. */
+  /** Sends GOAWAY on the open connections. Each closes once its open streams have ended. */
+  drain(): void {
+    for (const connection of this.#connections.values()) connection.drain();
+  }
+
+  /** Like `drain`, also for later connections. */
   close(): void {
     this.#isClosed = true;
-    for (const connection of this.#connections.values()) connection.drain();
+    this.drain();
   }
 
   closeAllConnections(): void {
