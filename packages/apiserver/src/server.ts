@@ -217,6 +217,7 @@ export class KubeApiserver implements Component {
       admission,
       observers: [authorizer, ...this.#observers()],
     });
+    if (this.#stack.quota !== undefined) this.#metrics.reportQuota(this.#stack.quota);
     const identity = createIdentity(options, authorizer, this.#stack.caches);
     const statuses = createComponentStatuses({
       etcdServers: () => this.#client.endpoints,

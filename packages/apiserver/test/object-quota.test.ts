@@ -1,4 +1,4 @@
-import { configMaps, leases, pods } from '@naru/api';
+import { configMaps, jobs, leases, pods, replicaSets, type Stored } from '@naru/api';
 import t from '@naru/testkit/tap';
 import { ObjectQuota, type QuotaWrite } from '../src/registry/object-quota.ts';
 import { ObjectStore } from '../src/storage/object-store.ts';
@@ -88,6 +88,53 @@ await t.test('small writes have a bounded reserve, and deletions and the compone
   t.strictSame(admitted(), always);
   cache.sizeBytes = 0;
   t.strictSame(admitted(), Object.keys(writes));
+});
+
+await t.test('a full cluster lets workloads replace their pods and roll out, but not grow', async (t) => {
+  const quota = new ObjectQuota(MIB);
+  const cache = { size: 0, sizeBytes: 0, diskBytes: 0 };
+  quota.count([{ resource: configMaps, cache }]);
+  const pod = (deployment: string, hash: string, name = 'new'): Stored['metadata'] => ({
+    name: `${deployment}-${name}`,
+    namespace: 'default',
+    uid: '',
+    labels: { 'pod-template-hash': hash },
+    ownerReferences: [
+      { apiVersion: 'apps/v1', kind: 'ReplicaSet', name: `${deployment}-${hash}`, uid: '', controller: true },
+    ],
+  });
+  const observe = (type: 'ADDED' | 'MODIFIED' | 'DELETED', metadata: Stored['metadata']): void =>
+    quota.observe({ type, resource: pods, object: { metadata } as Stored });
+  const admits = (write: Partial<QuotaWrite>): boolean => {
+    const user = 'system:kube-controller-manager';
+    try {
+      quota.release(quota.admit({ resource: pods, metadata: {}, user, bytes: 1500, oldBytes: undefined, ...write }));
+      return true;
+    } catch {
+      return false;
+    }
+  };
+  const fill = (deployment: string, hash: string): number => {
+    let count = 0;
+    for (; count < 10 && admits({ metadata: pod(deployment, hash) }); count++)
+      observe('ADDED', pod(deployment, hash, `${hash}-${count}`));
+    return count;
+  };
+  for (const name of 'abcd') observe('ADDED', pod('web', 'v1', name));
+  observe('ADDED', pod('greedy', 'v1', 'a'));
+  t.ok(admits({}), 'there is room');
+  cache.sizeBytes = 1.15 * MIB;
+  t.equal(fill('greedy', 'v1'), 1, 'a workload that wants more gets one pod');
+  for (const name of 'abcd') for (const type of ['MODIFIED', 'DELETED'] as const) observe(type, pod('web', 'v1', name));
+  t.notOk(admits({ metadata: pod('web', 'v1'), user: 'joe' }), 'only a controller uses the reserve');
+  t.equal(fill('web', 'v2'), 5, 'all pods are replaced, also by another ReplicaSet, with one to spare');
+  t.ok(admits({ resource: replicaSets }));
+  t.notOk(admits({ resource: jobs }));
+  const operator = 'system:serviceaccount:a:operator';
+  t.ok(admits({ resource: leases, user: operator, oldBytes: 1400 }), "an operator's Lease can change hands");
+  t.notOk(admits({ resource: configMaps, user: operator, oldBytes: 1400 }), 'the reserve of small writes is used up');
+  cache.sizeBytes = 1.2 * MIB;
+  t.notOk(admits({ resource: replicaSets }), 'the reserve is bounded');
 });
 
 await t.test('updates of a large object do not accumulate in the store or the watch cache', async (t) => {

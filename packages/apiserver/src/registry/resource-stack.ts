@@ -62,11 +62,11 @@ export class ResourceStack {
   readonly feed: StoreFeed;
   readonly caches: ParsedCaches;
   readonly admission: AdmissionChain;
+  readonly quota: ObjectQuota | undefined;
   readonly writes = new WriteGate();
   readonly #registries = new Map<Resource, GenericRegistry>();
   readonly #custom = new Set<GenericRegistry>();
   readonly #options: ResourceStackOptions;
-  readonly #quota: ObjectQuota | undefined;
   readonly #largeObjects: LargeObjectFile | undefined;
 
   constructor(options: ResourceStackOptions) {
@@ -75,7 +75,10 @@ export class ResourceStack {
     this.store = options.store;
     let historyLimit: HistoryLimit | undefined;
     if (objectQuotaBytes !== undefined) {
-      this.#quota = new ObjectQuota(objectQuotaBytes, { diskBytesMax: largeObjects?.quotaBytes });
+      this.quota = new ObjectQuota(objectQuotaBytes, {
+        diskBytesMax: largeObjects?.quotaBytes,
+        isLoading: () => !this.feed.synced,
+      });
       const compactStore = async (revision: number): Promise<void> => await compact(client, revision);
       historyLimit = new HistoryLimit({ objectQuotaBytes, compact: mayCompact ? compactStore : undefined, logger });
     }
@@ -87,6 +90,7 @@ export class ResourceStack {
     const byPrefix = new Map<string, WatchCache>();
     this.caches = new ParsedCaches(byPrefix, { store: this.store, etcdPrefix, clock });
     this.admission = new AdmissionChain(options.admission, this.caches);
+    const observers = this.quota === undefined ? options.observers : [...options.observers, this.quota];
     for (const registration of options.registrations) {
       const { resource, strategy } = registration;
       const prefix = resourcePrefix(resource, etcdPrefix);
@@ -97,7 +101,7 @@ export class ResourceStack {
           selectableFields: strategy.selectableFields ?? {},
           triggerFields: triggerFieldsOf(resource),
           largeObjects: resource === secrets || resource === configMaps ? this.#largeObjects : undefined,
-          onChange: observersOf(resource, options.observers),
+          onChange: observersOf(resource, observers),
         });
         byPrefix.set(prefix, cache);
         this.feed.add(cache);
@@ -111,7 +115,7 @@ export class ResourceStack {
         this.newRegistry(registration, cache, { withLease, equivalents: builtInEquivalents(resource) }),
       );
     }
-    this.#quota?.count(this.registries());
+    this.quota?.count(this.registries());
   }
 
   registryOf(resource: Resource): GenericRegistry | undefined {
@@ -136,7 +140,7 @@ export class ResourceStack {
       cache,
       store: this.store,
       admission: this.admission,
-      quota: this.#quota,
+      quota: this.quota,
       enabledGates,
       random,
       uuid,
@@ -148,7 +152,7 @@ export class ResourceStack {
   replaceCustom(before: readonly GenericRegistry[], now: readonly GenericRegistry[]): void {
     for (const registry of before) this.#custom.delete(registry);
     for (const registry of now) this.#custom.add(registry);
-    this.#quota?.count(this.registries());
+    this.quota?.count(this.registries());
   }
 
   /** Keeps the watch caches up to date until the signal aborts. */

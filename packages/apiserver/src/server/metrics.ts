@@ -1,6 +1,7 @@
 import { collectProcessMetrics } from '@naru/component';
 import { Counter, Gauge, Registry } from 'prom-client';
 import { PlainHistogram, registerPlainHistograms } from '../flowcontrol/plain-histogram.ts';
+import type { ObjectQuota } from '../registry/object-quota.ts';
 import type { RequestInfo } from '../request/request-info.ts';
 
 /** Upstream's histogram buckets, in seconds. */
@@ -110,6 +111,25 @@ export class ServerMetrics {
     return () => {
       entry.count++;
     };
+  }
+
+  reportQuota(quota: ObjectQuota): void {
+    const gauges = [
+      ['naru_object_quota_bytes', 'bytesMax', 'The size that all objects together may have, in memory and on disk.'],
+      ['naru_object_quota_used_bytes', 'usedBytes', 'The part of naru_object_quota_bytes that the objects use.'],
+    ] as const;
+    for (const [name, field, help] of gauges)
+      this.registry.registerMetric(
+        new Gauge({
+          name,
+          help,
+          labelNames: ['storage'],
+          registers: [],
+          collect(): void {
+            for (const [storage, usage] of Object.entries(quota.usage())) this.set({ storage }, usage[field]);
+          },
+        }),
+      );
   }
 
   setInflight(kind: 'mutating' | 'readOnly', count: number): void {
