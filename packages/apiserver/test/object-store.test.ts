@@ -160,7 +160,7 @@ await t.test('a write fails when all its attempts are lost', async (t) => {
   t.equal(await direct.get('/registry/never'), undefined);
 });
 
-await t.test('the error reports a lost quorum', async (t) => {
+await t.test('the error reports how many members respond', async (t) => {
   const gone = `http://127.0.0.1:${await freePort()}`;
   // A member without a quorum accepts requests, and they time out.
   const alone = createHttpServer((request, response) => {
@@ -173,7 +173,7 @@ await t.test('the error reports a lost quorum', async (t) => {
   const left = `http://127.0.0.1:${(alone.address() as AddressInfo).port}`;
   await using client = new EtcdClient({ endpoints: [gone, left, gone] });
   const store = new ObjectStore(client, systemClock);
-  const message = /^2 of 3 members of the store are down/u;
+  const message = /^waiting for the store to start: 1 of 3 members respond/u;
   await t.rejects(store.create('/registry/a', Buffer.from('x')), { message });
   await t.rejects(store.get('/registry/a'), { message });
   t.match(toStatusError(await store.get('/registry/a').catch((error: unknown) => error)), { status: { message } });

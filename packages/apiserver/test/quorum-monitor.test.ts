@@ -33,12 +33,20 @@ const statusOf = (call: Promise<never>): Promise<StatusError['status']> =>
 
 await t.test('without quorum, pending calls fail with the cause, and clients are not told to retry', async (t) => {
   const { monitor, pass } = monitored(twoDown);
+  await monitor.guard('read', async () => await Promise.resolve());
   const read = statusOf(monitor.guard('read', never));
   const write = statusOf(monitor.guard('write', never));
   await pass(5);
   t.match(await read, { code: 503, message: /^2 of 3 members of the store are down, so it has no quorum/u });
   t.match(await write, { code: 500, message: /2 of 3 members .* may still be applied/u });
   for (const status of [await read, await write]) t.equal(status.details?.retryAfterSeconds, undefined);
+});
+
+await t.test('a store that has never served is reported as starting, not as down', async (t) => {
+  const { monitor } = monitored({ members: 1, down: 1, hasLeader: false });
+  t.match(await statusOf(monitor.guard('read', refused)), {
+    message: 'waiting for the store to start: 0 of 1 members respond',
+  });
 });
 
 await t.test('during an outage new writes are refused unsent, until quorum returns', async (t) => {

@@ -62,9 +62,12 @@ function Banner({ cluster, connection }: ReturnType<typeof useCluster>): JSX.Ele
       </div>
     );
   if (cluster === undefined) return undefined;
-  const { nowMs, stale } = cluster.controlPlane;
+  const { nowMs, stale, memoryUse } = cluster.controlPlane;
   if (connection === 'lost') return <div class="banner">{t.disconnected(formatClock(nowMs))}</div>;
-  if (stale === undefined) return undefined;
+  if (stale === undefined)
+    return memoryUse === undefined || memoryUse.state === 'ok' ? undefined : (
+      <div class="banner">{t.memoryWarnings[memoryUse.state]}</div>
+    );
   return (
     <div class="banner">
       <strong>{t.stale(formatClock(stale.sinceMs))}</strong> <small>{stale.message}</small>

@@ -213,7 +213,7 @@ function Link({ label, isBroken }: { readonly label: string; readonly isBroken: 
 export function ClusterView({ cluster }: { readonly cluster: Cluster }): JSX.Element {
   const { t } = usePage();
   const view = cluster.controlPlane;
-  const { members, processes, hasQuorum } = view;
+  const { members, processes, hasQuorum, memoryUse } = view;
   const up = members.filter(({ state }) => !['down', 'paused', 'starting'].includes(state)).length;
   const apiServers = processes.filter(({ role }) => role === 'apiserver');
   const hasApi = apiServers.some(({ state }) => state === 'running' || state === 'notReady');
@@ -253,6 +253,14 @@ export function ClusterView({ cluster }: { readonly cluster: Cluster }): JSX.Ele
               </ProcessBox>
             ))}
           </div>
+          {memoryUse !== undefined && (
+            <Gauge
+              label={t.memoryBudget}
+              share={memoryUse.usedBytes / memoryUse.quotaBytes}
+              suffix=""
+              amount={`${formatBytes(memoryUse.usedBytes)} / ${formatBytes(memoryUse.quotaBytes)}`}
+            />
+          )}
         </section>
         <Link label={t.clientLink} isBroken={!hasApi} />
         <section class="tier loops">

@@ -46,6 +46,11 @@ export const en = {
   disconnected: (time: string) => `The dashboard's server is not responding. Everything shown is from ${time}.`,
   stale: (time: string) =>
     `The API cannot confirm changes. Nodes, pods and Leases are as of ${time}; the store and the processes are live.`,
+  memoryBudget: 'Memory budget',
+  memoryWarnings: {
+    nearlyFull: "The cluster's objects nearly fill its memory budget. Delete objects, or add memory and restart it.",
+    full: 'The cluster is full, and refuses new objects. Delete objects, or add memory and restart it.',
+  },
   staleTag: 'stale',
   close: 'Close',
   copy: 'Copy',

@@ -36,6 +36,12 @@ export const ko: Messages = {
   disconnected: (time) => `대시보드 서버가 응답하지 않습니다. 화면의 모든 내용은 ${time} 기준입니다.`,
   stale: (time) =>
     `API에서 변경 사항을 확인할 수 없습니다. 노드, 파드, Lease는 ${time} 기준이고 저장소와 프로세스는 실시간입니다.`,
+  memoryBudget: '메모리 예산',
+  memoryWarnings: {
+    nearlyFull:
+      '오브젝트가 클러스터의 메모리 예산을 거의 다 사용했습니다. 오브젝트를 삭제하거나 메모리를 늘린 뒤 다시 시작하세요.',
+    full: '클러스터가 가득 차서 새 오브젝트를 거부합니다. 오브젝트를 삭제하거나 메모리를 늘린 뒤 다시 시작하세요.',
+  },
   staleTag: '지난 정보',
   close: '닫기',
   copy: '복사',

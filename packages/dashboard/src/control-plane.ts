@@ -1,5 +1,5 @@
 /** The dashboard's interface to the process that hosts it. */
-import type { Durability, Interval, ProcessAction, ProcessView } from './protocol.ts';
+import type { Durability, Interval, MemoryUse, ProcessAction, ProcessView } from './protocol.ts';
 
 /** One status poll of a store member. */
 export interface MemberSample {
@@ -36,6 +36,8 @@ export interface ControlPlane {
   /** Polls the members and makes probe writes until the result is disposed. */
   record(listener: StoreListener): Disposable;
   processes(): Promise<readonly ProcessView[]>;
+  /** Undefined if the cluster has no memory budget, or no API server answers. */
+  memoryUse(): Promise<MemoryUse | undefined>;
   /** Absent if another program, such as a container engine, manages the processes. */
   readonly control?: (action: ProcessAction, name: string) => Promise<void>;
 }

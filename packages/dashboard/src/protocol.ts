@@ -85,6 +85,15 @@ export interface ControlPlaneView {
   readonly leases: readonly LeaseView[];
   /** Measured usage by node name. Empty without metrics-server. */
   readonly usage: Readonly<Record<string, Amounts>>;
+  /** Undefined if the cluster has no memory budget. */
+  readonly memoryUse: MemoryUse | undefined;
+}
+
+/** How much of the memory budget the cluster's objects use. */
+export interface MemoryUse {
+  readonly usedBytes: number;
+  readonly quotaBytes: number;
+  readonly state: 'ok' | 'nearlyFull' | 'full';
 }
 
 export interface LeaseView {

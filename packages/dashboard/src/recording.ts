@@ -55,6 +55,7 @@ export class Recording implements AsyncDisposable {
   #version = 0;
   #processes: readonly ProcessView[] = [];
   #usage: ControlPlaneView['usage'] = {};
+  #memoryUse: ControlPlaneView['memoryUse'];
   /** When the objects were last known to be current. */
   #currentMs: number;
   #sentMs = 0;
@@ -88,6 +89,9 @@ export class Recording implements AsyncDisposable {
         const list = await client.raw('GET', '/apis/metrics.k8s.io/v1beta1/nodes', { signal }).catch(() => undefined);
         const items = (list as NodeMetricsList | undefined)?.items ?? [];
         this.#usage = Object.fromEntries(items.map(({ metadata, usage }) => [metadata.name, amountsOfList(usage)]));
+      }),
+      this.#repeat(USAGE_POLL_MS, async () => {
+        this.#memoryUse = await controlPlane.memoryUse();
       }),
     ];
   }
@@ -215,6 +219,7 @@ export class Recording implements AsyncDisposable {
       durability,
       leases: this.#watcher.leases,
       usage: this.#usage,
+      memoryUse: this.#memoryUse,
     };
   }
 }

@@ -18,6 +18,7 @@ await t.test('a page receives updates, and the recording stops a while after it 
       recordings++;
       return { [Symbol.dispose]: () => recordings-- };
     },
+    memoryUse: async () => await Promise.resolve(undefined),
     processes: async () => await Promise.resolve([]),
   };
   await using audience = new Audience({ controlPlane, api: api.access, client }, testEnvironment({ clock }));

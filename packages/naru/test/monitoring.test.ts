@@ -19,7 +19,7 @@ import {
   REVIEW_WAIT_MS,
   ScrapeAccess,
 } from '../src/daemon/monitoring/scrape-access.ts';
-import { metricsUrlOf } from '../src/daemon/monitoring/targets.ts';
+import { metricsUrlOf } from '../src/spec/process-spec.ts';
 import { defaultOptions } from '../src/spec/options.ts';
 import { flagValue } from '../src/spec/process-spec.ts';
 import { describeCluster } from '../src/spec/topology.ts';

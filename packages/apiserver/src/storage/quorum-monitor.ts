@@ -20,19 +20,31 @@ const lossCodes: ReadonlySet<EtcdErrorCode> = new Set([
 
 const isMajorityDown = ({ members, down }: MemberCount): boolean => members - down <= members / 2;
 
+interface StoreCount extends MemberCount {
+  /** Whether any call has succeeded yet. If not, the members may still be starting. */
+  readonly hasServed: boolean;
+}
+
+function describeLoss(count: StoreCount): string {
+  const { members, down, hasServed } = count;
+  if (!isMajorityDown(count))
+    return 'the store has no quorum: its members cannot elect a leader; check the network between them';
+  return hasServed
+    ? `${down} of ${members} members of the store are down, so it has no quorum; start them again`
+    : `waiting for the store to start: ${members - down} of ${members} members respond`;
+}
+
 /** The store has no quorum. The code is `unknownFate` for a write that may still be applied, and otherwise `unavailable`. */
 export class QuorumLostError extends EtcdError {
   /** The loss has outlasted any election, so an immediate retry is pointless. */
   readonly isOutage: boolean;
 
   constructor(
-    count: MemberCount,
+    count: StoreCount,
     options: { readonly isFateUnknown: boolean; readonly isOutage: boolean; readonly cause?: unknown },
   ) {
     const { isFateUnknown, isOutage, cause } = options;
-    const problem = isMajorityDown(count)
-      ? `${count.down} of ${count.members} members of the store are down, so it has no quorum; start them again`
-      : 'the store has no quorum: its members cannot elect a leader; check the network between them';
+    const problem = describeLoss(count);
     const fate = isFateUnknown ? '. This write may still be applied when quorum returns' : '';
     super(isFateUnknown ? 'unknownFate' : 'unavailable', { message: `${problem}${fate}`, cause });
     this.isOutage = isOutage;
@@ -66,6 +78,7 @@ export class QuorumMonitor implements Disposable {
   #suspicion: Suspicion | undefined;
   #probing: Promise<MemberCount> | undefined;
   #cancelTimer: Cancel | undefined;
+  #hasServed = false;
   #isDisposed = false;
 
   constructor(countMembers: () => Promise<MemberCount>, clock: Clock) {
@@ -86,6 +99,7 @@ export class QuorumMonitor implements Disposable {
     call().then(
       (result) => {
         this.#pending.delete(pending);
+        this.#hasServed = true;
         this.#clearSuspicion();
         resolve(result);
       },
@@ -133,7 +147,7 @@ export class QuorumMonitor implements Disposable {
   }
 
   /** Concurrent callers share one probe. */
-  async #probe(): Promise<MemberCount> {
+  async #probe(): Promise<StoreCount> {
     this.#suspect();
     this.#probing ??= this.#countMembers().then((count) => {
       this.#probing = undefined;
@@ -141,7 +155,7 @@ export class QuorumMonitor implements Disposable {
       else this.#suspect().isConfirmed = true;
       return count;
     });
-    return await this.#probing;
+    return { ...(await this.#probing), hasServed: this.#hasServed };
   }
 
   /** Arms the probe timer. All calls share one timer, because most finish within a millisecond. */

@@ -212,8 +212,8 @@ passed on to the component.`,
 
 export const statusCommand = command({
   summary: 'Show the state of each process and store member',
-  details: `The table goes to stdout; the causes of failures, warnings, the number of machine failures that the cluster survives, the last backup
-and the earliest certificate expiry go to stderr.
+  details: `The table goes to stdout; the causes of failures, warnings, the use of the memory budget, the number of machine failures that the cluster
+survives, the last backup and the earliest certificate expiry go to stderr.
 
 States:
   starting     Started, but has not passed its health check yet

@@ -24,6 +24,7 @@ import { StoreKeeper } from '../store/store-keeper.ts';
 import { StoreRecord } from '../store/store-record.ts';
 import type { ReadyServices } from '../supervisor/control-server.ts';
 import { HealthProbe } from '../supervisor/health.ts';
+import { memoryWarning } from '../supervisor/memory-use.ts';
 import type { ClusterStatus, Supervisor } from '../supervisor/supervisor.ts';
 import { announceLocalRegistry } from './addons/local-registry.ts';
 import { removeDisabledAddons } from './addons/remove-addons.ts';
@@ -51,7 +52,7 @@ export function supervisedCluster(topology: Topology, timeoutMs: number, context
 /** Updates the add-ons' objects, and starts the store observer, the dashboard and the backups. The observer's lines follow the output of `announce`. */
 async function observe(
   follower: MachineFollower,
-  supervisor: Supervisor,
+  { supervisor, probe }: { readonly supervisor: Supervisor; readonly probe: HealthProbe },
   context: CommandContext,
   announce: (dashboardUrl: string) => void,
 ): Promise<ReadyServices> {
@@ -65,6 +66,7 @@ async function observe(
   cleanup.use(follower.subscribe(async (now) => await observer.setMembers(storeMembersOf(now))));
   const dashboard = await hostDashboard(topology, {
     observer,
+    probe,
     ...supervisedProcesses(supervisor, (command) => commandLine(command, context)),
     // Docker forwards a published port to the container's own address.
     listen: { host: launcher === undefined ? LOOPBACK : ANY_ADDRESS, port: portBase + portOffsets.dashboard },
@@ -108,11 +110,14 @@ export async function superviseCluster(
   await using remover = new NodeRemover(topology, stop.signal);
   const onReady = async (status: ClusterStatus, supervisor: Supervisor): Promise<ReadyServices> => {
     await copies?.settled();
-    await remover.report((line) => {
+    const notify = (line: string): void => {
       context.print(line);
       supervisor.addNotice(line);
-    });
-    return await observe(follower, supervisor, context, (dashboardUrl) => {
+    };
+    await remover.report(notify);
+    const warning = await memoryWarning(topology, probe);
+    if (warning !== undefined) notify(warning);
+    return await observe(follower, { supervisor, probe }, context, (dashboardUrl) => {
       printReady(follower.topology, { ...status, dashboardUrl }, whenReady, context);
       if (!isNotifying(context.env)) context.print('Ctrl-C stops the cluster; its data is kept for the next start.');
     });

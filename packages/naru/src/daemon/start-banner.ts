@@ -136,10 +136,10 @@ export function printReady(
 ): void {
   const { dataDir, print } = context;
   const { members, allMembers, server } = topology;
-  const down = status.processes
-    .filter(({ role, state }) => role === 'kv' && state !== 'running')
-    .map(({ name }) => name);
-  if (down.length > 0) print(describeDegraded(down, allMembers.length, storeCommands(topology, context)));
+  const missing = status.processes.filter(({ role, state }) => role === 'kv' && state !== 'running');
+  const names = missing.map(({ name }) => name);
+  const slow = missing.filter(({ state, exit }) => state === 'starting' && exit === undefined).map(({ name }) => name);
+  if (names.length > 0) print(describeDegraded(names, allMembers.length, storeCommands(topology, context), slow));
   for (const line of networkPluginNotice(topology)) print(line);
   // Keep the dashboard's token out of the journal, which other users may be able to read.
   if (status.dashboardUrl !== undefined && !isNotifying(context.env)) print(dashboardLine(status.dashboardUrl));

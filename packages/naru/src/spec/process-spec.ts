@@ -103,3 +103,11 @@ export function withApiServers(spec: ProcessSpec, dataDir: string): ProcessSpec 
 export function registeredNodes({ role, node, sharedNodes = [] }: ProcessSpec): readonly string[] {
   return role === 'kubelet' && node !== undefined ? [node] : sharedNodes;
 }
+
+/** The URL of a process's metrics; undefined if it serves none of its own. */
+export function metricsUrlOf({ role, args, healthUrl }: ProcessSpec): URL | undefined {
+  if (role === 'containerd') return undefined;
+  // The health URL of an API server has the shared port.
+  const base = role === 'apiserver' ? `http://${flagValue(args, 'metrics-bind-address') ?? ''}` : healthUrl;
+  return URL.parse('/metrics', base) ?? undefined;
+}

@@ -13,9 +13,14 @@ export interface MemberEndpoint {
   readonly url: string;
 }
 
-export interface StoreState {
+export interface StoreSurvey {
   /** The status of each reachable member. */
   readonly statuses: readonly StoreStatus[];
+  /** The members that neither answered in time nor refused the connection. They may just be busy. */
+  readonly silent?: readonly string[];
+}
+
+export interface StoreState extends StoreSurvey {
   /** The membership from a linearizable read; undefined without a quorum. */
   readonly members: readonly Member[] | undefined;
 }
@@ -35,21 +40,27 @@ export class StoreAdmin {
 
   /** The status of each reachable member. */
   async statuses(): Promise<StoreStatus[]> {
+    return [...(await this.survey()).statuses];
+  }
+
+  async survey(): Promise<StoreSurvey> {
+    const silent: string[] = [];
     const answers = this.#endpoints.map(async ({ name, url }) => {
       try {
         const answer = await this.#post(`${url}/v3/maintenance/status`, {}, STATUS_TIMEOUT_MS);
         return [storeStatusOf(name, decodeStatusResponse(answer))];
-      } catch {
+      } catch (error) {
+        if ((error as Error).name.includes('Timeout')) silent.push(name);
         return [];
       }
     });
-    return (await Promise.all(answers)).flat();
+    return { statuses: (await Promise.all(answers)).flat(), silent };
   }
 
   async state(): Promise<StoreState> {
-    const statuses = await this.statuses();
-    const members = await this.#cluster(statuses, 'list', { linearizable: true }).catch(() => undefined);
-    return { statuses, members };
+    const survey = await this.survey();
+    const members = await this.#cluster(survey.statuses, 'list', { linearizable: true }).catch(() => undefined);
+    return { ...survey, members };
   }
 
   /** One member's local view of the membership, which may be stale. @throws Error if the request fails */

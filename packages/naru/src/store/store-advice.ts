@@ -36,13 +36,32 @@ export function listNames(names: readonly string[]): string {
   return others.length === 0 ? last : `${others.toReversed().join(', ')} and ${last}`;
 }
 
-export function describeDegraded(down: readonly string[], total: number, commands: StoreCommands): string {
-  const [first = ''] = down;
+const areAll = (names: readonly string[], what: string): string =>
+  `${listNames(names)} ${names.length === 1 ? 'is' : 'are'} ${what}`;
+
+/** Of the `missing` members, the `silent` ones are known only not to have answered in time, so no repair is suggested for them. */
+export function describeDegraded(
+  missing: readonly string[],
+  total: number,
+  commands: StoreCommands,
+  silent: readonly string[] = [],
+): string {
+  const [first = ''] = missing;
+  const down = missing.filter((name) => !silent.includes(name));
+  const states = [
+    down.length > 0 ? areAll(down, 'down') : [],
+    silent.length > 0 ? areAll(silent, 'not responding') : [],
+  ];
   return [
-    `degraded: ${total - down.length} of ${total} store members are up; ${listNames(down)} ${down.length === 1 ? 'is' : 'are'} down.`,
+    `degraded: ${total - missing.length} of ${total} store members are up; ${states.flat().join('; ')}.`,
     `  To see why: ${commands.logs(first)}`,
-    `  If the data is lost or damaged: ${commands.replace(down)}`,
+    ...(down.length > 0 ? [`  If the data is lost or damaged: ${commands.replace(down)}`] : []),
   ].join('\n');
+}
+
+/** The message for when a quorum depends on members that have not answered in time. */
+export function describeSilence(silent: readonly string[], { logs }: StoreCommands): string {
+  return `The store's state is unknown: ${areAll(silent, 'not responding')}. A member may be busy, paused or unreachable.\n  To see why: ${logs(silent[0] ?? '')}`;
 }
 
 /** The message for when so many members have lost their data that there is no quorum. */

@@ -12,6 +12,7 @@ import type { Topology } from '../../spec/topology.ts';
 import { describeFullDisk } from '../../state/disk-space.ts';
 import type { StoreStatus } from '../../store/store-status.ts';
 import { HealthProbe } from '../../supervisor/health.ts';
+import { describeMemoryUse, readMemoryUse } from '../../supervisor/memory-use.ts';
 import { unsupported, type Backend } from '../backend.ts';
 import { commonMethods } from '../operations/common-methods.ts';
 import { imageMethods } from '../operations/image-methods.ts';
@@ -85,11 +86,12 @@ export function composeBackend(nodes: ComposeNodes, context: CommandContext): Ba
     ...imageMethods(imageStores, context),
     async status() {
       await using probe = await HealthProbe.open(topology);
-      const members = await probe.storeStatus();
-      for (const line of formatTable(await composeRows(topology, members, probe))) print(line);
+      const [survey, memoryUse] = await Promise.all([probe.store.survey(), readMemoryUse(topology, probe)]);
+      for (const line of formatTable(await composeRows(topology, survey.statuses, probe))) print(line);
       const full = await describeFullDisk(dataDir);
       if (full !== undefined) remark(full);
-      for (const text of storeAdvice(topology, { statuses: members, members: undefined }, context)) remark(text);
+      for (const text of storeAdvice(topology, { ...survey, members: undefined }, context)) remark(text);
+      if (memoryUse !== undefined) remark(describeMemoryUse(memoryUse));
       for (const text of await describeIngress(topology, probe)) remark(text);
       remark('scheduled backups are off under Compose; see docs/guides/backup.md for a cron entry');
       remark(`earliest certificate expiry: ${await earliestExpiry(topology.pki, dataDir)}`);

@@ -20,6 +20,7 @@ import { composeCommands, describeDegraded } from '../../store/store-advice.ts';
 import { StoreKeeper } from '../../store/store-keeper.ts';
 import { StoreRecord } from '../../store/store-record.ts';
 import { HealthProbe } from '../../supervisor/health.ts';
+import { memoryWarning } from '../../supervisor/memory-use.ts';
 import { proxyBeside } from './component-service.ts';
 import { composeProcesses } from './compose-processes.ts';
 import { DASHBOARD_FILE, declareHealthCheck, waitForFiles } from './service-files.ts';
@@ -83,6 +84,7 @@ async function serveDashboard(
   const dashboard = await hostDashboard(topology, {
     observer,
     processes: composeProcesses(topology, probe),
+    probe,
     listen: { host: ANY_ADDRESS, port },
     publishedPort: Number(env['NARU_DASHBOARD_PORT'] ?? port),
     ingressPort: topology.publishedIngressPorts?.http ?? portBase + portOffsets.ingressHttp,
@@ -125,6 +127,8 @@ export async function runFront(topology: Topology, context: CommandContext): Pro
     whenReady: [banner(topology, context.env), ...networkPluginNotice(topology)].join('\n\n'),
     async onObserver(observer) {
       removal.use(await removeDisabledAddons(topology, context.print));
+      const warning = await memoryWarning(topology, probe);
+      if (warning !== undefined) context.print(warning);
       return await serveDashboard(topology, { observer, probe }, context);
     },
   });

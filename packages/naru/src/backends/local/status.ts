@@ -20,11 +20,13 @@ import { describeFullDisk } from '../../state/disk-space.ts';
 import { readNodeRemovals } from '../../state/node-removals.ts';
 import { kindOf, lastGoodOptions, readJoinOptions, savedCluster } from '../../state/saved-options.ts';
 import { storeMembersOf } from '../../store/cluster-access.ts';
-import type { StoreStatus } from '../../store/store-status.ts';
+import { leaderOf, type StoreStatus } from '../../store/store-status.ts';
 import { ControlClient } from '../../supervisor/control-client.ts';
 import { describeLockHolder, findLockHolder } from '../../supervisor/data-dir-lock.ts';
 import { HealthProbe } from '../../supervisor/health.ts';
+import { describeMemoryUse, readMemoryUse } from '../../supervisor/memory-use.ts';
 import type { ClusterStatus } from '../../supervisor/supervisor.ts';
+import { describeUnreadyServers } from '../operations/api-state.ts';
 import { describeIngress } from '../operations/ingress-state.ts';
 import { storeAdvice, storeColumn } from '../operations/store-state.ts';
 
@@ -94,9 +96,11 @@ export async function status(context: CommandContext): Promise<void> {
   // The membership needs a quorum, which only a control plane of several machines reports on.
   const asksMembers = topology?.options.machines !== undefined && topology.etcd === undefined;
   const state = asksMembers ? await probe?.store.state() : undefined;
-  const statuses = state?.statuses ?? (await probe?.storeStatus()) ?? [];
+  const survey = state ?? (await probe?.store.survey()) ?? { statuses: [] };
+  const { statuses } = survey;
   for (const line of formatTable(await supervisedRows(processes, topology, statuses))) print(line);
-  for (const line of await describeCauses(context)) remark(line);
+  const causes = await describeCauses(context);
+  for (const line of causes) remark(line);
   if (joined) {
     const { otherCertificates } = monitoredWorker(describeJoinedNode(joined));
     remark(
@@ -104,7 +108,14 @@ export async function status(context: CommandContext): Promise<void> {
     );
   }
   if (topology === undefined || probe === undefined) return;
-  for (const text of storeAdvice(topology, { statuses, members: state?.members }, context)) remark(text);
+  for (const text of storeAdvice(topology, { ...survey, members: state?.members }, context)) remark(text);
+  const [unready, memoryUse] = await Promise.all([
+    // Without a leader, every API server fails for that reason.
+    leaderOf(statuses) === undefined ? [] : describeUnreadyServers(topology, processes),
+    readMemoryUse(topology, probe),
+  ]);
+  for (const line of unready) if (!causes.some((each) => each.startsWith(line))) remark(line);
+  if (memoryUse !== undefined) remark(describeMemoryUse(memoryUse));
   for (const line of describePendingRemovals(await readNodeRemovals(dataDir))) remark(line);
   const { findings = [], silent } = agreement ?? {};
   const survival = findings.some(({ isDisagreement }) => isDisagreement)

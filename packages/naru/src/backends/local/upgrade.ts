@@ -18,6 +18,7 @@ import { checkComponentFlags } from '../../supervisor/check-config.ts';
 import { ControlClient } from '../../supervisor/control-client.ts';
 import { killSupervisor, serviceOf } from '../../supervisor/earlier-supervisor.ts';
 import { HealthProbe } from '../../supervisor/health.ts';
+import { memoryWarning } from '../../supervisor/memory-use.ts';
 import type { ClusterStatus } from '../../supervisor/supervisor.ts';
 
 /** The order of Kubernetes' version skew policy: no component is newer than the API servers. */
@@ -258,5 +259,8 @@ export async function upgradeMachine(
   );
   await reapZombies(upgrade, [...(before?.processes ?? []), ...status.processes]);
   context.print(`all ${status.processes.length} processes run ${status.version}`);
+  await using probe = topology && (await HealthProbe.open(topology));
+  const warning = topology && probe && (await memoryWarning(topology, probe));
+  if (warning !== undefined) context.print(warning);
   return 0;
 }

@@ -6,7 +6,13 @@ import type { StoreMember } from '../../spec/store-members.ts';
 import type { Topology } from '../../spec/topology.ts';
 import { entryOf } from '../../store/replacement-plan.ts';
 import type { StoreState } from '../../store/store-admin.ts';
-import { describeCorruption, describeDegraded, describeFailedQuorum, storeCommands } from '../../store/store-advice.ts';
+import {
+  describeCorruption,
+  describeDegraded,
+  describeFailedQuorum,
+  describeSilence,
+  storeCommands,
+} from '../../store/store-advice.ts';
 import { describeStatus, leaderOf, quorumOf, type StoreStatus } from '../../store/store-status.ts';
 import { HealthProbe } from '../../supervisor/health.ts';
 
@@ -22,7 +28,7 @@ export function storeColumn(members: readonly StoreStatus[], name: string): stri
 /** Warnings, with repair commands, if the built-in store is degraded, has no quorum or is corrupt. */
 export function storeAdvice(
   topology: Topology,
-  { statuses: members, members: entries }: StoreState,
+  { statuses: members, members: entries, silent: allSilent = [] }: StoreState,
   context: CommandContext,
 ): readonly string[] {
   // The member of a machine that is still joining is not down.
@@ -33,9 +39,12 @@ export function storeAdvice(
   if (total === 0) return [];
   const commands = storeCommands(topology, context);
   const down = expected.map(({ name }) => name).filter((name) => storeColumn(members, name) === '');
-  const degraded = down.length > 0 ? describeDegraded(down, total, commands) : undefined;
+  const silent = down.filter((name) => allSilent.includes(name));
+  const degraded = down.length > 0 ? describeDegraded(down, total, commands, silent) : undefined;
+  const mayHaveQuorum = members.length + silent.length >= quorumOf(total);
+  const unavailable = mayHaveQuorum ? describeSilence(silent, commands) : describeFailedQuorum(commands);
   return [
-    members.length >= quorumOf(total) ? degraded : describeFailedQuorum(commands),
+    members.length >= quorumOf(total) ? degraded : unavailable,
     describeCorruption(members, total, commands),
   ].filter((each) => each !== undefined);
 }

@@ -9,6 +9,8 @@ import { root } from '../../base/installation.ts';
 import { files } from '../../spec/data-dir-layout.ts';
 import type { Topology } from '../../spec/topology.ts';
 import type { StoreObserver } from '../../store/observer/store-observer.ts';
+import type { HealthProbe } from '../../supervisor/health.ts';
+import { readMemoryUse } from '../../supervisor/memory-use.ts';
 import { pageDirOf } from '@naru/bundler';
 
 const USER = 'system:dashboard';
@@ -22,6 +24,7 @@ export const exampleFileFrom = (cwd: string): string => (root === cwd ? EXAMPLE_
 
 export interface HostOptions extends Pick<ControlPlane, 'processes' | 'control'> {
   readonly observer: StoreObserver;
+  readonly probe: HealthProbe;
   readonly listen: HostPort;
   /** The port on the user's localhost, if it differs from the listening port. */
   readonly publishedPort?: number;
@@ -54,7 +57,7 @@ async function grantExample({ options, server }: Topology, namespace: Named<Kube
 
 /** If another program has the port, the dashboard takes a free one: it must not keep a cluster from starting. */
 export async function hostDashboard(topology: Topology, options: HostOptions): Promise<HostedDashboard> {
-  const { observer, processes, control, ingressPort } = options;
+  const { observer, probe, processes, control, ingressPort } = options;
   await using cleanup = new AsyncDisposableStack();
   const { signal } = cleanup.adopt(new AbortController(), (each) => each.abort());
   const environment = systemEnvironment(createLogger({ name: 'dashboard', level: 'warn' }), signal);
@@ -71,6 +74,7 @@ export async function hostDashboard(topology: Topology, options: HostOptions): P
           },
           record: (listener) => observer.record(listener),
           processes,
+          memoryUse: async () => await readMemoryUse(topology, probe),
           ...(control === undefined ? {} : { control }),
         },
         example: {

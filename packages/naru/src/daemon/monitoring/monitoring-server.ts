@@ -20,12 +20,12 @@ import {
 } from '@naru/component';
 import type { ProcessStatus } from '../../process/managed-process.ts';
 import { REPORT_PATH } from '../../spec/ports.ts';
-import type { ProcessSpec } from '../../spec/process-spec.ts';
+import { metricsUrlOf, type ProcessSpec } from '../../spec/process-spec.ts';
 import type { MonitoredMachine } from './monitored-machine.ts';
 import { ReviewClient } from './review-client.ts';
 import { ScrapeAccess, type Decision } from './scrape-access.ts';
 import { SupervisorMetrics } from './supervisor-metrics.ts';
-import { metricsUrlOf, PROCESS_PATH, targetGroups } from './targets.ts';
+import { PROCESS_PATH, targetGroups } from './targets.ts';
 
 interface MonitoringOptions {
   readonly machine: MonitoredMachine;

@@ -1,5 +1,5 @@
 /** The scrape targets of a machine. Pure. */
-import { flagValue, type ProcessSpec, type Role } from '../../spec/process-spec.ts';
+import { metricsUrlOf, type ProcessSpec, type Role } from '../../spec/process-spec.ts';
 
 /** The `job` label of each role, as the usual dashboards and rules for Kubernetes and etcd expect it. */
 const jobs = {
@@ -16,14 +16,6 @@ const jobs = {
 } as const satisfies Record<Role, string | undefined>;
 
 export const PROCESS_PATH = '/metrics/';
-
-/** The URL at which the supervisor reads a process's metrics; undefined if it serves none of its own. */
-export function metricsUrlOf({ role, args, healthUrl }: ProcessSpec): URL | undefined {
-  if (jobs[role] === undefined) return undefined;
-  // The health URL of an API server has the shared port.
-  const base = role === 'apiserver' ? `http://${flagValue(args, 'metrics-bind-address') ?? ''}` : healthUrl;
-  return URL.parse('/metrics', base) ?? undefined;
-}
 
 interface TargetGroup {
   readonly targets: readonly string[];

@@ -33,7 +33,7 @@ export async function describeSurvival(
     state === undefined
       ? `${survives(spare, machines.length)}, as long as etcd has a quorum`
       : state.members === undefined
-        ? 'the store has no quorum'
+        ? `the store ${(state.silent ?? []).length > 0 ? 'does not confirm a' : 'has no'} quorum`
         : survives(Math.min(spare, storeTolerance(machines, state)), machines.length);
   const blocked = machines.filter((each) => !down.includes(each) && silent.includes(each.address));
   return [

@@ -1,0 +1,23 @@
+import t from '@naru/testkit/tap';
+import { describeMemoryUse, memoryUseOf } from '../src/supervisor/memory-use.ts';
+
+/** Each argument is the usage and the quota, in MiB. */
+function lineOf(memory: readonly [number, number], disk: readonly [number, number] = [0, 0]): string | undefined {
+  const metrics = Object.entries({ memory, disk }).flatMap(([storage, [used, quota]]) => [
+    `naru_object_quota_bytes{storage="${storage}"} ${quota * 2 ** 20}`,
+    `naru_object_quota_used_bytes{storage="${storage}"} ${used * 2 ** 20}`,
+  ]);
+  const use = memoryUseOf(metrics.join('\n'));
+  return use && describeMemoryUse(use);
+}
+
+await t.test('the use of the memory budget is shown, with a warning from 80%', async (t) => {
+  t.equal(lineOf([3, 15]), 'memory budget: objects use 3.0 of 15.0 MiB (20%)');
+  t.match(
+    lineOf([12, 15], [0, 305]),
+    /^warning: the cluster is nearly full: its objects use 12\.0 of 15\.0 MiB \(80%\)/u,
+  );
+  t.match(lineOf([3, 15], [285, 305]), /nearly full: its objects use 288\.0 of 320\.0 MiB/u, 'large objects count too');
+  t.match(lineOf([16, 15]), /^warning: the cluster is full, and refuses new objects/u);
+  t.equal(memoryUseOf('apiserver_request_total 1\n'), undefined);
+});
