@@ -21,6 +21,9 @@ const CONNECTIONS = 32;
 
 /** Of a user in system:masters. */
 export const TOKEN = 'bench-of-apiservers';
+/** Of a ServiceAccount, whose requests priority and fairness limits. */
+export const WORKLOAD_TOKEN = 'bench-of-workloads';
+export const WORKLOAD_USER = 'system:serviceaccount:default:workload';
 
 interface Apiserver {
   readonly url: string;
@@ -90,14 +93,14 @@ export class ApiSystem implements AsyncDisposable {
   }
 
   /** Starts one more apiserver; resolves when /readyz says ok. @returns how long that took, in milliseconds */
-  async startApiserver(): Promise<number> {
+  async startApiserver(flags: readonly string[] = []): Promise<number> {
     const [port = 0] = await freePorts(1);
     const command =
       this.side === 'ours'
         ? await commandAtCommit(this.#commit, 'apiserver')
         : ([upstreamProgram('kube-apiserver')] as const);
     const started = performance.now();
-    const program = startProgram([...command, ...flagsOf(port, this.store.urls.join())], { cwd: this.dir });
+    const program = startProgram([...command, ...flagsOf(port, this.store.urls.join()), ...flags], { cwd: this.dir });
     const url = `https://127.0.0.1:${port}`;
     this.#apiservers.push({ url, program });
     while (!(await this.#isReady(url))) {
@@ -210,7 +213,10 @@ async function writeCertificates(dir: string): Promise<void> {
   }
   const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
   await writeFile(join(dir, 'sa.key'), privateKey.export({ type: 'pkcs1', format: 'pem' }));
-  await writeFile(join(dir, 'tokens.csv'), `${TOKEN},bench,bench,system:masters\n`);
+  await writeFile(
+    join(dir, 'tokens.csv'),
+    `${TOKEN},bench,bench,system:masters\n${WORKLOAD_TOKEN},${WORKLOAD_USER},workload,system:serviceaccounts\n`,
+  );
 }
 
 function flagsOf(port: number, etcdServers: string): readonly string[] {

@@ -8,6 +8,7 @@ import type { Row } from '../row.ts';
 import { ApiSystem } from './api-system.ts';
 import { compareServers, serverNames } from './compare-servers.ts';
 import { measureProtocols } from './go-protocols.ts';
+import { measureGreedyLists } from './greedy-lists.ts';
 import {
   configMapCreates,
   createPods,
@@ -35,6 +36,7 @@ const names: readonly string[] = [
   'start',
   'cold',
   'yaml',
+  'greedy',
   ...Object.keys(writeLoads),
   'memory',
   ...Object.keys(podLoads),
@@ -137,6 +139,7 @@ class ApiserverBench {
     if (this.#only.includes('start')) await this.#row('start', async () => await measureStart(this.#effort));
     if (this.#only.includes('cold')) await this.#row('cold', async () => await measureCold(this.#effort));
     if (this.#only.includes('yaml')) await this.#row('yaml', async () => await measureYamlLists(this.#effort));
+    if (this.#only.includes('greedy')) await this.#row('greedy', async () => await measureGreedyLists(this.#effort));
     await this.#measure(writeLoads, async (systems) => {
       // The first calls compile code and fill caches.
       await warmUp(systems, this.#effort);

@@ -46,6 +46,7 @@ interface Requests {
   readonly first?: number;
   readonly count?: number;
   readonly connections?: number;
+  readonly token?: string;
 }
 
 /** Runs wrk against some of the system's apiservers, the connections split between them. */
@@ -65,7 +66,7 @@ export async function load(
         await wrk({
           url,
           script: join(import.meta.dirname, 'requests.lua'),
-          args: [method, path, file, contentType, TOKEN, String(first + i * count), String(count)],
+          args: [method, path, file, contentType, requests.token ?? TOKEN, String(first + i * count), String(count)],
           connections: connections / urls.length,
           seconds,
         }),

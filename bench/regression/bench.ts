@@ -34,7 +34,8 @@ const measurements: Readonly<Record<string, Measure>> = {
     await using ours = await ApiSystem.start('ours');
     await using theirs = await ApiSystem.start('ours', commit);
     for (const system of [ours, theirs]) await createPods(system);
-    return await podLoads.list({ ours, theirs }, apiEfforts[size]);
+    const args = [{ ours, theirs }, apiEfforts[size]] as const;
+    return [...(await podLoads.get(...args)), ...(await podLoads.list(...args))];
   },
 };
 const names = Object.keys(measurements);
@@ -48,7 +49,7 @@ export const regressionBench: Bench = {
   names,
   usage: `usage: npm run bench -- regression [--quick] [--only NAME[,NAME…]] [--commit COMMIT]
 
-Compares the store's puts and reads, and the API server's creates and lists, with those of another commit.
+Compares the store's puts and reads, and the API server's creates, gets and lists, with those of another commit.
 NAME: ${names.join(', ')}
 --commit: default: ${LAST_RELEASE}, the last release.
 --quick: fewer and shorter rounds; the figures vary more.
