@@ -419,10 +419,11 @@ class RequestFilters {
           audit,
           warnings: new Warnings(response),
         };
-        const answer = await handleApi(api);
+        // A watch holds its seats until its initial events are sent. A client that reads none of them must not keep the seats.
+        const cancel = info.verb === 'watch' ? clock.after(this.#options.requestTimeoutMs, release) : undefined;
+        const answer = await (cancel === undefined ? handleApi(api) : handleApi(api).finally(cancel));
         if (encoding === 'yaml' && answer.type !== 'streamed') await work.call(() => writeApiResponse(api, answer));
         else writeApiResponse(api, answer);
-        // A watch holds its seat only until it is established.
         if (info.verb === 'watch') release();
       } else if (!(await handlePath({ info, query, raw, response, work }))) writeNotFound(response);
     } catch (error) {

@@ -209,6 +209,20 @@ await t.test('API Priority and Fairness classifies and limits requests', async (
     for (const watch of watches) watch.destroy();
   });
 
+  await t.test(
+    'a watch whose client does not read its initial events holds seats until the request timeout',
+    async (t) => {
+      const secrets = '/api/v1/namespaces/default/secrets';
+      for (const name of 'abc')
+        await fixture.request('POST', secrets, { body: { metadata: { name }, data: { a: 'A'.repeat(400_000) } } });
+      const watch = await fixture.stream('GET', `${secrets}?watch=1`, { token: 'joe' });
+      t.equal(await metric(fixture, executing), 1);
+      await store.clock.advance(60_000);
+      t.equal(await metric(fixture, executing), 0);
+      watch.destroy();
+    },
+  );
+
   await t.test('a Reject level does not queue, and deleting it leaves its FlowSchemas dangling', async (t) => {
     const path = `${api}/prioritylevelconfigurations/slow`;
     const body = [{ op: 'replace', path: '/spec/limited/limitResponse', value: { type: 'Reject' } }];
