@@ -48,8 +48,18 @@ export class LimitedCluster {
     return stderr;
   }
 
-  async call(method: string, path: string, body?: object): Promise<{ readonly status: number; readonly text: string }> {
-    const options = { method, agent: this.#agent, headers: { 'content-type': 'application/json' } };
+  async call(
+    method: string,
+    path: string,
+    body?: object,
+    timeoutMs = patient.deadlineMs,
+  ): Promise<{ readonly status: number; readonly text: string }> {
+    const options = {
+      method,
+      agent: this.#agent,
+      signal: AbortSignal.timeout(timeoutMs),
+      headers: { 'content-type': 'application/json' },
+    };
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
       request(this.cluster.server + path, options, resolve)
         .on('error', reject)

@@ -55,6 +55,12 @@ await t.test('only an API server with ample memory gets a larger young generatio
   );
 });
 
+await t.test('only a store member with scarce memory is optimized for size', async (t) => {
+  const isSmall = (component: string, limitMib: number): boolean =>
+    nodeFlagsOf(component, limitMib * MIB).includes('--optimize-for-size');
+  t.strictSame([isSmall('kv-raft', 1024), isSmall('kv-raft', 2048), isSmall('apiserver', 1024)], [true, false, false]);
+});
+
 await t.test('API servers keep large objects on disk if the quota is small', async (t) => {
   const flags = (quotaMib: number, ...args: string[]): readonly string[] =>
     inMib(budgetArgs({ role: 'apiserver', args }, quotaMib * MIB, '/data'));

@@ -63,7 +63,8 @@ export interface OpenMemberOptions<R> {
 }
 
 const BATCH_BYTES_MAX_DEFAULT = 1 << 20;
-const INFLIGHT = { messagesMax: 256, bytesMax: 16 << 20 };
+/** While a follower catches up, it and the leader each hold several copies of the bytes in flight. */
+const INFLIGHT = { messagesMax: 256, bytesMax: 4 << 20 };
 const UNCOMMITTED_BYTES_MAX = 64 << 20;
 
 /**

@@ -65,7 +65,8 @@ async function backUpInChild(
   { env, print }: Pick<CommandContext, 'env' | 'print'>,
   stop: AbortSignal,
 ): Promise<void> {
-  const args = ['--disable-warning=ExperimentalWarning', commandFile, 'backup', '--rotate', `--data-dir=${dataDir}`];
+  const nodeFlags = ['--disable-warning=ExperimentalWarning', '--optimize-for-size'];
+  const args = [...nodeFlags, commandFile, 'backup', '--rotate', `--data-dir=${dataDir}`];
   const timeout = AbortSignal.timeout(BACKUP_TIMEOUT_MS);
   const running = promisify(execFile)(process.execPath, args, {
     env,

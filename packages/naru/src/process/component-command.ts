@@ -9,6 +9,8 @@ import type { ProcessSpec } from '../spec/process-spec.ts';
 
 /** From this much memory on, an API server's young generation may grow. */
 const AMPLE_MEMORY_BYTES = 8 * 2 ** 30;
+/** Below this much memory, store members collect garbage early. Under large writes, three would otherwise hold 100 MiB more. */
+const SCARCE_MEMORY_BYTES = 2 * 2 ** 30;
 
 /**
  * Node flags for a component. A small young generation keeps its heap small, and single-threaded scavenging uses less CPU. An API
@@ -16,7 +18,9 @@ const AMPLE_MEMORY_BYTES = 8 * 2 ** 30;
  */
 export function nodeFlagsOf(component: string, memoryBytes: number): readonly string[] {
   const semiSpaceMib = component === 'apiserver' && memoryBytes >= AMPLE_MEMORY_BYTES ? 32 : 8;
-  return ['--disable-warning=ExperimentalWarning', `--max-semi-space-size=${semiSpaceMib}`, '--no-parallel-scavenge'];
+  const isFrugal = component === 'kv-raft' && memoryBytes < SCARCE_MEMORY_BYTES;
+  const heap = isFrugal ? '--optimize-for-size' : `--max-semi-space-size=${semiSpaceMib}`;
+  return ['--disable-warning=ExperimentalWarning', heap, '--no-parallel-scavenge'];
 }
 
 /** containerd's umask applies to the root directory of every container, which the container's user must be able to enter. */
