@@ -47,6 +47,7 @@ export async function act(
 async function followPod(t: Test, page: Page): Promise<void> {
   await sees(page.locator('.nodes'), /node-2/u);
   await sees(page.locator('.loops'), /Lease renewed/u);
+  await sees(page.locator('.tier.api'), /Memory budget \d+%/u);
   t.match(await act(page, 'Deploy the example'), /^kubectl apply -f \S*examples\/dashboard\.yaml$/u);
   await goTo(page, "A pod's life");
   await page.getByRole('searchbox').fill('naru-demo/');

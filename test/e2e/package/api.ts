@@ -95,6 +95,13 @@ spec: { policyName: tides, validationActions: [Deny] }`);
     );
   });
 
+  await t.test('lists come as protobuf, and the use of seats and of the memory budget is shown', async (t) => {
+    const list = `${curl('/api/v1/namespaces')} -H 'accept: application/vnd.kubernetes.protobuf'`;
+    t.match(await installation.sh(list), /^k8s\0[^]*NamespaceList[^]*kube-system/u);
+    t.match(await installation.sh(curl('/debug/api_priority_and_fairness/dump_requests')), /^exempt, +exempt,/mu);
+    t.match(await installation.sh('naru status 2>&1'), /^memory budget: objects use /mu);
+  });
+
   await t.test('kubectl reads both versions of OpenAPI', async (t) => {
     for (const output of ['plaintext', 'plaintext-openapiv2'])
       t.match(await installation.sh(`kubectl explain pods.spec.nodeName --output=${output}`), /nodeName <string>/u);
