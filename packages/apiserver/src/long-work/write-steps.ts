@@ -4,20 +4,26 @@ import type { Steps } from './time-slicer.ts';
 /** Bytes gathered into one write. TLS encrypts all of a write at once. */
 export const WRITE_BYTES = 128 * 1024;
 
-/** Writes chunks with backpressure, and takes one of them in each step. @returns the rest, which is too small for a write of its own */
-export function* writeSteps(output: BodyWriter, chunks: Iterable<Buffer>, first?: Buffer): Steps<Buffer> {
+/**
+ * Writes chunks with backpressure. Each step takes one chunk or, if they `areCheap`, makes one write.
+ * @returns the rest, which is too small for a write of its own
+ */
+export function* writeSteps(
+  output: BodyWriter,
+  chunks: Iterable<Buffer>,
+  { first, areCheap = false }: { readonly first?: Buffer; readonly areCheap?: boolean } = {},
+): Steps<Buffer> {
   let gathered = first === undefined ? [] : [first];
   let size = first?.length ?? 0;
   for (const chunk of chunks) {
     gathered.push(chunk);
     size += chunk.length;
-    let isReady = true;
     if (size >= WRITE_BYTES) {
-      isReady = output.write(gathered.length === 1 ? chunk : Buffer.concat(gathered, size));
+      const isReady = output.write(gathered.length === 1 ? chunk : Buffer.concat(gathered, size));
       gathered = [];
       size = 0;
-    }
-    yield isReady ? undefined : drained(output);
+      yield isReady ? undefined : drained(output);
+    } else if (!areCheap) yield;
   }
   return Buffer.concat(gathered, size);
 }

@@ -178,7 +178,9 @@ export function* listSteps(
     response.once('close', () => compressor.destroy());
     output = compressor;
   } else if (body.length !== undefined) response.setHeader('content-length', body.length);
-  output.end(Buffer.concat([yield* writeSteps(output, body.items, body.head), body.tail]));
+  // The length is known only if the items are already encoded.
+  const rest = yield* writeSteps(output, body.items, { first: body.head, areCheap: body.length !== undefined });
+  output.end(Buffer.concat([rest, body.tail]));
 }
 
 /** Writes a large body in pieces. */
