@@ -182,6 +182,7 @@ await t.test('API Priority and Fairness classifies and limits requests', async (
     // Disconnected clients release their seats.
     for (const { request } of others) request.destroy();
     t.equal(await metric(fixture, executing), 0);
+    t.notMatch(await dump('requests'), /^slow/mu);
     t.equal(await metric(fixture, /rejected_requests_total\{.*"slow".*queue-full/u), 1);
     t.ok((await metric(fixture, /request_wait_duration_seconds_count\{.*"slow".*execute="true"/u)) >= 6);
   });
