@@ -25,6 +25,7 @@ for (const file of process.argv.slice(2))
     fileCount++;
     slots[Symbol.for(SLOT)] = t;
     // By default the name includes every argument of the process, which is too long for a file name.
-    t.testdirName = resolve('.tap', 'fixtures', file.replaceAll('/', '-'));
+    // Two processes may run the same file at once, as those for nginx and HAProxy do.
+    t.testdirName = resolve('.tap', 'fixtures', `${file.replaceAll('/', '-')}-${process.pid}`);
     await import(pathToFileURL(file).href);
   });
